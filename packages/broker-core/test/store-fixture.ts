@@ -118,7 +118,7 @@ export function buildSyncRequest(shard: Shard, kind: SyncRequest['kind']): SyncR
     master,
     replica,
     version,
-    masterRunId: isExpand ? getRunId(master) : null,
+    masterRunId: getRunId(master),
     replicaRunId: isExpand ? getRunId(replica) : null,
   };
 }

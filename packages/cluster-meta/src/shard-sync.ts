@@ -46,7 +46,7 @@ export interface SyncRequest {
   readonly replica: NodeAddress;
   /** The version of the record that the request is based on. */
   readonly version: Epoch;
-  /** For `expand`, the run IDs to record. `masterRunId` is `null` if the master has less data than its replica. */
+  /** The run IDs to record. The master's is `null` if it has less data than its replica, and the replica's for `shrink`. */
   readonly masterRunId: string | null;
   readonly replicaRunId: string | null;
 }

@@ -1,5 +1,6 @@
 // A master that restarts empty must not wipe its replica. Uses real servers and two proxies whose roles are
 // assigned as a coordinator would assign them.
+import { hash } from 'node:crypto';
 import {
   mkdtempSync,
   readdirSync,
@@ -16,6 +17,7 @@ import {
   RawClient,
   type RedisServer,
   type RedisServerOptions,
+  replyToStrings,
   startRedis,
 } from '@undermoon/testkit';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -426,10 +428,14 @@ describe('operator-managed ACLs', () => {
       expect(readFileSync(file, 'utf8')).toContain('user undermoon-');
       await pair.replica.kill('SIGCONT');
       await write(pair);
-      const { shard } = pair;
-      await expect
-        .poll(() => shard.fetchStatus(shard.replica), POLL)
-        .toMatchObject({ link: 'connected', keyCount: KEYS });
+      await using replicaClient = await direct(pair.replica);
+      const hasSavedPassword = async (): Promise<boolean> => {
+        const [, password] = replyToStrings(
+          await replicaClient.command('CONFIG', 'GET', 'masterauth'),
+        );
+        return readFileSync(file, 'utf8').includes(hash('sha256', password ?? ''));
+      };
+      await expect.poll(hasSavedPassword, POLL).toBe(false);
       await pair.master.restart();
       await expect.poll(() => isLost(pair), POLL).toBe(true);
       // The replica retries once per second.

@@ -85,11 +85,11 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'the master requests an expand while it is solo',
     patches: [
       { file: SHARD, from: 'grant.leaseMs, isSolo: false,', to: 'grant.leaseMs,' },
-      { file: SHARD, from: 'nextId: nextId + 1,\n    isSolo: false,', to: 'nextId: nextId + 1,' },
+      { file: SHARD, from: "state.isSolo && change.kind === 'shrink'", to: 'state.isSolo' },
       {
         file: SHARD,
-        from: 'state.isSolo || !isReadyMaster(state)',
-        to: '(state.isSolo && at >= state.leaseUntil) || !isReadyMaster(state)',
+        from: 'if (state.isSolo) return sync',
+        to: 'if (state.isSolo && at >= state.leaseUntil) return sync',
       },
     ],
     violates: 'single-master',

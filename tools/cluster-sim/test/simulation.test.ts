@@ -49,9 +49,8 @@ describe('the simulated cluster', () => {
     expect(trace()).toEqual(lines);
   });
 
-  // See "Known violation" in the README. Once that is fixed, this test must expect no violation.
   it(
-    'has two masters if a migration is committed after its solo destination has lost the slots',
+    'keeps the keys at the source if the solo destination of a migration loses the slots',
     { timeout: 60_000 },
     () => {
       const target = { chunk: 1, part: 0, role: 'master' } as const;
@@ -64,11 +63,9 @@ describe('the simulated cluster', () => {
       ];
       const scenario = { ...SETUP, spares: 2, incidents: [{ idleMs: 0, faults }] };
       const seeds = Array.from({ length: 12 }, (_, index) => index + 1);
-      expect(
-        seeds.some(
-          (seed) => runOriginal({ ...scenario, seed }).violation?.rule === 'single-master',
-        ),
-      ).toBe(true);
+      expect(seeds.flatMap((seed) => runOriginal({ ...scenario, seed }).violation ?? [])).toEqual(
+        [],
+      );
     },
   );
 

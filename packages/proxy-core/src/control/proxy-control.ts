@@ -133,7 +133,9 @@ function createState(
   };
   const isYielded = (master: NodeAddress): boolean =>
     yielded.under(state.table.epoch).includes(master);
-  const migrator = createMigrator(settings, replication, isYielded, () => {
+  const isServing = (master: NodeAddress): boolean =>
+    replication.mayMigrate(master, state.metadata.epoch) && !isYielded(master);
+  const migrator = createMigrator(settings, replication, isServing, () => {
     state.table = migrator.applyProgress(state.metadata);
     publish(latest);
   });
@@ -210,7 +212,7 @@ function replyImmediately(_request: LoopRequest, callback: (response: LoopRespon
 function createMigrator(
   options: ProxyControlOptions & ReplicationSettings,
   replication: ReplicationRunner,
-  isYielded: (master: NodeAddress) => boolean,
+  isServing: (master: NodeAddress) => boolean,
   onRoutes: () => void,
 ): SlotMigrator {
   const findDesiredRole = (server: NodeAddress): ReplEntry | undefined =>
@@ -225,8 +227,7 @@ function createMigrator(
         .map(({ desired }) => desired.nodeAddress),
     hasReplica: (server) => (findDesiredRole(server)?.peers.length ?? 0) > 0,
     getReplica: (server) => findDesiredRole(server)?.peers[0]?.nodeAddress ?? null,
-    isServing: (server) => replication.getPermit(server).isServing && !isYielded(server),
-    isSolo: (server) => replication.getPermit(server).isSolo,
+    isServing,
     getPartners: (server) =>
       findDesiredRole(server)?.peers.map(({ proxyAddress }) => proxyAddress) ?? [],
     onRoutes,

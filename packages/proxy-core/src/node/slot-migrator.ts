@@ -33,7 +33,6 @@ export interface SlotMigratorOptions extends ServerAccess {
   readonly hasReplica: (server: NodeAddress) => boolean;
   readonly getReplica: MigrationContext['getReplica'];
   readonly isServing: MigrationContext['isServing'];
-  readonly isSolo: MigrationContext['isSolo'];
   readonly getPartners: MigrationContext['getPartners'];
   /** Called when the routing that results from migrations has changed. */
   readonly onRoutes: () => void;

@@ -2,6 +2,7 @@
 // is a single copy while the source blocks the slots, and leftover keys are never deleted.
 
 import type { MigrationMeta, MigrationTask, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
+import { isRecordedMaster } from '@undermoon/proxy-core/internal/node/lease/shard-state';
 import {
   isTaken,
   withHandover,
@@ -137,7 +138,6 @@ export class Migrations {
       const node = this.#findUsable(destination);
       if (owned === null || node === undefined) return false;
       const { feeds } = node.server;
-      if (feeds.length === 0) return node.shard?.permit.isSolo === true;
       return feeds.some(({ ackedOffset }) => ackedOffset >= owned.offset);
     };
     return this.#destinations.filter(isFinished).map(({ task }) => task);
@@ -185,7 +185,9 @@ export class Migrations {
 
   #findServing(end: End): NodeModel | undefined {
     const node = this.#findUsable(end);
-    return node !== undefined && this.#proxy.hasPermit(node) ? node : undefined;
+    const { meta } = this.#proxy;
+    if (node === undefined || meta === null || !this.#proxy.hasPermit(node)) return undefined;
+    return node.shard === null || isRecordedMaster(node.shard.state, meta.epoch) ? node : undefined;
   }
 
   #getOrCreateSource(end: End): Source {

@@ -288,7 +288,7 @@ function replace(
     ...mapTrackedShards(chunk, ({ sync }) =>
       sync.state === 'out-of-sync'
         ? { sync: { ...sync, version }, shrunkAt: null }
-        : createOutOfSync(version),
+        : createOutOfSync(version, sync.masterRunId),
     ),
     hosts: withEntry(chunk.hosts, half, replacement.host),
     proxyAddresses: withEntry(chunk.proxyAddresses, half, replacement.proxyAddress),

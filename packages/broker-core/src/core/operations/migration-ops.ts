@@ -59,31 +59,32 @@ export function storeRoleChange(
   before: StoredCluster,
   after: StoredCluster,
 ): StoreState {
-  return bumpCluster(state, renewMigrations(before, after, nextEpoch(state.globalEpoch)));
+  const moved = before.chunks.flatMap((chunk, index) =>
+    entriesOfMovedParts(chunk, after.chunks[index]?.rolePosition ?? chunk.rolePosition),
+  );
+  return bumpCluster(state, renewMigrations(after, moved, nextEpoch(state.globalEpoch)));
 }
 
 /**
- * Gives a new epoch to the migrations whose masters changed, and to those that share a source or destination with
- * them. Proxies then restart these migrations, and commits for the old addresses no longer match.
+ * Gives a new epoch to these migrations, and to those that share a source or destination with them. Proxies then
+ * restart them, and earlier commits no longer match.
  */
-function renewMigrations(before: StoredCluster, after: StoredCluster, epoch: Epoch): StoredCluster {
-  const touched = new Set<string>();
-  for (const [index, chunk] of before.chunks.entries()) {
-    const position = after.chunks[index]?.rolePosition ?? chunk.rolePosition;
-    for (const entry of entriesOfMovedParts(chunk, position)) {
-      touched.add(sourceKey(entry)).add(destinationKey(entry));
-    }
-  }
-  if (touched.size === 0) return after;
+export function renewMigrations(
+  cluster: StoredCluster,
+  migrations: readonly StoredMigration[],
+  epoch: Epoch,
+): StoredCluster {
+  if (migrations.length === 0) return cluster;
+  const touched = new Set(migrations.flatMap((entry) => [sourceKey(entry), destinationKey(entry)]));
   const renew = (entry: StoredMigration): StoredMigration =>
     touched.has(sourceKey(entry)) || touched.has(destinationKey(entry))
       ? { ...entry, meta: { ...entry.meta, epoch } }
       : entry;
-  const chunks = after.chunks.map((chunk): Chunk => {
+  const chunks = cluster.chunks.map((chunk): Chunk => {
     const [first, second] = chunk.migratingSlots;
     return { ...chunk, migratingSlots: [first.map(renew), second.map(renew)] };
   });
-  return { ...after, chunks };
+  return { ...cluster, chunks };
 }
 
 // Returns the migrations of the chunk parts whose master differs in the new position.

@@ -162,6 +162,15 @@ describe('shrink and expand', () => {
     );
     expect(listMigrations()).toEqual(before);
     store.must({ kind: 'commit-migration', task: before[0]!.task });
+
+    // A destination that has restarted may have lost slots whose commit is still in flight.
+    const { task } = listMigrations()[0]!;
+    assert(task.slots.tag.kind !== 'none');
+    const destination = scenario.shard(task.slots.tag.meta.dstNodeAddress);
+    scenario.relay({ ...buildSyncRequest(destination, 'shrink'), masterRunId: 'restarted' });
+    expect(store.step({ kind: 'commit-migration', task }).outcome).toMatchObject({
+      code: 'MIGRATION_TASK_NOT_FOUND',
+    });
   });
 });
 

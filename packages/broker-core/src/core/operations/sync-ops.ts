@@ -5,6 +5,7 @@ import { bumpCluster } from '../state/epoch.ts';
 import { markBlocked } from '../state/failure-reports.ts';
 import { findMember, withChunk, withCluster, withEntry, type StoreState } from '../state/model.ts';
 import { listMasterShards, type Shard } from '../state/shard.ts';
+import { renewMigrations } from './migration-ops.ts';
 
 /**
  * Applies shrink and expand requests, each as a compare-and-swap on the record of its shard. Outdated requests are
@@ -28,7 +29,12 @@ export function syncShards(
     const version = isBumped ? cluster.epoch : nextEpoch(next.globalEpoch);
     const record = createRecord(shard, request, version, context.nowSeconds);
     const shards = withEntry(chunk.shards, shard.part, record);
-    const changed = withChunk(cluster, chunkIndex, { ...chunk, shards });
+    const updated = withChunk(cluster, chunkIndex, { ...chunk, shards });
+    // A restarted destination may have lost slots that it had taken, and their commit may still be in flight.
+    const isRestarted =
+      shard.sync.state !== 'untracked' && shard.sync.masterRunId !== request.masterRunId;
+    const imports = chunk.migratingSlots[shard.part].filter(({ isMigrating }) => !isMigrating);
+    const changed = isRestarted ? renewMigrations(updated, imports, version) : updated;
     next = isBumped ? withCluster(next, cluster.name, changed) : bumpCluster(next, changed);
     const kind = request.kind === 'shrink' ? 'replica-out-of-sync' : 'replica-in-sync';
     const { proxy: address, master, replica } = request;
@@ -59,7 +65,7 @@ function createRecord(
   }
   const wasInSync = sync.state === 'in-sync' || sync.state === 'promoting';
   return {
-    sync: { state: 'out-of-sync', version, requestId, masterRunId: null, replicaRunId: null },
+    sync: { state: 'out-of-sync', version, requestId, masterRunId, replicaRunId: null },
     shrunkAt: wasInSync ? nowSeconds : shrunkAt,
   };
 }

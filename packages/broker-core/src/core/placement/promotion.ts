@@ -99,8 +99,7 @@ function createPromotedRecord(
   // A shard without slots is promoted in any state, so check the rule as if it had some.
   if (findPromotionBlocker({ ...shard, hasSlots: true }, statuses) !== null) {
     // Naming the process makes its proxy serve it, instead of waiting to compare it with the old master.
-    const { sync } = createOutOfSync(version);
-    return { sync: { ...sync, masterRunId: status?.runId ?? null }, shrunkAt: null };
+    return createOutOfSync(version, status?.runId ?? null);
   }
   const { masterRunId: replicaRunId, replicaRunId: masterRunId } = shard.sync;
   return {

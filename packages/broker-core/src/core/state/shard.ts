@@ -43,8 +43,8 @@ export function listMasterShards({ chunk, half }: MemberPosition): Shard[] {
 }
 
 /** Creates the record of a shard whose replica may lack any amount of data. */
-export function createOutOfSync(version: Epoch): StoredShard {
-  return { sync: { ...UNTRACKED, state: 'out-of-sync', version }, shrunkAt: null };
+export function createOutOfSync(version: Epoch, masterRunId: string | null = null): StoredShard {
+  return { sync: { ...UNTRACKED, state: 'out-of-sync', version, masterRunId }, shrunkAt: null };
 }
 
 /** Returns the chunk with the record of each tracked shard replaced. */

@@ -2,6 +2,7 @@
 
 import type {
   Durability,
+  Epoch,
   NodeAddress,
   ReplPeer,
   Role,
@@ -152,6 +153,18 @@ export function isWrongRun({ assignment, server, acceptedRunId }: ShardState): b
   const { role, sync } = assignment;
   if (role !== 'master' || sync.state !== 'promoting' || server === null) return false;
   return server.runId !== sync.masterRunId && server.runId !== acceptedRunId;
+}
+
+/**
+ * Checks whether the broker knows the current process as the master, and the routing metadata reflects that. Only
+ * then may it take part in a slot migration: the broker restarts a migration when the process of its destination
+ * changes, which invalidates a commit for slots that the previous process took.
+ */
+export function isRecordedMaster(state: ShardState, routingEpoch: Epoch): boolean {
+  const { leaseMs, sync } = state.assignment;
+  if (leaseMs === null) return true;
+  const isRecorded = state.sampledAt > -Infinity && state.server?.runId === sync.masterRunId;
+  return isRecorded && routingEpoch >= sync.version;
 }
 
 /** Checks whether REPLICAOF NO ONE may be sent. */

@@ -124,7 +124,7 @@ function createRecord(state: SyncState, version: number, requestId?: string): Sh
     state,
     version: version as Epoch,
     requestId: requestId ?? null,
-    masterRunId: isKnown ? 'a1' : null,
+    masterRunId: 'a1',
     replicaRunId: isKnown ? 'b1' : null,
   };
 }

@@ -288,7 +288,7 @@ function updateRequest(state: ShardState, at: number): ShardState {
   return {
     ...state,
     nextId: nextId + 1,
-    isSolo: false,
+    isSolo: state.isSolo && change.kind === 'shrink',
     request: { id: `${state.instanceId}-${nextId}`, ...change, ...shard, version },
   };
 }
@@ -302,8 +302,11 @@ function chooseChange(state: ShardState, at: number): Change | null {
     if (sync.replicaRunId === server.aheadReplicaRunId) return null;
     return { kind: 'expand', masterRunId: null, replicaRunId: server.aheadReplicaRunId };
   }
-  if (state.isSolo || !isReadyMaster(state)) return null;
-  if (hasLostReplica(state, at)) return { kind: 'shrink', masterRunId: null, replicaRunId: null };
+  if (!isReadyMaster(state)) return null;
+  const shrink = { kind: 'shrink', masterRunId: server.runId, replicaRunId: null } as const;
+  // A solo master that has restarted keeps serving, but the broker must learn its new run ID.
+  if (state.isSolo) return sync.masterRunId === server.runId ? null : shrink;
+  if (hasLostReplica(state, at)) return shrink;
   const { caughtUpRunId } = state.replica;
   const isRecorded =
     sync.state === 'in-sync' &&

@@ -37,8 +37,6 @@ export interface MigrationContext extends ServerAccess {
   getReplica(server: NodeAddress): NodeAddress | null;
   /** Checks whether this master has a permit to serve. Without one, another server may have taken its place. */
   isServing(server: NodeAddress): boolean;
-  /** Checks whether this master may acknowledge writes that its replica does not have. */
-  isSolo(server: NodeAddress): boolean;
   /** Lists the proxies of this server's replicas. */
   getPartners(server: NodeAddress): readonly NodeAddress[];
   /** Translates a destination's reply into the effective reply, or `null` if there is none. See `LegacyDestination`. */

@@ -51,7 +51,7 @@ export class MigrationDestination {
   #ownership: 'unknown' | 'non-owner' | 'owner' = 'unknown';
   /** The run ID of the server process that is known to own the slots. */
   #run: string | null | undefined = undefined;
-  /** True once a replica has caught up, or if the master is solo. The source may then delete its keys. */
+  /** True once a replica has caught up, or if none is assigned. The source may then delete its keys. */
   #isSafe = false;
   readonly #context: MigrationContext;
   readonly #store: RecordStore;
@@ -282,7 +282,7 @@ export class MigrationDestination {
     // Deferred so that the reply goes out first: the source's clients are blocked until it arrives.
     setImmediate(() => {
       this.#logger.info({ task: this.end.id }, 'took ownership of migrated slots');
-      void this.#watchReplicas(null);
+      void this.#watchReplicas(null, this.#context.clock.monotonicMs());
     });
   }
 
@@ -293,7 +293,7 @@ export class MigrationDestination {
   }
 
   /** Polls until the replica reaches `offset`. If `offset` is `null`, the master's current offset is used. */
-  async #watchReplicas(offset: number | null): Promise<void> {
+  async #watchReplicas(offset: number | null, since: number): Promise<void> {
     const run = this.#run;
     const role = await this.#store.role();
     if (this.#isStopped || this.#ownership !== 'owner' || run !== this.#run) return;
@@ -307,12 +307,18 @@ export class MigrationDestination {
         ({ port }) => own === null || port === getAddressPort(own),
       );
       const isReplicated = replicas.every((replica) => replica.offset >= target);
-      if (replicas.length === 0 ? this.#context.isSolo(server) : isReplicated) {
+      if (replicas.length === 0 ? own === null : isReplicated) {
         this.#isSafe = true;
         return;
       }
+      if (clock.monotonicMs() - since >= REPLICA_WAIT_MS) {
+        this.#context.reportStall(
+          this.end,
+          `waiting for the replica ${own}; the source keeps its keys until then`,
+        );
+      }
     }
-    this.#cancelTimer = clock.after(RETRY_MS, () => void this.#watchReplicas(target));
+    this.#cancelTimer = clock.after(RETRY_MS, () => void this.#watchReplicas(target, since));
   }
 }
 

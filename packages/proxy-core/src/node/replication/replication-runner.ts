@@ -1,10 +1,10 @@
-import type { Durability, Heartbeat, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import type { Durability, Epoch, Heartbeat, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
 import type { MasterPosition } from '../lease/position.ts';
 import { isTakingOver } from '../lease/shard.ts';
-import { getPermit, type LeaseGrant } from '../lease/shard-state.ts';
+import { getPermit, isRecordedMaster, type LeaseGrant } from '../lease/shard-state.ts';
 import { NodeWorker, type NodeWorkerOptions, type ReplicationStatus } from './node-worker.ts';
 import { UNKNOWN_CONTENTS } from './history.ts';
 import type { ReplicationUser } from './partner-link.ts';
@@ -108,15 +108,14 @@ export class ReplicationRunner {
     };
   }
 
-  /** Returns whether clients may use a master right now, and whether it is solo. */
-  getPermit(master: NodeAddress): { readonly isServing: boolean; readonly isSolo: boolean } {
+  /** Checks whether a master may take part in a slot migration right now. See `isRecordedMaster`. */
+  mayMigrate(master: NodeAddress, routingEpoch: Epoch): boolean {
+    if (this.#retired.has(master)) return false;
     const state = this.#workers.get(master)?.shard?.state;
-    if (this.#retired.has(master)) return { isServing: false, isSolo: false };
-    if (state === undefined) return { isServing: true, isSolo: true };
+    if (state === undefined) return true;
     const at = this.#options.now();
-    const { until, isSolo } = getPermit(state, at);
     const isDemoted = state.assignment.role === 'replica' && state.assignment.leaseMs !== null;
-    return { isServing: !isDemoted && at < until, isSolo };
+    return !isDemoted && at < getPermit(state, at).until && isRecordedMaster(state, routingEpoch);
   }
 
   /** Handles a master's request for a lease from its local replica. Resolves to `null` if it is denied. */
