@@ -145,10 +145,11 @@ describe(
     async function promoteAndRestart(): Promise<ManagedPair> {
       const before = await startPair();
       await write(before);
-      before.shard.pause();
+      // A running proxy could resync the server before it learns of the promotion, which would restore its data.
+      before.replicaProxy.destroy();
       const pair = promote(before);
       await pair.master.restart();
-      pair.shard.resume();
+      await startProxy({ address: pair.proxy.address });
       await expect.poll(() => isLost(pair), POLL).toBe(true);
       return pair;
     }
