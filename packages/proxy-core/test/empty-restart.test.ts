@@ -17,7 +17,6 @@ import {
   RawClient,
   type RedisServer,
   type RedisServerOptions,
-  replyToStrings,
   startRedis,
 } from '@undermoon/testkit';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -431,9 +430,9 @@ describe('operator-managed ACLs', () => {
       await write(pair);
       await using replicaClient = await direct(pair.replica);
       const hasSavedPassword = async (): Promise<boolean> => {
-        const [, password] = replyToStrings(
-          await replicaClient.command('CONFIG', 'GET', 'masterauth'),
-        );
+        const password = /^\[masterauth (.*)\]$/.exec(
+          await query(replicaClient, 'CONFIG GET masterauth'),
+        )?.[1];
         return readFileSync(file, 'utf8').includes(hash('sha256', password ?? ''));
       };
       await expect.poll(hasSavedPassword, POLL).toBe(false);
