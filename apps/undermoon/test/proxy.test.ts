@@ -119,7 +119,11 @@ it(
       '"undermoon proxy failover 127.1.0.1:6001 --force" would lose all data of 127.1.0.1:7001 if 127.1.0.2:7002 comes back empty\n';
     expect(await run(...failover)).toMatchObject({ code: 1, stdout: '', stderr: blockedMessage });
     // Without a terminal, --force cannot be confirmed.
-    expect(await run(...failover, '--force')).toMatchObject({ code: 2, stdout: '' });
+    expect(await run(...failover, '--force')).toMatchObject({
+      code: 2,
+      stdout: '',
+      stderr: expect.stringContaining('would lose all data of 127.1.0.1:7001') as unknown,
+    });
     expect((await client.store()).failedProxies.size).toBe(0);
     // The spare replaces the first proxy.
     expect(await run(...failover, '--force', '--yes')).toMatchObject({

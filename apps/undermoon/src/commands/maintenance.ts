@@ -25,7 +25,7 @@ const YES = { name: 'yes', short: 'y', doc: 'Skip the confirmation prompt of --f
 const NODE = {
   name: 'node',
   value: 'address',
-  doc: 'Fail over only this Redis master, and keep the proxy in service',
+  doc: 'Fail over only this Redis master. If it stays down, coordinators may replace the proxy later',
 } as const;
 
 const WAIT = {
@@ -111,7 +111,10 @@ async function balance({ admin, invocation }: Call): Promise<void> {
     balanceMasters({ ...admin, cluster: name, force }),
   );
   if (invocation.has('json')) printJson({ balanced: name });
-  else printText(`masters of cluster ${name} are balanced across its hosts`);
+  else
+    printText(
+      `masters of cluster ${name} are balanced, except in chunks with a drained or failed proxy`,
+    );
 }
 
 async function drain({ admin, invocation }: Call): Promise<void> {
@@ -169,7 +172,9 @@ async function runWithForceOption<T>(
   } catch (error) {
     const risksDataLoss = error instanceof AdminError && error.code === 'DATA_LOSS_RISK';
     if (!risksDataLoss || !invocation.has('force')) throw error;
-    const prompt = `${error.message}\nForcing this discards any writes that were not replicated. Continue?`;
+    // Printed with --yes and without a terminal too, so that nobody forces a change without seeing its cost.
+    process.stderr.write(`${error.message}\n`);
+    const prompt = 'Forcing this discards any writes that were not replicated. Continue?';
     if (!invocation.has('yes') && !(await confirm(prompt))) {
       throw new CommandError('FAILED', 'cancelled; nothing was changed', { cause: error });
     }

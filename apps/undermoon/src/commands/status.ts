@@ -99,7 +99,7 @@ function formatStatus(url: string, status: Status, invocation: Invocation): stri
     const { address, isFailed, isDrained } = proxy;
     if (isDrained) {
       lines.push(
-        `drained  ${address}: has no masters until you run "undermoon proxy undrain ${address}"`,
+        `drained  ${address}: gets masters only in a failover until you run "undermoon proxy undrain ${address}"`,
       );
     }
     if (isFailed) lines.push(`failed   ${address}: ${describeFailedProxy(proxy)}`);

@@ -38,7 +38,7 @@ export function formatEvent(event: UpEvent): string {
     case 'redis-exited':
       return `Redis server ${event.address} of proxy ${event.proxy} ${describeExit(event)}`;
     case 'broker-exited':
-      return `the broker ${event.address} ${describeExit(event)}: clients are still served, but failover and scaling are unavailable`;
+      return `the broker ${event.address} ${describeExit(event)}: clients are still served, but failover and scaling are unavailable, and a master that loses its replica stops serving`;
     case 'coordinator-exited':
       return `coordinator ${event.address} ${describeExit(event)}${describeRemainingCoordinators(event.left)}`;
     case 'broker-unreachable':

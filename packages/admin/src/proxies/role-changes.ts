@@ -158,6 +158,8 @@ function rethrowRejection(error: unknown): never {
   const risksDataLoss = DATA_LOSS_CODES.has(code);
   if (!risksDataLoss && code !== 'NO_AVAILABLE_RESOURCE') throw error;
   const details = differences.length === 0 ? explanation : ['', ...differences].join('\n- ');
-  const message = `the broker rejected the request: ${code}: ${details}`;
+  const advice =
+    code === 'PROXY_NOT_SYNC' ? '. Try again when "undermoon status" reports no problems' : '';
+  const message = `the broker rejected the request: ${code}: ${details}${advice}`;
   throw new AdminError(risksDataLoss ? 'DATA_LOSS_RISK' : 'REFUSED', message, { cause: error });
 }

@@ -72,7 +72,6 @@ describe('findClusterProblems', () => {
   });
 
   it.each([
-    [0, null, 'Redis server h:11 is unreachable'],
     [
       0,
       { role: 'replica', masterAddress: 'h:22', isLinkUp: true },
@@ -97,6 +96,12 @@ describe('findClusterProblems', () => {
     const snapshot = withProxy(0, {}, index, { replication });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([problem]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica out of sync');
+  });
+
+  it('reports an unreachable master as down, not as out of sync', () => {
+    const snapshot = withProxy(0, {}, 0, { replication: null });
+    expect(findClusterProblems(snapshot, DEMO)).toEqual(['Redis server h:11 is unreachable']);
+    expect(getProxyHealth(snapshot.proxies[0]!)).toBe('Redis down');
   });
 
   it('reports a connected replica that the broker would not promote', () => {
@@ -194,6 +199,23 @@ describe('findClusterProblems', () => {
     expect(problem).toMatch(/^coordinator h:9 cannot reach 5 of 6 proxies .* Restart the proxies/);
   });
 
+  it('offers the replica as a way out while the replica is down', () => {
+    const blocked = {
+      address: address('h:1'),
+      cluster: DEMO,
+      survivor: address('h:2'),
+      node: address('h:11'),
+      reason: 'REPLICA_DOWN',
+      message: 'the replica h:22 is down',
+      loss: 'all data',
+      command: 'undermoon proxy failover h:1 --force',
+      since: 1_700_000_000,
+    } as const;
+    expect(findClusterProblems({ ...healthyCluster(), blocked: [blocked] }, DEMO)).toEqual([
+      expect.stringContaining('Bring back h:11 or its replica'),
+    ]);
+  });
+
   it('reports a blocked failover with its reason, its cost and the command to force it', () => {
     const blocked = {
       address: address('h:1'),
@@ -232,7 +254,7 @@ describe('findClusterProblems', () => {
       describeFailedProxy(withProxy(0, { isFailed: true, epoch }, nodeIndex, node).proxies[0]!);
     expect(failed(0, {}, null)).toBe('unreachable');
     expect(failed(1, { replication: null })).toBe(
-      'reachable again, but its Redis servers are down. Start h:12',
+      'the proxy is running, but Redis is down. Start h:12',
     );
     const wellText =
       /^reachable again; .* healthy for a while\. To reuse it now, run "undermoon proxy add h:1"$/;

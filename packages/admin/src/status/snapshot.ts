@@ -113,7 +113,7 @@ export function describeFailedProxy({ address, epoch, nodes }: ProxyStatus): str
   if (epoch === null) return 'unreachable';
   const unreachable = nodes.filter(isUnresponsive).map((node) => node.address);
   if (unreachable.length > 0) {
-    return `reachable again, but its Redis servers are down. Start ${unreachable.join(' and ')}`;
+    return `the proxy is running, but Redis is down. Start ${unreachable.join(' and ')}`;
   }
   return `reachable again; it will be reused once it has stayed healthy for a while. To reuse it now, run "undermoon proxy add ${address}"`;
 }
@@ -130,6 +130,7 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.epoch < proxy.desiredEpoch) return 'behind';
   if (proxy.requiresAuth) return 'auth required';
   if (proxy.coveredSlots !== SLOT_COUNT || proxy.nodes.some(isWaiting)) return 'not serving';
+  if (proxy.nodes.some(isUnresponsive)) return 'Redis down';
   if (proxy.isReplicaAddressUp === false) return 'replica port down';
   if (proxy.nodes.some(({ requiresAuth }) => requiresAuth)) return 'auth required';
   if (proxy.nodes.some((node) => findReplicationProblem(node) !== null))
@@ -224,10 +225,12 @@ export function findAvailabilityProblems(snapshot: Snapshot, cluster: ClusterNam
 function describeBlockedFailover(failover: BlockedFailover): string {
   const { node, reason, message, loss, command, since } = failover;
   const time = new Date(since * 1000).toISOString().replace('.000', '');
-  return (
-    `failover of master ${node} blocked since ${time} (${reason}): ${message}. Bring ${node} and its proxy back if they still have the data. ` +
-    `Otherwise run "${command}", which loses ${loss}`
-  );
+  // Forcing cannot restore service while the replica or its proxy is down.
+  const isReplicaUnavailable = reason === 'PARTNER_DOWN' || reason === 'REPLICA_DOWN';
+  const advice = isReplicaUnavailable
+    ? `Bring back ${node} or its replica, together with its proxy. As a last resort,`
+    : `Bring ${node} and its proxy back if they still have the data. Otherwise`;
+  return `failover of master ${node} blocked since ${time} (${reason}): ${message}. ${advice} run "${command}", which loses ${loss}`;
 }
 
 function findProxyProblems(proxy: ProxyStatus): string[] {
@@ -262,7 +265,7 @@ function isWaiting({ mode, replication, slotCount }: NodeStatus): boolean {
 function describeRestartedMaster(proxy: ProxyStatus, { address, peer }: NodeStatus): string {
   return (
     `Redis server ${address} is not serving: it has restarted and may have less data than its replica ${peer}. Start the replica and its proxy if they are down. ` +
-    `Otherwise send "UMCTL SERVE ${address}" to proxy ${proxy.address}, which loses the writes that only the replica has`
+    `Only if the replica's data is lost for good, send "UMCTL SERVE ${address}" to proxy ${proxy.address}, which overwrites the replica and loses the writes that only it has`
   );
 }
 

@@ -27,7 +27,7 @@ export interface SurveyedServer {
   readonly peer: NodeAddress | null;
   /** Slot ranges, such as `0-8191`. Slots that are being migrated are listed at their source. */
   readonly slots: string;
-  /** `ok`, a problem such as `down for 12 s` or `link-down`, or `unknown` for a proxy of undermoon 0.6. */
+  /** `ok`, a problem such as `down for 12 s`, `no lease` or `link-down`, or `unknown` for a proxy of undermoon 0.6. */
   readonly state: string;
 }
 
@@ -143,7 +143,8 @@ function describeState({ status }: BackendInfo): string {
   if (status === null) return 'unknown';
   if (status.hasDataLoss) return 'restarted with data loss';
   if (status.isLoading) return 'loading';
-  return status.downForMs > 0 ? `down for ${Math.ceil(status.downForMs / 1000)} s` : status.state;
+  if (status.downForMs > 0) return `down for ${Math.ceil(status.downForMs / 1000)} s`;
+  return status.state === 'ok' && status.mode === 'waiting' ? 'no lease' : status.state;
 }
 
 /**
