@@ -206,7 +206,7 @@ function failMember(
   }
   const survivor = getPartner(member);
   if (isDown(state, survivor, context)) {
-    const message = `the other half of the chunk, ${survivor}, is down too`;
+    const message = `${survivor} or one of its masters is down too, and ${address} may have the only copy of its data; restart that first`;
     return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
   }
   if (isForced) return markFailedAndReplace(state, address, []);

@@ -38,7 +38,10 @@ export function findPromotionBlocker(
     return { reason: 'REPLICA_DOWN', message, loss: describeUnknownLoss(shard) };
   }
   if (!shard.hasSlots) return null;
-  const keys = status.keyCount === null ? '' : ` (it has ${status.keyCount} keys)`;
+  const keys =
+    status.keyCount === null
+      ? ''
+      : ` (it has ${status.keyCount} ${status.keyCount === 1 ? 'key' : 'keys'})`;
   const isInSync = isTracked
     ? sync.state !== 'out-of-sync'
     : status.master === master && status.hasSynced;
