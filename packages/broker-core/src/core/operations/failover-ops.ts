@@ -210,6 +210,8 @@ function failMember(
     return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
   }
   if (isForced) return markFailedAndReplace(state, address, []);
+  // One coordinator may be slow to notice that the proxy is back, and its replicas may be in sync again by then.
+  if (state.failures.has(address) && !isDown(state, address, context)) return done(state, []);
   if (isPromoting(member.chunk)) return done(state, []);
   const unavailable = findUnavailableMaster(member.chunk, command);
   if (unavailable !== undefined) {

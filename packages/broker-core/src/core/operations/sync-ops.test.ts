@@ -175,6 +175,18 @@ describe('shrink and expand', () => {
 });
 
 describe('a host is lost', () => {
+  test('it is not replaced once its reports have fallen below the quorum', () => {
+    const scenario = startInSync();
+    const { store } = scenario;
+    store.context = { ...store.context, failureQuorum: 2 };
+    store.report(1);
+    scenario.failover(1);
+    scenario.expandAll();
+    expect(scenario.failover(1)).toEqual(NOT_REPLACED);
+    store.must({ kind: 'report-failure', address: proxyAt(1), reporterId: 'second' });
+    expect(scenario.failover(1)).toEqual(REPLACED);
+  });
+
   test('its replica is promoted, and it is replaced once the new master has reported', () => {
     const scenario = startInSync();
     scenario.store.report(1);
