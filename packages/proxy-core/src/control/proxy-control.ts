@@ -131,14 +131,11 @@ function createState(
     const served = { ...awaited.tableOf(table, masters), runs: replication.runs() };
     onTable(migrator.buildRoutes({ ...served, formerPeer: former.member }));
   };
-  const isYielded = (master: NodeAddress): boolean =>
-    yielded.under(state.table.epoch).includes(master);
-  const isServing = (master: NodeAddress): boolean =>
-    replication.mayMigrate(master, state.metadata.epoch) && !isYielded(master);
-  const migrator = createMigrator(settings, replication, isServing, () => {
+  const onProgress = (): void => {
     state.table = migrator.applyProgress(state.metadata);
     publish(latest);
-  });
+  };
+  const migrator = createMigrator(settings, replication, () => state, onProgress);
   // No client is served before the first metadata, so there is nothing to republish.
   const republish = (): void => {
     if (state.table !== EMPTY_TABLE) publish(latest);
@@ -212,7 +209,7 @@ function replyImmediately(_request: LoopRequest, callback: (response: LoopRespon
 function createMigrator(
   options: ProxyControlOptions & ReplicationSettings,
   replication: ReplicationRunner,
-  isServing: (master: NodeAddress) => boolean,
+  getState: () => ControlState,
   onRoutes: () => void,
 ): SlotMigrator {
   const findDesiredRole = (server: NodeAddress): ReplEntry | undefined =>
@@ -227,7 +224,13 @@ function createMigrator(
         .map(({ desired }) => desired.nodeAddress),
     hasReplica: (server) => (findDesiredRole(server)?.peers.length ?? 0) > 0,
     getReplica: (server) => findDesiredRole(server)?.peers[0]?.nodeAddress ?? null,
-    isServing,
+    isServing: (master) => {
+      const { metadata, yielded } = getState();
+      return (
+        replication.mayMigrate(master, metadata.epoch) &&
+        !yielded.under(metadata.epoch).includes(master)
+      );
+    },
     getPartners: (server) =>
       findDesiredRole(server)?.peers.map(({ proxyAddress }) => proxyAddress) ?? [],
     onRoutes,
