@@ -32,7 +32,7 @@ jobs:
   full:
     name: npm run test:full
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
