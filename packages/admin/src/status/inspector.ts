@@ -189,7 +189,7 @@ interface Marks {
 }
 
 /** Returns the fallback if the request fails because an older broker does not have the route. */
-async function orElse<T>(fallback: T, request: Promise<T>): Promise<T> {
+export async function orElse<T>(fallback: T, request: Promise<T>): Promise<T> {
   try {
     return await request;
   } catch (error) {

@@ -1,11 +1,7 @@
-import {
-  BrokerClientError,
-  type BrokerClient,
-  type MetaStore,
-  type RunningBroker,
-} from '@undermoon/broker-api/client';
+import type { BrokerClient, MetaStore, RunningBroker } from '@undermoon/broker-api/client';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 
+import { orElse } from './inspector.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** A deployment that works now, but would not survive the loss of one host or zone. */
@@ -19,19 +15,10 @@ const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|\[?::1\]?)$/i;
 const CHUNKS_NAMED_MAX = 3;
 
 /** Lists the running brokers, or returns `null` if the broker cannot tell. */
-export async function fetchRunningBrokers(
+export function fetchRunningBrokers(
   broker: BrokerClient,
 ): Promise<readonly RunningBroker[] | null> {
-  try {
-    return await broker.runningBrokers();
-  } catch (error) {
-    // undermoon 0.6.2 does not have the route.
-    const isUnsupported =
-      error instanceof BrokerClientError &&
-      (error.code === 'ROUTE_NOT_FOUND' || error.code === 'METHOD_NOT_ALLOWED');
-    if (isUnsupported) return null;
-    throw error;
-  }
+  return orElse(null, broker.runningBrokers());
 }
 
 /**
