@@ -344,7 +344,9 @@ export class ServerLink {
   #next(): number {
     const start = this.#start;
     const stop = scanReply(this.#slab, start, this.#end);
-    if (stop === INCOMPLETE && this.#end - start > this.#bytesMax) {
+    // The outcome must not depend on how many reads the reply took. A push has no request that could fail.
+    const size = (stop === INCOMPLETE ? this.#end : stop) - start;
+    if (size > this.#bytesMax && this.#slab[start] !== GREATER) {
       this.#discarding = new ReplyStream();
       return start;
     }
