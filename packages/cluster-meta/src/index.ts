@@ -56,3 +56,4 @@ export type { CommandOptions } from './umctl/build-commands.ts';
 export { encodeSetCluster, parseSetCluster } from './umctl/set-cluster.ts';
 export { encodeSetRepl, parseSetRepl } from './umctl/set-repl.ts';
 export type { UmctlErrorCode } from './umctl/arg-cursor.ts';
+export type { ClusterUser, UserSet } from './users.ts';
