@@ -8,6 +8,7 @@ catalog:
   '@bokuweb/zstd-wasm': 0.0.27
   '@fastify/swagger': 9.5.2
   '@fastify/swagger-ui': 5.2.6
+  '@peculiar/x509': 3.1.0
   '@seriousme/openapi-schema-validator': 2.11.0
   ajv: 8.20.0
   bullmq: 6.7.0
@@ -24,6 +25,7 @@ catalog:
   pino: 10.4.0
   prom-client: 15.1.3
   redis: 6.3.1
+  reflect-metadata: 0.2.2
   smol-toml: 1.9.1
   tsx: 4.23.15
   typescript: npm:@typescript/typescript6@6.0.2

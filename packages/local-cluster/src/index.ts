@@ -17,3 +17,5 @@ export { startLocalCluster } from './start-local-cluster.ts';
 export type { WorkloadReport } from './tour-workload.ts';
 export { runTour } from './tour.ts';
 export type { TourOptions, TourStep } from './tour.ts';
+export { createCertificateAuthority } from './certificate-authority.ts';
+export type { CertificateAuthority } from './certificate-authority.ts';

@@ -7,3 +7,5 @@ export type { Random } from './random.ts';
 export type { Step } from './step.ts';
 export { unreachable } from './unreachable.ts';
 export type { Variants } from './variants.ts';
+export { LoginThrottle } from './login-throttle.ts';
+export type { TlsMode, TlsOptions } from './tls-options.ts';

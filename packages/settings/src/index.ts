@@ -26,3 +26,9 @@ export { readSettings } from './read-settings.ts';
 export type { Settings, SettingsInput, SettingsWarning } from './read-settings.ts';
 export type { SettingValues } from './setting-values.ts';
 export type { ReadFile } from './toml-file.ts';
+export {
+  secretFileSetting,
+  TLS_SETTINGS,
+  toSecretSource,
+  toTlsOptions,
+} from './security-settings.ts';

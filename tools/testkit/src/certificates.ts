@@ -20,12 +20,19 @@ export interface IssuedCertificate {
   readonly key: string;
 }
 
+interface IssueOptions {
+  /** Subject alternative names in OpenSSL syntax. Default: `IP:127.0.0.1,DNS:localhost`. */
+  readonly altNames?: string;
+  /** Default: 90. */
+  readonly days?: number;
+}
+
 /** A temporary certificate authority. */
 export interface TestAuthority {
   readonly caFile: string;
   readonly ca: string;
-  /** Issues a server and client certificate for 127.0.0.1. */
-  issue(name: string): Promise<IssuedCertificate>;
+  /** Issues a server and client certificate whose common name is `name`. The same name reuses the same files. */
+  issue(name: string, options?: IssueOptions): Promise<IssuedCertificate>;
   /** Returns the Redis server arguments that enable TLS on `port`, without client authentication. */
   redisArguments(port: number): Promise<readonly string[]>;
   [Symbol.asyncDispose](): Promise<void>;
@@ -38,19 +45,27 @@ export async function createAuthority(): Promise<TestAuthority> {
   const directory = await mkdtemp(path.join(tmpdir(), 'undermoon-ca-'));
   const at = (name: string): string => path.join(directory, name);
   const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
-  const authority = ['-keyout', at('ca.key'), '-out', at('ca.pem'), '-subj', '/CN=test authority'];
-  await run(openssl, ['req', '-x509', '-days', '2', ...newKey, ...authority]);
-  const issue = async (name: string): Promise<IssuedCertificate> => {
+  const authority = [
+    '-keyout',
+    at('ca.key'),
+    '-out',
+    at('ca.pem'),
+    '-subj',
+    `/CN=${path.basename(directory)}`,
+  ];
+  await run(openssl, ['req', '-x509', '-days', '365', ...newKey, ...authority]);
+  const issue = async (name: string, options: IssueOptions = {}): Promise<IssuedCertificate> => {
+    const { altNames = 'IP:127.0.0.1,DNS:localhost', days = 90 } = options;
     const [certFile, keyFile, request] = [at(`${name}.pem`), at(`${name}.key`), at(`${name}.csr`)];
     await writeFile(
       at(`${name}.ext`),
-      'subjectAltName=IP:127.0.0.1\nextendedKeyUsage=serverAuth,clientAuth\n',
+      `subjectAltName=${altNames}\nextendedKeyUsage=serverAuth,clientAuth\n`,
     );
     const subject = ['-keyout', keyFile, '-out', request, '-subj', `/CN=${name}`];
     await run(openssl, ['req', '-new', ...newKey, ...subject]);
     const signer = ['-CA', at('ca.pem'), '-CAkey', at('ca.key'), '-CAcreateserial'];
     const signed = ['-in', request, '-out', certFile, '-extfile', at(`${name}.ext`)];
-    await run(openssl, ['x509', '-req', '-days', '2', ...signer, ...signed]);
+    await run(openssl, ['x509', '-req', '-days', `${days}`, ...signer, ...signed]);
     const [cert, key] = await Promise.all([readFile(certFile, 'utf8'), readFile(keyFile, 'utf8')]);
     return { certFile, keyFile, cert, key };
   };
@@ -67,4 +82,21 @@ export async function createAuthority(): Promise<TestAuthority> {
     redisArguments,
     [Symbol.asyncDispose]: () => rm(directory, { recursive: true, force: true }),
   };
+}
+
+/** A certificate authority with one certificate for 127.0.0.1. */
+export interface TestTls extends TestAuthority {
+  /** The `tls` option of the libraries. */
+  readonly options: {
+    readonly certFile: string;
+    readonly keyFile: string;
+    readonly caFile: string;
+  };
+}
+
+/** Creates a certificate authority and a certificate that all processes of a test can share. */
+export async function createTestTls(): Promise<TestTls> {
+  const authority = await createAuthority();
+  const { certFile, keyFile } = await authority.issue('undermoon');
+  return { ...authority, options: { certFile, keyFile, caFile: authority.caFile } };
 }

@@ -1,7 +1,7 @@
 export { findEngine } from './engine.ts';
 export type { Engine } from './engine.ts';
-export { createAuthority, findOpenssl } from './certificates.ts';
-export type { IssuedCertificate, TestAuthority } from './certificates.ts';
+export { createAuthority, createTestTls, findOpenssl } from './certificates.ts';
+export type { IssuedCertificate, TestAuthority, TestTls } from './certificates.ts';
 export { findKubernetes, startControlPlane } from './control-plane.ts';
 export type { ControlPlane } from './control-plane.ts';
 export { findEtcd, startEtcd } from './etcd-server.ts';

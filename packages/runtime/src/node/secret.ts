@@ -1,0 +1,55 @@
+import { Buffer } from 'node:buffer';
+import { type Logger, silentLogger } from '../logger.ts';
+import { ReloadingFiles } from './reloading-files.ts';
+
+/** A password or token, or the path of a file that contains one per line. */
+export type SecretSource = string | { readonly file: string };
+
+/**
+ * A password or token that can be rotated without a restart. The first line of its file is sent to others, and every
+ * line is accepted from them. Changes to the file apply within a second. The value appears in neither JSON nor
+ * `util.inspect`.
+ */
+export class Secret {
+  readonly #lines: { readonly value: readonly string[] };
+
+  /** Throws if the file is unreadable or empty. If that happens on a reload, it is logged and the secret is kept. */
+  constructor(source: SecretSource, logger: Logger = silentLogger) {
+    this.#lines =
+      typeof source === 'string'
+        ? { value: [source] }
+        : new ReloadingFiles([source.file], ([text = '']) => parseLines(source.file, text), logger);
+  }
+
+  /** The value to send. */
+  get current(): string {
+    return this.all[0] ?? '';
+  }
+
+  /** The values to accept, starting with `current`. The array is replaced, never modified, when the file changes. */
+  get all(): readonly string[] {
+    return this.#lines.value;
+  }
+
+  /** Checks a password or token. The time reveals neither a common prefix nor which value matched. */
+  matches(given: string | Uint8Array): boolean {
+    const bytes = typeof given === 'string' ? Buffer.from(given) : given;
+    return this.all.filter((secret) => equalsInConstantTime(bytes, secret)).length > 0;
+  }
+}
+
+function parseLines(file: string, text: string): readonly string[] {
+  const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '');
+  if (lines.length === 0) throw new Error(`${file} is empty; expected one secret per line`);
+  return lines;
+}
+
+/** The time depends only on the length of the secret, so a guess of many megabytes cannot block the event loop. */
+function equalsInConstantTime(given: Uint8Array, secret: string): boolean {
+  const expected = Buffer.from(secret);
+  let difference = given.length ^ expected.length;
+  for (let i = 0; i < expected.length; i++) {
+    difference |= (given[i % Math.max(1, given.length)] ?? 0) ^ (expected[i] ?? 0);
+  }
+  return difference === 0;
+}

@@ -1,0 +1,24 @@
+/**
+ * How a process uses TLS. Stepping through the modes in this order enables TLS on a running system.
+ * - `disabled`: plaintext only.
+ * - `allow`: accepts TLS and plaintext on the same port, and connects in plaintext.
+ * - `prefer`: accepts both, and connects with TLS.
+ * - `require`: TLS only.
+ */
+export type TlsMode = 'disabled' | 'allow' | 'prefer' | 'require';
+
+/** The TLS configuration of a process. The files are in PEM format, and changes to them apply within a second. */
+export interface TlsOptions {
+  /** Default: `require` if a file is given, otherwise `disabled`. */
+  readonly mode?: TlsMode | undefined;
+  /** The certificate, followed by any intermediate CAs. It is presented to clients, and to servers that request one. */
+  readonly certFile?: string | undefined;
+  /** The unencrypted private key of `certFile`. */
+  readonly keyFile?: string | undefined;
+  /** The CAs that sign the certificates of servers and clients. Default: the public CAs, for servers only. */
+  readonly caFile?: string | undefined;
+  /** The name that the certificates of servers must contain. Default: the host of each address. */
+  readonly serverName?: string | undefined;
+  /** Whether clients must present a certificate that `caFile` verifies. Default: `no`. */
+  readonly authClients?: 'no' | 'optional' | 'yes' | undefined;
+}
