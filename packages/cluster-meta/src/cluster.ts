@@ -4,6 +4,7 @@ import type { Epoch } from './epoch.ts';
 import type { TaggedSlots } from './migration.ts';
 import type { NodeAddress } from './node-address.ts';
 import type { NodeMeta } from './node.ts';
+import type { DocumentUsers } from './users.ts';
 
 /** The metadata of a cluster. Nodes are in chunk order, four per chunk. */
 export interface ClusterMeta {
@@ -15,6 +16,7 @@ export interface ClusterMeta {
   /** The proxies registered with a replica address, in chunk order. Only these receive `replicas`. */
   readonly replicaAddresses: readonly ReplicaAddress[];
   readonly config: ClusterConfig;
+  readonly users?: DocumentUsers;
 }
 
 /** A second address under which a proxy that also has masters is advertised as a replica. */
@@ -52,4 +54,5 @@ export interface ProxyMeta {
   /** All replicas of the cluster, or `null` if the proxy was registered without a replica address. */
   readonly replicas: readonly ListedReplica[] | null;
   readonly clusterConfig: ClusterConfig | null;
+  readonly users?: DocumentUsers;
 }

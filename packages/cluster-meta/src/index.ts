@@ -56,4 +56,22 @@ export type { CommandOptions } from './umctl/build-commands.ts';
 export { encodeSetCluster, parseSetCluster } from './umctl/set-cluster.ts';
 export { encodeSetRepl, parseSetRepl } from './umctl/set-repl.ts';
 export type { UmctlErrorCode } from './umctl/arg-cursor.ts';
-export type { ClusterUser, UserSet } from './users.ts';
+export { applyUserChange, diffUsers, isSameUser, NO_USERS, USER_LIMITS } from './users.ts';
+export type {
+  ClusterUser,
+  DocumentUsers,
+  UserChange,
+  UserRequest,
+  UserSet,
+  UsersInfo,
+} from './users.ts';
+export {
+  documentUsersToJson,
+  encodeUserSet,
+  encodeUsersInfo,
+  parseDocumentUsersJson,
+  parseUserRequestJson,
+  parseUserSet,
+  parseUsersInfo,
+  userRequestToJson,
+} from './json/users.ts';

@@ -295,6 +295,7 @@ class Proxy implements ProxyServer {
       clock: options.clock,
       version: manifest.version,
       permits,
+      hasControlPassword: options.controlPassword !== null,
       onShutdown: () => this.#onShutdown(),
       stats: () => this.#stats(),
       queryLoops: (request, callback) => this.#running?.loops.query(request, callback),

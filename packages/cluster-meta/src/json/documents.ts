@@ -17,6 +17,7 @@ import {
   JsonFieldError,
   nullable,
   objectOf,
+  omissible,
   optional,
   optionalArrayOf,
   scalar,
@@ -26,6 +27,7 @@ import {
 } from './form.ts';
 import { SHARD_SYNC } from './shard-sync.ts';
 import { TAGGED_SLOTS } from './tagged-slots.ts';
+import { DOCUMENT_USERS } from './users.ts';
 
 export const LISTED_REPLICA: JsonCodec<ListedReplica> = objectOf<ListedReplica>({
   master: ['master', ADDRESS],
@@ -64,13 +66,7 @@ const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly r
             }),
           ),
         ],
-        sync: [
-          'sync',
-          {
-            read: (value) => nullable(SHARD_SYNC).read(value) ?? undefined,
-            write: (sync) => sync && SHARD_SYNC.write(sync),
-          },
-        ],
+        sync: ['sync', omissible(SHARD_SYNC)],
       }),
     ],
   },
@@ -79,8 +75,7 @@ const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly r
 const NODE: JsonCodec<NodeMeta> = {
   read: (value) => {
     const { repl, ...node } = NODE_WITH_REPL.read(value);
-    const { sync, ...role } = repl;
-    return sync === undefined ? { ...node, ...role } : { ...node, ...repl };
+    return { ...node, ...repl };
   },
   write: (node) => NODE_WITH_REPL.write({ ...node, repl: node }),
 };
@@ -116,6 +111,7 @@ const CLUSTER = objectOf<ClusterMeta>({
       write: CLUSTER_CONFIG.write,
     },
   ],
+  users: ['users', DOCUMENT_USERS],
 });
 
 /**
@@ -149,6 +145,7 @@ const PROXY = objectOf<ProxyMeta>({
   ],
   replicas: ['replicas', optional(arrayOf(LISTED_REPLICA))],
   clusterConfig: ['cluster_config', nullable(CLUSTER_CONFIG)],
+  users: ['users', DOCUMENT_USERS],
 });
 
 /** Converts a proxy's metadata to its JSON form. */

@@ -66,7 +66,8 @@ export function objectOf<T extends object>(fields: {
       for (const name in fields) {
         const [key, codec] = fields[name];
         try {
-          result[name] = codec.read(value[key]);
+          const member = codec.read(value[key]);
+          if (member !== undefined) result[name] = member;
         } catch (error) {
           throw prependPath(key, error);
         }
@@ -121,6 +122,14 @@ export function nullable<T>({ read, write }: JsonCodec<T>): JsonCodec<T | null> 
 export function optional<T>(codec: JsonCodec<T>): JsonCodec<T | null> {
   const { read, write } = nullable(codec);
   return { read, write: (value) => write(value) ?? undefined };
+}
+
+/** A codec for an optional property. Its member may be null or missing. */
+export function omissible<T>({ read, write }: JsonCodec<T>): JsonCodec<T | undefined> {
+  return {
+    read: (value) => (value === undefined || value === null ? undefined : read(value)),
+    write: (value) => (value === undefined ? undefined : write(value)),
+  };
 }
 
 /** A codec for an array that is omitted when empty. */

@@ -11,10 +11,12 @@ import {
   isJsonObject,
   JsonFieldError,
   objectOf,
+  omissible,
   optional,
   type JsonCodec,
 } from './form.ts';
 import { TAGGED_SLOTS } from './tagged-slots.ts';
+import { USER_SET } from './users.ts';
 
 /** The content of a SETCLUSTER command after its epoch and flags. */
 export type SetClusterPayload = Omit<SetCluster, 'epoch' | 'force' | 'recipient' | 'bootId'>;
@@ -56,6 +58,7 @@ function createPayloadCodec(nodesMax: number): JsonCodec<PayloadMembers> {
     local: ['local', addressSlots(nodesMax)],
     peers: ['peer', addressSlots(nodesMax)],
     replicas: ['replicas', optional(arrayOf(LISTED_REPLICA, nodesMax))],
+    users: ['users', omissible(USER_SET)],
     config: [
       'cluster_config',
       { read: readLeniently, write: ({ config }) => CLUSTER_CONFIG.write(config) },

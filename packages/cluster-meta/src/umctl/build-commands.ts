@@ -14,8 +14,14 @@ export interface CommandOptions {
   readonly leaseMs?: number | undefined;
 }
 
-/** Builds the routing metadata to push to a proxy: its masters and the other proxies, with their slots. */
+/**
+ * Builds the routing metadata to push to a proxy: its masters and the other proxies with their slots, and the users.
+ * @throws RangeError if the users are redacted, because the proxy would serve the cluster without them
+ */
 export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): SetCluster {
+  const { users } = meta;
+  if (users === 'redacted')
+    throw new RangeError('users: redacted. Read the metadata with an admin token');
   return {
     epoch: meta.epoch,
     force: options.force ?? false,
@@ -27,6 +33,7 @@ export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): 
       .map(({ address, slots }) => ({ address, slots })),
     peers: meta.peers.map(({ proxyAddress, slots }) => ({ address: proxyAddress, slots })),
     replicas: meta.replicas,
+    ...(users === undefined ? {} : { users }),
     config: meta.clusterConfig ?? DEFAULT_CLUSTER_CONFIG,
     configWarning: null,
   };

@@ -6,6 +6,7 @@ import type { TaggedSlots } from '../migration.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { ReplPeer, Role } from '../node.ts';
 import type { ShardSync } from '../shard-sync.ts';
+import type { UserSet } from '../users.ts';
 
 /** The slots of one address: a local Redis, or another proxy. */
 export interface AddressSlots {
@@ -33,6 +34,8 @@ export interface SetCluster {
   readonly peers: readonly AddressSlots[];
   /** The addresses to advertise as replicas, or `null` if the command has no REPLICA section. */
   readonly replicas: readonly ListedReplica[] | null;
+  /** The ACL users. Without them, a proxy keeps those it has. They must not be sent to a proxy of undermoon 0.6.2. */
+  readonly users?: UserSet | undefined;
   readonly config: ClusterConfig;
   /** Describes CONFIG fields that were skipped or reset to their defaults, if any. Set only by the parser. */
   readonly configWarning: string | null;

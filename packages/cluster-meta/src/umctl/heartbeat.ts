@@ -7,14 +7,17 @@ import {
   ID,
   nullable,
   objectOf,
+  omissible,
   oneOf,
   readJsonText,
   scalar,
   type JsonOutcome,
 } from '../json/form.ts';
 import { SYNC_REQUEST } from '../json/shard-sync.ts';
+import { USER_REQUEST } from '../json/users.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { SyncRequest } from '../shard-sync.ts';
+import type { UserRequest } from '../users.ts';
 
 /** A proxy's reply to `UMCTL HEARTBEAT`, the probe that coordinators send several times per second. */
 export interface Heartbeat {
@@ -27,6 +30,10 @@ export interface Heartbeat {
   /** Requests for the broker. Each is repeated until new metadata confirms or supersedes it. */
   readonly requests: readonly SyncRequest[];
   readonly servers: readonly ServerHealth[];
+  /** The epoch of the last metadata that carried users, or 0. */
+  readonly usersEpoch?: Epoch | undefined;
+  /** A change to the users. It is repeated until new metadata confirms or supersedes it, or until it times out. */
+  readonly userRequest?: UserRequest | undefined;
 }
 
 /** The health of one Redis server, as seen by its proxy. */
@@ -64,6 +71,8 @@ const HEARTBEAT = objectOf<Heartbeat>({
   isTakingOver: ['taking_over', BOOLEAN],
   requests: ['requests', arrayOf(SYNC_REQUEST, SERVERS_MAX)],
   servers: ['servers', arrayOf(SERVER_HEALTH, SERVERS_MAX)],
+  usersEpoch: ['users_epoch', omissible(EPOCH)],
+  userRequest: ['user_request', omissible(USER_REQUEST)],
 });
 
 /** Encodes the reply to `UMCTL HEARTBEAT`, which is JSON in a bulk string. */

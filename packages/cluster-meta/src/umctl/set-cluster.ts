@@ -8,6 +8,7 @@ import {
   setClusterToJson,
   type SetClusterPayload,
 } from '../json/set-cluster.ts';
+import { encodeUserSet, parseUserSet } from '../json/users.ts';
 import { quote } from '../quote.ts';
 import { pushAddressSlots, readAddressSlots, type AddressSection } from './address-slots.ts';
 import type { SetCluster } from './commands.ts';
@@ -45,6 +46,7 @@ export function encodeSetCluster(
     pushAddressSlots(args, command.peers);
   }
   pushListedReplicas(args, command.replicas);
+  if (command.users !== undefined) args.push('USERS', encodeUserSet(command.users));
   args.push('CONFIG');
   for (const [field, value] of clusterConfigFields(command.config)) args.push(field, value);
   return args;
@@ -108,6 +110,10 @@ function readUncompressed(cursor: ArgCursor, nodesMax: number): SetClusterPayloa
     } else if (isReplicaKeyword(part)) {
       const replicas = readListedReplicas(cursor, { ...section, name: 'replica' });
       payload = { ...payload, replicas };
+    } else if (isUsersKeyword(part)) {
+      const users = parseUserSet(cursor.required('users'));
+      if (!users.ok) throw new ArgsError(`users: ${users.message}`);
+      payload = { ...payload, users: users.value };
     } else {
       payload = { ...payload, ...readConfig(cursor, isSectionKeyword) };
     }
@@ -145,6 +151,12 @@ function isReplicaKeyword(arg: string): boolean {
   return /^replica$/i.test(arg);
 }
 
+function isUsersKeyword(arg: string): boolean {
+  return /^users$/i.test(arg);
+}
+
 function isSectionKeyword(arg: string): boolean {
-  return isPeerKeyword(arg) || isReplicaKeyword(arg) || /^config$/i.test(arg);
+  return (
+    isPeerKeyword(arg) || isReplicaKeyword(arg) || isUsersKeyword(arg) || /^config$/i.test(arg)
+  );
 }

@@ -28,6 +28,7 @@ const UMCTL_PERMISSIONS: ReadonlyMap<string, number> = new Map([
   ['info', STATUS],
   ['infomgr', STATUS],
   ['inforepl', STATUS],
+  ['infousers', STATUS],
   ['listcluster', STATUS],
   ['migrations', STATUS],
   ['nodeslots', STATUS],

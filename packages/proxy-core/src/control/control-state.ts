@@ -1,4 +1,4 @@
-import type { Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import type { ClusterUser, Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { ConfigSource } from './config-table.ts';
@@ -15,6 +15,7 @@ import type {
 } from '../node/replication/replication-runner.ts';
 import type { ServerPermits } from '../event-loop/server-permits.ts';
 import type { ProxyStats } from '../stats/proxy-stats.ts';
+import type { UserChanges } from './user-changes.ts';
 
 export interface ProxyControlOptions {
   /** The address at which clients and other proxies reach this proxy. */
@@ -38,6 +39,10 @@ export interface ProxyControlOptions {
   readonly permits?: ServerPermits;
   /** Sends a request to every event loop. Omitted if there are no event loops. */
   readonly queryLoops?: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
+  /** Puts ACL users in force, and resolves when every event loop has them. Omitted if there are no event loops. */
+  readonly installUsers?: (users: readonly ClusterUser[]) => Promise<void>;
+  /** Reported by UMCTL INFOUSERS. Default: false. */
+  readonly hasControlPassword?: boolean;
 }
 
 export interface ReplicationSettings extends Pick<
@@ -64,6 +69,7 @@ export interface ControlState {
   readonly bootId: string;
   readonly migrator: SlotMigrator;
   readonly yielded: YieldedMasters;
+  readonly users: UserChanges;
   readonly clusterReplies: ClusterReplies;
   /** The routing table exactly as the metadata defines it. */
   metadata: RoutingTable;

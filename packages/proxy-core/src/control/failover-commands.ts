@@ -26,7 +26,8 @@ export function handleHeartbeat(state: ControlState, { args, writer }: ControlCa
   state.heartbeatAt = options.clock.monotonicMs();
   state.downSlots = recordDownSlots(state.downSlots, downSlots, state.heartbeatAt);
   const leaseEpoch = replication.leaseMs === null ? EPOCH_ZERO : state.replicationEpoch;
-  writer.bulk(encodeHeartbeat({ bootId, leaseEpoch, ...replication.getHeartbeat() }));
+  const users = { usersEpoch: state.users.info.epoch, userRequest: state.users.request };
+  writer.bulk(encodeHeartbeat({ bootId, leaseEpoch, ...replication.getHeartbeat(), ...users }));
 }
 
 /** Handles UMCTL LEASE: a master's proxy asks for a lease from the local replica. Never rejects. */

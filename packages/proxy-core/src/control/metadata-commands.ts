@@ -29,12 +29,19 @@ function installCluster(state: ControlState, command: SetCluster, writer: RespWr
       formatSetClusterError(`InvalidArgs: ${formatNodeLimitError(state, local.length)}`),
     );
   }
+  // A coordinator of undermoon 0.6.2 may have sent the same metadata first, without users.
+  const addsUsers =
+    epoch === state.table.epoch && command.users !== undefined && state.users.info.epoch < epoch;
+  const localAddresses = local.map(({ address }) => address);
   const error = checkMetadata(
-    { epoch, force, recipient, bootId, localAddresses: local.map(({ address }) => address) },
+    { epoch, force: force || addsUsers, recipient, bootId, localAddresses },
     { epoch: state.table.epoch, announceAddress, bootId: state.bootId },
   );
   if (error !== null) return rejectMetadata(state, error, writer);
-  state.setTable(buildRoutingTable(command, announceAddress));
+  // Users go first, so that no event loop serves the cluster without them. Their hashes stay out of the table.
+  const { users: _users, ...routing } = command;
+  state.users.onMetadata(command);
+  state.setTable(buildRoutingTable(routing, announceAddress));
   logger.info({ epoch, clusterName, force }, 'accepted cluster metadata');
   if (command.configWarning === null) writer.simple('OK');
   else {

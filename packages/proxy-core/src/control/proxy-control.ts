@@ -2,7 +2,7 @@ import type { Buffer } from 'node:buffer';
 import { hash, randomBytes } from 'node:crypto';
 import { EPOCH_ZERO, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
-import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
+import { EMPTY_TABLE, getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { getCachedReply, executeCluster } from './cluster-command.ts';
 import { executeConfig } from './config-command.ts';
 import { FormerCluster } from './former-cluster.ts';
@@ -10,6 +10,7 @@ import { executeInfo } from './proxy-info.ts';
 import { isHealthy } from './readiness.ts';
 import { executeRole } from './role-command.ts';
 import { executeUmctl } from './umctl-command.ts';
+import { UserChanges, type UserEdit, type UserOutcome } from './user-changes.ts';
 import { getNewestEpoch, handleLease, handleYield } from './failover-commands.ts';
 import { ServerPermits } from '../event-loop/server-permits.ts';
 import { writeError, decodeArg } from './command-args.ts';
@@ -74,6 +75,8 @@ export interface ProxyControl {
   begin(args: readonly Buffer[], session: ControlSession, callback: ReplyCallback): Buffer | null;
   /** Runs a command that needs no I/O, and writes exactly one reply. */
   execute(args: readonly Buffer[], session: ControlSession, writer: RespWriter): void;
+  /** See `UserChanges.changeUsers`. */
+  changeUsers(edit: UserEdit): Promise<UserOutcome>;
 }
 
 /** Creates the control plane. It has no metadata yet and is idle until `start` is called. */
@@ -84,7 +87,7 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
   });
   const { replication, migrator } = state;
   const stop = (): void => {
-    for (const part of [migrator, routes, replication, ...watchers]) part.stop();
+    for (const part of [migrator, routes, replication, state.users, ...watchers]) part.stop();
   };
   return {
     get table() {
@@ -107,6 +110,7 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
     execute(args, session, writer) {
       execute(state, { args, session, writer });
     },
+    changeUsers: (edit) => state.users.changeUsers(edit),
   };
 }
 
@@ -155,6 +159,7 @@ function createState(
     bootId: randomBytes(16).toString('hex'),
     migrator,
     yielded,
+    users: createUserChanges(settings, () => state),
     clusterReplies: createClusterReplies(options),
     table: EMPTY_TABLE,
     metadata: EMPTY_TABLE,
@@ -178,6 +183,23 @@ function createState(
     },
   };
   return { state, routes, watchers: [awaited, former] };
+}
+
+function createUserChanges(
+  options: ProxyControlOptions & ReplicationSettings,
+  getState: () => ControlState,
+): UserChanges {
+  return new UserChanges({
+    clock: options.clock,
+    credentials: options.controlCredentials ?? null,
+    installUsers: options.installUsers ?? (() => Promise.resolve()),
+    // Other proxies without slots are unknown here, but coordinators update them first.
+    listPeers: () => {
+      const { metadata, replication } = getState();
+      const partners = listPartners(replication.statuses().map(({ desired }) => desired));
+      return [...new Set([...getPeerAddresses(metadata), ...partners])];
+    },
+  });
 }
 
 function createClusterReplies(options: ProxyControlOptions): ClusterReplies {

@@ -1,5 +1,7 @@
 import {
   encodeMigrationTask,
+  encodeUserSet,
+  encodeUsersInfo,
   parseMigrationTask,
   parseNodeAddress,
   writeInfoRepl,
@@ -58,6 +60,11 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
       return writeInfo(state, call);
     case 'INFOREPL':
       return writeReplication(state, writer);
+    case 'INFOUSERS':
+      return writeUsersInfo(state, writer);
+    case 'GETUSERS':
+      writer.bulk(encodeUserSet(state.users.stored));
+      return;
     case 'REPLUSER':
       return writeReplicationUser(state, call);
     case 'SERVE':
@@ -102,6 +109,11 @@ function writeInfo(state: ControlState, { session, writer }: ControlCall): void 
 function writeReplication({ replication }: ControlState, writer: RespWriter): void {
   const backends = replication.statuses().map((status) => ({ ...status.desired, status }));
   writeInfoRepl(writer, backends);
+}
+
+function writeUsersInfo({ users, options }: ControlState, writer: RespWriter): void {
+  const { hasControlPassword = false } = options;
+  writer.bulk(encodeUsersInfo({ ...users.info, hasControlPassword }));
 }
 
 /**

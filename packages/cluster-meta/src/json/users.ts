@@ -1,0 +1,125 @@
+import {
+  findExceededLimit,
+  USER_LIMITS,
+  type ClusterUser,
+  type DocumentUsers,
+  type UserRequest,
+  type UserSet,
+  type UsersInfo,
+} from '../users.ts';
+import {
+  arrayOf,
+  BOOLEAN,
+  CLUSTER_NAME,
+  EPOCH,
+  ID,
+  JsonFieldError,
+  nullable,
+  objectOf,
+  omissible,
+  readJson,
+  readJsonText,
+  scalar,
+  type JsonCodec,
+  type JsonOutcome,
+} from './form.ts';
+
+const TEXT = scalar(
+  (value) => (typeof value === 'string' && value !== '' ? value : null),
+  'a non-empty string',
+);
+
+const COUNT = scalar(
+  (value) =>
+    typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 ? value : null,
+  'a non-negative integer',
+);
+
+const USER = objectOf<ClusterUser>({
+  name: ['name', TEXT],
+  rules: ['rules', TEXT],
+  maxConnections: ['max_connections', COUNT],
+  maxCommandsPerSecond: ['max_commands_per_second', COUNT],
+});
+
+const USER_ARRAY = arrayOf(USER, USER_LIMITS.usersMax);
+
+const USERS: JsonCodec<readonly ClusterUser[]> = {
+  read: (value) => {
+    const users = USER_ARRAY.read(value);
+    if (new Set(users.map(({ name }) => name)).size < users.length) {
+      throw new JsonFieldError(value, 'a list of users with distinct names');
+    }
+    const excess = findExceededLimit(users);
+    if (excess !== null) throw new JsonFieldError(value, `within the limits: ${excess}`);
+    return users;
+  },
+  write: USER_ARRAY.write,
+};
+
+export const USER_SET: JsonCodec<UserSet> = objectOf<UserSet>({
+  version: ['version', COUNT],
+  requestIds: ['request_ids', arrayOf(ID, USER_LIMITS.requestIdsMax)],
+  users: ['users', USERS],
+});
+
+export const DOCUMENT_USERS: JsonCodec<DocumentUsers> = omissible<UserSet | 'redacted'>({
+  read: (value) => (value === 'redacted' ? value : USER_SET.read(value)),
+  write: (users) => (users === 'redacted' ? users : USER_SET.write(users)),
+});
+
+export const USER_REQUEST: JsonCodec<UserRequest> = objectOf<UserRequest>({
+  id: ['id', ID],
+  cluster: ['cluster_name', CLUSTER_NAME],
+  version: ['version', COUNT],
+  expiresAt: ['expires_at', COUNT],
+  set: ['set', USERS],
+  remove: ['remove', arrayOf(TEXT, USER_LIMITS.usersMax)],
+});
+
+const USERS_INFO = objectOf<UsersInfo>({
+  cluster: ['cluster_name', nullable(CLUSTER_NAME)],
+  epoch: ['epoch', EPOCH],
+  version: ['version', COUNT],
+  hasControlPassword: ['has_control_password', BOOLEAN],
+});
+
+/** Converts the `users` member of a document to its JSON form. */
+export function documentUsersToJson(users: DocumentUsers): unknown {
+  return DOCUMENT_USERS.write(users);
+}
+
+/** Parses the `users` member of a document. An error names the path of the invalid field, never its value. */
+export function parseDocumentUsersJson(value: unknown, path = ''): JsonOutcome<DocumentUsers> {
+  return readJson(DOCUMENT_USERS, value, path);
+}
+
+/** Converts a proxy's request to its JSON form. */
+export function userRequestToJson(request: UserRequest): unknown {
+  return USER_REQUEST.write(request);
+}
+
+/** Parses a proxy's request. An error names the path of the invalid field. */
+export function parseUserRequestJson(value: unknown, path = ''): JsonOutcome<UserRequest> {
+  return readJson(USER_REQUEST, value, path);
+}
+
+/** Encodes the USERS section of SETCLUSTER, and the reply to `UMCTL GETUSERS`. */
+export function encodeUserSet(users: UserSet): string {
+  return JSON.stringify(USER_SET.write(users));
+}
+
+/** Reverses `encodeUserSet`. */
+export function parseUserSet(text: string): JsonOutcome<UserSet> {
+  return readJsonText(USER_SET, text);
+}
+
+/** Encodes the reply to `UMCTL INFOUSERS`, which is JSON in a bulk string. */
+export function encodeUsersInfo(info: UsersInfo): string {
+  return JSON.stringify(USERS_INFO.write(info));
+}
+
+/** Parses the reply to `UMCTL INFOUSERS`. */
+export function parseUsersInfo(text: string): JsonOutcome<UsersInfo> {
+  return readJsonText(USERS_INFO, text);
+}
