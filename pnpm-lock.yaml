@@ -338,6 +338,15 @@ importers:
         specifier: workspace:*
         version: link:../../tools/testkit
 
+  packages/acl:
+    dependencies:
+      '@undermoon/commands':
+        specifier: workspace:*
+        version: link:../commands
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../runtime
+
   packages/admin:
     dependencies:
       '@undermoon/broker-api':
@@ -599,6 +608,9 @@ importers:
       '@bokuweb/zstd-wasm':
         specifier: 'catalog:'
         version: 0.0.27
+      '@undermoon/acl':
+        specifier: workspace:*
+        version: link:../acl
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../cluster-meta

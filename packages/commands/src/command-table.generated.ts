@@ -489,6 +489,7 @@ export const ACL_CATEGORY_NAMES: readonly string[] = [
   'scripting',
 ];
 
+/** Key spec flag names, in bit order. */
 export const KEY_FLAG_NAMES: readonly string[] = [
   'RO',
   'RW',
@@ -1250,6 +1251,7 @@ export const KEY_SPEC_OFFSET: Uint16Array = new Uint16Array([
   217, 219,
 ]);
 
+/** The flags of each key spec, as bits of `KEY_FLAG_NAMES`. */
 export const KEY_SPEC_FLAGS: Uint16Array = new Uint16Array([
   66, 17, 1074, 17, 36, 17, 17, 146, 66, 146, 146, 146, 146, 66, 146, 146, 146, 17, 36, 50, 50, 136,
   17, 50, 17, 50, 17, 1, 34, 34, 17, 50, 17, 34, 17, 17, 17, 17, 36, 36, 17, 17, 36, 36, 17, 17, 36,

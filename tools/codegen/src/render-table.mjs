@@ -97,6 +97,8 @@ const DOC_COMMENTS = {
   FAMILY: 'Values of `COMMAND_FAMILY`. Commands of one family share a handler in the proxy.',
   KEY_FINDER: 'Values of `COMMAND_KEY_FINDER`.',
   ACL_CATEGORY_NAMES: 'ACL category names, in bit order.',
+  KEY_FLAG_NAMES: 'Key spec flag names, in bit order.',
+  KEY_SPEC_FLAGS: 'The flags of each key spec, as bits of `KEY_FLAG_NAMES`.',
   KEY_SPEC_KEYWORDS: 'Keywords that key specs search for, such as STREAMS.',
   COMMAND_GROUPS: 'Group names, as in COMMAND DOCS.',
   COMMAND_PARENT: "Id of each subcommand's container; -1 for top-level commands.",

@@ -1,0 +1,39 @@
+// The command and category names that rules may contain. The set is fixed, so that a definition is valid in every
+// process, whichever servers it can reach.
+import { ACL_CATEGORY_NAMES, COMMAND_NAMES } from '@undermoon/commands';
+
+const IDS: ReadonlyMap<string, number> = new Map(COMMAND_NAMES.map((name, id) => [name, id]));
+
+/** Commands of Redis 8.8 and Valkey 9.1 that the command table does not have. */
+const NEWER_COMMANDS: ReadonlySet<string> = new Set(
+  [
+    'arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop',
+    'arring arscan arseek arset clusterscan commandlog delex delifeq digest hexpire hexpireat hexpiretime hgetdel',
+    'hgetex hotkeys hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl increx msetex trimslots vadd vcard',
+    'vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim xackdel xcfgset xdelex',
+    'xidmprecord xnack',
+  ].flatMap((line) => line.split(' ')),
+);
+
+/** Categories that Redis 8 and its modules add. */
+const NEWER_CATEGORIES: ReadonlySet<string> = new Set(
+  'array bloom cms cuckoo json search tdigest timeseries topk'.split(' '),
+);
+
+/** By convention, the name of a module command has a dot. */
+const MODULE_COMMAND = /^[\w-]+\.[\w.-]+$/;
+
+/** Returns the id of a lower-case `command` or `container|subcommand`, or -1 if the command table lacks it. */
+export function findCommandId(name: string): number {
+  return IDS.get(name) ?? -1;
+}
+
+/** Checks whether a lower-case name can belong to a command that only the servers know. */
+export function isDiscoverableCommand(name: string): boolean {
+  return NEWER_COMMANDS.has(name) || MODULE_COMMAND.test(name);
+}
+
+/** Checks whether a lower-case name, without the '@', is a category. */
+export function isCategory(name: string): boolean {
+  return ACL_CATEGORY_NAMES.includes(name) || NEWER_CATEGORIES.has(name);
+}
