@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { type DeniedAttempt, DeniedLogins, mergeDenied } from './denied-logins.ts';
 
 const attempt = (username: string, more: Partial<DeniedAttempt> = {}): DeniedAttempt => ({
+  reason: 'auth',
   context: 'toplevel',
   object: 'AUTH',
   username: Buffer.from(username),

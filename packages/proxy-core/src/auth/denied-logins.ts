@@ -1,13 +1,15 @@
 import { Buffer } from 'node:buffer';
 
 /**
- * An ACL LOG entry: one failed login, or a group of similar ones. It is cloned between threads, so it must be plain
+ * An ACL LOG entry: one failed login or denied command, or a group of similar ones. It is cloned between threads, so it must be plain
  * data without views of larger buffers.
  */
 export interface DeniedLogin {
   readonly id: number;
   readonly count: number;
-  readonly context: 'toplevel' | 'multi';
+  readonly reason: 'auth' | 'command' | 'key' | 'channel';
+  readonly context: 'toplevel' | 'multi' | 'lua';
+  /** The command, key or channel, decoded as latin1. */
   readonly object: string;
   readonly username: Uint8Array;
   /** The CLIENT LIST line of the client that failed most recently. */
@@ -17,14 +19,17 @@ export interface DeniedLogin {
   readonly updatedMs: number;
 }
 
-export type DeniedAttempt = Pick<DeniedLogin, 'context' | 'object' | 'username' | 'client'>;
+export type DeniedAttempt = Pick<
+  DeniedLogin,
+  'reason' | 'context' | 'object' | 'username' | 'client'
+>;
 
 /** As in Redis, similar failures within this window share one entry. */
 const GROUPING_WINDOW_MS = 60_000;
 const GROUPING_SCAN_MAX = 10;
 const USERNAME_BYTES_MAX = 1024;
 
-/** The failed logins of one event loop, newest first. When the log is full, the oldest entries are dropped. */
+/** The ACL LOG of one event loop, newest first. When the log is full, the oldest entries are dropped. */
 export class DeniedLogins {
   #entriesMax: number;
   #entries: DeniedLogin[] = [];
@@ -90,6 +95,7 @@ export function mergeDenied(lists: readonly (readonly DeniedLogin[])[]): readonl
 function isSimilar(a: DeniedLogin, b: DeniedLogin): boolean {
   return (
     Math.abs(a.updatedMs - b.updatedMs) <= GROUPING_WINDOW_MS &&
+    a.reason === b.reason &&
     a.context === b.context &&
     a.object === b.object &&
     Buffer.compare(a.username, b.username) === 0

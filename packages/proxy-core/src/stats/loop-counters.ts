@@ -42,7 +42,12 @@ export const REQUEST_PAUSES = 16;
  */
 export const SOLO_WRITES = 17;
 
-const COUNTER_COUNT = 18;
+/** Commands that an ACL user may not run, by what was denied. */
+export const COMMANDS_DENIED = 18;
+export const KEYS_DENIED = 19;
+export const CHANNELS_DENIED = 20;
+
+const COUNTER_COUNT = 21;
 
 /** The counters of a proxy. Each event loop writes only to its own array. */
 export class LoopCounters {

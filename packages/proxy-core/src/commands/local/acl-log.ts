@@ -1,15 +1,28 @@
-import { parseRedisInteger } from '@undermoon/commands';
+import { type AclDenial, formatDenial } from '@undermoon/acl';
+import { type CommandFrame, parseRedisInteger } from '@undermoon/commands';
 import { renderClient } from '../../session/client-line.ts';
-import type { DeniedLogin } from '../../auth/denied-logins.ts';
+import type { DeniedAttempt, DeniedLogin } from '../../auth/denied-logins.ts';
 import { errorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
 import { queryLoops } from '../../request/query-loops.ts';
 import { getClientInfo } from './client-directory.ts';
-import { LOGINS_DENIED } from '../../stats/loop-counters.ts';
+import {
+  CHANNELS_DENIED,
+  COMMANDS_DENIED,
+  KEYS_DENIED,
+  LOGINS_DENIED,
+} from '../../stats/loop-counters.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const DEFAULT_COUNT = 10;
 const COMMAND_BYTES_MAX = 16;
+const OBJECT_BYTES_MAX = 1024;
+const COUNTERS = {
+  auth: LOGINS_DENIED,
+  command: COMMANDS_DENIED,
+  key: KEYS_DENIED,
+  channel: CHANNELS_DENIED,
+};
 const NOT_AN_INTEGER = errorReply('ERR value is not an integer or out of range');
 
 /** Handles ACL LOG [count | RESET] across all event loops. The caller has checked the arity. */
@@ -33,16 +46,42 @@ export function recordDeniedLogin(
   command: Buffer | undefined,
   username: Buffer,
 ): void {
+  record(client, { reason: 'auth', object: quotedBytes(command, COMMAND_BYTES_MAX), username });
+}
+
+/**
+ * Records in ACL LOG and INFO that the client's user may not run the command in `frame`. The context is `multi` while
+ * the session has a transaction.
+ * @returns The error reply.
+ */
+export function recordDenial(
+  client: LocalClient,
+  denial: AclDenial,
+  bytes: Buffer,
+  frame: CommandFrame,
+): Buffer {
+  const { reason, command, index } = denial;
+  if (reason !== 'sort-by' && reason !== 'sort-get') {
+    const start = frame.argStart[index] ?? 0;
+    const end = Math.min(frame.argEnd[index] ?? 0, start + OBJECT_BYTES_MAX);
+    const object = index === 0 ? command : bytes.toString('latin1', start, end);
+    record(client, { reason, object, username: Buffer.from(client.session.principal.user ?? '') });
+  }
+  return errorReply(formatDenial(denial));
+}
+
+function record(client: LocalClient, attempt: Omit<DeniedAttempt, 'context' | 'client'>): void {
   const { context, session } = client;
-  const object = quotedBytes(command, COMMAND_BYTES_MAX);
-  context.counters[LOGINS_DENIED] = (context.counters[LOGINS_DENIED] ?? 0) + 1;
-  const attempt = {
-    context: session.transaction === null ? ('toplevel' as const) : ('multi' as const),
-    object,
-    username,
-    client: renderClient(getClientInfo(client.underlying)),
-  };
-  context.deniedLogins.record(attempt, context.clock.now());
+  const counter = COUNTERS[attempt.reason];
+  context.counters[counter] = (context.counters[counter] ?? 0) + 1;
+  context.deniedLogins.record(
+    {
+      ...attempt,
+      context: session.transaction === null ? 'toplevel' : 'multi',
+      client: renderClient(getClientInfo(client.underlying)),
+    },
+    context.clock.now(),
+  );
 }
 
 function encodeLogReply(client: LocalClient, entries: readonly DeniedLogin[]): Buffer {
@@ -51,8 +90,9 @@ function encodeLogReply(client: LocalClient, entries: readonly DeniedLogin[]): B
     writer.array(entries.length);
     for (const entry of entries) {
       writer.map(10).bulk('count').integer(entry.count);
-      writer.bulk('reason').bulk('auth').bulk('context').bulk(entry.context);
-      writer.bulk('object').bulk(entry.object).bulk('username').bulk(entry.username);
+      writer.bulk('reason').bulk(entry.reason).bulk('context').bulk(entry.context);
+      writer.bulk('object').bulk(Buffer.from(entry.object, 'latin1'));
+      writer.bulk('username').bulk(entry.username);
       writer.bulk('age-seconds').double(Math.max(0, Math.floor(nowMs - entry.updatedMs)) / 1000);
       writer.bulk('client-info').bulk(entry.client).bulk('entry-id').integer(entry.id);
       writer.bulk('timestamp-created').integer(Math.floor(entry.createdMs));
