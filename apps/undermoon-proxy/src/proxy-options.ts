@@ -1,10 +1,11 @@
 import { PROXY_OPTIONS, type ProxyServerOptions } from '@undermoon/proxy-core';
-import type { SettingValues } from '@undermoon/settings';
+import { SettingsError, type SettingValues } from '@undermoon/settings';
 
 import type { PROXY_SETTINGS } from './settings.ts';
 
 /** Converts the command's settings to options for `createProxyServer`. */
 export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions {
+  checkControlPassword(values);
   const valuesByName = new Map(Object.entries(values));
   const options = Object.entries(PROXY_OPTIONS).map(
     ([name, { option }]) => [option, valuesByName.get(name)] as const,
@@ -20,4 +21,15 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
     sockets: 'raw-handle',
     pausesWhenBusy: values.backend_batch_strategy !== 'disabled',
   };
+}
+
+/** An embedded proxy can get its metadata from its host program, but this command needs a coordinator to log in. */
+function checkControlPassword(values: SettingValues<typeof PROXY_SETTINGS>): void {
+  const hasPassword = (values.password ?? values.password_file) !== null;
+  const hasControlPassword = (values.control_password ?? values.control_password_file) !== null;
+  if (!hasPassword || hasControlPassword || values.allow_unauthenticated_control) return;
+  throw new SettingsError({
+    code: 'INVALID_VALUE',
+    text: 'password requires control_password, with which coordinators and other proxies log in. Set UNDERMOON_CONTROL_PASSWORD on all proxies, coordinators and brokers, or set allow_unauthenticated_control while undermoon 0.6 peers remain.',
+  });
 }

@@ -17,10 +17,18 @@ export class LoginThrottle {
   readonly #maxDelayMs: number;
   /** When each address will have no failures left, in order of the last failure. */
   readonly #clearAt = new Map<string, number>();
+  #allClearAt = 0;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, maxDelayMs = 1000) {
     this.#clock = clock;
     this.#maxDelayMs = maxDelayMs;
+  }
+
+  /** True if no login has failed in the last minute. It then costs one comparison. */
+  get isEmpty(): boolean {
+    if (this.#clearAt.size > 0 && this.#clock.monotonicMs() >= this.#allClearAt)
+      this.#clearAt.clear();
+    return this.#clearAt.size === 0;
   }
 
   /** Returns the current delay in milliseconds. `host` is the client's IP address, without a port. */
@@ -35,7 +43,8 @@ export class LoginThrottle {
     const now = this.#clock.monotonicMs();
     const clearAt = Math.max(now, this.#clearAt.get(host) ?? now) + FORGET_INTERVAL_MS;
     this.#clearAt.delete(host);
-    this.#clearAt.set(host, Math.min(clearAt, now + FAILURES_MAX * FORGET_INTERVAL_MS));
+    this.#allClearAt = now + FAILURES_MAX * FORGET_INTERVAL_MS;
+    this.#clearAt.set(host, Math.min(clearAt, this.#allClearAt));
     if (this.#clearAt.size > ADDRESSES_MAX) {
       const [oldest = ''] = this.#clearAt.keys();
       this.#clearAt.delete(oldest);

@@ -1,3 +1,4 @@
+import type { Secret } from '@undermoon/runtime/node';
 import type { ClientPasswords } from './passwords.ts';
 import { secretEquals } from './secret.ts';
 
@@ -25,7 +26,7 @@ export interface Principal {
 /** The options that decide who can authenticate. */
 export interface AuthOptions {
   readonly passwords: ClientPasswords;
-  readonly controlPassword: string | null;
+  readonly secrets: { readonly control: Secret | null };
   readonly allowUnauthenticatedControl: boolean;
 }
 
@@ -75,16 +76,15 @@ export function authenticate(
   }
   const principal = SYSTEM_USERS.find((candidate) => candidate.user === user);
   if (principal === undefined) return null;
-  if (options.controlPassword !== null) {
-    return secretEquals(password, options.controlPassword) ? principal : null;
-  }
+  const { control } = options.secrets;
+  if (control !== null) return control.matches(password) ? principal : null;
   if (hasPermissions(current, DATA) || isClientPassword(options, password)) return principal;
   // Accepted without effect, so that coordinators can get a control password before the proxies do.
   return options.allowUnauthenticatedControl ? current : null;
 }
 
-function getDefaultPrincipal({ controlPassword }: AuthOptions): Principal {
-  return controlPassword === null ? ADMIN_CLIENT : CLIENT;
+function getDefaultPrincipal({ secrets }: AuthOptions): Principal {
+  return secrets.control === null ? ADMIN_CLIENT : CLIENT;
 }
 
 /** As in Redis, a user without passwords accepts any. All are compared, so that timing does not reveal which matched. */

@@ -9,7 +9,7 @@ interface Login {
 
 /** Returns the logins for a connection that carries admin commands. */
 export function getControlLogins(options: AuthOptions): readonly Login[] {
-  const { controlPassword: password } = options;
+  const password = options.secrets.control?.current ?? null;
   return password === null ? getClientLogins(options) : [{ username: CONTROL_USER, password }];
 }
 
@@ -20,7 +20,8 @@ export function getControlLogins(options: AuthOptions): readonly Login[] {
 export function getPeerLogins(
   options: AuthOptions & { readonly standaloneAddress: string | null },
 ): readonly Login[] {
-  const { controlPassword, standaloneAddress } = options;
+  const { secrets, standaloneAddress } = options;
+  const controlPassword = secrets.control?.current ?? null;
   const logins = getClientLogins(options);
   // Without a control password, only the standalone port's internal keys need more permissions than the default
   // user has.

@@ -8,6 +8,7 @@ import {
   CLIENT_READS,
   CLIENTS_ACTIVE,
   CLIENTS_OVER_INPUT,
+  CLIENTS_OVER_OUTPUT,
   NET_INPUT_BYTES,
 } from '../stats/loop-counters.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
@@ -16,6 +17,7 @@ import type { TransportHandler } from '../sockets/transport.ts';
 
 /** Redis' limit on the number of arguments before authentication. */
 const MAX_UNAUTHENTICATED_ARGS = 10;
+const MAX_UNAUTHENTICATED_OUTPUT_BYTES = 65_536;
 /** A client with more unprocessed input than this is not moved to another event loop. */
 const MAX_HANDOVER_INPUT_BYTES = 65_536;
 
@@ -193,6 +195,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     }
     if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
     this.context.loop.output.flush();
+    if (this.session.slowPath !== 0) this.#limitUnauthenticatedOutput();
     if (!this.isReading || this.isBackendFull) this.updateReading();
     const { balancer } = this.context;
     if (balancer !== null && this.pendingReplies >= PIPELINED_REPLIES && !this.#hasPipelined) {
@@ -261,6 +264,14 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (error === null && queryBuffer.length <= queryBufferBytesMax) return;
     this.context.counters[CLIENTS_OVER_INPUT]!++;
     failProtocol(this, `Protocol error: ${error ?? 'command exceeds the query buffer limit'}`);
+  }
+
+  /** Without this, anyone could pin `output_bytes_max` per connection by never reading the error replies. */
+  #limitUnauthenticatedOutput(): void {
+    if (this.session.principal.permissions !== 0) return;
+    if (this.outputBytes <= MAX_UNAUTHENTICATED_OUTPUT_BYTES) return;
+    this.context.counters[CLIENTS_OVER_OUTPUT]!++;
+    this.destroy();
   }
 
   #runBuffered(queryBuffer: QueryBuffer): void {

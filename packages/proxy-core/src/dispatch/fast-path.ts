@@ -26,6 +26,7 @@ import { hasDatabases, rewriteForDatabase } from './databases.ts';
 import { authorize } from './gate.ts';
 import { handleSlowPath, deny } from './slow-path.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
+import { delayLogin } from '../request/login-delay.ts';
 import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
 import { canForwardScript } from '../commands/scripts/script-calls.ts';
 
@@ -159,6 +160,7 @@ function getHeadEnd({ argEnd }: RequestScanner): number {
 function dispatchSlow(client: Client, scanner: RequestScanner, span: Span): boolean {
   if (scanner.isInline) return dispatchInline(client, span);
   if (scanner.argc === 0) return true;
+  if (delayLogin(client, scanner, span.bytes)) return false;
   const { counters } = client.context;
   counters[COMMANDS_PROCESSED]!++;
   const denial = authorize(client, scanner, span.bytes);

@@ -16,7 +16,7 @@ export function ownSlots(
 ): string | null {
   if (isStandalone && target >= table.peerStart) return null;
   const own = findOwnSlots(table, target);
-  const isUnprotected = options.databases === 1 && options.controlPassword === null;
+  const isUnprotected = options.databases === 1 && options.secrets.control === null;
   return isUnprotected && own === ALL_SLOTS ? null : own;
 }
 

@@ -7,6 +7,7 @@ import type { ClientPasswords } from '../auth/passwords.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
 import { ProxyError } from '../errors.ts';
 import { parseDatabaseList, type DatabaseOptions, isDatabase } from '../protocol/key-namespace.ts';
+import { checkProtectedMode, loadSecrets, type ProxySecrets } from './credentials.ts';
 import { PROXY_OPTIONS } from './option-table.ts';
 import type { SocketKind } from '../sockets/transport.ts';
 
@@ -95,6 +96,8 @@ export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'>
     readonly backendConnNumLarge: number;
     /** Initialized from `password` and updated by ACL SETUSER. */
     readonly passwords: ClientPasswords;
+    /** Use these instead of the password options, which do not reflect the files. */
+    readonly secrets: ProxySecrets;
     readonly slowLog: SlowLogSettings;
     readonly limits: RespLimits;
   };
@@ -111,9 +114,9 @@ export function resolveOptions(input: ProxyServerOptions): ProxyOptions {
     throw invalid('announceReplicaAddress', 'requires replicaAddress');
   }
   checkDatabases(table);
-  if (table.allowUnauthenticatedControl && table.controlPassword !== null) {
-    throw invalid('allowUnauthenticatedControl', 'cannot be combined with a control password');
-  }
+  const logger = input.logger ?? silentLogger;
+  const secrets = loadSecrets(table, logger);
+  checkProtectedMode(table, secrets);
   // The soft limit is only checked for clients that are paused.
   if (outputSoftBytes !== 0) checkInteger('outputSoftBytes', outputSoftBytes, outputPauseBytes);
   const slowLog = { slowerThanUs: 50_000, entriesMax: 1024, sampleRate: 1000, ...input.slowLog };
@@ -136,11 +139,12 @@ export function resolveOptions(input: ProxyServerOptions): ProxyOptions {
     loopHoldTimeoutMs,
     replicationCheckIntervalMs,
     pausesWhenBusy: input.pausesWhenBusy ?? false,
-    passwords: { all: table.password === null ? null : [table.password] },
+    passwords: { all: secrets.client?.all ?? null },
+    secrets,
     slowLog,
     limits: { ...DEFAULT_RESP_LIMITS, ...input.limits },
     sockets: input.sockets ?? (table.threads > 1 ? 'raw-handle' : 'shared-buffer'),
-    logger: input.logger ?? silentLogger,
+    logger,
     clock: input.clock ?? systemClock,
     onShutdown: input.onShutdown ?? null,
     onFailure: input.onFailure ?? null,

@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { KeyPositions } from '@undermoon/commands';
 import type { RequestScanner, RespValue } from '@undermoon/resp';
-import type { Clock, Logger } from '@undermoon/runtime';
+import type { Clock, Logger, LoginThrottle } from '@undermoon/runtime';
 import type { DeniedLogins } from '../auth/denied-logins.ts';
 import type { Fields } from '../stats/info.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
@@ -136,6 +136,7 @@ export interface ProxyContext extends Routes {
   /** Number of running scans for the keys of a slot. */
   readonly slotScans: { count: number };
   readonly monitor: Monitoring;
+  readonly loginThrottle: LoginThrottle;
   readonly slowLog: SlowLog;
   readonly deniedLogins: DeniedLogins;
   readonly replyTimeout: ReplyTimeout;

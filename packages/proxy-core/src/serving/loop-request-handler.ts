@@ -142,6 +142,7 @@ function handleSync(
 
 function applySettings(context: ProxyContext, clients: LoopClients, settings: LiveSettings): void {
   const { counters, deniedLogins, loop, replyTimeout, slowLog } = context;
+  clients.clientsMax = settings.clientsMax;
   clients.sessionTimeoutMs = settings.sessionTimeoutMs;
   replyTimeout.ms = settings.backendTimeoutMs;
   loop.latency.thresholdMs = settings.latencyMonitorThresholdMs;

@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { KeyPositions } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
-import type { Logger } from '@undermoon/runtime';
+import { type Logger, LoginThrottle } from '@undermoon/runtime';
 import type { PortKind } from '../routing/connection-label.ts';
 import { DeniedLogins } from '../auth/denied-logins.ts';
 import { getInitialPrincipal } from '../auth/principal.ts';
@@ -95,6 +95,7 @@ export class ServingLoop {
     const { outputSoftBytes, outputSoftMs } = options;
     this.#clients = new LoopClients({
       sessionTimeoutMs: options.sessionTimeoutMs,
+      clientsMax: options.clientsMax,
       outputSoftBytes,
       outputSoftMs,
       onSlow: (client) => this.#closeSlow(client),
@@ -359,6 +360,20 @@ export class ServingLoop {
     this.#contexts.standalone.redirects.wake();
     this.#clients.tick(loop.nowMs);
     closeIdle(this.#clients.all(), loop.runningMs, this.#clients.sessionTimeoutMs);
+    const crowdedCount = (CROWDED_RATIO * this.#clients.clientsMax) / this.#options.threads;
+    if (this.#clients.count >= crowdedCount) closeUnauthenticated(this.#clients.all(), loop.nowMs);
+  }
+}
+
+/** Above this share of `clientsMax`, a connection that has not logged in within the grace period is closed. */
+const CROWDED_RATIO = 0.9;
+const LOGIN_GRACE_MS = 2000;
+
+/** Frees connections for clients with credentials, and above all for the control plane. */
+function closeUnauthenticated(clients: Iterable<Client>, nowMs: number): void {
+  for (const client of clients) {
+    const { principal, createdMs } = client.session;
+    if (principal.permissions === 0 && nowMs - createdMs > LOGIN_GRACE_MS) client.destroy();
   }
 }
 
@@ -402,13 +417,14 @@ function createInitialContext(
         missingMs: options.scriptLookupMs,
       },
       // Static analysis of Lua is not a security boundary, so it is trusted only if clients are administrators.
-      options.controlPassword !== null,
+      options.secrets.control !== null,
     ),
     scriptLookup: new ScriptLookup(),
     functions: new FunctionLookup(),
     redirects: new Redirects(),
     slowLog: new SlowLog(options.slowLog, numbers),
     deniedLogins: new DeniedLogins(options.aclLogEntriesMax, numbers),
+    loginThrottle: new LoginThrottle(options.clock, options.loginDelayMs),
     secondScanner: new RequestScanner(options.limits),
     monitor: new CommandMonitor(parts.loop),
     keys: new KeyPositions(),
@@ -452,8 +468,15 @@ function createPeerEndpoint(options: ProxyOptions): BackendEndpoint {
 
 /** Returns the credentials for the Redis servers, or `null` if they need none. */
 export function getBackendCredentials(options: ProxyOptions): BackendCredentials | null {
-  const { backendPassword, backendUsername } = options;
-  return backendPassword === null ? null : { username: backendUsername, password: backendPassword };
+  const { backend } = options.secrets;
+  if (backend === null) return null;
+  return {
+    username: options.backendUsername,
+    // Each login uses the current content of the password file.
+    get password() {
+      return backend.current;
+    },
+  };
 }
 
 /** Returns one event loop's equal share of a limit, at least 1. */

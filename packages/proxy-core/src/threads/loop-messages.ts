@@ -10,7 +10,10 @@ import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-s
 import type { SharedTable } from '../routing/shared-table.ts';
 
 /** The proxy options that can be sent to a worker thread. Functions and objects with methods cannot be cloned. */
-export type LoopOptions = Omit<ProxyOptions, 'logger' | 'clock' | 'onShutdown' | 'onFailure'>;
+export type LoopOptions = Omit<
+  ProxyOptions,
+  'secrets' | 'logger' | 'clock' | 'onShutdown' | 'onFailure'
+>;
 
 /** The `workerData` of an event loop thread. */
 export interface LoopBoot {

@@ -23,6 +23,7 @@ import { ServingLoop } from '../serving/serving-loop.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 import { echoProbe } from './handle-passing-check.ts';
 import { warmUp, warmUpSwap } from '../serving/warm-up.ts';
+import { loadSecrets } from '../options/credentials.ts';
 import { fromSharedTable } from '../routing/shared-table.ts';
 
 const STATS_INTERVAL_MS = 100;
@@ -30,10 +31,12 @@ const STATS_INTERVAL_MS = 100;
 /** Runs one event loop of the proxy in this worker thread until the thread is terminated. */
 export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<void> {
   const report = (message: MessageFromWorker): void => port.postMessage(message);
+  const logger = createForwardingLogger(report);
   const options = {
     ...boot.options,
     clock: systemClock,
-    logger: createForwardingLogger(report),
+    logger,
+    secrets: loadSecrets(boot.options, logger),
     onShutdown: null,
     onFailure: null,
   };

@@ -67,6 +67,7 @@ export async function terminateThreads(threads: readonly LoopThread[]): Promise<
 
 function toLoopOptions(options: ProxyOptions): LoopOptions {
   const {
+    secrets: _secrets,
     logger: _logger,
     clock: _clock,
     onShutdown: _shutdown,

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { type Logger, silentLogger } from '../logger.ts';
+import { invalidOption } from './invalid-option.ts';
 import { ReloadingFiles } from './reloading-files.ts';
 
 /** A password or token, or the path of a file that contains one per line. */
@@ -40,7 +41,7 @@ export class Secret {
 
 function parseLines(file: string, text: string): readonly string[] {
   const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '');
-  if (lines.length === 0) throw new Error(`${file} is empty; expected one secret per line`);
+  if (lines.length === 0) throw invalidOption(`${file} is empty; expected one secret per line`);
   return lines;
 }
 

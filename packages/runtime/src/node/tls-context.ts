@@ -4,6 +4,7 @@ import { isIP, type Socket } from 'node:net';
 import tls from 'node:tls';
 import { type Logger, silentLogger } from '../logger.ts';
 import type { TlsMode, TlsOptions } from '../tls-options.ts';
+import { invalidOption } from './invalid-option.ts';
 import { ReloadingFiles } from './reloading-files.ts';
 
 /** The first byte of a TLS connection. No RESP or HTTP request starts with it. */
@@ -69,7 +70,7 @@ export class TlsContext {
   /** Throws if `mode` accepts TLS but there is no certificate. A server calls this before it listens. */
   checkCanAccept(): void {
     if (this.mode === 'disabled' || this.#options.certFile !== undefined) return;
-    throw new Error(
+    throw invalidOption(
       'tls_cert_file and tls_key_file are required to accept TLS connections; set them, or set tls_mode to "disabled"',
     );
   }
@@ -179,16 +180,16 @@ function validateOptions({
   authClients = 'no',
 }: TlsOptions): void {
   if (mode !== undefined && !MODES.includes(mode)) {
-    throw new Error(`tls_mode must be one of ${MODES.join(', ')}`);
+    throw invalidOption(`tls_mode must be one of ${MODES.join(', ')}`);
   }
   if (!['no', 'optional', 'yes'].includes(authClients)) {
-    throw new Error('tls_auth_clients must be one of no, optional, yes');
+    throw invalidOption('tls_auth_clients must be one of no, optional, yes');
   }
   if ((certFile === undefined) !== (keyFile === undefined)) {
-    throw new Error('tls_cert_file and tls_key_file must be set together');
+    throw invalidOption('tls_cert_file and tls_key_file must be set together');
   }
   if (authClients !== 'no' && caFile === undefined) {
-    throw new Error(
+    throw invalidOption(
       'tls_auth_clients requires tls_ca_file, or any public certificate would be accepted',
     );
   }
@@ -199,14 +200,14 @@ function createSecureContext(options: tls.SecureContextOptions): tls.SecureConte
     return tls.createSecureContext(options);
   } catch (cause) {
     const text = `tls_key_file must contain the unencrypted PEM key of tls_cert_file (${String(cause)})`;
-    throw new Error(text, { cause });
+    throw invalidOption(text, cause);
   }
 }
 
 function listExpiries(setting: string, text: string | undefined): readonly number[] {
   if (text === undefined) return [];
   const certificates = text.match(PEM_CERTIFICATE);
-  if (certificates === null) throw new Error(`${setting} contains no PEM certificate`);
+  if (certificates === null) throw invalidOption(`${setting} contains no PEM certificate`);
   return certificates.map((pem) => Date.parse(new X509Certificate(pem).validTo));
 }
 

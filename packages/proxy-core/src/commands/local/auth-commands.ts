@@ -12,6 +12,7 @@ import { authenticate, DEFAULT_USER } from '../../auth/principal.ts';
 import { recordDeniedLogin } from './acl-log.ts';
 import { BAD_CLIENT_NAME, isPrintableToken } from './client-command.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
+import { recordFailedLogin, takeLoginTurn } from '../../request/login-delay.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
@@ -76,7 +77,10 @@ function logIn(
 ): boolean {
   const { context, session } = client;
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
-  const principal = authenticate(context.options, session.principal, user, credentials.password);
+  const principal = takeLoginTurn(client)
+    ? authenticate(context.options, session.principal, user, credentials.password)
+    : null;
+  if (principal === null) recordFailedLogin(client);
   if (principal === null) recordDeniedLogin(client, command, credentials.user);
   else session.logIn(principal);
   return principal !== null;

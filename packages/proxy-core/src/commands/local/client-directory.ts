@@ -19,6 +19,7 @@ interface ClientPause {
 
 /** Limits after which idle or slow clients are disconnected. */
 export interface ClientLimits {
+  readonly clientsMax: number;
   /** The idle timeout. 0 disables it. */
   readonly sessionTimeoutMs: number;
   readonly outputSoftBytes: number;
@@ -40,11 +41,13 @@ export class LoopClients implements ClientDirectory {
   readonly #slow = new Map<OutputReader, number>();
   readonly #paused = new Set<PausedClient>();
   readonly #limits: ClientLimits;
+  clientsMax: number;
   sessionTimeoutMs: number;
   #nowMs = 0;
 
   constructor(limits: ClientLimits) {
     this.#limits = limits;
+    this.clientsMax = limits.clientsMax;
     this.sessionTimeoutMs = limits.sessionTimeoutMs;
   }
 

@@ -95,7 +95,7 @@ export class FunctionLookup implements FunctionFinder {
     }
     // FCALL runs whatever code has the name by then, and a client can replace a library after it was analyzed. If clients
     // are not administrators, every function therefore runs as a guarded script.
-    const guardsAll = options.controlPassword !== null;
+    const guardsAll = options.secrets.control !== null;
     const isSame = before !== undefined && before.text === text;
     const { functions, digests } = isSame
       ? before

@@ -1,0 +1,72 @@
+import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
+import type { Logger } from '@undermoon/runtime';
+import { isLoopbackHost, Secret } from '@undermoon/runtime/node';
+import { ProxyError } from '../errors.ts';
+
+type SecretName = 'password' | 'controlPassword' | 'backendPassword';
+type SecretOptions = Readonly<Record<SecretName | `${SecretName}File`, string | null>>;
+
+/** The configured passwords. Each event loop has its own instances, which follow the files independently. */
+export interface ProxySecrets {
+  readonly client: Secret | null;
+  readonly control: Secret | null;
+  readonly backend: Secret | null;
+}
+
+interface ProtectedModeOptions {
+  readonly address: NodeAddress | null;
+  readonly standaloneAddress: NodeAddress | null;
+  readonly replicaAddress: NodeAddress | null;
+  readonly protectedMode: boolean;
+  readonly allowUnauthenticatedControl: boolean;
+}
+
+/** @throws if a password is given twice, or its file is unreadable or empty. */
+export function loadSecrets(options: SecretOptions, logger: Logger): ProxySecrets {
+  const load = (name: SecretName): Secret | null => {
+    const value = options[name];
+    const file = options[`${name}File`];
+    if (file === null) return value === null ? null : new Secret(value);
+    if (value === null) return new Secret({ file }, logger);
+    throw new ProxyError('INVALID_OPTION', `${name}: cannot be combined with ${name}File`);
+  };
+  return {
+    client: load('password'),
+    control: load('controlPassword'),
+    backend: load('backendPassword'),
+  };
+}
+
+/**
+ * Like Redis' protected mode, but it fails at startup, when an administrator is watching.
+ * @throws ProxyError INVALID_OPTION if other machines could use the proxy without credentials.
+ */
+export function checkProtectedMode(options: ProtectedModeOptions, secrets: ProxySecrets): void {
+  const { client, control } = secrets;
+  if (options.allowUnauthenticatedControl && control !== null) {
+    const text = 'allowUnauthenticatedControl: cannot be combined with a control password';
+    throw new ProxyError('INVALID_OPTION', text);
+  }
+  if (control !== null && client?.all.some((password) => control.matches(password)) === true) {
+    const text = 'control_password must differ from password, or every client is an administrator';
+    throw new ProxyError('INVALID_OPTION', text);
+  }
+  const exposed = [options.address, options.standaloneAddress, options.replicaAddress].find(
+    (address) => address !== null && !isLoopbackHost(getAddressHost(address)),
+  );
+  if (exposed === undefined) return;
+  const fixes: string[] = [];
+  if (control === null && !options.allowUnauthenticatedControl) {
+    fixes.push(
+      'Set control_password (UNDERMOON_CONTROL_PASSWORD), the same as on the coordinators and brokers.',
+    );
+  }
+  if (options.protectedMode && (client === null || client.matches(''))) {
+    fixes.push(
+      'Set password (UNDERMOON_PASSWORD) for clients, or set protected_mode to false to serve anyone.',
+    );
+  }
+  if (fixes.length === 0) return;
+  const problem = `Refusing to listen on ${exposed} without credentials (protected mode).`;
+  throw new ProxyError('INVALID_OPTION', [problem, ...fixes].join(' '));
+}
