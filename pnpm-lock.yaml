@@ -346,6 +346,13 @@ importers:
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime
+    devDependencies:
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../resp
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../../tools/testkit
 
   packages/admin:
     dependencies:

@@ -9,6 +9,7 @@ import path from 'node:path';
 
 /** Must pass without root and with nothing installed but a Redis server. */
 const SMOKE_TESTS = [
+  'packages/acl/test/user.test.ts',
   'packages/broker-core/test/client.test.ts',
   'packages/broker-core/test/custom-routes.test.ts',
   'packages/broker-core/test/http.test.ts',
@@ -58,6 +59,8 @@ const LONG_TESTS = [
 
 /** Files of the full tier that the long tier runs again with more iterations. See `sizeForTier` in the testkit. */
 const RANDOMIZED_TESTS = [
+  'packages/acl/test/differential.test.ts',
+  'packages/acl/test/fuzz.test.ts',
   'packages/broker-core/test/store-properties.test.ts',
   'packages/migration/test/slot-transfer.test.ts',
   'packages/proxy-core/test/threads/standalone-swap.test.ts',
