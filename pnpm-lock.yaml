@@ -412,6 +412,9 @@ importers:
       '@fastify/swagger-ui':
         specifier: 'catalog:'
         version: 5.2.6
+      '@undermoon/acl':
+        specifier: workspace:*
+        version: link:../acl
       '@undermoon/broker-api':
         specifier: workspace:*
         version: link:../broker-api

@@ -120,3 +120,18 @@ export {
 export type { ClusterMemory, ClusterMemoryPayload } from './payloads/cluster-memory.ts';
 export { resourceCheckSchema, resourceCheckToJson } from './payloads/resource-check.ts';
 export type { HostRisk, ResourceCheck } from './payloads/resource-check.ts';
+export {
+  clusterUserSchema,
+  clusterUserToJson,
+  documentUsersSchema,
+  userRequestSchema,
+  userStatusToJson,
+  userUpdateSchema,
+} from './payloads/users.ts';
+export type {
+  ProxyUserStatus,
+  UserList,
+  UserPayload,
+  UserStatus,
+  UserUpdate,
+} from './payloads/users.ts';

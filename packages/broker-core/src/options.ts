@@ -15,6 +15,7 @@ import { AuditFile } from './persistence/audit-file.ts';
 import { fetchRoles, type FetchRoles } from './proxies/fetch-roles.ts';
 import { fetchMemory, type FetchMemory } from './proxies/fetch-memory.ts';
 import { fetchStatus, type FetchStatus } from './proxies/fetch-status.ts';
+import { fetchUsersInfo, type FetchUsersInfo } from './proxies/fetch-users.ts';
 import { requestCancel, type CancelResult } from './proxies/request-cancel.ts';
 import { fetchProxyEpoch } from './proxies/fetch-epoch.ts';
 import { isShared, type MetaStorage } from './persistence/meta-storage.ts';
@@ -143,6 +144,8 @@ export interface BrokerOptions {
    * and `NODESLOTS` with a one-second timeout.
    */
   readonly fetchRoles?: FetchRoles;
+  /** Fetches the version of a proxy's ACL users. Defaults to `UMCTL INFOUSERS`. */
+  readonly fetchUsersInfo?: FetchUsersInfo;
   /** Requests a migration's source to cancel it. Defaults to `UMCTL CANCELMGR` with a one-second timeout. */
   readonly requestCancel?: RequestCancel;
   /** Fetches the memory usage of a proxy's masters. Defaults to `INFO memory` with a one-second timeout. */
@@ -235,6 +238,8 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
       options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, options.controlPassword ?? null)),
     fetchStatus:
       options.fetchStatus ?? ((proxy) => fetchStatus(proxy, options.controlPassword ?? null)),
+    fetchUsersInfo:
+      options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, options.controlPassword ?? null)),
     fetchRoles:
       options.fetchRoles ?? ((proxy) => fetchRoles(proxy, options.controlPassword ?? null)),
     requestCancel:

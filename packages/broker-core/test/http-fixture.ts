@@ -51,6 +51,7 @@ export async function startBroker(options: BrokerOptions = {}): Promise<RunningB
       return Promise.resolve(status?.servers ?? null);
     },
     fetchRoles: () => Promise.resolve(null),
+    fetchUsersInfo: () => Promise.resolve(null),
     ...options,
   });
   await broker.listen();

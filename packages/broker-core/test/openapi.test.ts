@@ -80,6 +80,15 @@ const EXPAND = {
   replica_run_id: 'run-10-0-0-2-7002',
 };
 
+const USER_REQUEST = {
+  id: 'a-2',
+  cluster_name: 'demo',
+  version: 1,
+  expires_at: 2e9,
+  set: [],
+  remove: [],
+};
+
 // Calls every route successfully at least once, and most of them once with an error.
 const CALLS: readonly Call[] = [
   ['health', 200],
@@ -115,6 +124,20 @@ const CALLS: readonly Call[] = [
   ['syncShards', 400, {}, { requests: [{}] }],
   // From here on, the responses include the record of a shard.
   ['syncShards', 200, {}, { requests: [EXPAND] }],
+  ['setUser', 400, { ...DEMO, user: 'app' }, { rules: ['nonsense'] }],
+  ['setUser', 409, { ...DEMO, user: 'default' }, { rules: ['>secret'] }],
+  // From here on, the responses include users.
+  ['setUser', 200, { ...DEMO, user: 'app' }, { rules: ['on'], max_connections: 5 }],
+  ['relayUserRequest', 200, { address: '10.0.0.1:6001' }, USER_REQUEST],
+  ['relayUserRequest', 404, { address: '10.0.0.9:6001' }, USER_REQUEST],
+  ['users', 200, DEMO],
+  ['user', 200, { ...DEMO, user: 'app' }],
+  ['user', 404, { ...DEMO, user: 'nobody' }],
+  ['userStatus', 200, DEMO],
+  ['metadata', 200],
+  ['cluster', 200, DEMO],
+  ['deleteUser', 200, { ...DEMO, user: 'app' }],
+  ['deleteUser', 404, { ...DEMO, user: 'app' }],
   ['proxyAddresses', 200],
   ['proxy', 200, { address: '10.0.0.1:6001' }],
   ['proxy', 200, { address: '10.0.0.8:6001' }],

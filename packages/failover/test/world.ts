@@ -318,6 +318,8 @@ export class World {
           id: effect.id,
           clusters: broker.syncShards(effect.requests),
         };
+      case 'relay-user-request':
+        return { kind: 'user-request-relayed', address: effect.address, cluster: null, code: null };
       case 'read-failures':
         return { kind: 'failures', addresses: broker.failures() };
       case 'read-documents': {

@@ -7,6 +7,7 @@ import type {
   NodeMeta,
   ProxyMeta,
   SyncRequest,
+  UserRequest,
 } from '@undermoon/cluster-meta';
 import type { BrokerConfig } from '../payloads/broker-config.ts';
 import type { RunningBroker } from '../payloads/brokers.ts';
@@ -20,13 +21,14 @@ import type { ResourceCheck } from '../payloads/resource-check.ts';
 import type { ClusterPlan } from '../payloads/scale.ts';
 import type { WatchChanges, WatchCursor } from '../payloads/watch.ts';
 import type { FailoversPayload } from '../payloads/failovers.ts';
+import type { UserList, UserPayload, UserStatus, UserUpdate } from '../payloads/users.ts';
 import type { ClusterChange } from './cluster-change.ts';
 
 /**
  * Client for the broker's HTTP API. Methods reject with `BrokerClientError`, or with `RangeError` if a parameter
  * cannot be used in a URL path.
  */
-export interface BrokerClient extends BrokerCalls, ClusterCalls, ProxyCalls {
+export interface BrokerClient extends BrokerCalls, ClusterCalls, UserCalls, ProxyCalls {
   readonly brokers: readonly string[];
   /** Takes effect with the next request. Throws a `RangeError` for an entry that is not `host:port`. */
   setBrokers(brokers: readonly string[]): void;
@@ -121,6 +123,28 @@ export interface ClusterCalls {
   cancelMigrations(name: ClusterName): Promise<void>;
   /** Commits a finished migration. Rejects with MIGRATION_TASK_NOT_FOUND if it is already committed. */
   commitMigration(task: MigrationTask): Promise<void>;
+}
+
+/** Requests that manage the ACL users of clusters. All but `userStatus` need the admin role. */
+export interface UserCalls {
+  users(name: ClusterName): Promise<UserList>;
+  /** Rejects with USER_NOT_FOUND, also for a `default` user that has never been set. */
+  user(name: ClusterName, user: string): Promise<UserPayload>;
+  /**
+   * Creates or changes a user. An update that changes nothing keeps the version. Proxies get the change shortly
+   * afterwards; see `userStatus`.
+   *
+   * Rejects with INVALID_USER for a bad name or rule, and with USER_LIMIT_EXCEEDED. The first change to `default`
+   * starts from `on ~* &* +@all` and replaces the proxies' `password`, so it rejects with DEFAULT_PASSWORD_UNKNOWN
+   * unless it has one of the rules `reset`, `resetpass`, `nopass` and `off`.
+   */
+  setUser(name: ClusterName, user: string, update: UserUpdate): Promise<UserPayload>;
+  /** Rejects with USER_NOT_FOUND. Deleting `default` returns it to the proxies' `password` and all permissions. */
+  deleteUser(name: ClusterName, user: string): Promise<{ readonly version: number }>;
+  /** Has the broker query each proxy of the cluster for the version of its users. */
+  userStatus(name: ClusterName): Promise<UserStatus>;
+  /** Relays the request in a proxy's heartbeat. Returns the cluster if this or another change has superseded it. */
+  relayUserRequest(address: NodeAddress, request: UserRequest): Promise<ClusterName | null>;
 }
 
 /** Requests that manage proxies and their failures. */

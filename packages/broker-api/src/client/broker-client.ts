@@ -11,11 +11,19 @@ import { clusterMigrationsSchema } from '../payloads/migration.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { addProxyToJson, proxySchema } from '../payloads/proxy.ts';
 import { watchChangesSchema } from '../payloads/watch.ts';
-import { syncRequestToJson } from '@undermoon/cluster-meta';
+import { syncRequestToJson, userRequestToJson } from '@undermoon/cluster-meta';
 import { failoversSchema } from '../payloads/failovers.ts';
 import { syncResultSchema } from '../payloads/shard-sync.ts';
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
 import { addNodesToJson, clusterPlanSchema, nodesSchema } from '../payloads/scale.ts';
+import {
+  userListSchema,
+  userPayloadSchema,
+  userRequestResultSchema,
+  userStatusSchema,
+  userVersionSchema,
+} from '../payloads/users.ts';
+import { toWire } from '../payloads/wire-names.ts';
 import { BROKER_ROUTES, PAGE_SIZE, routePath, type BrokerRouteName } from '../routes.ts';
 import type {
   BrokerCalls,
@@ -23,6 +31,7 @@ import type {
   ClusterCalls,
   ForceOptions,
   ProxyCalls,
+  UserCalls,
 } from './broker-calls.ts';
 import { BrokerList } from './broker-list.ts';
 import { buildChangeInput } from './cluster-change.ts';
@@ -44,6 +53,7 @@ export function createBrokerClient(options: BrokerClientOptions): BrokerClient {
     close: () => exchange.close(),
     ...brokerCalls(requests),
     ...clusterCalls(requests),
+    ...userCalls(requests),
     ...proxyCalls(requests),
   };
 }
@@ -148,6 +158,22 @@ function clusterCalls(api: Requests): ClusterCalls {
     resumeMigrations: (name) => api.execute('resumeMigrations', { params: { name } }),
     cancelMigrations: (name) => api.execute('cancelMigrations', { params: { name } }),
     commitMigration: (task) => api.execute('commitMigration', { body: migrationTaskToJson(task) }),
+  };
+}
+
+function userCalls(api: Requests): UserCalls {
+  return {
+    users: (name) => api.read('users', userListSchema, { params: { name } }),
+    user: (name, user) => api.read('user', userPayloadSchema, { params: { name, user } }),
+    setUser: (name, user, update) =>
+      api.read('setUser', userPayloadSchema, { params: { name, user }, body: toWire(update) }),
+    deleteUser: (name, user) =>
+      api.read('deleteUser', userVersionSchema, { params: { name, user } }),
+    userStatus: (name) => api.read('userStatus', userStatusSchema, { params: { name } }),
+    relayUserRequest: async (address, request) => {
+      const input = { params: { address }, body: userRequestToJson(request) };
+      return (await api.read('relayUserRequest', userRequestResultSchema, input)).cluster;
+    },
   };
 }
 

@@ -7,6 +7,13 @@ export { fitsInMemory } from '../payloads/cluster-memory.ts';
 export type { MetaStore, StoredProxy } from '../payloads/meta-store.ts';
 export type { ResourceCheck } from '../payloads/resource-check.ts';
 export type { SuspendedReporter, MassFailure, BlockedFailover } from '../payloads/failovers.ts';
+export type {
+  ProxyUserStatus,
+  UserList,
+  UserPayload,
+  UserStatus,
+  UserUpdate,
+} from '../payloads/users.ts';
 export { BrokerClientError } from './errors.ts';
 export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
 export type { BrokerClientOptions } from './options.ts';

@@ -43,6 +43,7 @@ function buildDocument(): JsonShape {
 
 const TAGS = [
   { name: 'clusters', description: 'Clusters and their nodes' },
+  { name: 'users', description: 'ACL users of clusters' },
   { name: 'migrations', description: 'Slot migrations' },
   { name: 'proxies', description: 'Proxy registration and maintenance' },
   { name: 'failures', description: 'Failure reports and failovers' },
@@ -52,6 +53,7 @@ const TAGS = [
 const PARAMETER_SHAPES: Readonly<Record<string, JsonShape>> = {
   name: toJsonSchema(clusterNameSchema),
   address: toJsonSchema(nodeAddressSchema),
+  user: { type: 'string', minLength: 1 },
   reporterId: { type: 'string', minLength: 1, maxLength: 255 },
   nodeNumber: { type: 'integer', minimum: 0 },
   epoch: { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER },

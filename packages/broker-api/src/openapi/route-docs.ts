@@ -22,6 +22,15 @@ import {
 import { watchChangesSchema, watchQuerySchema } from '../payloads/watch.ts';
 import { failoverQuerySchema, failoversSchema } from '../payloads/failovers.ts';
 import { syncRequestsSchema, syncResultSchema } from '../payloads/shard-sync.ts';
+import {
+  userListSchema,
+  userPayloadSchema,
+  userRequestResultSchema,
+  userRequestSchema,
+  userStatusSchema,
+  userUpdateSchema,
+  userVersionSchema,
+} from '../payloads/users.ts';
 import type { BrokerRouteName } from '../routes.ts';
 
 /** Describes the body of a 200 response. */
@@ -35,7 +44,7 @@ export type ResponseDoc =
 
 /** The OpenAPI description of one route. */
 export interface RouteDoc {
-  readonly tag: 'broker' | 'clusters' | 'migrations' | 'proxies' | 'failures';
+  readonly tag: 'broker' | 'clusters' | 'users' | 'migrations' | 'proxies' | 'failures';
   readonly summary: string;
   readonly query?: z.ZodType;
   readonly body?: z.ZodType;
@@ -124,7 +133,7 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     summary: 'Replaces all metadata with a dump.',
     query: restoreQuerySchema,
     body: dumpSchema,
-    codes: ['INVALID_META_VERSION', 'EPOCH_SMALLER_THAN_CURRENT'],
+    codes: ['INVALID_META_VERSION', 'INVALID_USER', 'EPOCH_SMALLER_THAN_CURRENT'],
   },
   clusterNames: {
     tag: 'clusters',
@@ -177,6 +186,48 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     summary: 'Restores one master per proxy in every healthy chunk whose replicas are in sync.',
     query: forceSchema,
     codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC'],
+  },
+  users: {
+    tag: 'users',
+    summary: 'Lists the ACL users of a cluster, with their password hashes.',
+    response: json(userListSchema),
+    codes: ['CLUSTER_NOT_FOUND'],
+  },
+  user: {
+    tag: 'users',
+    summary: 'Returns one ACL user.',
+    response: json(userPayloadSchema),
+    codes: ['CLUSTER_NOT_FOUND', 'USER_NOT_FOUND'],
+  },
+  setUser: {
+    tag: 'users',
+    summary:
+      'Creates or changes an ACL user. The rules apply on top of its current ones, as in ACL SETUSER.',
+    body: userUpdateSchema,
+    response: json(userPayloadSchema),
+    codes: ['CLUSTER_NOT_FOUND', 'INVALID_USER', 'USER_LIMIT_EXCEEDED', 'DEFAULT_PASSWORD_UNKNOWN'],
+  },
+  deleteUser: {
+    tag: 'users',
+    summary:
+      "Deletes an ACL user. Deleting `default` returns it to the proxies' password and all permissions.",
+    response: json(userVersionSchema),
+    codes: [...CLUSTER_CODES, 'INVALID_USER', 'USER_NOT_FOUND'],
+  },
+  userStatus: {
+    tag: 'users',
+    summary:
+      'Queries the proxies of a cluster and reports which of them enforce its current users.',
+    response: json(userStatusSchema),
+    codes: ['CLUSTER_NOT_FOUND'],
+  },
+  relayUserRequest: {
+    tag: 'users',
+    summary:
+      "Applies a proxy's change to the users of its own cluster. An outdated or expired request is ignored.",
+    body: userRequestSchema,
+    response: json(userRequestResultSchema),
+    codes: ['PROXY_NOT_FOUND', 'INVALID_USER', 'USER_LIMIT_EXCEEDED'],
   },
   addNodes: {
     tag: 'clusters',

@@ -1,5 +1,6 @@
 import {
   clusterConfigToJson,
+  documentUsersToJson,
   parseClusterConfigJson,
   parseClusterName,
   parseNodeAddress,
@@ -10,6 +11,7 @@ import {
   type ShardSync,
   type ClusterConfig,
   type ClusterName,
+  type DocumentUsers,
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
@@ -25,6 +27,7 @@ import {
   weightSchema,
   zoneSchema,
 } from './primitives.ts';
+import { documentUsersSchema } from './users.ts';
 import { orNull, toWire, wireObject } from './wire-names.ts';
 import { clusterConfigShape, shardSyncShape } from './wire-shapes.ts';
 
@@ -91,6 +94,8 @@ export interface StoredCluster {
   readonly config: ClusterConfig;
   /** While true, queued migrations are not started. Not in the 0.6.2 dump; written only if true. */
   readonly isPaused: boolean;
+  /** Not in the 0.6.2 dump; written once a user has been set. A broker's own state is never redacted. */
+  readonly users?: DocumentUsers;
 }
 
 /** A registered proxy. */
@@ -206,6 +211,7 @@ const storedClusterSchema: z.ZodType<StoredCluster> = z
     chunks: z.array(chunkSchema).max(SLOT_COUNT),
     config: fromDocumentParser(parseClusterConfigJson, clusterConfigShape),
     migrations_paused: z.boolean().optional(),
+    users: documentUsersSchema.optional(),
   })
   .transform(({ migrations_paused, ...cluster }) => ({
     ...cluster,
@@ -327,6 +333,7 @@ function storedClusterToJson(cluster: StoredCluster): unknown {
     })),
     config: clusterConfigToJson(cluster.config),
     ...(cluster.isPaused ? { migrations_paused: true } : {}),
+    ...(cluster.users === undefined ? {} : { users: documentUsersToJson(cluster.users) }),
   };
 }
 

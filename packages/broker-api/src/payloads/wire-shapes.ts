@@ -86,6 +86,36 @@ export const syncRequestShape: z.ZodType = z
   })
   .meta({ id: 'SyncRequest' });
 
+const userShape = z
+  .object({
+    name: z.string(),
+    rules: z.string().meta({ description: 'As in ACL LIST, with password hashes.' }),
+    max_connections: countSchema,
+    max_commands_per_second: countSchema,
+  })
+  .meta({ id: 'User' });
+
+export const documentUsersShape: z.ZodType = z
+  .union([
+    z.object({ version: countSchema, request_ids: z.array(id), users: z.array(userShape) }),
+    z.literal('redacted'),
+  ])
+  .meta({
+    id: 'UserSet',
+    description: 'Omitted until a user is set. `redacted` for callers without the admin role.',
+  });
+
+export const userRequestShape: z.ZodType = z
+  .object({
+    id,
+    cluster_name: clusterNameSchema,
+    version: countSchema,
+    expires_at: countSchema.meta({ description: 'Unix seconds.' }),
+    set: z.array(userShape),
+    remove: z.array(z.string()),
+  })
+  .meta({ id: 'UserRequest' });
+
 export const nodeShape: z.ZodType = z
   .object({
     address: nodeAddressSchema,
@@ -119,6 +149,7 @@ export const clusterShape: z.ZodType = z
       .optional()
       .meta({ description: 'As registered, in chunk order. Omitted if empty.' }),
     config: clusterConfigShape,
+    users: documentUsersShape.optional(),
   })
   .meta({ id: 'Cluster' });
 
@@ -136,6 +167,7 @@ export const proxyShape: z.ZodType = z
       description: 'All replicas of the cluster. Present if the proxy has a `replica_address`.',
     }),
     cluster_config: z.nullable(clusterConfigShape),
+    users: documentUsersShape.optional(),
   })
   .meta({ id: 'Proxy' });
 

@@ -34,8 +34,15 @@ import {
   listProxiesToCheckForFailover,
   listBlockedFailovers,
 } from '../core/operations/failover-ops.ts';
+import { getUsers } from '../core/operations/user-ops.ts';
 import { hasExpiredReports, reportedProxies } from '../core/state/failure-reports.ts';
-import { clusterInfo, findProxyCluster, paginate, proxyView } from '../core/state/query.ts';
+import {
+  clusterInfo,
+  findProxyCluster,
+  paginate,
+  proxyView,
+  redactUsers,
+} from '../core/state/query.ts';
 import { checkResources } from '../core/placement/resource-check.ts';
 import { parseDump } from '../core/state/restore.ts';
 import { BrokerError } from '../errors.ts';
@@ -61,7 +68,7 @@ import {
   type RouteDefinition,
 } from './route-definition.ts';
 import { SCALE_ROUTES } from './scale-routes.ts';
-import type { StoreRunner } from '../store/store-runner.ts';
+import { checkUsers, USER_ROUTES } from './user-routes.ts';
 
 // The undermoon version whose HTTP API this broker implements. Peers read it as the broker's version.
 const API_COMPATIBILITY_VERSION = '0.6.2';
@@ -72,7 +79,7 @@ const REPORTER_ID_LENGTH_MAX = 255;
 export const ROUTES: readonly RouteDefinition[] = [
   { route: 'health', handle: () => json({ status: 'ok' }) },
   { route: 'version', handle: () => text(API_COMPATIBILITY_VERSION) },
-  { route: 'metadata', handle: ({ runner }) => dumpMetadata(runner) },
+  { route: 'metadata', handle: dumpMetadata },
   { route: 'restoreMetadata', body: 'dump', handle: restoreMetadata },
   { route: 'clusterNames', handle: clusterNames },
   { route: 'cluster', handle: cluster },
@@ -82,6 +89,7 @@ export const ROUTES: readonly RouteDefinition[] = [
   { route: 'clusterMemory', handle: memory },
   { route: 'changeClusterConfig', body: 'json', handle: changeConfig },
   { route: 'balanceCluster', handle: balanceCluster },
+  ...USER_ROUTES,
   ...SCALE_ROUTES,
   { route: 'commitMigration', body: 'json', handle: commitMigration },
   { route: 'proxyAddresses', handle: proxyAddresses },
@@ -108,14 +116,18 @@ export const ROUTES: readonly RouteDefinition[] = [
   ...OPERATION_ROUTES,
 ];
 
-function dumpMetadata(runner: StoreRunner): RouteReply {
-  return document(new JsonDocument(metaStoreToJson(runner.state)));
+function dumpMetadata({ runner: { state } }: RouteContext, { isAdmin }: RouteCall): RouteReply {
+  const clusters = isAdmin
+    ? state.clusters
+    : new Map([...state.clusters].map(([name, each]) => [name, redactUsers(each)]));
+  return document(new JsonDocument(metaStoreToJson({ ...state, clusters })));
 }
 
 async function restoreMetadata(context: RouteContext, call: RouteCall): Promise<RouteReply> {
   const { isStandby } = parseQuery(call, restoreQuerySchema);
   const store = parseDump(call.body);
   if (!store.ok) return store;
+  for (const each of store.value.clusters.values()) checkUsers(getUsers(each).users);
   const command = { kind: 'restore', store: store.value } as const;
   const { outcome, events } = await context.runner.run(command, context.origin);
   if (!outcome.ok) return outcome;
@@ -134,7 +146,7 @@ function cluster({ runner, cache }: RouteContext, call: RouteCall): RouteReply {
   return document(
     stored === undefined
       ? new JsonDocument({ cluster: null })
-      : cache.cluster(runner.state, stored),
+      : cache.cluster(runner.state, stored, call.isAdmin),
   );
 }
 
@@ -189,7 +201,7 @@ function proxy({ runner, cache, recovery }: RouteContext, call: RouteCall): Rout
   return document(
     address === null || mayBeMember
       ? new JsonDocument({ proxy: null })
-      : cache.proxy(runner.state, address),
+      : cache.proxy(runner.state, address, call.isAdmin),
   );
 }
 
@@ -254,7 +266,9 @@ async function failover(context: RouteContext, call: RouteCall): Promise<RouteRe
   if (!outcome.ok) return outcome;
   const view =
     outcome.value === null ? null : proxyView(state, outcome.value, options.migrationLimit);
-  return json(proxyPayloadToJson({ proxy: view }));
+  return json(
+    proxyPayloadToJson({ proxy: view === null || call.isAdmin ? view : redactUsers(view) }),
+  );
 }
 
 async function syncShards({ runner, origin }: RouteContext, call: RouteCall): Promise<RouteReply> {

@@ -130,6 +130,7 @@ function addRoute(app: FastifyInstance, context: RouteContext, row: RouteDefinit
         params: request.params,
         query: request.query,
         body: row.body === undefined ? undefined : decodeBody(request),
+        isAdmin: isAuthenticated(context.options, request.headers),
       });
       return sendReply(request, reply, response);
     },

@@ -50,6 +50,8 @@ export interface RouteCall {
   readonly query: unknown;
   /** The parsed JSON body, for routes that accept one. */
   readonly body: unknown;
+  /** True if the caller may see secrets, such as the password hashes of ACL users. */
+  readonly isAdmin: boolean;
 }
 
 /** The result of a route handler. An error is sent with the status that belongs to its code. */

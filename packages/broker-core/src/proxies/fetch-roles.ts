@@ -11,6 +11,7 @@ import type { ReportedRoles, ReportedServer, RoleReport } from '../core/state/re
 import { mapInBatches, sendProxyCommand } from './proxy-command.ts';
 import { fetchBackends } from './fetch-status.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
+import { fetchUsers } from './fetch-users.ts';
 
 /** Fetches a proxy's current metadata. Resolves to `null` if the proxy does not respond. */
 export type FetchRoles = (proxy: NodeAddress) => Promise<ReportedRoles | null>;
@@ -18,19 +19,21 @@ export type FetchRoles = (proxy: NodeAddress) => Promise<ReportedRoles | null>;
 /** Kept short because many proxies may be down when a broker starts. A live proxy accepts connections much faster. */
 const CONNECT_TIMEOUT_MS = 200;
 
-/** Fetches a proxy's epoch and the roles and slots of its Redis servers. */
+/** Fetches a proxy's epoch, its users, and the roles and slots of its Redis servers. */
 export async function fetchRoles(
   proxy: NodeAddress,
   controlPassword: string | null = null,
 ): Promise<ReportedRoles | null> {
   const epoch = await fetchProxyEpoch(proxy, controlPassword, CONNECT_TIMEOUT_MS);
   if (epoch === null) return null;
-  const [backends, slots] = await Promise.all([
+  const [backends, slots, users] = await Promise.all([
     fetchBackends(proxy, controlPassword),
     sendProxyCommand(proxy, ['UMCTL', 'NODESLOTS'], controlPassword),
+    fetchUsers(proxy, controlPassword),
   ]);
   // undermoon 0.6.2 does not know NODESLOTS, so an error reply only leaves the slots unknown.
-  if (backends === null || (!slots.ok && slots.code !== 'ERROR_REPLY')) return null;
+  if (backends === null || users === null || (!slots.ok && slots.code !== 'ERROR_REPLY'))
+    return null;
   const served = slots.ok ? parseNodeSlots(slots.value) : null;
   return {
     epoch,
@@ -38,6 +41,7 @@ export async function fetchRoles(
     moves: served?.moves ?? [],
     servers: backends.map((backend) => toReportedServer(backend, served?.nodes ?? null)),
     config: served?.config ?? null,
+    ...(users === undefined ? {} : { users }),
   };
 }
 

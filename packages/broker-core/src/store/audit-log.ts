@@ -69,6 +69,19 @@ export class AuditLog {
       }
       return;
     }
+    if (command.kind === 'relay-user-request' && mutation.outcome === 'ok') {
+      for (const event of events) {
+        if (event.kind !== 'user-set' && event.kind !== 'user-deleted') continue;
+        const detail = `change=${event.kind === 'user-set' ? 'set' : 'delete'} user=${event.user}`;
+        this.#append(mutation, {
+          cluster: event.name,
+          proxy: command.address,
+          reporter: null,
+          detail,
+        });
+      }
+      return;
+    }
     const subject = getSubject(command);
     const blocked = this.#describeBlockedFailover(mutation);
     if (blocked === REPEATED) return;
@@ -181,6 +194,10 @@ function formatDetail(command: AuditedCommand): string | null {
       const node = command.node === null ? [] : [`node=${command.node}`];
       return [...node, ...(command.isForced ? ['force=true'] : [])].join(' ') || null;
     }
+    case 'set-user':
+      return `user=${command.user.name}`;
+    case 'delete-user':
+      return `user=${command.userName}`;
     case 'set-epoch':
       return `epoch=${command.epoch}`;
     default:

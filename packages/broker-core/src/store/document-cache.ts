@@ -4,7 +4,13 @@ import {
   type StoredCluster,
 } from '@undermoon/broker-api';
 import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
-import { findProxyCluster, clusterView, freeProxyView, memberView } from '../core/state/query.ts';
+import {
+  findProxyCluster,
+  clusterView,
+  freeProxyView,
+  memberView,
+  redactUsers,
+} from '../core/state/query.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { JsonDocument } from './document.ts';
 
@@ -22,6 +28,8 @@ export class DocumentCache {
   readonly #migrationLimit: number;
   readonly #bytesMax: number;
   readonly #rendered = new WeakMap<StoredCluster, RenderedCluster>();
+  /** The documents for callers who may not see ACL users. Only clusters with users have separate ones. */
+  readonly #redacted = new WeakMap<StoredCluster, RenderedCluster>();
 
   constructor(migrationLimit: number, bytesMax: number) {
     this.#migrationLimit = migrationLimit;
@@ -29,29 +37,35 @@ export class DocumentCache {
   }
 
   /** Returns the response document for a cluster. */
-  cluster(state: StoreState, cluster: StoredCluster): JsonDocument {
-    const rendered = this.#getRendered(state, cluster);
+  cluster(state: StoreState, cluster: StoredCluster, withUsers: boolean): JsonDocument {
+    const rendered = this.#getRendered(state, cluster, withUsers);
     return this.#document(rendered, '', () => clusterPayloadToJson({ cluster: rendered.view }));
   }
 
   /** Returns the response document for a proxy. */
-  proxy(state: StoreState, address: NodeAddress): JsonDocument {
+  proxy(state: StoreState, address: NodeAddress, withUsers: boolean): JsonDocument {
     const cluster = findProxyCluster(state, address);
     if (cluster === null) {
       return new JsonDocument(proxyPayloadToJson({ proxy: freeProxyView(state, address) }));
     }
-    const rendered = this.#getRendered(state, cluster);
+    const rendered = this.#getRendered(state, cluster, withUsers);
     return this.#document(rendered, address, () =>
       proxyPayloadToJson({ proxy: memberView(rendered.view, address) }),
     );
   }
 
-  #getRendered(state: StoreState, cluster: StoredCluster): RenderedCluster {
-    let rendered = this.#rendered.get(cluster);
+  #getRendered(state: StoreState, cluster: StoredCluster, withUsers: boolean): RenderedCluster {
+    const isRedacted = !withUsers && cluster.users !== undefined;
+    const cache = isRedacted ? this.#redacted : this.#rendered;
+    let rendered = cache.get(cluster);
     if (rendered === undefined) {
-      const view = clusterView(state, cluster, this.#migrationLimit);
+      const view = clusterView(
+        state,
+        isRedacted ? redactUsers(cluster) : cluster,
+        this.#migrationLimit,
+      );
       rendered = { view, documents: new Map(), bytes: 0 };
-      this.#rendered.set(cluster, rendered);
+      cache.set(cluster, rendered);
     }
     return rendered;
   }

@@ -90,9 +90,14 @@ export class RoleRecovery {
     if (this.#needsRecovery(proxy)) await this.#tryRecover();
   }
 
-  /** Raises the epochs of a restored state, so that masters learn that their replicas no longer count as in sync. */
+  /**
+   * Raises the epochs of a restored state, so that masters learn that their replicas no longer count as in sync. Users
+   * need a recovery too, because the proxies may have newer ones.
+   */
   async afterRestore(): Promise<void> {
-    if (countShards(this.#options.runner.state)['out-of-sync'] > 0) await this.#tryRecover();
+    const { state } = this.#options.runner;
+    const hasUsers = [...state.clusters.values()].some(({ users }) => users !== undefined);
+    if (hasUsers || countShards(state)['out-of-sync'] > 0) await this.#tryRecover();
   }
 
   /** Adopts the roles reported by the proxies and raises all epochs above theirs. */

@@ -40,7 +40,7 @@ import type { CoordinatorStep } from './plan.ts';
 import { onInspection } from './on-inspection.ts';
 import { onProbe } from './on-probe.ts';
 import * as returns from './proxy-return.ts';
-import { applyRelayResult } from './relay.ts';
+import { applyRelayResult, applyUserRelayResult } from './relay.ts';
 import type { CoordinatorState } from './state.ts';
 
 type EventOf<K extends CoordinatorEvent['kind']> = Extract<CoordinatorEvent, { kind: K }>;
@@ -75,6 +75,8 @@ function dispatch(state: CoordinatorState, event: CoordinatorEvent): Coordinator
     case 'shards-synced':
     case 'shard-sync-failed':
       return lift(state, 'relay', applyRelayResult(state.relay, event));
+    case 'user-request-relayed':
+      return lift(state, 'relay', applyUserRelayResult(state.relay, event));
     case 'inspected':
     case 'inspection-failed':
       return onInspection(state, event);

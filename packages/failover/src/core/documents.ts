@@ -52,6 +52,7 @@ export function buildDocuments(
         // Proxies without a replica address may run an older version that rejects the REPLICA section.
         replicas: replicaAddress === null ? null : cluster.replicas,
         clusterConfig: cluster.config,
+        ...(cluster.users === undefined ? {} : { users: cluster.users }),
       },
     };
   });

@@ -5,6 +5,7 @@ import type {
   NodeAddress,
   ProxyMeta,
   SyncRequest,
+  UserRequest,
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
@@ -42,6 +43,7 @@ interface Effects {
     lease: PushLease | null;
   };
   'sync-shards': { id: number; requests: readonly SyncRequest[] };
+  'relay-user-request': { address: NodeAddress; request: UserRequest };
   'read-inventory': {
     id: number;
     /** Skips listing the addresses if the broker still has this epoch. */

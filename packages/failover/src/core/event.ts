@@ -76,6 +76,12 @@ interface Inputs {
   };
   'shards-synced': { id: number; clusters: readonly ClusterName[] };
   'shard-sync-failed': { id: number; code: string };
+  /** `cluster` is the cluster that changed, if any. A `code` means that the broker did not process the request. */
+  'user-request-relayed': {
+    address: NodeAddress;
+    cluster: ClusterName | null;
+    code: string | null;
+  };
   inventory: {
     id: number;
     epoch: Epoch;

@@ -30,6 +30,8 @@ export function createFailureEvent(
     }
     case 'sync-shards':
       return { kind: 'shard-sync-failed', id: effect.id, code };
+    case 'relay-user-request':
+      return { kind: 'user-request-relayed', address: effect.address, cluster: null, code };
     case 'read-proxy':
       return { kind: 'proxy-document', id: effect.id, address: effect.address, document: null };
     case 'read-failures':

@@ -11,7 +11,7 @@ import type {
   NodeAddress,
   ProxyMeta,
 } from '@undermoon/cluster-meta';
-import { EPOCH_ZERO } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, NO_USERS } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import { isImporting, RANK_IMPORTING, RANK_OTHER } from './documents.ts';
 import type { RankedDocument } from './documents.ts';
@@ -65,6 +65,8 @@ export interface PushConditions {
   readonly isUrgent: (address: NodeAddress) => boolean;
   /** The lease duration to push, or 0 for none. */
   readonly leaseMs: number;
+  /** False for a broker of undermoon 0.6.2. */
+  readonly storesUsers: boolean;
 }
 
 type SyncStep = Step<MetaSyncState, CoordinatorEffect>;
@@ -218,7 +220,7 @@ export function applyDocument(
   return setDesiredDocuments(read, [{ meta: document, rank: RANK_OTHER }], at);
 }
 
-/** Detects a new process, and roles that came without a lease. `sentAt` is the time of the probe. */
+/** Detects a new process, roles that came without a lease, and routing that came without users. `sentAt` is the time of the probe. */
 export function observeHeartbeat(
   state: MetaSyncState,
   seen: {
@@ -226,6 +228,7 @@ export function observeHeartbeat(
     readonly heartbeat: Heartbeat | null;
     readonly sentAt: number;
     readonly leaseMs: number;
+    readonly storesUsers: boolean;
   },
 ): SyncStep {
   const { address, heartbeat } = seen;
@@ -238,15 +241,24 @@ export function observeHeartbeat(
     const effects = entry.process === null ? [] : [notify({ kind: 'proxy-restarted', address })];
     return { state: withEntry(state, address, next), effects };
   }
-  // A coordinator that sends no leases delivered this epoch first.
+  const { desired } = entry;
+  if (heartbeat === null || desired === null || seen.sentAt <= entry.ackedAt)
+    return { state, effects: [] };
+  // A coordinator that sends no leases or no users delivered this epoch first.
+  const { leaseEpoch, usersEpoch = desired.epoch } = heartbeat;
   const lacksLease =
-    heartbeat !== null &&
-    seen.leaseMs > 0 &&
-    seen.sentAt > entry.ackedAt &&
-    entry.ackedRepl === entry.desired?.epoch &&
-    heartbeat.leaseEpoch < entry.ackedRepl;
-  if (!lacksLease) return { state, effects: [] };
-  const next = { ...entry, ackedRepl: heartbeat.leaseEpoch };
+    seen.leaseMs > 0 && entry.ackedRepl === desired.epoch && leaseEpoch < desired.epoch;
+  const lacksUsers =
+    seen.storesUsers &&
+    desired.clusterName !== null &&
+    entry.ackedCluster === desired.epoch &&
+    usersEpoch < desired.epoch;
+  if (!lacksLease && !lacksUsers) return { state, effects: [] };
+  const next = {
+    ...entry,
+    ackedRepl: lacksLease ? leaseEpoch : entry.ackedRepl,
+    ackedCluster: lacksUsers ? usersEpoch : entry.ackedCluster,
+  };
   return { state: withEntry(state, address, next), effects: [] };
 }
 
@@ -333,7 +345,7 @@ export function planPushes(
     .filter(({ meta, rank }) => rank <= (firstRanks.get(meta.clusterName) ?? rank))
     .toSorted((a, b) => a.rank - b.rank)
     .slice(0, Math.max(settings.pushesMax - running, 0));
-  return startPushes(state, chosen, conditions.leaseMs, at);
+  return startPushes(state, chosen, conditions, at);
 }
 
 /** Handles a push that the proxy accepted, or that was redundant because it had newer metadata. */
@@ -397,7 +409,7 @@ export function pushFailed(
 function startPushes(
   state: MetaSyncState,
   chosen: readonly { address: NodeAddress; entry: SyncEntry; meta: ProxyMeta }[],
-  leaseMs: number,
+  { leaseMs, storesUsers }: PushConditions,
   at: number,
 ): SyncStep {
   let nextId = state.nextId;
@@ -411,10 +423,17 @@ function startPushes(
     };
     const bootId = entry.process?.bootId ?? null;
     const lease = bootId === null || leaseMs === 0 ? null : { bootId, leaseMs };
-    effects.push({ kind: 'push', id, address, meta, parts, lease });
+    const pushed = withPushedUsers(meta, storesUsers && bootId !== null);
+    effects.push({ kind: 'push', id, address, meta: pushed, parts, lease });
     return [address, { ...entry, push: { id, epoch: meta.epoch, startedAt: at } }];
   });
   return { state: { entries: withEntries(state.entries, entries), nextId }, effects };
+}
+
+/** A member gets users even if there are none, which tells it that its changes must go through the broker. */
+function withPushedUsers(meta: ProxyMeta, isSupported: boolean): ProxyMeta {
+  const { users = NO_USERS, ...rest } = meta;
+  return isSupported && meta.clusterName !== null ? { ...rest, users } : rest;
 }
 
 /** Without leases, a restarted proxy gets the cached document even while the broker is down, as in undermoon 0.6.2. */

@@ -31,6 +31,8 @@ interface Notices {
   'replica-in-sync': Shard;
   /** The broker did not accept the masters' shrink and expand requests. Emitted once per code. */
   'relay-failed': { code: string };
+  /** The broker did not accept a change to ACL users that was made at this proxy. Emitted once per code. */
+  'user-relay-failed': { address: NodeAddress; code: string };
   'proxy-returned': {
     address: NodeAddress;
     /** The broker still lists it as failed: it has to be registered again before it is used. */

@@ -6,7 +6,7 @@ import { notify } from './effect.ts';
 import * as sync from './meta-sync.ts';
 import { andThen, getLeaseMs, lift, noEffects, planInspections, planPushes } from './plan.ts';
 import type { CoordinatorStep } from './plan.ts';
-import { relayRequests } from './relay.ts';
+import { relayRequests, relayUserRequest } from './relay.ts';
 import { newJob, withEntries } from './schedule.ts';
 import type { CoordinatorState } from './state.ts';
 
@@ -22,10 +22,18 @@ export function onProbe(state: CoordinatorState, event: detector.ProbeResult): C
   const notices = describeServerChanges(address, target.heartbeat, heartbeat).map(notify);
   // A broker of undermoon 0.6.2 has no use for the requests.
   const requests = state.broker.isLegacy === true ? [] : (heartbeat?.requests ?? []);
-  const seen = { address, heartbeat, sentAt: target.probe.sentAt, leaseMs: getLeaseMs(state) };
+  const seen = {
+    address,
+    heartbeat,
+    sentAt: target.probe.sentAt,
+    leaseMs: getLeaseMs(state),
+    storesUsers: state.broker.isLegacy === false,
+  };
   const handled = [
     (from: CoordinatorState) => ({ state: from, effects: notices }),
     (from: CoordinatorState) => lift(from, 'relay', relayRequests(from.relay, requests)),
+    (from: CoordinatorState) =>
+      lift(from, 'relay', relayUserRequest(from.relay, address, heartbeat?.userRequest)),
     (from: CoordinatorState) => lift(from, 'sync', sync.observeHeartbeat(from.sync, seen)),
   ].reduce<CoordinatorStep>(andThen, probed);
 

@@ -103,6 +103,7 @@ export function planPushes(state: CoordinatorState, at: number): CoordinatorStep
     isUrgent: (address) =>
       (detector.getHeartbeat(state.detector, address)?.requests.length ?? 0) > 0,
     leaseMs: getLeaseMs(state),
+    storesUsers: !state.broker.isLegacy,
   };
   return andThen(
     lift(state, 'sync', sync.planReads(state.sync, settings, conditions, at)),

@@ -1,7 +1,9 @@
 // Relays the shrink and expand requests in heartbeats to the broker, one batch at a time. Clients may be waiting for
 // them, so nothing suspends this. It needs no retries, because a proxy repeats a request in every heartbeat.
+//
+// Changes to ACL users are relayed separately, so that they never delay a failover.
 
-import type { NodeAddress, SyncRequest } from '@undermoon/cluster-meta';
+import type { NodeAddress, SyncRequest, UserRequest } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import type { CoordinatorEffect } from './effect.ts';
 import { notify } from './effect.ts';
@@ -15,6 +17,10 @@ export interface RelayState {
   /** The error code of the last batch, which is not announced again. */
   readonly code: string | null;
   readonly nextId: number;
+  /** The proxies whose user request is in flight. */
+  readonly relayingUsers: ReadonlySet<NodeAddress>;
+  /** Like `code`, for user requests. */
+  readonly userCode: string | null;
 }
 
 type RelayStep = Step<RelayState, CoordinatorEffect>;
@@ -24,7 +30,14 @@ const BATCH_SIZE_MAX = 128;
 
 /** Creates the initial state. */
 export function newRelay(): RelayState {
-  return { queued: new Map(), runningId: null, code: null, nextId: 1 };
+  return {
+    queued: new Map(),
+    runningId: null,
+    code: null,
+    nextId: 1,
+    relayingUsers: new Set(),
+    userCode: null,
+  };
 }
 
 /** Queues requests, and sends the next batch unless one is in flight. */
@@ -53,4 +66,30 @@ export function applyRelayResult(state: RelayState, event: RelayResult): RelaySt
       : [];
   if (code !== null && code !== state.code) effects.push(notify({ kind: 'relay-failed', code }));
   return { state: next.state, effects: [...effects, ...next.effects] };
+}
+
+/** Sends a proxy's user request, unless one is in flight. It is not queued, because the proxy may withdraw it. */
+export function relayUserRequest(
+  state: RelayState,
+  address: NodeAddress,
+  request: UserRequest | undefined,
+): RelayStep {
+  if (request === undefined || state.relayingUsers.has(address)) return { state, effects: [] };
+  return {
+    state: { ...state, relayingUsers: new Set([...state.relayingUsers, address]) },
+    effects: [{ kind: 'relay-user-request', address, request }],
+  };
+}
+
+/** Reads the cluster that a user request has changed. */
+export function applyUserRelayResult(
+  state: RelayState,
+  { address, cluster, code }: Extract<CoordinatorEvent, { kind: 'user-request-relayed' }>,
+): RelayStep {
+  const relayingUsers = new Set([...state.relayingUsers].filter((other) => other !== address));
+  const effects: CoordinatorEffect[] =
+    cluster === null ? [] : [{ kind: 'read-cluster', name: cluster, first: [] }];
+  if (code !== null && code !== state.userCode)
+    effects.push(notify({ kind: 'user-relay-failed', address, code }));
+  return { state: { ...state, relayingUsers, userCode: code }, effects };
 }

@@ -6,6 +6,7 @@ import type {
   NodeAddress,
   ProxyMeta,
   SyncRequest,
+  UserRequest,
 } from '@undermoon/cluster-meta';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { BrokerClientError } from '@undermoon/broker-api/client';
@@ -77,6 +78,10 @@ export class BrokerGateway {
 
   syncShards(requests: readonly SyncRequest[]): Promise<readonly ClusterName[]> {
     return this.#client.syncShards(requests);
+  }
+
+  relayUserRequest(address: NodeAddress, request: UserRequest): Promise<ClusterName | null> {
+    return this.#client.relayUserRequest(address, request);
   }
 
   failures(): Promise<readonly NodeAddress[]> {

@@ -12,6 +12,7 @@ const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'replica-out-of-sync': ['warn', 'replica is out of sync; its master cannot be failed over'],
   'replica-in-sync': ['info', 'replica is in sync'],
   'relay-failed': ['warn', 'failed to relay replica status to the broker; retrying'],
+  'user-relay-failed': ['warn', 'failed to relay an ACL user change to the broker; retrying'],
   'proxy-returned': ['info', 'proxy is reachable again'],
   'proxy-restarted': ['info', 'proxy restarted; resending metadata'],
   'failover-done': ['warn', 'failover completed'],

@@ -57,6 +57,11 @@ async function callBroker(
       const clusters = await broker.syncShards(effect.requests);
       return { kind: 'shards-synced', id: effect.id, clusters };
     }
+    case 'relay-user-request': {
+      const { address, request } = effect;
+      const cluster = await broker.relayUserRequest(address, request);
+      return { kind: 'user-request-relayed', address, cluster, code: null };
+    }
     case 'read-failures':
       return { kind: 'failures', addresses: await broker.failures() };
     case 'read-documents':

@@ -121,6 +121,8 @@ export class ProxyGateway {
     parts: PushParts,
     lease: PushLease | null,
   ): Promise<PushResult> {
+    // The coordinator's token lacks the admin role. The proxy must not serve the cluster without its users.
+    if (meta.users === 'redacted') return { repl: null, cluster: null, code: 'USERS_REDACTED' };
     let repl: PushReply | null = null;
     let cluster: PushReply | null = null;
     try {

@@ -191,6 +191,7 @@ function createUserChanges(
 ): UserChanges {
   return new UserChanges({
     clock: options.clock,
+    logger: options.logger,
     credentials: options.controlCredentials ?? null,
     installUsers: options.installUsers ?? (() => Promise.resolve()),
     // Other proxies without slots are unknown here, but coordinators update them first.

@@ -1,6 +1,7 @@
 // The ACL users of this proxy's cluster, and changes to them. See docs/decisions/0032-acl-users.md.
 
 import { randomUUID } from 'node:crypto';
+import { parseDefinition } from '@undermoon/acl';
 import {
   applyUserChange,
   diffUsers,
@@ -18,7 +19,14 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { ControlCredentials } from '@undermoon/resp/node';
-import { err, ok, type CancelTimer, type Clock, type Outcome } from '@undermoon/runtime';
+import {
+  err,
+  ok,
+  type CancelTimer,
+  type Clock,
+  type Logger,
+  type Outcome,
+} from '@undermoon/runtime';
 import { ProxyCalls } from '../node/lease/proxy-calls.ts';
 
 /**
@@ -32,6 +40,7 @@ export type UserOutcome = Outcome<void, string>;
 
 export interface UserChangesOptions {
   readonly clock: Clock;
+  readonly logger: Logger;
   /** The login for other proxies. */
   readonly credentials: ControlCredentials | null;
   /** Puts users in force, and resolves when every event loop has them. */
@@ -149,7 +158,21 @@ export class UserChanges {
   #install(users: UserSet): void {
     const { set, remove } = diffUsers(this.stored.users, users.users);
     this.stored = users;
-    if (set.length + remove.length > 0) this.#installed = this.#options.installUsers(users.users);
+    if (set.length + remove.length === 0) return;
+    this.#installed = this.#options.installUsers(
+      users.users.map((user) => this.#disableIfInvalid(user)),
+    );
+  }
+
+  /** A newer broker may accept rules that this proxy does not know. Rejecting its metadata would stop failovers. */
+  #disableIfInvalid(user: ClusterUser): ClusterUser {
+    const parsed = parseDefinition(user.rules);
+    if (parsed.ok) return user;
+    this.#options.logger.error(
+      { user: user.name, reason: parsed.message },
+      'disabled an ACL user with invalid rules',
+    );
+    return { ...user, rules: 'off resetchannels -@all' };
   }
 
   #startNext(): void {

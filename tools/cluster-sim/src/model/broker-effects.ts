@@ -30,6 +30,8 @@ export function handleBrokerEffect(
       return broker.watch(effect.since, (changes) =>
         respond({ kind: 'watched', id: effect.id, ...changes }),
       );
+    case 'relay-user-request':
+      throw new Error('simulated proxies do not change users');
     case 'sync-shards': {
       const before = broker.state.globalEpoch;
       const outcome = broker.run({ kind: 'sync-shards', requests: effect.requests });

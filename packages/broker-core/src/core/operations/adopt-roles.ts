@@ -7,6 +7,8 @@
 // - Anything else: nothing changes and the result is ROLES_DIFFER. If forced, the broker keeps its own chunks and
 //   adopts only the roles that match them.
 //
+// An adopted cluster also gets the ACL users of its proxies, so that a backup does not revive revoked passwords.
+//
 // Finally all epochs are raised above the highest proxy epoch, so that the proxies accept the broker's metadata
 // again, and all tracked shards become out of sync until their masters expand them. This is skipped while a proxy is unreachable and no other has newer metadata, because raising the epoch
 // could let stale roles overwrite that proxy's newer ones.
@@ -18,6 +20,7 @@ import {
   EPOCH_ZERO,
   type ClusterConfig,
   type ClusterName,
+  type DocumentUsers,
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
@@ -39,6 +42,9 @@ import { rebuildChunks, applyReportedRoles } from '../placement/rebuild-chunks.t
 
 type AdoptRoles = Extract<StoreCommand, { kind: 'adopt-roles' }>;
 
+const UNREADABLE_USERS =
+  "its proxies did not reveal their ACL users; check the broker's control_password";
+
 /** Adopts the roles reported by the proxies and raises all epochs above theirs. */
 export function adoptRoles(
   state: StoreState,
@@ -58,7 +64,10 @@ export function adoptRoles(
     const hasConflicts = found.differences.length > 0;
     differences.push(...found.differences.map((text) => `cluster ${name}: ${text}`));
     const cluster = hasConflicts ? withReportedRoles(state, claim) : found.cluster;
-    next = replaceCluster(next, name, cluster);
+    const users = findNewestUsers(state, claim);
+    if (users === 'redacted') differences.push(`cluster ${name}: ${UNREADABLE_USERS}`);
+    const adopted = users === 'redacted' ? state.clusters.get(name)?.users : users;
+    next = replaceCluster(next, name, cluster && withUsers(cluster, adopted));
     events.push({ kind: 'roles-adopted', name });
   }
   next = clearRecoveryFlags(updateFailedMarks(state, next, reports));
@@ -151,6 +160,31 @@ function getReportedConfig(
   }, DEFAULT_CLUSTER_CONFIG);
   // The pause flag is sent to proxies with the configuration but is not stored in it.
   return { ...config, isMigrationPaused: false };
+}
+
+/** Returns the users of the proxy with the highest epoch among those that have any, or the broker's if they are newer. */
+function findNewestUsers(state: StoreState, { name, reports }: Claim): DocumentUsers {
+  const before = state.clusters.get(name);
+  const [newest] = reports
+    .flatMap(({ metadata }) =>
+      metadata?.cluster === name && metadata.users !== undefined ? [metadata] : [],
+    )
+    .toSorted(
+      (one, other) =>
+        other.epoch - one.epoch ||
+        Number(one.users === 'redacted') - Number(other.users === 'redacted'),
+    );
+  return newest !== undefined && newest.epoch >= (before?.epoch ?? 0)
+    ? newest.users
+    : before?.users;
+}
+
+function withUsers(
+  { users: _users, ...cluster }: StoredCluster,
+  users: DocumentUsers,
+): StoredCluster {
+  const isUnset = users === undefined || (users !== 'redacted' && users.version === 0);
+  return isUnset ? cluster : { ...cluster, users };
 }
 
 function withReportedRoles(state: StoreState, { name, pairs }: Claim): StoredCluster | null {

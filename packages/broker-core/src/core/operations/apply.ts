@@ -27,6 +27,7 @@ import {
   shrink,
 } from './scale-ops.ts';
 import { syncShards } from './sync-ops.ts';
+import { applyUserRequest, deleteUser, setUser } from './user-ops.ts';
 
 /**
  * Version of the state machine. Bump it whenever the same command, state and context can produce a different
@@ -67,6 +68,12 @@ function applyCommand(state: StoreState, command: StoreCommand, context: ApplyCo
       return deleteCluster(state, command.name);
     case 'change-config':
       return changeConfig(state, command.name, command.changes);
+    case 'set-user':
+      return setUser(state, command);
+    case 'delete-user':
+      return deleteUser(state, command);
+    case 'relay-user-request':
+      return applyUserRequest(state, command, context);
     case 'balance':
       return balance(state, command);
     case 'add-nodes':

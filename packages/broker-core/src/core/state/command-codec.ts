@@ -1,6 +1,9 @@
 import {
   clusterNameSchema,
+  clusterUserSchema,
+  clusterUserToJson,
   countSchema,
+  documentUsersSchema,
   epochSchema,
   metaStoreSchema,
   metaStoreToJson,
@@ -8,15 +11,18 @@ import {
   nodeAddressSchema,
   parsePayload,
   syncRequestsSchema,
+  userRequestSchema,
   weightSchema,
   zoneSchema,
   type PayloadOutcome,
 } from '@undermoon/broker-api';
 import {
   clusterConfigToJson,
+  documentUsersToJson,
   migrationTaskToJson,
   parseClusterConfigJson,
   syncRequestToJson,
+  userRequestToJson,
   type ClusterConfig,
 } from '@undermoon/cluster-meta';
 import { z } from 'zod';
@@ -60,6 +66,7 @@ const reportedRolesSchema: z.ZodType<ReportedRoles> = z.object({
     }),
   ),
   config: z.nullable(z.array(z.tuple([z.string(), z.string()]))),
+  users: documentUsersSchema.optional(),
 });
 
 const promotionShape = { statuses: statusesSchema, isForced: z.boolean() };
@@ -88,6 +95,12 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
   'change-config': named('change-config').extend({
     changes: z.array(z.tuple([z.string(), z.string()])),
   }),
+  'set-user': named('set-user').extend({
+    user: clusterUserSchema,
+    previous: z.nullable(clusterUserSchema),
+  }),
+  'delete-user': named('delete-user').extend({ userName: z.string() }),
+  'relay-user-request': addressed('relay-user-request').extend({ request: userRequestSchema }),
   balance: named('balance').extend(promotionShape),
   'add-nodes': sized('add-nodes'),
   'add-nodes-up-to': sized('add-nodes-up-to'),
@@ -166,6 +179,16 @@ export function commandToJson(command: StoreCommand): unknown {
         : { ...command, agreed: command.agreed.map(migrationTaskToJson) };
     case 'sync-shards':
       return { ...command, requests: command.requests.map(syncRequestToJson) };
+    case 'set-user': {
+      const { user, previous } = command;
+      return {
+        ...command,
+        user: clusterUserToJson(user),
+        previous: previous && clusterUserToJson(previous),
+      };
+    }
+    case 'relay-user-request':
+      return { ...command, request: userRequestToJson(command.request) };
     case 'adopt-roles':
       return { ...command, reports: command.reports.map(roleReportToJson) };
     case 'restore':
@@ -177,7 +200,8 @@ export function commandToJson(command: StoreCommand): unknown {
 
 function roleReportToJson({ metadata, ...reports }: RoleReport): unknown {
   const moves = metadata?.moves.map(migrationTaskToJson);
-  return { ...reports, metadata: metadata === null ? null : { ...metadata, moves } };
+  const users = documentUsersToJson(metadata?.users);
+  return { ...reports, metadata: metadata === null ? null : { ...metadata, moves, users } };
 }
 
 /** Parses a command from the command log. */

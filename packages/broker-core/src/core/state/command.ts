@@ -7,10 +7,12 @@ import type {
 import type {
   ClusterConfig,
   ClusterName,
+  ClusterUser,
   Epoch,
   MigrationTask,
   NodeAddress,
   SyncRequest,
+  UserRequest,
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 import type { ProxyStatus } from './proxy-status.ts';
@@ -38,6 +40,11 @@ interface Commands {
   'create-cluster': { name: ClusterName; nodeNumber: number };
   'delete-cluster': { name: ClusterName };
   'change-config': { name: ClusterName; changes: ConfigChanges };
+  /** Stores a user unless it differs from `previous` by now. Both have hashes only. */
+  'set-user': { name: ClusterName; user: ClusterUser; previous: ClusterUser | null };
+  'delete-user': { name: ClusterName; userName: string };
+  /** A change that was made at the proxy with this address. */
+  'relay-user-request': { address: NodeAddress; request: UserRequest };
   balance: { name: ClusterName } & PromotionInput;
   /** Adds `nodeNumber` nodes without slots. */
   'add-nodes': { name: ClusterName; nodeNumber: number };
@@ -116,6 +123,8 @@ interface Events {
   'cluster-created': { name: ClusterName; nodeNumber: number };
   'cluster-deleted': { name: ClusterName };
   'config-changed': { name: ClusterName };
+  'user-set': { name: ClusterName; user: string };
+  'user-deleted': { name: ClusterName; user: string };
   'cluster-balanced': { name: ClusterName };
   'nodes-added': { name: ClusterName; nodeNumber: number };
   'nodes-removed': { name: ClusterName; nodeNumber: number };

@@ -17,6 +17,9 @@ export function storeViolations(state: StoreState): string[] {
       ...slotViolations(cluster),
       ...migrationViolations(cluster),
       ...shardViolations(cluster),
+      ...(cluster.users === 'redacted'
+        ? [`${cluster.name}: its users are redacted; take the dump with an admin token`]
+        : []),
     ]),
   ];
 }

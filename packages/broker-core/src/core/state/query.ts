@@ -9,6 +9,7 @@ import type {
 import {
   EPOCH_ZERO,
   type ClusterMeta,
+  type DocumentUsers,
   type MigrationMeta,
   type NodeAddress,
   type NodeMeta,
@@ -58,6 +59,7 @@ export function clusterView(
     replicas,
     replicaAddresses: listReplicaAddresses(state, cluster),
     config: cluster.isPaused ? { ...config, isMigrationPaused: true } : config,
+    ...(cluster.users === undefined ? {} : { users: cluster.users }),
   };
 }
 
@@ -97,6 +99,7 @@ export function memberView(cluster: ClusterMeta, address: NodeAddress): ProxyMet
     // A proxy without a replica address may be an older version that rejects unknown fields.
     replicas: replicaAddress === null ? null : cluster.replicas,
     clusterConfig: cluster.config,
+    ...(cluster.users === undefined ? {} : { users: cluster.users }),
   };
 }
 
@@ -121,6 +124,11 @@ export function freeProxyView(state: StoreState, address: NodeAddress): ProxyMet
     replicas: null,
     clusterConfig: null,
   };
+}
+
+/** Hides the ACL users of a cluster or proxy, in a way that cannot be mistaken for having none. */
+export function redactUsers<T extends { readonly users?: DocumentUsers }>(document: T): T {
+  return document.users === undefined ? document : { ...document, users: 'redacted' };
 }
 
 /** Returns the cluster that a proxy belongs to, or `null` if it is free or unknown. */

@@ -1,4 +1,11 @@
-import type { ClusterName, Epoch, MigrationTask, NodeAddress, Role } from '@undermoon/cluster-meta';
+import type {
+  ClusterName,
+  DocumentUsers,
+  Epoch,
+  MigrationTask,
+  NodeAddress,
+  Role,
+} from '@undermoon/cluster-meta';
 import type { SlotRanges } from '@undermoon/slots';
 
 /** A Redis server as described by the metadata of its proxy. */
@@ -23,6 +30,8 @@ export interface ReportedRoles {
   readonly servers: readonly ReportedServer[];
   /** The cluster configuration as name and value pairs, or `null` if the proxy is too old to report it. */
   readonly config: readonly (readonly [name: string, value: string])[] | null;
+  /** Absent if the proxy has received no users, and `redacted` if it has some but did not let the broker read them. */
+  readonly users?: DocumentUsers;
 }
 
 /** The result of querying a proxy for its metadata. */

@@ -1,0 +1,41 @@
+import {
+  NO_USERS,
+  parseUserSet,
+  parseUsersInfo,
+  type DocumentUsers,
+  type NodeAddress,
+  type UsersInfo,
+} from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import { sendProxyCommand } from './proxy-command.ts';
+
+/**
+ * Fetches the version of a proxy's ACL users. Resolves to `unsupported` for a proxy of undermoon 0.6.2, and to `null`
+ * if the proxy does not respond or rejects the login.
+ */
+export type FetchUsersInfo = (proxy: NodeAddress) => Promise<UsersInfo | 'unsupported' | null>;
+
+/** Implements `FetchUsersInfo` with `UMCTL INFOUSERS`. */
+export async function fetchUsersInfo(
+  proxy: NodeAddress,
+  controlPassword: string | null,
+): ReturnType<FetchUsersInfo> {
+  const reply = await sendProxyCommand(proxy, ['UMCTL', 'INFOUSERS'], controlPassword);
+  if (!reply.ok) return reply.message.includes('Invalid sub command') ? 'unsupported' : null;
+  const info = parseUsersInfo(getReplyText(reply.value) ?? '');
+  return info.ok ? info.value : null;
+}
+
+/** Fetches a proxy's ACL users, as described by `ReportedRoles.users`. Resolves to `null` if it does not respond. */
+export async function fetchUsers(
+  proxy: NodeAddress,
+  controlPassword: string | null,
+): Promise<DocumentUsers | null> {
+  const info = await fetchUsersInfo(proxy, controlPassword);
+  if (info === null) return null;
+  if (info === 'unsupported' || info.cluster === null) return undefined;
+  if (info.version === 0) return NO_USERS;
+  const reply = await sendProxyCommand(proxy, ['UMCTL', 'GETUSERS'], controlPassword);
+  const users = parseUserSet(reply.ok ? (getReplyText(reply.value) ?? '') : '');
+  return users.ok ? users.value : 'redacted';
+}
