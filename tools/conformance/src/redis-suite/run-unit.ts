@@ -1,11 +1,16 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
 import { onProcessExit } from '@undermoon/testkit';
 import { type UnitReport, readReport } from './unit-report.ts';
 
 /** The suite listens on a port below its base port, so each concurrent worker needs its own range. */
 const FIRST_PORT = 21_111;
 const PORTS_EACH = 100;
+
+/** Files that skip external servers because they change users. That is harmless here, where each file gets a new server. */
+const ACL_UNITS: ReadonlySet<string> = new Set(['unit/acl', 'unit/acl-v2']);
 
 /** Options for running one test file. */
 export interface UnitRun {
@@ -28,7 +33,8 @@ export interface UnitRun {
 
 /** Runs one test file against a server. Kills it at the time limit, and the remaining tests count as failed. */
 export async function runUnit(options: UnitRun): Promise<UnitReport> {
-  const { suite, unit, address, flags, skipped, worker, stallSeconds, timeLimitMs } = options;
+  const { suite, address, flags, skipped, worker, stallSeconds, timeLimitMs } = options;
+  const unit = ACL_UNITS.has(options.unit) ? enableFirstBlock(suite, options.unit) : options.unit;
   const [host = '', port = ''] = address.split(':');
   const where = ['--host', host, '--port', port, '--single', unit];
   // With --durable, an unexpected error fails only the current test.
@@ -59,4 +65,20 @@ export async function runUnit(options: UnitRun): Promise<UnitReport> {
   // This happens, for example, if the suite's port is already in use.
   if (!output.includes(`Testing ${unit}`)) throw new Error(`the suite did not start: ${output}`);
   return readReport(output);
+}
+
+/**
+ * Copies a test file so that its first `start_server` block runs against an external server, and returns the name of
+ * the copy. The other blocks stay skipped, because they start Redis with an ACL file or with users in redis.conf.
+ */
+function enableFirstBlock(suite: string, unit: string): string {
+  const copy = `external/${path.basename(unit)}`;
+  const source = readFileSync(path.join(suite, 'tests', `${unit}.tcl`), 'latin1');
+  mkdirSync(path.join(suite, 'tests', 'external'), { recursive: true });
+  writeFileSync(
+    path.join(suite, 'tests', `${copy}.tcl`),
+    source.replace(' external:skip', ''),
+    'latin1',
+  );
+  return copy;
 }
