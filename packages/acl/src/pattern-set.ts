@@ -72,6 +72,19 @@ export class PatternSet {
     }
   }
 
+  /** Checks whether a `literal*` pattern that grants the access `need` matches every name with this prefix. */
+  coversPrefix(need: number, prefix: Uint8Array): boolean {
+    const nodes = this.#nodes;
+    let node = 0;
+    for (let i = 0; (nodes[node + PREFIX]! & (1 << need)) === 0; i++) {
+      const child = i < prefix.length ? prefix[i]! - nodes[node + LOWEST_BYTE]! : -1;
+      if (child < 0 || child >= nodes[node + CHILD_COUNT]!) return false;
+      node = nodes[node + CHILDREN + child]!;
+      if (node === 0) return false;
+    }
+    return true;
+  }
+
   #matchesGlobs(node: number, bit: number, bytes: Uint8Array, start: number, end: number): boolean {
     const globs = this.#globs.get(node)!;
     for (let i = 0; i < globs.length; i++) {

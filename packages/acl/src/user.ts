@@ -51,6 +51,8 @@ export interface AclUser {
   ): AclDenial | null;
   /** Checks whether an existing subscription may continue. A pattern must be literally one of the user's. */
   allowsChannel(channel: Uint8Array, isPattern: boolean): boolean;
+  /** Checks whether the user may read every key that starts with `prefix`. Only `prefix*` patterns count. */
+  readsKeyPrefix(prefix: Uint8Array): boolean;
 }
 
 const access = new CommandAccess();
@@ -129,6 +131,11 @@ class CompiledUser implements AclUser {
       worst = Math.max(worst, result);
     }
     return createDenial(worst, command.name, bytes, frame);
+  }
+
+  // Cold path: runs for commands that reveal many keys.
+  readsKeyPrefix(prefix: Uint8Array): boolean {
+    return this.#selectors.some((selector) => selector.readsKeyPrefix(prefix));
   }
 
   // Cold path: runs for each subscription when a user changes.

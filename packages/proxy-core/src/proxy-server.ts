@@ -299,6 +299,7 @@ class Proxy implements ProxyServer {
       onShutdown: () => this.#onShutdown(),
       stats: () => this.#stats(),
       queryLoops: (request, callback) => this.#running?.loops.query(request, callback),
+      installUsers: async (users, realm) => this.#running?.loops.installUsers(users, realm),
       resetStats: () => this.#resetStats(),
       replication: buildReplicationSettings(options),
     });

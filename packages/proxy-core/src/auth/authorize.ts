@@ -82,6 +82,7 @@ export function getRequiredPermissions(id: number, bytes: Buffer, frame: Command
 /** Returns the error reply for a principal that lacks one of the `required` permissions, or `null` if it has all. */
 export function findDenial(principal: Principal, required: number): Buffer | null {
   if (hasPermissions(principal, required)) return null;
+  if (principal.loginError !== undefined) return errorReply(principal.loginError);
   if (principal.user === null) return NOT_AUTHENTICATED;
   return hasPermissions(principal, required & ~INTERNAL) ? RESERVED_NAME : NOT_CONTROL;
 }

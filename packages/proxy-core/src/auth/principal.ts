@@ -1,10 +1,10 @@
+import { hashPassword } from '@undermoon/acl';
 import type { Secret } from '@undermoon/runtime/node';
-import type { ClientPasswords } from './passwords.ts';
-import { secretEquals } from './secret.ts';
+import { DEFAULT_USER, type ProxyUser, type UserTable } from './user-table.ts';
 
 /** Bits of `Principal.permissions`. */
 export const PERMISSION = {
-  /** Redis commands. */
+  /** Redis commands, as far as the user's ACL rules allow them. */
   DATA: 1,
   /** UMCTL subcommands that report state and reveal no secret. */
   STATUS: 2,
@@ -12,7 +12,7 @@ export const PERMISSION = {
   PEER: 4,
   /** UMCTL subcommands that change the proxy or reveal a secret. */
   CONTROL: 8,
-  /** Keys and channels with reserved names. */
+  /** Keys and channels with reserved names. Only system users have it. */
   INTERNAL: 16,
 } as const;
 
@@ -21,29 +21,34 @@ export interface Principal {
   /** The user name, or `null` before authentication. */
   readonly user: string | null;
   readonly permissions: number;
+  /** The `UserTable.realm` that verified the login. */
+  readonly realm?: string | null;
+  /** The hash of the password that the client logged in with. Unset if it sent none. */
+  readonly passwordHash?: string;
+  /** The user name in the client's certificate, unless the client has logged in with a password since. */
+  readonly certificateName?: string;
+  /** The error that replaces NOAUTH, if a login without a password failed for a temporary reason. */
+  readonly loginError?: string;
 }
 
 /** The options that decide who can authenticate. */
 export interface AuthOptions {
-  readonly passwords: ClientPasswords;
-  readonly secrets: { readonly control: Secret | null };
+  readonly users: UserTable;
+  readonly secrets: { readonly client: Secret | null; readonly control: Secret | null };
   readonly allowUnauthenticatedControl: boolean;
 }
 
-export const DEFAULT_USER = 'default';
 /** The user of coordinators, brokers, administrators, and control connections between proxies. */
 export const CONTROL_USER = 'undermoon';
 /** The user of connections that carry client commands between proxies. It cannot run admin commands. */
 export const PEER_USER = 'undermoon-peer';
 
+/** Clients retry after LOADING, whereas most give up after WRONGPASS. */
+export const USERS_LOADING =
+  "LOADING the proxy has not received its cluster's users yet; try again";
+
 const { DATA, STATUS, PEER, CONTROL, INTERNAL } = PERMISSION;
 
-const ANONYMOUS: Principal = { user: null, permissions: 0 };
-/** undermoon 0.6 coordinators and brokers never authenticate. */
-const LEGACY_ANONYMOUS: Principal = { user: null, permissions: STATUS | CONTROL };
-const CLIENT: Principal = { user: DEFAULT_USER, permissions: DATA | STATUS };
-/** Without a control password, nothing distinguishes an administrator from a client. */
-const ADMIN_CLIENT: Principal = { user: DEFAULT_USER, permissions: DATA | STATUS | PEER | CONTROL };
 const SYSTEM_USERS: readonly Principal[] = [
   { user: PEER_USER, permissions: DATA | STATUS | PEER | INTERNAL },
   { user: CONTROL_USER, permissions: DATA | STATUS | PEER | CONTROL | INTERNAL },
@@ -54,41 +59,113 @@ export function hasPermissions(principal: Principal, permissions: number): boole
   return (principal.permissions & permissions) === permissions;
 }
 
-/** Returns the principal of a new connection. */
+export function isSystemUser(name: string | null): boolean {
+  return name === PEER_USER || name === CONTROL_USER;
+}
+
+/** Returns the principal of a connection that has not logged in. */
+export function getAnonymousPrincipal(options: AuthOptions): Principal {
+  const { realm } = options.users;
+  return { user: null, permissions: getOpenPermissions(options), realm };
+}
+
+/** Returns the principal of a new connection: the default user if it is enabled and needs no password. */
 export function getInitialPrincipal(options: AuthOptions): Principal {
-  if (options.passwords.all === null) return getDefaultPrincipal(options);
-  return options.allowUnauthenticatedControl ? LEGACY_ANONYMOUS : ANONYMOUS;
+  const user = options.users.defaultUser;
+  if (!user.acl.isEnabled || !user.acl.hasNoPassword) return getAnonymousPrincipal(options);
+  const principal = createPrincipal(options, user);
+  return { ...principal, permissions: principal.permissions | getOpenPermissions(options) };
+}
+
+/**
+ * Returns the principal of a new connection whose verified client certificate names a user. If no enabled ACL user has
+ * that name, the connection starts like one without a certificate. The result is never a system user.
+ */
+export function getCertificatePrincipal(options: AuthOptions, name: string): Principal {
+  const { users } = options;
+  const user = users.get(name);
+  if (user?.acl.isEnabled === true) {
+    return { ...createPrincipal(options, user), certificateName: name };
+  }
+  const principal = { ...getInitialPrincipal(options), certificateName: name };
+  const mayArrive = user === null && users.realm === null && principal.user === null;
+  return mayArrive ? { ...principal, loginError: USERS_LOADING } : principal;
 }
 
 /**
  * Verifies the credentials of AUTH or HELLO.
  * @param current The principal that the connection has now.
- * @returns The new principal, or `null` if the credentials are wrong.
+ * @returns The new principal, `null` if the credentials are wrong, or 'loading' if the user may yet arrive.
  */
 export function authenticate(
   options: AuthOptions,
   current: Principal,
-  user: string,
+  name: string,
   password: Uint8Array,
-): Principal | null {
-  if (user === DEFAULT_USER) {
-    return isClientPassword(options, password) ? getDefaultPrincipal(options) : null;
+): Principal | 'loading' | null {
+  const system = SYSTEM_USERS.find((candidate) => candidate.user === name);
+  if (system !== undefined) return authenticateSystemUser(options, current, system, password);
+  // Hash first, so that the time does not reveal whether the user exists.
+  const passwordHash = hashPassword(password);
+  const user = options.users.get(name);
+  if (user === null) return options.users.realm === null ? 'loading' : null;
+  return acceptsHash(user, passwordHash)
+    ? { ...createPrincipal(options, user), passwordHash }
+    : null;
+}
+
+/**
+ * Returns the principal of an open connection after the users or their realm have changed, or `null` if the connection
+ * must be closed. As in Redis, changing a user's passwords or disabling it does not end its logins. But a login that
+ * comes from another realm, such as the proxy's own `password` before it joined a cluster, is verified again.
+ */
+export function refreshPrincipal(options: AuthOptions, principal: Principal): Principal | null {
+  if (hasPermissions(principal, INTERNAL)) return principal;
+  const { users } = options;
+  const { realm } = users;
+  const { user: name, passwordHash, certificateName } = principal;
+  const isVerified = realm === null || realm === principal.realm;
+  if (!isVerified && passwordHash === undefined) {
+    return certificateName === undefined
+      ? getInitialPrincipal(options)
+      : getCertificatePrincipal(options, certificateName);
   }
-  const principal = SYSTEM_USERS.find((candidate) => candidate.user === user);
-  if (principal === undefined) return null;
-  const { control } = options.secrets;
-  if (control !== null) return control.matches(password) ? principal : null;
-  if (hasPermissions(current, DATA) || isClientPassword(options, password)) return principal;
+  if (name !== null) {
+    const user = users.get(name);
+    if (user === null || !(isVerified || acceptsHash(user, passwordHash))) return null;
+  }
+  return realm === principal.realm ? principal : { ...principal, realm };
+}
+
+function authenticateSystemUser(
+  options: AuthOptions,
+  current: Principal,
+  system: Principal,
+  given: Uint8Array,
+): Principal | null {
+  // `password` stands in only next to undermoon 0.6 proxies, which have no control password.
+  const expected = options.secrets.control ?? options.secrets.client;
+  if (expected === null || expected.matches(given)) return system;
   // Accepted without effect, so that coordinators can get a control password before the proxies do.
-  return options.allowUnauthenticatedControl ? current : null;
+  return options.allowUnauthenticatedControl && system.user === CONTROL_USER ? current : null;
 }
 
-function getDefaultPrincipal({ secrets }: AuthOptions): Principal {
-  return secrets.control === null ? ADMIN_CLIENT : CLIENT;
+/** Comparing hashes needs no constant time: an attacker cannot choose the prefix of a hash. */
+function acceptsHash({ acl }: ProxyUser, passwordHash = ''): boolean {
+  return acl.isEnabled && (acl.hasNoPassword || acl.passwordHashes.includes(passwordHash));
 }
 
-/** As in Redis, a user without passwords accepts any. All are compared, so that timing does not reveal which matched. */
-function isClientPassword({ passwords }: AuthOptions, given: Uint8Array): boolean {
-  if (passwords.all === null) return true;
-  return passwords.all.filter((password) => secretEquals(given, password)).length > 0;
+function createPrincipal(options: AuthOptions, { name }: ProxyUser): Principal {
+  const isAdmin = name === DEFAULT_USER && hasNoCredentials(options);
+  const permissions = isAdmin ? DATA | STATUS | PEER | CONTROL : DATA | STATUS;
+  return { user: name, permissions, realm: options.users.realm };
+}
+
+/** Returns the permissions that need no login, because coordinators and brokers have no password to send. */
+function getOpenPermissions(options: AuthOptions): number {
+  return options.allowUnauthenticatedControl || hasNoCredentials(options) ? STATUS | CONTROL : 0;
+}
+
+function hasNoCredentials({ secrets }: AuthOptions): boolean {
+  return secrets.client === null && secrets.control === null;
 }

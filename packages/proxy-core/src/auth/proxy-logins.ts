@@ -1,4 +1,5 @@
-// The credentials with which a proxy logs in to other proxies.
+// The credentials with which a proxy logs in to other proxies. It always logs in as a system user, even without a
+// password, because the default user may be disabled or restricted at any time.
 import { type AuthOptions, CONTROL_USER, PEER_USER } from './principal.ts';
 
 interface Login {
@@ -7,29 +8,24 @@ interface Login {
   readonly isOptional?: boolean;
 }
 
-/** Returns the logins for a connection that carries admin commands. */
+/** Returns the logins for a connection that carries admin commands. The last one that succeeds applies. */
 export function getControlLogins(options: AuthOptions): readonly Login[] {
-  const password = options.secrets.control?.current ?? null;
-  return password === null ? getClientLogins(options) : [{ username: CONTROL_USER, password }];
+  return getLogins(options, CONTROL_USER);
 }
 
-/**
- * Returns the logins for a connection that carries client commands. The last one that succeeds applies. The peer user
- * is optional because undermoon 0.6 does not have it.
- */
-export function getPeerLogins(
-  options: AuthOptions & { readonly standaloneAddress: string | null },
-): readonly Login[] {
-  const { secrets, standaloneAddress } = options;
-  const controlPassword = secrets.control?.current ?? null;
-  const logins = getClientLogins(options);
-  // Without a control password, only the standalone port's internal keys need more permissions than the default
-  // user has.
-  if (controlPassword === null && standaloneAddress === null) return logins;
-  return [...logins, { username: PEER_USER, password: controlPassword ?? '', isOptional: true }];
+/** Returns the logins for a connection that carries client commands. The last one that succeeds applies. */
+export function getPeerLogins(options: AuthOptions): readonly Login[] {
+  return getLogins(options, PEER_USER);
 }
 
-/** While the client password is rotated, the other proxy may know only one of several. */
-function getClientLogins({ passwords }: AuthOptions): readonly Login[] {
-  return (passwords.all ?? []).map((password) => ({ username: null, password }));
+function getLogins({ secrets }: AuthOptions, username: string): readonly Login[] {
+  const { client, control } = secrets;
+  // undermoon 0.6 has no system users: it needs no login, or else `password`.
+  if (client === null) return [{ username, password: control?.current ?? '', isOptional: true }];
+  if (control !== null) return [{ username, password: control.current }];
+  const password = client.current;
+  return [
+    { username: null, password },
+    { username, password },
+  ];
 }

@@ -40,7 +40,7 @@ export interface ProxyControlOptions {
   /** Sends a request to every event loop. Omitted if there are no event loops. */
   readonly queryLoops?: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
   /** Puts ACL users in force, and resolves when every event loop has them. Omitted if there are no event loops. */
-  readonly installUsers?: (users: readonly ClusterUser[]) => Promise<void>;
+  readonly installUsers?: (users: readonly ClusterUser[], realm: string | null) => Promise<void>;
   /** Reported by UMCTL INFOUSERS. Default: false. */
   readonly hasControlPassword?: boolean;
 }

@@ -43,8 +43,8 @@ export interface UserChangesOptions {
   readonly logger: Logger;
   /** The login for other proxies. */
   readonly credentials: ControlCredentials | null;
-  /** Puts users in force, and resolves when every event loop has them. */
-  readonly installUsers: (users: readonly ClusterUser[]) => Promise<void>;
+  /** Puts users in force, and resolves when every event loop has them. See `UserTable.realm`. */
+  readonly installUsers: (users: readonly ClusterUser[], realm: string | null) => Promise<void>;
   /** Lists the other proxies of the cluster. */
   readonly listPeers: () => readonly NodeAddress[];
 }
@@ -81,6 +81,7 @@ export class UserChanges {
   #cluster: ClusterName | null = null;
   /** The metadata that `stored` came with. */
   #source: Pick<UsersInfo, 'cluster' | 'epoch'> = NO_SOURCE;
+  #realm: string | null = null;
   #installed = Promise.resolve();
   readonly #pending: PendingChange[] = [];
   /** One for each confirmed change that is waiting for the other proxies. */
@@ -116,10 +117,12 @@ export class UserChanges {
 
   /** Installs the users of accepted metadata. Metadata of the same cluster without users leaves them unchanged. */
   onMetadata({ clusterName, epoch, users }: SetCluster): void {
-    if (clusterName !== this.#cluster) this.#switchCluster(clusterName);
-    if (clusterName === null || users === undefined) return;
-    // Whoever logged in as a local user must not inherit the rights of a cluster user with that name.
-    if (this.#source.cluster === null) this.#install(NO_USERS);
+    const isNewCluster = clusterName !== this.#cluster;
+    if (isNewCluster) this.#switchCluster(clusterName);
+    if (clusterName === null || users === undefined) {
+      if (isNewCluster) this.#install(clusterName === null ? this.stored : NO_USERS);
+      return;
+    }
     this.#source = { cluster: clusterName, epoch };
     this.#install(users);
 
@@ -147,8 +150,7 @@ export class UserChanges {
     this.#source = NO_SOURCE;
     this.#failAll('this proxy has left its cluster');
     this.#cancelExpiry();
-    if (cluster !== null) this.#install(NO_USERS);
-    else if (this.stored.users.length > 0) {
+    if (cluster === null && this.stored.users.length > 0) {
       this.#cancelExpiry = this.#options.clock.after(FORMER_USERS_MS, () =>
         this.#install(NO_USERS),
       );
@@ -157,10 +159,16 @@ export class UserChanges {
 
   #install(users: UserSet): void {
     const { set, remove } = diffUsers(this.stored.users, users.users);
+    // Whoever logged in as a local user must not inherit the rights of a cluster user with that name.
+    const origin = this.#source.cluster === null ? 'local' : 'broker';
+    const realm = this.#cluster === null ? null : `${origin}:${this.#cluster}`;
+    const isChanged = set.length + remove.length > 0 || realm !== this.#realm;
     this.stored = users;
-    if (set.length + remove.length === 0) return;
+    this.#realm = realm;
+    if (!isChanged) return;
     this.#installed = this.#options.installUsers(
       users.users.map((user) => this.#disableIfInvalid(user)),
+      realm,
     );
   }
 

@@ -23,7 +23,8 @@ import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { hasDatabases, rewriteForDatabase } from './databases.ts';
-import { authorize } from './gate.ts';
+import { authorize, isAllowed } from './gate.ts';
+import { waitsForRate } from './rate-limit.ts';
 import { handleSlowPath, deny } from './slow-path.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { delayLogin } from '../request/login-delay.ts';
@@ -39,6 +40,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   const { signal, loop, monitor } = client.context;
   if (signal.sequence[0] !== signal.seen) signal.drain();
   const { scanner, heads } = loop;
+  const { session } = client;
   let pos = start;
   let runStart = start;
   let runCount = 0;
@@ -53,7 +55,8 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     const rest = isBatchable ? heads.find(bytes, pos, length) : -1;
     if (rest >= 0) {
       end = scanner.scanRest(bytes, rest, length, heads.argsLeft);
-      if (end >= 0) target = routeKey(client, bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
+      if (end >= 0)
+        target = routeKey(client, heads.id, bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
     }
     if (target >= 0) isByHead = true;
     else {
@@ -62,6 +65,8 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       isByHead = false;
       target = findLocalTarget(client, scanner, bytes, pos);
     }
+    if (session.limitedUser !== null && waitsForRate(client, isByHead ? null : scanner, bytes))
+      break;
     if (isBatchable && target >= 0 && target === runTarget) {
       runCount++;
       pos = end;
@@ -87,7 +92,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     isAccepting = client.isAccepting;
   }
   if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount);
-  if (isByHead) client.session.lastCommand = heads.id;
+  if (isByHead) session.lastCommand = heads.id;
   if (end === MALFORMED) failProtocol(client, scanner.errorText);
   return pos;
 }
@@ -105,11 +110,19 @@ function canBatch({ session, context }: Client): boolean {
 
 /**
  * Returns the index of the server for a single key, or a negative number for the slow path, which also authorizes
- * reserved keys.
+ * reserved keys and whatever the user's rules do not clearly allow.
  */
-function routeKey(client: Client, bytes: Buffer, keyStart: number, keyEnd: number): number {
+function routeKey(
+  client: Client,
+  id: number,
+  bytes: Buffer,
+  keyStart: number,
+  keyEnd: number,
+): number {
   const isReserved = isReservedKey(bytes, keyStart, keyEnd);
   if (isReserved && !hasPermissions(client.session.principal, PERMISSION.INTERNAL)) return -1;
+  const { acl } = client.session;
+  if (acl !== null && !acl.allowsSingleKey(id, bytes, keyStart, keyEnd)) return -1;
   return client.context.slots[keySlot(bytes, keyStart, keyEnd)]!;
 }
 
@@ -126,7 +139,7 @@ function findLocalTarget(
   if (scanner.argc === 0) return -1;
   if (client.session.slowPath !== 0) {
     const target = findReadonlyTarget(client, scanner, bytes);
-    return target < 0 || authorize(client, scanner, bytes) === null ? target : -1;
+    return target < 0 || isAllowed(client, scanner, bytes) ? target : -1;
   }
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
@@ -136,7 +149,7 @@ function findLocalTarget(
   if (compression !== null && usesStringValues(id)) return -1;
   if (keyIndex > 0) {
     if (keyIndex === 1) loop.heads.add(bytes, start, getHeadEnd(scanner), scanner.argc, id);
-    return routeKey(client, bytes, scanner.argStart[keyIndex]!, scanner.argEnd[keyIndex]!);
+    return routeKey(client, id, bytes, scanner.argStart[keyIndex]!, scanner.argEnd[keyIndex]!);
   }
   if (keyIndex === 0 || !isForwarded(id)) return -1;
   const { keys } = client.context;
@@ -144,7 +157,7 @@ function findLocalTarget(
   const slot = findCommonSlot(bytes, scanner, keys);
   const target = slot < 0 ? -1 : slots[slot]!;
   if (target < 0) return target;
-  if (authorize(client, scanner, bytes) !== null) return -1;
+  if (!isAllowed(client, scanner, bytes)) return -1;
   return canForwardScript(client, id, scanner, bytes, target) ? target : -1;
 }
 

@@ -1,45 +1,166 @@
 // The authorization gate.
 //
 // Invariant: a client's command passes the gate with the arguments that the client sent, before it is prefixed, paused,
-// queued, split or forwarded. A command inside UMFORWARD or UMCTL TRANSACTION passes it again when it is unwrapped.
+// queued, split or forwarded. A command inside UMFORWARD or UMCTL TRANSACTION passes it again when it is unwrapped, a
+// queued one at EXEC, and a paused one when it resumes. What the proxy then sends on its behalf is not checked.
 //
 // The fast path skips the gate only where the result is known: the principal has `PERMISSION.DATA` (otherwise
-// `SLOW_PATH.AUTHORIZE` is set), the command has a single key, and that key is not reserved.
+// `SLOW_PATH.AUTHORIZE` is set), the command has a single key, that key is not reserved, and the user's rules allow the
+// command on that key with any arguments.
+import type { AclDenial, AclUser } from '@undermoon/acl';
 import {
   copyArgs,
+  COMMAND_FLAG,
   COMMAND_ID,
   commandName,
+  hasFlag,
   isArityOk,
+  KeyPositions,
+  lookupCommand,
   resolveCommand,
   UNKNOWN_SUBCOMMAND,
 } from '@undermoon/commands';
-import type { RequestScanner } from '@undermoon/resp';
+import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { findDenial, getRequiredPermissions } from '../auth/authorize.ts';
-import { arityReply, unknownCommandReply, unknownSubcommandReply } from '../protocol/replies.ts';
+import { hasPermissions, PERMISSION } from '../auth/principal.ts';
+import { checkUserRules } from '../auth/user-rules.ts';
+import { recordDenial } from '../commands/local/acl-log.ts';
+import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
+import {
+  findDiscoveredKeys,
+  isDiscoveredArityOk,
+  KEYS_UNKNOWN,
+} from '../protocol/discovered-command.ts';
+import {
+  arityReply,
+  errorReply,
+  unknownCommandReply,
+  unknownSubcommandReply,
+} from '../protocol/replies.ts';
 import type { Client } from '../request/proxy-context.ts';
+import { SLOW_PATH } from '../session/session.ts';
+import type { Transaction } from '../session/transaction.ts';
+
+const RULES_CHANGED = errorReply(
+  "NOPERM the user's rules changed between MULTI and EXEC, so the transaction was not run",
+);
+
+const discoveredKeys = new KeyPositions();
+
+/** Checks the command that the scanner has just read, without side effects. */
+export function isAllowed(client: Client, scanner: RequestScanner, bytes: Buffer): boolean {
+  const id = resolveCommand(bytes, scanner);
+  const required = getRequiredPermissions(id, bytes, scanner);
+  const { principal } = client.session;
+  return hasPermissions(principal, required) && checkUser(client, id, scanner, bytes) === null;
+}
 
 /**
- * Authorizes the command that the scanner has just read.
+ * Authorizes the command that the scanner has just read, and keeps what is needed to authorize it again later.
  * @returns The error reply, or `null` if the command may continue.
  */
-export function authorize(
-  { session }: Client,
+export function authorize(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null {
+  const { session } = client;
+  const { transaction, acl } = session;
+  const id = resolveCommand(bytes, scanner);
+  const required = getRequiredPermissions(id, bytes, scanner);
+  const error = findError(client, id, required, scanner, bytes);
+  if (error !== null) return error;
+  const isDelayable = (session.slowPath & SLOW_PATH.PAUSE) !== 0 || mayBlock(id);
+  session.delayedCommand = isDelayable ? copyArgs(scanner, bytes) : null;
+  if (transaction !== null) {
+    transaction.permissions |= required;
+    if (acl !== null) transaction.keepOriginal(copyArgs(scanner, bytes));
+  }
+  return null;
+}
+
+/**
+ * Authorizes a command again, with the rights of this moment. It uses `context.secondScanner`.
+ * @param args The command as the client sent it.
+ */
+export function reauthorize(client: Client, args: readonly (Buffer | string)[]): Buffer | null {
+  const { secondScanner: scanner } = client.context;
+  const bytes = encodeCommand(args);
+  scanner.scan(bytes, 0, bytes.length);
+  const id = resolveCommand(bytes, scanner);
+  return findError(client, id, getRequiredPermissions(id, bytes, scanner), scanner, bytes, true);
+}
+
+function mayBlock(id: number): boolean {
+  return id < 0 || id === COMMAND_ID.SYNC || hasFlag(id, COMMAND_FLAG.BLOCKING);
+}
+
+function findError(
+  client: Client,
+  id: number,
+  required: number,
   scanner: RequestScanner,
   bytes: Buffer,
+  isAgain = false,
 ): Buffer | null {
+  const { session } = client;
   const { principal, transaction } = session;
-  const id = resolveCommand(bytes, scanner);
-  let required = getRequiredPermissions(id, bytes, scanner);
+  const isExec = id === COMMAND_ID.EXEC && transaction !== null;
   // EXEC is authorized for everything that it runs, with the permissions of that moment.
-  if (id === COMMAND_ID.EXEC && transaction !== null) required |= transaction.permissions;
-  const denial = findDenial(principal, required);
-  if (denial === null) {
-    if (transaction !== null) transaction.permissions |= required;
-    return null;
+  const error = findDenial(principal, isExec ? required | transaction.permissions : required);
+  if (error === null) {
+    const denial = checkUser(client, id, scanner, bytes, isAgain);
+    if (denial !== null) return recordDenial(client, denial, bytes, scanner);
+    return isExec ? reauthorizeQueued(client, transaction) : null;
   }
   // Redis reports a wrong name or arity before a missing login.
-  if (id >= 0) return isArityOk(id, scanner.argc) ? denial : arityReply(commandName(id));
-  if (session.isAuthenticated) return denial;
+  if (id >= 0) return isArityOk(id, scanner.argc) ? error : arityReply(commandName(id));
+  if (session.isAuthenticated) return error;
   const args = copyArgs(scanner, bytes);
   return id === UNKNOWN_SUBCOMMAND ? unknownSubcommandReply(args) : unknownCommandReply(args);
+}
+
+/** Applies the user's rules. A command with a wrong name or arity passes, because it is rejected later. */
+function checkUser(
+  client: Client,
+  id: number,
+  scanner: RequestScanner,
+  bytes: Buffer,
+  isAgain = false,
+): AclDenial | null {
+  const { acl, principal } = client.session;
+  if (acl === null) return null;
+  if (id < 0) return checkDiscovered(client, acl, scanner, bytes, isAgain);
+  // Coordinators that have no password are the default user, whose rules must not lock them out.
+  if (id === COMMAND_ID.UMCTL && hasPermissions(principal, PERMISSION.CONTROL)) return null;
+  return isArityOk(id, scanner.argc) ? checkUserRules(acl, id, bytes, scanner) : null;
+}
+
+function checkDiscovered(
+  { context }: Client,
+  acl: AclUser,
+  scanner: RequestScanner,
+  bytes: Buffer,
+  isAgain: boolean,
+): AclDenial | null {
+  const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
+  const name = getDiscoveryName(scanner, bytes, container);
+  if (name === null) return null;
+  const command = findDiscoveredCommand(context, name, scanner, bytes);
+  // A new command passes the gate again once it has been looked up. One that is already under way would not.
+  if (command === null || command === undefined) {
+    return isAgain ? { reason: 'command', command: name, index: 0 } : null;
+  }
+  if (!isDiscoveredArityOk(command, scanner.argc)) return null;
+  const isKnown = findDiscoveredKeys(command, bytes, scanner, discoveredKeys) !== KEYS_UNKNOWN;
+  return acl.checkDiscovered(command, isKnown ? discoveredKeys : null, bytes, scanner);
+}
+
+/** Unlike in Redis, one denied command discards the whole transaction, so that it never runs in part. */
+function reauthorizeQueued(client: Client, transaction: Transaction): Buffer | null {
+  const { acl } = client.session;
+  if (acl === null || transaction.isAborted || !transaction.hasChangedRules) return null;
+  for (let i = 0; i < transaction.count; i++) {
+    const args = transaction.getOriginal(i);
+    // The commands of a user with all rights are not kept, so they cannot be checked.
+    const error = args === null ? RULES_CHANGED : reauthorize(client, args);
+    if (error !== null) return error;
+  }
+  return null;
 }

@@ -8,7 +8,7 @@ import {
 } from '@undermoon/commands';
 import { FAMILIES } from './command-families.ts';
 import { getReplyTransform, hasDatabases } from './databases.ts';
-import { authorize } from './gate.ts';
+import { authorize, reauthorize } from './gate.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { RequestScanner } from '@undermoon/resp';
 import { SLOW_PATH } from '../session/session.ts';
@@ -109,12 +109,18 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
 }
 
 // Cold path: once each time a client is paused.
-/** Runs a command that was delayed, for example by CLIENT PAUSE. */
+/** Runs a command that was delayed, for example by CLIENT PAUSE, if it is still allowed. */
 function rerun(client: Client, command: Buffer): void {
   const { scanner } = client.context.loop;
   const end = scanner.scan(command, 0, command.length);
-  const progress = handleSlowPath(client, scanner, { bytes: command, start: 0, end });
-  if (progress === 'parked') client.whenUnparked(() => rerun(client, command));
+  const span = { bytes: command, start: 0, end };
+  const { delayedCommand } = client.session;
+  const denial = delayedCommand === null ? null : reauthorize(client, delayedCommand);
+  if (denial !== null) deny(client, scanner, span, denial);
+  else if (handleSlowPath(client, scanner, span) === 'parked') {
+    client.whenUnparked(() => rerun(client, command));
+  }
+  if (client.isAccepting) client.session.delayedCommand = null;
 }
 
 /** Authorizes and runs a command that was wrapped in another one. */

@@ -3,7 +3,7 @@ import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { DEFAULT_RESP_LIMITS, type RespLimits } from '@undermoon/resp';
 import { type Clock, type Logger, silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import type { ClientPasswords } from '../auth/passwords.ts';
+import { UserTable } from '../auth/user-table.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
 import { ProxyError } from '../errors.ts';
 import { parseDatabaseList, type DatabaseOptions, isDatabase } from '../protocol/key-namespace.ts';
@@ -94,8 +94,8 @@ export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'>
   Readonly<ApiOnlyOptions> & {
     readonly address: NodeAddress;
     readonly backendConnNumLarge: number;
-    /** Initialized from `password` and updated by ACL SETUSER. */
-    readonly passwords: ClientPasswords;
+    /** The ACL users of this thread. */
+    readonly users: UserTable;
     /** Use these instead of the password options, which do not reflect the files. */
     readonly secrets: ProxySecrets;
     readonly slowLog: SlowLogSettings;
@@ -139,7 +139,7 @@ export function resolveOptions(input: ProxyServerOptions): ProxyOptions {
     loopHoldTimeoutMs,
     replicationCheckIntervalMs,
     pausesWhenBusy: input.pausesWhenBusy ?? false,
-    passwords: { all: secrets.client?.all ?? null },
+    users: new UserTable(secrets.client),
     secrets,
     slowLog,
     limits: { ...DEFAULT_RESP_LIMITS, ...input.limits },

@@ -70,6 +70,8 @@ export interface Monitoring {
   readonly isOn: boolean;
   /** Starts MONITOR for a client. No replies may be pending. */
   add(client: Client): void;
+  /** Checks whether the client is running or starting MONITOR. */
+  has(client: Client): boolean;
   delete(client: Client): void;
   /** @param context The cluster port's context, whose servers report the commands that scripts run. */
   tick(context: ProxyContext): void;
@@ -312,6 +314,8 @@ export interface ClientDirectory {
 export interface Blocking {
   /** Implements CLIENT UNBLOCK. `callback` receives whether the command was unblocked, possibly synchronously. */
   unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void;
+  /** Ends the command with an error reply, unless it has already got its result. Not every command supports this. */
+  fail?(error: Buffer): void;
   cancel(): void;
 }
 

@@ -74,7 +74,7 @@ function handleSync(
   clients: LoopClients,
   request: Exclude<LoopRequest, { kind: 'unblock' | 'settle' | 'leave' }>,
 ): Partial<LoopResponse> {
-  const { clock, deniedLogins, loop, monitor, options, scripts, slowLog } = context;
+  const { clock, deniedLogins, loop, monitor, scripts, slowLog } = context;
   switch (request.kind) {
     case 'list':
       return { lines: clients.list(request.filter) };
@@ -129,9 +129,6 @@ function handleSync(
       break;
     case 'denied-clear':
       deniedLogins.clear();
-      break;
-    case 'passwords':
-      options.passwords.all = request.passwords;
       break;
     case 'settings':
       applySettings(context, clients, request.settings);

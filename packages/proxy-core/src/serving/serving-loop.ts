@@ -5,6 +5,8 @@ import { type Logger, LoginThrottle } from '@undermoon/runtime';
 import type { PortKind } from '../routing/connection-label.ts';
 import { DeniedLogins } from '../auth/denied-logins.ts';
 import { getInitialPrincipal } from '../auth/principal.ts';
+import type { UserTable } from '../auth/user-table.ts';
+import { refreshClient } from '../dispatch/user-refresh.ts';
 import { getPeerLogins } from '../auth/proxy-logins.ts';
 import { findBlockedSlots, type SlotMarks } from '../routing/blocked-slots.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
@@ -146,6 +148,10 @@ export class ServingLoop {
     });
     const hasStandaloneClients = options.standaloneAddress !== null || options.activeRedirection;
     this.#contexts = new PortContexts(cluster, hasStandaloneClients);
+    options.users.onChange(() => {
+      for (const client of this.#clients.all()) refreshClient(client);
+      loop.output.flush();
+    });
     this.#timer = setInterval(() => this.#tick(), TICK_MS);
   }
 
@@ -196,6 +202,10 @@ export class ServingLoop {
     this.#contexts.addresses = addresses;
   }
 
+  get users(): UserTable {
+    return this.#options.users;
+  }
+
   get clientCount(): number {
     return this.#clients.count;
   }
@@ -220,7 +230,10 @@ export class ServingLoop {
   adopt(connection: AcceptedConnection, from: Omit<ClientHandover, 'connection'>): void {
     const session = this.#createSession(from.id, from.port, from.ageMs);
     session.restore(from.session);
-    this.#serve(this.#contexts.of(session), connection, session).takeOver(Buffer.from(from.input));
+    const client = this.#serve(this.#contexts.of(session), connection, session);
+    // The users may have changed while the client was in transit.
+    refreshClient(client, from.session.principal);
+    client.takeOver(Buffer.from(from.input));
   }
 
   /** Replies with the "max number of clients reached" error and closes the connection. */
@@ -321,6 +334,7 @@ export class ServingLoop {
       lane: this.#acceptedCount++,
       port,
       createdMs: this.#contexts.cluster.loop.nowMs - ageMs,
+      auth: this.#options,
       principal: getInitialPrincipal(this.#options),
     });
   }
@@ -340,6 +354,7 @@ export class ServingLoop {
 
   #forget(client: Client): void {
     this.#clients.delete(client);
+    client.session.close();
     this.#pubsub.forget(client);
     client.context.monitor.delete(client);
     client.context.balancer?.onGone(client);

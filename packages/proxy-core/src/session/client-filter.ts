@@ -1,4 +1,5 @@
 import { ok, type Outcome, err } from '@undermoon/runtime';
+import { DEFAULT_USER } from '../auth/user-table.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { ClientInfo } from './client-line.ts';
 
@@ -10,6 +11,7 @@ export interface ClientFilter {
   readonly localAddress: string | null;
   readonly port: PortKind | null;
   readonly type: string | null;
+  readonly user: string | null;
   /** The SKIPME option: excludes the client that sent CLIENT KILL. */
   readonly skipsCaller: boolean;
 }
@@ -23,6 +25,7 @@ export const ALL_CLIENTS: ClientFilter = {
   localAddress: null,
   port: null,
   type: null,
+  user: null,
   skipsCaller: false,
 };
 
@@ -62,10 +65,11 @@ export function parseKillFilter(args: readonly string[]): FilterOutcome {
 
 /** Checks whether a client matches every condition of the filter. */
 export function matchesClientFilter(filter: ClientFilter, info: ClientInfo): boolean {
-  const { ids, address, localAddress, port, type } = filter;
-  const { id, subscriptions } = info.session;
+  const { ids, address, localAddress, port, type, user } = filter;
+  const { id, subscriptions, principal } = info.session;
   return (
     (type === null || type === (subscriptions === null ? 'normal' : 'pubsub')) &&
+    (user === null || user === (principal.user ?? DEFAULT_USER)) &&
     (port === null || port === info.session.port) &&
     (ids === null || ids.includes(id)) &&
     (address === null || address === info.address) &&
@@ -87,8 +91,7 @@ function withCondition(filter: ClientFilter, option: string, value: string): Fil
     case 'laddr':
       return ok({ ...filter, localAddress: value });
     case 'user':
-      if (value === 'default') return ok(filter);
-      return err('REFUSED', `ERR No such user '${value}'`);
+      return ok({ ...filter, user: value });
     case 'skipme': {
       const flag = value.toLowerCase();
       if (flag !== 'yes' && flag !== 'no') return SYNTAX;

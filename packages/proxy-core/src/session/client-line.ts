@@ -1,4 +1,5 @@
 import { commandName } from '@undermoon/commands';
+import { DEFAULT_USER } from '../auth/user-table.ts';
 import type { Session } from './session.ts';
 
 /** The data that CLIENT LIST shows for one client. */
@@ -55,7 +56,7 @@ export function renderClient(info: ClientInfo): string {
     ['tot-mem', inputBytes + outputBytes + queuedBytes],
     ['events', outputBytes > 0 ? 'rw' : 'r'],
     ['cmd', lastCommand < 0 ? 'NULL' : commandName(lastCommand)],
-    ['user', 'default'],
+    ['user', session.principal.user ?? DEFAULT_USER],
     ['redir', info.tracking?.redirect ?? -1],
     ['resp', session.protocol],
     ['lib-name', session.libraryName],

@@ -120,10 +120,11 @@ function formatArguments(query: ClientQuery): readonly string[] {
   }
 }
 
-function formatFilter({ ids, type, address, localAddress }: ClientFilter): readonly string[] {
+function formatFilter({ ids, type, user, address, localAddress }: ClientFilter): readonly string[] {
   return [
     ...(ids === null ? [] : ['ID', ...ids.map(String)]),
     ...(type === null ? [] : ['TYPE', type]),
+    ...(user === null ? [] : ['USER', user]),
     ...(address === null ? [] : ['ADDR', address]),
     ...(localAddress === null ? [] : ['LADDR', localAddress]),
   ];

@@ -2,7 +2,6 @@ import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { ClientFilter } from './client-filter.ts';
 import { type DeniedLogin, mergeDenied } from '../auth/denied-logins.ts';
 import { type LatencyEvent, mergeLatency } from '../stats/latency-events.ts';
-import type { Passwords } from '../auth/passwords.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { TopicKind } from './subscriptions.ts';
 import type { SlowCommand, SlowLogSettings } from '../stats/slow-log.ts';
@@ -46,8 +45,6 @@ export type LoopRequest =
   | { readonly kind: 'latency' }
   /** LATENCY RESET: removes the named events, or all if `names` is `null`, and returns them. */
   | { readonly kind: 'latency-reset'; readonly names: readonly string[] | null }
-  /** ACL SETUSER: replaces the client passwords. */
-  | { readonly kind: 'passwords'; readonly passwords: Passwords }
   /** ACL LOG: returns the failed logins. */
   | { readonly kind: 'denied' }
   | { readonly kind: 'denied-clear' }

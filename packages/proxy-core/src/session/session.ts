@@ -1,4 +1,16 @@
-import { hasPermissions, PERMISSION, type Principal } from '../auth/principal.ts';
+import type { AclUser } from '@undermoon/acl';
+import {
+  type AuthOptions,
+  getAnonymousPrincipal,
+  getCertificatePrincipal,
+  getInitialPrincipal,
+  hasPermissions,
+  isSystemUser,
+  PERMISSION,
+  type Principal,
+} from '../auth/principal.ts';
+import type { ProxyUser } from '../auth/user-table.ts';
+import type { UserUsage } from '../auth/user-usage.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
@@ -79,24 +91,36 @@ export class Session {
   name = '';
   libraryName = '';
   libraryVersion = '';
+  /** The rules to enforce, or `null` if the user has all rights or the principal is not an ACL user. Set by `logIn`. */
+  acl: AclUser | null = null;
+  /** The user, if its commands per second are limited. Set by `logIn`. */
+  limitedUser: ProxyUser | null = null;
+  /** The last command as the client sent it, if it may have to wait and be authorized again. */
+  delayedCommand: readonly Buffer[] | null = null;
   #notifications: Buffer[] | null = null;
   #principal: Principal;
-  readonly #initialPrincipal: Principal;
+  /** Where this connection is counted. */
+  #usage: UserUsage | null = null;
+  #isClosed = false;
+  readonly #auth: AuthOptions;
+  readonly #certificateName: string | undefined;
 
   constructor(options: {
     readonly id: number;
     readonly lane: number;
     readonly createdMs: number;
     readonly port: PortKind;
+    readonly auth: AuthOptions;
     readonly principal: Principal;
   }) {
     this.id = options.id;
     this.lane = options.lane;
     this.createdMs = options.createdMs;
     this.port = options.port;
-    this.#initialPrincipal = options.principal;
+    this.#auth = options.auth;
+    this.#certificateName = options.principal.certificateName;
     this.#principal = options.principal;
-    this.logIn(options.principal);
+    this.#logInImplicitly(options.principal);
   }
 
   get principal(): Principal {
@@ -107,10 +131,55 @@ export class Session {
     return this.#principal.user !== null;
   }
 
+  /**
+   * Logs in, unless the user has reached its connection limit.
+   * @returns The error text, or `null` on success.
+   */
+  tryLogIn(principal: Principal): string | null {
+    const user = this.#findUser(principal);
+    if (user !== null && !this.#countIn(user.usage, user.maxConnections)) {
+      return `ERR max number of clients reached for user '${user.name}': its limit is ${user.maxConnections} per proxy`;
+    }
+    this.logIn(principal);
+    return null;
+  }
+
+  /** Sets the principal regardless of connection limits, and applies the current rules of its user. */
   logIn(principal: Principal): void {
-    this.#principal = principal;
-    if (hasPermissions(principal, PERMISSION.DATA)) this.slowPath &= ~SLOW_PATH.AUTHORIZE;
+    const user = this.#findUser(principal);
+    const isUnknown = user === null && principal.user !== null && !isSystemUser(principal.user);
+    this.#principal = isUnknown ? getAnonymousPrincipal(this.#auth) : principal;
+    this.#countIn(user?.usage ?? null, 0);
+    const acl = user === null || user.acl.isUnrestricted ? null : user.acl;
+    if (this.transaction !== null && acl !== this.acl) this.transaction.hasChangedRules = true;
+    this.acl = acl;
+    this.limitedUser = user !== null && user.maxCommandsPerSecond > 0 ? user : null;
+    if (hasPermissions(this.#principal, PERMISSION.DATA)) this.slowPath &= ~SLOW_PATH.AUTHORIZE;
     else this.slowPath |= SLOW_PATH.AUTHORIZE;
+  }
+
+  /** Stops counting the connection for its user. */
+  close(): void {
+    this.#countIn(null, 0);
+    this.#isClosed = true;
+  }
+
+  /** At the connection limit the client stays connected, because it may be about to log in as another user. */
+  #logInImplicitly(principal: Principal): void {
+    const loginError = this.tryLogIn(principal);
+    if (loginError !== null) this.logIn({ ...getAnonymousPrincipal(this.#auth), loginError });
+  }
+
+  #findUser({ user }: Principal): ProxyUser | null {
+    return user === null ? null : this.#auth.users.get(user);
+  }
+
+  #countIn(usage: UserUsage | null, connectionsMax: number): boolean {
+    if (usage === this.#usage || this.#isClosed) return true;
+    if (usage?.addConnection(connectionsMax) === false) return false;
+    this.#usage?.removeConnection();
+    this.#usage = usage;
+    return true;
   }
 
   beginTransaction(transaction: Transaction): void {
@@ -187,7 +256,12 @@ export class Session {
     this.endTransaction();
     this.select(0, '');
     this.protocol = 2;
-    this.logIn(this.#initialPrincipal);
+    const name = this.#certificateName;
+    this.#logInImplicitly(
+      name === undefined
+        ? getInitialPrincipal(this.#auth)
+        : getCertificatePrincipal(this.#auth, name),
+    );
     this.slowPath &= ~SLOW_PATH.SKIP;
     this.isNoEvict = false;
     this.isNoTouch = false;

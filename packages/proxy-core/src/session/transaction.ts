@@ -68,6 +68,8 @@ export class Transaction {
   needsMaster = false;
   /** The permissions that the queued commands require. */
   permissions = 0;
+  /** Set if the user's rules changed after MULTI, so that EXEC has to check the queued commands again. */
+  hasChangedRules = false;
   readonly locals: QueuedLocal[] = [];
   /** The compression applied to the queued values, or `undefined` if no command has values yet. */
   compression: Compression | null | undefined = undefined;
@@ -95,6 +97,9 @@ export class Transaction {
   #bytes: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
   #length = 0;
   #localBytes = 0;
+  /** The commands of a restricted user as it sent them, by position. */
+  #originals: (readonly Buffer[] | undefined)[] | null = null;
+  #originalBytes = 0;
 
   constructor(limits: TransactionLimits, scope: TransactionScope = 'slot', isPacked = false) {
     this.#limits = limits;
@@ -166,6 +171,18 @@ export class Transaction {
     return true;
   }
 
+  /** Keeps the command that is queued next as the client sent it. It is replaced if it does not get queued. */
+  keepOriginal(args: readonly Buffer[]): void {
+    const originals = (this.#originals ??= []);
+    this.#originalBytes += getSize(args) - getSize(originals[this.count] ?? []);
+    originals[this.count] = args;
+  }
+
+  /** Returns the command at a position as the client sent it, or `null` if it was not kept. */
+  getOriginal(index: number): readonly Buffer[] | null {
+    return this.#originals?.[index] ?? null;
+  }
+
   /** Records the slots of the command that is queued next. */
   noteSlots(slots: Iterable<number>): void {
     this.#nextSlots = [...slots];
@@ -192,7 +209,7 @@ export class Transaction {
    */
   queueLocal(args: readonly Buffer[], error: Buffer | null): boolean {
     if (this.isAborted) return true;
-    const size = args.reduce((sum, arg) => sum + arg.length + ARG_OVERHEAD_BYTES, 0);
+    const size = getSize(args);
     if (!this.#hasCapacity(size)) return false;
     this.#localBytes += size;
     this.locals.push({ index: this.count, args, error });
@@ -202,7 +219,9 @@ export class Transaction {
 
   #hasCapacity(size: number): boolean {
     const { bytesMax, commandsMax } = this.#limits;
-    return this.count < commandsMax && this.byteLength + size <= bytesMax;
+    return (
+      this.count < commandsMax && Math.max(this.byteLength + size, this.#originalBytes) <= bytesMax
+    );
   }
 
   #append(bytes: Buffer, start: number, end: number): void {
@@ -215,4 +234,8 @@ export class Transaction {
     bytes.copy(this.#bytes, this.#length, start, end);
     this.#length = total;
   }
+}
+
+function getSize(args: readonly Buffer[]): number {
+  return args.reduce((sum, arg) => sum + arg.length + ARG_OVERHEAD_BYTES, 0);
 }

@@ -1,3 +1,4 @@
+import type { ClusterUser } from '@undermoon/cluster-meta';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
@@ -70,6 +71,18 @@ export class LoopGroup {
   useTable(table: RoutingTable): void {
     if (this.#threads.length === 0) this.#own.useTable(table);
     else this.#barrier.change(table);
+  }
+
+  /**
+   * Replaces the ACL users, and resolves when every event loop has them. Every loop gets them before any routing table
+   * that is set after this call.
+   */
+  installUsers(users: readonly ClusterUser[], realm: string | null): Promise<void> {
+    this.#own.users.install(users, realm);
+    const shared = this.#own.users.share();
+    for (const thread of this.#threads) thread.sendSignal({ kind: 'users', users: shared, realm });
+    // A thread handles its pending signals before any request.
+    return new Promise((resolve) => this.query({ kind: 'settle', server: null }, () => resolve()));
   }
 
   onBlocked(thread: LoopThread, generation: number): void {

@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { LogFields } from '@undermoon/runtime';
+import type { SharedUser } from '../auth/user-table.ts';
 import type { SlotMarks } from '../routing/blocked-slots.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
@@ -12,7 +13,7 @@ import type { SharedTable } from '../routing/shared-table.ts';
 /** The proxy options that can be sent to a worker thread. Functions and objects with methods cannot be cloned. */
 export type LoopOptions = Omit<
   ProxyOptions,
-  'secrets' | 'logger' | 'clock' | 'onShutdown' | 'onFailure'
+  'secrets' | 'users' | 'logger' | 'clock' | 'onShutdown' | 'onFailure'
 >;
 
 /** The `workerData` of an event loop thread. */
@@ -46,6 +47,8 @@ export type SignalMessage =
       readonly slots: SlotMarks;
     }
   | { readonly kind: 'commit'; readonly number: number; readonly table: SharedTable }
+  /** Replaces the ACL users. It shares a port with the routing tables so that a cluster's users arrive before its slots. */
+  | { readonly kind: 'users'; readonly users: readonly SharedUser[]; readonly realm: string | null }
   /** Announces a client that moves from the control loop. Its connection follows on the handle channel. */
   | { readonly kind: 'arrival'; readonly client: IncomingClient }
   /** The connection of an announced client was lost in transit. */

@@ -1,6 +1,7 @@
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { LogFields, Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
+import { UserTable } from '../auth/user-table.ts';
 import type { ConnectionLabel } from '../routing/connection-label.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { chooseTransports } from '../sockets/choose-transports.ts';
@@ -32,13 +33,15 @@ const STATS_INTERVAL_MS = 100;
 export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<void> {
   const report = (message: MessageFromWorker): void => port.postMessage(message);
   const logger = createForwardingLogger(report);
+  const secrets = loadSecrets(boot.options, logger);
   const options = {
     ...boot.options,
     clock: systemClock,
     logger,
-    secrets: loadSecrets(boot.options, logger),
+    secrets,
     onShutdown: null,
     onFailure: null,
+    users: new UserTable(secrets.client),
   };
   const loop = new DataLoop(options);
   loop.permits = new ServerPermits(boot.permitMemory);
@@ -126,6 +129,9 @@ class ThreadLoop {
   onSignalMessage(message: SignalMessage): void {
     this.#isHandlingMessage = true;
     switch (message.kind) {
+      case 'users':
+        this.serving.users.install(message.users, message.realm);
+        break;
       case 'arrival':
         this.#arrivals.set(message.client.id, message.client);
         break;

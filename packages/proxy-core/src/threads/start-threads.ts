@@ -72,6 +72,7 @@ function toLoopOptions(options: ProxyOptions): LoopOptions {
     clock: _clock,
     onShutdown: _shutdown,
     onFailure: _failure,
+    users: _users,
     ...rest
   } = options;
   return rest;

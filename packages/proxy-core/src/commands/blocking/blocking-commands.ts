@@ -92,6 +92,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   /** Replaces the server's error reply once the slot is no longer served by that server. */
   #redirection: Buffer | null = null;
   #redirectedAtMs = 0;
+  /** The reply after `fail`. The command is not retried. */
+  #failure: Buffer | null = null;
   /** Set when the command was unblocked for a slot handover. It is resent once the new owner is known. */
   #isSuspended = false;
   /** The chunks of the server's error reply received so far. */
@@ -141,6 +143,14 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       const { dedicated } = this.client.context;
       unblockClient(dedicated, this.#reservation, reason, (text) => callback(text === ':1'));
     }
+  }
+
+  fail(error: Buffer): void {
+    this.#failure = error;
+    if (this.#reservation === null || this.#redirection !== null) return;
+    this.#redirection = error;
+    this.#redirectedAtMs = this.client.context.loop.runningMs;
+    this.#endForRedirection(this.#reservation);
   }
 
   /** Called when the client disconnects. Closing the connection also cancels the command on the server. */
@@ -213,6 +223,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   }
 
   retry(group: BackendGroup): void {
+    if (this.#failure !== null) return this.reject(this.#failure);
     const command = this.#command;
     this.#reservation = reserveConnection(this.client, group, this);
     if (this.#reservation === null) this.reject(REPLY_NO_CONNECTION);
@@ -232,6 +243,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
    * port the proxy retries on the new owner.
    */
   #handleError(source: BackendConnection): void {
+    if (this.#failure !== null) return this.reject(this.#failure);
     const { isStandalone, redirects } = this.client.context;
     const error = Buffer.concat(this.#error);
     const localRedirect = this.#redirection;

@@ -51,10 +51,13 @@ export class PollingCall implements Blocking {
   }
 
   unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void {
-    const reply = reason === 'ERROR' ? UNBLOCKED : this.#timeoutReply();
+    this.fail(reason === 'ERROR' ? UNBLOCKED : this.#timeoutReply());
+    callback(true);
+  }
+
+  fail(reply: Buffer): void {
     if (this.#cancelPause === null) this.#unblockReply = reply;
     else this.#finish(reply);
-    callback(true);
   }
 
   cancel(): void {

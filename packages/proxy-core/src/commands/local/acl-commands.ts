@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { parseRedisInteger } from '@undermoon/commands';
 import {
   type PasswordHashes,
@@ -8,9 +8,7 @@ import {
   writeAclList,
   writeAclUser,
 } from './acl-reply.ts';
-import { changePasswords } from '../../auth/passwords.ts';
-import { byteErrorReply, errorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
-import { queryLoops } from '../../request/query-loops.ts';
+import { errorReply, quotedBytes } from '../../protocol/replies.ts';
 import { aclLog } from './acl-log.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
@@ -54,7 +52,7 @@ export function aclCommand(client: LocalClient, args: readonly Buffer[]): void {
       );
       break;
     case 'setuser':
-      setUser(client, firstArg, rest.slice(1));
+      client.reply(ONE_USER);
       break;
     case 'cat':
       if (rest.length > 1) client.reply(createTooManyArgsError(name));
@@ -110,21 +108,7 @@ function createTooManyArgsError(name: Buffer | undefined): Buffer {
   );
 }
 
-function hashPassword(password: string): string {
-  return createHash('sha256').update(password).digest('hex');
-}
-
 function getPasswordHashes({ context }: LocalClient): PasswordHashes {
-  return context.options.passwords.all?.map(hashPassword) ?? null;
-}
-
-/** Handles ACL SETUSER default, which changes the client passwords until the proxy restarts. */
-function setUser(client: LocalClient, user: string, rules: readonly Buffer[]): void {
-  if (user !== USER) {
-    client.reply(ONE_USER);
-    return;
-  }
-  const changed = changePasswords(client.context.options.passwords.all, rules, hashPassword);
-  if (!changed.ok) client.reply(byteErrorReply(`ERR ${changed.message}`));
-  else queryLoops(client, { kind: 'passwords', passwords: changed.value }, () => REPLY_OK);
+  const { acl } = context.options.users.defaultUser;
+  return acl.hasNoPassword ? null : acl.passwordHashes;
 }

@@ -8,7 +8,8 @@ import {
   REPLY_OK,
   REPLY_SYNTAX,
 } from '../../protocol/replies.ts';
-import { authenticate, DEFAULT_USER } from '../../auth/principal.ts';
+import { authenticate, USERS_LOADING } from '../../auth/principal.ts';
+import { DEFAULT_USER } from '../../auth/user-table.ts';
 import { recordDeniedLogin } from './acl-log.ts';
 import { BAD_CLIENT_NAME, isPrintableToken } from './client-command.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
@@ -42,13 +43,14 @@ interface HelloRequest {
 /** Handles AUTH [user] password. */
 export function auth(client: LocalClient, args: readonly Buffer[]): void {
   const [, first, second] = args;
+  const { users } = client.context.options;
   if (first === undefined || args.length > 3) client.reply(REPLY_SYNTAX);
-  else if (second === undefined && client.context.options.passwords.all === null) {
-    client.reply(errorReply(NO_PASSWORD));
+  else if (second === undefined && users.defaultUser.acl.hasNoPassword) {
+    client.reply(errorReply(users.realm === null ? USERS_LOADING : NO_PASSWORD));
   } else {
     const user = second === undefined ? Buffer.from(DEFAULT_USER) : first;
-    const isAuthenticated = logIn(client, args[0], { user, password: second ?? first });
-    client.reply(isAuthenticated ? REPLY_OK : errorReply(WRONG_PASSWORD));
+    const error = logIn(client, args[0], { user, password: second ?? first });
+    client.reply(error === null ? REPLY_OK : errorReply(error));
   }
 }
 
@@ -61,29 +63,34 @@ export function hello(client: LocalClient, args: readonly Buffer[]): void {
     return;
   }
   const request = parsed.value;
-  if (request.credentials !== null && !logIn(client, args[0], request.credentials)) {
-    client.reply(errorReply(WRONG_PASSWORD));
-  } else if (!session.isAuthenticated) client.reply(errorReply(HELLO_NOAUTH));
+  const error = request.credentials === null ? null : logIn(client, args[0], request.credentials);
+  if (error !== null) client.reply(errorReply(error));
+  else if (!session.isAuthenticated)
+    client.reply(errorReply(session.principal.loginError ?? HELLO_NOAUTH));
   // Pending replies are still in the old protocol, so wait for them before switching.
   else if (request.protocol === session.protocol) completeHello(client, request);
   else client.afterReplies(() => completeHello(client, request));
 }
 
-/** Authenticates the client. On failure, records `command` (AUTH or HELLO) in the ACL log. */
+/**
+ * Authenticates the client. If the credentials are wrong, records `command` (AUTH or HELLO) in the ACL log.
+ * @returns The error text, or `null` on success.
+ */
 function logIn(
   client: LocalClient,
   command: Buffer | undefined,
   credentials: Credentials,
-): boolean {
+): string | null {
   const { context, session } = client;
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
   const principal = takeLoginTurn(client)
     ? authenticate(context.options, session.principal, user, credentials.password)
     : null;
-  if (principal === null) recordFailedLogin(client);
-  if (principal === null) recordDeniedLogin(client, command, credentials.user);
-  else session.logIn(principal);
-  return principal !== null;
+  if (principal === 'loading') return USERS_LOADING;
+  if (principal !== null) return session.tryLogIn(principal);
+  recordFailedLogin(client);
+  recordDeniedLogin(client, command, credentials.user);
+  return WRONG_PASSWORD;
 }
 
 function completeHello(client: LocalClient, request: HelloRequest): void {

@@ -155,7 +155,10 @@ function kill(client: LocalClient, args: readonly string[]): void {
     return;
   }
   const filter = unwrapFilter(client, parseKillFilter(args));
-  if (filter !== null) killAll(client, filter, ({ count }) => integerReply(client, count));
+  if (filter === null) return;
+  if (filter.user !== null && client.context.options.users.get(filter.user) === null) {
+    client.reply(errorReply(`ERR No such user '${filter.user}'`));
+  } else killAll(client, filter, ({ count }) => integerReply(client, count));
 }
 
 function killAll(

@@ -48,6 +48,10 @@ export class CommandMonitor implements Monitoring, TurnFlush {
     loops.query({ kind: 'monitors', change: 1 }, () => (start.isAnnounced = true));
   }
 
+  has(client: Client): boolean {
+    return this.#clients.has(client) || this.#starting.has(client);
+  }
+
   delete(client: Client): void {
     const isStarting = this.#starting.delete(client);
     if (!this.#clients.delete(client) && !isStarting) return;

@@ -1,6 +1,7 @@
 import { resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
 import { findDenial, getRequiredPermissions } from '../../auth/authorize.ts';
+import { checkUserRules } from '../../auth/user-rules.ts';
 import { decodeReply } from '../../protocol/compressed-arguments.ts';
 import { parseSubscriptionCommand } from '../pubsub/pubsub-frames.ts';
 import { type Redirection, parseRedirection } from '../../routing/read-redirection.ts';
@@ -14,6 +15,7 @@ import { encodeReceiverCount } from '../pubsub/publish-command.ts';
 import { countReceivers } from '../pubsub/receiver-count.ts';
 import { replyBytesMax } from '../../request/buffering-sink.ts';
 import { startExecTimer, type TimedCall } from '../../forwarding/timed-call.ts';
+import { recordDenial } from '../local/acl-log.ts';
 import { handleLocalCommand } from '../local/local-commands.ts';
 
 const ARRAY_MARKER = 0x2a;
@@ -263,12 +265,16 @@ export async function composeReply(
 }
 
 /** A queued AUTH changes the principal in the middle of EXEC, so each local command is authorized when it runs. */
-function reauthorize({ context, session }: Client, args: readonly Buffer[]): Buffer | null {
+function reauthorize(client: Client, args: readonly Buffer[]): Buffer | null {
+  const { context, session } = client;
   const { secondScanner: frame } = context;
   const bytes = encodeCommand(args);
   frame.scan(bytes, 0, bytes.length);
-  const required = getRequiredPermissions(resolveCommand(bytes, frame), bytes, frame);
-  return findDenial(session.principal, required);
+  const id = resolveCommand(bytes, frame);
+  const error = findDenial(session.principal, getRequiredPermissions(id, bytes, frame));
+  if (error !== null || session.acl === null) return error;
+  const denial = checkUserRules(session.acl, id, bytes, frame);
+  return denial === null ? null : recordDenial(client, denial, bytes, frame);
 }
 
 /**

@@ -1,0 +1,60 @@
+// Applies the rules of a restricted ACL user, and the checks that the proxy adds to those of Redis.
+import { Buffer } from 'node:buffer';
+import type { AclDenial, AclUser } from '@undermoon/acl';
+import {
+  argumentIs,
+  COMMAND_ID,
+  type CommandFrame,
+  commandName,
+  copyArgs,
+} from '@undermoon/commands';
+
+/**
+ * Commands that reveal the names or values of arbitrary keys. Unlike in Redis, they need read access to all keys. KEYS,
+ * SCAN and RANDOMKEY ignore key patterns, as in Redis.
+ */
+const REVEALING_COMMANDS: ReadonlySet<number> = new Set([
+  COMMAND_ID.CLUSTER_GETKEYSINSLOT,
+  COMMAND_ID.MONITOR,
+  COMMAND_ID.SLOWLOG_GET,
+  COMMAND_ID.SYNC,
+]);
+
+const ALL_KEYS = Buffer.alloc(0);
+
+/**
+ * Checks a command of the command table whose arity is correct.
+ * @returns `null` if the user may run it.
+ */
+export function checkUserRules(
+  acl: AclUser,
+  id: number,
+  bytes: Buffer,
+  frame: CommandFrame,
+): AclDenial | null {
+  const denial = acl.check(id, bytes, frame);
+  if (denial !== null) return denial;
+  if (id === COMMAND_ID.CLIENT_TRACKING) return checkBroadcast(acl, bytes, frame);
+  const isRevealing =
+    REVEALING_COMMANDS.has(id) ||
+    (id === COMMAND_ID.UMCTL && argumentIs('SLOWLOG', bytes, frame, 1));
+  return isRevealing && !acl.readsKeyPrefix(ALL_KEYS) ? denyKeys(id) : null;
+}
+
+/** CLIENT TRACKING BCAST reports every key that has one of the prefixes. */
+function checkBroadcast(acl: AclUser, bytes: Buffer, frame: CommandFrame): AclDenial | null {
+  const args = copyArgs(frame, bytes);
+  const prefixes: Buffer[] = [];
+  let isBroadcast = false;
+  for (let i = 3; i < args.length; i++) {
+    if (argumentIs('PREFIX', bytes, frame, i)) prefixes.push(args[++i] ?? ALL_KEYS);
+    else if (argumentIs('BCAST', bytes, frame, i)) isBroadcast = true;
+  }
+  if (prefixes.length === 0) prefixes.push(ALL_KEYS);
+  const isAllowed = !isBroadcast || prefixes.every((prefix) => acl.readsKeyPrefix(prefix));
+  return isAllowed ? null : denyKeys(COMMAND_ID.CLIENT_TRACKING);
+}
+
+function denyKeys(id: number): AclDenial {
+  return { reason: 'key', command: commandName(id), index: 0 };
+}

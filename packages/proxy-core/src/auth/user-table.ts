@@ -1,0 +1,118 @@
+import { type AclUser, compileUser, hashPassword } from '@undermoon/acl';
+import type { ClusterUser } from '@undermoon/cluster-meta';
+import { createUsageMemory, UserUsage } from './user-usage.ts';
+
+export const DEFAULT_USER = 'default';
+
+/** A user on one thread. The object is replaced when the user changes, and only then. */
+export interface ProxyUser extends ClusterUser {
+  readonly acl: AclUser;
+  /** `null` for the default user that comes from the proxy's `password`, which has no limits. */
+  readonly usage: UserUsage | null;
+}
+
+/** A user with the memory in which all threads count its connections and commands. */
+export interface SharedUser extends ClusterUser {
+  readonly memory: SharedArrayBuffer;
+}
+
+/** The proxy's `password` setting. `all` is replaced, never modified, when the setting changes. */
+interface ConfiguredPasswords {
+  readonly all: readonly string[];
+}
+
+/** The ACL users of one thread. */
+export class UserTable {
+  readonly #passwords: ConfiguredPasswords | null;
+  readonly #listeners: (() => void)[] = [];
+  #users = new Map<string, ProxyUser & { readonly usage: UserUsage }>();
+  #configured: { readonly from: unknown; readonly user: ProxyUser } | null = null;
+  #realm: string | null = null;
+
+  /** @param passwords The passwords of `default` unless that user is installed. With `null`, it needs none. */
+  constructor(passwords: ConfiguredPasswords | null) {
+    this.#passwords = passwords;
+  }
+
+  /**
+   * Identifies where the users come from. A login is valid only in the realm that verified it. It is `null` while the
+   * proxy is not in a cluster, so its users may be about to arrive.
+   */
+  get realm(): string | null {
+    return this.#realm;
+  }
+
+  /** The effective default user. */
+  get defaultUser(): ProxyUser {
+    return this.#users.get(DEFAULT_USER) ?? this.#getConfiguredDefault();
+  }
+
+  /** Returns a user, or `null` if there is none. `default` always exists, and system users never do. */
+  get(name: string): ProxyUser | null {
+    return name === DEFAULT_USER ? this.defaultUser : (this.#users.get(name) ?? null);
+  }
+
+  /** Returns all users, including the effective default user, sorted by name. */
+  list(): readonly ProxyUser[] {
+    const all = new Map<string, ProxyUser>(this.#users).set(DEFAULT_USER, this.defaultUser);
+    return [...all.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  /** Replaces the users of this thread. To change those of the proxy, use `installUsers`. */
+  install(users: readonly (ClusterUser | SharedUser)[], realm: string | null = this.#realm): void {
+    const before = this.#users;
+    this.#users = new Map(
+      users.map((user) => {
+        const existing = before.get(user.name);
+        if (existing !== undefined && isSameUser(existing, user)) return [user.name, existing];
+        const usage =
+          existing?.usage ?? new UserUsage('memory' in user ? user.memory : createUsageMemory());
+        const acl = existing?.rules === user.rules ? existing.acl : compileUser(user.rules);
+        return [user.name, { ...toClusterUser(user), acl, usage }];
+      }),
+    );
+    const isSame =
+      realm === this.#realm &&
+      before.size === this.#users.size &&
+      [...before].every(([name, user]) => this.#users.get(name) === user);
+    this.#realm = realm;
+    if (!isSame) for (const listener of this.#listeners) listener();
+  }
+
+  /** Returns the installed users for `install` on another thread. */
+  share(): readonly SharedUser[] {
+    return [...this.#users.values()].map((user) => ({
+      ...toClusterUser(user),
+      memory: user.usage.memory,
+    }));
+  }
+
+  /** Registers a listener that is called synchronously after the users or the realm have changed. */
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
+
+  #getConfiguredDefault(): ProxyUser {
+    const from = this.#passwords?.all ?? null;
+    if (this.#configured?.from === from) return this.#configured.user;
+    const passwords = from?.map((password) => `#${hashPassword(password)}`) ?? ['nopass'];
+    const rules = ['on', ...new Set(passwords), '~* &* +@all'].join(' ');
+    const limits = { maxConnections: 0, maxCommandsPerSecond: 0, usage: null };
+    const user = { name: DEFAULT_USER, rules, acl: compileUser(rules), ...limits };
+    this.#configured = { from, user };
+    return user;
+  }
+}
+
+function toClusterUser(user: ClusterUser): ClusterUser {
+  const { name, rules, maxConnections, maxCommandsPerSecond } = user;
+  return { name, rules, maxConnections, maxCommandsPerSecond };
+}
+
+function isSameUser(a: ClusterUser, b: ClusterUser): boolean {
+  return (
+    a.rules === b.rules &&
+    a.maxConnections === b.maxConnections &&
+    a.maxCommandsPerSecond === b.maxCommandsPerSecond
+  );
+}

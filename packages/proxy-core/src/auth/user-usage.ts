@@ -1,0 +1,75 @@
+import { hrtime } from 'node:process';
+
+const NS_PER_SECOND = 1_000_000_000n;
+const NS_PER_MS = 1e6;
+/** A thread reserves the commands of 10 ms at a time, so that it rarely touches the shared memory. */
+const BATCHES_PER_SECOND = 100;
+
+/** Allocates the memory behind `UserUsage`: a 64-bit time, followed by a 32-bit connection count. */
+export function createUsageMemory(): SharedArrayBuffer {
+  return new SharedArrayBuffer(12);
+}
+
+/**
+ * One thread's view of the connections and commands of a user on the whole proxy.
+ *
+ * Commands are limited by the generic cell rate algorithm, with a burst of one second's worth. Threads reserve
+ * batches in turn on a shared timeline, so none can starve another.
+ */
+export class UserUsage {
+  readonly memory: SharedArrayBuffer;
+  /** The time until which commands have been reserved, in nanoseconds of `hrtime`. */
+  readonly #reservedUntil: BigInt64Array;
+  readonly #connections: Int32Array;
+  /** Commands that this thread may run now. */
+  #credit = 0;
+  /** Commands that this thread may run from `#dueAt` on. */
+  #reserved = 0;
+  #dueAt = 0n;
+
+  constructor(memory: SharedArrayBuffer) {
+    this.memory = memory;
+    this.#reservedUntil = new BigInt64Array(memory, 0, 1);
+    this.#connections = new Int32Array(memory, 8, 1);
+  }
+
+  /** Counts a connection, unless there are already `max`. 0 means no limit. */
+  addConnection(max: number): boolean {
+    const isAllowed = Atomics.add(this.#connections, 0, 1) < max || max === 0;
+    if (!isAllowed) this.removeConnection();
+    return isAllowed;
+  }
+
+  removeConnection(): void {
+    Atomics.sub(this.#connections, 0, 1);
+  }
+
+  /** Counts a command. Returns `false` if it has to wait. */
+  takeCommand(perSecond: number): boolean {
+    if (this.#credit === 0 && this.getWaitMs(perSecond) > 0) return false;
+    this.#credit--;
+    return true;
+  }
+
+  /** Returns the time until this thread may run a command, and reserves the next batch if necessary. */
+  getWaitMs(perSecond: number): number {
+    if (this.#credit > 0) return 0;
+    const now = hrtime.bigint();
+    if (this.#reserved === 0) this.#reserve(perSecond, now);
+    if (this.#dueAt > now) return Math.ceil(Number(this.#dueAt - now) / NS_PER_MS);
+    this.#credit = this.#reserved;
+    this.#reserved = 0;
+    return 0;
+  }
+
+  #reserve(perSecond: number, now: bigint): void {
+    this.#reserved = Math.ceil(perSecond / BATCHES_PER_SECOND);
+    const cost = (BigInt(this.#reserved) * NS_PER_SECOND) / BigInt(perSecond);
+    const earliest = now - NS_PER_SECOND;
+    for (;;) {
+      const until = Atomics.load(this.#reservedUntil, 0);
+      this.#dueAt = (until > earliest ? until : earliest) + cost;
+      if (Atomics.compareExchange(this.#reservedUntil, 0, until, this.#dueAt) === until) return;
+    }
+  }
+}

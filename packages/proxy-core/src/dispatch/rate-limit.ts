@@ -1,0 +1,70 @@
+// Enforces `maxCommandsPerSecond` by backpressure: a client over the limit is not read from until its turn comes.
+import { COMMAND_FLAG, COMMAND_ID, hasFlag, lookupCommand } from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
+import { hasPermissions, PERMISSION } from '../auth/principal.ts';
+import type { UserUsage } from '../auth/user-usage.ts';
+import type { Client } from '../request/proxy-context.ts';
+
+/** The parked clients of each user on this thread, in the order of their turns. A timer runs for every entry. */
+const queues = new WeakMap<UserUsage, Set<Client>>();
+
+/**
+ * Counts a command. Parks the client and returns `true` if it has to wait.
+ * @param scanner The scanner that has just read the command, or `null` if it was matched by its cached head.
+ */
+export function waitsForRate(
+  client: Client,
+  scanner: RequestScanner | null,
+  bytes: Buffer,
+): boolean {
+  const { limitedUser: user } = client.session;
+  if (user === null || user.usage === null) return false;
+  if (scanner !== null && isExempt(client, scanner, bytes)) return false;
+  const { usage, maxCommandsPerSecond } = user;
+  if (usage.takeCommand(maxCommandsPerSecond)) return false;
+  client.park();
+  enqueue(client, usage, usage.getWaitMs(maxCommandsPerSecond));
+  return true;
+}
+
+function isExempt({ session }: Client, scanner: RequestScanner, bytes: Buffer): boolean {
+  // An inline command is dispatched again as a RESP array.
+  if (scanner.isInline || scanner.argc === 0) return true;
+  // Peers and coordinators can start out as the default user, whose limit must not delay them.
+  const id = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
+  if (id === COMMAND_ID.UMCTL) return hasPermissions(session.principal, PERMISSION.CONTROL);
+  return id >= 0 && hasFlag(id, COMMAND_FLAG.NO_AUTH);
+}
+
+function enqueue(client: Client, usage: UserUsage, waitMs: number): void {
+  const existing = queues.get(usage);
+  if (existing !== undefined) {
+    existing.add(client);
+    return;
+  }
+  const queue = new Set([client]);
+  queues.set(usage, queue);
+  const { clock, loop } = client.context;
+  const onTimer = (): void => {
+    const nextMs = resumeInTurn(queue, usage);
+    loop.output.flush();
+    if (nextMs > 0) clock.after(nextMs, onTimer);
+    else queues.delete(usage);
+  };
+  clock.after(waitMs, onTimer);
+}
+
+/**
+ * Resumes clients until one has to wait. A client that uses up the credit rejoins the queue at its end.
+ * @returns The time to wait, or 0 if the queue is empty.
+ */
+function resumeInTurn(queue: Set<Client>, usage: UserUsage): number {
+  for (const client of queue) {
+    const perSecond = client.isClosed ? 0 : (client.session.limitedUser?.maxCommandsPerSecond ?? 0);
+    const waitMs = perSecond === 0 ? 0 : usage.getWaitMs(perSecond);
+    if (waitMs > 0) return waitMs;
+    queue.delete(client);
+    client.unpark();
+  }
+  return 0;
+}

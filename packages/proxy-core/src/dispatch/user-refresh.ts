@@ -1,0 +1,55 @@
+// Applies changes to the ACL users to open connections.
+import { Buffer } from 'node:buffer';
+import type { AclUser } from '@undermoon/acl';
+import { getAnonymousPrincipal, type Principal, refreshPrincipal } from '../auth/principal.ts';
+import type { Client } from '../request/proxy-context.ts';
+import type { Subscriptions } from '../session/subscriptions.ts';
+import { reauthorize } from './gate.ts';
+
+/**
+ * Gives a client the current rights of its user, and ends whatever they no longer allow.
+ * @param before The client's principal, if `Session.logIn` may have dropped it.
+ */
+export function refreshClient(client: Client, before: Principal = client.session.principal): void {
+  const { session, context } = client;
+  const { acl } = session;
+  const principal = refreshPrincipal(context.options, before);
+  session.logIn(principal ?? getAnonymousPrincipal(context.options));
+  if (principal !== null && principal.user === before.user && session.acl === acl) return;
+  if (!mayKeepListening(client)) client.destroy();
+  // The client may be waiting for the reply to the command that deleted its own user.
+  else if (principal === null) client.endAfterReplies();
+  else revokeBlocked(client);
+}
+
+/** Checks the state in which a client receives data without sending commands. */
+function mayKeepListening(client: Client): boolean {
+  const { session, tracking } = client;
+  const { acl, subscriptions } = session;
+  if (subscriptions !== null) {
+    if (!session.isAuthenticated) return false;
+    if (acl !== null && !allowsSubscriptions(acl, subscriptions)) return false;
+  }
+  if (client.context.monitor.has(client) && reauthorize(client, ['MONITOR']) !== null) return false;
+  if (tracking === null) return true;
+  const { isBroadcast, prefixes } = tracking.options;
+  const options = prefixes.flatMap((prefix) => ['PREFIX', Buffer.from(prefix, 'latin1')]);
+  const command = ['CLIENT', 'TRACKING', 'ON', ...(isBroadcast ? ['BCAST', ...options] : [])];
+  return reauthorize(client, command) === null;
+}
+
+function allowsSubscriptions(acl: AclUser, { channel, shard, pattern }: Subscriptions): boolean {
+  const allows = (names: Iterable<string>, isPattern: boolean): boolean =>
+    [...names].every((name) => acl.allowsChannel(Buffer.from(name, 'latin1'), isPattern));
+  return allows(channel, false) && allows(shard, false) && allows(pattern, true);
+}
+
+/** Fails a blocking command that is no longer allowed. A paused command is authorized when it resumes. */
+function revokeBlocked(client: Client): void {
+  const { delayedCommand } = client.session;
+  if (delayedCommand === null || client.isAccepting || client.isPaused) return;
+  const error = reauthorize(client, delayedCommand);
+  if (error === null) return;
+  if (client.blocked?.fail === undefined) client.destroy();
+  else client.blocked.fail(error);
+}
