@@ -520,7 +520,6 @@ export const REJECTION_REASONS: readonly string[] = [
   'a cluster has one database; on the standalone port use COPY with DB, then DEL',
   'it manages one Redis server; send it to that server',
   'it inspects one Redis server; send it to that server',
-  'there is only one user, with all permissions; change its passwords with ACL SETUSER',
   'it is internal to Redis',
   'this version does not use it to migrate keys',
 ];
@@ -578,17 +577,17 @@ export const COMMAND_TEXTS: readonly (readonly [
 ])[] = [
   ['acl', 'Users and permissions', '6.0.0'],
   ['acl|cat', 'List ACL categories, or the commands in one', '6.0.0'],
-  ['acl|deluser', '', '6.0.0'],
+  ['acl|deluser', 'Delete users from the cluster and close their connections', '6.0.0'],
   ['acl|dryrun', 'Check whether a user may run a command', '7.0.0'],
   ['acl|genpass', 'Generate a random password', '6.0.0'],
-  ['acl|getuser', 'Permissions of the single user', '6.0.0'],
+  ['acl|getuser', 'Flags, password hashes and permissions of a user', '6.0.0'],
   ['acl|help', 'Lists the subcommands', '6.0.0'],
-  ['acl|list', 'The single user and its rules', '6.0.0'],
-  ['acl|load', '', '6.0.0'],
-  ['acl|log', 'Failed logins at this proxy', '6.0.0'],
-  ['acl|save', '', '6.0.0'],
-  ['acl|setuser', 'Change the passwords of the single user', '6.0.0'],
-  ['acl|users', 'Name of the single user', '6.0.0'],
+  ['acl|list', 'All users and their rules', '6.0.0'],
+  ['acl|load', 'Always fails, because the broker stores the users and there is no ACL file', '6.0.0'],
+  ['acl|log', 'Failed logins and denied commands at this proxy', '6.0.0'],
+  ['acl|save', 'Confirm that the broker stores the users; it saves every change by itself', '6.0.0'],
+  ['acl|setuser', 'Create or change a user on every proxy of the cluster', '6.0.0'],
+  ['acl|users', 'Names of all users', '6.0.0'],
   ['acl|whoami', 'The user of this connection', '6.0.0'],
   ['append', 'Append to a string', '2.0.0'],
   ['asking', 'Accepted and ignored', '3.0.0'],
@@ -1069,7 +1068,7 @@ export const COMMAND_ACL: Uint32Array = new Uint32Array([
 ]);
 
 export const COMMAND_POLICY: Uint8Array = new Uint8Array([
-  1, 1, 2, 1, 1, 1, 1, 1, 2, 1, 2, 1, 1, 1, 0, 1, 1, 4, 4, 0, 0, 0, 0, 0, 3, 3, 3, 3, 3, 3, 3, 3, 1,
+  1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 0, 1, 1, 4, 4, 0, 0, 0, 0, 0, 3, 3, 3, 3, 3, 3, 3, 3, 1,
   1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 2, 2, 1, 1, 2, 2, 2, 2, 2, 1, 1, 1,
   1, 1, 2, 1, 1, 1, 1, 2, 2, 2, 2, 2, 1, 1, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 1, 0, 4, 4,
   0, 0, 0, 1, 0, 1, 0, 0, 0, 0, 1, 0, 0, 0, 0, 2, 0, 0, 4, 4, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 0, 0, 0,
@@ -1100,21 +1099,22 @@ export const COMMAND_FAMILY: Uint8Array = new Uint8Array([
 ]);
 
 export const COMMAND_REASON: Int8Array = new Int8Array([
-  -1, -1, 7, -1, -1, -1, -1, -1, 7, -1, 7, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
-  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
-  -1, -1, -1, -1, 1, 1, 1, -1, -1, 1, 1, 1, 1, 1, -1, -1, -1, -1, -1, 1, -1, -1, -1, -1, 1, 1, 2, 1,
-  1, -1, -1, 6, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 5, -1, -1, -1, -1, -1, -1, -1,
-  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 0, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
-  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
-  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 6, 6, -1, -1, -1, -1, -1,
-  -1, -1, -1, -1, -1, -1, 6, -1, -1, -1, -1, -1, -1, -1, -1, -1, 6, -1, 6, -1, 6, -1, -1, 3, -1, -1,
-  -1, 5, 5, 5, -1, 4, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
-  -1, -1, 0, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 0, -1, -1, 8, -1,
-  -1, -1, -1, -1, -1, -1, -1, -1, -1, 5, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 5, -1,
-  -1, -1, -1, 0, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
-  -1, 4, -1, -1, -1, -1, -1, -1, -1, 9, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
   -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
   -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
+  -1, -1, -1, -1, -1, 1, 1, 1, -1, -1, 1, 1, 1, 1, 1, -1, -1, -1, -1, -1, 1, -1, -1, -1, -1, 1, 1,
+  2, 1, 1, -1, -1, 6, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 5, -1, -1, -1, -1, -1, -1,
+  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 0, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
+  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
+  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 6, 6, -1, -1, -1, -1,
+  -1, -1, -1, -1, -1, -1, -1, 6, -1, -1, -1, -1, -1, -1, -1, -1, -1, 6, -1, 6, -1, 6, -1, -1, 3, -1,
+  -1, -1, 5, 5, 5, -1, 4, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
+  -1, -1, -1, 0, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 0, -1, -1, 7,
+  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 5, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, 5,
+  -1, -1, -1, -1, 0, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
+  -1, -1, 4, -1, -1, -1, -1, -1, -1, -1, 8, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
+  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
+  -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1,
+  -1,
 ]);
 
 /** Index into `COMMAND_GROUPS` for each command. */

@@ -296,6 +296,7 @@ class Proxy implements ProxyServer {
       version: manifest.version,
       permits,
       hasControlPassword: options.controlPassword !== null,
+      getDefaultRules: () => options.users.defaultUser.rules,
       onShutdown: () => this.#onShutdown(),
       stats: () => this.#stats(),
       queryLoops: (request, callback) => this.#running?.loops.query(request, callback),

@@ -2,7 +2,7 @@
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { afterAll, expect, test } from 'vitest';
 import { startFixture, ALL_SLOTS } from './fixture.ts';
-import { startStandalonePair, replyToString } from './standalone-fixture.ts';
+import { replyToString } from './standalone-fixture.ts';
 
 const fixture = await startFixture([ALL_SLOTS]);
 const redis = await startRedis();
@@ -51,38 +51,4 @@ test("changes the default user's passwords with ACL SETUSER like Redis", async (
   expect(passwordsOf(mine).map(own)).toEqual(
     passwordsOf(await runScenario(redis.address)).map(own),
   );
-});
-
-test('allows only password changes, and only for the default user', async () => {
-  await using client = await RawClient.connect(fixture.proxy.address);
-  const setUser = async (...args: string[]) =>
-    replyToString(await client.command('ACL', 'SETUSER', ...args));
-  expect(await setUser('other', 'on')).toMatch(/cannot create users/);
-  expect(await setUser('default', '-get')).toMatch(/Only password rules are supported/);
-  expect(await setUser('default', `#${'0'.repeat(64)}`)).toMatch(
-    /Password hashes are not supported/,
-  );
-  const many = Array.from({ length: 17 }, (_, i) => `>${i}`);
-  expect(await setUser('default', ...many)).toMatch(/At most 16 passwords are allowed/);
-  expect(await setUser('default', 'on', '~*', '+@all')).toBe('OK');
-  expect(await logins(fixture.proxy.address, 'any')).toEqual(['ERR 0']);
-});
-
-test('keeps proxies connected while they are at different stages of a rotation', async () => {
-  const pair = await startStandalonePair({ password: 'first' });
-  const query = async (index: number, password: string, ...args: string[]): Promise<string> => {
-    await using client = await pair.connect(index);
-    await client.command('AUTH', password);
-    return replyToString(await client.command(...args));
-  };
-  const keys = ['a', 'b', 'c', 'd', 'e', 'f'].flatMap((key) => [key, 'v']);
-  for (const index of [0, 1]) {
-    expect(await query(index, 'first', 'ACL', 'SETUSER', 'default', '>second')).toBe('OK');
-  }
-  expect(await query(1, 'first', 'ACL', 'SETUSER', 'default', '<first')).toBe('OK');
-  // This proxy still has both passwords and tries the older one first on new connections.
-  expect(await query(0, 'first', 'MSET', ...keys)).toBe('OK');
-  expect(await query(1, 'second', 'MSET', ...keys)).toBe('OK');
-  expect(await query(1, 'first', 'DBSIZE')).toMatch(/^NOAUTH/);
-  await pair.stop();
 });

@@ -155,7 +155,8 @@ function acceptsHash({ acl }: ProxyUser, passwordHash = ''): boolean {
   return acl.isEnabled && (acl.hasNoPassword || acl.passwordHashes.includes(passwordHash));
 }
 
-function createPrincipal(options: AuthOptions, { name }: ProxyUser): Principal {
+/** Returns the principal of a connection that has logged in as `user`. */
+export function createPrincipal(options: AuthOptions, { name }: ProxyUser): Principal {
   const isAdmin = name === DEFAULT_USER && hasNoCredentials(options);
   const permissions = isAdmin ? DATA | STATUS | PEER | CONTROL : DATA | STATUS;
   return { user: name, permissions, realm: options.users.realm };

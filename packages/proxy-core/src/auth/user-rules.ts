@@ -7,7 +7,9 @@ import {
   type CommandFrame,
   commandName,
   copyArgs,
+  KeyPositions,
 } from '@undermoon/commands';
+import { type DiscoveredCommand, findDiscoveredKeys, KEYS_UNKNOWN } from '../protocol/discovered-command.ts';
 
 /**
  * Commands that reveal the names or values of arbitrary keys. Unlike in Redis, they need read access to all keys. KEYS,
@@ -21,6 +23,7 @@ const REVEALING_COMMANDS: ReadonlySet<number> = new Set([
 ]);
 
 const ALL_KEYS = Buffer.alloc(0);
+const discoveredKeys = new KeyPositions();
 
 /**
  * Checks a command of the command table whose arity is correct.
@@ -39,6 +42,12 @@ export function checkUserRules(
     REVEALING_COMMANDS.has(id) ||
     (id === COMMAND_ID.UMCTL && argumentIs('SLOWLOG', bytes, frame, 1));
   return isRevealing && !acl.readsKeyPrefix(ALL_KEYS) ? denyKeys(id) : null;
+}
+
+/** Like `checkUserRules`, for a command that only the servers know. */
+export function checkDiscoveredRules(acl: AclUser, command: DiscoveredCommand, bytes: Buffer, frame: CommandFrame): AclDenial | null {
+  const isKnown = findDiscoveredKeys(command, bytes, frame, discoveredKeys) !== KEYS_UNKNOWN;
+  return acl.checkDiscovered(command, isKnown ? discoveredKeys : null, bytes, frame);
 }
 
 /** CLIENT TRACKING BCAST reports every key that has one of the prefixes. */

@@ -41,6 +41,8 @@ export interface ProxyControlOptions {
   readonly queryLoops?: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
   /** Puts ACL users in force, and resolves when every event loop has them. Omitted if there are no event loops. */
   readonly installUsers?: (users: readonly ClusterUser[], realm: string | null) => Promise<void>;
+  /** Returns the definition of the default user that is in force. Omitted if there are no event loops. */
+  readonly getDefaultRules?: () => string;
   /** Reported by UMCTL INFOUSERS. Default: false. */
   readonly hasControlPassword?: boolean;
 }

@@ -4,13 +4,14 @@ import { EPOCH_ZERO, type NodeAddress, type ReplEntry } from '@undermoon/cluster
 import { RespWriter } from '@undermoon/resp';
 import { EMPTY_TABLE, getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { getCachedReply, executeCluster } from './cluster-command.ts';
+import { handleAclChange } from './acl-changes.ts';
 import { executeConfig } from './config-command.ts';
 import { FormerCluster } from './former-cluster.ts';
 import { executeInfo } from './proxy-info.ts';
 import { isHealthy } from './readiness.ts';
 import { executeRole } from './role-command.ts';
 import { executeUmctl } from './umctl-command.ts';
-import { UserChanges, type UserEdit, type UserOutcome } from './user-changes.ts';
+import { UserChanges } from './user-changes.ts';
 import { getNewestEpoch, handleLease, handleYield } from './failover-commands.ts';
 import { ServerPermits } from '../event-loop/server-permits.ts';
 import { writeError, decodeArg } from './command-args.ts';
@@ -67,7 +68,7 @@ export interface ProxyControl {
   /** Stops monitoring. The servers keep their roles. */
   destroy(): void;
   /**
-   * Starts UMCTL, CLUSTER, CONFIG or INFO; `args[0]` is the command name. Reply buffers are shared and must not be
+   * Starts UMCTL, CLUSTER, CONFIG, INFO or ACL; `args[0]` is the command name. Reply buffers are shared and must not be
    * modified.
    * @returns The reply, or `null` if it is large or needs I/O. In that case `callback` receives it once, in a later
    * event loop turn.
@@ -75,8 +76,6 @@ export interface ProxyControl {
   begin(args: readonly Buffer[], session: ControlSession, callback: ReplyCallback): Buffer | null;
   /** Runs a command that needs no I/O, and writes exactly one reply. */
   execute(args: readonly Buffer[], session: ControlSession, writer: RespWriter): void;
-  /** See `UserChanges.changeUsers`. */
-  changeUsers(edit: UserEdit): Promise<UserOutcome>;
 }
 
 /** Creates the control plane. It has no metadata yet and is idle until `start` is called. */
@@ -110,7 +109,6 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
     execute(args, session, writer) {
       execute(state, { args, session, writer });
     },
-    changeUsers: (edit) => state.users.changeUsers(edit),
   };
 }
 
@@ -273,12 +271,12 @@ function begin(
     setImmediate(onReply, cached);
     return null;
   }
-  if (name === 'UMCTL') {
-    const reply = startUmctl(state, args);
-    if (reply !== null) {
-      void reply.then(onReply);
-      return null;
-    }
+  let reply: Promise<Buffer> | null = null;
+  if (name === 'UMCTL') reply = startUmctl(state, args);
+  else if (name === 'ACL') reply = handleAclChange(state, args);
+  if (reply !== null) {
+    void reply.then(onReply);
+    return null;
   }
   const writer = new RespWriter(session.protocol);
   execute(state, { args, session, writer });

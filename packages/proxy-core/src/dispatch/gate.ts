@@ -15,7 +15,6 @@ import {
   commandName,
   hasFlag,
   isArityOk,
-  KeyPositions,
   lookupCommand,
   resolveCommand,
   UNKNOWN_SUBCOMMAND,
@@ -23,13 +22,11 @@ import {
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { findDenial, getRequiredPermissions } from '../auth/authorize.ts';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
-import { checkUserRules } from '../auth/user-rules.ts';
+import { checkDiscoveredRules, checkUserRules } from '../auth/user-rules.ts';
 import { recordDenial } from '../commands/local/acl-log.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
 import {
-  findDiscoveredKeys,
   isDiscoveredArityOk,
-  KEYS_UNKNOWN,
 } from '../protocol/discovered-command.ts';
 import {
   arityReply,
@@ -44,8 +41,6 @@ import type { Transaction } from '../session/transaction.ts';
 const RULES_CHANGED = errorReply(
   "NOPERM the user's rules changed between MULTI and EXEC, so the transaction was not run",
 );
-
-const discoveredKeys = new KeyPositions();
 
 /** Checks the command that the scanner has just read, without side effects. */
 export function isAllowed(client: Client, scanner: RequestScanner, bytes: Buffer): boolean {
@@ -148,8 +143,7 @@ function checkDiscovered(
     return isAgain ? { reason: 'command', command: name, index: 0 } : null;
   }
   if (!isDiscoveredArityOk(command, scanner.argc)) return null;
-  const isKnown = findDiscoveredKeys(command, bytes, scanner, discoveredKeys) !== KEYS_UNKNOWN;
-  return acl.checkDiscovered(command, isKnown ? discoveredKeys : null, bytes, scanner);
+  return checkDiscoveredRules(acl, command, bytes, scanner);
 }
 
 /** Unlike in Redis, one denied command discards the whole transaction, so that it never runs in part. */

@@ -575,7 +575,7 @@ export const PROXY_OPTIONS = {
     default: 128,
     min: 0,
     unit: 'entries',
-    doc: 'Maximum number of failed logins that `ACL LOG` keeps per thread.',
+    doc: 'Maximum number of entries that `ACL LOG` keeps per thread.',
   },
   thread_number: {
     option: 'threads',

@@ -45,7 +45,7 @@ export type LoopRequest =
   | { readonly kind: 'latency' }
   /** LATENCY RESET: removes the named events, or all if `names` is `null`, and returns them. */
   | { readonly kind: 'latency-reset'; readonly names: readonly string[] | null }
-  /** ACL LOG: returns the failed logins. */
+  /** ACL LOG: returns the entries. */
   | { readonly kind: 'denied' }
   | { readonly kind: 'denied-clear' }
   /** Adjusts the number of MONITOR clients by `change`, which may be negative. */

@@ -1,17 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { parseRedisInteger } from '@undermoon/commands';
-import {
-  type PasswordHashes,
-  USER,
-  writeAclCategories,
-  writeAclDryRun,
-  writeAclList,
-  writeAclUser,
-} from './acl-reply.ts';
+import type { RespWriter } from '@undermoon/resp';
 import { errorReply, quotedBytes } from '../../protocol/replies.ts';
-import { aclLog } from './acl-log.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
+import type { LocalClient } from '../../request/proxy-context.ts';
+import { aclDryRun } from './acl-dry-run.ts';
+import { aclLog } from './acl-log.ts';
+import { writeAclCategories, writeAclUser } from './acl-reply.ts';
 
 const GENPASS_BITS = 256;
 const GENPASS_BITS_MAX = 4096;
@@ -20,55 +15,51 @@ const EMPTY = Buffer.alloc(0);
 const BAD_BITS = errorReply(
   'ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096',
 );
-const ONE_USER = errorReply(
-  `ERR cannot create users: only '${USER}' exists, and it has full permissions. To isolate applications, ` +
-    'give each its own cluster',
-);
 const NOT_AN_INTEGER = errorReply('ERR value is not an integer or out of range');
 
-/** Handles the ACL subcommands for the proxy's single user, `default`. */
+/** Handles the ACL subcommands except HELP. The caller has checked the arity. */
 export function aclCommand(client: LocalClient, args: readonly Buffer[]): void {
+  const { admin, options } = client.context;
   const [, name, ...rest] = args;
   const [first = EMPTY] = rest;
-  const firstArg = quotedBytes(first, ARG_BYTES_MAX);
+  const reply = (write: (writer: RespWriter) => void): void =>
+    client.reply(encodeClientReply(client, write));
+  const replyStrings = (lines: readonly string[]): void =>
+    reply((writer) => {
+      writer.array(lines.length);
+      for (const line of lines) writer.bulk(line);
+    });
   switch (String(name).toLowerCase()) {
     case 'whoami':
-      client.reply(encodeClientReply(client, (writer) => writer.bulk(USER)));
+      reply((writer) => writer.bulk(client.session.principal.user ?? ''));
       break;
     case 'users':
-      client.reply(encodeClientReply(client, (writer) => writer.array(1).bulk(USER)));
+      replyStrings(options.users.list().map((user) => user.name));
       break;
     case 'list':
-      client.reply(
-        encodeClientReply(client, (writer) => writeAclList(writer, getPasswordHashes(client))),
-      );
+      replyStrings(options.users.list().map((user) => `user ${user.name} ${user.rules}`));
       break;
     case 'getuser':
-      client.reply(
-        encodeClientReply(client, (writer) => {
-          if (firstArg === USER) writeAclUser(writer, getPasswordHashes(client));
-          else writer.null();
-        }),
-      );
-      break;
-    case 'setuser':
-      client.reply(ONE_USER);
+      reply((writer) => writeAclUser(writer, options.users.get(first.toString())?.rules ?? null));
       break;
     case 'cat':
       if (rest.length > 1) client.reply(createTooManyArgsError(name));
-      else categories(client, rest.length === 0 ? null : firstArg);
+      else categories(client, rest.length === 0 ? null : quotedBytes(first, ARG_BYTES_MAX));
       break;
     case 'genpass':
       genPass(client, name, rest);
       break;
     case 'dryrun':
-      client.reply(
-        encodeClientReply(client, (writer) => writeAclDryRun(writer, firstArg, rest.slice(1))),
-      );
+      aclDryRun(client, first, rest.slice(1));
       break;
-    default:
+    case 'log':
       if (rest.length > 1) client.reply(createTooManyArgsError(name));
       else aclLog(client, rest[0]);
+      break;
+    default:
+      // Defer first: a client that deletes its own user is closed as soon as no reply is pending.
+      client.deferReply();
+      admin.execute(args, (result) => client.replyDeferred(result));
   }
 }
 
@@ -106,9 +97,4 @@ function createTooManyArgsError(name: Buffer | undefined): Buffer {
   return errorReply(
     `ERR unknown subcommand or wrong number of arguments for '${given}'. Try ACL HELP.`,
   );
-}
-
-function getPasswordHashes({ context }: LocalClient): PasswordHashes {
-  const { acl } = context.options.users.defaultUser;
-  return acl.hasNoPassword ? null : acl.passwordHashes;
 }

@@ -1,0 +1,66 @@
+// The ACL subcommands that concern the stored users. They run on the control loop.
+import { applyRules, validateUserName } from '@undermoon/acl';
+import type { ClusterUser } from '@undermoon/cluster-meta';
+import { RespWriter } from '@undermoon/resp';
+import { ok } from '@undermoon/runtime';
+import { DEFAULT_USER } from '../auth/user-table.ts';
+import { errorReply, REPLY_OK } from '../protocol/replies.ts';
+import type { ControlState } from './control-state.ts';
+
+const NO_FILE = 'ERR This Redis instance is not configured to use an ACL file.';
+const NOTHING_TO_LOAD = errorReply(
+  `${NO_FILE} Proxies receive their users from the broker; change them with ACL SETUSER or 'undermoon user'`,
+);
+const NOT_STORED = errorReply(
+  `${NO_FILE} No broker stores the users of this proxy, so they last until it restarts`,
+);
+const KEEPS_DEFAULT = errorReply(`ERR The '${DEFAULT_USER}' user cannot be removed`);
+
+/** Runs ACL SETUSER, DELUSER, SAVE or LOAD, whose arity has been checked. Never rejects. */
+export async function handleAclChange(state: ControlState, args: readonly Buffer[]): Promise<Buffer> {
+  // The arguments may be views of a buffer that is reused, and an edit can run later.
+  const [, subcommand, ...rest] = args.map((arg) => Buffer.from(arg));
+  switch (String(subcommand).toLowerCase()) {
+    case 'setuser':
+      return setUser(state, String(rest[0]), rest.slice(1));
+    case 'deluser':
+      return deleteUsers(state, new Set(rest.map(String)));
+    case 'save':
+      return state.users.info.cluster === null ? NOT_STORED : REPLY_OK;
+    default:
+      return NOTHING_TO_LOAD;
+  }
+}
+
+async function setUser(state: ControlState, name: string, rules: readonly Buffer[]): Promise<Buffer> {
+  const nameError = validateUserName(name);
+  if (nameError !== null) return errorReply(`ERR ${nameError}`);
+  const changed = await state.users.changeUsers((users) => {
+    const stored = users.find((user) => user.name === name);
+    // Until the default user is stored, it has the proxy's `password` and all rights.
+    const initial = name === DEFAULT_USER ? (state.options.getDefaultRules?.() ?? null) : null;
+    const applied = applyRules(stored?.rules ?? initial, rules);
+    if (!applied.ok) return applied;
+    const user: ClusterUser = {
+      name,
+      maxConnections: 0,
+      maxCommandsPerSecond: 0,
+      ...stored,
+      rules: applied.value,
+    };
+    return ok([...users.filter((other) => other !== stored), user]);
+  });
+  return changed.ok ? REPLY_OK : errorReply(`${changed.code} ${changed.message}`);
+}
+
+async function deleteUsers(state: ControlState, names: ReadonlySet<string>): Promise<Buffer> {
+  if (names.has(DEFAULT_USER)) return KEEPS_DEFAULT;
+  let count = 0;
+  const changed = await state.users.changeUsers((users) => {
+    const kept = users.filter(({ name }) => !names.has(name));
+    count = users.length - kept.length;
+    return ok(kept);
+  });
+  if (!changed.ok) return errorReply(`${changed.code} ${changed.message}`);
+  return new RespWriter(2).integer(count).take();
+}
