@@ -95,9 +95,9 @@ describe('every command', () => {
       const reply = await proxied.command(name, 'HELP');
       expect(reply.type).toBe('array');
     }
-    const reply = await proxied.command('ACL', 'HELP');
+    const reply = await proxied.command('CLUSTER', 'HELP');
     const lines = 'items' in reply ? reply.items.map((item) => 'value' in item && item.value) : [];
-    expect(lines).toContain('WHOAMI');
-    expect(lines).not.toContain('DELUSER');
+    expect(lines).toContain('SLOTS');
+    expect(lines).not.toContain('MEET');
   });
 });

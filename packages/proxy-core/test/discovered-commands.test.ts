@@ -186,6 +186,9 @@ describe('a server with renamed commands', () => {
     expect(await query('COMMAND LIST FILTERBY ACLCAT sortedset')).toMatch(/ zadd .*my\.zunion/);
     expect(await query('ACL CAT sortedset')).toMatch(/ zadd .*my\.zunion/);
     expect(await query('ACL CAT sortedset')).not.toMatch(/my\.set/);
+    await query('ACL SETUSER reader +my.get %R~b');
+    expect(await query('ACL DRYRUN reader my.get b')).toMatch(/OK/);
+    expect(await query('ACL DRYRUN reader my.get c')).toMatch(/the 'c' key/);
     expect(await query('COMMAND LIST FILTERBY MODULE nosuch')).toBe('[]');
   });
 

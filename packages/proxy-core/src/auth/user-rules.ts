@@ -9,7 +9,11 @@ import {
   copyArgs,
   KeyPositions,
 } from '@undermoon/commands';
-import { type DiscoveredCommand, findDiscoveredKeys, KEYS_UNKNOWN } from '../protocol/discovered-command.ts';
+import {
+  type DiscoveredCommand,
+  findDiscoveredKeys,
+  KEYS_UNKNOWN,
+} from '../protocol/discovered-command.ts';
 
 /**
  * Commands that reveal the names or values of arbitrary keys. Unlike in Redis, they need read access to all keys. KEYS,
@@ -45,7 +49,12 @@ export function checkUserRules(
 }
 
 /** Like `checkUserRules`, for a command that only the servers know. */
-export function checkDiscoveredRules(acl: AclUser, command: DiscoveredCommand, bytes: Buffer, frame: CommandFrame): AclDenial | null {
+export function checkDiscoveredRules(
+  acl: AclUser,
+  command: DiscoveredCommand,
+  bytes: Buffer,
+  frame: CommandFrame,
+): AclDenial | null {
   const isKnown = findDiscoveredKeys(command, bytes, frame, discoveredKeys) !== KEYS_UNKNOWN;
   return acl.checkDiscovered(command, isKnown ? discoveredKeys : null, bytes, frame);
 }

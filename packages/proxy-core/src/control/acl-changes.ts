@@ -17,7 +17,10 @@ const NOT_STORED = errorReply(
 const KEEPS_DEFAULT = errorReply(`ERR The '${DEFAULT_USER}' user cannot be removed`);
 
 /** Runs ACL SETUSER, DELUSER, SAVE or LOAD, whose arity has been checked. Never rejects. */
-export async function handleAclChange(state: ControlState, args: readonly Buffer[]): Promise<Buffer> {
+export async function handleAclChange(
+  state: ControlState,
+  args: readonly Buffer[],
+): Promise<Buffer> {
   // The arguments may be views of a buffer that is reused, and an edit can run later.
   const [, subcommand, ...rest] = args.map((arg) => Buffer.from(arg));
   switch (String(subcommand).toLowerCase()) {
@@ -32,7 +35,11 @@ export async function handleAclChange(state: ControlState, args: readonly Buffer
   }
 }
 
-async function setUser(state: ControlState, name: string, rules: readonly Buffer[]): Promise<Buffer> {
+async function setUser(
+  state: ControlState,
+  name: string,
+  rules: readonly Buffer[],
+): Promise<Buffer> {
   const nameError = validateUserName(name);
   if (nameError !== null) return errorReply(`ERR ${nameError}`);
   const changed = await state.users.changeUsers((users) => {

@@ -25,9 +25,7 @@ import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import { checkDiscoveredRules, checkUserRules } from '../auth/user-rules.ts';
 import { recordDenial } from '../commands/local/acl-log.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
-import {
-  isDiscoveredArityOk,
-} from '../protocol/discovered-command.ts';
+import { isDiscoveredArityOk } from '../protocol/discovered-command.ts';
 import {
   arityReply,
   errorReply,

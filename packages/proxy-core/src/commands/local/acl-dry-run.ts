@@ -68,7 +68,8 @@ function buildReply(client: LocalClient, dryRun: DryRun): Buffer {
 
 function describeDenial({ reason, command, index }: AclDenial, args: readonly Buffer[]): string {
   if (reason === 'command') return `run the '${command}' command`;
-  if (reason === 'sort-by' || reason === 'sort-get') return 'read all keys, which the patterns of SORT need';
+  if (reason === 'sort-by' || reason === 'sort-get')
+    return 'read all keys, which the patterns of SORT need';
   if (index === 0) return `access every ${reason} that this '${command}' command could use`;
   return `access the '${args[index]?.toString('latin1', 0, NAME_BYTES_MAX)}' ${reason}`;
 }
