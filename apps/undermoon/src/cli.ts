@@ -11,6 +11,7 @@ import { SCALE_COMMANDS } from './commands/scale.ts';
 import { STATUS_COMMAND } from './commands/status.ts';
 import { UP_COMMAND } from './commands/up.ts';
 import { UPGRADE_COMMAND } from './commands/upgrade.ts';
+import { USER_COMMANDS } from './commands/user.ts';
 import { CommandError } from './errors.ts';
 import { printHelp } from './help.ts';
 
@@ -19,6 +20,7 @@ const COMMANDS: readonly Command[] = [
   STATUS_COMMAND,
   ...CLUSTER_COMMANDS,
   ...SCALE_COMMANDS,
+  ...USER_COMMANDS,
   IMPORT_COMMAND,
   ...PROXY_COMMANDS,
   ...MAINTENANCE_COMMANDS,

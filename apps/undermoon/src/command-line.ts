@@ -16,7 +16,7 @@ export interface Flag {
 
 /** The parsed arguments and the environment of one command run. */
 export interface Invocation {
-  /** The positional arguments, one for each entry of `Command.args`. */
+  /** The positional arguments, one for each entry of `Command.args`, followed by those of `Command.rest`. */
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   has(flag: string): boolean;
@@ -29,6 +29,8 @@ export interface Command {
   readonly name: string;
   /** The names of the positional arguments. All are required. */
   readonly args: readonly string[];
+  /** The name of any number of further arguments. They may start with a dash, as in `-@admin`. */
+  readonly rest?: string;
   /** A one-line description for the command list. */
   readonly summary: string;
   /** Additional text for the command's own help page. */
@@ -115,8 +117,11 @@ interface Parsed {
 
 function parseFlags(argv: readonly string[], command: Command | null): Parsed {
   const flags = [...(command?.flags ?? []), ...COMMON_FLAGS];
+  const isDashedArgument = (arg: string): boolean =>
+    command?.rest !== undefined && /^-[^-]./.test(arg);
   const { tokens } = parseArgs({
-    args: [...argv],
+    // Masked, because they would be split into short options.
+    args: argv.map((arg) => (isDashedArgument(arg) ? ` ${arg}` : arg)),
     strict: false,
     tokens: true,
     allowPositionals: true,
@@ -125,7 +130,7 @@ function parseFlags(argv: readonly string[], command: Command | null): Parsed {
   const words: string[] = [];
   const values = new Map<string, string>();
   for (const token of tokens) {
-    if (token.kind === 'positional') words.push(token.value);
+    if (token.kind === 'positional') words.push(argv[token.index] ?? '');
     if (token.kind !== 'option') continue;
     const flag = flags.find(({ name }) => name === token.name);
     if (flag === undefined) throw unknownFlag(token.rawName, flags, command);
@@ -166,12 +171,14 @@ function checkArguments(words: readonly string[], command: Command): void {
     throw usage(`${command.name} requires <${missing}>. Usage: undermoon ${formatUsage(command)}`);
   }
   const extra = words[command.args.length];
-  if (extra !== undefined) throw usage(`unexpected argument ${JSON.stringify(extra)}`);
+  if (extra !== undefined && command.rest === undefined)
+    throw usage(`unexpected argument ${JSON.stringify(extra)}`);
 }
 
 /** Formats a command and its arguments for a usage line. */
 export function formatUsage(command: Command): string {
-  return [command.name, ...command.args.map((arg) => `<${arg}>`)].join(' ');
+  const rest = command.rest === undefined ? [] : [`[...${command.rest}]`];
+  return [command.name, ...command.args.map((arg) => `<${arg}>`), ...rest].join(' ');
 }
 
 function createInvocation(

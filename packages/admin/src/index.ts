@@ -14,6 +14,8 @@ export type {
 } from './clusters/scale-cluster.ts';
 export { upgradeCluster } from './clusters/upgrade-cluster.ts';
 export type { UpgradeEvent, UpgradeOptions } from './clusters/upgrade-cluster.ts';
+export { deleteUser, setUser } from './clusters/users.ts';
+export type { SetUserOptions, UserChangeResult, UserOptions } from './clusters/users.ts';
 export { connectToBrokers, parseBrokerUrls, toAddress, toClusterName } from './context.ts';
 export type { AdminOptions, ClusterCredentials, ClusterOptions, ProxyOptions } from './context.ts';
 export { AdminError } from './errors.ts';

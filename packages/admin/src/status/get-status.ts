@@ -18,6 +18,7 @@ import {
   type RunningMigration,
   type Snapshot,
 } from './snapshot.ts';
+import { fetchUserWarnings } from './user-warnings.ts';
 
 /** The health of one cluster. */
 export interface ClusterStatus {
@@ -33,7 +34,7 @@ export interface Status {
   readonly brokerVersion: string;
   /** The running brokers, or `null` if their storage does not track them. */
   readonly brokers: readonly RunningBroker[] | null;
-  /** Single points of failure. They affect neither `isHealthy` nor `needsAttention`. */
+  /** Single points of failure, and ACL users that are not enforced. They affect neither `isHealthy` nor `needsAttention`. */
   readonly warnings: readonly RedundancyWarning[];
   /** Why the broker cannot make changes, or `null`. */
   readonly brokerProblem: string | null;
@@ -76,7 +77,11 @@ export function getStatus(options: AdminOptions): Promise<Status> {
     return {
       brokerVersion,
       brokers,
-      warnings: [...findRedundancyWarnings(store, brokers), ...findLeaseWarnings(snapshot)],
+      warnings: [
+        ...findRedundancyWarnings(store, brokers),
+        ...findLeaseWarnings(snapshot),
+        ...(await fetchUserWarnings(broker, store)),
+      ],
       brokerProblem,
       coordinatorProblem,
       massFailureProblems,

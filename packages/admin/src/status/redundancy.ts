@@ -4,9 +4,15 @@ import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import { orElse } from './inspector.ts';
 import type { Snapshot } from './snapshot.ts';
 
-/** A deployment that works now, but would not survive the loss of one host or zone. */
+/** A deployment that works now, but would not survive the loss of one host or zone, or is not as secure as it seems. */
 export interface RedundancyWarning {
-  readonly code: 'SINGLE_BROKER' | 'BROKERS_SHARE_HOST' | 'CHUNK_IN_ONE_ZONE' | 'NO_LEASES';
+  readonly code:
+    | 'SINGLE_BROKER'
+    | 'BROKERS_SHARE_HOST'
+    | 'CHUNK_IN_ONE_ZONE'
+    | 'NO_LEASES'
+    | 'USERS_NOT_ENFORCED'
+    | 'USERS_WITHOUT_CONTROL_PASSWORD';
   /** The risk and how to fix it. The wording may change; branch on `code`. */
   readonly message: string;
 }

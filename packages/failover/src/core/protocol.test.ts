@@ -5,7 +5,7 @@ import type {
   ServerHealth,
   SyncState,
 } from '@undermoon/cluster-meta';
-import { UNTRACKED } from '@undermoon/cluster-meta';
+import { NO_USERS, UNTRACKED } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import type { RolePosition } from '../../test/fixtures.ts';
 import {
@@ -257,6 +257,54 @@ describe('leases', () => {
     chunk.story.event({ kind: 'brokers-changed' });
     chunk.story.event({ kind: 'cluster-document', cluster: demo(6), first: [] });
     expect(chunk.pass(1000).story.take('push')).toEqual([]);
+  });
+});
+
+describe('ACL users', () => {
+  const users = { ...NO_USERS, version: 1 };
+
+  test('are pushed to every proxy but those of 0.6.2', () => {
+    const chunk = new Chunk();
+    chunk.manual.add('probe').add('push');
+    for (const probe of chunk.pass(200).story.take('probe')) {
+      chunk.story.reply(
+        probe,
+        probe.address === A ? null : createHeartbeat({ leaseEpoch: epoch(5) }),
+      );
+    }
+    chunk.story.event({ kind: 'cluster-document', cluster: { ...demo(6), users }, first: [] });
+    const pushes = chunk.pass(100).story.take('push');
+    expect(new Map(pushes.map(({ meta }) => [meta.address, meta.users]))).toEqual(
+      new Map([
+        [A, undefined],
+        [B, users],
+      ]),
+    );
+  });
+
+  test('are added to metadata that came without them', () => {
+    const chunk = new Chunk();
+    chunk.manual.add('push');
+    chunk.heartbeats.set(A, { usersEpoch: epoch(4) }).set(B, { usersEpoch: epoch(5) });
+    expect(chunk.pass(2000).story.one('push')).toMatchObject({
+      address: A,
+      parts: { repl: false, cluster: true },
+      meta: { users: NO_USERS },
+    });
+  });
+
+  test('are changed by one request at a time, on behalf of the proxy that was probed', () => {
+    const chunk = new Chunk();
+    const cluster = clusterName('demo');
+    const userRequest = { id: 'a', cluster, version: 0, expiresAt: 0, set: [], remove: ['app'] };
+    chunk.manual.add('relay-user-request');
+    chunk.heartbeats.set(B, { userRequest });
+    const { story } = chunk.pass(1000);
+    expect(story.one('relay-user-request')).toMatchObject({ address: B, request: userRequest });
+    story.event({ kind: 'user-request-relayed', address: B, cluster: null, code: 'RETRY' });
+    expect(chunk.pass(1000).story.one('relay-user-request').address).toBe(B);
+    story.event({ kind: 'user-request-relayed', address: B, cluster, code: null });
+    expect(story.one('read-cluster').name).toBe(cluster);
   });
 });
 
