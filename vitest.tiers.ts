@@ -64,6 +64,7 @@ const RANDOMIZED_TESTS = [
   'packages/broker-core/test/store-properties.test.ts',
   'packages/migration/test/slot-transfer.test.ts',
   'packages/proxy-core/test/threads/standalone-swap.test.ts',
+  'packages/proxy-core/test/tls/hostile-clients.test.ts',
   'tools/e2e/test/live-scaling-faults.test.ts',
 ];
 

@@ -1,5 +1,5 @@
 import { PROXY_OPTIONS, type ProxyServerOptions } from '@undermoon/proxy-core';
-import { SettingsError, type SettingValues } from '@undermoon/settings';
+import { SettingsError, type SettingValues, toTlsOptions } from '@undermoon/settings';
 
 import type { PROXY_SETTINGS } from './settings.ts';
 
@@ -12,6 +12,7 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
   );
   return {
     ...Object.fromEntries(options),
+    tls: toTlsOptions(values),
     slowLog: {
       slowerThanUs: values.slowlog_log_slower_than,
       entriesMax: values.slowlog_len,

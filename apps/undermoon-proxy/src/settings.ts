@@ -1,5 +1,5 @@
 import { PROXY_OPTIONS } from '@undermoon/proxy-core';
-import type { Program } from '@undermoon/settings';
+import { type Program, TLS_SETTINGS } from '@undermoon/settings';
 
 /**
  * Settings that do not map directly to a library option. Those inherited from undermoon 0.6 keep their names, units
@@ -84,8 +84,9 @@ const OWN_SETTINGS = {
 } as const;
 
 /** The proxy's settings. */
-export const PROXY_SETTINGS: typeof PROXY_OPTIONS & typeof OWN_SETTINGS = {
+export const PROXY_SETTINGS: typeof PROXY_OPTIONS & typeof TLS_SETTINGS & typeof OWN_SETTINGS = {
   ...PROXY_OPTIONS,
+  ...TLS_SETTINGS,
   ...OWN_SETTINGS,
 };
 

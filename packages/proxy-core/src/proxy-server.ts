@@ -19,7 +19,6 @@ import manifest from '../package.json' with { type: 'json' };
 import { buildConfigSource } from './control/config-command.ts';
 import type { ReplicationSettings } from './control/control-state.ts';
 import { LocalAdmin } from './control/local-admin.ts';
-import { getControlLogins } from './auth/proxy-logins.ts';
 import { createProxyControl, type ProxyControl } from './control/proxy-control.ts';
 import { chooseTransports } from './sockets/choose-transports.ts';
 import { DataLoop } from './event-loop/data-loop.ts';
@@ -33,7 +32,8 @@ import { applyOpenFileLimit } from './control/open-files.ts';
 import type { ServerPermits } from './event-loop/server-permits.ts';
 import { Ports } from './sockets/ports.ts';
 import { ReadyPort } from './sockets/ready-port.ts';
-import { getBackendCredentials, ServingLoop } from './serving/serving-loop.ts';
+import { createNetwork, type Network } from './serving/network.ts';
+import { ServingLoop } from './serving/serving-loop.ts';
 import { terminateThreads, type WorkerLoops, startThreads } from './threads/start-threads.ts';
 import type { AcceptedConnection, TransportFactory } from './sockets/transport.ts';
 import { warmUp, warmUpMetadata, warmUpSwap } from './serving/warm-up.ts';
@@ -93,6 +93,7 @@ export function createProxyServer(options: ProxyServerOptions = {}): ProxyServer
 class Proxy implements ProxyServer {
   #options: ProxyOptions;
   readonly #ports: Ports;
+  readonly #network: Network;
   #counters = new LoopCounters(1);
   readonly #startedMs: number;
   #connectionsReceived = 0;
@@ -112,6 +113,7 @@ class Proxy implements ProxyServer {
 
   constructor(options: ProxyOptions) {
     this.#options = options;
+    this.#network = createNetwork(options);
     this.#startedMs = options.clock.monotonicMs();
     const onError = (error: Error): void => {
       options.logger.error({ error: error.message }, 'cannot accept connections');
@@ -168,7 +170,11 @@ class Proxy implements ProxyServer {
     const enabledPorts = Object.entries(this.#ports.addresses).filter(
       ([, address]) => address !== null,
     );
-    const logFields = { ...Object.fromEntries(enabledPorts), sockets: kind };
+    const logFields = {
+      ...Object.fromEntries(enabledPorts),
+      sockets: kind,
+      tls: this.#network.tls.mode,
+    };
     logger.info({ ...logFields, loops: 1 + extra.threads.length }, 'proxy listening');
   }
 
@@ -225,6 +231,7 @@ class Proxy implements ProxyServer {
       options: this.#options,
       addresses,
       loop: dataLoop,
+      network: this.#network,
       admin: new LocalAdmin(control),
       loops: threads.length === 0 ? null : broadcaster,
       counters: counters.of(0),
@@ -241,6 +248,7 @@ class Proxy implements ProxyServer {
       broadcaster,
       timeoutMs: loopHoldTimeoutMs,
       kind: this.#options.balanceClients,
+      acceptsTls: this.#network.tls.mode !== 'disabled',
       clock,
       logger,
     });
@@ -280,6 +288,7 @@ class Proxy implements ProxyServer {
     const announceReplicaAddress = options.announceReplicaAddress ?? listening.replicaAddress;
     warmUpMetadata(announceAddress);
     return createProxyControl({
+      ...this.#network,
       announceAddress,
       announceReplicaAddress,
       clientHost: options.clientHost,
@@ -373,8 +382,6 @@ function buildReplicationSettings(options: ProxyOptions): Partial<ReplicationSet
   return {
     checkIntervalMs: options.replicationCheckIntervalMs,
     connectTimeoutMs: options.backendConnectTimeoutMs,
-    credentials: getBackendCredentials(options),
-    controlCredentials: () => getControlLogins(options),
     waitMs: options.backendWaitMs,
   };
 }

@@ -1,7 +1,7 @@
 import type { RespValue } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import type { RawClient, RedisServer } from '@undermoon/testkit';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
-import { connectAsAdmin, createProxyServer } from './program-proxy.ts';
+import { connectAsAdmin, connectTo, createProxyServer, startServerFor } from './program-proxy.ts';
 
 export const ALL_SLOTS = '0-16383';
 
@@ -25,7 +25,7 @@ export async function startFixture(
   options: ProxyServerOptions = {},
   peers: readonly (readonly [address: string, range: string])[] = [],
 ): Promise<Fixture> {
-  const redis = await Promise.all(ranges.map(() => startRedis()));
+  const redis = await Promise.all(ranges.map(() => startServerFor(options)));
   // Balance immediately, so that multi-threaded tests have clients on every event loop.
   const proxy = createProxyServer({
     ...RELAXED_TIMEOUTS,
@@ -42,7 +42,7 @@ export async function startFixture(
   return {
     redis,
     proxy,
-    connect: () => RawClient.connect(proxy.address),
+    connect: () => connectTo(proxy),
     async stop() {
       proxy.destroy();
       await Promise.all(redis.map((server) => server.stop()));

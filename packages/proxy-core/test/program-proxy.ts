@@ -1,10 +1,11 @@
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, readTlsFiles, type RedisServer, startRedis } from '@undermoon/testkit';
 import {
   createProxyServer as createEmbedded,
   type ProxyServer,
   type ProxyServerOptions,
 } from '../src/index.ts';
 
+const TLS_OPTIONS = new WeakMap<ProxyServer, ProxyServerOptions['tls']>();
 const ADMIN_PASSWORDS = new WeakMap<ProxyServer, string | null | undefined>();
 
 /**
@@ -14,12 +15,26 @@ const ADMIN_PASSWORDS = new WeakMap<ProxyServer, string | null | undefined>();
 export function createProxyServer(options: ProxyServerOptions): ProxyServer {
   const proxy = createEmbedded({ sockets: 'raw-handle', pausesWhenBusy: true, ...options });
   ADMIN_PASSWORDS.set(proxy, options.controlPassword ?? options.password);
+  TLS_OPTIONS.set(proxy, options.tls);
   return proxy;
+}
+
+/** Starts a Redis server that a proxy with these options can connect to. */
+export function startServerFor(options: ProxyServerOptions): Promise<RedisServer> {
+  return startRedis({ tls: options.backendTls === true ? options.tls : undefined });
+}
+
+/** Connects to a port of the proxy, with its own certificate if it has one. */
+export function connectTo(proxy: ProxyServer, address: string = proxy.address): Promise<RawClient> {
+  const tls = TLS_OPTIONS.get(proxy);
+  return tls === undefined
+    ? RawClient.connect(address)
+    : RawClient.connectTls(address, readTlsFiles(tls));
 }
 
 /** Connects as a coordinator does: with the control password, if the proxy requires one. */
 export async function connectAsAdmin(proxy: ProxyServer): Promise<RawClient> {
-  const client = await RawClient.connect(proxy.address);
+  const client = await connectTo(proxy);
   const password = ADMIN_PASSWORDS.get(proxy) ?? null;
   if (password !== null) await client.command('AUTH', 'undermoon', password);
   return client;

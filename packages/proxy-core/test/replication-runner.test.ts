@@ -16,6 +16,7 @@ import {
   ReplicationRunner,
   type ReplicationRunnerOptions,
 } from '../src/node/replication/replication-runner.ts';
+import { Connector, type ConnectorOptions } from '../src/sockets/connector.ts';
 
 const CLEANUPS: (() => Promise<void> | void)[] = [];
 
@@ -35,7 +36,10 @@ async function connectProbe(server: RedisServer): Promise<RedisProbe> {
   return probe;
 }
 
-function createRunner(options: Partial<ReplicationRunnerOptions> = {}): {
+function createRunner({
+  credentials = null,
+  ...options
+}: Partial<ReplicationRunnerOptions> & Pick<ConnectorOptions, 'credentials'> = {}): {
   runner: ReplicationRunner;
   logger: RecordingLogger;
 } {
@@ -47,7 +51,8 @@ function createRunner(options: Partial<ReplicationRunnerOptions> = {}): {
     connectTimeoutMs: 1000,
     commandTimeoutMs: 1000,
     retryMinMs: 10,
-    credentials: null,
+    servers: new Connector({ tls: null, credentials, logger }),
+    peers: new Connector({ tls: null, logger }),
     announceAddress: parseNodeAddress('127.0.0.1:5299')!,
     permits: new ServerPermits(),
     useOf: () => 'owner',

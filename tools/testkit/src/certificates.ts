@@ -1,7 +1,9 @@
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import type { ConnectionOptions } from 'node:tls';
 import { promisify } from 'node:util';
 import { findProgram } from './find-program.ts';
 
@@ -82,6 +84,21 @@ export async function createAuthority(): Promise<TestAuthority> {
     redisArguments,
     [Symbol.asyncDispose]: () => rm(directory, { recursive: true, force: true }),
   };
+}
+
+/** Paths of PEM files, as in the `tls` option of the libraries. */
+export interface TlsFiles {
+  readonly certFile?: string | undefined;
+  readonly keyFile?: string | undefined;
+  readonly caFile?: string | undefined;
+}
+
+/** Reads the files into options for `tls.connect`. */
+export function readTlsFiles({ certFile, keyFile, caFile }: TlsFiles): ConnectionOptions {
+  const [cert, key, ca] = [certFile, keyFile, caFile].map((file) =>
+    file === undefined ? undefined : readFileSync(file),
+  );
+  return { cert, key, ca };
 }
 
 /** A certificate authority with one certificate for 127.0.0.1. */

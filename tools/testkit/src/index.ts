@@ -1,6 +1,6 @@
 export { findEngine } from './engine.ts';
 export type { Engine } from './engine.ts';
-export { createAuthority, createTestTls, findOpenssl } from './certificates.ts';
+export { createAuthority, createTestTls, readTlsFiles, findOpenssl } from './certificates.ts';
 export type { IssuedCertificate, TestAuthority, TestTls } from './certificates.ts';
 export { findKubernetes, startControlPlane } from './control-plane.ts';
 export type { ControlPlane } from './control-plane.ts';

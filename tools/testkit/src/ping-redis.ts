@@ -1,15 +1,20 @@
 import { connect } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { readTlsFiles, type TlsFiles } from './certificates.ts';
 
 export interface PingOptions {
   readonly port: number;
   readonly password: string | undefined;
+  readonly tls?: TlsFiles | undefined;
   readonly signal: AbortSignal;
 }
 
 /** Resolves when the server on 127.0.0.1 replies to PING with PONG. Rejects on any other reply. */
-export function pingRedis({ port, password, signal }: PingOptions): Promise<void> {
+export function pingRedis({ port, password, tls, signal }: PingOptions): Promise<void> {
   return new Promise((resolve, reject) => {
-    const socket = connect({ port, host: '127.0.0.1', signal });
+    const target = { port, host: '127.0.0.1', signal };
+    const socket =
+      tls === undefined ? connect(target) : connectTls({ ...target, ...readTlsFiles(tls) });
     const auth =
       password === undefined
         ? ''

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
+import tls from 'node:tls';
 import { encodeCommand, ValueDecoder, type RespValue } from '@undermoon/resp';
 
 export type RawTarget =
@@ -38,6 +39,14 @@ export class RawClient {
     );
     await once(socket, 'connect');
     socket.setTimeout(0);
+    return new RawClient(socket);
+  }
+
+  /** Connects with TLS, or rejects if the handshake fails. */
+  static async connectTls(target: RawTarget, options: tls.ConnectionOptions): Promise<RawClient> {
+    const socket = tls.connect({ ...options, ...socketTarget(target) });
+    socket.setNoDelay(true);
+    await once(socket, 'secureConnect');
     return new RawClient(socket);
   }
 

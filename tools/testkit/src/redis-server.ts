@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import type { TlsFiles } from './certificates.ts';
 import { engineAt, findEngine, type Engine } from './engine.ts';
 import { onProcessExit } from './exit-cleanup.ts';
 import { freePort } from './free-port.ts';
@@ -20,6 +21,8 @@ export interface RedisServerOptions {
   /** Listen on a unix socket too. */
   readonly unixSocket?: boolean;
   readonly requirepass?: string;
+  /** Makes the port TLS-only, with client certificates and `tls-replication yes`. Needs all three files. */
+  readonly tls?: TlsFiles | undefined;
   /** The master to replicate; its password is `masterauth`. */
   readonly replicaOf?: { readonly host?: string; readonly port: number };
   readonly masterauth?: string;
@@ -150,11 +153,16 @@ class RedisProcess implements RedisServer {
   }
 
   #args(): string[] {
-    const { requirepass, replicaOf, masterauth, args = [] } = this.#options;
+    const { requirepass, replicaOf, masterauth, tls, args = [] } = this.#options;
     const settings = ['--port', `${this.port}`, '--bind', '127.0.0.1', '--dir', this.dataDir];
     settings.push('--save', '', '--appendonly', 'no', '--daemonize', 'no', '--loglevel', 'notice');
     settings.push('--repl-diskless-sync', 'yes', '--repl-diskless-sync-delay', '0');
     if (this.unixSocketPath !== null) settings.push('--unixsocket', this.unixSocketPath);
+    if (tls !== undefined) {
+      settings.push('--port', '0', '--tls-port', `${this.port}`, '--tls-replication', 'yes');
+      settings.push('--tls-cert-file', `${tls.certFile}`, '--tls-key-file', `${tls.keyFile}`);
+      settings.push('--tls-ca-cert-file', `${tls.caFile}`);
+    }
     if (requirepass !== undefined) settings.push('--requirepass', requirepass);
     if (masterauth !== undefined) settings.push('--masterauth', masterauth);
     if (replicaOf)
@@ -171,6 +179,7 @@ class RedisProcess implements RedisServer {
       await pingRedis({
         port: this.port,
         password: this.#options.requirepass,
+        tls: this.#options.tls,
         signal: stop.signal,
       });
     } catch (cause) {

@@ -1,4 +1,4 @@
-import { getAddressHost, type NodeAddress, getAddressPort } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import { type LostUnit, type RetainedCommands, planResend } from './resend-rules.ts';
 import { Outage } from './outage.ts';
@@ -23,6 +23,7 @@ import { type DrainWaiter, DrainWaiters } from './drain-waiters.ts';
 import type { ConnectHandler, ConnectTarget, Transport } from '../sockets/transport.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { WaitingCommands } from './waiting-commands.ts';
+import type { Connector } from '../sockets/connector.ts';
 
 /** Receives replies from a backend. A sink must live as long as its own connection. */
 export interface ReplySink
@@ -46,6 +47,7 @@ export interface ReplySink
 }
 
 export interface BackendEndpoint {
+  readonly connector: Connector;
   /**
    * Unix socket path to use instead of the TCP address. `{host}` and `{port}` are replaced with the parts of the
    * address.
@@ -431,7 +433,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     if (!this.#outage.mayConnect(nowMs)) return;
     this.#state = 'connecting';
     this.#connectingSinceMs = this.#loop.clock.monotonicMs();
-    this.#transport = this.#loop.transports.connect(getConnectTarget(this.options), this);
+    this.#transport = this.#loop.connect(getConnectTarget(this.options), this);
   }
 
   onConnect(transport: Transport): void {
@@ -516,14 +518,7 @@ function wasPartiallyForwarded({
 }
 
 export function getConnectTarget(
-  options: Pick<BackendOptions, 'address' | 'socketPath' | 'connectTimeoutMs'>,
+  options: Pick<BackendOptions, 'connector' | 'address' | 'socketPath' | 'connectTimeoutMs'>,
 ): ConnectTarget {
-  const { socketPath, connectTimeoutMs } = options;
-  const host = getAddressHost(options.address);
-  const port = getAddressPort(options.address);
-  const address =
-    socketPath === null
-      ? { host, port }
-      : { path: socketPath.replaceAll('{host}', host).replaceAll('{port}', `${port}`) };
-  return { address, timeoutMs: connectTimeoutMs };
+  return options.connector.getTarget(options.address, options.socketPath, options.connectTimeoutMs);
 }

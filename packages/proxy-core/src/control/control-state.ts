@@ -1,6 +1,7 @@
 import type { ClusterUser, Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import type { Clock, Logger } from '@undermoon/runtime';
+import type { TlsContext } from '@undermoon/runtime/node';
 import type { ConfigSource } from './config-table.ts';
 import type { Fields } from '../stats/info.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
@@ -16,8 +17,10 @@ import type {
 import type { ServerPermits } from '../event-loop/server-permits.ts';
 import type { ProxyStats } from '../stats/proxy-stats.ts';
 import type { UserChanges } from './user-changes.ts';
+import type { Connectors } from '../sockets/connector.ts';
 
-export interface ProxyControlOptions {
+export interface ProxyControlOptions extends Connectors {
+  readonly tls: Pick<TlsContext, 'mode' | 'expiresAt'>;
   /** The address at which clients and other proxies reach this proxy. */
   readonly announceAddress: NodeAddress;
   /** The address at which clients reach the replica port, or `null` if it is disabled. */
@@ -49,12 +52,7 @@ export interface ProxyControlOptions {
 
 export interface ReplicationSettings extends Pick<
   ReplicationRunnerOptions,
-  | 'checkIntervalMs'
-  | 'connectTimeoutMs'
-  | 'commandTimeoutMs'
-  | 'retryMinMs'
-  | 'credentials'
-  | 'controlCredentials'
+  'checkIntervalMs' | 'connectTimeoutMs' | 'commandTimeoutMs' | 'retryMinMs'
 > {
   /** Maximum time that clients wait for a master during a handover. */
   readonly waitMs: number;

@@ -1,9 +1,9 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import type { ControlCredentials } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { ProxyCalls } from '../node/lease/proxy-calls.ts';
+import type { Connector } from '../sockets/connector.ts';
 
 const CHECK_INTERVAL_MS = 1000;
 /** Failed polls after which the cluster is considered deleted. A restarted member receives its metadata much sooner. */
@@ -35,9 +35,9 @@ export class FormerCluster {
   #former: Membership | null = null;
   #cancelTimer: CancelTimer = () => undefined;
 
-  constructor(clock: Clock, credentials: ControlCredentials | null, onChange: () => void) {
+  constructor(clock: Clock, peers: Connector, onChange: () => void) {
     this.#clock = clock;
-    this.#calls = new ProxyCalls(clock, CHECK_INTERVAL_MS, credentials);
+    this.#calls = new ProxyCalls(clock, CHECK_INTERVAL_MS, peers);
     this.#onChange = onChange;
   }
 

@@ -13,6 +13,7 @@ import { integerParameter, readOnlyParameter } from './config-table.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import { createProxyControl, type ProxyControl } from './proxy-control.ts';
 import type { ProxyStats } from '../stats/proxy-stats.ts';
+import { Connector } from '../sockets/connector.ts';
 
 const COUNTS: ReadonlyMap<number, number> = new Map([
   [COMMANDS_PROCESSED, 1234],
@@ -52,7 +53,11 @@ interface Fixture {
 function fixture(announce = '127.0.0.1:5299'): Fixture {
   const calls: string[] = [];
   let slower = 50_000;
+  const connector = new Connector({ tls: null, logger: silentLogger });
   const control = createProxyControl({
+    servers: connector,
+    peers: connector,
+    tls: { mode: 'disabled', expiresAt: null },
     announceAddress: parseNodeAddress(announce)!,
     announceReplicaAddress: null,
     config: [

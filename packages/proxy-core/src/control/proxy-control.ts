@@ -40,7 +40,6 @@ const DEFAULT_REPLICATION: ReplicationSettings = {
   connectTimeoutMs: 1000,
   commandTimeoutMs: 1000,
   retryMinMs: 50,
-  credentials: null,
   waitMs: 1500,
   localNodesMax: 64,
 };
@@ -148,7 +147,7 @@ function createState(
     onChange: republish,
   });
   const routes = new ReplicaRoutes({ ...settings, clock, onTable: publish });
-  const former = new FormerCluster(clock, settings.controlCredentials ?? null, republish);
+  const former = new FormerCluster(clock, options.peers, republish);
   const state: ControlState = {
     options,
     config: options.config,
@@ -190,7 +189,7 @@ function createUserChanges(
   return new UserChanges({
     clock: options.clock,
     logger: options.logger,
-    credentials: options.controlCredentials ?? null,
+    peers: options.peers,
     installUsers: options.installUsers ?? (() => Promise.resolve()),
     // Other proxies without slots are unknown here, but coordinators update them first.
     listPeers: () => {

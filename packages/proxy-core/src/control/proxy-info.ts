@@ -17,6 +17,7 @@ export function executeInfo(state: ControlState, { args, writer, session }: Cont
       version: options.version,
       nodeId: state.clusterReplies.getSelfId(table),
       port: getAddressPort(options.announceAddress),
+      tls: options.tls,
       clusterName: table.clusterName ?? '',
       epoch: table.epoch,
       replicationEpoch: state.replicationEpoch,

@@ -18,7 +18,6 @@ import {
   type UsersInfo,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import type { ControlCredentials } from '@undermoon/resp/node';
 import {
   err,
   ok,
@@ -28,6 +27,7 @@ import {
   type Outcome,
 } from '@undermoon/runtime';
 import { ProxyCalls } from '../node/lease/proxy-calls.ts';
+import type { Connector } from '../sockets/connector.ts';
 
 /**
  * Computes the new users from the stored ones, which include `default` only if it has been set. It is called again
@@ -42,7 +42,7 @@ export interface UserChangesOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** The login for other proxies. */
-  readonly credentials: ControlCredentials | null;
+  readonly peers: Connector;
   /** Puts users in force, and resolves when every event loop has them. See `UserTable.realm`. */
   readonly installUsers: (users: readonly ClusterUser[], realm: string | null) => Promise<void>;
   /** Lists the other proxies of the cluster. */
@@ -230,8 +230,8 @@ export class UserChanges {
   }
 
   async #awaitInForce(cluster: ClusterName, version: number): Promise<UserOutcome> {
-    const { clock, credentials, listPeers } = this.#options;
-    const calls = new ProxyCalls(clock, PEER_WAIT_MS / 2, credentials);
+    const { clock, peers, listPeers } = this.#options;
+    const calls = new ProxyCalls(clock, PEER_WAIT_MS / 2, peers);
     this.#peerCalls.add(calls);
     await this.#installed;
     const endAt = clock.monotonicMs() + PEER_WAIT_MS;

@@ -11,7 +11,13 @@ import { ServerPermits } from './server-permits.ts';
 import { FlushList, type TurnEnd, type TurnFlush } from './turn-flush.ts';
 import { Arena } from '../sockets/slab.ts';
 import { DataEventTransports } from '../sockets/stream-transport.ts';
-import type { TransportFactory } from '../sockets/transport.ts';
+import { connectWithTls } from '../sockets/tls-transport.ts';
+import type {
+  ConnectHandler,
+  ConnectTarget,
+  Transport,
+  TransportFactory,
+} from '../sockets/transport.ts';
 
 export const TICK_MS = 100;
 
@@ -66,6 +72,13 @@ export class DataLoop implements TurnEnd {
     this.latency = new LatencyMonitor(options.latencyMonitorThresholdMs ?? 0, options.clock);
     this.spareOutputBytes = options.outputSharedBytesMax ?? 0;
     this.nowMs = options.clock.monotonicMs();
+  }
+
+  /** Opens a connection. Calls the handler's `onConnect` on success and `onClose` on failure. */
+  connect(target: ConnectTarget, handler: ConnectHandler): Transport {
+    return target.tls === null
+      ? this.transports.connect(target, handler)
+      : connectWithTls(target, target.tls, handler, this.arena);
   }
 
   /** Calls `flush.flushTurn()` once, after all ready sockets of this iteration have been read. */

@@ -2,7 +2,6 @@ import { randomBytes } from 'node:crypto';
 import type { MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 import { SharedSource, sweepSlots } from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
-import type { ControlCredentials } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import { equalRanges, SLOT_COUNT, type SlotRanges, unionRanges } from '@undermoon/slots';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
@@ -23,8 +22,6 @@ import {
 } from './migration/migration-destination.ts';
 
 export interface SlotMigratorOptions extends ServerAccess {
-  /** Credentials for the destination proxies. */
-  readonly controlCredentials?: ControlCredentials | null;
   readonly logger: Logger;
   readonly queryLoops: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
   /** Lists the local servers that are configured as masters, including those without slots. */
@@ -292,11 +289,11 @@ export class SlotMigrator {
     address: NodeAddress,
     { ranges, isNeeded: shouldContinue, busyShare, ticket }: Sweep,
   ): Promise<boolean> {
-    const { clock, credentials } = this.#options;
+    const { clock, servers } = this.#options;
     const marks = new Uint8Array(SLOT_COUNT);
     for (const [start, end] of ranges) marks.fill(1, start, end + 1);
     const { done } = sweepSlots({
-      server: { address, credentials },
+      server: servers.getTransferEndpoint(address),
       isSwept: (slot) => marks[slot] === 1 && shouldContinue(),
       // `endTransfers` finds the connection by this name.
       name: `um-copy-${ticket ?? 'leftovers'}`,
@@ -310,7 +307,7 @@ export class SlotMigrator {
     server: NodeAddress,
     spared?: () => Promise<readonly string[] | null>,
   ): Promise<boolean> {
-    const client = new CheckedClient({
+    const client = new CheckedClient(this.#options.servers, {
       ...this.#options,
       address: server,
       onDown: () => undefined,

@@ -1,3 +1,4 @@
+/* oxlint-disable max-lines -- one table of data */
 /**
  * The proxy options that are also settings. This table is the single source for their types, defaults, ranges and
  * validation, for CONFIG GET, and for the settings of undermoon-proxy and their documentation. Each key is the name
@@ -396,6 +397,13 @@ export const PROXY_OPTIONS = {
     default: null,
     unset: 'TCP',
     doc: 'Path of the Unix socket of each Redis server. `{host}` and `{port}` are replaced with the parts of its address.',
+  },
+  backend_tls: {
+    option: 'backendTls',
+    type: 'bool',
+    group: 'Redis servers',
+    default: false,
+    doc: 'Connects to the Redis servers with TLS. The address of each server must be its `tls-port`, and it needs `tls-replication yes`. `backend_socket_path` stays unencrypted.',
   },
   dedicated_connections_max: {
     option: 'dedicatedConnectionsMax',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { DEFAULT_RESP_LIMITS, type RespLimits } from '@undermoon/resp';
-import { type Clock, type Logger, silentLogger } from '@undermoon/runtime';
+import { type Clock, type Logger, silentLogger, type TlsOptions } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { UserTable } from '../auth/user-table.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
@@ -44,6 +44,8 @@ type TableOptions = {
 
 /** Options that have no matching setting in `PROXY_OPTIONS`. */
 interface ApiOnlyOptions {
+  /** TLS for the client ports and the connections to other proxies. `backendTls` uses the same files. Default: none. */
+  tls: TlsOptions;
   /**
    * Lets an event loop that is busy with many unpipelined clients sleep for 0.06 to 0.1 ms to batch their requests.
    * This raises throughput and lowers the CPU time per request, but the sleep blocks the entire event loop, so
@@ -138,6 +140,7 @@ export function resolveOptions(input: ProxyServerOptions): ProxyOptions {
     backendRetryDelayMs,
     loopHoldTimeoutMs,
     replicationCheckIntervalMs,
+    tls: input.tls ?? {},
     pausesWhenBusy: input.pausesWhenBusy ?? false,
     users: new UserTable(secrets.client),
     secrets,

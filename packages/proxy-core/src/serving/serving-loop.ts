@@ -16,7 +16,6 @@ import { Session } from '../session/session.ts';
 import { SlowLog } from '../stats/slow-log.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { BackendConnection, type BackendEndpoint } from '../backend/backend-connection.ts';
-import type { BackendCredentials } from '../backend/backend-handshake.ts';
 import { BackendPool, getBackendStats } from '../backend/backend-pool.ts';
 import { ServerGates } from '../backend/server-gate.ts';
 import { ClientConnection } from '../client/client-connection.ts';
@@ -52,11 +51,14 @@ import type { AcceptedConnection } from '../sockets/transport.ts';
 import { TrackingClients } from '../request/client-tracking.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
 import { RejectedClients } from '../sockets/listener.ts';
+import { TlsAcceptor } from '../sockets/tls-acceptor.ts';
+import type { Network } from './network.ts';
 
 export interface ServingLoopParts {
   readonly options: ProxyOptions;
   readonly addresses: PortAddresses;
   readonly loop: DataLoop;
+  readonly network: Network;
   readonly admin: AdminCommands;
   /** `null` if this is the only event loop. */
   readonly loops: AllLoops | null;
@@ -83,6 +85,7 @@ export class ServingLoop {
   readonly #clients: LoopClients;
   readonly #compression: LoopCompression;
   readonly #waiting: ParkedClients;
+  readonly #acceptor: TlsAcceptor;
   readonly #rejected = new RejectedClients();
   readonly #migrationNotifier = new MigrationNotifier(
     () => this.#contexts,
@@ -94,6 +97,7 @@ export class ServingLoop {
   constructor(parts: ServingLoopParts) {
     const { options, loop } = parts;
     this.#options = options;
+    this.#acceptor = new TlsAcceptor(loop, parts.network.tls, parts.logger);
     const { outputSoftBytes, outputSoftMs } = options;
     this.#clients = new LoopClients({
       sessionTimeoutMs: options.sessionTimeoutMs,
@@ -155,14 +159,15 @@ export class ServingLoop {
     this.#timer = setInterval(() => this.#tick(), TICK_MS);
   }
 
-  #createBackendOptions({ options, loop, counters, logger }: ServingLoopParts) {
+  #createBackendOptions(parts: ServingLoopParts) {
+    const { options, loop, counters, logger } = parts;
     const getExpectedRunId = (address: NodeAddress) =>
       this.#contexts.cluster.owners.runs.get(address);
     const backend = {
       getEndpoint: (address: NodeAddress) =>
         this.#contexts.peers.has(address)
-          ? createPeerEndpoint(options)
-          : { ...createServerEndpoint(options, loop, address), getExpectedRunId },
+          ? createPeerEndpoint(parts)
+          : { ...createServerEndpoint(parts, address), getExpectedRunId },
       connectTimeoutMs: options.backendConnectTimeoutMs,
       replyTimeout: { ms: options.backendTimeoutMs },
       retryDelayMs: options.backendRetryDelayMs,
@@ -223,14 +228,16 @@ export class ServingLoop {
   accept(connection: AcceptedConnection, port: PortKind, id: number): void {
     const session = this.#createSession(id, port, 0);
     this.#contexts.cluster.loop.requests.expect();
-    this.#serve(this.#contexts.of(session), connection, session);
+    const client = this.#createClient(session);
+    client.attach(this.#acceptor.accept(connection, client));
   }
 
   /** Serves a client that was moved from another event loop. */
   adopt(connection: AcceptedConnection, from: Omit<ClientHandover, 'connection'>): void {
     const session = this.#createSession(from.id, from.port, from.ageMs);
     session.restore(from.session);
-    const client = this.#serve(this.#contexts.of(session), connection, session);
+    const client = this.#createClient(session);
+    client.attach(client.context.loop.transports.accepted(connection, client));
     // The users may have changed while the client was in transit.
     refreshClient(client, from.session.principal);
     client.takeOver(Buffer.from(from.input));
@@ -238,7 +245,7 @@ export class ServingLoop {
 
   /** Replies with the "max number of clients reached" error and closes the connection. */
   rejectClient(connection: AcceptedConnection): void {
-    this.#rejected.add(connection, this.#contexts.cluster.loop.transports);
+    this.#rejected.add(connection, this.#acceptor);
   }
 
   /**
@@ -339,16 +346,12 @@ export class ServingLoop {
     });
   }
 
-  #serve(
-    context: ProxyContext,
-    connection: AcceptedConnection,
-    session: Session,
-  ): ClientConnection {
+  #createClient(session: Session): ClientConnection {
+    const context = this.#contexts.of(session);
     const client = new ClientConnection(context, session);
     this.#clients.add(client);
     const { counters } = context;
     counters[CLIENTS_ACTIVE] = (counters[CLIENTS_ACTIVE] ?? 0) + 1;
-    client.attach(context.loop.transports.accepted(connection, client));
     return client;
   }
 
@@ -366,6 +369,7 @@ export class ServingLoop {
     const { loop } = this.#contexts.cluster;
     loop.tick();
     this.#migrationNotifier.tick(loop.nowMs);
+    this.#acceptor.tick();
     this.#gates.tick();
     this.#dedicated.tick(this.#pool.tick());
     this.#contexts.standalone.tracking.tick();
@@ -458,13 +462,13 @@ function createInitialContext(
 }
 
 function createServerEndpoint(
-  options: ProxyOptions,
-  loop: DataLoop,
+  { options, loop, network }: ServingLoopParts,
   address: NodeAddress,
 ): BackendEndpoint {
-  const credentials = getBackendCredentials(options);
+  const { credentials } = network.servers;
   const logins = credentials === null ? [] : [credentials];
   return {
+    connector: network.servers,
     // For a server on another host, the Unix socket path would lead to a different server on this host.
     socketPath: loop.arriving?.isForeign(address) === true ? null : options.backendSocketPath,
     logins: () => logins,
@@ -474,23 +478,17 @@ function createServerEndpoint(
   };
 }
 
-function createPeerEndpoint(options: ProxyOptions): BackendEndpoint {
+function createPeerEndpoint({ options, network }: ServingLoopParts): BackendEndpoint {
   const logins = () => getPeerLogins(options);
   // Two proxies that both follow redirects on each other's behalf could deadlock.
   const request = options.activeRedirection ? REDIRECT_COMMAND : null;
-  return { socketPath: null, logins, isPeer: true, request, getExpectedRunId: null };
-}
-
-/** Returns the credentials for the Redis servers, or `null` if they need none. */
-export function getBackendCredentials(options: ProxyOptions): BackendCredentials | null {
-  const { backend } = options.secrets;
-  if (backend === null) return null;
   return {
-    username: options.backendUsername,
-    // Each login uses the current content of the password file.
-    get password() {
-      return backend.current;
-    },
+    connector: network.peers,
+    socketPath: null,
+    logins,
+    isPeer: true,
+    request,
+    getExpectedRunId: null,
   };
 }
 

@@ -15,6 +15,7 @@ import {
   type Transport,
 } from './transport.ts';
 import { REPLY_MAX_CLIENTS } from '../protocol/replies.ts';
+import type { TlsAcceptor } from './tls-acceptor.ts';
 
 /**
  * When many clients reconnect at once, accepting several per iteration lets their first requests share a backend
@@ -97,7 +98,7 @@ const MAX_REJECTED = 32;
 export class RejectedClients {
   readonly #open = new Set<Transport>();
 
-  add(connection: AcceptedConnection, transports: TransportFactory): void {
+  add(connection: AcceptedConnection, acceptor: TlsAcceptor): void {
     // Each connection uses a file descriptor, so close the oldest at the limit.
     const [oldest] = this.#open;
     if (oldest !== undefined && this.#open.size >= MAX_REJECTED) {
@@ -105,7 +106,7 @@ export class RejectedClients {
       oldest.destroy();
     }
     const handler = { ...IGNORING_HANDLER, onClose: () => this.#open.delete(transport) };
-    const transport = transports.accepted(connection, handler);
+    const transport = acceptor.accept(connection, handler);
     this.#open.add(transport);
     transport.write(REPLY_MAX_CLIENTS);
     transport.end();

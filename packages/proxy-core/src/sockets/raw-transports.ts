@@ -13,7 +13,7 @@ import { hasMethods, loadBinding } from './runtime-binding.ts';
 import {
   type AcceptedConnection,
   type ConnectHandler,
-  type ConnectTarget,
+  type SocketTarget,
   KEEP_ALIVE_DELAY_MS,
   LISTEN_BACKLOG,
   type Transport,
@@ -85,7 +85,7 @@ class RawTransports implements TransportFactory {
     return transport;
   }
 
-  connect(target: ConnectTarget, handler: ConnectHandler): Transport {
+  connect(target: SocketTarget, handler: ConnectHandler): Transport {
     const onConnect = (): void => {
       const handle = takeStreamHandle(socket);
       if (handle === null) {

@@ -4,7 +4,7 @@ import type { Arena } from './slab.ts';
 import {
   type AcceptedConnection,
   type ConnectHandler,
-  type ConnectTarget,
+  type SocketTarget,
   LINGER_MS,
   formatPeer,
   type Transport,
@@ -86,7 +86,7 @@ class SocketTransport implements Transport {
  * Detaches and returns the handle of an accepted socket, and destroys the socket. This relies on Node.js internals;
  * runtimes without them use `DataEventTransports`.
  */
-function takeHandle(socket: net.Socket): object | null {
+export function takeHandle(socket: net.Socket): object | null {
   const handle: unknown = Reflect.get(socket, '_handle');
   if (typeof handle !== 'object' || handle === null) return null;
   Reflect.set(socket, '_handle', null);
@@ -127,7 +127,7 @@ export class SharedBufferTransports implements TransportFactory {
     return transport;
   }
 
-  connect(target: ConnectTarget, handler: ConnectHandler): Transport {
+  connect(target: SocketTarget, handler: ConnectHandler): Transport {
     return connectSocket(target, handler, this.#onread(handler));
   }
 
@@ -163,7 +163,7 @@ export class DataEventTransports implements TransportFactory {
     return transport;
   }
 
-  connect(target: ConnectTarget, handler: ConnectHandler): Transport {
+  connect(target: SocketTarget, handler: ConnectHandler): Transport {
     return connectSocket(target, handler);
   }
 }
@@ -174,7 +174,7 @@ function acceptedSocket(connection: AcceptedConnection): net.Socket {
 }
 
 function connectSocket(
-  { address, timeoutMs }: ConnectTarget,
+  { address, timeoutMs }: SocketTarget,
   handler: ConnectHandler,
   onread?: net.OnReadOpts,
 ): Transport {

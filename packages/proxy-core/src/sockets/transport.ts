@@ -1,4 +1,5 @@
 import type net from 'node:net';
+import type { ConnectionOptions } from 'node:tls';
 import type { Slab } from './slab.ts';
 
 export interface TransportHandler {
@@ -78,14 +79,24 @@ export interface TransportFactory {
   acceptPerTurn(server: net.Server, count: number): Promise<void>;
   /** Takes over an accepted connection and starts reading. */
   accepted(connection: AcceptedConnection, handler: TransportHandler): Transport;
-  /** Opens a connection. Calls the handler's `onConnect` on success and `onClose` on failure. */
-  connect(target: ConnectTarget, handler: ConnectHandler): Transport;
+  /** Opens a plaintext connection; see `DataLoop.connect`. Calls the handler's `onConnect` on success and `onClose` on failure. */
+  connect(target: SocketTarget, handler: ConnectHandler): Transport;
 }
 
 /** A TCP address or a Unix socket path, with a connect timeout. */
-export interface ConnectTarget {
+export interface SocketTarget {
   readonly address: { readonly host: string; readonly port: number } | { readonly path: string };
   readonly timeoutMs: number;
+}
+
+export interface TlsTarget {
+  readonly options: ConnectionOptions;
+  readonly onError: (error: Error) => void;
+}
+
+/** Created by `Connector.getTarget`. */
+export interface ConnectTarget extends SocketTarget {
+  readonly tls: TlsTarget | null;
 }
 
 /** A handler that ignores all events, for connections that are not served. */

@@ -55,6 +55,8 @@ export interface InfoSnapshot {
   readonly version: string;
   readonly nodeId: string;
   readonly port: number;
+  /** `expiresAt` is in milliseconds since the Unix epoch, or `null` without certificates. */
+  readonly tls: { readonly mode: string; readonly expiresAt: number | null };
   readonly clusterName: string;
   readonly epoch: Epoch;
   readonly replicationEpoch: Epoch;
@@ -121,6 +123,7 @@ export function renderInfo(info: InfoSnapshot, sections: readonly string[]): str
 }
 
 function serverFields(info: InfoSnapshot): Fields {
+  const { mode, expiresAt } = info.tls;
   return [
     ['redis_version', new Map(info.collected).get('Server.redis_version') ?? REDIS_VERSION],
     ['redis_mode', info.isStandalone ? 'standalone' : 'cluster'],
@@ -135,6 +138,10 @@ function serverFields(info: InfoSnapshot): Fields {
     ['executable', info.process.executable],
     ['config_file', ''],
     ['io_threads_active', info.stats.loopClients.length > 1 ? 1 : 0],
+    ['tls_mode', mode],
+    ...(expiresAt === null
+      ? []
+      : [['tls_certificate_expires_at', Math.floor(expiresAt / 1000)] as const]),
   ];
 }
 

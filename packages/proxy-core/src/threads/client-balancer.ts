@@ -16,6 +16,8 @@ export interface ClientBalancerParts {
   readonly threads: readonly LoopThread[];
   readonly counters: LoopCounters;
   readonly kind: BalanceKind;
+  /** True if new connections may start with a TLS handshake. */
+  readonly acceptsTls: boolean;
 }
 
 /**
@@ -45,6 +47,8 @@ export class ClientBalancer implements Balancer {
 
   /** Returns the thread that should serve a new client, or `null` to keep it on the accepting loop. */
   choose(): LoopThread | null {
+    // Handshakes must not delay the control plane, and a TLS connection cannot move afterwards.
+    if (this.#parts.acceptsTls) return this.#findLeastLoaded();
     if (this.#parts.kind === 'when-needed' && !this.#isBusy) return null;
     const leastLoaded = this.#findLeastLoaded();
     return leastLoaded !== null &&

@@ -26,6 +26,7 @@ import { echoProbe } from './handle-passing-check.ts';
 import { warmUp, warmUpSwap } from '../serving/warm-up.ts';
 import { loadSecrets } from '../options/credentials.ts';
 import { fromSharedTable } from '../routing/shared-table.ts';
+import { createNetwork } from '../serving/network.ts';
 
 const STATS_INTERVAL_MS = 100;
 
@@ -111,6 +112,7 @@ class ThreadLoop {
       options,
       addresses: { ...options, standaloneAddress: null, replicaAddress: null },
       loop,
+      network: createNetwork(options),
       admin,
       loops: broadcaster,
       signal: this.#signal,

@@ -7,6 +7,7 @@ import { integerParameter, readOnlyParameter } from '../../src/control/config-ta
 import { createProxyControl, type ProxyControl } from '../../src/control/proxy-control.ts';
 import type { ReplicationSettings } from '../../src/control/control-state.ts';
 import type { ProxyStats } from '../../src/stats/proxy-stats.ts';
+import { Connector } from '../../src/sockets/connector.ts';
 
 /** Statistics of a proxy that has served a single command. */
 export const IDLE_STATS: ProxyStats = {
@@ -42,7 +43,11 @@ export function createControl(
   options: { logger?: Logger; replication?: Partial<ReplicationSettings> } = {},
 ): ProxyControl {
   let maxclients = 10_000;
+  const connector = new Connector({ tls: null, logger: silentLogger });
   return createProxyControl({
+    servers: connector,
+    peers: connector,
+    tls: { mode: 'disabled', expiresAt: null },
     announceAddress: parseNodeAddress(announceAddress)!,
     announceReplicaAddress: null,
     config: [

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ConnectionOptions } from 'node:tls';
 import {
   type BackendStatus,
   buildSetCluster,
@@ -39,6 +40,7 @@ export interface ManagedShardOptions {
   readonly durability?: Durability;
   /** The password of both proxies. */
   readonly password?: string;
+  readonly tls?: ConnectionOptions;
 }
 
 const toAddress = (text: string): NodeAddress => parseNodeAddress(text)!;
@@ -134,7 +136,7 @@ export class ManagedShard {
     const timeouts = { connectTimeoutMs: 5000, commandTimeoutMs: 5000 };
     const client =
       this.#clients.get(proxy) ??
-      new RedisControlClient({ address: proxy, credentials, ...timeouts });
+      new RedisControlClient({ address: proxy, tls: this.#options.tls, credentials, ...timeouts });
     this.#clients.set(proxy, client);
     const reply = await client.callRaw(args);
     return reply.ok ? reply.value : null;

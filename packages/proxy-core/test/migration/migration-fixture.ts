@@ -2,13 +2,12 @@ import type { RespValue } from '@undermoon/resp';
 import {
   type LegacyProxy,
   type LegacyProxyOptions,
-  RawClient,
+  type RawClient,
   type RedisServer,
   startLegacyProxy,
-  startRedis,
 } from '@undermoon/testkit';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
-import { createProxyServer } from '../program-proxy.ts';
+import { connectTo, createProxyServer, startServerFor } from '../program-proxy.ts';
 import { RELAXED_TIMEOUTS } from '../fixture.ts';
 
 /** A slot migration from one proxy to another. */
@@ -32,7 +31,7 @@ export class MigrationFixture {
   config: readonly string[] = [];
 
   static async start(count: number, options: ProxyServerOptions = {}): Promise<MigrationFixture> {
-    const redis = await Promise.all(Array.from({ length: count }, () => startRedis()));
+    const redis = await Promise.all(Array.from({ length: count }, () => startServerFor(options)));
     const fixture = new MigrationFixture(redis, options);
     for (const _ of redis) fixture.proxies.push(await fixture.#startProxy('127.0.0.1:0'));
     return fixture;
@@ -86,7 +85,7 @@ export class MigrationFixture {
   }
 
   connect(index: number): Promise<RawClient> {
-    return RawClient.connect(this.#proxy(index).address);
+    return connectTo(this.#proxy(index));
   }
 
   async stop(): Promise<void> {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { RawClient, startFaultRelay, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
@@ -10,13 +11,16 @@ import {
 } from '../../src/node/migration/task-record.ts';
 import { RecordStore } from '../../src/node/migration/record-store.ts';
 import { getReplyValue } from './migration-fixture.ts';
+import { Connector } from '../../src/sockets/connector.ts';
 
 const KEY = 'undermoon:migrations';
+const CONNECTOR = new Connector({ tls: null, logger: silentLogger });
 const ACCESS = {
   clock: systemClock,
   connectTimeoutMs: 10_000,
   commandTimeoutMs: 1000,
-  credentials: null,
+  servers: CONNECTOR,
+  peers: CONNECTOR,
 };
 
 function buildRecord(state: RecordEntry['state']): MigrationRecord {

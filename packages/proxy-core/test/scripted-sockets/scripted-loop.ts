@@ -14,12 +14,13 @@ import { ServingLoop } from '../../src/serving/serving-loop.ts';
 import type { Arena, Slab } from '../../src/sockets/slab.ts';
 import type {
   ConnectHandler,
-  ConnectTarget,
+  SocketTarget,
   Transport,
   TransportFactory,
   TransportHandler,
 } from '../../src/sockets/transport.ts';
 import { createControl } from '../control/control-fixture.ts';
+import { createNetwork } from '../../src/serving/network.ts';
 
 /**
  * Event loop turns needed for all pending work to finish. Batching, connecting and sending each take their own
@@ -139,6 +140,7 @@ export class ScriptedLoop implements TransportFactory {
     this.#loop.transports = this;
     this.#serving = new ServingLoop({
       options,
+      network: createNetwork(options),
       addresses: { address: options.address, standaloneAddress: null, replicaAddress: null },
       loop: this.#loop,
       admin: new LocalAdmin(createControl('127.0.0.1:6000')),
@@ -188,7 +190,7 @@ export class ScriptedLoop implements TransportFactory {
     return this.#accepted;
   }
 
-  connect({ address }: ConnectTarget, handler: ConnectHandler): Transport {
+  connect({ address }: SocketTarget, handler: ConnectHandler): Transport {
     const socket = new ScriptedSocket(handler, this.#loop.arena);
     if ('port' in address) this.#servers.set(address.port, socket);
     setImmediate(() => {

@@ -19,6 +19,7 @@ import { ControlSignal } from '../../src/event-loop/control-signal.ts';
 import { LoopCounters } from '../../src/stats/loop-counters.ts';
 import { ServingLoop } from '../../src/serving/serving-loop.ts';
 import { createControl } from '../control/control-fixture.ts';
+import { createNetwork } from '../../src/serving/network.ts';
 
 const BLOCKED = 'held';
 const FREE = 'free';
@@ -52,6 +53,7 @@ class LoopFixture {
     });
     const serving: ServingLoop = new ServingLoop({
       options,
+      network: createNetwork(options),
       addresses: { address: options.address, standaloneAddress: null, replicaAddress: null },
       loop,
       admin: new LocalAdmin(createControl('127.0.0.1:6000')),

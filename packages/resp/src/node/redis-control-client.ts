@@ -64,6 +64,8 @@ export interface RedisControlClientOptions {
   readonly clock?: Timers;
   /** Called when an established connection is lost, but not after `destroy`. */
   readonly onDown?: () => void;
+  /** Receives socket errors, such as a rejected certificate, in addition to the commands that fail. */
+  readonly onError?: (error: Error) => void;
 }
 
 type Args = readonly (string | Uint8Array)[];
@@ -174,7 +176,10 @@ export class RedisControlClient {
       const socket = openConnection(address, { tls, clock, timeoutMs, onConnect });
       this.#socket = socket;
       let error: NodeJS.ErrnoException | null = null;
-      socket.on('error', (cause) => (error = cause));
+      socket.on('error', (cause) => {
+        error = cause;
+        this.#options.onError?.(cause);
+      });
       socket.on('close', () => {
         const message = error?.message ?? 'the connection was closed';
         // This has no effect if the connection had been established.

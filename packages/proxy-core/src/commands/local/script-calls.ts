@@ -37,7 +37,7 @@ export class ScriptMonitor implements ConnectHandler {
     this.#loop = loop;
     this.#handshake = new BackendHandshake(2, options.server.logins(), SET_NAME, true);
     this.#lines = new PushFrames(options.lineBytesMax, (line) => this.#onLine(line));
-    this.#transport = loop.transports.connect(getConnectTarget(options.server), this);
+    this.#transport = loop.connect(getConnectTarget(options.server), this);
   }
 
   end(): void {

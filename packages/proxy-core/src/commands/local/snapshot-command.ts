@@ -58,7 +58,7 @@ class SnapshotTunnel implements ConnectHandler, Blocking {
     this.#handshake = new BackendHandshake(2, options.logins(), SNAPSHOT_ONLY, true);
     // The connection is not shared, so a slow client may stall it indefinitely.
     this.#backpressure = new Backpressure(clock, Infinity, () => this.#transport);
-    this.#transport = loop.transports.connect(getConnectTarget(options), this);
+    this.#transport = loop.connect(getConnectTarget(options), this);
   }
 
   onConnect(transport: Transport): void {

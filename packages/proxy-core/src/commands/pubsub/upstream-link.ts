@@ -216,7 +216,7 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
 
   #connect(): void {
     this.#state = 'connecting';
-    this.#transport = this.#loop.transports.connect(getConnectTarget(this.options), this);
+    this.#transport = this.#loop.connect(getConnectTarget(this.options), this);
   }
 
   #onHandshakeBytes(handshake: BackendHandshake, bytes: Buffer): boolean {

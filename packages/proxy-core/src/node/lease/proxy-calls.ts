@@ -1,11 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
-import {
-  RedisControlClient,
-  type ControlCredentials,
-  type RedisControlClientOptions,
-} from '@undermoon/resp/node';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
+import type { Connector, ControlClientOptions } from '../../sockets/connector.ts';
 
 /**
  * The result of a call to another proxy. `gone` means that the connection was refused, and `silent` any other
@@ -15,19 +12,21 @@ export type CallResult = RespValue | 'gone' | 'silent';
 
 /** Sends commands to other proxies, keeping one connection per proxy until `retain` drops it. */
 export class ProxyCalls {
-  readonly #options: Omit<RedisControlClientOptions, 'address'>;
+  readonly #options: Omit<ControlClientOptions, 'address'>;
+  readonly #peers: Connector;
   readonly #clients = new Map<NodeAddress, RedisControlClient>();
 
-  /** `timeoutMs` applies to connecting and to each reply. `logins` are for proxies that require authentication. */
-  constructor(clock: Clock, timeoutMs: number, logins: ControlCredentials | null = null) {
+  /** `timeoutMs` applies to connecting and to each reply. */
+  constructor(clock: Clock, timeoutMs: number, peers: Connector) {
     const timeouts = { connectTimeoutMs: timeoutMs, commandTimeoutMs: timeoutMs };
-    this.#options = { clock, logins, ...timeouts };
+    this.#options = { clock, ...timeouts };
+    this.#peers = peers;
   }
 
   /** Never rejects. */
   async call(proxy: NodeAddress, args: readonly string[]): Promise<CallResult> {
     const client =
-      this.#clients.get(proxy) ?? new RedisControlClient({ ...this.#options, address: proxy });
+      this.#clients.get(proxy) ?? this.#peers.createClient({ ...this.#options, address: proxy });
     this.#clients.set(proxy, client);
     const reply = await client.callRaw(args);
     if (reply.ok) return reply.value;

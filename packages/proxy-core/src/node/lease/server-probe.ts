@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { getReplyText } from '@undermoon/resp';
-import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import { parseReading, type ServerReading } from './server-sample.ts';
+import type { Connector, ControlClientOptions } from '../../sockets/connector.ts';
 
-export interface ServerProbeOptions extends RedisControlClientOptions {
+export interface ServerProbeOptions extends ControlClientOptions {
   /** Called when the server does not accept a connection. */
   readonly onUnreachable: (reason: string) => void;
 }
@@ -18,7 +19,7 @@ export class ServerProbe {
   #connectionId = randomBytes(20).toString('hex');
   #runId: string | null = null;
 
-  constructor(options: ServerProbeOptions) {
+  constructor(servers: Connector, options: ServerProbeOptions) {
     this.#onUnreachable = options.onUnreachable;
     const onDown = (): void => {
       const wasSampled = this.#runId !== null;
@@ -27,7 +28,7 @@ export class ServerProbe {
       // Otherwise a port that accepts connections and closes them would be sampled in a tight loop.
       if (wasSampled) options.onDown?.();
     };
-    this.#client = new RedisControlClient({ ...options, onDown });
+    this.#client = servers.createClient({ ...options, onDown });
   }
 
   /** The run ID in the last sample on the current connection, or `null` if there is none. */

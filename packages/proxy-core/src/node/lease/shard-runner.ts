@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
-import type { ControlCredentials } from '@undermoon/resp/node';
 import { type CancelTimer, type Clock, type Logger, unreachable } from '@undermoon/runtime';
 import type { ServerPermit } from '../../event-loop/server-permits.ts';
 import { ProxyCalls } from './proxy-calls.ts';
@@ -24,12 +23,12 @@ import {
   type ShardAssignment,
   type ShardState,
 } from './shard-state.ts';
+import type { Connectors } from '../../sockets/connector.ts';
 
-export interface ShardRunnerOptions {
+export interface ShardRunnerOptions extends Connectors {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly announceAddress: NodeAddress;
-  readonly controlCredentials?: ControlCredentials | null;
   /** Reads the clock of the state machine, which starts at 0 with the proxy. See elapsed-time.ts. */
   readonly now: () => number;
   /** Returns how much of that time consists of jumps of the wall clock. */
@@ -75,9 +74,9 @@ export class ShardRunner {
     this.#options = options;
     this.#server = server;
     const onDown = (): void => this.dispatch({ kind: 'server-changed' });
-    this.#probe = new ServerProbe({ ...server.probe, onDown });
+    this.#probe = new ServerProbe(options.servers, { ...server.probe, onDown });
     this.#log = new ShardLog(options.logger);
-    this.#yields = new ProxyCalls(options.clock, YIELD_TIMEOUT_MS, options.controlCredentials);
+    this.#yields = new ProxyCalls(options.clock, YIELD_TIMEOUT_MS, options.peers);
     const instanceId = randomBytes(12).toString('hex');
     this.#state = createShard({ node, proxy: options.announceAddress, instanceId }, assignment, 0);
     this.dispatch({ kind: 'tick' });
@@ -180,9 +179,9 @@ export class ShardRunner {
   /** A grant that takes longer than the lease has already expired, so the lease is also the timeout. */
   #getLeaseCalls(timeoutMs: number): ProxyCalls {
     if (this.#leases?.timeoutMs !== timeoutMs) {
-      const { clock, controlCredentials } = this.#options;
+      const { clock, peers } = this.#options;
       this.#leases?.calls.retain([]);
-      this.#leases = { timeoutMs, calls: new ProxyCalls(clock, timeoutMs, controlCredentials) };
+      this.#leases = { timeoutMs, calls: new ProxyCalls(clock, timeoutMs, peers) };
     }
     return this.#leases.calls;
   }

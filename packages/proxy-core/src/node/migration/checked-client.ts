@@ -1,7 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
-import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import { ok, type Outcome, err } from '@undermoon/runtime';
+import type { Connector, ControlClientOptions } from '../../sockets/connector.ts';
 
 /** `UNREACHABLE` means that there was no reply. `REFUSED` means an error reply, whose text is the message. */
 export type CheckedFailure = 'UNREACHABLE' | 'REFUSED';
@@ -16,9 +17,12 @@ export class CheckedClient {
   readonly address: NodeAddress;
   readonly #client: RedisControlClient;
 
-  constructor(options: RedisControlClientOptions & { readonly address: NodeAddress }) {
+  constructor(
+    connector: Connector,
+    options: ControlClientOptions & { readonly address: NodeAddress },
+  ) {
     this.address = options.address;
-    this.#client = new RedisControlClient(options);
+    this.#client = connector.createClient(options);
   }
 
   async connect(): Promise<Outcome<null, 'UNREACHABLE'>> {

@@ -1,7 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SharedSource } from '@undermoon/migration';
 import type { RespValue } from '@undermoon/resp';
-import type { ControlCredentials } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
 import type { TaskEnd } from './task-end.ts';
@@ -29,8 +28,6 @@ export interface Sweep {
 /** The services shared by all migrations of a proxy. */
 export interface MigrationContext extends ServerAccess {
   readonly logger: Logger;
-  /** Credentials for the destination proxies. */
-  readonly controlCredentials?: ControlCredentials | null;
   /** Checks whether this server is configured to have a replica. */
   hasReplica(server: NodeAddress): boolean;
   /** Returns the replica of a local master, or `null` if it has none or is not local. */

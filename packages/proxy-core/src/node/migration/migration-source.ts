@@ -6,7 +6,7 @@ import {
   startSlotTransfer,
 } from '@undermoon/migration';
 import type { RespValue } from '@undermoon/resp';
-import { RedisControlClient } from '@undermoon/resp/node';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import { type CancelTimer, type Outcome, err } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
 import type { MovedSlots } from './task-routes.ts';
@@ -65,11 +65,9 @@ export class MigrationSource {
     this.end = end;
     this.#context = context;
     this.#prefix = prefix;
-    this.#peer = new RedisControlClient({
+    this.#peer = context.peers.createClient({
       ...context,
       address: end.meta.dstProxyAddress,
-      credentials: null,
-      logins: context.controlCredentials,
       onDown: () => undefined,
     });
     const { state, effects } = beginSource(isOwner);
@@ -288,7 +286,7 @@ export class MigrationSource {
   }
 
   async #startTransfer(): Promise<void> {
-    const { clock, logger, credentials } = this.#context;
+    const { clock, logger, servers } = this.#context;
     const { meta, ranges: slots } = this.end;
     const { attempt } = this.#state;
     const taskId = this.#ticket;
@@ -297,12 +295,11 @@ export class MigrationSource {
       detectSwapDb: false,
       // A server that was restarted without its data has nothing to copy.
       source: {
-        address: meta.srcNodeAddress,
-        credentials,
+        ...servers.getTransferEndpoint(meta.srcNodeAddress),
         runId: this.#context.getRunId(meta.srcNodeAddress),
       },
       shared: this.#context.getSharedSource(meta.srcNodeAddress),
-      destination: { address: meta.dstNodeAddress, credentials },
+      destination: servers.getTransferEndpoint(meta.dstNodeAddress),
       slots,
       taskId,
       clock,

@@ -1,11 +1,11 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import type { RedisCredentials } from '@undermoon/resp/node';
 import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';
 import { type MigrationRecord, parseRecord, formatRecord } from './task-record.ts';
 import { type ObservedRole, parseRoleReply } from '../replication/replication.ts';
 import { CheckedClient, type CheckedFailure } from './checked-client.ts';
 import { readServerRun } from '../replication/server-queries.ts';
+import type { Connectors } from '../../sockets/connector.ts';
 
 /** Clients only use database 0, so they cannot see the record, and FLUSHDB does not delete it. */
 const DATABASE = '1';
@@ -44,12 +44,11 @@ const REPLACE = `${FUNCTIONS}
   return 1`;
 const WRITE_WITNESS = `${FUNCTIONS} redis.call('SELECT', '0') redis.call('SET', KEYS[1], '') return flushes()`;
 
-/** Connection settings for the local servers. */
-export interface ServerAccess {
+/** Connection settings for Redis servers and other proxies. */
+export interface ServerAccess extends Connectors {
   readonly clock: Clock;
   readonly connectTimeoutMs: number;
   readonly commandTimeoutMs: number;
-  readonly credentials: RedisCredentials | null;
 }
 
 export type RecordErrorCode =
@@ -87,7 +86,7 @@ export class RecordStore {
       this.#cached = null;
       this.#flushCounts.clear();
     };
-    this.#client = new CheckedClient({ ...access, address, onDown });
+    this.#client = new CheckedClient(access.servers, { ...access, address, onDown });
   }
 
   /** Checks whether the server may have a record; most have none. Resolves to `null` if the check fails. */

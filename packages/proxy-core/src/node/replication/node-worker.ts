@@ -6,7 +6,7 @@ import {
   UNTRACKED,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
 import type { ServerPermits } from '../../event-loop/server-permits.ts';
 import type { MasterPosition } from '../lease/position.ts';
@@ -28,7 +28,7 @@ import {
   type ReplicationAction,
   type ReplicationHealth,
 } from './replication.ts';
-import { readContents } from './server-queries.ts';
+import { checkTlsReplication, readContents } from './server-queries.ts';
 
 export interface NodeWorkerOptions extends DataGuardOptions, ShardRunnerOptions {
   /** Interval between role checks of a healthy server. */
@@ -94,7 +94,7 @@ export class NodeWorker {
     this.#desired = desired;
     this.#options = options;
     this.#retryMs = options.retryMinMs;
-    this.#client = new RedisControlClient({
+    this.#client = options.servers.createClient({
       ...this.#getClientOptions(),
       slow: {
         afterMs: options.commandTimeoutMs,
@@ -224,11 +224,11 @@ export class NodeWorker {
   }
 
   #getClientOptions(): Omit<ShardServer['probe'], 'onUnreachable'> {
-    const { clock, connectTimeoutMs, credentials } = this.#options;
+    const { clock, connectTimeoutMs } = this.#options;
     // Closing the connection sooner would discard the late replies of a busy server.
     const commandTimeoutMs = BUSY_TIMEOUT_FACTOR * this.#options.commandTimeoutMs;
     const address = this.#desired.nodeAddress;
-    return { address, clock, connectTimeoutMs, commandTimeoutMs, credentials };
+    return { address, clock, connectTimeoutMs, commandTimeoutMs };
   }
 
   /** Updates the connection to the partner proxy and the shard's state machine. */
@@ -317,6 +317,8 @@ export class NodeWorker {
     if (opened.ok) {
       this.#connection = 'accepted';
       await this.guard.onConnected();
+      if (this.#options.servers.usesTls)
+        await checkTlsReplication(this.#client, this.#options.logger);
       if (this.#client.isConnected) this.#beginSettling();
       return true;
     }

@@ -1,18 +1,15 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type RespValue, getReplyText } from '@undermoon/resp';
-import {
-  RedisControlClient,
-  type ControlCredentials,
-  type RedisControlClientOptions,
-} from '@undermoon/resp/node';
+import type { RedisControlClient, RedisControlClientOptions } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
+import type { Connector } from '../../sockets/connector.ts';
 
 export interface PartnerLinkOptions extends Pick<
   RedisControlClientOptions,
   'connectTimeoutMs' | 'commandTimeoutMs'
 > {
   readonly clock: Clock;
-  readonly controlCredentials?: ControlCredentials | null;
+  readonly peers: Connector;
 }
 
 /** The credentials with which a replica authenticates to its master. */
@@ -35,10 +32,10 @@ export class PartnerLink {
   readonly #client: RedisControlClient;
 
   constructor(proxy: NodeAddress, options: PartnerLinkOptions) {
-    const { clock, connectTimeoutMs, commandTimeoutMs, controlCredentials: logins } = options;
+    const { clock, connectTimeoutMs, commandTimeoutMs, peers } = options;
     this.proxy = proxy;
     const timeouts = { connectTimeoutMs, commandTimeoutMs };
-    this.#client = new RedisControlClient({ address: proxy, clock, logins, ...timeouts });
+    this.#client = peers.createClient({ address: proxy, clock, ...timeouts });
   }
 
   /** Sends UMCTL INFOREPL. Resolves to `null` if there is no reply. */

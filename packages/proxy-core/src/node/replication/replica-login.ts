@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import type { RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
+import type { Connector } from '../../sockets/connector.ts';
 
 const OWN_PREFIX = 'undermoon-';
 /** No master has a user of this name. */
@@ -15,8 +16,8 @@ const ATTEMPT_PAUSE_MS = 20;
 export interface ReplicaLoginOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Fallback credentials for replicas. */
-  readonly credentials: RedisCredentials | null;
+  /** Its credentials are the fallback for replicas. */
+  readonly servers: Connector;
 }
 
 /**
@@ -122,7 +123,7 @@ export class ReplicaLogin {
   async #restore(client: RedisControlClient): Promise<void> {
     const current = await readCredentials(client);
     if (current === null || !current.username.startsWith(OWN_PREFIX)) return;
-    const { credentials } = this.#options;
+    const { credentials } = this.#options.servers;
     const username = this.#original?.username ?? credentials?.username ?? '';
     const password = this.#original?.password ?? credentials?.password ?? '';
     await client.request(['CONFIG', 'SET', 'masteruser', username]);

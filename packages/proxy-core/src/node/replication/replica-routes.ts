@@ -1,5 +1,5 @@
 import type { Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
-import { RedisControlClient, type ControlCredentials } from '@undermoon/resp/node';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import {
   carryOverNodeSlots,
@@ -11,6 +11,7 @@ import {
 } from '../../routing/replica-slots.ts';
 import { getMaster } from './replication.ts';
 import { EMPTY_TABLE, type ReplicaSlots, type RoutingTable } from '../../routing/routing-table.ts';
+import type { Connector } from '../../sockets/connector.ts';
 
 const NODESLOTS_COMMAND = ['UMCTL', 'NODESLOTS'] as const;
 
@@ -21,7 +22,7 @@ export interface ReplicaRoutesOptions {
   /** Initial delay before retrying a proxy that is unresponsive or has older metadata. It doubles with each attempt. */
   readonly retryMinMs: number;
   readonly checkIntervalMs: number;
-  readonly controlCredentials?: ControlCredentials | null;
+  readonly peers: Connector;
   /** Receives the routing table, extended with the slots that are readable from local replicas. */
   readonly onTable: (table: RoutingTable) => void;
 }
@@ -160,12 +161,12 @@ class SlotsPoller {
     options: ReplicaRoutesOptions,
     onSlots: (reported: NodeSlots) => void,
   ) {
-    const { clock, connectTimeoutMs, commandTimeoutMs, controlCredentials: logins } = options;
+    const { clock, connectTimeoutMs, commandTimeoutMs, peers } = options;
     this.#options = options;
     this.#onSlots = onSlots;
     this.#retryMs = options.retryMinMs;
     const timeouts = { connectTimeoutMs, commandTimeoutMs };
-    this.#client = new RedisControlClient({ address: proxy, clock, logins, ...timeouts });
+    this.#client = peers.createClient({ address: proxy, clock, ...timeouts });
   }
 
   /** Restarts polling after the metadata or the roles have changed. */

@@ -71,3 +71,17 @@ export async function emptyServer(
     logger.warn(fields, 'flushed old keys from a server that is joining a cluster');
   return true;
 }
+
+/** Logs an error if a server that is reached over TLS would connect to its master's TLS port in plaintext. */
+export async function checkTlsReplication(
+  client: RedisControlClient,
+  logger: Logger,
+): Promise<void> {
+  const reply = await client.request(['CONFIG', 'GET', 'tls-replication']);
+  const value = reply.ok && reply.value.type === 'array' ? reply.value.items[1] : undefined;
+  if (value === undefined || getReplyText(value) !== 'no') return;
+  logger.error(
+    { node: client.address },
+    'Redis server cannot replicate: backend_tls is on, but the server would connect to its master in plaintext; set "tls-replication yes"',
+  );
+}

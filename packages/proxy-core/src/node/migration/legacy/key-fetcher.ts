@@ -35,10 +35,17 @@ export class KeyFetcher {
 
   constructor(meta: MigrationMeta, context: MigrationContext) {
     this.#context = context;
-    const createClient = (address: NodeAddress, credentials = context.credentials): CheckedClient =>
-      new CheckedClient({ ...context, address, credentials, commandTimeoutMs: REPLY_TIMEOUT_MS });
-    this.#connections = Array.from({ length: CONNECTION_COUNT }, () =>
-      createClient(meta.srcProxyAddress, null),
+    const options = { ...context, commandTimeoutMs: REPLY_TIMEOUT_MS };
+    const createClient = (address: NodeAddress): CheckedClient =>
+      new CheckedClient(context.servers, { ...options, address });
+    this.#connections = Array.from(
+      { length: CONNECTION_COUNT },
+      () =>
+        new CheckedClient(context.peers, {
+          ...options,
+          address: meta.srcProxyAddress,
+          logins: null,
+        }),
     );
     this.#free = [...this.#connections];
     this.#source = createClient(meta.srcNodeAddress);

@@ -1,6 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type RespValue, getReplyText } from '@undermoon/resp';
-import { type ControlCredentials, RedisControlClient } from '@undermoon/resp/node';
 import { hasSlot, keySlot, type SlotRanges } from '@undermoon/slots';
 import { findUnaccountedSlots } from './legacy-protocol.ts';
 import type { TaskEnd } from '../task-end.ts';
@@ -10,12 +9,11 @@ import type { ServerAccess } from '../record-store.ts';
 
 /** Sends a UMCTL command to a proxy. Resolves to `null` if there is no reply. */
 export async function sendUmctl(
-  access: ServerAccess & { readonly controlCredentials?: ControlCredentials | null },
+  access: ServerAccess,
   address: NodeAddress,
   args: readonly string[],
 ): Promise<RespValue | null> {
-  const logins = access.controlCredentials;
-  const client = new RedisControlClient({ ...access, address, credentials: null, logins });
+  const client = access.peers.createClient({ ...access, address });
   const reply = await client.callRaw(['UMCTL', ...args]);
   client.destroy();
   return reply.ok ? reply.value : null;
@@ -32,7 +30,7 @@ export async function listKeys(
   ranges: SlotRanges,
   onKeys: (keys: readonly Buffer[], client: CheckedClient) => boolean | Promise<boolean>,
 ): Promise<boolean> {
-  const client = new CheckedClient({ ...access, address });
+  const client = new CheckedClient(access.servers, { ...access, address });
   const request = async (...args: string[]): Promise<readonly RespValue[]> => {
     const reply = await client.request(args);
     return reply.ok && reply.value.type === 'array' ? reply.value.items : [];

@@ -1,0 +1,50 @@
+import { TlsContext } from '@undermoon/runtime/node';
+import { getControlLogins } from '../auth/proxy-logins.ts';
+import type { BackendCredentials } from '../backend/backend-handshake.ts';
+import { ProxyError } from '../errors.ts';
+import type { ProxyOptions } from '../options/options.ts';
+import { Connector, type Connectors } from '../sockets/connector.ts';
+
+/** The certificates of one event loop, and the connectors that use them. */
+export interface Network extends Connectors {
+  readonly tls: TlsContext;
+}
+
+/** @throws ProxyError INVALID_OPTION if the TLS options or files are invalid. */
+export function createNetwork(options: ProxyOptions): Network {
+  const { logger } = options;
+  const tls = createTlsContext(options);
+  return {
+    tls,
+    servers: new Connector({
+      tls: options.backendTls ? tls.connectOptions : null,
+      credentials: getBackendCredentials(options),
+      logger,
+    }),
+    peers: new Connector({ tls: tls.peerOptions, logins: () => getControlLogins(options), logger }),
+  };
+}
+
+function createTlsContext({ tls, logger }: ProxyOptions): TlsContext {
+  try {
+    const context = new TlsContext(tls, logger);
+    context.checkCanAccept();
+    return context;
+  } catch (cause) {
+    const message = cause instanceof Error ? cause.message : String(cause);
+    throw new ProxyError('INVALID_OPTION', message, { cause });
+  }
+}
+
+/** Returns the credentials for the Redis servers, or `null` if they need none. */
+function getBackendCredentials(options: ProxyOptions): BackendCredentials | null {
+  const { backend } = options.secrets;
+  if (backend === null) return null;
+  return {
+    username: options.backendUsername,
+    // Each login uses the current content of the password file.
+    get password() {
+      return backend.current;
+    },
+  };
+}

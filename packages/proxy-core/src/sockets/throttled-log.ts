@@ -1,0 +1,28 @@
+import type { LogFields, Logger } from '@undermoon/runtime';
+
+const PERIOD_MS = 10_000;
+const KEYS_MAX = 16;
+
+/** A warning that others can trigger at will. Every 10 seconds, it is logged once per key, for a few keys. */
+export class ThrottledLog {
+  readonly #logger: Logger;
+  readonly #message: string;
+  readonly #keys = new Set<string>();
+  #periodEndsAt = 0;
+
+  constructor(logger: Logger, message: string) {
+    this.#logger = logger;
+    this.#message = message;
+  }
+
+  warn(key: string, fields: LogFields): void {
+    const now = performance.now();
+    if (now >= this.#periodEndsAt) {
+      this.#periodEndsAt = now + PERIOD_MS;
+      this.#keys.clear();
+    }
+    if (this.#keys.has(key) || this.#keys.size >= KEYS_MAX) return;
+    this.#keys.add(key);
+    this.#logger.warn(fields, this.#message);
+  }
+}
