@@ -108,7 +108,7 @@ describe('an unauthenticated client', () => {
   });
 });
 
-it.skip('follows the password files', async () => {
+it('follows the password files', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-passwords-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const passwordFile = path.join(directory, 'client');
