@@ -45,6 +45,7 @@ export { findBackendInfo, parseInfoRepl, writeInfoRepl } from './umctl/info-repl
 export type {
   BackendInfo,
   BackendStatus,
+  CommitMarker,
   ReplicationHistory,
   ServingMode,
 } from './umctl/info-repl.ts';

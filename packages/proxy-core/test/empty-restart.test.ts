@@ -323,6 +323,77 @@ describe('a restarted master', () => {
   );
 });
 
+describe('a `replicated` master with a buffered AOF', { timeout: 60_000 }, () => {
+  const start = (): Promise<ManagedPair> =>
+    startPair({ args: ['--appendonly', 'yes', '--appendfsync', 'no'] }, 'replicated');
+
+  /** Waits until the server has appended a value and the commit marker after it to its AOF. */
+  async function waitForMarker(server: RedisServer, value: string): Promise<void> {
+    const read = (): string => readFileSync(getAofPath(server), 'latin1');
+    await expect.poll(() => read().split(value)[1] ?? '', POLL).toMatch(/XADD/i);
+    // A rewrite renames the file before it updates the manifest, and the server replies only after both.
+    await size(server);
+  }
+
+  async function readRunId(server: RedisServer): Promise<string | undefined> {
+    await using client = await direct(server);
+    return /run_id:(\w+)/.exec(await query(client, 'INFO server'))?.[1];
+  }
+
+  /** Writes a key, and returns a function that removes that write from the master's AOF like a power loss. */
+  async function writeTail(pair: Pair): Promise<() => void> {
+    await using client = await connectClient(pair.proxy);
+    expect(await query(client, 'SET key:0 the-tail')).toBe('OK');
+    await Promise.all([pair.master, pair.replica].map((each) => waitForMarker(each, 'the-tail')));
+    const file = getAofPath(pair.master);
+    return () => truncateSync(file, readFileSync(file).indexOf('the-tail'));
+  }
+
+  /** Waits until one of the servers may serve, fails over if that is the replica, and reads the key. */
+  async function recover(pair: ManagedPair): Promise<{ server: string; value: string }> {
+    const { shard } = pair;
+    const [masterRunId, replicaRunId] = await Promise.all([pair.master, pair.replica].map(readRunId));
+    const isDecided = (): boolean =>
+      shard.sync.replicaRunId === replicaRunId && [null, masterRunId].includes(shard.sync.masterRunId);
+    await expect.poll(isDecided, POLL).toBe(true);
+    const next = shard.sync.masterRunId === null ? promote(pair) : pair;
+    await using client = await connectClient(next.proxy);
+    await expect.poll(() => query(client, 'EXISTS key:0'), POLL).toBe('1');
+    return { server: next.master.address, value: await query(client, 'GET key:0') };
+  }
+
+  test('gives way to an out-of-sync replica that has the solo writes that it lost', async () => {
+    const pair = await start();
+    await write(pair);
+    // The master goes solo, but its replica keeps replicating.
+    pair.replicaProxy.destroy();
+    await pair.shard.waitFor('out-of-sync');
+    const loseTail = await writeTail(pair);
+    await pair.master.kill();
+    loseTail();
+    await pair.master.restart();
+    await expect.poll(() => isLost(pair), POLL).toBe(true);
+    const replicaProxy = await startProxy({ address: pair.replicaProxy.address });
+    const recovered = await recover({ ...pair, replicaProxy });
+    expect(recovered).toEqual({ server: pair.replica.address, value: 'the-tail' });
+  });
+
+  test.each([
+    ['gives way to a restarted replica that has the writes that it lost', 'replica'],
+    ['resumes if it has as much as its restarted replica', 'master'],
+  ] as const)('%s', async (_, winner) => {
+    const pair = await start();
+    await write(pair);
+    const loseTail = await writeTail(pair);
+    pair.shard.pause();
+    await Promise.all([pair.master.kill(), pair.replica.kill()]);
+    if (winner === 'replica') loseTail();
+    await Promise.all([pair.master.restart(), pair.replica.restart()]);
+    pair.shard.resume();
+    expect(await recover(pair)).toEqual({ server: pair[winner].address, value: 'the-tail' });
+  });
+});
+
 test(
   'disconnects a replaced replica whose proxy is gone, and admits the new one',
   { timeout: 60_000 },

@@ -31,7 +31,6 @@ const ROWS: readonly (readonly [Count, string])[] = [
   ['decisions', 'decisions by an operator'],
   ['acknowledged', 'acknowledged writes'],
   ['destroyed', 'lost with their last copy'],
-  ['unflushed', 'lost with the end of an AOF'],
   ['lost', 'lost otherwise'],
 ];
 

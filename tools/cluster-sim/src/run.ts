@@ -26,7 +26,6 @@ export type Count =
   | 'replacements'
   | 'migrations'
   | 'decisions'
-  | 'unflushed'
   | 'acknowledged'
   | 'destroyed'
   | 'lost';
@@ -73,7 +72,6 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     migrations: world.counts.get('migration-committed') ?? 0,
     acknowledged: ledger.acknowledged,
     decisions: world.operatorDecisions,
-    unflushed: ledger.unflushed,
     destroyed: ledger.destroyed,
     lost: ledger.lost,
   };

@@ -3,12 +3,12 @@
 import type { StoreEvent } from '@undermoon/broker-core/core/state/command';
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { isTaken } from '@undermoon/proxy-core/internal/node/migration/task-record';
-import { type Copy, Ledger } from './checks/ledger.ts';
+import { Ledger } from './checks/ledger.ts';
 import type { Rule, Violation } from './checks/rule.ts';
 import { EventQueue, Machine, Network, SeededRandom } from './engine/index.ts';
 import { BrokerModel, CLUSTER } from './model/broker.ts';
 import { CoordinatorModel } from './model/coordinator.ts';
-import { containsKey, KEYS } from './model/dataset.ts';
+import { containsKey, KEYS, type Value } from './model/dataset.ts';
 import { ProxyModel } from './model/proxy.ts';
 import { RedisServer } from './model/redis-server.ts';
 import type { Scenario, Transition } from './scenario.ts';
@@ -143,19 +143,15 @@ export class World {
   }
 
   /** What a migration has transferred counts as a copy only after the handover. */
-  #listCopies(key: number): readonly Copy[] {
-    return (this.broker.cluster?.nodes ?? []).flatMap(({ address: master, peers, slots, sync }) => {
+  #listCopies(key: number): readonly Value[] {
+    return (this.broker.cluster?.nodes ?? []).flatMap(({ address: master, peers, slots }) => {
       const owned = slots.find(({ ranges }) => containsKey(ranges, key));
       if (owned === undefined) return [];
-      const hasAof =
-        this.scenario.persistence === 'everysec' && this.getServer(master).surviving !== null;
       return [master, ...peers.map(({ nodeAddress }) => nodeAddress)].flatMap((address) => {
-        const { surviving, runId, process } = this.getServer(address);
+        const { surviving } = this.getServer(address);
         if (surviving === null) return [];
         if (owned.tag.kind === 'importing' && !isTaken(surviving.record, owned.ranges)) return [];
-        const isInSync = process.isRunning && runId === sync?.replicaRunId;
-        const isComparable = !hasAof || address === master || isInSync;
-        return [{ value: surviving.values[key] ?? null, isComparable }];
+        return [surviving.values[key] ?? null];
       });
     });
   }

@@ -38,9 +38,10 @@ export interface BackendStatus {
    */
   readonly mode: ServingMode;
   readonly keyCount: number | null;
-  /** How long ago `keyCount` and `history` were read. */
+  /** How long ago `keyCount`, `history` and `marker` were read. */
   readonly sampledAgoMs: number | null;
   readonly history: ReplicationHistory | null;
+  readonly marker: CommitMarker | null;
   /** The server is loading its dataset from disk. */
   readonly isLoading: boolean;
   /** The master restarted with less data than its replica may have, and gets no traffic. */
@@ -61,10 +62,21 @@ export interface ReplicationHistory {
   readonly older: { readonly id: string; readonly offset: number } | null;
 }
 
+/** The position of the last writes in a server's data. Unlike the replication offset, it is preserved in an AOF. */
+export interface CommitMarker {
+  /** The master that executed the writes, and the version of its shard's record at that time. */
+  readonly master: NodeAddress;
+  readonly version: number;
+  /** The two parts of a stream ID: milliseconds since the Unix epoch on that master, and a counter within them. */
+  readonly timeMs: number;
+  readonly sequence: number;
+}
+
 const SERVERS_MAX = 64;
 const LINES_MAX = 256;
 const PEER_FIELD = { master: 'replica', replica: 'master' } as const;
 const HISTORY = /^([0-9a-f]{40}):(\d{1,16})(?::([0-9a-f]{40}):(\d{1,16}))?$/;
+const MARKER = /^(\d{1,15})-(\d{1,15}):(\d{1,15})@(.+)$/;
 
 /** Writes the reply to `UMCTL INFOREPL`. The lines of undermoon 0.6.2 come first, unchanged. */
 export function writeInfoRepl(writer: RespWriter, backends: readonly BackendInfo[]): RespWriter {
@@ -107,7 +119,7 @@ export function findBackendInfo(reply: RespValue | null, node: NodeAddress): Bac
 class InvalidReply extends Error {}
 
 function formatStatus(status: BackendStatus): string[] {
-  const { history } = status;
+  const { history, marker } = status;
   const older = history?.older ? `:${history.older.id}:${history.older.offset}` : '';
   return [
     `observed_role:${status.observedRole}`,
@@ -121,6 +133,8 @@ function formatStatus(status: BackendStatus): string[] {
     `keys:${status.keyCount ?? -1}`,
     `sampled_ago_ms:${status.sampledAgoMs ?? -1}`,
     history !== null && `history:${history.id}:${history.offset}${older}`,
+    marker !== null &&
+      `marker:${marker.timeMs}-${marker.sequence}:${marker.version}@${marker.master}`,
     status.isLoading && 'loading:1',
     status.hasDataLoss && 'data_loss:1',
     status.isUnresponsive && 'unresponsive:1',
@@ -154,7 +168,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     if (text === '-1') return null;
     return /^\d{1,15}$/.test(text) ? Number(text) : invalid(name, text);
   };
-  const history = get('history');
+  const [history, marker] = [get('history'), get('marker')];
   return {
     observedRole: get('observed_role') ?? 'unknown',
     link: get('link') ?? 'none',
@@ -168,6 +182,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     keyCount: getNumber('keys'),
     sampledAgoMs: getNumber('sampled_ago_ms'),
     history: history === undefined ? null : parseHistory(history),
+    marker: marker === undefined ? null : parseMarker(marker),
     isLoading: get('loading') === '1',
     hasDataLoss: get('data_loss') === '1',
     isUnresponsive: get('unresponsive') === '1',
@@ -183,6 +198,12 @@ function parseHistory(text: string): ReplicationHistory {
   const [, id, offset, olderId, olderOffset] = HISTORY.exec(text) ?? [];
   const older = olderId === undefined ? null : { id: olderId, offset: Number(olderOffset) };
   return { id: id ?? invalid('history', text), offset: Number(offset), older };
+}
+
+function parseMarker(text: string): CommitMarker {
+  const [, timeMs, sequence, version, address] = MARKER.exec(text) ?? [];
+  const master = parseNodeAddress(address) ?? invalid('marker', text);
+  return { master, version: Number(version), timeMs: Number(timeMs), sequence: Number(sequence) };
 }
 
 function readArray(value: RespValue, lengthMax: number, what: string): readonly RespValue[] {

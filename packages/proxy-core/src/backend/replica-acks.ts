@@ -11,6 +11,9 @@
 // reached it. The result of WAIT proves nothing, because it counts any replica, such as a change data capture tool.
 // WAIT merely blocks until it is worth looking. SWAPDB 0 0 changes nothing, but it is replicated, which gives WAIT
 // on this connection an offset to wait for.
+//
+// If the master has an AOF, the probe begins with a commit marker (see commit-marker.ts). A solo master sends only the
+// marker, and its replies do not wait for it.
 
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
 import { NOOP_WRITE } from '@undermoon/migration';
@@ -19,6 +22,7 @@ import type { Logger } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { PermitView } from '../event-loop/server-permits.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
+import { buildMarkerCommand, INTERNAL_DATABASE } from '../protocol/commit-marker.ts';
 import { SOLO_WRITES } from '../stats/loop-counters.ts';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
 import type { BackendLoss } from './lost-replies.ts';
@@ -28,6 +32,7 @@ import type { AckSource, UnackedReplies } from './unacked-replies.ts';
 const WAIT_MS = 100;
 const ROLE = encodeCommand(['ROLE']);
 const PROBE = [ROLE, NOOP_WRITE, encodeWait(1), ROLE];
+const SELECT_INTERNAL = encodeCommand(['SELECT', INTERNAL_DATABASE]);
 /** The start of a master's reply to ROLE, and one replica in it: host, port and acknowledged offset. */
 const MASTER_OFFSET = /^\*3\r\n\$6\r\nmaster\r\n:(\d+)\r\n/;
 const REPLICA = /\*3\r\n\$\d+\r\n(.*)\r\n\$\d+\r\n(\d+)\r\n\$\d+\r\n(\d+)\r\n/g;
@@ -72,6 +77,10 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   /** The offset that the replica must reach for the covered replies, or `null` until the master has reported it. */
   #offset: number | null = null;
   #isScheduled = false;
+  /** True if writes were acknowledged solo since the last commit marker was sent. */
+  #isMarkerDue = false;
+  /** The commands that write a marker with this version, without and with a probe behind them. */
+  #marker = { version: -1, alone: [] as readonly Buffer[], probe: PROBE };
   /** The replies to the probe that is in flight: the last is ROLE, and the one before is WAIT. */
   readonly #replies: string[] = [];
   #partialReply = '';
@@ -103,13 +112,18 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     if (this.#gate.durability === 'async') return;
     const { counters } = this.#options;
     counters[SOLO_WRITES] = (counters[SOLO_WRITES] ?? 0) + writeCount;
+    if (this.#permit.markerVersion < 0) return;
+    this.#isMarkerDue = true;
+    this.#schedule();
   }
 
   flushTurn(): void {
     this.#isScheduled = false;
-    if (this.#pendingReplies > 0 || this.#covered.replies.length > 0 || !this.isWaiting) return;
-    this.#beginRound();
-    this.#send(PROBE);
+    if (this.#pendingReplies > 0 || this.#covered.replies.length > 0) return;
+    if (this.isWaiting) {
+      this.#beginRound();
+      this.#sendMarked('probe');
+    } else if (this.#isMarkerDue) this.#sendMarked('alone');
   }
 
   /** Ends the wait for the reasons that the probe cannot see, and repeats a probe that the server rejected. */
@@ -123,7 +137,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
       logger.warn({ node }, 'replica did not acknowledge writes in time');
       if (oldest === this.#next) this.#beginRound();
       this.#endRound((unacked) => unacked.abort('timeout'));
-    } else if (oldest === this.#covered && this.#pendingReplies === 0) this.#send(PROBE);
+    } else if (oldest === this.#covered && this.#pendingReplies === 0) this.#sendMarked('probe');
   }
 
   tick(isMaster: boolean): void {
@@ -134,6 +148,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   destroy(): void {
     const connection = this.#connection;
     this.#connection = null;
+    this.#isMarkerDue = false;
     connection?.destroy();
   }
 
@@ -160,6 +175,17 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     if (this.#pendingReplies > 0 || this.#isScheduled) return;
     this.#isScheduled = true;
     this.#loop.flushAtTurnEnd(this);
+  }
+
+  #sendMarked(kind: 'probe' | 'alone'): void {
+    const version = this.#permit.markerVersion;
+    if (version !== this.#marker.version) {
+      const command = buildMarkerCommand(this.#options.address, version);
+      const alone = version < 0 ? [] : [SELECT_INTERNAL, encodeCommand(command)];
+      this.#marker = { version, alone, probe: [...alone, ...PROBE] };
+    }
+    this.#isMarkerDue = false;
+    this.#send(this.#marker[kind]);
   }
 
   #send(commands: readonly Buffer[]): void {
@@ -189,7 +215,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     }
     const replies = this.#replies;
     const [role = '', wait = ''] = [replies.at(-1), replies.at(-2)];
-    const offset = MASTER_OFFSET.exec(replies[0] ?? '')?.[1];
+    const offset = MASTER_OFFSET.exec(replies.at(-PROBE.length) ?? '')?.[1];
     if (offset !== undefined) this.#offset ??= Number(offset);
     if (role.startsWith(IS_REPLICA)) this.#endAll((unacked) => unacked.abort('lost'));
     else if (this.#offset === null) return;

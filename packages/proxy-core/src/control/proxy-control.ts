@@ -244,6 +244,7 @@ function createMigrator(
         .map(({ desired }) => desired.nodeAddress),
     hasReplica: (server) => (findDesiredRole(server)?.peers.length ?? 0) > 0,
     getReplica: (server) => findDesiredRole(server)?.peers[0]?.nodeAddress ?? null,
+    getMarkerVersion: (server) => replication.getMarkerVersion(server),
     isServing: (master) => {
       const { metadata, yielded } = getState();
       return (

@@ -13,6 +13,8 @@ export interface ServerPermit {
   readonly isReplica?: boolean;
   /** The other server of the shard. If omitted, any replica can acknowledge writes. */
   readonly peer?: NodeAddress;
+  /** The version to put in commit markers. Default: `null`, which means that none are written. */
+  readonly markerVersion?: number | null;
 }
 
 /** The default limit of local servers, `localNodesMax`. */
@@ -28,7 +30,9 @@ const TERM = 3;
 const PEER_HOST = 4;
 /** 0 if the peer is unknown. */
 const PEER_PORT = 5;
-const RECORD_LENGTH = 6;
+/** -1 if no commit markers are written. */
+const MARKER_VERSION = 6;
+const RECORD_LENGTH = 7;
 /** The record of all servers that have no permit of their own. */
 const UNRESTRICTED = 1;
 const FREE = 0;
@@ -49,7 +53,7 @@ export class ServerPermits {
   }
 
   /** @throws RangeError if more than `LOCAL_NODES_MAX` servers would have a permit. */
-  set(node: NodeAddress, { until, isSolo, isReplica = false, peer }: ServerPermit): void {
+  set(node: NodeAddress, { until, isSolo, isReplica = false, peer, markerVersion }: ServerPermit): void {
     const { memory } = this;
     const known = this.#records.get(node);
     const record = known ?? findRecord(memory, FREE);
@@ -59,6 +63,7 @@ export class ServerPermits {
     if (!isSolo) memory[record + SOLO] = 0;
     memory[record + PEER_HOST] = peer === undefined ? 0 : hash(getAddressHost(peer));
     memory[record + PEER_PORT] = peer === undefined ? 0 : getAddressPort(peer);
+    memory[record + MARKER_VERSION] = markerVersion ?? -1;
     memory[record + TERM] = term % 2 === Number(isReplica) ? term : term + 1;
     memory[record + UNTIL] = until;
     memory[record + SOLO] = Number(isSolo);
@@ -122,6 +127,11 @@ export class PermitView {
     return this.term % 2 === 1;
   }
 
+  /** The version to put in commit markers, or -1 if none are written. */
+  get markerVersion(): number {
+    return this.#read(MARKER_VERSION);
+  }
+
   /** Incremented whenever the role changes. */
   get term(): number {
     return this.#read(TERM);
@@ -157,6 +167,7 @@ function allocate(serversMax: number): Float64Array {
   const memory = new Float64Array(new SharedArrayBuffer(length * Float64Array.BYTES_PER_ELEMENT));
   memory[UNRESTRICTED + UNTIL] = Infinity;
   memory[UNRESTRICTED + SOLO] = 1;
+  memory[UNRESTRICTED + MARKER_VERSION] = -1;
   return memory;
 }
 

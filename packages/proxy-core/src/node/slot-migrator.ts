@@ -29,6 +29,8 @@ export interface SlotMigratorOptions extends ServerAccess {
   /** Checks whether this server is configured to have a replica. */
   readonly hasReplica: (server: NodeAddress) => boolean;
   readonly getReplica: MigrationContext['getReplica'];
+  /** Returns the version for a master's commit markers, or `null` if it gets none. */
+  readonly getMarkerVersion: (server: NodeAddress) => number | null;
   readonly isServing: MigrationContext['isServing'];
   readonly getPartners: MigrationContext['getPartners'];
   /** Called when the routing that results from migrations has changed. */
@@ -258,7 +260,7 @@ export class SlotMigrator {
   #getStore(server: NodeAddress): RecordStore {
     const existing =
       this.#stores.get(server) ??
-      new RecordStore(server, this.#options, () => this.#context.getRunId(server));
+      new RecordStore(server, this.#options, () => this.#context.getRunId(server), () => this.#options.getMarkerVersion(server));
     this.#stores.set(server, existing);
     return existing;
   }

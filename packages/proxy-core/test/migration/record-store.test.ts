@@ -10,6 +10,7 @@ import {
   type RecordEntry,
 } from '../../src/node/migration/task-record.ts';
 import { RecordStore } from '../../src/node/migration/record-store.ts';
+import { parseMarker, READ_MARKER } from '../../src/protocol/commit-marker.ts';
 import { getReplyValue } from './migration-fixture.ts';
 import { Connector } from '../../src/sockets/connector.ts';
 
@@ -51,6 +52,23 @@ test('does not apply an abandoned update late on a cache that has evicted its re
   // The first connection closes once everything sent on it has been delivered.
   await expect.poll(() => relay.connectionCount).toBe(1);
   expect(getReplyValue(await server.command('GET', KEY))).toBeNull();
+});
+
+test('advances the commit marker with the record, even when out of memory', async () => {
+  await using redis = await startRedis();
+  await using server = await RawClient.connect(redis.address);
+  const address = parseNodeAddress(redis.address);
+  assert(address !== null);
+  const store = new RecordStore(address, ACCESS, () => undefined, () => 7);
+  onTestFinished(() => store.close());
+  await server.command('SELECT', '1');
+  await store.change(() => buildRecord('staged'));
+  const staged = parseMarker(await server.command(...READ_MARKER));
+  await server.command('CONFIG', 'SET', 'maxmemory', '1');
+  await store.change(() => buildRecord('taken'));
+  const taken = parseMarker(await server.command(...READ_MARKER));
+  expect(taken).toMatchObject({ master: address, version: 7 });
+  expect(taken).not.toEqual(staged);
 });
 
 test('does not mistake an error reply for a missing record or memory limit', async () => {

@@ -7,21 +7,15 @@ interface Acknowledged {
   readonly at: number;
   /** The master that acknowledged it. */
   readonly server: string;
-  /** The reason why a crash may have cost this write. See the fields of the same names in `Ledger`. */
-  fate: 'destroyed' | 'unflushed' | null;
-}
-
-/** The value of a key on one of the servers that the broker assigns it to. */
-export interface Copy {
-  readonly value: Value;
-  /** False for a replica that is not known to be in sync, if its master has an AOF and so no offset to compare. */
-  readonly isComparable: boolean;
+  /** True once a crash has destroyed its last copy. */
+  isDestroyed: boolean;
 }
 
 export interface LedgerOptions {
   /** The longest period whose writes a failover may lose, or `null` if it may lose none. */
   readonly lossMsMax: number | null;
-  readonly listCopies: (key: number) => readonly Copy[];
+  /** Lists the values of a key on the servers that the broker assigns it to. */
+  readonly listCopies: (key: number) => readonly Value[];
   readonly onViolation: (message: string) => void;
 }
 
@@ -29,8 +23,6 @@ export class Ledger {
   acknowledged = 0;
   /** Writes that were lost with their last copy. */
   destroyed = 0;
-  /** Writes that the master had not flushed to its AOF, and that were left only in a copy that is not comparable. */
-  unflushed = 0;
   /** All other lost writes. */
   lost = 0;
   /** The longest period between the first such write and the last one that its master acknowledged. */
@@ -46,22 +38,14 @@ export class Ledger {
   acknowledge(write: Write, server: string, at: number): void {
     this.verify(write.key, write, server);
     this.acknowledged++;
-    this.#writes[write.key]?.push({ write, at, server, fate: null });
+    this.#writes[write.key]?.push({ write, at, server, isDestroyed: false });
   }
 
   /** Call it after a server has crashed, with the values that it had. */
   recordCrash(values: readonly Value[]): void {
     for (const key of KEYS) {
-      const copies = this.#options.listCopies(key);
-      const comparable = copies
-        .filter(({ isComparable }) => isComparable)
-        .map(({ value }) => value);
-      for (const entry of this.#listMissing(key, comparable)) {
-        if (!containsWrite(values[key], entry.write)) continue;
-        entry.fate = copies.some(({ value }) => containsWrite(value, entry.write))
-          ? 'unflushed'
-          : 'destroyed';
-      }
+      for (const entry of this.#listMissing(key, this.#options.listCopies(key)))
+        entry.isDestroyed ||= containsWrite(values[key], entry.write);
     }
   }
 
@@ -70,8 +54,9 @@ export class Ledger {
     const missing = this.#listMissing(key, [value]);
     if (missing.length === 0) return;
     this.#writes[key]?.splice(-missing.length);
-    for (const { fate } of missing) this[fate ?? 'lost']++;
-    const lost = missing.filter(({ fate }) => fate === null);
+    const lost = missing.filter(({ isDestroyed }) => !isDestroyed);
+    this.lost += lost.length;
+    this.destroyed += missing.length - lost.length;
     const [first] = lost;
     if (first === undefined) return;
     const lossMs = (lost.at(-1)?.at ?? 0) - first.at;

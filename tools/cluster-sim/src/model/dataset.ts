@@ -1,4 +1,4 @@
-import type { ReplicationHistory } from '@undermoon/cluster-meta';
+import type { CommitMarker, ReplicationHistory } from '@undermoon/cluster-meta';
 import type { Position } from '@undermoon/proxy-core/internal/node/lease/position';
 import type { MigrationRecord } from '@undermoon/proxy-core/internal/node/migration/task-record';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
@@ -32,12 +32,15 @@ export interface Entry {
   readonly key?: number;
   readonly value?: Value;
   readonly record?: MigrationRecord;
+  /** The commit marker that follows the write, or `null` to delete it. The model never separates the two. */
+  readonly marker?: CommitMarker | null;
 }
 
 /** A server's data at one point in time. */
 export interface Snapshot {
   readonly values: readonly Value[];
   readonly record: MigrationRecord;
+  readonly marker: CommitMarker | null;
   readonly position: Position;
 }
 
@@ -47,14 +50,16 @@ const BACKLOG_MAX = 256;
 export class Dataset {
   readonly values: Value[];
   record: MigrationRecord;
+  marker: CommitMarker | null;
   position: Position;
   /** The previous history and the offset at which this one branched from it. */
   #older: Position | null = null;
   readonly #backlog: Entry[] = [];
 
-  constructor({ values, record, position }: Snapshot) {
+  constructor({ values, record, marker, position }: Snapshot) {
     this.values = [...values];
     this.record = record;
+    this.marker = marker;
     this.position = position;
   }
 
@@ -62,6 +67,7 @@ export class Dataset {
     return new Dataset({
       values: KEYS.map(() => null),
       record: [],
+      marker: null,
       position: { history, offset: 0 },
     });
   }
@@ -81,6 +87,7 @@ export class Dataset {
     if (this.#backlog.push(entry) > BACKLOG_MAX) this.#backlog.splice(0, BACKLOG_MAX / 2);
     if (entry.key !== undefined) this.values[entry.key] = entry.value ?? null;
     this.record = entry.record ?? this.record;
+    if (entry.marker !== undefined) this.marker = entry.marker;
   }
 
   /** Continues under another replication ID and remembers the previous one, as Redis does on promotion. */
@@ -101,6 +108,7 @@ export class Dataset {
   }
 
   takeSnapshot(): Snapshot {
-    return { values: [...this.values], record: this.record, position: this.position };
+    const { record, marker, position } = this;
+    return { values: [...this.values], record, marker, position };
   }
 }

@@ -16,6 +16,7 @@ import type { NodeModel } from './node.ts';
 
 /** A server that started this long before the proxy was not restarted together with it. */
 const OLDER_MS_MIN = 60_000;
+const AOF = { none: 'none', rdb: 'none', everysec: 'buffered', always: 'synced' } as const;
 
 export class GuardModel {
   /** The run ID of the trusted process. */
@@ -95,15 +96,12 @@ export class GuardModel {
 
   #decide(desired: NodeAssignment, onDecision: (decision: RestartDecision | null) => void): void {
     const { server, proxy } = this.#node;
-    const { runId, data } = server;
+    const { runId, contents } = server;
     if (this.#judged?.runId !== runId)
       this.#judged = { runId, since: proxy.process.monotonicMs(), aheadRunId: null };
     const judged = this.#judged;
     if (server.isLoading) return onDecision(null);
     const { sync = UNTRACKED, peers, durability } = desired;
-    const { persistence } = this.#world.scenario;
-    const isCopied = sync.state === 'in-sync' && durability !== 'async';
-    const contents = { keyCount: data.keyCount, isLoading: false, history: data.history };
     const own = decideLocally({
       isWatched: desired.leaseMs !== null,
       sync,
@@ -111,7 +109,8 @@ export class GuardModel {
       isReplica: server.master !== null,
       isFollowed: server.feeds.some(({ replica }) => replica.address === peers[0]?.nodeAddress),
       isOld: proxy.startedAtTrueMs - server.startedAt >= OLDER_MS_MIN,
-      isPersistent: (persistence === 'always' || persistence === 'everysec') && !isCopied,
+      durability,
+      aof: AOF[this.#world.scenario.persistence],
       keyCount: contents.keyCount,
     });
     if (own !== null) return onDecision(own);

@@ -120,14 +120,14 @@ export class Migrations {
   /** Removes the entries for slots that the metadata assigns to the same server without a migration. */
   forgetCommitted(): void {
     for (const { address, slots } of this.#proxy.meta?.nodes ?? []) {
-      const server = this.#findUsable({ address })?.server;
-      if (server === undefined || server.data.record.length === 0) continue;
+      const node = this.#findUsable({ address });
+      if (node === undefined || node.server.data.record.length === 0) continue;
       const settled = slots
         .filter(({ tag }) => tag.kind === 'none')
         .flatMap(({ ranges }) => ranges);
-      const { record } = server.data;
+      const { record } = node.server.data;
       if (record.some(({ ranges }) => intersectRanges(ranges, settled).length > 0))
-        server.execute({ record: withoutSlots(record, settled) });
+        node.commit({ record: withoutSlots(record, settled) });
     }
   }
 
@@ -151,14 +151,15 @@ export class Migrations {
     if (destination === undefined) return { status: 'pending' };
     this.#proxy.onServingChange();
     if (destination.owned !== null) return { status: 'taken' };
-    const server = this.#findServing(destination)?.server;
-    if (server === undefined) return { status: 'pending' };
+    const node = this.#findServing(destination);
+    if (node === undefined) return { status: 'pending' };
+    const { server } = node;
     const { runId: run, data } = server;
     if (verb === 'prepare') {
       const waitedMs = this.#proxy.process.monotonicMs() - destination.createdAt;
       if (server.feeds.length === 0 && waitedMs < REPLICA_WAIT_MS) return { status: 'pending' };
       const attempt = this.#world.random.hex(4);
-      server.execute({
+      node.commit({
         record: withRecordEntry(data.record, { ranges, state: 'staged', attempt, run }),
       });
       return { status: 'ready', ticket: attempt };
@@ -167,7 +168,7 @@ export class Migrations {
       verb === 'claim'
         ? withoutAttempt(data.record, ranges)
         : withHandover(data.record, ranges, { attempt: ticket, run });
-    if (record !== null && record !== data.record) server.execute({ record });
+    if (record !== null && record !== data.record) node.commit({ record });
     if (!isTaken(data.record, ranges)) return { status: 'free' };
     this.#world.trace(() => `${server.address} takes keys ${destination.keys.join(' ')}`);
     this.#world.notify('handed-over');
@@ -263,10 +264,10 @@ export class Migrations {
       this.#dispatch(source, { kind: 'replied', status: reply.status });
     };
     if (verb === 'prepare') {
-      const server = this.#findServing(source)?.server;
-      if (server === undefined) return onReply({ status: 'pending' });
-      server.execute({
-        record: withRecordEntry(server.data.record, {
+      const node = this.#findServing(source);
+      if (node === undefined) return onReply({ status: 'pending' });
+      node.commit({
+        record: withRecordEntry(node.server.data.record, {
           ranges,
           state: 'handed-over',
           attempt: '',

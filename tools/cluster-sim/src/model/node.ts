@@ -29,6 +29,7 @@ import {
 } from '@undermoon/proxy-core/internal/node/replication/replication';
 import type { CancelTimer } from '@undermoon/runtime';
 import type { World } from '../world.ts';
+import type { Entry } from './dataset.ts';
 import { GuardModel } from './guard.ts';
 import type { ProxyModel } from './proxy.ts';
 import type { RedisServer } from './redis-server.ts';
@@ -158,6 +159,18 @@ export class NodeModel {
     this.check();
   }
 
+  /** Executes a write on the master, with a commit marker if it gets them. */
+  commit(entry: Entry): void {
+    const { server } = this;
+    const { role, durability, sync = UNTRACKED } = this.desired;
+    if (role !== 'master' || durability === 'async' || !server.hasAof) return server.execute(entry);
+    const last = server.data.marker;
+    const timeMs = Math.max(last?.timeMs ?? 0, Math.floor(this.#world.queue.now));
+    const sequence = timeMs === last?.timeMs ? last.sequence + 1 : 0;
+    const marker = { master: server.address, version: sync.version, timeMs, sequence };
+    server.execute({ ...entry, marker });
+  }
+
   /** Handles the loss of the connection to the server. */
   onDown(): void {
     this.#isAccepting = false;
@@ -218,11 +231,7 @@ export class NodeModel {
     const { runId, isLoading, data } = server;
     const observed = readRole(server);
     this.#runId = runId;
-    this.#contents = {
-      keyCount: isLoading ? null : data.keyCount,
-      isLoading,
-      history: data.history,
-    };
+    this.#contents = server.contents;
     this.#sampledAt = isLoading ? null : proxy.process.monotonicMs();
     const sample = this.shard?.state.server ?? null;
     if (sample?.runId !== runId || (sample.following === null) !== (observed.kind === 'master'))
@@ -239,7 +248,7 @@ export class NodeModel {
     }
     if (this.#mustEmpty) {
       if (!server.isWritable) return end();
-      for (const key of data.values.keys()) server.execute({ key, value: null, record: [] });
+      for (const key of data.values.keys()) server.execute({ key, value: null, record: [], marker: null });
       this.#mustEmpty = false;
       guard.accept(runId);
     }

@@ -279,7 +279,7 @@ export class ProxyModel {
       if (!server.isWritable) return;
       const previous = server.data.values[key] ?? null;
       const write = { key, previous, length: (previous?.length ?? 0) + 1 };
-      server.execute({ key, value: write });
+      node.commit({ key, value: write });
       if (this.process.life !== life || this.findMaster(key) !== node) return;
       this.#pending.push({ node, write, offset: server.data.position.offset });
       this.#releaseReplies();

@@ -2,6 +2,7 @@
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Position } from '@undermoon/proxy-core/internal/node/lease/position';
+import type { ServerContents } from '@undermoon/proxy-core/internal/node/replication/history';
 import { type Machine, Process } from '../engine/index.ts';
 import type { World } from '../world.ts';
 import { Dataset, type Entry, type Snapshot } from './dataset.ts';
@@ -75,6 +76,19 @@ export class RedisServer {
   /** True if it would execute a write, now or when it resumes. */
   get isWritable(): boolean {
     return this.process.isRunning && this.master === null && !this.isLoading;
+  }
+
+  get hasAof(): boolean {
+    const { persistence } = this.#world.scenario;
+    return persistence === 'everysec' || persistence === 'always';
+  }
+
+  /** What the proxy reads in each check. */
+  get contents(): ServerContents {
+    const { isLoading, hasAof } = this;
+    const { keyCount, history, marker } = this.data;
+    const readable = isLoading ? { keyCount: null, marker: null } : { keyCount, marker };
+    return { ...readable, isLoading, history, hasAof, supportsMarker: !isLoading };
   }
 
   /** The data in memory, or on disk if the server is down. */

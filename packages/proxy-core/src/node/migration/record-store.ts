@@ -1,14 +1,13 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';
+import { buildMarkerCommand, INTERNAL_DATABASE as DATABASE } from '../../protocol/commit-marker.ts';
 import { type MigrationRecord, parseRecord, formatRecord } from './task-record.ts';
 import { type ObservedRole, parseRoleReply } from '../replication/replication.ts';
 import { CheckedClient, type CheckedFailure } from './checked-client.ts';
 import { readServerRun } from '../replication/server-queries.ts';
 import type { Connectors } from '../../sockets/connector.ts';
 
-/** Clients only use database 0, so they cannot see the record, and FLUSHDB does not delete it. */
-const DATABASE = '1';
 const KEY = 'undermoon:migrations';
 /**
  * A full cache can evict the record and the witness key like any other key. The proxy's cached record then applies,
@@ -29,7 +28,8 @@ const FUNCTIONS = `
 const EVICTS = `${FUNCTIONS} return evicts() and 1 or 0`;
 /**
  * Compare-and-set of the record, so that a delayed command from an earlier proxy cannot interfere. The script
- * writes with DEL first, because Redis then lets it keep writing even when out of memory.
+ * writes with DEL first, because Redis then lets it keep writing even when out of memory. Any further
+ * arguments are the command that advances the commit marker, which thereby covers the transferred keys.
  */
 const REPLACE = `${FUNCTIONS}
   if (redis.call('GET', KEYS[1]) or evicts() and ARGV[1] or '') ~= ARGV[1] then return 0 end
@@ -41,6 +41,7 @@ const REPLACE = `${FUNCTIONS}
   end
   redis.call('DEL', KEYS[1])
   redis.call('SET', KEYS[1], ARGV[2])
+  if ARGV[4] then redis.pcall(unpack(ARGV, 4)) end
   return 1`;
 const WRITE_WITNESS = `${FUNCTIONS} redis.call('SELECT', '0') redis.call('SET', KEYS[1], '') return flushes()`;
 
@@ -60,6 +61,7 @@ export type RecordErrorCode =
 export class RecordStore {
   readonly #client: CheckedClient;
   readonly #getRunId: () => string | null | undefined;
+  readonly #getMarker: () => readonly string[];
   /** The run ID of the connected server, or empty if no connection is ready. */
   #run = '';
   /** The server's run ID and the client ID of the last connection that was ready. */
@@ -73,14 +75,19 @@ export class RecordStore {
 
   /**
    * `getRunId` returns the run ID of the process whose record is trusted, or `undefined` if any is. See
-   * `ServerRuns`.
+   * `ServerRuns`. `getMarkerVersion` returns the version for commit markers, or `null` if the server gets none.
    */
   constructor(
     address: NodeAddress,
     access: ServerAccess,
     getRunId: () => string | null | undefined,
+    getMarkerVersion: () => number | null = () => null,
   ) {
     this.#getRunId = getRunId;
+    this.#getMarker = () => {
+      const version = getMarkerVersion();
+      return version === null ? [] : buildMarkerCommand(address, version);
+    };
     const onDown = (): void => {
       this.#run = '';
       this.#cached = null;
@@ -202,7 +209,8 @@ export class RecordStore {
     const keys = witness === null ? ['1', KEY] : ['2', KEY, witness];
     const nextText = formatRecord(next);
     const flushes = this.#flushCounts.get(witness ?? '') ?? '';
-    const written = await this.#client.request(['EVAL', REPLACE, ...keys, text, nextText, flushes]);
+    const args = [text, nextText, flushes, ...this.#getMarker()];
+    const written = await this.#client.request(['EVAL', REPLACE, ...keys, ...args]);
     if (!written.ok) return written;
     if (getReplyText(written.value) !== '1')
       return err('CHANGED', 'the migration record was modified concurrently');

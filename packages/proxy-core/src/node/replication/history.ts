@@ -1,4 +1,4 @@
-import type { ReplicationHistory } from '@undermoon/cluster-meta';
+import type { CommitMarker, ReplicationHistory } from '@undermoon/cluster-meta';
 import { type RespValue, getReplyText } from '@undermoon/resp';
 
 /** A sample of a server's data set. */
@@ -8,9 +8,13 @@ export interface ServerContents {
   /** True while the server is loading its data set from disk. */
   readonly isLoading: boolean;
   readonly history: ReplicationHistory | null;
+  readonly hasAof: boolean;
+  /** True if the commit marker was read, even if there is none. That needs a second database. */
+  readonly supportsMarker: boolean;
+  readonly marker: CommitMarker | null;
 }
 
-export const UNKNOWN_CONTENTS: ServerContents = { keyCount: null, isLoading: false, history: null };
+export const UNKNOWN_CONTENTS: ServerContents = { keyCount: null, isLoading: false, history: null, hasAof: false, supportsMarker: false, marker: null };
 
 const ID = '[0-9a-f]{40}';
 

@@ -253,9 +253,9 @@ export class MasterGuard {
     const [peer] = desired.peers;
     if (run.id === this.#forcedRunId || peer === undefined) return 'serve';
     if (contents.isLoading) return null;
-    const persistence = await queryServer(client, ['CONFIG', 'GET', 'appendonly']);
-    if (!persistence.ok) return null;
-    const { sync = UNTRACKED } = desired;
+    const fsync = await queryServer(client, ['CONFIG', 'GET', 'appendfsync']);
+    if (!fsync.ok) return null;
+    const { sync = UNTRACKED, durability } = desired;
     const ranBeforeMs = run.uptimeMs - (clock.monotonicMs() - this.#startedAt);
     const own = decideLocally({
       isWatched: desired.leaseMs !== null,
@@ -264,9 +264,8 @@ export class MasterGuard {
       isReplica: observed.kind === 'replica',
       isFollowed: isExpectedReplicaAttached(desired, peer.nodeAddress, observed),
       isOld: ranBeforeMs >= OLDER_MS_MIN,
-      // An AOF can lack writes, for example after a busy disk delayed them. This replica is known to have them all.
-      isPersistent:
-        hasAof(persistence.value) && (sync.state !== 'in-sync' || desired.durability === 'async'),
+      durability,
+      aof: contents.hasAof ? parseFsyncPolicy(fsync.value) : 'none',
       keyCount: contents.keyCount,
     });
     if (own !== null) return own;
@@ -361,7 +360,7 @@ function parseUserState(reply: RespValue): 'on' | 'off' | null {
   return flags.items.some((flag) => getReplyText(flag) === 'on') ? 'on' : 'off';
 }
 
-function hasAof(reply: RespValue): boolean {
+function parseFsyncPolicy(reply: RespValue): 'synced' | 'buffered' {
   const [, value] = reply.type === 'array' ? reply.items.map(getReplyText) : [];
-  return value === 'yes';
+  return value === 'always' ? 'synced' : 'buffered';
 }

@@ -73,6 +73,8 @@ export class NodeWorker {
   #contents: ServerContents = UNKNOWN_CONTENTS;
   /** Time at which `#contents` was last sampled, or `null` if never. */
   #sampledAt: number | null = null;
+  /** True if the last complete sample showed an AOF and a place for the commit marker. */
+  #needsMarker = false;
   /** Time since which `#problem` has been set. */
   #downSince: number | null = null;
   /** The result of the last connection attempt. */
@@ -134,6 +136,12 @@ export class NodeWorker {
       hasDataLoss: state === 'data-loss',
       isUnresponsive: problem === 'unresponsive',
     };
+  }
+
+  /** The version to put in commit markers, or `null` if this server gets none. See commit-marker.ts. */
+  get markerVersion(): number | null {
+    const { role, sync = UNTRACKED } = this.#desired;
+    return role === 'master' && this.#needsMarker ? sync.version : null;
   }
 
   get #health(): ReplicationHealth {
@@ -259,7 +267,10 @@ export class NodeWorker {
     return {
       probe: { ...this.#getClientOptions(), onUnreachable },
       getTrust: (runId) => this.guard.getTrust(runId),
-      setPermit: (permit) => this.#options.permits.set(this.#desired.nodeAddress, permit),
+      setPermit: (permit) => {
+        const { markerVersion } = this;
+        this.#options.permits.set(this.#desired.nodeAddress, { ...permit, markerVersion });
+      },
       onPromotable: () => {
         // A request to an unreachable old master must not delay the promotion.
         this.#sourceLink?.stop();
@@ -368,12 +379,14 @@ export class NodeWorker {
 
   async #observe(): Promise<void> {
     const requestedAt = this.#options.clock.monotonicMs();
+    const { leaseMs, durability } = this.#desired;
     const [reply, contents] = await Promise.all([
       this.#client.request(['ROLE']),
-      readContents(this.#client),
+      readContents(this.#client, leaseMs !== null && durability !== 'async'),
     ]);
     this.#contents = contents;
     this.#sampledAt = contents.keyCount === null ? null : requestedAt;
+    if (contents.keyCount !== null) this.#needsMarker = contents.hasAof && contents.supportsMarker;
     const observed: ObservedRole = reply.ok
       ? parseRoleReply(reply.value)
       : { kind: 'unreachable', reason: reply.message };

@@ -118,6 +118,11 @@ export class ReplicationRunner {
     return !isDemoted && at < getPermit(state, at).until && isRecordedMaster(state, routingEpoch);
   }
 
+  /** See `NodeWorker.markerVersion`. */
+  getMarkerVersion(master: NodeAddress): number | null {
+    return this.#workers.get(master)?.markerVersion ?? null;
+  }
+
   /** Handles a master's request for a lease from its local replica. Resolves to `null` if it is denied. */
   async grantLease(master: NodeAddress, leaseMs: number): Promise<LeaseGrant | null> {
     const replica = [...this.#workers.values()].find(

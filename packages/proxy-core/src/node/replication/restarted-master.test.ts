@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import { findBackendInfo, parseNodeAddress, UNTRACKED } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { expect, test } from 'vitest';
-import { parseHistory, type ServerContents } from './history.ts';
+import { parseHistory, type ServerContents, UNKNOWN_CONTENTS } from './history.ts';
 import { type ReplicaState, classifyReplica, decideLocally } from './restarted-master.ts';
 
 const [master, replica] = ['10.0.0.1:7001', '10.0.0.2:7002'].map((text) => {
@@ -68,11 +68,27 @@ test('a replica that was never in sync is ahead of an empty master', () => {
   expect(classify(lines, { keyCount: 0, isLoading: false, history: null })).toBe('ahead');
 });
 
+test.each([
+  ['ahead', `marker:1000-3:7@${master}`],
+  ['no-copy', `marker:1000-2:7@${master}`],
+  ['no-copy', `marker:999-9:7@${master}`],
+  ['no-copy', 'has_synced:1'],
+  // It was the master before, with a clock that is ahead.
+  ['no-copy', `marker:5000-0:6@${replica}`],
+  // It has been the master since, of this shard or of another.
+  ['rival', `marker:500-0:8@${replica}`],
+])('classifies the out-of-sync replica of a master with an AOF as %s given %s', (expected, line) => {
+  const marker = { master: master!, version: 7, timeMs: 1000, sequence: 2 };
+  const lines = ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:50', line];
+  expect(classify(lines, { keyCount: 3, hasAof: true, marker }, null)).toBe(expected);
+});
+
 test.each([{ isReplica: true }, { isOld: true }])(
   'a new proxy trusts a master with %o only if no master has reported for the shard',
   (fields) => {
-    const usual = { isWatched: true, isFirstSeen: true, isFollowed: false, isPersistent: false };
-    const started = { ...usual, isReplica: false, isOld: false, keyCount: 0, ...fields };
+    const usual = { isWatched: true, isFirstSeen: true, isFollowed: false, keyCount: 0 };
+    const volatile = { durability: 'async', aof: 'none' } as const;
+    const started = { ...usual, ...volatile, isReplica: false, isOld: false, ...fields };
     expect(decideLocally({ ...started, sync: UNTRACKED })).toBe('serve');
     const sync = { ...UNTRACKED, state: 'out-of-sync', requestId: 'shrink' } as const;
     expect(decideLocally({ ...started, sync })).toBe(null);
@@ -96,10 +112,10 @@ test('parses the replication history from INFO', () => {
 
 function classify(
   lines: readonly string[],
-  contents: ServerContents,
+  contents: Partial<ServerContents>,
   syncedRunId: string | null = 'recorded',
 ): ReplicaState {
   if (master === undefined || replica === undefined) throw new Error('no addresses');
   const info = findBackendInfo(createReplicaReply(...lines), replica);
-  return classifyReplica(info, { master, syncedRunId, contents, seenMs: 100 });
+  return classifyReplica(info, { master, syncedRunId, contents: { ...UNKNOWN_CONTENTS, ...contents }, seenMs: 100 });
 }

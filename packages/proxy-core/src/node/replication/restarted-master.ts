@@ -1,4 +1,5 @@
-import type { BackendInfo, NodeAddress, ShardSync } from '@undermoon/cluster-meta';
+import type { BackendInfo, CommitMarker, Durability, NodeAddress, ShardSync } from '@undermoon/cluster-meta';
+import { isNewerMarker } from '../../protocol/commit-marker.ts';
 import { isAheadOf, type ServerContents } from './history.ts';
 
 /** The state of a master that has restarted, or that this proxy sees for the first time. */
@@ -15,8 +16,10 @@ export interface StartedMaster {
   readonly isFollowed: boolean;
   /** True if it was running long before this proxy started. */
   readonly isOld: boolean;
-  /** True if it persists every write to an AOF. */
-  readonly isPersistent: boolean;
+  /** `null` until the first routing metadata has arrived. */
+  readonly durability: Durability | null;
+  /** `synced` is an AOF with `appendfsync always`. Any other can lose its last writes in a crash. */
+  readonly aof: 'none' | 'buffered' | 'synced';
   /** `null` while the server is loading. */
   readonly keyCount: number | null;
 }
@@ -34,7 +37,7 @@ export type ReplicaState =
    * loading.
    */
   | 'stale'
-  /** The replica is further along in a history that may continue the master's snapshot, or be left from another use. */
+  /** The replica is further along in a history that may continue the master's data, or be left from another use. */
   | 'rival'
   /** The proxy is unresponsive, has different roles, or cannot reach the replica. */
   | 'silent'
@@ -51,7 +54,7 @@ export type RestartDecision =
 
 /** Decides from local information alone. Returns `null` if the replica's proxy must be asked. */
 export function decideLocally(master: StartedMaster): 'serve' | null {
-  const { isWatched, sync, isReplica, isFollowed, isOld, isPersistent, keyCount } = master;
+  const { isWatched, sync, isReplica, isFollowed, isOld, durability, aof, keyCount } = master;
   // The broker promoted another process, so nothing is known about the data of this one.
   if (sync.state === 'promoting') return null;
   if (!isWatched || isFollowed) return 'serve';
@@ -59,7 +62,10 @@ export function decideLocally(master: StartedMaster): 'serve' | null {
   const isFirstMaster = master.isFirstSeen && sync.requestId === null && sync.masterRunId === null;
   if (isFirstMaster && (isReplica || (isOld && sync.state === 'untracked'))) return 'serve';
   // A persistent master without keys has probably lost its disk.
-  return isPersistent && keyCount !== 0 ? 'serve' : null;
+  if (aof === 'none' || keyCount === 0) return null;
+  if (durability === 'async') return 'serve';
+  // Even a synced AOF may come from a restored volume, so it gives way to a replica that has every write.
+  return aof === 'synced' && sync.state !== 'in-sync' ? 'serve' : null;
 }
 
 /**
@@ -86,25 +92,48 @@ export interface RestartedPair {
 /** Classifies the replica from its entry in its proxy's reply to UMCTL INFOREPL, which is `null` without one. */
 export function classifyReplica(
   info: BackendInfo | null,
-  { master, syncedRunId, contents: { keyCount, history }, seenMs }: RestartedPair,
+  pair: RestartedPair,
 ): ReplicaState {
+  const { master, syncedRunId, contents, seenMs } = pair;
+  const { keyCount, history } = contents;
   const follows = info?.peers.some(({ nodeAddress }) => nodeAddress === master);
   if (info?.role !== 'replica' || follows !== true) return 'silent';
   const { status } = info;
   if (status === null) return 'untold';
   if (status.downForMs > 0) return 'silent';
   if (status.isLoading) return 'stale';
+  const noCopy = (status.sampledAgoMs ?? Infinity) < seenMs ? 'no-copy' : 'stale';
+  const isSyncedRun = syncedRunId !== null && status.runId === syncedRunId;
+  // An AOF has no replication history, so the commit markers decide, unless the master has lost its disk.
+  if (contents.hasAof && (keyCount !== 0 || contents.marker !== null)) {
+    const isSampled = keyCount !== null && status.keyCount !== null;
+    const state = isSampled ? compareMarkers(status.marker, pair) : 'silent';
+    if (state === 'ahead') return state;
+    if (!isSyncedRun) return state ?? noCopy;
+  }
   const replicaHistory = status.history;
   const isEmpty = status.keyCount === 0;
   const isAhead =
     replicaHistory === null || history === null ? null : isAheadOf(replicaHistory, history);
   if (!isEmpty && (keyCount === 0 || isAhead === true)) return 'ahead';
-  if (isEmpty || isAhead === false) {
-    return (status.sampledAgoMs ?? Infinity) < seenMs ? 'no-copy' : 'stale';
-  }
-  if (status.hasSynced || (syncedRunId !== null && status.runId === syncedRunId)) return 'copy';
+  if (isEmpty || isAhead === false) return noCopy;
+  if (status.hasSynced || isSyncedRun) return 'copy';
   // Before Redis 7, snapshots do not record their replication history, so the master is served.
   if (replicaHistory === null || !history?.older) return 'no-copy';
   // An earlier process of the replica was in sync, so its data cannot be from another use.
   return syncedRunId === null ? 'rival' : 'ahead';
+}
+
+/** Classifies a replica by its commit marker. Returns `null` if that is no newer than the master's. */
+function compareMarkers(
+  marker: CommitMarker | null,
+  { master, syncedRunId, contents: { marker: own } }: RestartedPair,
+): 'ahead' | 'rival' | null {
+  if (marker === null || (own !== null && !isNewerMarker(marker, own))) return null;
+  // A replica that has never synced may have a marker from its time in another shard.
+  const isSameShard =
+    syncedRunId !== null ||
+    (own !== null &&
+      (marker.master === master || (marker.master === own.master && marker.version === own.version)));
+  return isSameShard ? 'ahead' : 'rival';
 }

@@ -1,6 +1,7 @@
 import { type RespValue, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { err, type Logger, type Outcome } from '@undermoon/runtime';
+import { INTERNAL_DATABASE, parseMarker, READ_MARKER } from '../../protocol/commit-marker.ts';
 import { parseHistory, type ServerContents } from './history.ts';
 
 export interface ServerRun {
@@ -12,6 +13,8 @@ interface ServerClient {
   request(args: readonly string[]): Promise<Outcome<RespValue, string>>;
 }
 
+/** A transaction, so that the connection cannot be left in the wrong database. */
+const MARKER_TRANSACTION = [['MULTI'], ['SELECT', INTERNAL_DATABASE], READ_MARKER, ['SELECT', '0'], ['EXEC']];
 const TEMPORARY_ERROR = /^(?:BUSY|LOADING|MASTERDOWN|ERR max number of clients)/;
 
 /**
@@ -37,18 +40,33 @@ export async function readServerRun(client: ServerClient): Promise<ServerRun | n
   return id === undefined ? null : { id, uptimeMs: Number(uptime ?? 0) * 1000 };
 }
 
-/** Samples the key count and replication history of a server. */
-export async function readContents(client: RedisControlClient): Promise<ServerContents> {
-  const [size, replication] = await Promise.all([
+/** Samples the data set of a server, including its commit marker if `withMarker` is set. */
+export async function readContents(
+  client: RedisControlClient,
+  withMarker: boolean,
+): Promise<ServerContents> {
+  const markerCommands = withMarker ? MARKER_TRANSACTION : [];
+  const [size, replication, persistence, markerReplies] = await Promise.all([
     client.request(['DBSIZE']),
     client.request(['INFO', 'replication']),
+    queryServer(client, ['INFO', 'persistence']),
+    Promise.all(markerCommands.map((command) => queryServer(client, command))),
   ]);
   const isLoading =
     size.ok && size.value.type === 'error' && size.value.value.startsWith('LOADING');
+  const executed = markerReplies.at(-1);
+  const [selected, entries] =
+    executed?.ok && executed.value.type === 'array' ? executed.value.items : [];
+  const supportsMarker = selected?.type === 'simple' && entries?.type === 'array';
+  // A marker that could not be read must not be mistaken for a missing one.
+  const isComplete = size.ok && persistence.ok && markerReplies.every(({ ok }) => ok);
   return {
     isLoading,
-    keyCount: size.ok && size.value.type === 'integer' ? Number(size.value.value) : null,
+    keyCount: isComplete && size.value.type === 'integer' ? Number(size.value.value) : null,
     history: replication.ok ? parseHistory(replication.value) : null,
+    hasAof: persistence.ok && /^aof_enabled:1/m.test(getReplyText(persistence.value) ?? ''),
+    supportsMarker,
+    marker: supportsMarker ? parseMarker(entries) : null,
   };
 }
 

@@ -1,0 +1,45 @@
+// An AOF does not record its replication offset, so a master that has loaded one cannot be compared with its replica.
+// The proxy therefore follows writes with a commit marker, like the commit record of a write-ahead log. The marker is
+// ordinary data, so every AOF and every replica has the marker that belongs to its last complete round of writes.
+//
+// It is a stream with one entry, because Redis gives each entry a higher ID than the last, whichever thread or proxy
+// process adds it. The IDs start at the server's time, so they also keep increasing after the key has been evicted.
+
+import { type CommitMarker, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import { getReplyText, type RespValue } from '@undermoon/resp';
+
+/** The database of the proxy's own keys. Clients only use database 0, so they cannot read or flush them. */
+export const INTERNAL_DATABASE = '1';
+const KEY = 'undermoon:commit';
+
+/** Reads the marker. `INTERNAL_DATABASE` must be selected. */
+export const READ_MARKER: readonly string[] = ['XREVRANGE', KEY, '+', '-', 'COUNT', '1'];
+
+/** Builds the command that advances the marker. `INTERNAL_DATABASE` must be selected. */
+export function buildMarkerCommand(master: NodeAddress, version: number): readonly string[] {
+  return ['XADD', KEY, 'MAXLEN', '1', '*', master, `${version}`];
+}
+
+/** Parses the reply to `READ_MARKER`. Returns `null` if there is no valid marker. */
+export function parseMarker(reply: RespValue | undefined): CommitMarker | null {
+  const [id, fields] = getItems(getItems(reply)[0]);
+  const [address, version] = getItems(fields).map(getReplyText);
+  const master = parseNodeAddress(address);
+  const numbers = /^(\d{1,15})-(\d{1,15}) (\d{1,15})$/.exec(`${id && getReplyText(id)} ${version}`);
+  if (master === null || numbers === null) return null;
+  const [, timeMs = 0, sequence = 0, shardVersion = 0] = numbers.map(Number);
+  return { master, version: shardVersion, timeMs, sequence };
+}
+
+/**
+ * Checks whether a marker was written after another. As in Raft, the later master wins, so the writes that a former
+ * master executed but never acknowledged do not outrank those of its successor. Two clocks are never compared.
+ */
+export function isNewerMarker(marker: CommitMarker, other: CommitMarker): boolean {
+  if (marker.master !== other.master) return marker.version > other.version;
+  return (marker.timeMs - other.timeMs || marker.sequence - other.sequence) > 0;
+}
+
+function getItems(value: RespValue | undefined): readonly RespValue[] {
+  return value?.type === 'array' ? value.items : [];
+}
