@@ -352,9 +352,12 @@ describe('a `replicated` master with a buffered AOF', { timeout: 60_000 }, () =>
   /** Waits until one of the servers may serve, fails over if that is the replica, and reads the key. */
   async function recover(pair: ManagedPair): Promise<{ server: string; value: string }> {
     const { shard } = pair;
-    const [masterRunId, replicaRunId] = await Promise.all([pair.master, pair.replica].map(readRunId));
+    const [masterRunId, replicaRunId] = await Promise.all(
+      [pair.master, pair.replica].map(readRunId),
+    );
     const isDecided = (): boolean =>
-      shard.sync.replicaRunId === replicaRunId && [null, masterRunId].includes(shard.sync.masterRunId);
+      shard.sync.replicaRunId === replicaRunId &&
+      [null, masterRunId].includes(shard.sync.masterRunId);
     await expect.poll(isDecided, POLL).toBe(true);
     const next = shard.sync.masterRunId === null ? promote(pair) : pair;
     await using client = await connectClient(next.proxy);

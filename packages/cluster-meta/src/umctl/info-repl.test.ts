@@ -18,6 +18,7 @@ const STATUS = [
   'keys:4',
   'sampled_ago_ms:-1',
   `history:${NEW}:500:${OLD}:400`,
+  'marker:1000-2:7@b:1',
 ];
 const FLAGS = [
   ['loading:1', 'isLoading'],
@@ -64,6 +65,7 @@ test.each(FLAGS)('round-trips a status with %s', (line, flag) => {
     keyCount: 4,
     sampledAgoMs: null,
     history: { id: NEW, offset: 500, older: { id: OLD, offset: 400 } },
+    marker: { master: 'b:1', version: 7, timeMs: 1000, sequence: 2 },
     ...Object.fromEntries(FLAGS.map(([, name]) => [name, name === flag])),
   });
 });

@@ -53,7 +53,10 @@ export class ServerPermits {
   }
 
   /** @throws RangeError if more than `LOCAL_NODES_MAX` servers would have a permit. */
-  set(node: NodeAddress, { until, isSolo, isReplica = false, peer, markerVersion }: ServerPermit): void {
+  set(
+    node: NodeAddress,
+    { until, isSolo, isReplica = false, peer, markerVersion }: ServerPermit,
+  ): void {
     const { memory } = this;
     const known = this.#records.get(node);
     const record = known ?? findRecord(memory, FREE);

@@ -260,7 +260,12 @@ export class SlotMigrator {
   #getStore(server: NodeAddress): RecordStore {
     const existing =
       this.#stores.get(server) ??
-      new RecordStore(server, this.#options, () => this.#context.getRunId(server), () => this.#options.getMarkerVersion(server));
+      new RecordStore(
+        server,
+        this.#options,
+        () => this.#context.getRunId(server),
+        () => this.#options.getMarkerVersion(server),
+      );
     this.#stores.set(server, existing);
     return existing;
   }

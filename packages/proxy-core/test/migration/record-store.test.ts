@@ -59,7 +59,12 @@ test('advances the commit marker with the record, even when out of memory', asyn
   await using server = await RawClient.connect(redis.address);
   const address = parseNodeAddress(redis.address);
   assert(address !== null);
-  const store = new RecordStore(address, ACCESS, () => undefined, () => 7);
+  const store = new RecordStore(
+    address,
+    ACCESS,
+    () => undefined,
+    () => 7,
+  );
   onTestFinished(() => store.close());
   await server.command('SELECT', '1');
   await store.change(() => buildRecord('staged'));

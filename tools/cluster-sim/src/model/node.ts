@@ -248,7 +248,8 @@ export class NodeModel {
     }
     if (this.#mustEmpty) {
       if (!server.isWritable) return end();
-      for (const key of data.values.keys()) server.execute({ key, value: null, record: [], marker: null });
+      for (const key of data.values.keys())
+        server.execute({ key, value: null, record: [], marker: null });
       this.#mustEmpty = false;
       guard.accept(runId);
     }

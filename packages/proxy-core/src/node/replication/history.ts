@@ -14,7 +14,14 @@ export interface ServerContents {
   readonly marker: CommitMarker | null;
 }
 
-export const UNKNOWN_CONTENTS: ServerContents = { keyCount: null, isLoading: false, history: null, hasAof: false, supportsMarker: false, marker: null };
+export const UNKNOWN_CONTENTS: ServerContents = {
+  keyCount: null,
+  isLoading: false,
+  history: null,
+  hasAof: false,
+  supportsMarker: false,
+  marker: null,
+};
 
 const ID = '[0-9a-f]{40}';
 

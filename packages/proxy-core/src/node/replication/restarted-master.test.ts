@@ -77,11 +77,14 @@ test.each([
   ['no-copy', `marker:5000-0:6@${replica}`],
   // It has been the master since, of this shard or of another.
   ['rival', `marker:500-0:8@${replica}`],
-])('classifies the out-of-sync replica of a master with an AOF as %s given %s', (expected, line) => {
-  const marker = { master: master!, version: 7, timeMs: 1000, sequence: 2 };
-  const lines = ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:50', line];
-  expect(classify(lines, { keyCount: 3, hasAof: true, marker }, null)).toBe(expected);
-});
+])(
+  'classifies the out-of-sync replica of a master with an AOF as %s given %s',
+  (expected, line) => {
+    const marker = { master: master!, version: 7, timeMs: 1000, sequence: 2 };
+    const lines = ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:50', line];
+    expect(classify(lines, { keyCount: 3, hasAof: true, marker }, null)).toBe(expected);
+  },
+);
 
 test.each([{ isReplica: true }, { isOld: true }])(
   'a new proxy trusts a master with %o only if no master has reported for the shard',
@@ -117,5 +120,10 @@ function classify(
 ): ReplicaState {
   if (master === undefined || replica === undefined) throw new Error('no addresses');
   const info = findBackendInfo(createReplicaReply(...lines), replica);
-  return classifyReplica(info, { master, syncedRunId, contents: { ...UNKNOWN_CONTENTS, ...contents }, seenMs: 100 });
+  return classifyReplica(info, {
+    master,
+    syncedRunId,
+    contents: { ...UNKNOWN_CONTENTS, ...contents },
+    seenMs: 100,
+  });
 }

@@ -1,4 +1,10 @@
-import type { BackendInfo, CommitMarker, Durability, NodeAddress, ShardSync } from '@undermoon/cluster-meta';
+import type {
+  BackendInfo,
+  CommitMarker,
+  Durability,
+  NodeAddress,
+  ShardSync,
+} from '@undermoon/cluster-meta';
 import { isNewerMarker } from '../../protocol/commit-marker.ts';
 import { isAheadOf, type ServerContents } from './history.ts';
 
@@ -90,10 +96,7 @@ export interface RestartedPair {
 }
 
 /** Classifies the replica from its entry in its proxy's reply to UMCTL INFOREPL, which is `null` without one. */
-export function classifyReplica(
-  info: BackendInfo | null,
-  pair: RestartedPair,
-): ReplicaState {
+export function classifyReplica(info: BackendInfo | null, pair: RestartedPair): ReplicaState {
   const { master, syncedRunId, contents, seenMs } = pair;
   const { keyCount, history } = contents;
   const follows = info?.peers.some(({ nodeAddress }) => nodeAddress === master);
@@ -134,6 +137,7 @@ function compareMarkers(
   const isSameShard =
     syncedRunId !== null ||
     (own !== null &&
-      (marker.master === master || (marker.master === own.master && marker.version === own.version)));
+      (marker.master === master ||
+        (marker.master === own.master && marker.version === own.version)));
   return isSameShard ? 'ahead' : 'rival';
 }

@@ -14,7 +14,13 @@ interface ServerClient {
 }
 
 /** A transaction, so that the connection cannot be left in the wrong database. */
-const MARKER_TRANSACTION = [['MULTI'], ['SELECT', INTERNAL_DATABASE], READ_MARKER, ['SELECT', '0'], ['EXEC']];
+const MARKER_TRANSACTION = [
+  ['MULTI'],
+  ['SELECT', INTERNAL_DATABASE],
+  READ_MARKER,
+  ['SELECT', '0'],
+  ['EXEC'],
+];
 const TEMPORARY_ERROR = /^(?:BUSY|LOADING|MASTERDOWN|ERR max number of clients)/;
 
 /**
