@@ -387,6 +387,9 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../cluster-meta
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../runtime
       '@undermoon/slots':
         specifier: workspace:*
         version: link:../slots
@@ -397,9 +400,6 @@ importers:
         specifier: 'catalog:'
         version: 4.6.7
     devDependencies:
-      '@undermoon/runtime':
-        specifier: workspace:*
-        version: link:../runtime
       fast-check:
         specifier: 'catalog:'
         version: 4.10.2

@@ -61,6 +61,7 @@ const LONG_TESTS = [
 const RANDOMIZED_TESTS = [
   'packages/acl/test/differential.test.ts',
   'packages/acl/test/fuzz.test.ts',
+  'packages/broker-core/test/http-fuzz.test.ts',
   'packages/broker-core/test/store-properties.test.ts',
   'packages/migration/test/slot-transfer.test.ts',
   'packages/proxy-core/test/threads/standalone-swap.test.ts',

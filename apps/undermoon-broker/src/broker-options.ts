@@ -1,5 +1,5 @@
 import type { BrokerOptions } from '@undermoon/broker-core';
-import type { SettingValues } from '@undermoon/settings';
+import { toSecretSource, toTlsOptions, type SettingValues } from '@undermoon/settings';
 
 import type { BROKER_SETTINGS } from './settings.ts';
 import { toStorageOptions } from './storage-choice.ts';
@@ -10,8 +10,10 @@ type BrokerSettings = SettingValues<typeof BROKER_SETTINGS>;
 export function toBrokerOptions(values: BrokerSettings): BrokerOptions {
   return {
     address: values.address,
-    token: values.token,
-    controlPassword: values.control_password,
+    token: toSecretSource(values, 'token'),
+    controlPassword: toSecretSource(values, 'control_password'),
+    allowUnauthenticatedControl: values.allow_unauthenticated_control,
+    tls: toTlsOptions(values),
     replicaAddresses: values.replica_addresses,
     syncMetaInterval: values.sync_meta_interval,
     ...toStorageOptions(values),

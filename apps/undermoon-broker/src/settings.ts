@@ -1,31 +1,12 @@
-import type { Program } from '@undermoon/settings';
+import { secretFileSetting, TLS_SETTINGS, type Program } from '@undermoon/settings';
 
-/** The broker's settings. Those inherited from undermoon 0.6 keep their names, units and defaults. */
-export const BROKER_SETTINGS = {
+const OWN_SETTINGS = {
   address: {
     type: 'address',
     group: 'Addresses',
     default: '127.0.0.1:7799',
     isListener: true,
     doc: 'Listen address of the HTTP API. Port 0 selects a free port.',
-  },
-  token: {
-    type: 'string',
-    group: 'Addresses',
-    default: null,
-    unset: 'no authentication',
-    secret: true,
-    isEmptyAllowed: false,
-    doc: 'Bearer token required for requests that change metadata. Set the same value as `broker_token` on coordinators, as `$UNDERMOON_BROKER_TOKEN` for the `undermoon` CLI, and as `token` on standby brokers and brokers that share the storage.',
-  },
-  control_password: {
-    type: 'string',
-    group: 'Addresses',
-    default: null,
-    unset: 'none',
-    secret: true,
-    isEmptyAllowed: false,
-    doc: 'The `control_password` of the proxies. The broker uses it to cancel migrations.',
   },
   replica_addresses: {
     type: 'list',
@@ -47,6 +28,31 @@ export const BROKER_SETTINGS = {
     default: '',
     isEmptyAllowed: true,
     doc: 'Address at which other brokers on the same etcd reach this one. Defaults to `address`; required if that is a wildcard address.',
+  },
+  token: {
+    type: 'string',
+    group: 'Security',
+    default: null,
+    unset: 'no authentication',
+    secret: true,
+    hasFlag: false,
+    isEmptyAllowed: false,
+    doc: 'Bootstrap token with the role `admin`. If it is set, every request but the health checks needs a token. Required unless `address` is on loopback. Use the same value on all brokers.',
+  },
+  control_password: {
+    type: 'string',
+    group: 'Security',
+    default: null,
+    unset: 'none',
+    secret: true,
+    isEmptyAllowed: false,
+    doc: 'The `control_password` of the proxies. The broker uses it to query them and to cancel migrations.',
+  },
+  allow_unauthenticated_control: {
+    type: 'bool',
+    group: 'Security',
+    default: false,
+    doc: 'Serve undermoon 0.6 coordinators, which cannot send a token: their routes need none, and `token` may be unset on any address. Anyone who can connect can then cause failovers.',
   },
   storage_type: {
     type: 'enum',
@@ -111,6 +117,12 @@ export const BROKER_SETTINGS = {
     group: 'HTTP storage',
     default: 'localhost:9999',
     doc: 'Address of the external HTTP store.',
+  },
+  http_storage_tls: {
+    type: 'bool',
+    group: 'HTTP storage',
+    default: false,
+    doc: 'Connect to the store over TLS, with `tls_ca_file` and `tls_cert_file`.',
   },
   http_storage_timeout: {
     type: 'int',
@@ -335,9 +347,9 @@ export const BROKER_SETTINGS = {
     type: 'string',
     group: 'Process',
     default: null,
-    unset: 'in memory only',
+    unset: '`<meta_filename>.audit` with `file` storage, otherwise in memory only',
     isEmptyAllowed: false,
-    doc: 'Path of the audit log. Each mutation is appended as a JSON line with its caller, request and result.',
+    doc: 'Path of the audit log. Each mutation is appended as a JSON line with its actor, request and result.',
   },
   audit_file_bytes: {
     type: 'int',
@@ -396,6 +408,16 @@ export const BROKER_SETTINGS = {
     doc: 'Legacy option, which earlier versions also ignored.',
   },
 } as const;
+
+/** The broker's settings. Those inherited from undermoon 0.6 keep their names, units and defaults. */
+export const BROKER_SETTINGS: typeof OWN_SETTINGS &
+  typeof TLS_SETTINGS &
+  Record<'token_file' | 'control_password_file', ReturnType<typeof secretFileSetting>> = {
+  ...OWN_SETTINGS,
+  token_file: secretFileSetting('token', 'Security'),
+  control_password_file: secretFileSetting('control_password', 'Security'),
+  ...TLS_SETTINGS,
+};
 
 /** The definition of the `undermoon-broker` command. */
 export const BROKER_PROGRAM: Program<typeof BROKER_SETTINGS> = {

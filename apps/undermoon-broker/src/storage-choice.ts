@@ -46,6 +46,7 @@ function selectStorage(values: BrokerSettings): NonNullable<BrokerOptions['stora
       return {
         kind: 'http',
         address: values.http_storage_address,
+        isTls: values.http_storage_tls,
         name: values.storage_name,
         password: values.storage_password,
         refreshInterval: values.refresh_interval,

@@ -1,5 +1,5 @@
 import type { CoordinatorOptions } from '@undermoon/failover';
-import type { SettingValues } from '@undermoon/settings';
+import { toSecretSource, toTlsOptions, type SettingValues } from '@undermoon/settings';
 
 import type { COORDINATOR_SETTINGS } from './settings.ts';
 
@@ -19,8 +19,10 @@ export function toCoordinatorOptions(
     ...(values.reporter_id === null ? {} : { reporterId: values.reporter_id }),
     proxyTimeoutMs: values.proxy_timeout * 1000,
     brokerTimeoutMs: values.broker_timeout,
-    brokerToken: values.broker_token,
-    controlPassword: values.control_password,
+    brokerToken: toSecretSource(values, 'broker_token'),
+    controlPassword: toSecretSource(values, 'control_password'),
+    allowUnauthenticatedControl: values.allow_unauthenticated_control,
+    tls: toTlsOptions(values),
     watchBroker: values.watch_broker,
     enableCompression: values.enable_compression,
     disableFailover: values.disable_failover,

@@ -1,7 +1,6 @@
-import type { Program } from '@undermoon/settings';
+import { secretFileSetting, TLS_SETTINGS, type Program } from '@undermoon/settings';
 
-/** The coordinator's settings. Those inherited from undermoon 0.6 keep their names, units and defaults. */
-export const COORDINATOR_SETTINGS = {
+const OWN_SETTINGS = {
   address: {
     type: 'address',
     group: 'Addresses',
@@ -13,7 +12,8 @@ export const COORDINATOR_SETTINGS = {
     type: 'list',
     group: 'Addresses',
     default: ['127.0.0.1:7799'],
-    doc: 'Broker addresses, in order of preference. If empty, the coordinator waits for `CONFIG SET brokers`.',
+    isSchemeAllowed: true,
+    doc: 'Broker addresses, in order of preference. An address follows `tls_mode` unless it starts with `https://` or `http://`. If empty, the coordinator waits for `CONFIG SET brokers`.',
   },
   reporter_id: {
     type: 'string',
@@ -42,12 +42,28 @@ export const COORDINATOR_SETTINGS = {
   },
   control_password: {
     type: 'string',
-    group: 'Proxies',
+    group: 'Security',
     default: null,
     unset: 'none',
     secret: true,
     isEmptyAllowed: false,
-    doc: 'The `control_password` of the proxies.',
+    doc: 'The `control_password` of the proxies. It is also the password of `address`.',
+  },
+  broker_token: {
+    type: 'string',
+    group: 'Security',
+    default: null,
+    unset: 'none',
+    secret: true,
+    hasFlag: false,
+    isEmptyAllowed: false,
+    doc: 'A broker token with the role `admin`. Without `control_password`, it is also the password of `address`.',
+  },
+  allow_unauthenticated_control: {
+    type: 'bool',
+    group: 'Security',
+    default: false,
+    doc: 'Allow an `address` beyond loopback without `control_password` or `broker_token`, as in undermoon 0.6. Anyone who can connect can then redirect the coordinator to another broker.',
   },
   proxy_timeout: {
     type: 'int',
@@ -57,15 +73,6 @@ export const COORDINATOR_SETTINGS = {
     max: 3600,
     unit: 'seconds',
     doc: 'Timeout for connecting to a proxy and for each command.',
-  },
-  broker_token: {
-    type: 'string',
-    group: 'Brokers',
-    default: null,
-    unset: 'none',
-    secret: true,
-    isEmptyAllowed: false,
-    doc: 'The `token` of the brokers.',
   },
   broker_timeout: {
     type: 'int',
@@ -187,6 +194,16 @@ export const COORDINATOR_SETTINGS = {
     doc: 'Number of worker threads in undermoon 0.6. The coordinator now uses a single event loop.',
   },
 } as const;
+
+/** The coordinator's settings. Those inherited from undermoon 0.6 keep their names, units and defaults. */
+export const COORDINATOR_SETTINGS: typeof OWN_SETTINGS &
+  typeof TLS_SETTINGS &
+  Record<'control_password_file' | 'broker_token_file', ReturnType<typeof secretFileSetting>> = {
+  ...OWN_SETTINGS,
+  control_password_file: secretFileSetting('control_password', 'Security'),
+  broker_token_file: secretFileSetting('broker_token', 'Security'),
+  ...TLS_SETTINGS,
+};
 
 /** The definition of the `undermoon-coordinator` command. */
 export const COORDINATOR_PROGRAM: Program<typeof COORDINATOR_SETTINGS> = {

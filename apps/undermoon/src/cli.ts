@@ -9,6 +9,7 @@ import { MAINTENANCE_COMMANDS } from './commands/maintenance.ts';
 import { PROXY_COMMANDS } from './commands/proxy.ts';
 import { SCALE_COMMANDS } from './commands/scale.ts';
 import { STATUS_COMMAND } from './commands/status.ts';
+import { TOKEN_COMMANDS } from './commands/token.ts';
 import { UP_COMMAND } from './commands/up.ts';
 import { UPGRADE_COMMAND } from './commands/upgrade.ts';
 import { USER_COMMANDS } from './commands/user.ts';
@@ -24,6 +25,7 @@ const COMMANDS: readonly Command[] = [
   IMPORT_COMMAND,
   ...PROXY_COMMANDS,
   ...MAINTENANCE_COMMANDS,
+  ...TOKEN_COMMANDS,
   UPGRADE_COMMAND,
 ];
 

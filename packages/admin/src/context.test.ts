@@ -7,7 +7,7 @@ const OPTIONS: ScaleOptions = { broker: 'http://127.0.0.1:1', cluster: 'demo', n
 
 it.each([
   [{ node: 8 }, 'node: unknown option'],
-  [{ broker: 'nowhere' }, 'broker: expected http://host:port, got "nowhere"'],
+  [{ broker: 'nowhere' }, 'broker: expected http://host:port or https://host:port, got "nowhere"'],
   [{ cluster: 'a b' }, 'cluster: expected 1 to 31 characters from A-Z a-z 0-9 @ - _, got "a b"'],
   [{ nodes: 0.5 }, 'nodes: expected a positive integer, got 0.5'],
 ])('rejects the options %j', async (change, message) => {

@@ -3,6 +3,7 @@ import {
   createBrokerClient,
   isBrokerUnavailable,
   type BrokerClient,
+  type BrokerClientOptions,
 } from '@undermoon/broker-api/client';
 import {
   parseClusterName,
@@ -10,28 +11,21 @@ import {
   type ClusterName,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
+import type { SecretSource } from '@undermoon/runtime/node';
 
 import { ABORTED, throwIfAborted, unlessAborted } from './abort.ts';
+import { createClusterAccess, type AccessOptions, type ClusterAccess } from './cluster-access.ts';
 import { AdminError } from './errors.ts';
-import type { Credentials } from './node-probe.ts';
-
-/** Credentials for the servers of a cluster. Omit those that need none. */
-export interface ClusterCredentials {
-  readonly proxies?: Credentials | null | undefined;
-  /** For the Redis servers. */
-  readonly servers?: Credentials | null | undefined;
-}
 
 /** Options that every operation accepts. */
-export interface AdminOptions {
+export interface AdminOptions extends AccessOptions {
   /**
    * The broker's URL, such as `http://127.0.0.1:7799`, or a client, which is left open. For replicated brokers,
    * separate their URLs with commas.
    */
   readonly broker: string | BrokerClient;
-  /** The broker's token. Only used if `broker` is a URL. */
-  readonly token?: string | null | undefined;
-  readonly credentials?: ClusterCredentials | undefined;
+  /** A broker token. Only used if `broker` is a URL. */
+  readonly token?: SecretSource | null | undefined;
   /**
    * Aborts the operation with the code `INTERRUPTED`. A change that the broker has already
    * accepted is not undone.
@@ -54,14 +48,18 @@ export interface ProxyOptions extends AdminOptions {
 /** `AdminOptions` after validation. */
 export interface Context {
   readonly broker: BrokerClient;
-  readonly credentials: {
-    readonly proxies: Credentials | null;
-    readonly servers: Credentials | null;
-  };
+  readonly access: ClusterAccess;
   readonly signal: AbortSignal;
 }
 
-const COMMON_OPTIONS: readonly string[] = ['broker', 'token', 'credentials', 'signal'];
+const COMMON_OPTIONS: readonly string[] = [
+  'broker',
+  'token',
+  'credentials',
+  'tls',
+  'backendTls',
+  'signal',
+];
 
 /**
  * The entry point of every operation: validates the options, and opens and closes the broker client.
@@ -74,14 +72,14 @@ export async function runOperation<Options extends AdminOptions, Result>(
 ): Promise<Result> {
   checkOptionNames(options, [...COMMON_OPTIONS, ...ownOptions]);
   const { signal = new AbortController().signal, token = null } = options;
-  const { proxies = null, servers = null } = options.credentials ?? {};
+  const access = createClusterAccess(options);
   throwIfAborted(signal);
   const broker =
     typeof options.broker === 'string'
-      ? await connectToBrokers(parseBrokerUrls(options.broker), token)
+      ? await connectToBrokers(parseBrokerUrls(options.broker), { token, tls: access.tls })
       : options.broker;
   try {
-    return await operation({ broker, credentials: { proxies, servers }, signal });
+    return await operation({ broker, access, signal });
   } finally {
     if (broker !== options.broker) await broker.close();
   }
@@ -105,22 +103,25 @@ export function checkOptionNames(options: object, names: readonly string[]): voi
 }
 
 /**
- * Returns the `host:port` of each broker in a comma-separated list of URLs. The scheme is optional.
+ * Splits a comma-separated list of broker URLs. Without a scheme, an address follows the TLS mode.
  * @param label Names the value in the error message.
  * @throws AdminError INVALID_ARGUMENT
  */
-export function parseBrokerUrls(urls: string, label = 'broker'): NodeAddress[] {
-  return urls.split(',').map((url) => {
-    const address = parseNodeAddress(
-      url
-        .trim()
-        .replace(/^http:\/\//, '')
-        .replace(/\/$/, ''),
-    );
-    if (address === null) throw invalidArgument(label, 'http://host:port', url);
-    return address;
+export function parseBrokerUrls(urls: string, label = 'broker'): string[] {
+  return urls.split(',').map((text) => {
+    const url = text.trim().replace(/\/$/, '');
+    if (!url.includes('@') && parseNodeAddress(url.replace(/^https?:\/\//, '')) !== null)
+      return url;
+    throw invalidArgument(label, 'http://host:port or https://host:port', redactUrl(text));
   });
 }
+
+/** Hides the credentials in a URL, which may be malformed. */
+export function redactUrl(url: string): string {
+  return url.replace(/^(\w+:\/\/)?.*@/s, '$1(redacted)@');
+}
+
+type BrokerLogin = Pick<BrokerClientOptions, 'token' | 'tls'>;
 
 const BROKER_PROBE_TIMEOUT_MS = 1000;
 
@@ -129,19 +130,26 @@ const BROKER_PROBE_TIMEOUT_MS = 1000;
  * without this check every change would fail while the first broker's host is down. The caller closes the client.
  */
 export async function connectToBrokers(
-  brokers: readonly NodeAddress[],
-  token: string | null,
+  brokers: readonly string[],
+  login: BrokerLogin = {},
 ): Promise<BrokerClient> {
-  const first = brokers.length > 1 ? await findResponsiveBroker(brokers) : 0;
+  const first = brokers.length > 1 ? await findResponsiveBroker(brokers, login) : 0;
   return createBrokerClient({
     brokers: [...brokers.slice(first), ...brokers.slice(0, first)],
-    token,
+    ...login,
   });
 }
 
-async function findResponsiveBroker(brokers: readonly NodeAddress[]): Promise<number> {
+async function findResponsiveBroker(
+  brokers: readonly string[],
+  login: BrokerLogin,
+): Promise<number> {
   for (const [index, broker] of brokers.entries()) {
-    const probe = createBrokerClient({ brokers: [broker], timeoutMs: BROKER_PROBE_TIMEOUT_MS });
+    const probe = createBrokerClient({
+      ...login,
+      brokers: [broker],
+      timeoutMs: BROKER_PROBE_TIMEOUT_MS,
+    });
     try {
       // Unlike the health check, this also needs the broker's storage.
       await probe.epoch();

@@ -1,21 +1,18 @@
 import type { NodeMeta } from '@undermoon/cluster-meta';
 
-import { withProbe, type Credentials, type NodeProbe } from './node-probe.ts';
+import { withProbe, type NodeAccess, type NodeProbe } from './node-probe.ts';
 
 /** Sums the key counts of the masters among `nodes`. Returns `null` if any of them does not reply. */
-export function countKeys(
-  nodes: readonly NodeMeta[],
-  credentials: Credentials | null,
-): Promise<number | null> {
-  return sumOverMasters(nodes, credentials, (probe) => probe.queryInteger('DBSIZE'));
+export function countKeys(nodes: readonly NodeMeta[], access: NodeAccess): Promise<number | null> {
+  return sumOverMasters(nodes, access, (probe) => probe.queryInteger('DBSIZE'));
 }
 
 /** Sums `evicted_keys` of the masters among `nodes`. Returns `null` if any of them does not report it. */
 export function countEvictedKeys(
   nodes: readonly NodeMeta[],
-  credentials: Credentials | null,
+  access: NodeAccess,
 ): Promise<number | null> {
-  return sumOverMasters(nodes, credentials, async (probe) => {
+  return sumOverMasters(nodes, access, async (probe) => {
     const count = (await probe.queryFields('INFO', 'stats'))?.get('evicted_keys');
     return count === undefined ? null : Number(count);
   });
@@ -23,12 +20,10 @@ export function countEvictedKeys(
 
 async function sumOverMasters(
   nodes: readonly NodeMeta[],
-  credentials: Credentials | null,
+  access: NodeAccess,
   query: (probe: NodeProbe) => Promise<number | null>,
 ): Promise<number | null> {
   const masters = nodes.filter(({ role }) => role === 'master');
-  const counts = await Promise.all(
-    masters.map(({ address }) => withProbe(address, credentials, query)),
-  );
+  const counts = await Promise.all(masters.map(({ address }) => withProbe(address, access, query)));
   return counts.reduce((sum, count) => (sum === null || count === null ? null : sum + count), 0);
 }

@@ -26,7 +26,7 @@ async function createProbe(
   await once(server, 'listening');
   const bound = server.address();
   const port = typeof bound === 'object' && bound !== null ? bound.port : 0;
-  const probe = new NodeProbe(address(`127.0.0.1:${port}`), credentials);
+  const probe = new NodeProbe(address(`127.0.0.1:${port}`), { credentials, tls: null });
   probes.push(probe);
   return probe;
 }

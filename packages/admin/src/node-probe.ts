@@ -2,7 +2,12 @@ import type { ConnectionOptions } from 'node:tls';
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
-import { RedisControlClient, type RedisCredentials } from '@undermoon/resp/node';
+import {
+  RedisControlClient,
+  type ControlResult,
+  type RedisCredentials,
+} from '@undermoon/resp/node';
+import { explainTlsError } from '@undermoon/runtime';
 
 const PROBE_TIMEOUT_MS = 1000;
 // Error codes that indicate a missing or wrong password.
@@ -13,6 +18,14 @@ const REPLY_BYTES_MAX = 1024 * 1024;
 /** The user name and password for a proxy or a Redis server. */
 export type Credentials = RedisCredentials;
 
+/** The login and the TLS options for one kind of server. */
+export interface NodeAccess {
+  readonly credentials: Credentials | null;
+  readonly tls: ConnectionOptions | null;
+}
+
+const PLAINTEXT: NodeAccess = { credentials: null, tls: null };
+
 /** Queries one proxy or Redis server over a single connection, and reconnects if it breaks. */
 export class NodeProbe {
   readonly #address: NodeAddress;
@@ -20,13 +33,10 @@ export class NodeProbe {
   readonly #tls: ConnectionOptions | null;
   #client: RedisControlClient | null = null;
   #requiresAuth = false;
+  #tlsProblem: string | null = null;
   #failure: string | null = null;
 
-  constructor(
-    address: NodeAddress,
-    credentials: Credentials | null = null,
-    tls: ConnectionOptions | null = null,
-  ) {
+  constructor(address: NodeAddress, { credentials, tls }: NodeAccess = PLAINTEXT) {
     this.#address = address;
     this.#credentials = credentials;
     this.#tls = tls;
@@ -40,6 +50,11 @@ export class NodeProbe {
   /** Why the last command got no reply, or `null` if it got one. */
   get failure(): string | null {
     return this.#failure;
+  }
+
+  /** The cause and the fix if the last command failed because of TLS, otherwise `null`. */
+  get tlsProblem(): string | null {
+    return this.#tlsProblem;
   }
 
   /** Checks whether the server replies to PING. An error reply counts. */
@@ -83,7 +98,8 @@ export class NodeProbe {
       replyBytesMax: REPLY_BYTES_MAX,
     });
     const result = await this.#client.callRaw(args);
-    this.#failure = result.ok ? null : result.message;
+    this.#tlsProblem = findTlsProblem(result);
+    this.#failure = result.ok ? null : (this.#tlsProblem ?? result.message);
     if (!result.ok) return null;
     this.#requiresAuth = result.value.type === 'error' && AUTH_ERROR.test(result.value.value);
     return result.value;
@@ -93,15 +109,21 @@ export class NodeProbe {
 /** Runs a callback with a probe, and closes the probe afterwards. */
 export async function withProbe<T>(
   address: NodeAddress,
-  credentials: Credentials | null,
+  access: NodeAccess | null,
   callback: (probe: NodeProbe) => Promise<T>,
 ): Promise<T> {
-  const probe = new NodeProbe(address, credentials);
+  const probe = new NodeProbe(address, access ?? PLAINTEXT);
   try {
     return await callback(probe);
   } finally {
     probe.close();
   }
+}
+
+function findTlsProblem(result: ControlResult): string | null {
+  if (!result.ok) return explainTlsError(result.message);
+  const isRefused = result.value.type === 'error' && /\bTLS\b/.test(result.value.value);
+  return isRefused ? 'the server accepts only TLS; set tls_ca_file' : null;
 }
 
 function parseFields(text: string): ReadonlyMap<string, string> {

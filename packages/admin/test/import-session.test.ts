@@ -199,7 +199,12 @@ it('prevents a timed-out CONFIG SET from taking effect after the rollback', asyn
 });
 
 function parseTarget(nodes: readonly NodeMeta[], masters: ImportTarget['masters']): ImportTarget {
-  return { name: parseClusterName('demo')!, nodes, credentials: null, masters };
+  return {
+    name: parseClusterName('demo')!,
+    nodes,
+    access: { credentials: null, tls: null },
+    masters,
+  };
 }
 
 function masterAt(server: string): NodeMeta {

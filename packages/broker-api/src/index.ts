@@ -17,7 +17,7 @@ export {
   REPORTER_HEADER,
   routePath,
 } from './routes.ts';
-export type { BrokerMethod, BrokerRoute, BrokerRouteName } from './routes.ts';
+export type { BrokerMethod, BrokerRoute, BrokerRouteName, RouteAccess } from './routes.ts';
 export { brokerConfigSchema, brokerConfigToJson } from './payloads/broker-config.ts';
 export type { BrokerConfig } from './payloads/broker-config.ts';
 export { brokersToJson } from './payloads/brokers.ts';
@@ -43,6 +43,7 @@ export {
   metaStoreToJson,
   getMetaStoreVersion,
   restoreQuerySchema,
+  topologyToJson,
   UNTRACKED_SHARDS,
 } from './payloads/meta-store.ts';
 export type {
@@ -89,6 +90,16 @@ export type {
   FailoverQuery,
 } from './payloads/failovers.ts';
 export { syncRequestsSchema, syncResultSchema } from './payloads/shard-sync.ts';
+export {
+  storedTokenSchema,
+  storedTokenToJson,
+  TOKEN_NAME_RULE,
+  TOKEN_ROLES,
+  tokenGrantSchema,
+  tokenInfoToJson,
+  tokenNameSchema,
+} from './payloads/tokens.ts';
+export type { StoredToken, TokenGrant, TokenInfo, TokenRole } from './payloads/tokens.ts';
 export { watchChangesSchema, watchChangesToJson, watchQuerySchema } from './payloads/watch.ts';
 export type { WatchChanges, WatchCursor, WatchQuery } from './payloads/watch.ts';
 export {

@@ -89,7 +89,10 @@ class HttpBroker implements Broker {
   async listen(): Promise<void> {
     if (this.#isStarted) throw new BrokerError('NOT_RUNNING', 'a broker can only be started once');
     this.#isStarted = true;
-    const { storage, logger, host, port } = this.#options;
+    const { storage, logger, port, tls } = this.#options;
+    // For `localhost`, Fastify opens a server per address, and only the first would apply the TLS mode.
+    const isAmbiguous = tls.mode !== 'disabled' && this.#options.host === 'localhost';
+    const host = isAmbiguous ? '127.0.0.1' : this.#options.host;
     const running = await this.#build();
     // Check for stale metadata before listening, or proxies could receive outdated roles.
     if (running.runner.isWriter) await running.recovery.start();
@@ -203,6 +206,7 @@ class HttpBroker implements Broker {
       watcherCount: () => hub.watcherCount,
       connectionCount: () => countConnections(app),
       isWriter: () => runner.isWriter,
+      certificateExpiresAt: () => options.tls.expiresAt,
       hasDifferingRoles: () => recovery.differences !== null,
     });
     const onMutation = (mutation: Mutation): void => {
@@ -247,7 +251,7 @@ class HttpBroker implements Broker {
       getAdvertisedAddress: () => this.#advertisedAddress,
       isStopping: () => this.#stopping !== null,
     };
-    const app: FastifyInstance = createHttpServer({ ...context, origin: null }, { hub, api });
+    const app: FastifyInstance = createHttpServer(context, { hub, api });
     app.addHook('preClose', async () => scaleJobs.stop());
     this.#closeConnectionsWhenClosing(app);
     const forwarding = this.#installForwarding(app);
@@ -276,6 +280,7 @@ function createReplicator(options: ResolvedBrokerOptions, runner: StoreRunner): 
     intervalSeconds: isShared(options.storage) ? 0 : options.syncMetaInterval,
     timeoutMs: options.syncMetaTimeoutMs,
     token: options.token,
+    tls: options.tls,
     clock: options.clock,
     logger: options.logger,
     state: () => runner.state,

@@ -4,6 +4,7 @@ import {
   BROKER_ROUTES,
   type BrokerMethod,
   type MetaStore,
+  type RouteAccess,
 } from '@undermoon/broker-api';
 import type { StoreCommand, StoreOutcome } from './core/state/command.ts';
 import { BrokerError } from './errors.ts';
@@ -44,6 +45,8 @@ export interface CustomRoute {
   readonly method: BrokerMethod;
   /** A path outside `/api/v3`. Parameters are written as in `/hooks/:name`. */
   readonly path: string;
+  /** The least role that a token needs, or `public`. Defaults to `admin`. Tokens limited to clusters are rejected. */
+  readonly role?: RouteAccess['role'];
   /** Accepts a JSON body of up to `bodyBytesMax` bytes. Defaults to `false`. */
   readonly hasBody?: boolean;
   /** A thrown `BrokerError` is sent with its code. Any other error is logged and sent as INTERNAL. */

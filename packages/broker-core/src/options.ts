@@ -8,7 +8,7 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { silentLogger, type Clock, type Logger } from '@undermoon/runtime';
-import { systemClock } from '@undermoon/runtime/node';
+import { systemClock, type TlsContext } from '@undermoon/runtime/node';
 import { checkCustomRoutes, type CustomRoute } from './custom-route.ts';
 import { BrokerError } from './errors.ts';
 import { AuditFile } from './persistence/audit-file.ts';
@@ -19,6 +19,11 @@ import { fetchUsersInfo, type FetchUsersInfo } from './proxies/fetch-users.ts';
 import { requestCancel, type CancelResult } from './proxies/request-cancel.ts';
 import { fetchProxyEpoch } from './proxies/fetch-epoch.ts';
 import { isShared, type MetaStorage } from './persistence/meta-storage.ts';
+import {
+  resolveSecurityOptions,
+  type ResolvedSecurityOptions,
+  type SecurityOptions,
+} from './security-options.ts';
 import { createStorage, requireInteger, type StorageChoice } from './storage-options.ts';
 
 /** Fetches a proxy's metadata epoch. Resolves to `null` if the proxy is unreachable. */
@@ -28,16 +33,9 @@ export type FetchEpoch = (address: NodeAddress) => Promise<Epoch | null>;
 export type RequestCancel = (task: MigrationTask) => Promise<CancelResult>;
 
 /** Options for `createBroker`. Where undermoon 0.6.2 has the same setting, its name and default are kept. */
-export interface BrokerOptions {
+export interface BrokerOptions extends SecurityOptions {
   /** Listen address as `host:port`. Port 0 picks a free port. Defaults to `127.0.0.1:7799`. */
   readonly address?: string;
-  /**
-   * Bearer token required for all requests that change anything. Every coordinator and broker of the deployment
-   * needs the same token. By default, anyone who can reach the broker can make changes.
-   */
-  readonly token?: string | null;
-  /** The `controlPassword` of the proxies, if they have one. */
-  readonly controlPassword?: string | null;
   /** Time after which a failure report expires unless it is repeated, in seconds. Defaults to 60. */
   readonly failureTtl?: number;
   /**
@@ -126,8 +124,11 @@ export interface BrokerOptions {
   readonly watchWaitMsMax?: number;
   /** Number of audit entries kept in memory for queries. Defaults to 10,000. */
   readonly auditEntriesMax?: number;
-  /** File that the audit log is appended to as JSON lines. By default the log is not persisted. */
-  readonly auditFile?: string;
+  /**
+   * File that the audit log is appended to as JSON lines, or `null` to keep it in memory only. Defaults to
+   * `<path>.audit` with file storage, and otherwise to `null`.
+   */
+  readonly auditFile?: string | null;
   /** Size at which the audit file is rotated to `<file>.1`. Defaults to 16 MiB. */
   readonly auditFileBytesMax?: number;
   /** Number of audit files to keep, including the current one. Defaults to 5. */
@@ -167,7 +168,7 @@ export interface BrokerOptions {
 /** Options that are replaced by different fields when resolved. */
 type Replaced =
   | 'address'
-  | 'controlPassword'
+  | keyof SecurityOptions
   | 'storage'
   | 'storageStartTimeoutMs'
   | 'advertiseAddress'
@@ -176,7 +177,8 @@ type Replaced =
   | Extract<keyof BrokerOptions, `auditFile${string}`>;
 
 /** Broker options with defaults applied. */
-export interface ResolvedBrokerOptions extends Required<Omit<BrokerOptions, Replaced>> {
+export interface ResolvedBrokerOptions
+  extends Required<Omit<BrokerOptions, Replaced>>, ResolvedSecurityOptions {
   readonly host: string;
   readonly port: number;
   readonly storage: MetaStorage;
@@ -195,8 +197,10 @@ const AUDIT_BUFFER_BYTES = 8 * MIB;
 export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
   const address = toAddress('address', options.address ?? '127.0.0.1:7799');
   const colon = address.lastIndexOf(':');
+  const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
+  const security = resolveSecurityOptions(options, host, options.logger ?? silentLogger);
   return {
-    host: address.slice(0, colon).replace(/^\[|\]$/g, ''),
+    host,
     port: Number(address.slice(colon + 1)),
     failureTtl: requireInteger('failureTtl', options.failureTtl ?? 60, 1),
     failureQuorum:
@@ -205,8 +209,8 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
         : requireInteger('failureQuorum', options.failureQuorum ?? 1, 0),
     migrationLimit: requireInteger('migrationLimit', options.migrationLimit ?? 1, 0),
     hostMigrationLimit: requireInteger('hostMigrationLimit', options.hostMigrationLimit ?? 0, 0),
-    token: options.token ?? null,
-    ...toStorage(options, address),
+    ...security,
+    ...toStorage(options, address, security.tls),
     replicaAddresses: (options.replicaAddresses ?? []).map((replica, index) =>
       toAddress(`replicaAddresses[${index}]`, replica),
     ),
@@ -234,18 +238,12 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     watchWaitMsMax: requireInteger('watchWaitMsMax', options.watchWaitMsMax ?? 60_000, 1),
     auditEntriesMax: requireInteger('auditEntriesMax', options.auditEntriesMax ?? 10_000, 0),
     auditFile: toAuditFile(options),
-    fetchEpoch:
-      options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, options.controlPassword ?? null)),
-    fetchStatus:
-      options.fetchStatus ?? ((proxy) => fetchStatus(proxy, options.controlPassword ?? null)),
-    fetchUsersInfo:
-      options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, options.controlPassword ?? null)),
-    fetchRoles:
-      options.fetchRoles ?? ((proxy) => fetchRoles(proxy, options.controlPassword ?? null)),
-    requestCancel:
-      options.requestCancel ?? ((task) => requestCancel(task, options.controlPassword ?? null)),
-    fetchMemory:
-      options.fetchMemory ?? ((proxy) => fetchMemory(proxy, options.controlPassword ?? null)),
+    fetchEpoch: options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, security)),
+    fetchStatus: options.fetchStatus ?? ((proxy) => fetchStatus(proxy, security)),
+    fetchRoles: options.fetchRoles ?? ((proxy) => fetchRoles(proxy, security)),
+    requestCancel: options.requestCancel ?? ((task) => requestCancel(task, security)),
+    fetchMemory: options.fetchMemory ?? ((proxy) => fetchMemory(proxy, security)),
+    fetchUsersInfo: options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, security)),
     scaleSyncTimeoutMs: requireInteger(
       'scaleSyncTimeoutMs',
       options.scaleSyncTimeoutMs ?? 25_000,
@@ -280,9 +278,10 @@ type ResolvedStorage = Pick<
 
 const ALL_INTERFACES = /^(0\.0\.0\.0|\[::\]):/;
 
-function toStorage(options: BrokerOptions, address: NodeAddress): ResolvedStorage {
+function toStorage(options: BrokerOptions, address: NodeAddress, tls: TlsContext): ResolvedStorage {
   const choice = options.storage ?? 'memory';
   const storage = createStorage(choice, {
+    tlsContext: tls,
     enableOrderedProxy: options.enableOrderedProxy ?? false,
     stateBytesMax: requireInteger('dumpBytesMax', options.dumpBytesMax ?? 256 * MIB, 1),
     startTimeoutMs: requireInteger(
@@ -320,7 +319,9 @@ function toStorage(options: BrokerOptions, address: NodeAddress): ResolvedStorag
 function toAuditFile(options: BrokerOptions): AuditFile | null {
   const bytesMax = requireInteger('auditFileBytesMax', options.auditFileBytesMax ?? 16 * MIB, 1);
   const filesMax = requireInteger('auditFilesMax', options.auditFilesMax ?? 5, 1);
-  const { auditFile: path = null, logger = silentLogger } = options;
+  const { storage, logger = silentLogger } = options;
+  const isFile = typeof storage === 'object' && 'kind' in storage && storage.kind === 'file';
+  const { auditFile: path = isFile ? `${storage.path}.audit` : null } = options;
   if (path === null) return null;
   return new AuditFile({ path, bytesMax, filesMax, bufferBytesMax: AUDIT_BUFFER_BYTES, logger });
 }

@@ -1,6 +1,7 @@
 import { createSecureContext } from 'node:tls';
 import { loadInClusterConnection, type KubernetesConnection } from '@undermoon/kubernetes-client';
 import type { Clock, Logger } from '@undermoon/runtime';
+import type { TlsContext } from '@undermoon/runtime/node';
 import { BrokerError } from './errors.ts';
 import { etcdStorage } from './persistence/etcd/etcd-storage.ts';
 import { fileStorage } from './persistence/file/file-storage.ts';
@@ -23,6 +24,8 @@ export interface HttpStorageChoice {
   readonly kind: 'http';
   /** Address of the store, as `host:port`. */
   readonly address: string;
+  /** Connects with TLS, using the CA and the client certificate of the broker's `tls` option. Defaults to `false`. */
+  readonly isTls?: boolean;
   /** Name of the state in the store. Also the user name for basic authentication. */
   readonly name: string;
   readonly password: string;
@@ -86,6 +89,7 @@ export type StorageChoice =
 
 /** Broker settings that apply to all storage backends. */
 export interface StorageContext {
+  readonly tlsContext: TlsContext;
   readonly enableOrderedProxy: boolean;
   readonly stateBytesMax: number;
   readonly startTimeoutMs: number;
@@ -111,6 +115,7 @@ export function createStorage(choice: StorageChoice, context: StorageContext): M
         ...context,
         store: new HttpStore({
           address: choice.address,
+          tls: choice.isTls === true ? context.tlsContext : null,
           name: choice.name,
           password: choice.password,
           timeoutMs: requireInteger('storage.timeoutMs', choice.timeoutMs ?? 5000, 1),

@@ -39,7 +39,7 @@ export interface RunningBroker {
   ) => Promise<TestResponse>;
 }
 
-/** Starts a broker and a client. Both are closed after the test. */
+/** Starts a broker, and a client with its token and certificates. Both are closed after the test. */
 export async function startBroker(options: BrokerOptions = {}): Promise<RunningBroker> {
   const clock = new TestClock();
   const broker: Broker = createBroker({
@@ -55,7 +55,11 @@ export async function startBroker(options: BrokerOptions = {}): Promise<RunningB
     ...options,
   });
   await broker.listen();
-  const client = createBrokerClient({ brokers: [broker.address] });
+  const client = createBrokerClient({
+    brokers: [broker.address],
+    token: options.token,
+    tls: options.tls,
+  });
   const ask: RunningBroker['ask'] = async (method, path, body, headers = {}) => {
     const text = typeof body === 'string' ? body : JSON.stringify(body);
     const response = await fetch(`http://${broker.address}${path}`, {
@@ -92,4 +96,9 @@ export async function addProxies(client: BrokerClient, count: number): Promise<v
       host: `host-${n}`,
     });
   }
+}
+
+/** Returns the header that presents a token. */
+export function bearer(token: string): Record<string, string> {
+  return { authorization: `Bearer ${token}` };
 }

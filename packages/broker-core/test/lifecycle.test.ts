@@ -287,7 +287,7 @@ describe('stopping', () => {
     const listening = Promise.allSettled([broker.listen()]);
     await broker.close();
     expect(await listening).toMatchObject([{ reason: { code: 'NOT_RUNNING' } }]);
-    expect(await readdir(directory)).toEqual([]);
+    expect(await readdir(directory)).toEqual(['metadata.audit']);
   });
 
   test('leaves no timer, socket or server', async () => {
@@ -328,7 +328,7 @@ describe('stopping', () => {
     await broker.close();
     await expect.poll(sockets).toEqual(before);
     expect(timers).toBe(0);
-    expect(await readdir(directory)).toEqual(['metadata']);
+    expect(await readdir(directory)).toEqual(['metadata', 'metadata.audit']);
   });
 });
 

@@ -94,6 +94,13 @@ const CALLS: readonly Call[] = [
   ['health', 200],
   ['ready', 200],
   ['brokers', 200],
+  ['certificate', 200],
+  ['createToken', 200, { tokenName: 'a' }, { role: 'read', clusters: ['demo'] }],
+  ['createToken', 409, { tokenName: 'a' }, { role: 'read' }],
+  ['tokens', 200],
+  ['topology', 200],
+  ['revokeToken', 200, { tokenName: 'a' }],
+  ['revokeToken', 404, { tokenName: 'a' }],
   ['metrics', 200],
   ['version', 200],
   ['openApi', 200],
@@ -213,7 +220,9 @@ async function call(
   { ask }: RunningBroker,
   [route, , params, body, query]: Call,
 ): Promise<TestResponse> {
-  return ask(BROKER_ROUTES[route].method, routePath(route, params, query), body);
+  return ask(BROKER_ROUTES[route].method, routePath(route, params, query), body, {
+    authorization: 'Bearer secret',
+  });
 }
 
 describe('the OpenAPI document', () => {
@@ -234,6 +243,7 @@ describe('the OpenAPI document', () => {
     // In the first failover, the partner does not respond.
     let failuresLeft = 1;
     const running: RunningBroker = await startBroker({
+      token: 'secret',
       fetchEpoch: () => Promise.resolve(null),
       fetchStatus: (proxy) => {
         const statuses = failuresLeft > 0 ? [] : buildStatuses(running.broker.state());

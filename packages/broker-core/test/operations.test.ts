@@ -143,7 +143,12 @@ describe('the audit log', () => {
     await ask('POST', '/api/v3/proxies/failover/10.0.0.1:6001', undefined, CALLER);
     // A request rejected before it reaches the store is not a mutation.
     await ask('POST', '/api/v3/clusters/meta/other', { node_number: 'x' }, CALLER);
-    const who = { requestId: 'r-1', userAgent: 'test/1', remoteAddress: '127.0.0.1' };
+    const who = {
+      actor: 'anonymous',
+      requestId: 'r-1',
+      userAgent: 'test/1',
+      remoteAddress: '127.0.0.1',
+    };
     const nothing = { cluster: null, proxy: null, reporter: null, detail: null };
     const time = 1_700_000_000_000;
     expect((await audit(running)).slice(0, 4)).toEqual([

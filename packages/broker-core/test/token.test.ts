@@ -1,64 +1,223 @@
-// Tests bearer token authentication and the other access checks.
-import { request } from 'node:http';
-import { REPORTER_HEADER } from '@undermoon/broker-api';
-import { createBrokerClient } from '@undermoon/broker-api/client';
-import { expect, test } from 'vitest';
-import { addProxies, startBroker } from './http-fixture.ts';
+// Tests the life cycle of tokens, and the other access checks. access-matrix.test.ts covers the rights of each role.
+import { once } from 'node:events';
+import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { request, type IncomingMessage } from 'node:http';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { text } from 'node:stream/consumers';
+import { metaStoreToJson, REPORTER_HEADER } from '@undermoon/broker-api';
+import { silentLogger } from '@undermoon/runtime';
+import { expect, onTestFinished, test } from 'vitest';
+import { createBroker } from '../src/index.ts';
+import { addProxies, bearer, startBroker, TestClock } from './http-fixture.ts';
+import { DEMO } from './store-fixture.ts';
 
 const TOKEN = 'a long secret';
+const READ = { role: 'read', clusters: null } as const;
+const EPOCH = '/api/v3/epoch';
+const POLL = { timeout: 20_000 };
 
-test('changes require the token and reads do not', async () => {
-  const { broker, client: stranger, ask } = await startBroker({ token: TOKEN });
-  const known = createBrokerClient({ brokers: [broker.address], token: TOKEN });
-  const refused = { code: 'UNAUTHORIZED' };
-  await expect(addProxies(stranger, 1)).rejects.toMatchObject(refused);
-  await addProxies(known, 1);
-  expect(await stranger.proxyAddresses()).toHaveLength(1);
-  for (const given of ['Bearer wrong', `bearer${TOKEN}`, TOKEN, 'Bearer ']) {
-    const answer = await ask('DELETE', '/api/v3/proxies/meta/127.0.0.1:1', undefined, {
-      authorization: given,
-    });
-    expect(answer.status).toBe(401);
+async function createFolder(): Promise<string> {
+  const folder = await mkdtemp(path.join(tmpdir(), 'undermoon-token-'));
+  onTestFinished(() => rm(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+test('rejections name the fix', async () => {
+  const { client, ask } = await startBroker({ token: TOKEN });
+  const missing = await ask('GET', EPOCH);
+  expect(missing.headers.get('www-authenticate')).toMatch(/^Bearer/);
+  expect(missing.text).toContain('Authorization: Bearer');
+  for (const authorization of ['Bearer wrong', `bearer${TOKEN}`, TOKEN, 'Bearer ']) {
+    expect((await ask('GET', EPOCH, undefined, { authorization })).status).toBe(401);
   }
-  expect(await stranger.proxyAddresses()).toHaveLength(1);
-  await known.close();
+  const reader = await client.createToken('reader', READ);
+  const denied = await ask('GET', '/api/v3/metadata', undefined, bearer(reader));
+  expect(denied.text).toContain('--role admin');
+  await expect(client.createToken('reader', READ)).rejects.toMatchObject({ code: 'TOKEN_EXISTS' });
+  const misspelled = { role: 'admin', cluster: ['demo'] };
+  expect((await ask('POST', '/api/v3/tokens/a', misspelled, bearer(TOKEN))).status).toBe(400);
 });
 
-test('pushes to a standby broker use the same token', async () => {
+test('a broker without a token creates none', async () => {
+  const { client } = await startBroker();
+  await expect(client.createToken('reader', READ)).rejects.toThrow('set token_file');
+});
+
+test('tokens and their audit entries survive a restart, in private files without secrets', async () => {
+  const folder = path.join(await createFolder(), 'state');
+  const lines: unknown[] = [];
+  const options = {
+    token: TOKEN,
+    storage: { kind: 'file', path: path.join(folder, 'metadata') },
+    logger: { ...silentLogger, info: (fields: unknown) => void lines.push(fields) },
+  } as const;
+  const first = await startBroker(options);
+  const secret = await first.client.createToken('alice', { role: 'admin', clusters: null });
+  await first.ask('POST', '/api/v3/tokens/bob', { role: 'read', clusters: [DEMO] }, bearer(secret));
+  expect(
+    (await first.ask('DELETE', `/api/v3/tokens/${secret}`, undefined, bearer(secret))).status,
+  ).toBe(400);
+  const checkFiles = async (): Promise<void> => {
+    expect((await stat(folder)).mode & 0o777).toBe(0o700);
+    for (const name of (await readdir(folder)).filter((each) => !each.includes('.lock'))) {
+      const file = path.join(folder, name);
+      expect([name, (await stat(file)).mode & 0o777]).toEqual([name, 0o600]);
+      expect(await readFile(file, 'utf8')).not.toContain(secret);
+    }
+  };
+  await checkFiles();
+  await first.broker.close();
+  await checkFiles();
+  expect(JSON.stringify(lines)).not.toContain(secret);
+
+  const second = await startBroker(options);
+  expect((await second.ask('GET', '/api/v3/audit', undefined, bearer(secret))).json).toMatchObject({
+    entries: [
+      {
+        actor: 'token:alice',
+        command: 'create-token',
+        detail: 'token=bob role=read clusters=demo',
+      },
+      { actor: 'bootstrap', command: 'create-token', detail: 'token=alice role=admin' },
+    ],
+  });
+});
+
+test('every line of the token file is accepted, until it is removed', async () => {
+  const file = path.join(await createFolder(), 'token');
+  await writeFile(file, 'old\nnew\n');
+  const { ask } = await startBroker({ token: { file } });
+  const getStatus = async (token: string): Promise<number> =>
+    (await ask('GET', EPOCH, undefined, bearer(token))).status;
+  expect([await getStatus('old'), await getStatus('new')]).toEqual([200, 200]);
+  await writeFile(file, 'new\n');
+  await expect.poll(() => getStatus('old'), POLL).toBe(401);
+  expect(await getStatus('new')).toBe(200);
+});
+
+test('revoking a token ends its watches', async () => {
+  const { broker, client, ask } = await startBroker({ token: TOKEN });
+  const headers = bearer(await client.createToken('watcher', READ));
+  const watch = '/api/v3/watch?since=0&wait_ms=60000';
+  const stream = await fetch(`http://${broker.address}${watch}`, {
+    headers: { ...headers, accept: 'text/event-stream' },
+  });
+  const poll = ask('GET', watch, undefined, headers);
+  await expect
+    .poll(async () => (await ask('GET', '/metrics', undefined, headers)).text, POLL)
+    .toContain('undermoon_broker_watchers 2');
+  await client.revokeToken('watcher');
+  expect((await poll).status).toBe(401);
+  expect(await stream.text()).not.toContain('event:');
+});
+
+test('a token that is revoked while its request is being received changes nothing', async () => {
+  const { broker, client } = await startBroker({ token: TOKEN });
+  const secret = await client.createToken('slow', { role: 'admin', clusters: null });
+  const slow = request(`http://${broker.address}/api/v3/tokens/spare`, {
+    method: 'POST',
+    agent: false,
+    headers: { ...bearer(secret), expect: '100-continue' },
+  });
+  const responded = once(slow, 'response');
+  await once(slow, 'continue');
+  await client.revokeToken('slow');
+  slow.end('{"role":"admin"}');
+  const [response] = (await responded) as [IncomingMessage];
+  expect(response.resume().statusCode).toBe(401);
+  expect(await client.tokens()).toEqual([]);
+});
+
+test('a restore brings back tokens only on request', async () => {
+  const { client, ask } = await startBroker({ token: TOKEN });
+  await client.createToken('leaked', READ);
+  const backup = await client.metadata();
+  await client.revokeToken('leaked');
+  await client.createToken('later', READ);
+  await client.restoreMetadata(backup);
+  expect(await client.tokens()).toMatchObject([{ name: 'later' }]);
+  await client.restoreMetadata(backup, { withTokens: true });
+  expect(await client.tokens()).toMatchObject([{ name: 'leaked' }]);
+  const topology = await ask('GET', '/api/v3/topology', undefined, bearer(TOKEN));
+  await expect(client.restoreMetadata(topology.json)).rejects.toMatchObject({ field: 'version' });
+});
+
+test('a standby broker follows the tokens of its primary', async () => {
   const standby = await startBroker({ token: TOKEN });
-  const { broker } = await startBroker({
+  await standby.client.createToken('stale', READ);
+  const { broker, client } = await startBroker({
     token: TOKEN,
     replicaAddresses: [standby.broker.address],
     syncMetaInterval: 1,
   });
-  const known = createBrokerClient({ brokers: [broker.address], token: TOKEN });
-  await addProxies(known, 1);
-  await expect.poll(() => standby.client.proxyAddresses(), { timeout: 20_000 }).toHaveLength(1);
-  await known.close();
+  await client.createToken('reader', READ);
+  await expect.poll(() => standby.client.metadata(), POLL).toEqual(metaStoreToJson(broker.state()));
 });
 
 test.each([
-  ['without the token do not count', {}, 1],
-  ['with the token count', { authorization: `Bearer ${TOKEN}` }, 0],
-])('reporters %s towards the quorum', async (_, login, failureCount) => {
-  const { broker, ask } = await startBroker({ token: TOKEN });
-  const known = createBrokerClient({ brokers: [broker.address], token: TOKEN });
-  await addProxies(known, 1);
+  [{ role: 'operate', clusters: null }, 1],
+  [{ role: 'admin', clusters: [DEMO] }, 1],
+  [null, 1],
+  [{ role: 'admin', clusters: null }, 0],
+] as const)('only admins raise the quorum: %j', async (grant, failureCount) => {
+  // Reporters would otherwise expire on a slow machine.
+  const clock = Object.assign(new TestClock(), { monotonicMs: () => 0 });
+  const { client, ask } = await startBroker({
+    token: TOKEN,
+    clock,
+    allowUnauthenticatedControl: true,
+  });
+  await addProxies(client, 1);
+  const login = grant === null ? {} : bearer(await client.createToken('reporter', grant));
   for (const reporter of ['a', 'b']) {
-    await ask('GET', '/healthz', undefined, { ...login, [REPORTER_HEADER]: reporter });
+    const headers = { ...login, [REPORTER_HEADER]: reporter };
+    expect((await ask('GET', '/api/v3/failures', undefined, headers)).status).toBe(200);
   }
-  const [proxy] = await known.proxyAddresses();
-  await known.reportFailure(proxy!, 'coordinator');
-  expect(await known.failures()).toHaveLength(failureCount);
-  await known.close();
+  const [proxy] = await client.proxyAddresses();
+  await client.reportFailure(proxy!, 'coordinator');
+  expect(await client.failures()).toHaveLength(failureCount);
+});
+
+test('repeated invalid tokens are delayed, and valid ones from the same address are not', async () => {
+  const delayed: (() => void)[] = [];
+  const clock = Object.assign(new TestClock(), {
+    monotonicMs: () => 0,
+    after: (_delayMs: number, callback: () => void) => {
+      delayed.push(callback);
+      return () => undefined;
+    },
+  });
+  const { client, ask } = await startBroker({ token: TOKEN, clock });
+  for (let n = 0; n < 10; n++) await ask('GET', EPOCH, undefined, bearer('guess'));
+  const guess = ask('GET', EPOCH, undefined, bearer('guess'));
+  await expect.poll(() => delayed, POLL).toHaveLength(1);
+  expect(await client.epoch()).toBe(0);
+  delayed[0]!();
+  expect((await guess).status).toBe(401);
+});
+
+test('a request without a token is rejected before its body is read', async () => {
+  const { broker } = await startBroker({ token: TOKEN });
+  const socket = connect(Number(broker.address.split(':')[1]), '127.0.0.1');
+  socket.write('PUT /api/v3/metadata HTTP/1.1\r\nHost: a\r\nContent-Length: 200000000\r\n\r\n');
+  expect(await text(socket)).toMatch(/^HTTP\/1.1 401/);
+});
+
+test('protected mode refuses to listen beyond loopback without a token', () => {
+  const address = '0.0.0.0:0';
+  expect(() => createBroker({ address })).toThrow(/token_file.*allow_unauthenticated_control/);
+  expect(() => createBroker({ address, token: TOKEN })).not.toThrow();
+  expect(() => createBroker({ address, allowUnauthenticatedControl: true })).not.toThrow();
 });
 
 test.each([
-  ['DELETE', { origin: 'http://page.invalid' }, 401],
-  ['DELETE', { origin: 'null' }, 401],
-  ['DELETE', { 'sec-fetch-site': 'same-site' }, 401],
-  ['DELETE', { host: 'page.invalid', origin: 'http://page.invalid' }, 401],
-  ['GET', { host: 'localhost.page.invalid' }, 401],
+  ['DELETE', { origin: 'http://page.invalid' }, 403],
+  ['DELETE', { origin: 'null' }, 403],
+  ['DELETE', { 'sec-fetch-site': 'same-site' }, 403],
+  ['DELETE', { host: 'page.invalid', origin: 'http://page.invalid' }, 403],
+  ['GET', { host: 'localhost.page.invalid' }, 403],
   ['GET', { host: 'localhost:7799' }, 200],
   ['DELETE', { host: 'localhost:7799', origin: 'http://localhost:7799' }, 404],
   ['DELETE', { 'sec-fetch-site': 'same-origin' }, 404],

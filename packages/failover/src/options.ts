@@ -1,8 +1,15 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { parseNodeAddress } from '@undermoon/cluster-meta';
-import type { Clock, Logger, Random } from '@undermoon/runtime';
+import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
+import type { Clock, Logger, Random, TlsOptions } from '@undermoon/runtime';
 import { silentLogger } from '@undermoon/runtime';
-import { systemClock, systemRandom } from '@undermoon/runtime/node';
+import type { SecretSource } from '@undermoon/runtime/node';
+import {
+  isLoopbackHost,
+  Secret,
+  systemClock,
+  systemRandom,
+  TlsContext,
+} from '@undermoon/runtime/node';
 import type { CoordinatorNotice } from './core/notice.ts';
 import type { CoordinatorSettings } from './core/settings.ts';
 import { DEFAULT_SETTINGS } from './core/settings.ts';
@@ -12,7 +19,10 @@ import { FailoverError } from './errors.ts';
 export interface CoordinatorOptions {
   /** Listen address of the admin port, `host:port`. Port 0 picks a free port. Default `127.0.0.1:6699`. */
   readonly address?: string;
-  /** Brokers, `host:port`, the preferred one first. May be empty until `CONFIG SET brokers`. Default `127.0.0.1:7799`. */
+  /**
+   * Brokers, the preferred one first. `host:port` follows the mode of `tls` unless it starts with `https://` or
+   * `http://`. May be empty until `CONFIG SET brokers`. Default `127.0.0.1:7799`.
+   */
   readonly brokers?: readonly string[];
   /** Name in failure reports; every coordinator needs its own. Default: the address. */
   readonly reporterId?: string;
@@ -20,10 +30,14 @@ export interface CoordinatorOptions {
   readonly proxyTimeoutMs?: number;
   /** Timeout for one broker request. Default 3000. */
   readonly brokerTimeoutMs?: number;
-  /** The `token` of the brokers. Default: none. */
-  readonly brokerToken?: string | null;
-  /** The `controlPassword` of the proxies. Default: none. */
-  readonly controlPassword?: string | null;
+  /** A broker token with the role `admin`. Without `controlPassword`, it also protects the admin port. Default: none. */
+  readonly brokerToken?: SecretSource | null;
+  /** The `controlPassword` of the proxies, and the password of the admin port. Default: none. */
+  readonly controlPassword?: SecretSource | null;
+  /** Allows an `address` beyond loopback although the admin port has no password. Default false. */
+  readonly allowUnauthenticatedControl?: boolean;
+  /** TLS for the admin port, and for connections to brokers and proxies. Default: disabled. */
+  readonly tls?: TlsOptions;
   /** Send SETCLUSTER compressed, and ask the broker for compressed documents. Default false. */
   readonly enableCompression?: boolean;
   /** Detect and report, but never ask for a failover. Default false. */
@@ -88,8 +102,9 @@ export interface ResolvedOptions {
   readonly reporterId: string | null;
   readonly proxyTimeoutMs: number;
   readonly brokerTimeoutMs: number;
-  readonly brokerToken: string | null;
-  readonly controlPassword: string | null;
+  readonly brokerToken: Secret | null;
+  readonly controlPassword: Secret | null;
+  readonly tls: TlsContext;
   readonly enableCompression: boolean;
   readonly settings: CoordinatorSettings;
   readonly sessionsMax: number;
@@ -108,7 +123,7 @@ export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
   const address = parseNodeAddress(options.address ?? '127.0.0.1:6699');
   if (address === null) throw invalid('address', options.address, 'host:port');
   const brokers = options.brokers ?? ['127.0.0.1:7799'];
-  const wrong = brokers.find((broker) => parseNodeAddress(broker) === null);
+  const wrong = brokers.find((broker) => !isBrokerAddress(broker));
   if (wrong !== undefined) throw invalid('brokers', wrong, 'host:port');
   const reporterId = options.reporterId ?? null;
   if (reporterId !== null && !REPORTER_ID.test(reporterId)) {
@@ -120,8 +135,7 @@ export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
     reporterId,
     proxyTimeoutMs: requirePositiveInteger('proxyTimeoutMs', options.proxyTimeoutMs ?? 2000),
     brokerTimeoutMs: requirePositiveInteger('brokerTimeoutMs', options.brokerTimeoutMs ?? 3000),
-    brokerToken: options.brokerToken ?? null,
-    controlPassword: options.controlPassword ?? null,
+    ...resolveSecurity(options, getAddressHost(address)),
     enableCompression: options.enableCompression ?? false,
     settings: resolveSettings(options),
     sessionsMax: requirePositiveInteger('sessionsMax', options.sessionsMax ?? 1000),
@@ -132,6 +146,41 @@ export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
     random: options.random ?? systemRandom,
     onEvent: options.onEvent ?? (() => undefined),
   };
+}
+
+/** Checks for `host:port`, optionally preceded by `http://` or `https://`. */
+export function isBrokerAddress(text: string): boolean {
+  return parseNodeAddress(text.replace(/^https?:\/\//, '')) !== null;
+}
+
+function resolveSecurity(
+  options: CoordinatorOptions,
+  host: string,
+): Pick<ResolvedOptions, 'brokerToken' | 'controlPassword' | 'tls'> {
+  const { brokerToken = null, controlPassword = null, logger } = options;
+  if (brokerToken === '') throw invalid('brokerToken', '', 'a non-empty string');
+  if (controlPassword === '') throw invalid('controlPassword', '', 'a non-empty string');
+  const isOpen = brokerToken === null && controlPassword === null && !isLoopbackHost(host);
+  if (isOpen && options.allowUnauthenticatedControl !== true) {
+    throw new FailoverError(
+      'INVALID_OPTION',
+      `refusing to listen on ${host} without a password, because anyone who can connect could point the coordinator at another broker. ` +
+        'Set control_password_file or UNDERMOON_CONTROL_PASSWORD, or listen on 127.0.0.1. ' +
+        'For undermoon 0.6 on a trusted network, set allow_unauthenticated_control',
+    );
+  }
+  try {
+    const tls = new TlsContext(options.tls, logger);
+    tls.checkCanAccept();
+    return {
+      brokerToken: brokerToken === null ? null : new Secret(brokerToken, logger),
+      controlPassword: controlPassword === null ? null : new Secret(controlPassword, logger),
+      tls,
+    };
+  } catch (error) {
+    if (!(error instanceof Error)) throw error;
+    throw new FailoverError('INVALID_OPTION', error.message, error);
+  }
 }
 
 /** Options that are settings under the same name. */

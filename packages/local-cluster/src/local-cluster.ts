@@ -1,4 +1,5 @@
 import {
+  createClusterAccess,
   findClusterProblems,
   Inspector,
   type ClusterCredentials,
@@ -85,7 +86,7 @@ export function createLocalCluster(resources: ClusterResources): LocalCluster {
     proxies: readCredentials(settings.proxy, 'password'),
     servers: readCredentials(settings.redis, 'requirepass'),
   };
-  const inspector = new Inspector(brokerClient, credentials);
+  const inspector = new Inspector(brokerClient, createClusterAccess({ credentials }));
   const programs = [broker, ...coordinators, ...proxies];
 
   const getMembers = async (): Promise<readonly LocalProxy[]> => {

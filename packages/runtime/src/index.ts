@@ -9,3 +9,4 @@ export { unreachable } from './unreachable.ts';
 export type { Variants } from './variants.ts';
 export { LoginThrottle } from './login-throttle.ts';
 export type { TlsMode, TlsOptions } from './tls-options.ts';
+export { explainTlsError } from './tls-errors.ts';

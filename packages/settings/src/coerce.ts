@@ -138,12 +138,14 @@ function isAddress(text: string, portMin: number): boolean {
   return text.length <= 300 && port >= portMin && port <= 65_535;
 }
 
-function coerceList(_definition: ListSetting, raw: unknown): readonly string[] | undefined {
+function coerceList({ isSchemeAllowed }: ListSetting, raw: unknown): readonly string[] | undefined {
   const parts: unknown = typeof raw === 'string' ? splitCommas(raw) : raw;
   if (!Array.isArray(parts)) return undefined;
   const addresses: string[] = [];
   for (const part of parts as readonly unknown[]) {
-    if (typeof part !== 'string' || !isAddress(part.trim(), 1)) return undefined;
+    if (typeof part !== 'string') return undefined;
+    const bare = isSchemeAllowed === true ? part.trim().replace(/^https?:\/\//, '') : part.trim();
+    if (!isAddress(bare, 1)) return undefined;
     addresses.push(part.trim());
   }
   return addresses;

@@ -5,6 +5,8 @@ interface SettingCommon {
   readonly doc: string;
   /** Masks the value in all output, including error messages. */
   readonly secret?: boolean;
+  /** `false` rejects the flag, because other users of a machine can read command lines. Default: `true`. */
+  readonly hasFlag?: boolean;
   /** The setting is accepted for compatibility but ignored. A non-default value causes a warning. */
   readonly withoutEffect?: boolean;
   /** Describes the behavior when no value is set. Only for settings whose default is `null`. */
@@ -46,6 +48,8 @@ export interface AddressSetting extends SettingCommon {
 export interface ListSetting extends SettingCommon {
   readonly type: 'list';
   readonly default: readonly string[];
+  /** Allows `http://` or `https://` before each address. */
+  readonly isSchemeAllowed?: boolean;
 }
 
 /** A setting with a fixed set of values, matched case-insensitively. */

@@ -38,8 +38,12 @@ function formatRow(key: string, definition: SettingDefinition): string[] {
   const isLiteral = definition.default !== null && definition.secret !== true;
   const defaultValue = formatDefault(definition);
   const effect = definition.withoutEffect === true ? ' Accepted but ignored.' : '';
-  const secret =
-    definition.secret === true ? ` Prefer \`${toVariableName(key)}\` to the flag.` : '';
+  const variable = `\`${toVariableName(key)}\``;
+  const advice =
+    definition.hasFlag === false
+      ? ` Has no flag; set ${variable}.`
+      : ` Prefer ${variable} to the flag.`;
+  const secret = definition.secret === true ? advice : '';
   return [
     `\`${key}\``,
     describeType(definition).documented,

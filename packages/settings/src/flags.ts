@@ -1,5 +1,6 @@
 import { parseBoolean } from './coerce.ts';
 import type { SettingDefinition } from './definition.ts';
+import { toVariableName } from './environment.ts';
 import { SettingsError } from './errors.ts';
 import { findNearest } from './nearest.ts';
 
@@ -127,6 +128,10 @@ class CommandLineReader {
   }
 
   #readValue(key: string, inline: string | undefined, next: string | undefined): number {
+    if (this.#settings.get(key)?.hasFlag === false) {
+      const text = `${toFlagName(key)} is not accepted, because other users can read command lines; set ${toVariableName(key)} or ${toFlagName(key)}-file`;
+      throw new SettingsError({ code: 'UNKNOWN_FLAG', text });
+    }
     if (inline !== undefined) {
       this.#put(key, inline);
       return 0;

@@ -1,6 +1,7 @@
 import { describeType } from './coerce.ts';
 import { getAllSettings } from './common-settings.ts';
 import type { Program, SettingDefinition } from './definition.ts';
+import { toVariableName } from './environment.ts';
 import { toFlagName, SWITCHES } from './flags.ts';
 
 /** The syntax and description of one flag in the help text. */
@@ -25,6 +26,7 @@ export function flagsByGroup(program: Program): ReadonlyMap<string, readonly Fla
 }
 
 function formatFlag(key: string, definition: SettingDefinition): string {
+  if (definition.hasFlag === false) return `$${toVariableName(key)}`;
   const { value } = describeType(definition);
   return value === null ? toFlagName(key) : `${toFlagName(key)} <${value}>`;
 }

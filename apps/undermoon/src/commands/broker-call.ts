@@ -1,4 +1,4 @@
-import { toClusterName, type AdminOptions, type ClusterCredentials } from '@undermoon/admin';
+import { toClusterName, type AdminOptions } from '@undermoon/admin';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
@@ -24,23 +24,12 @@ export async function runWithBroker(
   run: (call: Call) => Promise<number | void>,
 ): Promise<number> {
   const target = resolveBrokerTarget(invocation);
-  const credentials = readCredentials(invocation.env);
   const exitCode = await explainBrokerErrors(target, () =>
     withBroker(target, (broker) =>
-      run({ broker, brokerUrl: target.url, admin: { broker, credentials }, invocation }),
+      run({ broker, brokerUrl: target.url, admin: { broker, ...target.access }, invocation }),
     ),
   );
   return exitCode ?? 0;
-}
-
-/** Reads the variables that the proxies use, so that one environment works for both. */
-function readCredentials(env: Invocation['env']): ClusterCredentials {
-  const { UNDERMOON_PASSWORD: password, UNDERMOON_BACKEND_PASSWORD: backendPassword } = env;
-  const username = env['UNDERMOON_BACKEND_USERNAME'] ?? null;
-  return {
-    proxies: password === undefined ? null : { username: null, password },
-    servers: backendPassword === undefined ? null : { username, password: backendPassword },
-  };
 }
 
 /** Returns the cluster name in the first argument. */

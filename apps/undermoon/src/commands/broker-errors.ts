@@ -31,10 +31,14 @@ const EXPLANATIONS: Readonly<Partial<Record<BrokerClientError['code'], string>>>
   RETRY: 'the metadata was modified concurrently. Try again',
   PERSISTENCE_IO_ERROR:
     'cannot write the metadata file, so nothing was changed. Check the free disk space on the broker',
-  UNAUTHORIZED: 'authentication required. Set UNDERMOON_BROKER_TOKEN',
+  TOKEN_NOT_FOUND: 'token not found. Run "undermoon token list" to see all tokens',
+  TLS_REQUIRED:
+    'it accepts only TLS. Use an https:// URL, and pass its CA with --tls-ca-file or UNDERMOON_TLS_CA_FILE',
   SHUTTING_DOWN: 'the broker is shutting down',
   OVERLOADED: 'the broker is overloaded. Try again later',
 };
+
+const NO_TOKEN = 'a token is required. Set UNDERMOON_BROKER_TOKEN, or pass --broker-token-file';
 
 /** Runs a command and converts broker errors, including connection failures, to `CommandError`s. */
 export async function explainBrokerErrors<T>(
@@ -67,6 +71,19 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
           cause: error,
         },
       );
+    case 'BROKER_TLS_FAILED': {
+      const reason = toFlagNames(error.explanation ?? error.message);
+      const message = `cannot connect to the broker at ${url} (from ${chosenBy}): ${reason}`;
+      return new CommandError('FAILED', message, { cause: error });
+    }
+    case 'UNAUTHORIZED':
+    case 'FORBIDDEN':
+    case 'TOKEN_EXISTS': {
+      const isMissing = error.code === 'UNAUTHORIZED' && target.token === null;
+      const reason = isMissing ? NO_TOKEN : (error.explanation ?? error.message);
+      const message = `the broker rejected the request: ${error.code}: ${reason}`;
+      return new CommandError('FAILED', message, { cause: error });
+    }
     case 'BAD_RESPONSE':
       return new CommandError('FAILED', `the server at ${url} is not a broker: ${error.message}`, {
         cause: error,
@@ -82,4 +99,9 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
       );
     }
   }
+}
+
+/** Converts the names of TLS settings, such as `tls_ca_file`, to flags. */
+function toFlagNames(text: string): string {
+  return text.replaceAll(/\btls_\w+/g, (name) => `--${name.replaceAll('_', '-')}`);
 }

@@ -1,11 +1,16 @@
 import path from 'node:path';
 
-import { connectToBrokers, parseBrokerUrls } from '@undermoon/admin';
+import {
+  connectToBrokers,
+  createClusterAccess,
+  parseBrokerUrls,
+  type AccessOptions,
+} from '@undermoon/admin';
 import { readRunFile } from '@undermoon/local-cluster';
-import type { BrokerClient } from '@undermoon/broker-api/client';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
 
 import type { Flag, Invocation } from '../command-line.ts';
+import { LOGIN_FLAGS, readAccessOptions, readToken } from './cluster-login.ts';
 
 const BROKER_FLAG: Flag = {
   name: 'broker',
@@ -17,19 +22,22 @@ const BROKER_FLAG: Flag = {
 export const BROKER_FLAGS: readonly Flag[] = [
   BROKER_FLAG,
   { name: 'json', doc: 'Print JSON, one object per line' },
+  ...LOGIN_FLAGS,
 ];
 
 /** The brokers to connect to, and the source of their URLs. */
 export interface BrokerTarget {
-  readonly addresses: readonly NodeAddress[];
+  /** The URL of each broker. */
+  readonly addresses: readonly string[];
   /** The URLs of all of them, separated by commas. */
   readonly url: string;
   readonly chosenBy: string;
-  /** The bearer token for requests that modify metadata. */
   readonly token: string | null;
+  /** The logins and certificates for the brokers, proxies and Redis servers. */
+  readonly access: AccessOptions;
 }
 
-const DEFAULT_URL = 'http://127.0.0.1:7799';
+const DEFAULT_ADDRESS = '127.0.0.1:7799';
 const RUN_FOLDER = './.undermoon';
 
 /**
@@ -37,18 +45,21 @@ const RUN_FOLDER = './.undermoon';
  * @throws CommandError USAGE if the URL is malformed
  */
 export function resolveBrokerTarget(invocation: Invocation): BrokerTarget {
-  // The token has no flag, because other users can read a process's command line.
-  return { ...chooseTarget(invocation), token: invocation.env['UNDERMOON_BROKER_TOKEN'] ?? null };
+  const access = readAccessOptions(invocation);
+  const { tls } = createClusterAccess(access);
+  const [urls, chosenBy] = chooseUrls(invocation);
+  const addresses = parseBrokerUrls(urls, chosenBy).map((url) => toBrokerUrl(url, tls));
+  return { addresses, url: addresses.join(','), chosenBy, token: readToken(invocation), access };
 }
 
-function chooseTarget(invocation: Invocation): Omit<BrokerTarget, 'token'> {
+function chooseUrls(invocation: Invocation): readonly [urls: string, chosenBy: string] {
   const flag = invocation.text('broker');
-  if (flag !== null) return parseTarget(flag, '--broker');
+  if (flag !== null) return [flag, '--broker'];
   const variable = invocation.env['UNDERMOON_BROKER'] ?? '';
-  if (variable !== '') return parseTarget(variable, 'UNDERMOON_BROKER');
+  if (variable !== '') return [variable, 'UNDERMOON_BROKER'];
   const record = readRunFile(path.resolve(RUN_FOLDER));
-  if (typeof record !== 'string') return parseTarget(record.broker, `${RUN_FOLDER}/run.json`);
-  return parseTarget(DEFAULT_URL, 'the default');
+  if (typeof record !== 'string') return [record.broker, `${RUN_FOLDER}/run.json`];
+  return [DEFAULT_ADDRESS, 'the default'];
 }
 
 /** Runs a callback with a broker client, and closes the client afterwards. */
@@ -56,15 +67,11 @@ export async function withBroker<T>(
   target: BrokerTarget,
   callback: (broker: BrokerClient) => Promise<T>,
 ): Promise<T> {
-  const broker = await connectToBrokers(target.addresses, target.token);
+  const { addresses, token, access } = target;
+  const broker = await connectToBrokers(addresses, { token, tls: access.tls });
   try {
     return await callback(broker);
   } finally {
     await broker.close();
   }
-}
-
-function parseTarget(text: string, chosenBy: string): Omit<BrokerTarget, 'token'> {
-  const addresses = parseBrokerUrls(text, chosenBy);
-  return { addresses, url: addresses.map((address) => `http://${address}`).join(','), chosenBy };
 }

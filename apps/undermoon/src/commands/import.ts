@@ -12,6 +12,7 @@ import { formatTable } from '../output/status-table.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
+import { readSecret } from './cluster-login.ts';
 import { readBytesPerSecond } from './scale.ts';
 
 const HEAD = ['FROM', 'TO', 'STATE', 'DONE', 'KEYS', 'MB', 'LAG'] as const;
@@ -25,7 +26,8 @@ export const IMPORT_COMMAND: Command = {
   details:
     'The target cluster must be empty and receive no other writes. The source stays online and reports additional replicas.\n' +
     'To import a Redis Cluster, pass any of its nodes.\n' +
-    'To import an undermoon cluster, pass http://[token:password@]broker:port/cluster. Do not scale it during the import.\n' +
+    'To import an undermoon cluster, pass http[s]://broker:port/cluster. Do not scale it during the import.\n' +
+    'Set UNDERMOON_SOURCE_PASSWORD if the source has a password, and UNDERMOON_SOURCE_TOKEN if its broker has a token.\n' +
     'With rediss://, the source certificate must be trusted. For a private CA, set NODE_EXTRA_CA_CERTS.\n' +
     'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data.\n' +
     'The source then rejects writes, and you can switch clients to the cluster.',
@@ -43,7 +45,7 @@ export const IMPORT_COMMAND: Command = {
   ],
   examples: [
     'undermoon import demo redis://10.0.0.9:6379',
-    'undermoon import demo redis://:secret@10.0.0.9:6379 --cut-over',
+    'undermoon import demo redis://10.0.0.9:6379 --cut-over',
     'undermoon import demo http://10.0.0.8:7799/old --cut-over',
   ],
   run: (invocation) => runWithBroker(invocation, runImport),
@@ -64,10 +66,14 @@ async function runImport({ admin, invocation }: Call): Promise<void> {
     else if (isJson) printJson({ event: 'progress', transfers: event.transfers });
     else screen?.draw(formatTable(HEAD, event.transfers.map(formatRow)).split('\n'));
   };
-  const source = invocation.args[1] ?? '';
+  const source = {
+    source: invocation.args[1] ?? '',
+    sourcePassword: readSecret(invocation, 'source-password') ?? undefined,
+    sourceToken: readSecret(invocation, 'source-token') ?? undefined,
+  };
   const bytesPerSecond = readBytesPerSecond(invocation, 'speed');
   const report = await withStopSignals((signals) =>
-    importData({ ...admin, ...signals, cluster, source, cutOver, bytesPerSecond, onProgress }),
+    importData({ ...admin, ...signals, ...source, cluster, cutOver, bytesPerSecond, onProgress }),
   );
   print(cutOver ? 'cut-over' : 'stopped', report);
 }

@@ -44,7 +44,7 @@ export async function printStatusWithoutBroker(
       'To see what the proxies know without a broker, run "undermoon status --proxy <host:port>"',
     );
   }
-  const proxies = await surveyProxies({ seeds, credentials: admin.credentials });
+  const proxies = await surveyProxies({ seeds, credentials: admin.credentials, tls: admin.tls });
   if (proxies.every(({ epoch }) => epoch === null)) {
     fail(`Cannot query the proxies either: ${proxies.map(describeSeedFailure).join('; ')}`);
   }
@@ -69,7 +69,7 @@ export async function printStatusWithoutBroker(
 
 function describeSeedFailure({ address, health }: SurveyedProxy): string {
   return health === 'auth required'
-    ? `${address} requires a password. Set UNDERMOON_PASSWORD`
+    ? `${address} requires a password. Set UNDERMOON_CONTROL_PASSWORD`
     : `${address} is ${health}`;
 }
 

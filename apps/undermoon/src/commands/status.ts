@@ -73,6 +73,7 @@ function toStatusJson(url: string, status: Status): unknown {
       running: status.brokers,
     },
     warnings: status.warnings,
+    certificates: status.certificates,
     coordinators: { problem: status.coordinatorProblem, massFailures },
     epoch,
     clusters: status.clusters,
@@ -86,6 +87,7 @@ function formatStatus(url: string, status: Status, invocation: Invocation): stri
   const lines = [
     `broker   ${url} (API version ${brokerVersion})`,
     ...formatBrokers(status),
+    ...formatCertificates(status),
     `epoch    ${snapshot.epoch}`,
   ];
   if (brokerProblem !== null) lines.push(`         ${brokerProblem}`);
@@ -117,6 +119,13 @@ function formatBrokers({ brokers }: Status): string[] {
     isLeader ? `${address} (leader)` : address,
   );
   return [`         ${brokers.length} running: ${names.join(', ')}`];
+}
+
+function formatCertificates({ certificates }: Status): string[] {
+  const [first] = certificates;
+  if (first === undefined) return [];
+  const date = new Date(first.expiresAt * 1000).toISOString().slice(0, 10);
+  return [`tls      the first certificate expires on ${date} (${first.kind} ${first.address})`];
 }
 
 function formatCluster({ name, problems, migrations }: ClusterStatus): string[] {

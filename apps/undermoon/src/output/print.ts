@@ -1,5 +1,3 @@
-import type { RedundancyWarning } from '@undermoon/admin';
-
 /** Printed instead of an empty cluster list. */
 export const NO_CLUSTERS = 'no clusters yet: undermoon cluster create NAME --nodes 4';
 
@@ -8,7 +6,7 @@ export const NO_PROXIES =
   'no proxies yet: undermoon proxy add HOST:PORT --redis HOST:PORT,HOST:PORT';
 
 /** Formats a warning for `status` and `check`. */
-export function formatWarning({ message }: RedundancyWarning): string {
+export function formatWarning({ message }: { readonly message: string }): string {
   return `warning  ${message}`;
 }
 

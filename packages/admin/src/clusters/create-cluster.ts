@@ -28,26 +28,21 @@ export interface CreatedCluster {
 
 /** Creates a cluster from free proxies. Coordinators configure the proxies shortly afterwards. */
 export function createCluster(options: CreateClusterOptions): Promise<CreatedCluster> {
-  return runOperation(
-    options,
-    ['cluster', 'nodes', 'durability'],
-    async ({ broker, credentials }) => {
-      const { nodes, durability } = options;
-      const name = toClusterName(options.cluster);
-      checkPositiveInteger('nodes', nodes);
-      if (durability !== undefined && !DURABILITIES.includes(durability)) {
-        throw invalidArgument('durability', DURABILITIES.join(', '), durability);
-      }
-      await broker.createCluster(name, nodes);
-      if (durability !== undefined)
-        await broker.changeClusterConfig(name, [['durability', durability]]);
-      const meta = await broker.cluster(name);
-      if (meta === null)
-        throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
-      return {
-        proxies: [...new Set(meta.nodes.map(({ proxyAddress }) => proxyAddress))],
-        existingKeys: await countKeys(meta.nodes, credentials.servers),
-      };
-    },
-  );
+  return runOperation(options, ['cluster', 'nodes', 'durability'], async ({ broker, access }) => {
+    const { nodes, durability } = options;
+    const name = toClusterName(options.cluster);
+    checkPositiveInteger('nodes', nodes);
+    if (durability !== undefined && !DURABILITIES.includes(durability)) {
+      throw invalidArgument('durability', DURABILITIES.join(', '), durability);
+    }
+    await broker.createCluster(name, nodes);
+    if (durability !== undefined)
+      await broker.changeClusterConfig(name, [['durability', durability]]);
+    const meta = await broker.cluster(name);
+    if (meta === null) throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
+    return {
+      proxies: [...new Set(meta.nodes.map(({ proxyAddress }) => proxyAddress))],
+      existingKeys: await countKeys(meta.nodes, access.servers),
+    };
+  });
 }

@@ -43,7 +43,7 @@ export async function freeNodes(context: ScalingContext, targetNodes?: number): 
 
 /** Returns the number of keys left on masters without slots, or `null` if it is unknown. */
 async function waitUntilEmpty(context: ScalingContext): Promise<number | null> {
-  const { broker, cluster, credentials, signal, emit } = context;
+  const { broker, cluster, access, signal, emit } = context;
   const onDown = (): void => emit({ type: 'broker-unreachable' });
   let fewest = { keys: Infinity, at: performance.now() };
   let reportedAt = -Infinity;
@@ -54,7 +54,7 @@ async function waitUntilEmpty(context: ScalingContext): Promise<number | null> {
     // The broker will reject the removal.
     if (hasMigrations(nodes)) return null;
     const withoutSlots = nodes.filter(({ slots }) => slots.length === 0);
-    const keys = await countKeys(withoutSlots, credentials.servers);
+    const keys = await countKeys(withoutSlots, access.servers);
     const now = performance.now();
     if (keys !== null && keys < fewest.keys) fewest = { keys, at: now };
     if (keys === 0 || now - fewest.at > STALL_MS_MAX) return keys;

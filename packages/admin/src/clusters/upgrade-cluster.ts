@@ -63,7 +63,7 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
     const cluster = toClusterName(options.cluster);
     checkPositiveInteger('timeoutMs', timeoutMs);
     if (typeof restart !== 'function') throw invalidArgument('restart', 'a function', restart);
-    const inspector = new Inspector(context.broker, context.credentials);
+    const inspector = new Inspector(context.broker, context.access);
     const upgrade = { ...context, cluster, inspector, timeoutMs };
     try {
       await waitUntilAvailable(upgrade, null);
@@ -149,14 +149,11 @@ async function poll(
 }
 
 /** Returns the `run_id` of the proxy and of its Redis servers, omitting those that do not reply. */
-async function fetchRunIds(
-  { broker, credentials }: Upgrade,
-  proxy: NodeAddress,
-): Promise<string[]> {
+async function fetchRunIds({ broker, access }: Upgrade, proxy: NodeAddress): Promise<string[]> {
   const nodes = (await broker.proxy(proxy))?.nodes ?? [];
   const servers = [
-    { address: proxy, login: credentials.proxies },
-    ...nodes.map(({ address }) => ({ address, login: credentials.servers })),
+    { address: proxy, login: access.proxies },
+    ...nodes.map(({ address }) => ({ address, login: access.servers })),
   ];
   const infos = await Promise.all(
     servers.map(({ address, login }) =>

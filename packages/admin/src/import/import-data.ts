@@ -35,9 +35,14 @@ export type ImportEvent =
 export interface ImportOptions extends ClusterOptions {
   /**
    * `redis://[user:password@]host:port` or `rediss://…` for a server or any node of a Redis Cluster;
-   * `http://[token:password@]broker:port/cluster` for an undermoon cluster.
+   * `http[s]://[:password@]broker:port/cluster` for an undermoon cluster. With `https`, the options `tls` and
+   * `backendTls` apply to that cluster too.
    */
   readonly source: string;
+  /** The password of the source's Redis servers, if `source` contains none. */
+  readonly sourcePassword?: string | undefined;
+  /** A token of the source's broker. The role `read` is enough. */
+  readonly sourceToken?: string | undefined;
   /**
    * Once in sync, makes the source reject writes, waits for the last ones, and resolves. A cut-over
    * that fails or is aborted is rolled back. Without this option, writes are replicated until
@@ -64,6 +69,8 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
   const own = [
     'cluster',
     'source',
+    'sourcePassword',
+    'sourceToken',
     'cutOver',
     'bytesPerSecond',
     'forceSignal',
@@ -71,11 +78,15 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
   ] as const;
   return runOperation(options, own, async (context) => {
     const { signal } = context;
-    const source = parseImportSource(options.source);
+    const source = parseImportSource(options.source, {
+      password: options.sourcePassword,
+      token: options.sourceToken,
+      access: context.access,
+    });
     checkNonNegative('bytesPerSecond', options.bytesPerSecond);
     const target = await resolveTarget(context, toClusterName(options.cluster));
     const countEvicted = (): Promise<number | null> =>
-      countEvictedKeys(target.nodes, target.credentials);
+      countEvictedKeys(target.nodes, target.access);
     const evictedBefore = await countEvicted();
     const session = await startSession(source, target, signal);
     const createReport = async (): Promise<ImportReport> => {
@@ -115,7 +126,7 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
 
 /** @throws AdminError IMPORT unless the cluster exists, is empty and has no migrations */
 async function resolveTarget(context: Context, name: ClusterName): Promise<ImportTarget> {
-  const credentials = context.credentials.servers;
+  const access = context.access.servers;
   const masters = async (): Promise<readonly NodeMeta[]> => {
     const cluster = await context.broker.cluster(name);
     if (cluster === null) throw new AdminError('IMPORT', `cluster ${name} not found`);
@@ -124,8 +135,8 @@ async function resolveTarget(context: Context, name: ClusterName): Promise<Impor
   const nodes = await masters();
   if (hasMigrations(nodes))
     throw new AdminError('IMPORT', `cannot import into cluster ${name} during a slot migration`);
-  const keys = await countKeys(nodes, credentials);
-  if (keys === 0) return { name, nodes, credentials, masters };
+  const keys = await countKeys(nodes, access);
+  if (keys === 0) return { name, nodes, access, masters };
   const reason =
     keys === null
       ? 'cannot verify this because a Redis server is unreachable'

@@ -10,7 +10,7 @@ import { intersectRanges } from '@undermoon/slots';
 
 import { AdminError, type AdminErrorCode } from '../errors.ts';
 import { estimateCopiedFraction } from '../migrations/migration-progress.ts';
-import type { Credentials } from '../node-probe.ts';
+import type { NodeAccess } from '../node-probe.ts';
 import { unlessAborted } from '../abort.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
 import { retryWhileStalled, type SourceServer } from './source-server.ts';
@@ -21,7 +21,7 @@ export interface ImportTarget {
   readonly name: ClusterName;
   /** Its masters when the import started. */
   readonly nodes: readonly NodeMeta[];
-  readonly credentials: Credentials | null;
+  readonly access: NodeAccess;
   /**
    * Fetches its current masters.
    * @throws BrokerClientError if the broker cannot be queried
@@ -96,7 +96,7 @@ export class ImportSession {
         const copy = startSlotTransfer({
           source: server,
           shared,
-          destination: { address: node.address, credentials: target.credentials },
+          destination: { address: node.address, ...target.access },
           slots,
           taskId,
           clock: systemClock,

@@ -6,11 +6,12 @@ import {
   parseNodeAddress,
   type ClusterMeta,
   type ClusterName,
-  type NodeAddress,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import { normalizeRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 
+import type { ClusterAccess } from '../cluster-access.ts';
+import { redactUrl } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 import type { Credentials } from '../node-probe.ts';
@@ -33,36 +34,40 @@ export interface ImportSource {
   servers(): Promise<readonly SourceServer[]>;
 }
 
+/** The secrets and certificates of a source that are not part of its URL. */
+interface SourceLogin {
+  readonly password?: string | undefined;
+  readonly token?: string | undefined;
+  readonly access?: ClusterAccess;
+}
+
 const PORT = 6379;
 const ALL_SLOTS: SlotRanges = [[0, SLOT_COUNT - 1]];
 const FORMS =
-  'redis://[user:password@]host:port, rediss:// for TLS, or http://[token:password@]broker:port/cluster';
+  'redis://[user:password@]host:port, rediss:// for TLS, or http[s]://[:password@]broker:port/cluster';
 
 /**
  * Parses a source URL.
  * @throws AdminError INVALID_ARGUMENT if it matches none of `FORMS`
  */
-export function parseImportSource(text: string): ImportSource {
+export function parseImportSource(text: string, login: SourceLogin = {}): ImportSource {
   const url = URL.canParse(text) ? new URL(text) : null;
-  const source =
-    url?.protocol === 'http:'
-      ? createClusterSource(url)
-      : url === null
-        ? null
-        : createServerSource(url);
+  const isBroker = url?.protocol === 'http:' || url?.protocol === 'https:';
+  const create = isBroker ? createClusterSource : createServerSource;
+  const source = url === null ? null : create(url, login);
   if (source !== null) return source;
   throw new AdminError(
     'INVALID_ARGUMENT',
-    `source: expected ${FORMS}, got ${JSON.stringify(text)}`,
+    `source: expected ${FORMS}, got ${JSON.stringify(redactUrl(text))}`,
   );
 }
 
-function createServerSource(url: URL): ImportSource | null {
+function createServerSource(url: URL, login: SourceLogin): ImportSource | null {
   const address = parseNodeAddress(`${url.hostname}:${url.port || PORT}`);
   const isRedis = url.protocol === 'redis:' || url.protocol === 'rediss:';
   if (!isRedis || !/^\/?0?$/.test(url.pathname) || address === null) return null;
   const tls = url.protocol === 'rediss:' ? { servername: getServerName(url) } : null;
-  const server = { address, credentials: readCredentials(url), tls, slots: ALL_SLOTS };
+  const server = { address, credentials: readCredentials(url, login), tls, slots: ALL_SLOTS };
   const servers = async (): Promise<readonly SourceServer[]> => {
     const found = (await findClusterMasters(server)) ?? [server];
     await Promise.all(found.map((one) => checkSourceServer(one, findSourceProblem)));
@@ -71,19 +76,21 @@ function createServerSource(url: URL): ImportSource | null {
   return { name: address, servers };
 }
 
-/**
- * Creates the source for an undermoon cluster (including 0.6). The URL's user name is the broker token, and its
- * password is the Redis password.
- */
-function createClusterSource(url: URL): ImportSource | null {
-  const broker = parseNodeAddress(`${url.hostname}:${url.port || 80}`);
+/** Creates the source for an undermoon cluster (including 0.6). The URL's password is that of its Redis servers. */
+function createClusterSource(url: URL, login: SourceLogin): ImportSource | null {
+  const isTls = url.protocol === 'https:';
+  const broker = parseNodeAddress(`${url.hostname}:${url.port || (isTls ? 443 : 80)}`);
   const cluster = parseClusterName(url.pathname.slice(1));
   if (broker === null || cluster === null) return null;
-  const [token, password] = [url.username, url.password].map(decodeURIComponent);
-  const credentials = password ? { username: null, password } : null;
+  if (url.username !== '') {
+    const message = 'source: a URL must not contain a token. Set UNDERMOON_SOURCE_TOKEN';
+    throw new AdminError('INVALID_ARGUMENT', message);
+  }
+  const credentials = readCredentials(url, login);
+  const tls = isTls ? (login.access?.servers.tls ?? null) : null;
   const servers = async (): Promise<readonly SourceServer[]> => {
-    const found = getMasters(cluster, await fetchCluster(cluster, broker, token || null));
-    const masters = found.map((master) => ({ ...master, credentials, tls: null }));
+    const meta = await fetchCluster(cluster, `${url.protocol}//${broker}`, login);
+    const masters = getMasters(cluster, meta).map((master) => ({ ...master, credentials, tls }));
     await Promise.all(masters.map((master) => checkSourceServer(master, findRoleProblem)));
     return masters;
   };
@@ -92,10 +99,10 @@ function createClusterSource(url: URL): ImportSource | null {
 
 async function fetchCluster(
   name: ClusterName,
-  address: NodeAddress,
-  token: string | null,
+  address: string,
+  { token, access }: SourceLogin,
 ): Promise<ClusterMeta | null> {
-  const broker = createBrokerClient({ brokers: [address], token });
+  const broker = createBrokerClient({ brokers: [address], token, tls: access?.tls });
   try {
     return await broker.cluster(name);
   } catch (error) {
@@ -133,7 +140,8 @@ function getServerName({ hostname }: URL): string {
   return isIP(hostname.replace(/^\[|\]$/g, '')) === 0 ? hostname : '';
 }
 
-function readCredentials(url: URL): Credentials | null {
-  const [username, password] = [url.username, url.password].map(decodeURIComponent);
+function readCredentials(url: URL, login: SourceLogin): Credentials | null {
+  const username = decodeURIComponent(url.username);
+  const password = decodeURIComponent(url.password) || login.password;
   return password ? { username: username || null, password } : null;
 }

@@ -38,7 +38,7 @@ class SourceStalledError extends AdminError {
 }
 
 export const createProbe = ({ address, credentials, tls }: SourceServer): NodeProbe =>
-  new NodeProbe(address, credentials, tls);
+  new NodeProbe(address, { credentials, tls });
 
 /**
  * Sends a command to a source.

@@ -56,7 +56,7 @@ export async function followMigrations(context: ScalingContext): Promise<void> {
     retryWhileBrokerIsDown(request, () => emit({ type: 'broker-unreachable' }), signal);
   const probes = new Map<NodeAddress, NodeProbe>();
   const fetchProgress = (proxy: NodeAddress): Promise<readonly MigrationProgress[]> => {
-    const probe = probes.get(proxy) ?? new NodeProbe(proxy, context.credentials.proxies);
+    const probe = probes.get(proxy) ?? new NodeProbe(proxy, context.access.proxies);
     probes.set(proxy, probe);
     return fetchMigrationProgress(probe);
   };

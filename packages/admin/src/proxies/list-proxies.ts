@@ -23,7 +23,7 @@ export interface ProxyInfo {
 /** Lists the registered proxies, ordered by address. */
 export function listProxies(options: AdminOptions): Promise<ProxyInfo[]> {
   return runAbortable(options, [], async ({ broker }) => {
-    const [store, reported] = await Promise.all([broker.store(), broker.failures()]);
+    const [store, reported] = await Promise.all([broker.topology(), broker.failures()]);
     return [...store.proxies.values()]
       .toSorted((a, b) => a.proxyAddress.localeCompare(b.proxyAddress, 'en', { numeric: true }))
       .map((proxy) => {

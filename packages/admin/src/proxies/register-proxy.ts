@@ -43,7 +43,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       options.replicaAddress === undefined
         ? undefined
         : toAddress(options.replicaAddress, 'replicaAddress');
-    const { proxies, failedProxies } = await broker.store();
+    const { proxies, failedProxies } = await broker.topology();
     const existing = proxies.get(address);
     if (existing !== undefined) checkUnchanged(existing, options);
     const nodes = pair ?? existing?.nodeAddresses;
@@ -63,7 +63,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
         replicaAddress: replica ?? existing?.replicaAddress ?? undefined,
       })
       .catch(ignoreAlreadyExists);
-    const proxy = (await broker.store()).proxies.get(address);
+    const proxy = (await broker.topology()).proxies.get(address);
     if (proxy === undefined)
       throw new AdminError('REFUSED', `proxy ${address} was removed concurrently`);
     return {
@@ -83,7 +83,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
 export function removeProxy(options: ProxyOptions): Promise<StoredProxy | null> {
   return runOperation(options, ['address'], async ({ broker }) => {
     const address = toAddress(options.address);
-    const proxy = (await broker.store()).proxies.get(address) ?? null;
+    const proxy = (await broker.topology()).proxies.get(address) ?? null;
     if (proxy !== null && proxy.cluster !== null) {
       throw new AdminError(
         'REFUSED',

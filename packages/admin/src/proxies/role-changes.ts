@@ -114,7 +114,7 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
         });
       if (replacement !== null) return { isOutOfService: true, replacement: replacement.address };
       if (await isMarked()) return { isOutOfService: true, replacement: null };
-      const { proxies, enableOrderedProxy } = await broker.store();
+      const { proxies, enableOrderedProxy } = await broker.topology();
       // Free proxies, and those of an ordered cluster, are never replaced.
       const isReplaceable = !enableOrderedProxy && Boolean(proxies.get(address)?.cluster);
       if (!isReplaceable || performance.now() >= deadline) {

@@ -23,12 +23,12 @@ export interface HostCheck extends ResourceCheck {
  * @throws AdminError REFUSED if that cannot be determined
  */
 export function checkHosts(options: AdminOptions): Promise<HostCheck> {
-  return runAbortable(options, [], async ({ broker, credentials }) => {
-    const snapshot = await takeSnapshot(broker, credentials);
+  return runAbortable(options, [], async ({ broker, access }) => {
+    const snapshot = await takeSnapshot(broker, access);
     checkConclusive(snapshot);
     const [resources, store, brokers] = await Promise.all([
       broker.checkResources(),
-      broker.store(),
+      broker.topology(),
       fetchRunningBrokers(broker),
     ]);
     const hosts = new Map([...store.proxies].map(([address, { host }]) => [address, host]));

@@ -2,6 +2,12 @@ import type { RunningBroker } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import { runAbortable, type AdminOptions } from '../context.ts';
+import {
+  findCertificateWarnings,
+  listCertificates,
+  type CertificateStatus,
+  type CertificateWarning,
+} from './certificates.ts';
 import { takeSnapshot } from './inspector.ts';
 import {
   fetchRunningBrokers,
@@ -34,8 +40,10 @@ export interface Status {
   readonly brokerVersion: string;
   /** The running brokers, or `null` if their storage does not track them. */
   readonly brokers: readonly RunningBroker[] | null;
-  /** Single points of failure, and ACL users that are not enforced. They affect neither `isHealthy` nor `needsAttention`. */
-  readonly warnings: readonly RedundancyWarning[];
+  /** Single points of failure, unenforced ACL users and expiring certificates. They affect neither `isHealthy` nor `needsAttention`. */
+  readonly warnings: readonly (RedundancyWarning | CertificateWarning)[];
+  /** The TLS certificates of the proxies and of the brokers in `broker`, in the order in which they expire. */
+  readonly certificates: readonly CertificateStatus[];
   /** Why the broker cannot make changes, or `null`. */
   readonly brokerProblem: string | null;
   /** Set if no coordinator appears to be running. */
@@ -54,13 +62,15 @@ export interface Status {
  * reported in the result; only a failed broker request throws. Without a broker, use `surveyProxies`.
  */
 export function getStatus(options: AdminOptions): Promise<Status> {
-  return runAbortable(options, [], async ({ broker, credentials }) => {
-    const [brokerVersion, brokers, store, snapshot] = await Promise.all([
+  return runAbortable(options, [], async ({ broker, access }) => {
+    const [brokerVersion, brokers, store, snapshot, expiries] = await Promise.all([
       broker.version(),
       fetchRunningBrokers(broker),
-      broker.store(),
-      takeSnapshot(broker, credentials),
+      broker.topology(),
+      takeSnapshot(broker, access),
+      broker.certificateExpiries(),
     ]);
+    const certificates = listCertificates(expiries, snapshot);
     const clusters = snapshot.clusters.map((name) => {
       const problems = findClusterProblems(snapshot, name);
       const migrations = getRunningMigrations(snapshot, name);
@@ -81,7 +91,9 @@ export function getStatus(options: AdminOptions): Promise<Status> {
         ...findRedundancyWarnings(store, brokers),
         ...findLeaseWarnings(snapshot),
         ...(await fetchUserWarnings(broker, store)),
+        ...findCertificateWarnings(certificates, Date.now() / 1000),
       ],
+      certificates,
       brokerProblem,
       coordinatorProblem,
       massFailureProblems,

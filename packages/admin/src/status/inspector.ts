@@ -7,10 +7,10 @@ import {
   type ProxyMeta,
 } from '@undermoon/cluster-meta';
 
-import type { ClusterCredentials } from '../context.ts';
+import { createClusterAccess, type ClusterAccess } from '../cluster-access.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 import { fetchMigrationProgress } from '../migrations/migration-progress.ts';
-import { NodeProbe, type Credentials } from '../node-probe.ts';
+import { NodeProbe, type NodeAccess } from '../node-probe.ts';
 import { numberShards } from './shards.ts';
 import { getOwnedSlots, countTaggedSlots, getNodeMigrations, formatSlots } from '../slot-ranges.ts';
 import {
@@ -25,12 +25,12 @@ import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
 /** Takes repeated snapshots over persistent connections. Call `close` when done. */
 export class Inspector {
   readonly #broker: BrokerClient;
-  readonly #credentials: ClusterCredentials;
+  readonly #access: ClusterAccess;
   readonly #probes = new Map<NodeAddress, NodeProbe>();
 
-  constructor(broker: BrokerClient, credentials: ClusterCredentials = {}) {
+  constructor(broker: BrokerClient, access: ClusterAccess = createClusterAccess()) {
     this.#broker = broker;
-    this.#credentials = credentials;
+    this.#access = access;
   }
 
   /**
@@ -72,13 +72,19 @@ export class Inspector {
 
   async #inspectProxy(meta: ProxyMeta, marks: Marks, shards: Shards): Promise<ProxyStatus> {
     const { replicaAddress } = meta;
-    const probe = this.#getProbe(meta.address, this.#credentials.proxies);
+    const probe = this.#getProbe(meta.address, this.#access.proxies);
     const isMoving = hasMigrations(meta.nodes);
-    const [epoch, info, own, isReplicaAddressUp, nodes, progress] = await Promise.all([
+    const [epoch, info, own, server, isReplicaAddressUp, nodes, progress] = await Promise.all([
       probe.queryInteger('UMCTL', 'GETEPOCH'),
       probe.queryFields('CLUSTER', 'INFO'),
       probe.queryFields('INFO', 'undermoon'),
-      replicaAddress === null ? null : this.#getProbe(replicaAddress, null).isReachable(),
+      probe.queryFields('INFO', 'server'),
+      replicaAddress === null
+        ? null
+        : this.#getProbe(replicaAddress, {
+            ...this.#access.proxies,
+            credentials: null,
+          }).isReachable(),
       Promise.all(meta.nodes.map((node) => this.#inspectNode(node, shards))),
       isMoving ? fetchMigrationProgress(probe) : [],
     ]);
@@ -93,6 +99,8 @@ export class Inspector {
       coveredSlots: info === null ? null : Number(info.get('cluster_slots_assigned') ?? 0),
       coordinatorSeenMs: seenMs < 0 ? null : seenMs,
       requiresAuth: probe.requiresAuth,
+      tlsProblem: probe.tlsProblem,
+      certificateExpiresAt: Number(server?.get('tls_certificate_expires_at') ?? 0) || null,
       isFailed: marks.failed.has(meta.address),
       isReported: marks.reported.has(meta.address),
       isDrained: marks.drained.has(meta.address),
@@ -102,7 +110,7 @@ export class Inspector {
   }
 
   async #inspectNode(node: NodeMeta, shards: Shards): Promise<NodeStatus> {
-    const probe = this.#getProbe(node.address, this.#credentials.servers);
+    const probe = this.#getProbe(node.address, this.#access.servers);
     const [replication, saving, memory, shard] = await Promise.all([
       probe.queryFields('INFO', 'replication'),
       probe.queryFields('INFO', 'persistence'),
@@ -119,6 +127,7 @@ export class Inspector {
       slotCount: countTaggedSlots(owned),
       migrations: getNodeMigrations(node.slots),
       requiresAuth: probe.requiresAuth,
+      tlsProblem: probe.tlsProblem,
       hasSaveError: hasSaveError(saving),
       isFull: isMemoryFull(memory),
       replication: parseReplication(replication),
@@ -145,25 +154,22 @@ export class Inspector {
 
   /** Returns `null` if the proxy does not respond or does not know the server. */
   async #fetchBackend(server: NodeAddress, proxy: NodeAddress): Promise<BackendInfo | null> {
-    const probe = this.#getProbe(proxy, this.#credentials.proxies);
+    const probe = this.#getProbe(proxy, this.#access.proxies);
     return findBackendInfo(await probe.queryRaw('UMCTL', 'INFOREPL'), server);
   }
 
-  #getProbe(address: NodeAddress, credentials: Credentials | null = null): NodeProbe {
+  #getProbe(address: NodeAddress, access: NodeAccess): NodeProbe {
     const cached = this.#probes.get(address);
     if (cached !== undefined) return cached;
-    const probe = new NodeProbe(address, credentials);
+    const probe = new NodeProbe(address, access);
     this.#probes.set(address, probe);
     return probe;
   }
 }
 
 /** Takes a single snapshot. */
-export async function takeSnapshot(
-  broker: BrokerClient,
-  credentials: ClusterCredentials,
-): Promise<Snapshot> {
-  const inspector = new Inspector(broker, credentials);
+export async function takeSnapshot(broker: BrokerClient, access: ClusterAccess): Promise<Snapshot> {
+  const inspector = new Inspector(broker, access);
   try {
     return await inspector.snapshot();
   } finally {

@@ -57,7 +57,7 @@ describe('findClusterProblems', () => {
     [{ coveredSlots: null }, 'proxy h:1 knows the owners of 0 of 16384 slots', 'not serving'],
     [
       { coveredSlots: null, requiresAuth: true },
-      'proxy h:1 requires a password. Set UNDERMOON_PASSWORD',
+      'proxy h:1 requires a password. Set UNDERMOON_CONTROL_PASSWORD',
       'auth required',
     ],
     [

@@ -27,6 +27,8 @@ export interface NodeStatus {
   readonly migrations: readonly NodeMigration[];
   /** It requires a password that is missing or wrong. */
   readonly requiresAuth: boolean;
+  /** The cause and the fix if no TLS connection to it can be established. */
+  readonly tlsProblem: string | null;
   /** Its last write to disk failed, so it may reject client writes. */
   readonly hasSaveError: boolean;
   /** It has reached `maxmemory` with the `noeviction` policy. */
@@ -59,6 +61,10 @@ export interface ProxyStatus {
   readonly coordinatorSeenMs: number | null;
   /** It requires a password that is missing or wrong. */
   readonly requiresAuth: boolean;
+  /** The cause and the fix if no TLS connection to it can be established. */
+  readonly tlsProblem: string | null;
+  /** When its TLS certificate or one of its CAs expires, in Unix seconds; `null` without TLS. */
+  readonly certificateExpiresAt: number | null;
   /** It was failed over and is not used until it is registered again. */
   readonly isFailed: boolean;
   /** Coordinators report it as unreachable. */
@@ -93,6 +99,7 @@ export type ProxyHealth =
   | 'drained'
   | 'behind'
   | 'auth required'
+  | 'TLS error'
   | 'not serving'
   | 'Redis down'
   | 'replica port down'
@@ -125,7 +132,8 @@ export function isUnresponsive({ replication, requiresAuth }: NodeStatus): boole
 
 function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.isFailed) return 'failed';
-  if (proxy.epoch === null) return 'unreachable';
+  if ([proxy, ...proxy.nodes].some(({ tlsProblem }) => tlsProblem !== null)) return 'TLS error';
+  if (proxy.epoch === null) return proxy.requiresAuth ? 'auth required' : 'unreachable';
   if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'Redis down' : 'ok';
   if (proxy.epoch < proxy.desiredEpoch) return 'behind';
   if (proxy.requiresAuth) return 'auth required';
@@ -236,13 +244,14 @@ function describeBlockedFailover(failover: BlockedFailover): string {
 function findProxyProblems(proxy: ProxyStatus): string[] {
   const label = `proxy ${proxy.address}`;
   if (proxy.isFailed) return [`${label} is marked as failed`];
+  if (proxy.tlsProblem !== null) return [`cannot connect to ${label}: ${proxy.tlsProblem}`];
+  if (proxy.requiresAuth) return [`${label} requires a password. Set UNDERMOON_CONTROL_PASSWORD`];
   if (proxy.epoch === null) return [`${label} is unreachable`];
   if (proxy.epoch < proxy.desiredEpoch) {
     return [`${label} is at epoch ${proxy.epoch}, expected ${proxy.desiredEpoch}`];
   }
   const problems: string[] = [];
-  if (proxy.requiresAuth) problems.push(`${label} requires a password. Set UNDERMOON_PASSWORD`);
-  else if (proxy.coveredSlots !== SLOT_COUNT) {
+  if (proxy.coveredSlots !== SLOT_COUNT) {
     problems.push(`${label} knows the owners of ${proxy.coveredSlots ?? 0} of ${SLOT_COUNT} slots`);
   }
   if (proxy.isReplicaAddressUp === false) {
@@ -287,6 +296,7 @@ function describeSaveError(proxy: ProxyStatus, { address, slotCount }: NodeStatu
 export function findReplicationProblem(node: NodeStatus): string | null {
   const actual = node.replication;
   if (node.requiresAuth) return 'requires a password. Set UNDERMOON_BACKEND_PASSWORD';
+  if (node.tlsProblem !== null) return `cannot be queried: ${node.tlsProblem}`;
   if (actual === null) return 'is unreachable';
   if (actual.role !== node.role) return `is still a ${actual.role}, not a ${node.role}`;
   if (node.role === 'master') return null;

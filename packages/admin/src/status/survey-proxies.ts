@@ -9,11 +9,12 @@ import {
 import { getReplyText, type RespValue } from '@undermoon/resp';
 
 import { ABORTED, unlessAborted } from '../abort.ts';
+import { createClusterAccess } from '../cluster-access.ts';
 import { checkOptionNames, invalidArgument, toAddress, type AdminOptions } from '../context.ts';
-import { withProbe, type Credentials } from '../node-probe.ts';
+import { withProbe, type NodeAccess } from '../node-probe.ts';
 
 /** Options for `surveyProxies`. */
-export interface SurveyOptions extends Pick<AdminOptions, 'credentials' | 'signal'> {
+export interface SurveyOptions extends Pick<AdminOptions, 'credentials' | 'tls' | 'signal'> {
   /** The `host:port` of at least one proxy. The other members of its cluster are discovered. */
   readonly seeds: readonly string[];
 }
@@ -64,12 +65,12 @@ const CONCURRENCY = 128;
  * @throws AdminError INVALID_ARGUMENT or INTERRUPTED
  */
 export async function surveyProxies(options: SurveyOptions): Promise<SurveyedProxy[]> {
-  checkOptionNames(options, ['seeds', 'credentials', 'signal']);
+  checkOptionNames(options, ['seeds', 'credentials', 'tls', 'signal']);
   const seeds = options.seeds.map((seed) => toAddress(seed, 'seeds'));
   if (seeds.length === 0) throw invalidArgument('seeds', 'at least one proxy', seeds);
-  const { signal = new AbortController().signal, credentials } = options;
+  const { signal = new AbortController().signal } = options;
   const visits = await unlessAborted(signal, ABORTED, () =>
-    visitAll(seeds, credentials?.proxies ?? null, signal),
+    visitAll(seeds, createClusterAccess(options).proxies, signal),
   );
   // A seed such as localhost:6001 is found again under its announced address, with the same Redis servers.
   const getIdentity = ({ address, nodes: [first] }: SurveyedProxy): string =>
@@ -83,14 +84,14 @@ export async function surveyProxies(options: SurveyOptions): Promise<SurveyedPro
 /** Visits proxies breadth-first, so that the seeds come first in the result. */
 async function visitAll(
   seeds: readonly NodeAddress[],
-  credentials: Credentials | null,
+  access: NodeAccess,
   signal: AbortSignal,
 ): Promise<Visit[]> {
   const found = new Set(seeds);
   const visits: Visit[] = [];
   while (visits.length < found.size && !signal.aborted) {
     const batch = [...found].slice(visits.length, visits.length + CONCURRENCY);
-    for (const result of await Promise.all(batch.map((address) => visit(address, credentials)))) {
+    for (const result of await Promise.all(batch.map((address) => visit(address, access)))) {
       visits.push(result);
       for (const peer of result.peers) if (found.size < PROXIES_MAX) found.add(peer);
     }
@@ -98,8 +99,8 @@ async function visitAll(
   return visits;
 }
 
-function visit(address: NodeAddress, credentials: Credentials | null): Promise<Visit> {
-  return withProbe(address, credentials, async (probe) => {
+function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
+  return withProbe(address, access, async (probe) => {
     // Unlike CLUSTER NODES, UMCTL INFO names the Redis servers, and is not affected by `client_host`.
     const [info, epoch, clusterInfo] = await Promise.all([
       probe.queryRaw('UMCTL', 'INFO'),

@@ -24,7 +24,7 @@ export async function watchCluster(options: WatchClusterOptions): Promise<void> 
   if (signal.aborted) return;
   await runOperation(options, ['cluster', 'onEvent', 'onSnapshot'], async (context) => {
     const cluster = toClusterName(options.cluster);
-    const inspector = new Inspector(context.broker, context.credentials);
+    const inspector = new Inspector(context.broker, context.access);
     const health = new HealthTracker(cluster);
     let previous: Snapshot | null = null;
     let isBrokerDown = false;

@@ -13,12 +13,13 @@ import type { BrokerConfig } from '../payloads/broker-config.ts';
 import type { RunningBroker } from '../payloads/brokers.ts';
 import type { ClusterInfo, ConfigChanges } from '../payloads/cluster.ts';
 import type { EpochRecovery } from '../payloads/epoch.ts';
-import type { MetaStore } from '../payloads/meta-store.ts';
+import type { MetaStore, RestoreOptions } from '../payloads/meta-store.ts';
 import type { ClusterMigrations } from '../payloads/migration.ts';
 import type { AddProxyRequest } from '../payloads/proxy.ts';
 import type { ClusterMemory } from '../payloads/cluster-memory.ts';
 import type { ResourceCheck } from '../payloads/resource-check.ts';
 import type { ClusterPlan } from '../payloads/scale.ts';
+import type { TokenGrant, TokenInfo } from '../payloads/tokens.ts';
 import type { WatchChanges, WatchCursor } from '../payloads/watch.ts';
 import type { FailoversPayload } from '../payloads/failovers.ts';
 import type { UserList, UserPayload, UserStatus, UserUpdate } from '../payloads/users.ts';
@@ -28,9 +29,9 @@ import type { ClusterChange } from './cluster-change.ts';
  * Client for the broker's HTTP API. Methods reject with `BrokerClientError`, or with `RangeError` if a parameter
  * cannot be used in a URL path.
  */
-export interface BrokerClient extends BrokerCalls, ClusterCalls, UserCalls, ProxyCalls {
+export interface BrokerClient extends BrokerCalls, ClusterCalls, UserCalls, ProxyCalls, TokenCalls {
   readonly brokers: readonly string[];
-  /** Takes effect with the next request. Throws a `RangeError` for an entry that is not `host:port`. */
+  /** Takes effect with the next request. Throws a `RangeError` for a malformed entry. */
   setBrokers(brokers: readonly string[]): void;
   /** Closes all connections and rejects requests in flight. Idempotent. */
   close(): Promise<void>;
@@ -48,16 +49,23 @@ export interface BrokerCalls {
    * does not track them. A 0.6 broker responds with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND.
    */
   runningBrokers(): Promise<readonly RunningBroker[] | null>;
+  /**
+   * Queries every broker in `brokers` for the expiry of its TLS certificate or CA, in Unix seconds. Brokers that use
+   * no TLS or do not respond within a second are omitted.
+   */
+  certificateExpiries(): Promise<ReadonlyMap<string, number>>;
   epoch(): Promise<Epoch>;
   /** Returns the complete metadata dump as unvalidated JSON. */
   metadata(): Promise<unknown>;
-  /** Returns the complete metadata, parsed: all proxies, clusters and failure reports. */
+  /** Returns the complete metadata, parsed. Like `metadata`, it needs an `admin` token. */
   store(): Promise<MetaStore>;
+  /** Like `store`, but any token may call it: the result has no secrets, and only the token's clusters. */
+  topology(): Promise<MetaStore>;
   /**
-   * Replaces the broker's entire state with a dump. No replica counts as in sync afterwards. If the dump has tracked
+   * Replaces the broker's state, except for its tokens, with a dump. No replica counts as in sync afterwards. If the dump has tracked
    * shards, the broker then runs `recoverEpochs`, unless `isStandby` marks the call as a push to a standby broker.
    */
-  restoreMetadata(dump: unknown, options?: { readonly isStandby?: boolean }): Promise<void>;
+  restoreMetadata(dump: unknown, options?: RestoreOptions): Promise<void>;
   setEpoch(epoch: Epoch): Promise<void>;
   /**
    * Recovers a broker with stale metadata: adopts the newer roles from its proxies and raises its epoch above
@@ -73,6 +81,16 @@ export interface BrokerCalls {
    * broker does not support watching.
    */
   watch(since: WatchCursor | null, options?: WatchOptions): Promise<WatchChanges>;
+}
+
+/** Requests that manage tokens. They need an `admin` token that is not limited to clusters. */
+export interface TokenCalls {
+  /** Lists the tokens, sorted by name. The configured bootstrap token is not among them. */
+  tokens(): Promise<readonly TokenInfo[]>;
+  /** Creates a token and returns its secret, which cannot be retrieved later. Rejects with TOKEN_EXISTS. */
+  createToken(name: string, grant: TokenGrant): Promise<string>;
+  /** Rejects with TOKEN_NOT_FOUND. */
+  revokeToken(name: string): Promise<void>;
 }
 
 /** Requests that manage clusters, their nodes and their slots. */

@@ -1,15 +1,16 @@
 import { migrationTaskToJson } from '@undermoon/cluster-meta';
 import { z } from 'zod';
 import { brokerConfigSchema, brokerConfigToJson } from '../payloads/broker-config.ts';
-import { brokersSchema } from '../payloads/brokers.ts';
+import { brokersSchema, certificateSchema } from '../payloads/brokers.ts';
 import { clusterInfoSchema, clusterSchema } from '../payloads/cluster.ts';
 import { clusterMemorySchema } from '../payloads/cluster-memory.ts';
 import { epochPayloadSchema, epochRecoverySchema } from '../payloads/epoch.ts';
 import { addressesSchema, clusterNamesSchema } from '../payloads/listing.ts';
-import { metaStoreSchema } from '../payloads/meta-store.ts';
+import { metaStoreSchema, type MetaStore } from '../payloads/meta-store.ts';
 import { clusterMigrationsSchema } from '../payloads/migration.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { addProxyToJson, proxySchema } from '../payloads/proxy.ts';
+import { createdTokenSchema, tokensSchema } from '../payloads/tokens.ts';
 import { watchChangesSchema } from '../payloads/watch.ts';
 import { syncRequestToJson, userRequestToJson } from '@undermoon/cluster-meta';
 import { failoversSchema } from '../payloads/failovers.ts';
@@ -32,6 +33,7 @@ import type {
   ForceOptions,
   ProxyCalls,
   UserCalls,
+  TokenCalls,
 } from './broker-calls.ts';
 import { BrokerList } from './broker-list.ts';
 import { buildChangeInput } from './cluster-change.ts';
@@ -51,7 +53,9 @@ export function createBrokerClient(options: BrokerClientOptions): BrokerClient {
     },
     setBrokers: (brokers) => list.replace(brokers),
     close: () => exchange.close(),
+    certificateExpiries: () => fetchCertificateExpiries(exchange, list.brokers),
     ...brokerCalls(requests),
+    ...tokenCalls(requests),
     ...clusterCalls(requests),
     ...userCalls(requests),
     ...proxyCalls(requests),
@@ -63,7 +67,27 @@ const WATCH_WAIT_MS = 10_000;
 // undermoon 0.6.2 waits up to 31 seconds for an unresponsive proxy.
 const SCALE_WAIT_MS = 35_000;
 
-function brokerCalls(api: Requests): BrokerCalls {
+const CERTIFICATE_TIMEOUT_MS = 1000;
+
+async function fetchCertificateExpiries(
+  exchange: BrokerExchange,
+  brokers: readonly string[],
+): Promise<ReadonlyMap<string, number>> {
+  const signal = AbortSignal.timeout(CERTIFICATE_TIMEOUT_MS);
+  const results = await Promise.allSettled(
+    brokers.map((broker) => exchange.send(broker, { ...BROKER_ROUTES.certificate, signal })),
+  );
+  const expiries = new Map<string, number>();
+  for (const result of results) {
+    if (result.status === 'rejected') continue;
+    const parsed = parsePayloadText(certificateSchema, result.value.text);
+    const expiresAt = parsed.ok ? parsed.value.expiresAt : null;
+    if (expiresAt !== null) expiries.set(result.value.broker, expiresAt);
+  }
+  return expiries;
+}
+
+function brokerCalls(api: Requests): Omit<BrokerCalls, 'certificateExpiries'> {
   return {
     version: async () => (await api.send('version')).text.trim(),
     health: async () => {
@@ -91,10 +115,14 @@ function brokerCalls(api: Requests): BrokerCalls {
     epoch: () => api.read('epoch', epochPayloadSchema),
     metadata: () => api.read('metadata', z.unknown()),
     store: () => api.read('metadata', metaStoreSchema),
+    topology: () => fetchTopology(api),
     restoreMetadata: (dump, options) =>
       api.execute('restoreMetadata', {
         body: dump,
-        query: options?.isStandby === true ? { standby: 'true' } : {},
+        query: {
+          ...(options?.isStandby === true ? { standby: 'true' } : {}),
+          ...(options?.withTokens === true ? { tokens: 'true' } : {}),
+        },
       }),
     setEpoch: (epoch) => api.execute('setEpoch', { params: { epoch } }),
     recoverEpochs: (options) =>
@@ -110,6 +138,26 @@ function brokerCalls(api: Requests): BrokerCalls {
       };
       return api.read('watch', watchChangesSchema, { query, waitMs, signal });
     },
+  };
+}
+
+async function fetchTopology(api: Requests): Promise<MetaStore> {
+  try {
+    return await api.read('topology', metaStoreSchema);
+  } catch (error) {
+    // A 0.6.2 broker lacks the route, and has no secrets in its dump.
+    const code = error instanceof BrokerClientError ? error.code : null;
+    if (code !== 'ROUTE_NOT_FOUND' && code !== 'METHOD_NOT_ALLOWED') throw error;
+    return api.read('metadata', metaStoreSchema);
+  }
+}
+
+function tokenCalls(api: Requests): TokenCalls {
+  return {
+    tokens: async () => (await api.read('tokens', tokensSchema)).tokens,
+    createToken: async (tokenName, body) =>
+      (await api.read('createToken', createdTokenSchema, { params: { tokenName }, body })).token,
+    revokeToken: (tokenName) => api.execute('revokeToken', { params: { tokenName } }),
   };
 }
 

@@ -65,6 +65,7 @@ export function isBrokerUnavailable({ code }: BrokerClientError): boolean {
   return (
     code === 'BROKER_UNREACHABLE' ||
     code === 'BROKER_TIMEOUT' ||
+    code === 'BROKER_TLS_FAILED' ||
     code === 'EXTERNAL' ||
     code === 'EXTERNAL_TIMEOUT'
   );
@@ -80,6 +81,7 @@ const NEVER_CONNECTED: ReadonlySet<string> = new Set([
 ]);
 
 function mayHaveArrived(error: BrokerClientError): boolean {
+  if (error.code === 'BROKER_TLS_FAILED') return false;
   const cause = error.cause;
   if (typeof cause !== 'object' || cause === null || !('code' in cause)) return true;
   return !(typeof cause.code === 'string' && NEVER_CONNECTED.has(cause.code));

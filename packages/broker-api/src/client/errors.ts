@@ -4,12 +4,14 @@ import type { BrokerErrorCode } from '../codes.ts';
  * An error code from the broker, or one of these client-side codes:
  * - `BROKER_UNREACHABLE`: no broker accepted a connection, or the connection broke.
  * - `BROKER_TIMEOUT`: no complete response arrived in time.
+ * - `BROKER_TLS_FAILED`: the TLS handshake failed. `explanation` has the cause and the fix.
  * - `BAD_RESPONSE`: the response does not match the API contract.
  */
 export type BrokerClientErrorCode =
   | BrokerErrorCode
   | 'BROKER_UNREACHABLE'
   | 'BROKER_TIMEOUT'
+  | 'BROKER_TLS_FAILED'
   | 'BAD_RESPONSE';
 
 /** Optional details of a `BrokerClientError`. */

@@ -1,11 +1,13 @@
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
+import { explainTlsError } from '@undermoon/runtime';
 import { Agent, errors, request } from 'undici';
 import { isBrokerErrorCode, type BrokerErrorCode } from '../codes.ts';
 import { errorBodySchema } from '../payloads/error-body.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { formatMassFailure } from '../payloads/failovers.ts';
 import { MASS_FAILURE_HEADER, REPORTER_HEADER, type BrokerMethod } from '../routes.ts';
+import { createConnector, toBrokerUrl } from './connector.ts';
 import { BrokerClientError } from './errors.ts';
 import type { ResolvedClientOptions } from './options.ts';
 
@@ -38,7 +40,7 @@ export class BrokerExchange {
   constructor(options: ResolvedClientOptions) {
     this.#options = options;
     this.#agent = new Agent({
-      connect: { timeout: options.timeoutMs },
+      connect: createConnector(options.tls, options.timeoutMs),
       connections: options.connectionsMax,
       headersTimeout: options.timeoutMs,
       bodyTimeout: options.timeoutMs,
@@ -54,19 +56,19 @@ export class BrokerExchange {
     let status: number;
     let bytes: Buffer;
     let encoding: string;
-    const { reporterId, token } = this.#options;
+    const { reporterId, token, tls } = this.#options;
     const massFailure = this.#options.massFailure();
     const limitMs = this.#options.timeoutMs + (exchange.waitMs ?? 0);
     const limit = AbortSignal.timeout(limitMs);
     try {
-      const response = await request(`http://${broker}${exchange.path}`, {
+      const response = await request(`${toBrokerUrl(broker, tls)}${exchange.path}`, {
         method: exchange.method,
         dispatcher: this.#agent,
         headersTimeout: limitMs,
         signal: exchange.signal === undefined ? limit : AbortSignal.any([limit, exchange.signal]),
         headers: {
           'accept-encoding': this.#options.acceptGzip ? 'gzip' : 'identity',
-          ...(token === null ? {} : { authorization: `Bearer ${token}` }),
+          ...(token === null ? {} : { authorization: `Bearer ${token.current}` }),
           ...(reporterId === null ? {} : { [REPORTER_HEADER]: reporterId() }),
           ...(massFailure === null
             ? {}
@@ -133,6 +135,11 @@ function connectionError(broker: string, exchange: ExchangeRequest, cause: unkno
   if (code === 'UND_ERR_RES_EXCEEDED_MAX_SIZE' || cause instanceof errors.HTTPParserError) {
     const reason = code === '' ? 'not HTTP' : code;
     return new BrokerClientError('BAD_RESPONSE', `${context}: ${reason}`, { broker, cause });
+  }
+  const explanation = explainTlsError(String(cause));
+  if (explanation !== null) {
+    const detail = { broker, cause, explanation };
+    return new BrokerClientError('BROKER_TLS_FAILED', `${context}: ${explanation}`, detail);
   }
   const reason = code === '' ? String(cause) : code;
   return new BrokerClientError('BROKER_UNREACHABLE', `${context}: ${reason}`, { broker, cause });

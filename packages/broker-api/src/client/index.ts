@@ -17,3 +17,6 @@ export type {
 export { BrokerClientError } from './errors.ts';
 export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
 export type { BrokerClientOptions } from './options.ts';
+export { parseTokenName, TOKEN_NAME_RULE, TOKEN_ROLES } from '../payloads/tokens.ts';
+export type { TokenGrant, TokenInfo, TokenRole } from '../payloads/tokens.ts';
+export { createConnector, toBrokerUrl } from './connector.ts';

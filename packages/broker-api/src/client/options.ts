@@ -1,8 +1,13 @@
+import type { TlsOptions } from '@undermoon/runtime';
+import { Secret, TlsContext, type SecretSource } from '@undermoon/runtime/node';
 import type { MassFailure } from '../payloads/failovers.ts';
 
 /** Options for `createBrokerClient`. */
 export interface BrokerClientOptions {
-  /** Broker addresses as `host:port`, in order of preference. May be empty until `setBrokers` is called. */
+  /**
+   * Broker addresses in order of preference, as `https://host:port`, `http://host:port`, or `host:port`, which follows
+   * the mode of `tls`. May be empty until `setBrokers` is called.
+   */
   readonly brokers: readonly string[];
   /** Timeout for connecting and receiving a complete response. Defaults to 5,000. */
   readonly timeoutMs?: number;
@@ -13,7 +18,9 @@ export interface BrokerClientOptions {
   /** Maximum number of connections per broker. Defaults to 16. */
   readonly connectionsMax?: number;
   /** Bearer token sent with every request. By default none is sent. */
-  readonly token?: string | null;
+  readonly token?: SecretSource | Secret | null | undefined;
+  /** The CA that verifies brokers, and the client certificate. By default, `https` trusts the public CAs. */
+  readonly tls?: TlsOptions | TlsContext | undefined;
   /** Returns this client's reporter ID. It is sent with every request, so that the broker can count live reporters. */
   readonly reporterId?: () => string;
   /** Returns the mass failure that has suspended this client's reports, or `null`. Sent with every request. */
@@ -27,13 +34,15 @@ export interface ResolvedClientOptions {
   readonly acceptGzip: boolean;
   readonly responseBytesMax: number;
   readonly connectionsMax: number;
-  readonly token: string | null;
+  readonly token: Secret | null;
+  readonly tls: TlsContext;
   readonly reporterId: (() => string) | null;
   readonly massFailure: () => MassFailure | null;
 }
 
-/** Applies defaults. Throws a `RangeError` that names the invalid option. */
+/** Applies defaults. Throws a `RangeError` that names the invalid option, or an `Error` for an unusable file. */
 export function resolveClientOptions(options: BrokerClientOptions): ResolvedClientOptions {
+  const { token = null, tls } = options;
   return {
     brokers: checkBrokers(options.brokers),
     timeoutMs: requirePositive('timeoutMs', options.timeoutMs ?? 5000),
@@ -43,17 +52,18 @@ export function resolveClientOptions(options: BrokerClientOptions): ResolvedClie
       options.responseBytesMax ?? 256 * 1024 * 1024,
     ),
     connectionsMax: requirePositive('connectionsMax', options.connectionsMax ?? 16),
-    token: options.token ?? null,
+    token: token === null || token instanceof Secret ? token : new Secret(token),
+    tls: tls instanceof TlsContext ? tls : new TlsContext(tls),
     reporterId: options.reporterId ?? null,
     massFailure: options.massFailure ?? (() => null),
   };
 }
 
-/** Returns a copy of the list. Throws a `RangeError` naming an entry that is not `host:port`. */
+/** Returns a copy of the list. Throws a `RangeError` naming an entry that is not `[http[s]://]host:port`. */
 export function checkBrokers(brokers: readonly string[]): readonly string[] {
   for (const broker of brokers) {
     const port = Number(broker.slice(broker.lastIndexOf(':') + 1));
-    const isAddress = /^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):\d{1,5}$/.test(broker);
+    const isAddress = /^(https?:\/\/)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):\d{1,5}$/.test(broker);
     if (!isAddress || port < 1 || port > 65_535) {
       throw new RangeError(`brokers: ${JSON.stringify(broker)} is not "host:port"`);
     }

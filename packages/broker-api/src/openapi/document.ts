@@ -1,7 +1,8 @@
 import { BROKER_STATUS, type BrokerErrorCode } from '../codes.ts';
 import { toJsonSchema, type JsonShape } from '../payloads/parse-payload.ts';
 import { clusterNameSchema, nodeAddressSchema } from '../payloads/primitives.ts';
-import { BROKER_ROUTES, type BrokerRouteName } from '../routes.ts';
+import { tokenNameSchema } from '../payloads/tokens.ts';
+import { BROKER_ROUTES, type BrokerRoute, type BrokerRouteName } from '../routes.ts';
 import { ROUTE_DOCS, type ResponseDoc, type RouteDoc } from './route-docs.ts';
 
 type JsonObject = Record<string, unknown>;
@@ -37,7 +38,10 @@ function buildDocument(): JsonShape {
     servers: [{ url: '/' }],
     tags: TAGS,
     paths: hoistDefinitions(paths, components),
-    components: { schemas: hoistDefinitions(components, components) },
+    components: {
+      schemas: hoistDefinitions(components, components),
+      securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
+    },
   };
 }
 
@@ -55,6 +59,7 @@ const PARAMETER_SHAPES: Readonly<Record<string, JsonShape>> = {
   address: toJsonSchema(nodeAddressSchema),
   user: { type: 'string', minLength: 1 },
   reporterId: { type: 'string', minLength: 1, maxLength: 255 },
+  tokenName: toJsonSchema(tokenNameSchema),
   nodeNumber: { type: 'integer', minimum: 0 },
   epoch: { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER },
 };
@@ -67,7 +72,7 @@ function routeNames(): BrokerRouteName[] {
 
 function buildOperation(name: BrokerRouteName): JsonObject {
   const doc = ROUTE_DOCS[name];
-  const { method, path } = BROKER_ROUTES[name];
+  const { method, path, role = 'admin' }: BrokerRoute = BROKER_ROUTES[name];
   const { isMutation = method !== 'GET' } = doc;
   const parameters = [...path.matchAll(/:([A-Za-z]+)/g)].map(([, key = '']) => ({
     name: key,
@@ -79,6 +84,8 @@ function buildOperation(name: BrokerRouteName): JsonObject {
     operationId: name,
     tags: [doc.tag],
     summary: doc.summary,
+    description: role === 'public' ? 'Needs no token.' : `Least token role: \`${role}\`.`,
+    security: role === 'public' ? [] : [{ token: [] }],
     parameters: [...parameters, ...buildQueryParameters(doc)],
     ...(doc.body === undefined
       ? {}
@@ -130,6 +137,8 @@ function buildErrorResponses(doc: RouteDoc, hasParameters: boolean): JsonObject 
   const codes = new Set<BrokerErrorCode>([
     ...(doc.codes ?? []),
     'INVALID_REQUEST',
+    'UNAUTHORIZED',
+    'FORBIDDEN',
     'REQUEST_TIMEOUT',
     'BODY_TOO_LARGE',
     'HEADERS_TOO_LARGE',
@@ -151,7 +160,6 @@ function buildErrorResponses(doc: RouteDoc, hasParameters: boolean): JsonObject 
 }
 
 const MUTATION_CODES = [
-  'UNAUTHORIZED',
   'ROLES_DIFFER',
   'OVERLOADED',
   'SHUTTING_DOWN',

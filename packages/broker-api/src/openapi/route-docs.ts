@@ -2,7 +2,7 @@ import { z } from 'zod';
 import type { BrokerErrorCode } from '../codes.ts';
 import { auditPayloadSchema, auditQuerySchema } from '../payloads/audit.ts';
 import { brokerConfigSchema } from '../payloads/broker-config.ts';
-import { brokersSchema } from '../payloads/brokers.ts';
+import { brokersSchema, certificateSchema } from '../payloads/brokers.ts';
 import { clusterInfoSchema, clusterSchema, configChangesSchema } from '../payloads/cluster.ts';
 import { epochPayloadSchema, epochRecoverySchema } from '../payloads/epoch.ts';
 import { addressesSchema, clusterNamesSchema, pageSchema } from '../payloads/listing.ts';
@@ -19,6 +19,7 @@ import {
   forceSchema,
   nodesSchema,
 } from '../payloads/scale.ts';
+import { createdTokenSchema, tokenGrantSchema, tokensSchema } from '../payloads/tokens.ts';
 import { watchChangesSchema, watchQuerySchema } from '../payloads/watch.ts';
 import { failoverQuerySchema, failoversSchema } from '../payloads/failovers.ts';
 import { syncRequestsSchema, syncResultSchema } from '../payloads/shard-sync.ts';
@@ -105,6 +106,34 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     summary:
       'Lists the running brokers that share this metadata, or null if the storage does not track them.',
     response: json(brokersSchema),
+  },
+  certificate: {
+    tag: 'broker',
+    summary: "Returns when this broker's TLS certificate or one of its CAs expires.",
+    response: json(certificateSchema),
+  },
+  topology: {
+    tag: 'broker',
+    summary: 'Returns the metadata without tokens and users. It cannot be restored.',
+    response: json(metaStoreSchema),
+    hasEtag: true,
+  },
+  tokens: {
+    tag: 'broker',
+    summary: 'Lists the tokens, without their secrets.',
+    response: json(tokensSchema),
+  },
+  createToken: {
+    tag: 'broker',
+    summary: 'Creates a token and returns its secret, which cannot be retrieved later.',
+    body: tokenGrantSchema,
+    response: json(createdTokenSchema),
+    codes: ['TOKEN_EXISTS'],
+  },
+  revokeToken: {
+    tag: 'broker',
+    summary: 'Revokes a token and ends its watches.',
+    codes: ['TOKEN_NOT_FOUND'],
   },
   metrics: {
     tag: 'broker',

@@ -27,7 +27,11 @@ export interface AuditEntry {
   readonly outcome: string;
   readonly epochBefore: Epoch;
   readonly epochAfter: Epoch;
-  /** This and the next two fields describe the HTTP request. They are `null` for the broker's own actions. */
+  /**
+   * The caller: `token:<name>`, `bootstrap` for the configured token, or `anonymous`. This and the next three fields
+   * describe the HTTP request, and are `null` for the broker's own actions.
+   */
+  readonly actor: string | null;
   readonly requestId: string | null;
   readonly remoteAddress: string | null;
   readonly userAgent: string | null;
@@ -72,6 +76,7 @@ export const auditEntrySchema: z.ZodType<AuditEntry> = wireObject({
   outcome: text,
   epoch_before: epochSchema,
   epoch_after: epochSchema,
+  actor: orNull(z.nullable(text)),
   request_id: z.nullable(text),
   remote_address: z.nullable(text),
   user_agent: z.nullable(text),

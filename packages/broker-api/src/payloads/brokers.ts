@@ -26,3 +26,8 @@ export const brokersSchema: z.ZodType<BrokersPayload> = z.object({
 export function brokersToJson({ brokers }: BrokersPayload): unknown {
   return { brokers: brokers?.map(toWire) ?? null };
 }
+
+/** Parses the response of `GET /certificate`. `expires_at` is in Unix seconds, or `null` without TLS. */
+export const certificateSchema: z.ZodType<{ readonly expiresAt: number | null }> = wireObject({
+  expires_at: z.int().nullable(),
+});

@@ -28,6 +28,12 @@ import {
   zoneSchema,
 } from './primitives.ts';
 import { documentUsersSchema } from './users.ts';
+import {
+  parseTokenName,
+  storedTokenSchema,
+  storedTokenToJson,
+  type StoredToken,
+} from './tokens.ts';
 import { orNull, toWire, wireObject } from './wire-names.ts';
 import { clusterConfigShape, shardSyncShape } from './wire-shapes.ts';
 
@@ -141,6 +147,8 @@ export interface MetaStore {
   /** Failure reports by proxy address. */
   readonly failures: ReadonlyMap<NodeAddress, ReportedFailure>;
   readonly enableOrderedProxy: boolean;
+  /** API tokens by name. Not in the 0.6.2 dump; written only if there are any. */
+  readonly tokens: ReadonlyMap<string, StoredToken>;
 }
 
 const slotSchema = z
@@ -256,6 +264,12 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
       z.array(blockedReasonSchema).max(2),
     ).optional(),
     enable_ordered_proxy: z.boolean(),
+    tokens: createMapSchema(parseTokenName, 'a token name', storedTokenSchema)
+      .refine(
+        (tokens) => [...tokens].every(([key, { name }]) => key === name),
+        'expected each token under its own name',
+      )
+      .optional(),
   })
   .transform((dump) => ({
     globalEpoch: dump.global_epoch,
@@ -269,12 +283,24 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
       ]),
     ),
     enableOrderedProxy: dump.enable_ordered_proxy,
+    tokens: dump.tokens ?? new Map(),
   }));
 
-/** Parses the `standby` query parameter of `PUT /metadata`, which marks a periodic push to a standby broker. */
-export const restoreQuerySchema: z.ZodType<{ readonly isStandby: boolean }> = z
-  .object({ standby: z.literal('true').optional() })
-  .transform(({ standby }) => ({ isStandby: standby !== undefined }));
+/** The query parameters of `PUT /metadata`. */
+export interface RestoreOptions {
+  /** Marks a periodic push to a standby broker. */
+  readonly isStandby?: boolean;
+  /** Replaces the broker's tokens with those in the dump, even ones that have been revoked since. */
+  readonly withTokens?: boolean;
+}
+
+/** Parses the `standby` and `tokens` query parameters of `PUT /metadata`. A standby mirrors the primary's tokens. */
+export const restoreQuerySchema: z.ZodType<Required<RestoreOptions>> = z
+  .object({ standby: z.literal('true').optional(), tokens: z.literal('true').optional() })
+  .transform(({ standby, tokens }) => ({
+    isStandby: standby !== undefined,
+    withTokens: standby !== undefined || tokens !== undefined,
+  }));
 
 /** Returns the `version` field of a dump, or `null` if it is missing. */
 export function getMetaStoreVersion(dump: unknown): string | null {
@@ -284,11 +310,28 @@ export function getMetaStoreVersion(dump: unknown): string | null {
 
 /** Serializes a store for `GET /metadata`, files and standby brokers. Map keys are sorted. */
 export function metaStoreToJson(store: MetaStore): unknown {
-  const blocked = new Map([...store.failures].filter(([, each]) => each.blocked.length > 0));
   return {
     version: META_STORE_VERSION,
+    ...storeToJson(store, storedClusterToJson),
+    ...(store.tokens.size === 0 ? {} : { tokens: sortedObject(store.tokens, storedTokenToJson) }),
+  };
+}
+
+/** Serializes a store without its secrets, for `GET /topology`. It has no `version`, so it cannot be restored. */
+export function topologyToJson(store: MetaStore): unknown {
+  return storeToJson(store, (stored) => {
+    // An allow list, so that a new field with a secret is not published by accident.
+    const { epoch, name, chunks, config, migrations_paused } = storedClusterToJson(stored);
+    const users = stored.users === undefined ? undefined : documentUsersToJson('redacted');
+    return { epoch, name, chunks, config, migrations_paused, users };
+  });
+}
+
+function storeToJson(store: MetaStore, clusterToJson: (cluster: StoredCluster) => unknown): object {
+  const blocked = new Map([...store.failures].filter(([, each]) => each.blocked.length > 0));
+  return {
     global_epoch: store.globalEpoch,
-    clusters: sortedObject(store.clusters, storedClusterToJson),
+    clusters: sortedObject(store.clusters, clusterToJson),
     all_proxies: sortedObject(store.proxies, storedProxyToJson),
     failed_proxies: [...store.failedProxies].toSorted(),
     failures: sortedObject(store.failures, ({ reports }) => sortedObject(reports, (at) => at)),
@@ -316,7 +359,7 @@ function storedProxyToJson(proxy: StoredProxy): unknown {
   };
 }
 
-function storedClusterToJson(cluster: StoredCluster): unknown {
+function storedClusterToJson(cluster: StoredCluster): Readonly<Record<string, unknown>> {
   return {
     epoch: cluster.epoch,
     name: cluster.name,

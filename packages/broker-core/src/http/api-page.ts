@@ -13,6 +13,13 @@ const CONTENT_POLICY = [
   "frame-ancestors 'none'",
 ].join('; ');
 
+const PAGE_PATH = `${API_PREFIX}/docs`;
+
+/** Checks whether a route pattern is that of the page or one of its assets. */
+export function isApiPageRoute(pattern: string): boolean {
+  return `${pattern}/`.startsWith(`${PAGE_PATH}/`);
+}
+
 /** Serves the interactive API documentation (Swagger UI) at `GET /api/v3/docs`. */
 export function addApiPage(app: FastifyInstance, document: ApiDocument): void {
   app.register(fastifySwagger, {
@@ -21,7 +28,7 @@ export function addApiPage(app: FastifyInstance, document: ApiDocument): void {
     specification: { document: document as never },
   });
   app.register(fastifySwaggerUi, {
-    routePrefix: `${API_PREFIX}/docs`,
+    routePrefix: PAGE_PATH,
     staticCSP: CONTENT_POLICY,
     uiConfig: { validatorUrl: 'none', displayRequestDuration: true },
     theme: { title: 'undermoon broker' },

@@ -7,7 +7,9 @@ import {
   type BrokerErrorCode,
   type BrokerMethod,
 } from '@undermoon/broker-api';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { createConnector, toBrokerUrl } from '@undermoon/broker-api/client';
+import { explainTlsError, type Clock, type Logger } from '@undermoon/runtime';
+import type { TlsContext } from '@undermoon/runtime/node';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { Agent, request as sendRequest } from 'undici';
 import { BrokerError, getErrorCode } from '../errors.ts';
@@ -24,6 +26,7 @@ export interface ForwardingOptions {
   /** Maximum time to wait for the leader's response. */
   readonly forwardResponseTimeoutMs: number;
   readonly responseBytesMax: number;
+  readonly tls: TlsContext;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -63,7 +66,7 @@ export class Forwarding {
   constructor(options: ForwardingOptions) {
     this.#options = options;
     this.#agent = new Agent({
-      connect: { timeout: options.forwardTimeoutMs },
+      connect: createConnector(options.tls, options.forwardTimeoutMs),
       headersTimeout: options.forwardResponseTimeoutMs,
       bodyTimeout: options.forwardResponseTimeoutMs,
       maxResponseSize: options.responseBytesMax,
@@ -135,6 +138,10 @@ export class Forwarding {
       response = await this.#send(request, leader);
     } catch (cause) {
       if (NEVER_CONNECTED.has(getErrorCode(cause))) return false;
+      const tlsProblem = explainTlsError(String(cause));
+      if (tlsProblem !== null) {
+        throw new BrokerError('EXTERNAL', `cannot connect to the leader: ${tlsProblem}`, { cause });
+      }
       this.#options.logger.warn(
         { leader: leader.url, error: cause },
         'forwarded request to the leader failed',
@@ -152,7 +159,9 @@ export class Forwarding {
 
   // Aborts when the leader changes: the old leader can no longer write and may never respond.
   async #send(request: FastifyRequest, leader: OtherWriter): Promise<ForwardedResponse> {
-    const { storage, forwardResponseTimeoutMs } = this.#options;
+    const { storage, forwardResponseTimeoutMs, tls } = this.#options;
+    // This broker's mode decides on TLS, as for every other connection that it opens.
+    const url = toBrokerUrl(leader.url.replace('http://', ''), tls);
     const done = new AbortController();
     const replaced = new AbortController();
     const abortOnLeaderChange = async (): Promise<void> => {
@@ -161,7 +170,7 @@ export class Forwarding {
     };
     void abortOnLeaderChange();
     try {
-      const response = await sendRequest(`${leader.url}${request.url}`, {
+      const response = await sendRequest(`${url}${request.url}`, {
         method: getMethod(request),
         dispatcher: this.#agent,
         signal: AbortSignal.any([replaced.signal, AbortSignal.timeout(forwardResponseTimeoutMs)]),
@@ -200,6 +209,7 @@ const LOCAL_PATHS: ReadonlySet<string> = new Set([
   BROKER_ROUTES.version.path,
   BROKER_ROUTES.config.path,
   BROKER_ROUTES.health.path,
+  BROKER_ROUTES.certificate.path,
   // The readiness route queries the storage itself, so that it can report why that fails.
   BROKER_ROUTES.ready.path,
 ]);

@@ -40,6 +40,11 @@ export function handleClientError(error: { readonly code?: string }, socket: Soc
     return;
   }
   const { code, message } = describeClientError(error.code);
+  endWithError(socket, code, message);
+}
+
+/** Writes an error response to a connection that has no parsed request, and ends it. */
+export function endWithError(socket: Socket, code: BrokerErrorCode, message: string): void {
   const status = BROKER_STATUS[code];
   const body = JSON.stringify({ error: code, message });
   const head = [

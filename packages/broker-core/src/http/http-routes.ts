@@ -18,6 +18,7 @@ import {
   resourceCheckToJson,
   restoreQuerySchema,
   syncRequestsSchema,
+  topologyToJson,
 } from '@undermoon/broker-api';
 import {
   getAddressHost,
@@ -49,6 +50,7 @@ import { BrokerError } from '../errors.ts';
 import { JsonDocument } from '../store/document.ts';
 import { fetchClusterMemory } from '../proxies/fetch-memory.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
+import { canSeeProxy, getVisibleState } from './access-policy.ts';
 import { OPERATION_ROUTES } from './operation-routes.ts';
 import type { Replicator } from '../store/standby-push.ts';
 import {
@@ -68,6 +70,7 @@ import {
   type RouteDefinition,
 } from './route-definition.ts';
 import { SCALE_ROUTES } from './scale-routes.ts';
+import { TOKEN_ROUTES } from './token-routes.ts';
 import { checkUsers, USER_ROUTES } from './user-routes.ts';
 
 // The undermoon version whose HTTP API this broker implements. Peers read it as the broker's version.
@@ -75,12 +78,18 @@ const API_COMPATIBILITY_VERSION = '0.6.2';
 
 const REPORTER_ID_LENGTH_MAX = 255;
 
+/** Replaces the list of metadata conflicts for a token that is limited to clusters, because it can name others. */
+export const HIDDEN_CONFLICTS =
+  'the proxies have newer metadata than this broker; an administrator must run "undermoon recover"';
+
 /** Handlers for the routes of the API contract. */
 export const ROUTES: readonly RouteDefinition[] = [
   { route: 'health', handle: () => json({ status: 'ok' }) },
   { route: 'version', handle: () => text(API_COMPATIBILITY_VERSION) },
   { route: 'metadata', handle: dumpMetadata },
   { route: 'restoreMetadata', body: 'dump', handle: restoreMetadata },
+  { route: 'topology', handle: topology },
+  ...TOKEN_ROUTES,
   { route: 'clusterNames', handle: clusterNames },
   { route: 'cluster', handle: cluster },
   { route: 'createCluster', body: 'json', handle: createCluster },
@@ -116,28 +125,34 @@ export const ROUTES: readonly RouteDefinition[] = [
   ...OPERATION_ROUTES,
 ];
 
-function dumpMetadata({ runner: { state } }: RouteContext, { isAdmin }: RouteCall): RouteReply {
-  const clusters = isAdmin
-    ? state.clusters
-    : new Map([...state.clusters].map(([name, each]) => [name, redactUsers(each)]));
-  return document(new JsonDocument(metaStoreToJson({ ...state, clusters })));
+function dumpMetadata({ runner }: RouteContext): RouteReply {
+  return document(new JsonDocument(metaStoreToJson(runner.state)));
+}
+
+function topology({ caller, runner }: RouteContext): RouteReply {
+  return document(new JsonDocument(topologyToJson(getVisibleState(caller, runner.state))));
 }
 
 async function restoreMetadata(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const { isStandby } = parseQuery(call, restoreQuerySchema);
+  const { isStandby, withTokens } = parseQuery(call, restoreQuerySchema);
   const store = parseDump(call.body);
   if (!store.ok) return store;
   for (const each of store.value.clusters.values()) checkUsers(getUsers(each).users);
-  const command = { kind: 'restore', store: store.value } as const;
-  const { outcome, events } = await context.runner.run(command, context.origin);
+  const command = { kind: 'restore', store: store.value, withTokens } as const;
+  const { state, outcome, events } = await context.runner.run(command, context.origin);
   if (!outcome.ok) return outcome;
+  const ignored = [...store.value.tokens.keys()].filter((name) => !state.tokens.has(name));
+  if (ignored.length > 0) {
+    context.options.logger.warn({ tokenNames: ignored }, 'tokens in the dump were not restored');
+  }
   // A standby must not raise its epoch above the primary's.
   if (!isStandby && events.length > 0) await context.recovery.afterRestore();
   return EMPTY;
 }
 
-function clusterNames({ runner }: RouteContext, call: RouteCall): RouteReply {
-  return json({ names: paginate(runner.state.clusters.keys(), parseQuery(call, pageSchema)) });
+function clusterNames({ caller, runner }: RouteContext, call: RouteCall): RouteReply {
+  const { clusters } = getVisibleState(caller, runner.state);
+  return json({ names: paginate(clusters.keys(), parseQuery(call, pageSchema)) });
 }
 
 function cluster({ runner, cache }: RouteContext, call: RouteCall): RouteReply {
@@ -189,17 +204,18 @@ function commitMigration(context: RouteContext, call: RouteCall): RouteReply | P
   return task.field === 'slot_range.tag' ? { ...task, code: 'INVALID_MIGRATION_TASK' } : task;
 }
 
-function proxyAddresses({ runner }: RouteContext, call: RouteCall): RouteReply {
-  return json({ addresses: paginate(runner.state.proxies.keys(), parseQuery(call, pageSchema)) });
+function proxyAddresses({ caller, runner }: RouteContext, call: RouteCall): RouteReply {
+  const { proxies } = getVisibleState(caller, runner.state);
+  return json({ addresses: paginate(proxies.keys(), parseQuery(call, pageSchema)) });
 }
 
-function proxy({ runner, cache, recovery }: RouteContext, call: RouteCall): RouteReply {
+function proxy({ caller, runner, cache, recovery }: RouteContext, call: RouteCall): RouteReply {
   const address = parseNodeAddress(call.params['address']);
   const isFree = address !== null && findProxyCluster(runner.state, address) === null;
   // The proxy may belong to a cluster that this broker has lost. Metadata for a free proxy would make it leave.
   const mayBeMember = isFree && recovery.differences !== null;
   return document(
-    address === null || mayBeMember
+    address === null || mayBeMember || !canSeeProxy(caller, runner.state, address)
       ? new JsonDocument({ proxy: null })
       : cache.proxy(runner.state, address, call.isAdmin),
   );
@@ -247,12 +263,12 @@ function undrainProxy(context: RouteContext, call: RouteCall): Promise<RouteRepl
   return mutate(context, { kind: 'undrain', address: parseAddressParam(call) });
 }
 
-function drained({ runner }: RouteContext): RouteReply {
-  return json({ addresses: drainedProxies(runner.state) });
+function drained({ caller, runner }: RouteContext): RouteReply {
+  return json({ addresses: drainedProxies(getVisibleState(caller, runner.state)) });
 }
 
-function failedProxies({ runner }: RouteContext): RouteReply {
-  return json({ addresses: [...runner.state.failedProxies].toSorted() });
+function failedProxies({ caller, runner }: RouteContext): RouteReply {
+  return json({ addresses: [...getVisibleState(caller, runner.state).failedProxies].toSorted() });
 }
 
 async function failover(context: RouteContext, call: RouteCall): Promise<RouteReply> {
@@ -280,10 +296,11 @@ async function syncShards({ runner, origin }: RouteContext, call: RouteCall): Pr
   return json({ clusters: [...new Set(names)] });
 }
 
-function failovers({ runner, reporters, recovery }: RouteContext): RouteReply {
-  const blocked = listBlockedFailovers(runner.state);
+function failovers({ caller, runner, reporters, recovery }: RouteContext): RouteReply {
+  const blocked = listBlockedFailovers(getVisibleState(caller, runner.state));
   const massFailures = reporters.listSuspended();
-  const differences = recovery.differences ?? [];
+  const isHidden = caller.clusters !== null && recovery.differences !== null;
+  const differences = isHidden ? [HIDDEN_CONFLICTS] : (recovery.differences ?? []);
   return json(failoversToJson({ blocked, massFailures, differences }));
 }
 
@@ -293,7 +310,8 @@ async function failures(context: RouteContext): Promise<RouteReply> {
   if (runner.isWriter && hasExpiredReports(runner.state, context.applyContext())) {
     await runner.run({ kind: 'purge-failures' }, context.origin);
   }
-  return json({ addresses: reportedProxies(runner.state, context.applyContext()) });
+  const state = getVisibleState(context.caller, runner.state);
+  return json({ addresses: reportedProxies(state, context.applyContext()) });
 }
 
 function createReportHandler(

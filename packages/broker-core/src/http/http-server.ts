@@ -1,21 +1,18 @@
-import {
-  BROKER_ROUTES,
-  MASS_FAILURE_HEADER,
-  parseMassFailure,
-  REPORTER_HEADER,
-} from '@undermoon/broker-api';
+import { BROKER_ROUTES } from '@undermoon/broker-api';
 import type { Logger } from '@undermoon/runtime';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { CustomRoute } from '../custom-route.ts';
 import { BrokerError } from '../errors.ts';
+import { addAccessHook, getCaller } from './access-hook.ts';
+import { redactTokens } from './access-policy.ts';
 import { addApiPage, type ApiDocument } from './api-page.ts';
 import { handleUnknownRoute, stripQuery, routedUrl } from './api-paths.ts';
 import { handleClientError, toApiError, sendError } from './http-errors.ts';
-import { ROUTES } from './http-routes.ts';
-import { findAccessError, isAuthenticated } from './request-access.ts';
+import { HIDDEN_CONFLICTS, ROUTES } from './http-routes.ts';
 import { getOrigin, getRequestId } from './request-origin.ts';
-import type { RouteContext, RouteDefinition } from './route-definition.ts';
+import type { ServerContext, RouteDefinition } from './route-definition.ts';
 import { sendReply } from './send-reply.ts';
+import { acceptTls } from './tls-listener.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
 import { addWatchRoute } from './watch-route.ts';
 
@@ -29,7 +26,7 @@ export interface ServerExtras {
 
 /** Creates the broker's HTTP server without starting it. */
 export function createHttpServer(
-  context: RouteContext,
+  context: ServerContext,
   { hub, api }: ServerExtras,
 ): FastifyInstance {
   const { options } = context;
@@ -54,8 +51,9 @@ export function createHttpServer(
     return503OnClosing: false,
   });
   app.server.maxConnections = options.connectionsMax;
+  acceptTls(app, options.tls);
   observeRequests(app, context);
-  checkAccess(app, context);
+  addAccessHook(app, context);
   // Keep bodies as buffers. Routes that accept one check its content type and decode it themselves.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, next) => next(null, body));
@@ -63,6 +61,7 @@ export function createHttpServer(
   for (const route of options.routes) addCustomRoute(app, context, route);
   addWatchRoute(app, {
     hub,
+    authorize: (request) => void getCaller(context, request),
     clock: options.clock,
     heartbeatMs: options.watchHeartbeatMs,
     waitMsMax: options.watchWaitMsMax,
@@ -77,7 +76,7 @@ export function createHttpServer(
 }
 
 // Adds the request ID to every response, records metrics, and logs requests (reads only at debug level).
-function observeRequests(app: FastifyInstance, { metrics, options }: RouteContext): void {
+function observeRequests(app: FastifyInstance, { metrics, options }: ServerContext): void {
   app.addHook('onRequest', (request, reply, done) => {
     reply.header('x-request-id', request.id);
     done();
@@ -89,61 +88,45 @@ function observeRequests(app: FastifyInstance, { metrics, options }: RouteContex
     metrics.observeRequest({ method, route, code }, tookMs / 1000);
     const level = method === 'GET' || method === 'HEAD' ? 'debug' : 'info';
     options.logger[level](
-      { requestId, method, path: stripQuery(request.url), code, tookMs, remoteAddress },
+      { requestId, method, path: getLoggedPath(request), code, tookMs, remoteAddress },
       'request completed',
     );
     done();
   });
 }
 
-function checkAccess(app: FastifyInstance, { options, reporters }: RouteContext): void {
-  app.addHook('onRequest', (request, reply, done) => {
-    const message = findAccessError(options, request);
-    if (message !== null) {
-      sendError(reply, { ok: false, code: 'UNAUTHORIZED', message });
-      return;
-    }
-    const { headers } = request;
-    const reporterId = headers[REPORTER_HEADER];
-    // Every reporter raises the quorum, so invented ones could stop all failovers.
-    if (typeof reporterId === 'string' && reporterId !== '' && isAuthenticated(options, headers)) {
-      const value = headers[MASS_FAILURE_HEADER];
-      reporters.markActive(reporterId);
-      reporters.setMassFailure(
-        reporterId,
-        typeof value === 'string' ? parseMassFailure(value) : null,
-      );
-    }
-    done();
-  });
-}
-
-function addRoute(app: FastifyInstance, context: RouteContext, row: RouteDefinition): void {
-  const { method, path } = BROKER_ROUTES[row.route];
+function addRoute(app: FastifyInstance, context: ServerContext, row: RouteDefinition): void {
+  const route = BROKER_ROUTES[row.route];
   app.route<{ Params: Readonly<Record<string, string>> }>({
-    method,
-    url: path,
+    method: route.method,
+    url: route.path,
+    config: { access: route },
     bodyLimit: row.body === 'dump' ? context.options.dumpBytesMax : context.options.bodyBytesMax,
     handler: async (request, reply) => {
-      const perRequest = { ...context, origin: getOrigin(request) };
-      const response = await row.handle(perRequest, {
-        params: request.params,
-        query: request.query,
-        body: row.body === undefined ? undefined : decodeBody(request),
-        isAdmin: isAuthenticated(context.options, request.headers),
-      });
-      return sendReply(request, reply, response);
+      const caller = getCaller(context, request);
+      const perRequest = { ...context, caller, origin: getOrigin(request, caller.actor) };
+      const { params, query } = request;
+      const body = row.body === undefined ? undefined : decodeBody(request);
+      const call = { params, query, body, isAdmin: caller.role === 'admin' };
+      try {
+        return await sendReply(request, reply, await row.handle(perRequest, call));
+      } catch (error) {
+        const isConflict = error instanceof BrokerError && error.code === 'ROLES_DIFFER';
+        if (!isConflict || caller.clusters === null) throw error;
+        throw new BrokerError('ROLES_DIFFER', HIDDEN_CONFLICTS);
+      }
     },
   });
 }
 
-function addCustomRoute(app: FastifyInstance, context: RouteContext, route: CustomRoute): void {
+function addCustomRoute(app: FastifyInstance, context: ServerContext, route: CustomRoute): void {
   const { runner } = context;
   app.route<{ Params: Readonly<Record<string, string>> }>({
     method: route.method,
     url: route.path,
+    config: { access: { role: route.role } },
     handler: async (request, reply) => {
-      const origin = getOrigin(request);
+      const origin = getOrigin(request, getCaller(context, request).actor);
       const { params, query, headers, id: requestId } = request;
       const body = route.hasBody === true ? decodeBody(request) : undefined;
       const response = await route.handle(
@@ -181,6 +164,10 @@ function decodeBody(request: FastifyRequest): unknown {
   }
 }
 
+function getLoggedPath({ url }: FastifyRequest): string {
+  return redactTokens(stripQuery(url));
+}
+
 function handleError(
   error: unknown,
   request: FastifyRequest,
@@ -189,8 +176,8 @@ function handleError(
 ): FastifyReply {
   const apiError = toApiError(error);
   if (apiError.code === 'INTERNAL') {
-    const { id: requestId, method, url } = request;
-    logger.error({ requestId, method, url, error }, 'request failed');
+    const { id: requestId, method } = request;
+    logger.error({ requestId, method, path: getLoggedPath(request), error }, 'request failed');
   }
   return sendError(reply, apiError);
 }

@@ -16,6 +16,7 @@ import {
 export const OPERATION_ROUTES: readonly RouteDefinition[] = [
   { route: 'ready', handle: readiness },
   { route: 'brokers', handle: listBrokers },
+  { route: 'certificate', handle: certificate },
   { route: 'metrics', handle: metrics },
   { route: 'audit', handle: audit },
   { route: 'openApi', handle: ({ apiDocument }) => document(apiDocument) },
@@ -65,6 +66,11 @@ async function listBrokers({ options, getAdvertisedAddress }: RouteContext): Pro
     return address === null ? [] : [{ address, isLeader }];
   });
   return json(brokersToJson({ brokers }));
+}
+
+function certificate({ options: { tls } }: RouteContext): RouteReply {
+  const { expiresAt } = tls;
+  return json({ expires_at: expiresAt === null ? null : Math.floor(expiresAt / 1000) });
 }
 
 async function metrics({ metrics: registry }: RouteContext): Promise<RouteReply> {

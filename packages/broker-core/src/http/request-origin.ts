@@ -19,9 +19,10 @@ export function getRequestId(request: IncomingMessage): string {
 }
 
 /** Describes the sender of a request for the audit log. */
-export function getOrigin(request: FastifyRequest): Origin {
+export function getOrigin(request: FastifyRequest, actor: string): Origin {
   const userAgent = request.headers['user-agent'];
   return {
+    actor,
     requestId: request.id,
     remoteAddress: getRemoteAddress(request),
     userAgent: userAgent === undefined ? null : userAgent.slice(0, USER_AGENT_LENGTH_MAX),

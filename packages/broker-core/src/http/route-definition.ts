@@ -19,9 +19,10 @@ import type { Replicator } from '../store/standby-push.ts';
 import type { RoleRecovery } from '../store/role-recovery.ts';
 import type { ScaleJobs } from '../store/scale-jobs.ts';
 import type { StoreRunner } from '../store/store-runner.ts';
+import type { Caller } from './access-policy.ts';
 
-/** The broker components available to route handlers. */
-export interface RouteContext {
+/** The components of a broker that its HTTP server uses. */
+export interface ServerContext {
   readonly options: ResolvedBrokerOptions;
   readonly runner: StoreRunner;
   readonly cache: DocumentCache;
@@ -33,8 +34,6 @@ export interface RouteContext {
   readonly audit: AuditLog;
   /** The rendered OpenAPI document. */
   readonly apiDocument: JsonDocument;
-  /** The sender of the request, for the audit log, or `null` for the broker's own actions. */
-  readonly origin: Origin | null;
   /** Returns the `host:port` at which other brokers reach this one. */
   readonly getAdvertisedAddress: () => string;
   /** Returns true once shutdown has started. */
@@ -42,6 +41,14 @@ export interface RouteContext {
   /** Records a mutation that did not go through the runner. */
   readonly onMutation: (mutation: Mutation) => void;
   applyContext(): ApplyContext;
+}
+
+/** The context of a route handler. */
+export interface RouteContext extends ServerContext {
+  /** The sender of the request, which is authorized for the route. */
+  readonly caller: Caller;
+  /** The sender's details for the audit log. */
+  readonly origin: Origin;
 }
 
 /** The inputs of a route handler. */

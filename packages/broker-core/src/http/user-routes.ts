@@ -59,24 +59,17 @@ export function checkUsers(users: readonly ClusterUser[]): void {
 }
 
 function listUsers(context: RouteContext, call: RouteCall): RouteReply {
-  requireAdmin(call);
   const { version, users } = getUsers(requireCluster(context, call));
   return json({ version, users: users.map(clusterUserToJson) });
 }
 
 function getUser(context: RouteContext, call: RouteCall): RouteReply {
-  requireAdmin(call);
   const cluster = requireCluster(context, call);
   const name = call.params['user'] ?? '';
   const user = findUser(cluster, name);
   if (user === null)
     throw new BrokerError('USER_NOT_FOUND', `cluster ${cluster.name} has no user ${name}`);
   return json({ version: getUsers(cluster).version, user: clusterUserToJson(user) });
-}
-
-function requireAdmin({ isAdmin }: RouteCall): void {
-  if (!isAdmin)
-    throw new BrokerError('UNAUTHORIZED', 'a valid bearer token is required to read users');
 }
 
 async function setUser(context: RouteContext, call: RouteCall): Promise<RouteReply> {

@@ -11,11 +11,14 @@ import {
 import { parseEpoch } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { BrokerError } from '../errors.ts';
 import { sendError } from './http-errors.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
 
 export interface WatchRouteOptions {
   readonly hub: WatchHub;
+  /** Throws a `BrokerError` if the request's token is no longer valid. */
+  readonly authorize: (request: FastifyRequest) => void;
   readonly clock: Clock;
   readonly heartbeatMs: number;
   readonly waitMsMax: number;
@@ -27,15 +30,19 @@ const WAIT_MS = 25_000;
 
 /** Adds `GET /watch`: server-sent events for clients that accept `text/event-stream`, and long polling for the rest. */
 export function addWatchRoute(app: FastifyInstance, options: WatchRouteOptions): void {
-  app.get(BROKER_ROUTES.watch.path, (request, reply) => {
-    const query = parsePayload(watchQuerySchema, request.query);
-    if (!query.ok) return sendError(reply, { ...query, code: 'INVALID_QUERY' });
-    // A watch can be idle for longer than the normal connection timeout.
-    request.raw.socket.setTimeout(0);
-    return acceptsEvents(request)
-      ? streamEvents(request, reply, options, query.value)
-      : longPoll(request, reply, options, query.value);
-  });
+  app.get(
+    BROKER_ROUTES.watch.path,
+    { config: { access: BROKER_ROUTES.watch } },
+    (request, reply) => {
+      const query = parsePayload(watchQuerySchema, request.query);
+      if (!query.ok) return sendError(reply, { ...query, code: 'INVALID_QUERY' });
+      // A watch can be idle for longer than the normal connection timeout.
+      request.raw.socket.setTimeout(0);
+      return acceptsEvents(request)
+        ? streamEvents(request, reply, options, query.value)
+        : longPoll(request, reply, options, query.value);
+    },
+  );
   // End the watches before the server starts waiting for requests in flight.
   app.addHook('preClose', async () => options.hub.close());
 }
@@ -43,14 +50,21 @@ export function addWatchRoute(app: FastifyInstance, options: WatchRouteOptions):
 async function longPoll(
   request: FastifyRequest,
   reply: FastifyReply,
-  { hub, waitMsMax }: WatchRouteOptions,
+  options: WatchRouteOptions,
   { since, waitMs }: WatchQuery,
 ): Promise<FastifyReply> {
+  const { hub, waitMsMax } = options;
   const gone = new AbortController();
   request.raw.socket.once('close', onGone);
-  const changes = await hub.next(since, Math.min(waitMs ?? WAIT_MS, waitMsMax), gone.signal);
+  const stopChecking = hub.onTokenChange(() => {
+    if (isRevoked(request, options)) gone.abort();
+  });
+  const changes = await hub
+    .next(since, Math.min(waitMs ?? WAIT_MS, waitMsMax), gone.signal)
+    .finally(stopChecking);
   request.raw.socket.off('close', onGone);
   request.raw.socket.setTimeout(request.server.server.timeout);
+  options.authorize(request);
   reply.header('cache-control', 'no-store').type('application/json');
   return reply.send(Buffer.from(JSON.stringify(watchChangesToJson(changes))));
 
@@ -77,8 +91,13 @@ function streamEvents(
     (changes) => emit(changes),
     () => response.end(),
   );
+  const endIfRevoked = (): void => {
+    if (isRevoked(request, options)) response.end();
+  };
+  const stopChecking = options.hub.onTokenChange(endIfRevoked);
   reply.hijack();
   response.once('close', () => {
+    stopChecking();
     unsubscribe();
     cancelHeartbeat();
   });
@@ -98,9 +117,21 @@ function streamEvents(
 
   function scheduleHeartbeat(): void {
     cancelHeartbeat = options.clock.after(options.heartbeatMs, () => {
+      // A token can also be removed from the token file, which causes no event.
+      endIfRevoked();
       write(response, ':\n\n', options.bufferBytesMax);
       scheduleHeartbeat();
     });
+  }
+}
+
+function isRevoked(request: FastifyRequest, { authorize }: WatchRouteOptions): boolean {
+  try {
+    authorize(request);
+    return false;
+  } catch (error) {
+    if (error instanceof BrokerError) return true;
+    throw error;
   }
 }
 

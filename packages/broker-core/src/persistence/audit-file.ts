@@ -9,7 +9,7 @@ import {
 import type { Logger } from '@undermoon/runtime';
 import { makeFolders } from '@undermoon/runtime/node';
 import { BrokerError, getErrorCode } from '../errors.ts';
-import { readIfExists, syncDirectory } from './durable-files.ts';
+import { DIRECTORY_MODE, FILE_MODE, readIfExists, syncDirectory } from './durable-files.ts';
 
 export interface AuditFileOptions {
   readonly path: string;
@@ -41,7 +41,7 @@ export class AuditFile {
   /** Opens the file and returns its most recent entries, oldest first. Rejects with AUDIT_UNREADABLE. */
   async open(entriesMax: number): Promise<AuditEntry[]> {
     try {
-      makeFolders(dirname(this.#path));
+      makeFolders(dirname(this.#path), DIRECTORY_MODE);
       const entries = await this.#readBack(entriesMax);
       this.#handle = await this.#open();
       this.#size = (await this.#handle.stat()).size;
@@ -118,7 +118,7 @@ export class AuditFile {
   }
 
   async #open(): Promise<FileHandle> {
-    const handle = await open(this.#path, 'a');
+    const handle = await open(this.#path, 'a', FILE_MODE);
     await syncDirectory(dirname(this.#path));
     return handle;
   }

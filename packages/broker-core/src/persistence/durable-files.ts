@@ -2,6 +2,10 @@ import { open, readFile, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { getErrorCode } from '../errors.ts';
 
+/** The state has hashes of tokens and passwords, so only its owner may read it. */
+export const FILE_MODE = 0o600;
+export const DIRECTORY_MODE = 0o700;
+
 const NO_DIRECTORY_SYNC: ReadonlySet<string> = new Set(['EPERM', 'EISDIR', 'EINVAL', 'EACCES']);
 
 /** Reads a file, or returns `null` if it does not exist. */
@@ -36,7 +40,7 @@ export async function replaceFile(
 }
 
 async function writeSynced(path: string, bytes: Buffer): Promise<void> {
-  const file = await open(path, 'wx');
+  const file = await open(path, 'wx', FILE_MODE);
   try {
     await file.writeFile(bytes);
     await file.sync();

@@ -3,7 +3,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { isFree } from '../core/operations/scale-ops.ts';
 import { listShards } from '../core/state/shard.ts';
-import { mapInBatches, sendProxyCommand } from './proxy-command.ts';
+import { mapInBatches, sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 
 /** Fetches the total memory of a proxy's masters. Resolves to `null` if the proxy does not report it. */
 export type FetchMemory = (proxy: NodeAddress) => Promise<ClusterMemory | null>;
@@ -11,9 +11,9 @@ export type FetchMemory = (proxy: NodeAddress) => Promise<ClusterMemory | null>;
 /** Sends `INFO memory`, for which a proxy returns the sum over its masters. */
 export async function fetchMemory(
   proxy: NodeAddress,
-  controlPassword: string | null = null,
+  access: ProxyAccess = {},
 ): Promise<ClusterMemory | null> {
-  const reply = await sendProxyCommand(proxy, ['INFO', 'memory'], controlPassword);
+  const reply = await sendProxyCommand(proxy, ['INFO', 'memory'], access);
   if (!reply.ok) return null;
   const text = getReplyText(reply.value) ?? '';
   const getField = (name: string): string | undefined =>

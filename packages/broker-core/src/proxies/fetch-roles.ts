@@ -8,7 +8,7 @@ import {
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import type { ReportedRoles, ReportedServer, RoleReport } from '../core/state/reported-roles.ts';
-import { mapInBatches, sendProxyCommand } from './proxy-command.ts';
+import { mapInBatches, sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 import { fetchBackends } from './fetch-status.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
 import { fetchUsers } from './fetch-users.ts';
@@ -22,14 +22,14 @@ const CONNECT_TIMEOUT_MS = 200;
 /** Fetches a proxy's epoch, its users, and the roles and slots of its Redis servers. */
 export async function fetchRoles(
   proxy: NodeAddress,
-  controlPassword: string | null = null,
+  access: ProxyAccess = {},
 ): Promise<ReportedRoles | null> {
-  const epoch = await fetchProxyEpoch(proxy, controlPassword, CONNECT_TIMEOUT_MS);
+  const epoch = await fetchProxyEpoch(proxy, access, CONNECT_TIMEOUT_MS);
   if (epoch === null) return null;
   const [backends, slots, users] = await Promise.all([
-    fetchBackends(proxy, controlPassword),
-    sendProxyCommand(proxy, ['UMCTL', 'NODESLOTS'], controlPassword),
-    fetchUsers(proxy, controlPassword),
+    fetchBackends(proxy, access),
+    sendProxyCommand(proxy, ['UMCTL', 'NODESLOTS'], access),
+    fetchUsers(proxy, access),
   ]);
   // undermoon 0.6.2 does not know NODESLOTS, so an error reply only leaves the slots unknown.
   if (backends === null || users === null || (!slots.ok && slots.code !== 'ERROR_REPLY'))

@@ -4,7 +4,7 @@ import {
   type ProxyStatus,
   type BackendStatus,
 } from '../core/state/proxy-status.ts';
-import { mapInBatches, sendProxyCommand } from './proxy-command.ts';
+import { mapInBatches, sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 
 /** Fetches the status of a proxy's Redis servers. Resolves to `null` if the proxy does not respond. */
 export type FetchStatus = (proxy: NodeAddress) => Promise<readonly BackendStatus[] | null>;
@@ -12,17 +12,17 @@ export type FetchStatus = (proxy: NodeAddress) => Promise<readonly BackendStatus
 /** Fetches the status of a proxy's Redis servers. Returns `null` without a valid reply. */
 export async function fetchStatus(
   proxy: NodeAddress,
-  controlPassword: string | null = null,
+  access: ProxyAccess = {},
 ): Promise<readonly BackendStatus[] | null> {
-  return (await fetchBackends(proxy, controlPassword))?.map(toBackendStatus) ?? null;
+  return (await fetchBackends(proxy, access))?.map(toBackendStatus) ?? null;
 }
 
 /** Sends `UMCTL INFOREPL`. Returns `null` without a valid reply. */
 export async function fetchBackends(
   proxy: NodeAddress,
-  controlPassword: string | null,
+  access: ProxyAccess,
 ): Promise<readonly BackendInfo[] | null> {
-  const reply = await sendProxyCommand(proxy, ['UMCTL', 'INFOREPL'], controlPassword);
+  const reply = await sendProxyCommand(proxy, ['UMCTL', 'INFOREPL'], access);
   const backends = reply.ok ? parseInfoRepl(reply.value) : reply;
   return backends.ok ? backends.value : null;
 }

@@ -7,7 +7,7 @@ import {
   type UsersInfo,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import { sendProxyCommand } from './proxy-command.ts';
+import { sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 
 /**
  * Fetches the version of a proxy's ACL users. Resolves to `unsupported` for a proxy of undermoon 0.6.2, and to `null`
@@ -18,9 +18,9 @@ export type FetchUsersInfo = (proxy: NodeAddress) => Promise<UsersInfo | 'unsupp
 /** Implements `FetchUsersInfo` with `UMCTL INFOUSERS`. */
 export async function fetchUsersInfo(
   proxy: NodeAddress,
-  controlPassword: string | null,
+  access: ProxyAccess,
 ): ReturnType<FetchUsersInfo> {
-  const reply = await sendProxyCommand(proxy, ['UMCTL', 'INFOUSERS'], controlPassword);
+  const reply = await sendProxyCommand(proxy, ['UMCTL', 'INFOUSERS'], access);
   if (!reply.ok) return reply.message.includes('Invalid sub command') ? 'unsupported' : null;
   const info = parseUsersInfo(getReplyText(reply.value) ?? '');
   return info.ok ? info.value : null;
@@ -29,13 +29,13 @@ export async function fetchUsersInfo(
 /** Fetches a proxy's ACL users, as described by `ReportedRoles.users`. Resolves to `null` if it does not respond. */
 export async function fetchUsers(
   proxy: NodeAddress,
-  controlPassword: string | null,
+  access: ProxyAccess,
 ): Promise<DocumentUsers | null> {
-  const info = await fetchUsersInfo(proxy, controlPassword);
+  const info = await fetchUsersInfo(proxy, access);
   if (info === null) return null;
   if (info === 'unsupported' || info.cluster === null) return undefined;
   if (info.version === 0) return NO_USERS;
-  const reply = await sendProxyCommand(proxy, ['UMCTL', 'GETUSERS'], controlPassword);
+  const reply = await sendProxyCommand(proxy, ['UMCTL', 'GETUSERS'], access);
   const users = parseUserSet(reply.ok ? (getReplyText(reply.value) ?? '') : '');
   return users.ok ? users.value : 'redacted';
 }

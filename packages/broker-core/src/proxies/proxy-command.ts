@@ -1,5 +1,12 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
+import type { Secret, TlsContext } from '@undermoon/runtime/node';
+
+/** The login and the certificates for connections to proxies. */
+export interface ProxyAccess {
+  readonly controlPassword?: Secret | null;
+  readonly tls?: TlsContext;
+}
 
 /** Maximum number of proxies queried concurrently. */
 export const BATCH_SIZE = 64;
@@ -11,13 +18,16 @@ const REPLY_BYTES_MAX = 16 * 1024 * 1024;
 export async function sendProxyCommand(
   address: NodeAddress,
   args: readonly string[],
-  password: string | null,
+  { controlPassword, tls }: ProxyAccess,
   connectTimeoutMs: number = TIMEOUT_MS,
 ): Promise<ControlResult> {
+  const password = controlPassword?.current ?? null;
   const client = new RedisControlClient({
     address,
     credentials: password === null ? null : { username: 'undermoon', password },
-    connectTimeoutMs,
+    tls: tls?.peerOptions,
+    // The time limit includes the handshake, which a busy proxy may be slow to complete.
+    connectTimeoutMs: tls?.peerOptions ? Math.max(connectTimeoutMs, TIMEOUT_MS) : connectTimeoutMs,
     commandTimeoutMs: TIMEOUT_MS,
     replyBytesMax: REPLY_BYTES_MAX,
   });

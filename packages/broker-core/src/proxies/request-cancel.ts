@@ -1,5 +1,5 @@
 import { encodeMigrationTask, type MigrationTask } from '@undermoon/cluster-meta';
-import { sendProxyCommand } from './proxy-command.ts';
+import { sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 
 /**
  * A source's reply to a cancel request:
@@ -12,13 +12,13 @@ export type CancelResult = 'cancelled' | 'committed' | 'unknown';
 /** Sends `UMCTL CANCELMGR` to the source proxy of a migration. */
 export async function requestCancel(
   task: MigrationTask,
-  controlPassword: string | null = null,
+  access: ProxyAccess = {},
 ): Promise<CancelResult> {
   const { tag } = task.slots;
   if (tag.kind === 'none') return 'unknown';
   const taskArgs = encodeMigrationTask(task).split(' ');
   const args = ['UMCTL', 'CANCELMGR', ...taskArgs];
-  const reply = await sendProxyCommand(tag.meta.srcProxyAddress, args, controlPassword);
+  const reply = await sendProxyCommand(tag.meta.srcProxyAddress, args, access);
   const text = reply.ok && reply.value.type === 'simple' ? reply.value.value : null;
   if (text === 'CANCELLED') return 'cancelled';
   return text === 'COMMITTED' ? 'committed' : 'unknown';

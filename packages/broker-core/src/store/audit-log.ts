@@ -100,6 +100,7 @@ export class AuditLog {
       outcome,
       epochBefore,
       epochAfter,
+      actor: origin?.actor ?? null,
       requestId: origin?.requestId ?? null,
       remoteAddress: origin?.remoteAddress ?? null,
       userAgent: origin?.userAgent ?? null,
@@ -200,6 +201,14 @@ function formatDetail(command: AuditedCommand): string | null {
       return `user=${command.userName}`;
     case 'set-epoch':
       return `epoch=${command.epoch}`;
+    case 'create-token': {
+      const { name, role, clusters } = command.token;
+      return `token=${name} role=${role}${clusters === null ? '' : ` clusters=${clusters.join(',')}`}`;
+    }
+    case 'revoke-token':
+      return `token=${command.tokenName}`;
+    case 'restore':
+      return command.withTokens === true ? 'tokens=true' : null;
     default:
       return null;
   }

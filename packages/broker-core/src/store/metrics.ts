@@ -13,6 +13,8 @@ export interface MetricSources {
   readonly watcherCount: () => number;
   readonly connectionCount: () => Promise<number>;
   readonly isWriter: () => boolean;
+  /** Milliseconds since the Unix epoch, or `null` without TLS. */
+  readonly certificateExpiresAt: () => number | null;
   readonly hasDifferingRoles: () => boolean;
 }
 
@@ -129,6 +131,13 @@ export class BrokerMetrics {
       'Number of shards whose master is down and whose replica cannot be promoted.',
       () => listBlockedFailovers(state()).length,
     );
+    if (sources.certificateExpiresAt() !== null) {
+      this.#gauge(
+        'tls_certificate_expiry_timestamp_seconds',
+        'Time at which the TLS certificate or one of its CAs expires.',
+        () => (sources.certificateExpiresAt() ?? 0) / 1000,
+      );
+    }
     this.#gauge('queue_length', 'Number of queued mutations.', sources.queueLength);
     this.#gauge('watchers', 'Number of open watch requests.', sources.watcherCount);
     this.#gauge('is_leader', '1 if this broker is the leader, otherwise 0.', () =>

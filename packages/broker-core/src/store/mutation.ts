@@ -3,8 +3,9 @@ import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { StoreCommand, StoreEvent } from '../core/state/command.ts';
 import type { BrokerFailureCode } from '../errors.ts';
 
-/** The caller of a mutation. Everything except the socket address is supplied by the client and cannot be trusted. */
+/** The caller of a mutation. Everything except the actor and the socket address is supplied by the client and cannot be trusted. */
 export interface Origin {
+  readonly actor: string;
   readonly requestId: string;
   readonly remoteAddress: string;
   readonly userAgent: string | null;

@@ -2,6 +2,7 @@ import { metaStoreToJson } from '@undermoon/broker-api';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
+import type { Secret, TlsContext } from '@undermoon/runtime/node';
 import type { StoreState } from '../core/state/model.ts';
 
 /** Options for `Replicator`. */
@@ -11,7 +12,8 @@ export interface ReplicatorOptions {
   /** Timeout for one push to one standby broker. */
   readonly timeoutMs: number;
   /** Bearer token for the standby brokers. */
-  readonly token: string | null;
+  readonly token: Secret | null;
+  readonly tls: TlsContext;
   readonly clock: Clock;
   readonly logger: Logger;
   state(): StoreState;

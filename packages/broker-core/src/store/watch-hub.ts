@@ -21,6 +21,7 @@ export class WatchHub {
   readonly #options: WatchHubOptions;
   readonly #log: ChangeLog;
   readonly #watchers = new Set<Watcher>();
+  readonly #tokenListeners = new Set<() => void>();
   #isClosed = false;
 
   constructor(initial: StoreState, options: WatchHubOptions) {
@@ -35,6 +36,7 @@ export class WatchHub {
 
   /** Publishes a state transition that has been saved and is visible. */
   publish(before: StoreState, after: StoreState): void {
+    if (before.tokens !== after.tokens) for (const listener of this.#tokenListeners) listener();
     if (!this.#log.add(before, after)) return;
     for (const watcher of this.#watchers) {
       const changes = this.#log.since(watcher.cursor);
@@ -90,6 +92,12 @@ export class WatchHub {
     const unsubscribe = this.#join({ cursor: backlog ?? this.#log.empty(), onChanges, onClose });
     if (backlog !== null) onChanges(backlog);
     return unsubscribe;
+  }
+
+  /** Calls `listener` whenever the tokens may have changed, until the returned function is called. */
+  onTokenChange(listener: () => void): () => void {
+    this.#tokenListeners.add(listener);
+    return () => void this.#tokenListeners.delete(listener);
   }
 
   /** Ends all watches. */

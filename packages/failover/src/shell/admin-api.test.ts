@@ -5,6 +5,7 @@ import { encodeCommand, ValueDecoder } from '@undermoon/resp';
 import type { RespValue } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { Redis } from 'ioredis';
+import { Secret, TlsContext } from '@undermoon/runtime/node';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { address } from '../../test/fixtures.ts';
 import { VirtualClock } from '../../test/virtual-clock.ts';
@@ -52,13 +53,14 @@ function create(
     address: address(overrides.address ?? '127.0.0.1:0'),
     clock,
     logger: silentLogger,
+    tls: new TlsContext(),
     idleMs: 300_000,
     sessionsMax: overrides.sessionsMax ?? 100,
     requestBytesMax: 65_536,
     outputBytesMax: 1 << 20,
     context: {
       version: '1.2.3',
-      password: overrides.password ?? null,
+      password: overrides.password === undefined ? null : new Secret(overrides.password),
       brokers: () => brokers,
       setBrokers: (list) => {
         if (list.includes('[bad]:1')) throw new RangeError('brokers: "[bad]:1" is not "host:port"');

@@ -3,7 +3,8 @@ import type { Server, Socket } from 'node:net';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { RequestScanner } from '@undermoon/resp';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { LoginThrottle, type Clock, type Logger } from '@undermoon/runtime';
+import type { TlsContext } from '@undermoon/runtime/node';
 import { FailoverError } from '../errors.ts';
 import type { AdminContext, AdminSessionInfo } from './admin-commands.ts';
 import { AdminSession } from './admin-session.ts';
@@ -13,6 +14,7 @@ export interface AdminApiOptions {
   readonly address: NodeAddress;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly tls: TlsContext;
   readonly context: Omit<AdminContext, 'sessions'>;
   /** Idle timeout for connections. */
   readonly idleMs: number;
@@ -31,6 +33,9 @@ export class AdminApi {
   readonly #server: Server;
   readonly #scanner: RequestScanner;
   readonly #sessions = new Map<Socket, AdminSession>();
+  /** All connections, including those that have no session yet. */
+  readonly #sockets = new Set<Socket>();
+  readonly #throttle: LoginThrottle;
   #nextId = 0;
   #cancelSweep: () => void = () => undefined;
 
@@ -42,7 +47,8 @@ export class AdminApi {
       inlineBytesMax: options.requestBytesMax,
       arrayLengthMax: REQUEST_ARGS_MAX,
     });
-    this.#server = createServer((socket) => this.#onSocket(socket));
+    this.#throttle = new LoginThrottle(options.clock);
+    this.#server = createServer((socket) => void this.#accept(socket));
     this.#server.maxConnections = options.sessionsMax;
   }
 
@@ -79,25 +85,34 @@ export class AdminApi {
     const closed = new Promise<void>((resolve) => {
       this.#server.close(() => resolve());
     });
-    for (const socket of this.#sessions.keys()) socket.destroy();
+    for (const socket of this.#sockets) socket.destroy();
     await closed;
   }
 
-  #onSocket(socket: Socket): void {
-    const { clock, context: _context, ...limits } = this.#options;
+  async #accept(socket: Socket): Promise<void> {
+    this.#sockets.add(socket);
+    socket.on('close', () => this.#sockets.delete(socket));
+    const accepted = await this.#options.tls.accept(socket, refusePlaintext);
+    if (accepted !== null && !accepted.destroyed) this.#startSession(accepted);
+  }
+
+  #startSession(socket: Socket): void {
+    const { clock, requestBytesMax, outputBytesMax } = this.#options;
     const session = new AdminSession({
       id: this.#nextId,
       socket,
       scanner: this.#scanner,
       context: this.#context,
       startedAt: clock.now(),
-      requestBytesMax: limits.requestBytesMax,
-      outputBytesMax: limits.outputBytesMax,
-      now: () => clock.monotonicMs(),
+      requestBytesMax,
+      outputBytesMax,
+      clock,
+      throttle: this.#throttle,
     });
     this.#nextId += 1;
     this.#sessions.set(socket, session);
     socket.on('close', () => this.#sessions.delete(socket));
+    socket.resume();
   }
 
   /** One coarse timer for all sessions. */
@@ -109,4 +124,8 @@ export class AdminApi {
     }
     this.#cancelSweep = clock.after(idleMs / SWEEPS_PER_IDLE_TIME, () => this.#sweep());
   }
+}
+
+function refusePlaintext(socket: Socket): void {
+  socket.resume().end('-ERR this port accepts only TLS connections\r\n', () => socket.destroy());
 }

@@ -2,17 +2,17 @@
 // instead of an array as in Redis, because the Kubernetes operator expects that.
 
 import { isUtf8 } from 'node:buffer';
-import { createHash, timingSafeEqual } from 'node:crypto';
-import { parseNodeAddress } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import type { Millis } from '@undermoon/runtime';
+import type { Secret } from '@undermoon/runtime/node';
 import type { CoordinatorStatus, BlockedProxy } from '../core/status.ts';
+import { isBrokerAddress } from '../options.ts';
 
 /** The coordinator state that the commands read and change. */
 export interface AdminContext {
   readonly version: string;
   /** The password of the port, or `null` if it needs no login. */
-  readonly password: string | null;
+  readonly password: Secret | null;
   brokers(): readonly string[];
   setBrokers(brokers: readonly string[]): void;
   reporterId(): string;
@@ -33,6 +33,7 @@ export interface AdminCaller {
   readonly sessionId: number;
   readonly reply: RespWriter;
   isAuthenticated: boolean;
+  readonly onFailedLogin: () => void;
 }
 
 const OPEN_COMMANDS: ReadonlySet<string> = new Set(['AUTH', 'PING', 'QUIT']);
@@ -85,19 +86,18 @@ export function handleCommand(
 }
 
 /** AUTH [undermoon] password. */
-function authenticate(args: readonly Buffer[], password: string, caller: AdminCaller): void {
+function authenticate(args: readonly Buffer[], password: Secret, caller: AdminCaller): void {
   const { reply } = caller;
   const given = args.at(-1);
   const isUserValid = args.length === 1 || String(args[0]) === 'undermoon';
   if (given === undefined || args.length > 2) reply.error(formatArityError('auth'));
-  else if (timingSafeEqual(sha256(given), sha256(password)) && isUserValid) {
+  else if (password.matches(given) && isUserValid) {
     caller.isAuthenticated = true;
     reply.simple('OK');
-  } else reply.error('WRONGPASS invalid username-password pair or user is disabled.');
-}
-
-function sha256(secret: Buffer | string): Buffer {
-  return createHash('sha256').update(secret).digest();
+  } else {
+    caller.onFailedLogin();
+    reply.error('WRONGPASS invalid username-password pair or user is disabled.');
+  }
 }
 
 function handleHello(
@@ -145,7 +145,7 @@ function handleConfig(args: readonly string[], context: AdminContext, reply: Res
 
 function setBrokers(value: string, context: AdminContext, reply: RespWriter): void {
   const brokers = value === '' ? [] : value.split(',');
-  const wrong = brokers.find((broker) => parseNodeAddress(broker) === null);
+  const wrong = brokers.find((broker) => !isBrokerAddress(broker));
   if (wrong !== undefined) {
     reply.error(`Invalid CONFIG SET value for brokers: "${wrong}" is not host:port`);
     return;

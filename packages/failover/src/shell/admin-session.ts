@@ -8,7 +8,7 @@ import {
   splitInline,
   UNBALANCED_QUOTES_TEXT,
 } from '@undermoon/resp';
-import type { Millis } from '@undermoon/runtime';
+import type { CancelTimer, Clock, LoginThrottle, Millis } from '@undermoon/runtime';
 import type { AdminCaller, AdminContext, AdminSessionInfo } from './admin-commands.ts';
 import { handleCommand } from './admin-commands.ts';
 
@@ -22,9 +22,12 @@ export interface AdminSessionOptions {
   readonly requestBytesMax: number;
   /** The connection is closed when its unsent replies exceed this size. */
   readonly outputBytesMax: number;
-  /** Returns the monotonic time in milliseconds. */
-  readonly now: () => number;
+  readonly clock: Clock;
+  readonly throttle: LoginThrottle;
 }
+
+/** Limits the size of a request, and of the unsent replies, until the client has logged in. */
+const UNAUTHENTICATED_BYTES_MAX = 16 * 1024;
 
 /** One connection to the admin port. */
 export class AdminSession {
@@ -34,6 +37,9 @@ export class AdminSession {
   readonly #caller: AdminCaller;
   #partial: Buffer = Buffer.alloc(0);
   #activeAt: number;
+  /** The delay that the last failed login has earned and that has not been applied yet. */
+  #penaltyMs = 0;
+  #cancelPenalty: CancelTimer | null = null;
 
   constructor(options: AdminSessionOptions) {
     this.#options = options;
@@ -41,12 +47,16 @@ export class AdminSession {
     const { remoteAddress, remotePort } = socket;
     this.info = { id, startedAt, peer: `${remoteAddress ?? '?'}:${remotePort ?? '?'}` };
     const isAuthenticated = options.context.password === null;
-    this.#caller = { sessionId: id, reply: this.#reply, isAuthenticated };
-    this.#activeAt = options.now();
+    const onFailedLogin = (): void => {
+      this.#penaltyMs = options.throttle.recordFailure(remoteAddress ?? '');
+    };
+    this.#caller = { sessionId: id, reply: this.#reply, isAuthenticated, onFailedLogin };
+    this.#activeAt = options.clock.monotonicMs();
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.#onBytes(chunk));
     // The event `close` follows, and ends the session.
     socket.on('error', () => socket.destroy());
+    socket.on('close', () => this.#cancelPenalty?.());
   }
 
   /** When something was last received, by the monotonic clock. */
@@ -56,11 +66,11 @@ export class AdminSession {
 
   #onBytes(chunk: Buffer): void {
     const { scanner, socket } = this.#options;
-    this.#activeAt = this.#options.now();
+    this.#activeAt = this.#options.clock.monotonicMs();
     const bytes = this.#partial.length === 0 ? chunk : Buffer.concat([this.#partial, chunk]);
     let pos = 0;
     let keepOpen = true;
-    while (keepOpen && pos < bytes.length) {
+    while (keepOpen && this.#penaltyMs === 0 && pos < bytes.length) {
       const end = scanner.scan(bytes, pos, bytes.length);
       if (end === INCOMPLETE) break;
       if (end === MALFORMED) {
@@ -73,13 +83,33 @@ export class AdminSession {
     }
     // Copy the remainder, because a view would retain the entire chunk.
     this.#partial = Buffer.from(bytes.subarray(pos));
-    if (keepOpen && this.#partial.length > this.#options.requestBytesMax) {
+    if (this.#penaltyMs > 0) {
+      this.#applyPenalty();
+      return;
+    }
+    if (keepOpen && this.#partial.length > this.#getLimit(this.#options.requestBytesMax)) {
       this.#reply.error('ERR Protocol error: too big request');
       keepOpen = false;
     }
     if (this.#reply.length > 0) socket.write(this.#reply.take());
     if (!keepOpen) this.#finish();
-    else if (socket.writableLength > this.#options.outputBytesMax) socket.destroy();
+    else if (socket.writableLength > this.#getLimit(this.#options.outputBytesMax)) socket.destroy();
+  }
+
+  #getLimit(bytesMax: number): number {
+    return this.#caller.isAuthenticated ? bytesMax : Math.min(bytesMax, UNAUTHENTICATED_BYTES_MAX);
+  }
+
+  /** Only the connection that failed waits, so an attacker cannot slow down valid clients that share its address. */
+  #applyPenalty(): void {
+    const { clock, socket } = this.#options;
+    socket.pause();
+    this.#cancelPenalty = clock.after(this.#penaltyMs, () => {
+      this.#penaltyMs = 0;
+      socket.write(this.#reply.take());
+      socket.resume();
+      this.#onBytes(Buffer.alloc(0));
+    });
   }
 
   #onFrame(bytes: Buffer, pos: number, end: number): boolean {

@@ -64,6 +64,7 @@ class CoordinatorServer implements Coordinator {
       brokers: options.brokers,
       timeoutMs: brokerTimeoutMs,
       token: options.brokerToken,
+      tls: options.tls,
       acceptGzip: enableCompression,
       reporterId: () => this.reporterId,
       massFailure: () => this.#runner.state.detector.circuitBreaker,
@@ -72,6 +73,7 @@ class CoordinatorServer implements Coordinator {
       clock,
       timeoutMs: proxyTimeoutMs,
       controlPassword: options.controlPassword,
+      tls: options.tls.peerOptions,
       probeTimeoutMs: Math.min(
         proxyTimeoutMs,
         options.settings.proxyDownMs * PROBE_TIMEOUT_FRACTION,
@@ -177,11 +179,12 @@ class CoordinatorServer implements Coordinator {
   }
 
   #createAdmin(): AdminApi {
-    const { address, clock, logger, sessionIdleMs, sessionsMax, version } = this.#options;
+    const { address, clock, logger, sessionIdleMs, sessionsMax, tls, version } = this.#options;
     return new AdminApi({
       address,
       clock,
       logger,
+      tls,
       idleMs: sessionIdleMs,
       sessionsMax,
       requestBytesMax: REQUEST_BYTES_MAX,

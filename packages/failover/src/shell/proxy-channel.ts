@@ -1,14 +1,17 @@
+import type { ConnectionOptions } from 'node:tls';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { RedisControlClient, type ControlFailure, type ControlResult } from '@undermoon/resp/node';
-import type { Clock } from '@undermoon/runtime';
+import { explainTlsError, type Clock } from '@undermoon/runtime';
+import type { Secret } from '@undermoon/runtime/node';
 import { FailoverError } from '../errors.ts';
 import { withDeadline } from './deadline.ts';
 
 export interface ProxyChannelOptions {
   readonly address: NodeAddress;
   readonly clock: Clock;
-  readonly controlPassword: string | null;
+  readonly controlPassword: Secret | null;
+  readonly tls: ConnectionOptions | null;
   readonly timeoutMs: number;
 }
 
@@ -71,10 +74,12 @@ export class ProxyChannel {
   #acquire(): RedisControlClient {
     if (this.#isDestroyed) throw new FailoverError('CLOSED', 'this proxy is no longer watched');
     if (this.#current !== null) return this.#current;
-    const { address, controlPassword: password, timeoutMs } = this.#options;
+    const { address, controlPassword, tls, timeoutMs } = this.#options;
+    const password = controlPassword?.current ?? null;
     const client: RedisControlClient = new RedisControlClient({
       address,
       credentials: password === null ? null : { username: 'undermoon', password },
+      tls,
       connectTimeoutMs: timeoutMs,
       // The deadlines of this class bound both.
       commandTimeoutMs: Infinity,
@@ -99,6 +104,10 @@ export class ProxyChannel {
     try {
       const result = await withDeadline(clock, limitMs, work, expire);
       if (result.ok) return result.value;
+      // Like a wrong password, a rejected certificate shows that the proxy is running. It must not cause a failover.
+      const tlsProblem = explainTlsError(result.message);
+      if (tlsProblem !== null)
+        throw new FailoverError('PROXY_AUTH_FAILED', `${address}: ${tlsProblem}`);
       const code = ERROR_CODES[result.code] ?? 'PROXY_CONNECTION_LOST';
       throw new FailoverError(code, `${address}: ${result.message}`);
     } catch (error) {

@@ -2,6 +2,7 @@ import { gunzipSync } from 'node:zlib';
 import { encodeHeartbeat, parseSetCluster, buildSetCluster } from '@undermoon/cluster-meta';
 import { systemClock } from '@undermoon/runtime/node';
 import { RespWriter } from '@undermoon/resp';
+import { Secret } from '@undermoon/runtime/node';
 import { afterEach, describe, expect, test } from 'vitest';
 import {
   address,
@@ -38,7 +39,7 @@ function gateway(
     timeoutMs,
     probeTimeoutMs: timeoutMs,
     compress,
-    controlPassword,
+    controlPassword: controlPassword === null ? null : new Secret(controlPassword),
   });
   cleanups.push(() => created.destroy());
   return created;

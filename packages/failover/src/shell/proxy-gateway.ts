@@ -1,3 +1,4 @@
+import type { ConnectionOptions } from 'node:tls';
 import type {
   Heartbeat,
   MigrationTask,
@@ -13,6 +14,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { type Clock, err, type Outcome } from '@undermoon/runtime';
+import type { Secret } from '@undermoon/runtime/node';
 import type { PushLease, PushParts } from '../core/effect.ts';
 import type { PushReply } from '../core/event.ts';
 import {
@@ -49,7 +51,9 @@ export interface ProxyGatewayOptions {
   readonly probeTimeoutMs: number;
   readonly compress: boolean;
   /** The password for admin commands, if the proxies require one. */
-  readonly controlPassword?: string | null;
+  readonly controlPassword?: Secret | null;
+  /** Default: plaintext. */
+  readonly tls?: ConnectionOptions | null;
 }
 
 /**
@@ -79,7 +83,7 @@ export class ProxyGateway {
 
   /**
    * Resolves on any reply within the timeout: with the heartbeat, with `null` for a proxy of undermoon 0.6.2, or with
-   * an error if the proxy rejected the password or the command.
+   * an error if the proxy rejected the password or the command, or if a certificate was rejected.
    */
   async probe(address: NodeAddress, downSlots: number): Promise<Outcome<Heartbeat | null, string>> {
     const channel = this.#getChannels(address).probe;
@@ -181,10 +185,11 @@ export class ProxyGateway {
     if (this.#isDestroyed) throw new FailoverError('CLOSED', 'the coordinator is closed');
     const existing = this.#channels.get(address);
     if (existing !== undefined) return existing;
-    const { clock, timeoutMs, probeTimeoutMs, controlPassword = null } = this.#options;
+    const { clock, timeoutMs, probeTimeoutMs, controlPassword = null, tls = null } = this.#options;
+    const common = { address, clock, controlPassword, tls };
     const channels = {
-      probe: new ProxyChannel({ address, clock, controlPassword, timeoutMs: probeTimeoutMs }),
-      work: new ProxyChannel({ address, clock, controlPassword, timeoutMs }),
+      probe: new ProxyChannel({ ...common, timeoutMs: probeTimeoutMs }),
+      work: new ProxyChannel({ ...common, timeoutMs }),
     };
     this.#channels.set(address, channels);
     return channels;

@@ -95,6 +95,8 @@ const ALLOWED_WHILE_BEHIND: ReadonlySet<StoreCommand['kind']> = new Set([
   'remove-proxy',
   'withdraw-report',
   'purge-failures',
+  'create-token',
+  'revoke-token',
 ]);
 
 /** Checks whether some proxy is unreachable while no reachable proxy has newer metadata. */

@@ -28,6 +28,7 @@ import {
 } from './scale-ops.ts';
 import { syncShards } from './sync-ops.ts';
 import { applyUserRequest, deleteUser, setUser } from './user-ops.ts';
+import { createToken, revokeToken } from './token-ops.ts';
 
 /**
  * Version of the state machine. Bump it whenever the same command, state and context can produce a different
@@ -119,7 +120,11 @@ function applyCommand(state: StoreState, command: StoreCommand, context: ApplyCo
     case 'adopt-roles':
       return adoptRoles(state, command, context);
     case 'restore':
-      return restore(state, command.store);
+      return restore(state, command.store, command.withTokens);
+    case 'create-token':
+      return createToken(state, command.token);
+    case 'revoke-token':
+      return revokeToken(state, command.tokenName);
     default:
       return unreachable(command);
   }

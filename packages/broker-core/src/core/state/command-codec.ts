@@ -10,8 +10,11 @@ import {
   migrationTaskSchema,
   nodeAddressSchema,
   parsePayload,
+  storedTokenSchema,
+  storedTokenToJson,
   syncRequestsSchema,
   userRequestSchema,
+  tokenNameSchema,
   weightSchema,
   zoneSchema,
   type PayloadOutcome,
@@ -146,7 +149,13 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
     ),
     isForced: z.boolean(),
   }),
-  restore: z.object({ kind: z.literal('restore'), store: metaStoreSchema }),
+  restore: z.object({
+    kind: z.literal('restore'),
+    store: metaStoreSchema,
+    withTokens: z.boolean().optional(),
+  }),
+  'create-token': z.object({ kind: z.literal('create-token'), token: storedTokenSchema }),
+  'revoke-token': z.object({ kind: z.literal('revoke-token'), tokenName: tokenNameSchema }),
 };
 
 const clusterConfigSchema: z.ZodType<ClusterConfig> = z
@@ -193,6 +202,8 @@ export function commandToJson(command: StoreCommand): unknown {
       return { ...command, reports: command.reports.map(roleReportToJson) };
     case 'restore':
       return { ...command, store: metaStoreToJson(command.store) };
+    case 'create-token':
+      return { ...command, token: storedTokenToJson(command.token) };
     default:
       return command;
   }

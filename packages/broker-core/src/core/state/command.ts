@@ -3,6 +3,7 @@ import type {
   ConfigChanges,
   BlockedReason,
   BlockedReasonCode,
+  StoredToken,
 } from '@undermoon/broker-api';
 import type {
   ClusterConfig,
@@ -82,7 +83,10 @@ interface Commands {
     /** Keeps the broker's version of any cluster whose proxies conflict, even if that loses data. */
     isForced: boolean;
   };
-  restore: { store: StoreState };
+  /** The current tokens are kept unless `withTokens` is set. */
+  restore: { store: StoreState; withTokens?: boolean | undefined };
+  'create-token': { token: StoredToken };
+  'revoke-token': { tokenName: string };
 }
 
 interface PromotionInput {
@@ -143,6 +147,8 @@ interface Events {
   'roles-adopted': { name: ClusterName };
   'epoch-set': { epoch: Epoch };
   'store-restored': { epoch: Epoch };
+  'token-created': { tokenName: string };
+  'token-revoked': { tokenName: string };
 }
 
 /** Identifies a shard by its roles before the event. `address` is the master's proxy. */

@@ -40,6 +40,7 @@ export function emptyStore(enableOrderedProxy: boolean): StoreState {
     failedProxies: new Set(),
     failures: new Map(),
     enableOrderedProxy,
+    tokens: new Map(),
   };
 }
 

@@ -9,6 +9,7 @@ import {
   type ReportedFailure,
   type StoredCluster,
   type StoredProxy,
+  type StoredToken,
 } from '@undermoon/broker-api';
 import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { z } from 'zod';
@@ -16,7 +17,7 @@ import { emptyStore } from '../../core/state/model.ts';
 import { BrokerError } from '../../errors.ts';
 
 // The state is sharded across keys, so that a change writes little and a large state stays below etcd's request
-// size limit. Each cluster, and each proxy with its failure state, is in the bucket given by the hash of its name.
+// size limit. Each cluster, token, and proxy with its failure state, is in the bucket given by the hash of its name.
 // Global fields are in the head, which every change rewrites.
 //
 //     <prefix>head          {"format":1,"buckets":64,"epoch":…,"enable_ordered_proxy":…,"writer":…}
@@ -44,7 +45,10 @@ export interface StateHead {
 }
 
 /** The part of a state that is stored in one bucket. */
-export type Bucket = Pick<MetaStore, 'clusters' | 'proxies' | 'failedProxies' | 'failures'>;
+export type Bucket = Pick<
+  MetaStore,
+  'clusters' | 'proxies' | 'failedProxies' | 'failures' | 'tokens'
+>;
 
 const headSchema: z.ZodType<StateHead> = z
   .object({
@@ -107,6 +111,7 @@ export function changedBuckets(before: MetaStore | null, after: MetaStore): Read
   compare(before.clusters, after.clusters);
   compare(before.proxies, after.proxies);
   compare(before.failures, after.failures);
+  compare(before.tokens, after.tokens);
   const failed = [...after.failedProxies, ...before.failedProxies];
   for (const key of failed) {
     if (after.failedProxies.has(key) !== before.failedProxies.has(key))
@@ -128,20 +133,23 @@ export function splitState(state: MetaStore, indexes: ReadonlySet<number>): Map<
   }
   for (const address of state.failedProxies)
     split.get(getBucketIndex(address))?.failedProxies.add(address);
+  for (const [name, token] of state.tokens)
+    split.get(getBucketIndex(name))?.tokens.set(name, token);
   return split;
 }
 
 /** Assembles a state from its head and buckets. */
 export function joinState(head: StateHead, buckets: Iterable<Bucket>): MetaStore {
-  const { clusters, proxies, failedProxies, failures } = new MutableBucket();
+  const { clusters, proxies, failedProxies, failures, tokens } = new MutableBucket();
   for (const bucket of buckets) {
     for (const [name, cluster] of bucket.clusters) clusters.set(name, cluster);
     for (const [address, proxy] of bucket.proxies) proxies.set(address, proxy);
     for (const [address, failure] of bucket.failures) failures.set(address, failure);
     for (const address of bucket.failedProxies) failedProxies.add(address);
+    for (const [name, token] of bucket.tokens) tokens.set(name, token);
   }
   const { globalEpoch, enableOrderedProxy } = head;
-  return { globalEpoch, enableOrderedProxy, clusters, proxies, failedProxies, failures };
+  return { globalEpoch, enableOrderedProxy, clusters, proxies, failedProxies, failures, tokens };
 }
 
 class MutableBucket implements Bucket {
@@ -149,6 +157,7 @@ class MutableBucket implements Bucket {
   readonly proxies = new Map<NodeAddress, StoredProxy>();
   readonly failedProxies = new Set<NodeAddress>();
   readonly failures = new Map<NodeAddress, ReportedFailure>();
+  readonly tokens = new Map<string, StoredToken>();
 }
 
 function decode<T>(text: string, schema: z.ZodType<T>, key: string): T {

@@ -6,7 +6,7 @@ import type { Logger } from '@undermoon/runtime';
 import { makeFolders } from '@undermoon/runtime/node';
 import { APPLY_VERSION } from '../../core/operations/apply.ts';
 import { BrokerError, getErrorCode } from '../../errors.ts';
-import { replaceFile } from '../durable-files.ts';
+import { DIRECTORY_MODE, replaceFile } from '../durable-files.ts';
 import { FileLock } from './file-lock.ts';
 import { LogFile } from './log-file.ts';
 import { encodeLogRecord } from './log-records.ts';
@@ -63,7 +63,7 @@ class FileStorage implements MetaStorage {
   async load(): Promise<MetaStore | null> {
     const { path } = this.#options;
     try {
-      makeFolders(dirname(path));
+      makeFolders(dirname(path), DIRECTORY_MODE);
       this.#lock = await FileLock.acquire(`${path}.lock`);
       await this.#removeTempFiles();
       return await this.#read();

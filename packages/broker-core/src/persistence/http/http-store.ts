@@ -1,3 +1,6 @@
+import { createConnector } from '@undermoon/broker-api/client';
+import { explainTlsError } from '@undermoon/runtime';
+import type { TlsContext } from '@undermoon/runtime/node';
 import { Agent, errors, request } from 'undici';
 import { BrokerError } from '../../errors.ts';
 import type { DocumentStore, StoredDocument } from '../document-storage.ts';
@@ -5,6 +8,8 @@ import type { DocumentStore, StoredDocument } from '../document-storage.ts';
 /** Options for `HttpStore`. */
 export interface HttpStoreOptions {
   readonly address: string;
+  /** `null` connects in plaintext. */
+  readonly tls: TlsContext | null;
   readonly name: string;
   readonly password: string;
   readonly timeoutMs: number;
@@ -25,13 +30,13 @@ export class HttpStore implements DocumentStore {
   readonly #authorization: string;
 
   constructor(options: HttpStoreOptions) {
-    const { address, name, password, timeoutMs, responseBytesMax } = options;
+    const { address, tls, name, password, timeoutMs, responseBytesMax } = options;
     this.#options = options;
     this.title = `external store ${address}`;
-    this.#url = `http://${address}/api/v1/store/${encodeURIComponent(name)}`;
+    this.#url = `${tls === null ? 'http' : 'https'}://${address}/api/v1/store/${encodeURIComponent(name)}`;
     this.#authorization = `Basic ${Buffer.from(`${name}:${password}`).toString('base64')}`;
     this.#agent = new Agent({
-      connect: { timeout: timeoutMs },
+      connect: tls === null ? { timeout: timeoutMs } : createConnector(tls, timeoutMs),
       headersTimeout: timeoutMs,
       bodyTimeout: timeoutMs,
       maxResponseSize: responseBytesMax,
@@ -84,7 +89,8 @@ export class HttpStore implements DocumentStore {
         const message = `the external store did not respond within ${timeoutMs} ms`;
         throw new BrokerError('EXTERNAL_TIMEOUT', message, { cause });
       }
-      const reason = cause instanceof Error ? cause.message : String(cause);
+      const text = cause instanceof Error ? cause.message : String(cause);
+      const reason = explainTlsError(text) ?? text;
       throw new BrokerError('EXTERNAL', `cannot reach the external store: ${reason}`, {
         cause,
       });

@@ -1,0 +1,92 @@
+// Secrets come from the environment or from files, never from flags, because other users can read command lines.
+import type { AccessOptions } from '@undermoon/admin';
+import type { TlsOptions } from '@undermoon/runtime';
+import { Secret } from '@undermoon/runtime/node';
+import { TLS_SETTINGS } from '@undermoon/settings';
+
+import { usage, type Flag, type Invocation } from '../command-line.ts';
+
+/** The flags that `readAccessOptions` and `readToken` use. Each can also be set as an `UNDERMOON_*` variable. */
+export const LOGIN_FLAGS: readonly Flag[] = [
+  {
+    name: 'broker-token-file',
+    value: 'path',
+    doc: 'File with the broker token (default: $UNDERMOON_BROKER_TOKEN_FILE, or the token in $UNDERMOON_BROKER_TOKEN)',
+  },
+  {
+    name: 'tls-ca-file',
+    value: 'path',
+    doc: 'Use TLS and trust this CA (default: $UNDERMOON_TLS_CA_FILE; the other TLS flags have such variables too)',
+  },
+  { name: 'tls-cert-file', value: 'path', doc: 'Client certificate, for servers that require one' },
+  { name: 'tls-key-file', value: 'path', doc: 'Private key of the client certificate' },
+  {
+    name: 'tls-server-name',
+    value: 'name',
+    doc: 'Name that server certificates must contain (default: the host of each address)',
+  },
+  {
+    name: 'tls-mode',
+    value: 'mode',
+    doc: '"require" uses TLS with the public CAs too; "disabled" turns it off',
+  },
+  { name: 'backend-tls', doc: 'Connect to the Redis servers with TLS' },
+];
+
+/** Reads the broker token. */
+export function readToken(invocation: Invocation): string | null {
+  return readSecret(invocation, 'broker-token');
+}
+
+/** Reads the variables that the servers use, so that one environment works for all of them. */
+export function readAccessOptions(invocation: Invocation): AccessOptions {
+  const control = readSecret(invocation, 'control-password');
+  const backend = readSecret(invocation, 'backend-password');
+  const username = readSetting(invocation, 'backend-username') ?? null;
+  const backendTls = readSetting(invocation, 'backend-tls');
+  return {
+    credentials: {
+      proxies: control === null ? null : { username: 'undermoon', password: control },
+      servers: backend === null ? null : { username, password: backend },
+    },
+    tls: readTlsOptions(invocation),
+    backendTls: invocation.has('backend-tls') || /^(?:true|yes|on|1)$/i.test(backendTls ?? ''),
+  };
+}
+
+/**
+ * Reads the first line of the file in the setting `<name>-file`, or else the variable of `name`.
+ * @throws CommandError USAGE if the file is unreadable or empty
+ */
+export function readSecret(invocation: Invocation, name: string): string | null {
+  const file = readSetting(invocation, `${name}-file`);
+  if (file === undefined) return readSetting(invocation, name) ?? null;
+  try {
+    return new Secret({ file }).current;
+  } catch (error) {
+    if (!(error instanceof Error)) throw error;
+    throw usage(`cannot read the ${name.replaceAll('-', ' ')}: ${error.message}`);
+  }
+}
+
+function readTlsOptions(invocation: Invocation): TlsOptions {
+  const { values } = TLS_SETTINGS.tls_mode;
+  const text = readSetting(invocation, 'tls-mode') ?? 'auto';
+  const mode = values.find((value) => value === text.toLowerCase());
+  if (mode === undefined) {
+    throw usage(`--tls-mode: expected one of ${values.join(', ')}, got ${JSON.stringify(text)}`);
+  }
+  return {
+    mode: mode === 'auto' ? undefined : mode,
+    caFile: readSetting(invocation, 'tls-ca-file'),
+    certFile: readSetting(invocation, 'tls-cert-file'),
+    keyFile: readSetting(invocation, 'tls-key-file'),
+    serverName: readSetting(invocation, 'tls-server-name'),
+  };
+}
+
+/** Returns the value of a flag, or else of its variable. An empty value counts as unset. */
+function readSetting(invocation: Invocation, name: string): string | undefined {
+  const variable = `UNDERMOON_${name.toUpperCase().replaceAll('-', '_')}`;
+  return invocation.text(name) || invocation.env[variable] || undefined;
+}

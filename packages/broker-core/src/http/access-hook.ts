@@ -1,0 +1,106 @@
+import {
+  BROKER_ROUTES,
+  MASS_FAILURE_HEADER,
+  parseMassFailure,
+  REPORTER_HEADER,
+  type RouteAccess,
+} from '@undermoon/broker-api';
+import { LoginThrottle } from '@undermoon/runtime';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { BrokerError } from '../errors.ts';
+import { isShared } from '../persistence/meta-storage.ts';
+import { authorize, hasStoredToken, type Caller } from './access-policy.ts';
+import { isApiPageRoute } from './api-page.ts';
+import type { ServerContext } from './route-definition.ts';
+
+declare module 'fastify' {
+  interface FastifyContextConfig {
+    readonly access?: RouteAccess;
+  }
+}
+
+const PUBLIC: RouteAccess = { role: 'public' };
+/** Any valid token may learn that a route does not exist. */
+const UNKNOWN_ROUTE: RouteAccess = { role: 'read', scope: 'filtered' };
+
+/** Authorizes every request to the server before its body is read. */
+export function addAccessHook(app: FastifyInstance, context: ServerContext): void {
+  const throttle = new LoginThrottle(context.options.clock);
+  app.addHook('onRequest', async (request, reply) => {
+    try {
+      await refreshTokens(context, request);
+      trackReporter(context, request, getCaller(context, request));
+    } catch (error) {
+      if (error instanceof BrokerError && error.code === 'UNAUTHORIZED') {
+        reply.header('www-authenticate', 'Bearer realm="undermoon"');
+        await delayFailedLogin(context, request, throttle);
+      }
+      // Node.js would otherwise receive and discard a body of any size, to reuse the connection.
+      if (mayHaveLargeBody(context, request)) reply.header('connection', 'close');
+      throw error;
+    }
+  });
+}
+
+/**
+ * Returns the sender of a request. It is authorized again on each call, because its token may have been revoked while
+ * the request was in progress. Throws UNAUTHORIZED or FORBIDDEN.
+ */
+export function getCaller({ options, runner }: ServerContext, request: FastifyRequest): Caller {
+  const { method, headers } = request;
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the router produces an object of strings
+  const params = request.params as Readonly<Record<string, string>>;
+  return authorize(options, runner.state, { method, headers, params, route: getAccess(request) });
+}
+
+function getAccess({ routeOptions: { url, config } }: FastifyRequest): RouteAccess {
+  if (url === undefined) return UNKNOWN_ROUTE;
+  return config.access ?? (isApiPageRoute(url) ? PUBLIC : {});
+}
+
+// Another broker may just have created or revoked the token.
+async function refreshTokens({ options }: ServerContext, request: FastifyRequest): Promise<void> {
+  const { storage, readAgeMsMax, token } = options;
+  const { role } = getAccess(request);
+  if (token === null || role === 'public' || !isShared(storage)) return;
+  if (!hasStoredToken(request.headers)) return;
+  try {
+    await storage.refresh(readAgeMsMax);
+  } catch (error) {
+    // Metrics are needed most while the storage is down, so they are served to the tokens that were last known.
+    if (request.routeOptions.url !== BROKER_ROUTES.metrics.path) throw error;
+  }
+}
+
+// Every reporter raises the quorum, so invented ones could stop all failovers.
+function trackReporter(
+  { reporters }: ServerContext,
+  { headers }: FastifyRequest,
+  { role, clusters }: Caller,
+): void {
+  const reporterId = headers[REPORTER_HEADER];
+  if (typeof reporterId !== 'string' || reporterId === '') return;
+  if (role !== 'admin' || clusters !== null) return;
+  const value = headers[MASS_FAILURE_HEADER];
+  reporters.markActive(reporterId);
+  reporters.setMassFailure(reporterId, typeof value === 'string' ? parseMassFailure(value) : null);
+}
+
+// Only rejections are delayed, so an attacker cannot slow down valid callers that share its address.
+async function delayFailedLogin(
+  { options: { clock, logger } }: ServerContext,
+  { headers, ip }: FastifyRequest,
+  throttle: LoginThrottle,
+): Promise<void> {
+  if (headers.authorization === undefined) return;
+  const wasDelayed = throttle.getDelayMs(ip) > 0;
+  const delayMs = throttle.recordFailure(ip);
+  if (delayMs === 0) return;
+  if (!wasDelayed) logger.warn({ remoteAddress: ip }, 'repeated requests with an invalid token');
+  await new Promise<void>((resolve) => void clock.after(delayMs, resolve));
+}
+
+function mayHaveLargeBody({ options }: ServerContext, { headers }: FastifyRequest): boolean {
+  const length = Number(headers['content-length'] ?? 0);
+  return length > options.bodyBytesMax || headers['transfer-encoding'] !== undefined;
+}

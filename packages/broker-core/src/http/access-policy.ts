@@ -1,0 +1,188 @@
+// The authorization policy. Nothing else in the broker decides whether a caller may use a route.
+import { createHash, randomBytes } from 'node:crypto';
+import type { IncomingHttpHeaders } from 'node:http';
+import {
+  BROKER_ROUTES,
+  TOKEN_ROLES,
+  type BrokerRoute,
+  type RouteAccess,
+  type TokenGrant,
+} from '@undermoon/broker-api';
+import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import { isLoopbackHost, type Secret } from '@undermoon/runtime/node';
+import type { StoreState } from '../core/state/model.ts';
+import { BrokerError } from '../errors.ts';
+
+/** The sender of a request and its rights. */
+export interface Caller extends TokenGrant {
+  /** The name in the audit log. */
+  readonly actor: string;
+}
+
+export interface AccessOptions {
+  /** The host that the broker listens on. */
+  readonly host: string;
+  readonly token: Secret | null;
+  readonly allowUnauthenticatedControl: boolean;
+}
+
+export interface AccessRequest {
+  readonly method: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly params: Readonly<Record<string, string>>;
+  readonly route: RouteAccess;
+}
+
+const BOOTSTRAP: Caller = { actor: 'bootstrap', role: 'admin', clusters: null };
+/** On a broker without a token, nothing distinguishes an administrator from other callers. */
+const ANONYMOUS_ADMIN: Caller = { actor: 'anonymous', role: 'admin', clusters: null };
+const ANONYMOUS: Caller = { actor: 'anonymous', role: 'read', clusters: null };
+
+/** The routes that an undermoon 0.6.2 coordinator uses. It cannot send a token. */
+const LEGACY_COORDINATOR_ROUTES: ReadonlySet<RouteAccess> = new Set<BrokerRoute>([
+  BROKER_ROUTES.clusterNames,
+  BROKER_ROUTES.cluster,
+  BROKER_ROUTES.proxyAddresses,
+  BROKER_ROUTES.proxy,
+  BROKER_ROUTES.failedProxies,
+  BROKER_ROUTES.failures,
+  BROKER_ROUTES.reportFailure,
+  BROKER_ROUTES.failover,
+  BROKER_ROUTES.failoverV2,
+  BROKER_ROUTES.commitMigration,
+]);
+
+/** Makes a leaked token recognizable to secret scanners. */
+const TOKEN_PREFIX = 'umt_';
+const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
+/** Values of `Host` that no DNS server controls. */
+const LOCAL_HOST_HEADER =
+  /^(?:(?:[\w-]+\.)*localhost\.?|\d+(?:\.\d+){3}|\[[\da-f:.]+\])(?::\d+)?$/i;
+
+/** Identifies the sender of a request and checks that it may use the route. Throws UNAUTHORIZED or FORBIDDEN. */
+export function authorize(
+  options: AccessOptions,
+  state: StoreState,
+  request: AccessRequest,
+): Caller {
+  const { headers, route } = request;
+  if (options.token === null) return admitAnonymous(options, request, ANONYMOUS_ADMIN);
+  if (route.role === 'public') return ANONYMOUS;
+  if (headers.authorization === undefined) {
+    if (options.allowUnauthenticatedControl && LEGACY_COORDINATOR_ROUTES.has(route)) {
+      return admitAnonymous(options, request, ANONYMOUS);
+    }
+    throw new BrokerError(
+      'UNAUTHORIZED',
+      'this broker requires a token; send the header "Authorization: Bearer <token>"',
+    );
+  }
+  const caller = authenticate(options.token, state, readBearerToken(headers));
+  checkRole(caller, route);
+  checkScope(caller, state, request);
+  return caller;
+}
+
+/** Checks whether a request claims to have a token from the broker's state, as opposed to its configuration. */
+export function hasStoredToken(headers: IncomingHttpHeaders): boolean {
+  return readBearerToken(headers).startsWith(TOKEN_PREFIX);
+}
+
+/** Generates the secret of a new token, and the hash under which it is stored. */
+export function generateToken(): { readonly secret: string; readonly hash: string } {
+  const secret = `${TOKEN_PREFIX}${randomBytes(32).toString('base64url')}`;
+  return { secret, hash: hashToken(secret) };
+}
+
+/** Replaces the secrets of stored tokens in a text, such as a URL. */
+export function redactTokens(text: string): string {
+  return text.replaceAll(/umt_[\w-]{43}/g, '(redacted)');
+}
+
+/** Checks whether the caller may see a cluster. `null` stands for the free proxies. */
+export function canSeeCluster({ clusters }: Caller, name: string | null): boolean {
+  return clusters === null || clusters.some((each) => each === name);
+}
+
+/** Checks whether the caller may see a proxy. A token that is limited to clusters sees only their members. */
+export function canSeeProxy(caller: Caller, state: StoreState, address: NodeAddress): boolean {
+  return canSeeCluster(caller, state.proxies.get(address)?.cluster ?? null);
+}
+
+/** Returns the part of the state that the caller may see. */
+export function getVisibleState(caller: Caller, state: StoreState): StoreState {
+  if (caller.clusters === null) return state;
+  const isVisible = (address: NodeAddress): boolean => canSeeProxy(caller, state, address);
+  return {
+    ...state,
+    clusters: new Map([...state.clusters].filter(([name]) => canSeeCluster(caller, name))),
+    proxies: new Map([...state.proxies].filter(([address]) => isVisible(address))),
+    failedProxies: new Set([...state.failedProxies].filter(isVisible)),
+    failures: new Map([...state.failures].filter(([address]) => isVisible(address))),
+  };
+}
+
+function authenticate(bootstrap: Secret, { tokens }: StoreState, secret: string): Caller {
+  if (secret !== '' && bootstrap.matches(secret)) return BOOTSTRAP;
+  // The time that this comparison takes can reveal only a prefix of a hash, which is of no use.
+  const hash = hashToken(secret);
+  for (const { name, role, clusters, hash: stored } of tokens.values()) {
+    if (stored === hash) return { actor: `token:${name}`, role, clusters };
+  }
+  throw new BrokerError(
+    'UNAUTHORIZED',
+    'the token is invalid or has been revoked; create a new one with "undermoon token create"',
+  );
+}
+
+function checkRole(caller: Caller, { role = 'admin' }: RouteAccess): void {
+  if (role === 'public' || TOKEN_ROLES.indexOf(caller.role) >= TOKEN_ROLES.indexOf(role)) return;
+  throw new BrokerError(
+    'FORBIDDEN',
+    `this request needs the role ${role}, but ${caller.actor} has the role ${caller.role}; use a token from "undermoon token create <name> --role ${role}"`,
+  );
+}
+
+// The error does not depend on whether the cluster or proxy exists.
+function checkScope(caller: Caller, state: StoreState, { route, params }: AccessRequest): void {
+  if (caller.clusters === null || route.scope === 'filtered') return;
+  if (route.scope === 'cluster' && canSeeCluster(caller, params['name'] ?? null)) return;
+  const address = route.scope === 'proxy' ? parseNodeAddress(params['address']) : null;
+  if (address !== null && canSeeProxy(caller, state, address)) return;
+  const fix = route.scope === undefined ? 'is not limited to clusters' : 'covers this cluster';
+  throw new BrokerError(
+    'FORBIDDEN',
+    `${caller.actor} is limited to the clusters ${caller.clusters.join(', ')}; use a token that ${fix}`,
+  );
+}
+
+// A web page can send requests to any address that its browser reaches, but it has no token.
+function admitAnonymous({ host }: AccessOptions, request: AccessRequest, caller: Caller): Caller {
+  const { method, headers } = request;
+  // DNS rebinding gives a web page a name of its own for a loopback address, and with it the same origin.
+  if (isLoopbackHost(host) && !LOCAL_HOST_HEADER.test(headers.host ?? 'localhost')) {
+    throw new BrokerError(
+      'FORBIDDEN',
+      'without a token, a broker on a loopback address accepts only localhost or an IP address as Host',
+    );
+  }
+  if (SAFE_METHODS.has(method) || !isCrossOrigin(headers)) return caller;
+  throw new BrokerError(
+    'FORBIDDEN',
+    'without a token, cross-origin requests cannot change anything',
+  );
+}
+
+/** Detects cross-site request forgery as Go's `CrossOriginProtection` does. Only browsers send these headers. */
+function isCrossOrigin({ origin, host, 'sec-fetch-site': site }: IncomingHttpHeaders): boolean {
+  if (site !== undefined) return site !== 'same-origin' && site !== 'none';
+  return origin !== undefined && (!URL.canParse(origin) || new URL(origin).host !== host);
+}
+
+function readBearerToken({ authorization = '' }: IncomingHttpHeaders): string {
+  return /^Bearer /i.test(authorization) ? authorization.slice('Bearer '.length) : '';
+}
+
+function hashToken(secret: string): string {
+  return createHash('sha256').update(secret).digest('hex');
+}

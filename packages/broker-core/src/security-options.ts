@@ -1,0 +1,66 @@
+import type { Logger, TlsOptions } from '@undermoon/runtime';
+import { isLoopbackHost, Secret, TlsContext, type SecretSource } from '@undermoon/runtime/node';
+import { BrokerError } from './errors.ts';
+
+/** The credentials and certificates of a broker. Files are reloaded when they change. */
+export interface SecurityOptions {
+  /**
+   * The bootstrap token, which has the role `admin`. With it, every request but the health checks and the API page
+   * needs a token. All brokers of a deployment need the same one. It is required unless `address` is on loopback.
+   */
+  readonly token?: SecretSource | null | undefined;
+  /** The `controlPassword` of the proxies, if they have one. */
+  readonly controlPassword?: SecretSource | null | undefined;
+  /**
+   * Supports undermoon 0.6.2 coordinators, which cannot send a token: the routes that they use need none, and `token`
+   * may be unset on any address. Defaults to `false`.
+   */
+  readonly allowUnauthenticatedControl?: boolean | undefined;
+  /** TLS for the listener, and for connections to other brokers and to proxies. Disabled by default. */
+  readonly tls?: TlsOptions | undefined;
+}
+
+/** `SecurityOptions` with their files loaded. */
+export interface ResolvedSecurityOptions {
+  readonly token: Secret | null;
+  readonly controlPassword: Secret | null;
+  readonly allowUnauthenticatedControl: boolean;
+  readonly tls: TlsContext;
+}
+
+/** Loads the files and applies protected mode. Throws INVALID_OPTION with the fix in its message. */
+export function resolveSecurityOptions(
+  options: SecurityOptions,
+  host: string,
+  logger: Logger,
+): ResolvedSecurityOptions {
+  const { token = null, controlPassword = null, allowUnauthenticatedControl = false } = options;
+  if (token === '') throw new BrokerError('INVALID_OPTION', 'token: must not be empty');
+  if (token === null && !allowUnauthenticatedControl && !isLoopbackHost(host)) {
+    throw new BrokerError(
+      'INVALID_OPTION',
+      `refusing to listen on ${host} without a token, because anyone who can connect could delete or take over every cluster. ` +
+        'Set token_file or UNDERMOON_TOKEN (for example to the output of "openssl rand -hex 32"), or listen on 127.0.0.1. ' +
+        'For undermoon 0.6 coordinators on a trusted network, set allow_unauthenticated_control',
+    );
+  }
+  if (allowUnauthenticatedControl) {
+    logger.warn(
+      {},
+      'allow_unauthenticated_control is set; anyone who can connect can cause failovers',
+    );
+  }
+  try {
+    const tls = new TlsContext(options.tls, logger);
+    tls.checkCanAccept();
+    return {
+      token: token === null ? null : new Secret(token, logger),
+      controlPassword: controlPassword === null ? null : new Secret(controlPassword, logger),
+      allowUnauthenticatedControl,
+      tls,
+    };
+  } catch (cause) {
+    if (!(cause instanceof Error)) throw cause;
+    throw new BrokerError('INVALID_OPTION', cause.message, { cause });
+  }
+}
