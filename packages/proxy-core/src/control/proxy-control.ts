@@ -242,7 +242,6 @@ function createMigrator(
         .statuses()
         .filter(({ desired }) => desired.role === 'master')
         .map(({ desired }) => desired.nodeAddress),
-    hasReplica: (server) => (findDesiredRole(server)?.peers.length ?? 0) > 0,
     getReplica: (server) => findDesiredRole(server)?.peers[0]?.nodeAddress ?? null,
     getMarkerVersion: (server) => replication.getMarkerVersion(server),
     isServing: (master) => {

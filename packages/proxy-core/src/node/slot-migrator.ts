@@ -26,8 +26,6 @@ export interface SlotMigratorOptions extends ServerAccess {
   readonly queryLoops: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
   /** Lists the local servers that are configured as masters, including those without slots. */
   readonly masters: () => readonly NodeAddress[];
-  /** Checks whether this server is configured to have a replica. */
-  readonly hasReplica: (server: NodeAddress) => boolean;
   readonly getReplica: MigrationContext['getReplica'];
   /** Returns the version for a master's commit markers, or `null` if it gets none. */
   readonly getMarkerVersion: (server: NodeAddress) => number | null;
@@ -61,6 +59,7 @@ export class SlotMigrator {
       onRoutes: () => {
         if (!this.#isUpdating) options.onRoutes();
       },
+      hasReplica: (server) => options.getReplica(server) !== null,
       getStore: (server) => this.#getStore(server),
       getSharedSource: (server) => this.#getSharedSource(server),
       getRunId: (server) => this.#routed.runs.get(server),

@@ -28,7 +28,7 @@ export interface Sweep {
 /** The services shared by all migrations of a proxy. */
 export interface MigrationContext extends ServerAccess {
   readonly logger: Logger;
-  /** Checks whether this server is configured to have a replica. */
+  /** Checks whether this server is configured to have a replica. Unlike `getReplica`, it covers 0.6 destinations. */
   hasReplica(server: NodeAddress): boolean;
   /** Returns the replica of a local master, or `null` if it has none or is not local. */
   getReplica(server: NodeAddress): NodeAddress | null;
