@@ -254,8 +254,13 @@ export function handleDocumentsFailure(
   settings: CoordinatorSettings,
   event: Moment & { readonly code: string },
 ): ViewStep {
-  const notice = notify({ kind: 'broker-read-failed', what: 'documents', code: event.code });
-  return { state: endRead(view, settings, event, true), effects: [notice] };
+  const effects = reportReadFailure(view, 'documents', event.code);
+  return { state: endRead(view, settings, event, true), effects };
+}
+
+/** Reports a failed read, unless the broker has already been reported as unreachable. */
+export function reportReadFailure(view: BrokerView, what: string, code: string): CoordinatorEffect[] {
+  return view.reach === 'unreachable' ? [] : [notify({ kind: 'broker-read-failed', what, code })];
 }
 
 /** Applies a single cluster document that was fetched ahead of the full read. */

@@ -328,6 +328,14 @@ describe('metadata', () => {
     expect(story.take('read-documents')).toHaveLength(1);
   });
 
+  test('does not report failed reads while the broker is unreachable', () => {
+    const story = settled();
+    passSecond(story);
+    story.event({ kind: 'inventory-failed', id: story.one('read-inventory').id, code: 'REFUSED' });
+    story.event({ kind: 'read-failed', what: 'read-proxy', code: 'REFUSED' });
+    expect(story.notices('broker-read-failed')).toEqual([]);
+  });
+
   test('reports a failed listing and retries after a tick', () => {
     const story = settled();
     passSecond(story);

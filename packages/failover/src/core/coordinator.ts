@@ -323,8 +323,7 @@ function onReadFailed(
   { what, code }: EventOf<'read-failed'>,
 ): CoordinatorStep {
   const broker = view.forgetEpoch(state.broker);
-  const notice = notify({ kind: 'broker-read-failed', what, code });
-  return { state: { ...state, broker }, effects: [notice] };
+  return { state: { ...state, broker }, effects: view.reportReadFailure(broker, what, code) };
 }
 
 function onFailureResult(state: CoordinatorState, event: failures.FailureResult): CoordinatorStep {
