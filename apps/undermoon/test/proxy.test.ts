@@ -118,6 +118,10 @@ it(
       "undermoon: the broker rejected the request: FAILOVER_BLOCKED: the replica's proxy 127.1.0.2:6001 is unreachable or has no roles yet; " +
       '"undermoon proxy failover 127.1.0.1:6001 --force" would lose all data of 127.1.0.1:7001 if 127.1.0.2:7002 comes back empty\n';
     expect(await run(...failover)).toMatchObject({ code: 1, stdout: '', stderr: blockedMessage });
+    expect(await run(...failover, '--node', '127.1.0.1:7002')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('it is a replica. Its master is 127.1.0.2:7001') as unknown,
+    });
     // Without a terminal, --force cannot be confirmed.
     expect(await run(...failover, '--force')).toMatchObject({
       code: 2,

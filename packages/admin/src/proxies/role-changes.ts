@@ -90,16 +90,22 @@ export function undrainProxy(options: ProxyOptions): Promise<void> {
 /**
  * Promotes the replicas of a proxy's masters. Once the new masters are serving, it takes the proxy out of service
  * and replaces it with a spare. With `node`, it only promotes the replica of that master.
- * @throws AdminError DATA_LOSS_RISK
+ * @throws AdminError DATA_LOSS_RISK, or REFUSED if `node` is a replica
  */
 export function failOverProxy(options: FailoverOptions): Promise<FailoverResult> {
   return runOperation(options, ['address', 'node', 'force'], async ({ broker, signal }) => {
     const address = toAddress(options.address);
     const isForced = options.force === true;
     if (options.node !== undefined) {
-      await broker
-        .failover(address, { isForced, node: toAddress(options.node) })
-        .catch(rethrowRejection);
+      const node = toAddress(options.node);
+      // The broker accepts a replica without doing anything, because coordinators repeat their requests.
+      const server = (await broker.proxy(address))?.nodes.find((each) => each.address === node);
+      if (server?.role === 'replica') {
+        const [peer] = server.peers;
+        const hint = peer ? `. Its master is ${peer.nodeAddress} on proxy ${peer.proxyAddress}` : '';
+        throw new AdminError('REFUSED', `cannot fail over ${node}: it is a replica${hint}`);
+      }
+      await broker.failover(address, { isForced, node }).catch(rethrowRejection);
       return { isOutOfService: false, replacement: null };
     }
     const isMarked = async (): Promise<boolean> => (await broker.failedProxies()).includes(address);
