@@ -51,6 +51,8 @@ export function formatEvent(event: UpEvent): string {
       return `${event.cluster} was recreated`;
     case 'failover':
       return `failover in ${event.cluster}: slots of proxy ${event.failed} are now served by ${event.promoted.join(', ')}`;
+    case 'switchover':
+      return `planned switchover in ${event.cluster}: slots of proxy ${event.from} are now served by ${event.promoted.join(', ')}`;
     case 'proxy-replaced':
       return `proxy ${event.added} replaced ${event.removed} in ${event.cluster}`;
     case 'cluster-unhealthy':

@@ -102,7 +102,9 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
       const server = (await broker.proxy(address))?.nodes.find((each) => each.address === node);
       if (server?.role === 'replica') {
         const [peer] = server.peers;
-        const hint = peer ? `. Its master is ${peer.nodeAddress} on proxy ${peer.proxyAddress}` : '';
+        const hint = peer
+          ? `. Its master is ${peer.nodeAddress} on proxy ${peer.proxyAddress}`
+          : '';
         throw new AdminError('REFUSED', `cannot fail over ${node}: it is a replica${hint}`);
       }
       await broker.failover(address, { isForced, node }).catch(rethrowRejection);

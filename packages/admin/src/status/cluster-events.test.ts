@@ -15,15 +15,16 @@ describe('diffMetadata', () => {
     ]);
   });
 
-  it('reports the failover of one shard while its proxy keeps another master', () => {
+  it.each([
+    [true, { event: 'failover', failed: 'h:2' }],
+    [false, { event: 'switchover', from: 'h:2' }],
+  ])('reports that one of two masters has moved, given isReported = %s', (isReported, event) => {
     const whole = healthyCluster();
     const [first, second, spare] = whole.proxies;
     const nodes = second!.nodes.map((node) => ({ ...node, slotCount: 8192 }));
-    const proxies = [{ ...first!, nodes: [] }, { ...second!, nodes }, spare!];
+    const proxies = [{ ...first!, nodes: [] }, { ...second!, nodes, isReported }, spare!];
     const events = diffMetadata({ ...whole, proxies }, whole, DEMO);
-    expect(events).toEqual([
-      { event: 'failover', cluster: 'demo', failed: 'h:2', promoted: ['h:11'] },
-    ]);
+    expect(events).toEqual([{ ...event, cluster: 'demo', promoted: ['h:11'] }]);
   });
 
   it('reports a failover without a spare, and the replacement later', () => {

@@ -17,8 +17,10 @@ interface ClusterEvents {
   /** The cluster was deleted, or one with the same name was created. */
   'cluster-deleted': { cluster: string };
   'cluster-created': { cluster: string };
-  /** One or both masters of the proxy `failed` were replaced by their replicas, after a failure or as planned. */
+  /** One or both masters of the proxy `failed` were replaced by their replicas. */
   failover: { cluster: string; failed: string; promoted: readonly string[] };
+  /** Running masters of the proxy `from` swapped roles with their replicas, in a drain or a role balance. */
+  switchover: { cluster: string; from: string; promoted: readonly string[] };
   /** A spare proxy replaced a member of the cluster. */
   'proxy-replaced': { cluster: string; removed: string; added: string };
   'cluster-unhealthy': { cluster: string; problems: readonly string[] };
@@ -41,8 +43,11 @@ export function diffMetadata(
     const promoted = listMasters([proxy], cluster).flatMap(({ peer }) =>
       peer !== null && masters.has(peer) ? [peer] : [],
     );
-    if (promoted.length > 0)
-      events.push({ event: 'failover', cluster, failed: proxy.address, promoted });
+    if (promoted.length === 0) continue;
+    const now = after.proxies.find(({ address }) => address === proxy.address);
+    if (now !== undefined && isSwitchover(proxy, now, cluster))
+      events.push({ event: 'switchover', cluster, from: proxy.address, promoted });
+    else events.push({ event: 'failover', cluster, failed: proxy.address, promoted });
   }
   const members = getMembers(before, cluster);
   const membersNow = getMembers(after, cluster);
@@ -54,6 +59,18 @@ export function diffMetadata(
     events.push({ event: 'proxy-replaced', cluster, removed: address, added: replacement });
   }
   return events;
+}
+
+/** The metadata does not say why roles have changed. A drain or a balance of a proxy that stayed healthy is planned. */
+function isSwitchover(before: ProxyStatus, after: ProxyStatus, cluster: ClusterName): boolean {
+  const isHealthy = ({ epoch, isFailed, isReported, nodes }: ProxyStatus): boolean =>
+    epoch !== null &&
+    !isFailed &&
+    !isReported &&
+    nodes.every(({ replication, hasDataLoss }) => replication !== null && !hasDataLoss);
+  const isBalanced =
+    listMasters([before], cluster).length === 2 && listMasters([after], cluster).length === 1;
+  return (after.isDrained || isBalanced) && isHealthy(before) && isHealthy(after);
 }
 
 /** Reports each change of a cluster's health once. A deleted cluster is not reported as unhealthy. */

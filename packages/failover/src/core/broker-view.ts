@@ -259,7 +259,11 @@ export function handleDocumentsFailure(
 }
 
 /** Reports a failed read, unless the broker has already been reported as unreachable. */
-export function reportReadFailure(view: BrokerView, what: string, code: string): CoordinatorEffect[] {
+export function reportReadFailure(
+  view: BrokerView,
+  what: string,
+  code: string,
+): CoordinatorEffect[] {
   return view.reach === 'unreachable' ? [] : [notify({ kind: 'broker-read-failed', what, code })];
 }
 
