@@ -94,9 +94,10 @@ export class CommandAccess {
     if (keys === null) this.hasUnknownKeys = true;
     else this.keys = keys;
     this.hasUnknownChannels = categories.includes('@pubsub');
-    let need = specs === null || specs.length === 0 ? READ_WRITE : 0;
-    for (let i = 0; specs !== null && i < specs.length; i++) {
-      const { flags, begin } = specs[i]!;
+    const count = specs?.length ?? 0;
+    let need = count === 0 ? READ_WRITE : 0;
+    for (let i = 0; i < count; i++) {
+      const { flags, begin } = specs![i]!;
       need |= getNeed(flags);
       if (begin.keyword !== undefined && isAmbiguous(begin.keyword, 1, bytes, frame)) {
         this.hasUnknownKeys = true;

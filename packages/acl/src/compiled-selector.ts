@@ -76,7 +76,8 @@ export class CompiledSelector {
   allowsCommand(id: number, bytes: Uint8Array, frame: CommandFrame): boolean {
     if (this.#commands[id] === 1 || hasFlag(id, COMMAND_FLAG.NO_AUTH)) return true;
     const allowed = this.#firstArguments.get(id);
-    for (let i = 0; allowed !== undefined && i < allowed.length; i++) {
+    if (allowed === undefined) return false;
+    for (let i = 0; i < allowed.length; i++) {
       if (isFirstArgument(allowed[i]!, 0, bytes, frame, false)) return true;
     }
     return false;

@@ -118,7 +118,8 @@ function createNode(): TreeNode {
 function insert(root: TreeNode, pattern: Uint8Array, needs: number, isLiteral: boolean): void {
   let node = root;
   let at = 0;
-  for (; at < pattern.length && (isLiteral || !isSpecial(pattern[at]!)); at++) {
+  for (; at < pattern.length; at++) {
+    if (!isLiteral && isSpecial(pattern[at]!)) break;
     const child = node.children.get(pattern[at]!) ?? createNode();
     node.children.set(pattern[at]!, child);
     node = child;

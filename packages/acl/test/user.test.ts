@@ -100,7 +100,8 @@ test.each([
   [times(513, (i) => `+select|${i}`), 'At most 512 command rules'],
   [times(100, (i) => `~${i}${'a'.repeat(400)}`), 'limited to 32768 bytes'],
 ])('rejects invalid rules (%#)', (rules, message) => {
-  expect(applyRules(null, rules)).toMatchObject({ message: expect.stringContaining(message) });
+  const applied = applyRules(null, rules);
+  expect(applied.ok ? 'accepted' : applied.message).toContain(message);
 });
 
 test('validates user names', () => {

@@ -169,7 +169,7 @@ describe('command policies', () => {
     expect(namesWith('reject', rejected)).toBe(rejected);
     expect(getPolicy('client', 'tracking')).toBe('local');
     expect(getPolicy('memory', 'usage')).toBe('forward');
-    expect(getPolicy('acl', 'deluser')).toBe('reject');
+    expect(getPolicy('cluster', 'meet')).toBe('reject');
   });
 
   test('blocking commands are not forwarded on shared connections', () => {
@@ -188,8 +188,8 @@ describe('command policies', () => {
     expect(getUnsupportedError(COMMAND_ID.MOVE)).toBe(
       "ERR 'move' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
     );
-    expect(getUnsupportedError(COMMAND_ID.ACL_DELUSER)).toMatch(
-      /^ERR 'acl deluser' is not available/,
+    expect(getUnsupportedError(COMMAND_ID.CLUSTER_MEET)).toMatch(
+      /^ERR 'cluster meet' is not available/,
     );
   });
 });

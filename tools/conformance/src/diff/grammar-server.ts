@@ -25,6 +25,9 @@ publish <word> <v>
 acl|cat => type
 acl|help => type
 acl|whoami
+! acl|deluser (default | nobody)
+acl|load => type
+acl|save => type
 acl|dryrun (default | nobody) GET <k>
 acl|genpass [(8 | 4097 | x)] => type
 acl|getuser (default | nobody)

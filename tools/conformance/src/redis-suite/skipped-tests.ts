@@ -19,6 +19,10 @@ export const SKIPPED_TESTS: Readonly<Record<string, string>> = {
   'verify reply buffer limits': ALLOCATION,
   'SCAN: Lazy-expire should not be wrapped in MULTI/EXEC': STREAM,
   'RANDOMKEY: Lazy-expire should not be wrapped in MULTI/EXEC': STREAM,
+  'ACLs set can include subcommands, if already full command exists':
+    'it needs MEMORY DOCTOR, which the proxy rejects, and expects Redis 7.0 to drop a redundant rule that 7.2 keeps',
+  'ACLs set can exclude subcommands, if already full command exists':
+    'it needs MEMORY STATS, which the proxy rejects because it inspects one server',
   'Regression test for #11715': QUEUED,
   'EXEC with only read commands should not be rejected when OOM': QUEUED,
 };
