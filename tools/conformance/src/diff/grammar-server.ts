@@ -26,8 +26,8 @@ acl|cat => type
 acl|help => type
 acl|whoami
 ! acl|deluser (default | nobody)
-acl|load => type
-acl|save => type
+acl|load
+acl|save
 acl|dryrun (default | nobody) GET <k>
 acl|genpass [(8 | 4097 | x)] => type
 acl|getuser (default | nobody)

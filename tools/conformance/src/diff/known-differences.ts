@@ -35,6 +35,14 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
     example: [['XREAD', 'COUNT', '1', 'STREAMS', 'a']],
   },
   {
+    name: 'ACL LOAD and ACL SAVE without an ACL file',
+    reason: 'Redis advises CONFIG REWRITE, but the broker stores the users of a proxy.',
+    request: /acl"? "?(?:load|save)/i,
+    ours: /not configured to use an ACL file\. (?:Proxies|No broker)/,
+    theirs: /not configured to use an ACL file\. You may/,
+    example: [['ACL', 'LOAD']],
+  },
+  {
     name: 'CLIENT TRACKING in a transaction',
     reason:
       'Tracking switches backend connections, which is impossible while commands are queued for one.',
