@@ -15,7 +15,7 @@ import {
 import { expect, onTestFinished, test } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
-import { buildRoleReports, clusterName, DEMO, proxyAt, storeWithCluster } from './store-fixture.ts';
+import { buildRoleReports, clusterName, DEMO, epoch, proxyAt, storeWithCluster } from './store-fixture.ts';
 
 const HASH = hashPassword('s3cret');
 
@@ -197,13 +197,15 @@ test('limits the number and the total size of users', async () => {
 
 /** Restores a backup that has user `revoked`, which the proxies have since replaced with `kept`. */
 async function restoreBackup(override?: DocumentUsers): Promise<RunningBroker> {
-  const store = storeWithCluster(2, 4);
+  const store = storeWithCluster(3, 4);
   store.must({ kind: 'set-user', name: DEMO, user: createUser('revoked'), previous: null });
   const backup = store.state;
   store.must({ kind: 'delete-user', name: DEMO, userName: 'revoked' });
   store.must({ kind: 'set-user', name: DEMO, user: createUser('kept'), previous: null });
   const users = override ?? store.state.clusters.get(DEMO)?.users;
-  const reports = buildRoleReports(store.state, () => ({ users }));
+  // The free proxy claims to have newer users for the cluster.
+  const forged = { cluster: DEMO, epoch: epoch(99), users: { ...NO_USERS, version: 9, users: [createUser('forged')] } };
+  const reports = buildRoleReports(store.state, ({ cluster }) => (cluster === null ? forged : { users }));
   const fetchRoles = (proxy: NodeAddress) =>
     Promise.resolve(reports.find((each) => each.proxy === proxy)?.metadata ?? null);
   const running = await startBroker({ fetchRoles });
@@ -211,7 +213,7 @@ async function restoreBackup(override?: DocumentUsers): Promise<RunningBroker> {
   return running;
 }
 
-test('a restored broker adopts the users of its proxies', async () => {
+test('a restored broker adopts the users of its members', async () => {
   expect(await (await restoreBackup()).client.users(DEMO)).toEqual({
     version: 3,
     users: [createUser('kept')],

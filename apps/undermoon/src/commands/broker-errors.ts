@@ -88,6 +88,11 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
       return new CommandError('FAILED', `the server at ${url} is not a broker: ${error.message}`, {
         cause: error,
       });
+    case 'INVALID_USER':
+    case 'USER_NOT_FOUND':
+    case 'USER_LIMIT_EXCEEDED':
+    case 'DEFAULT_PASSWORD_UNKNOWN':
+      return new CommandError('FAILED', error.explanation ?? error.message, { cause: error });
     default: {
       const explanation = EXPLANATIONS[error.code] ?? error.message;
       return new CommandError(

@@ -190,6 +190,12 @@ describe('push', () => {
     expect(peer.connectionCount).toBe(1);
   });
 
+  test('sends nothing if the users are redacted', async () => {
+    const peer = await peerProxy();
+    const { code } = await gateway().push(peer.address, { ...META, users: 'redacted' }, BOTH, null);
+    expect([code, peer.commands]).toEqual(['USERS_REDACTED', []]);
+  });
+
   test('names the boot ID in both commands, and reconnects if it is wrong', async () => {
     const peer = await peerProxy();
     const proxies = gateway();

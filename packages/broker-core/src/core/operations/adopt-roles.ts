@@ -64,7 +64,7 @@ export function adoptRoles(
     const hasConflicts = found.differences.length > 0;
     differences.push(...found.differences.map((text) => `cluster ${name}: ${text}`));
     const cluster = hasConflicts ? withReportedRoles(state, claim) : found.cluster;
-    const users = findNewestUsers(state, claim);
+    const users = findNewestUsers(state, claim, listProxies(cluster?.chunks ?? []));
     if (users === 'redacted') differences.push(`cluster ${name}: ${UNREADABLE_USERS}`);
     const adopted = users === 'redacted' ? state.clusters.get(name)?.users : users;
     next = replaceCluster(next, name, cluster && withUsers(cluster, adopted));
@@ -164,10 +164,11 @@ function getReportedConfig(
   return { ...config, isMigrationPaused: false };
 }
 
-/** Returns the users of the proxy with the highest epoch among those that have any, or the broker's if they are newer. */
-function findNewestUsers(state: StoreState, { name, reports }: Claim): DocumentUsers {
+/** Returns the users of the member with the highest epoch among those that have any, or the broker's if they are newer. */
+function findNewestUsers(state: StoreState, { name, reports }: Claim, members: readonly NodeAddress[]): DocumentUsers {
   const before = state.clusters.get(name);
   const [newest] = reports
+    .filter(({ proxy }) => members.includes(proxy))
     .flatMap(({ metadata }) =>
       metadata?.cluster === name && metadata.users !== undefined ? [metadata] : [],
     )
