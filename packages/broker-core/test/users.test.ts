@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, cpSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { hashPassword } from '@undermoon/acl';
-import { metaStoreToJson } from '@undermoon/broker-api';
+import { META_STORE_VERSION, metaStoreToJson } from '@undermoon/broker-api';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import {
   NO_USERS,
@@ -15,7 +15,14 @@ import {
 import { expect, onTestFinished, test } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
-import { buildRoleReports, clusterName, DEMO, epoch, proxyAt, storeWithCluster } from './store-fixture.ts';
+import {
+  buildRoleReports,
+  clusterName,
+  DEMO,
+  epoch,
+  proxyAt,
+  storeWithCluster,
+} from './store-fixture.ts';
 
 const HASH = hashPassword('s3cret');
 
@@ -117,8 +124,9 @@ test('shows hashes only to an administrator, and does not restore a redacted dum
   const { client, ask } = await startWithCluster({ token: 'admin-token' });
   await client.setUser(DEMO, 'app', { rules: ['>s3cret'] });
   const admin = { authorization: 'Bearer admin-token' };
-  const reader = {};
-  for (const route of ['metadata', 'clusters/meta/demo', `proxies/meta/${proxyAt(1)}`]) {
+  const token = await client.createToken('reader', { role: 'read', clusters: null });
+  const reader = { authorization: `Bearer ${token}` };
+  for (const route of ['clusters/meta/demo', `proxies/meta/${proxyAt(1)}`]) {
     const get = (headers: Record<string, string>) =>
       ask('GET', `/api/v3/${route}`, undefined, headers);
     const full = await get(admin);
@@ -129,11 +137,13 @@ test('shows hashes only to an administrator, and does not restore a redacted dum
       (await get({ ...admin, 'if-none-match': redacted.headers.get('etag')! })).text,
     ).toContain(HASH);
   }
-  for (const route of ['users/demo', 'users/demo/app']) {
-    expect((await ask('GET', `/api/v3/clusters/${route}`, undefined, reader)).status).toBe(401);
+  for (const route of ['metadata', 'clusters/users/demo', 'clusters/users/demo/app']) {
+    expect((await ask('GET', `/api/v3/${route}`, undefined, reader)).status).toBe(403);
   }
-  const dump = (await ask('GET', '/api/v3/metadata', undefined, reader)).json;
-  await expect(client.restoreMetadata(dump)).rejects.toThrow(/users are redacted/);
+  const dump = (await ask('GET', '/api/v3/topology', undefined, reader)).json;
+  await expect(
+    client.restoreMetadata({ ...(dump as object), version: META_STORE_VERSION }),
+  ).rejects.toThrow(/users are redacted/);
 });
 
 function createRequest(
@@ -204,8 +214,14 @@ async function restoreBackup(override?: DocumentUsers): Promise<RunningBroker> {
   store.must({ kind: 'set-user', name: DEMO, user: createUser('kept'), previous: null });
   const users = override ?? store.state.clusters.get(DEMO)?.users;
   // The free proxy claims to have newer users for the cluster.
-  const forged = { cluster: DEMO, epoch: epoch(99), users: { ...NO_USERS, version: 9, users: [createUser('forged')] } };
-  const reports = buildRoleReports(store.state, ({ cluster }) => (cluster === null ? forged : { users }));
+  const forged = {
+    cluster: DEMO,
+    epoch: epoch(99),
+    users: { ...NO_USERS, version: 9, users: [createUser('forged')] },
+  };
+  const reports = buildRoleReports(store.state, ({ cluster }) =>
+    cluster === null ? forged : { users },
+  );
   const fetchRoles = (proxy: NodeAddress) =>
     Promise.resolve(reports.find((each) => each.proxy === proxy)?.metadata ?? null);
   const running = await startBroker({ fetchRoles });

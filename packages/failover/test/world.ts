@@ -291,7 +291,8 @@ export class World {
       cluster = { kind: meta.epoch > model.clusterEpoch ? 'ok' : 'old' };
       if (meta.epoch > model.clusterEpoch) {
         model.clusterEpoch = meta.epoch;
-        model.meta = meta;
+        // The broker's documents omit the empty users that a coordinator adds.
+        model.meta = { ...meta, users: undefined };
         model.changedAt = this.now;
       }
     }

@@ -32,7 +32,9 @@ async function expectUsersInForce(proxyCount: number): Promise<void> {
   const members = await listMembers();
   expect(members).toHaveLength(proxyCount);
   for (const address of members) {
-    expect(await send(address, 'AUTH revoked secret', 'AUTH app secret', `EXISTS ${KEY}`, 'GET other')).toEqual([
+    expect(
+      await send(address, 'AUTH revoked secret', 'AUTH app secret', `EXISTS ${KEY}`, 'GET other'),
+    ).toEqual([
       expect.stringMatching(/^WRONGPASS/),
       'OK',
       expect.stringMatching(/^(?:0|MOVED)/),
@@ -41,33 +43,39 @@ async function expectUsersInForce(proxyCount: number): Promise<void> {
   }
 }
 
-it('users that are set at any proxy are in force on all, after a restart, a failover and scaling', { timeout: 300_000 }, async () => {
-  const cluster = running();
-  const admin = { broker: cluster.brokerUrl, cluster: 'demo', timeoutMs: WAIT_MS };
-  const [first, second] = await cluster.getMembers();
+it(
+  'users that are set at any proxy are in force on all, after a restart, a failover and scaling',
+  { timeout: 300_000 },
+  async () => {
+    const cluster = running();
+    const admin = { broker: cluster.brokerUrl, cluster: 'demo', timeoutMs: WAIT_MS };
+    const [first, second] = await cluster.getMembers();
 
-  // Concurrent changes at two proxies and at the broker.
-  const [one, two, three] = await Promise.all([
-    send(first!.address, 'ACL SETUSER app on >secret'),
-    send(second!.address, 'ACL SETUSER app ~app:* +@read'),
-    setUser({ ...admin, user: 'revoked', rules: ['on', '>secret'] }),
-  ]);
-  expect([one, two, three.pending]).toEqual([['OK'], ['OK'], []]);
-  expect(await send(second!.address, 'AUTH revoked secret')).toEqual(['OK']);
-  expect(await deleteUser({ ...admin, user: 'revoked' })).toEqual({ pending: [] });
-  await expectUsersInForce(2);
-  expect((await cluster.brokerClient.users(cluster.name)).version).toBe(4);
-  const { warnings } = await getStatus({ broker: cluster.brokerUrl });
-  expect(warnings.map(({ code }) => code)).toContain('USERS_WITHOUT_CONTROL_PASSWORD');
+    // Concurrent changes at two proxies and at the broker.
+    const [one, two, three] = await Promise.all([
+      send(first!.address, 'ACL SETUSER app on >secret'),
+      send(second!.address, 'ACL SETUSER app ~app:* +@read'),
+      setUser({ ...admin, user: 'revoked', rules: ['on', '>secret'] }),
+    ]);
+    expect([one, two, three.pending]).toEqual([['OK'], ['OK'], []]);
+    expect(await send(second!.address, 'AUTH revoked secret')).toEqual(['OK']);
+    expect(await deleteUser({ ...admin, user: 'revoked' })).toEqual({ pending: [] });
+    await expectUsersInForce(2);
+    expect((await cluster.brokerClient.users(cluster.name)).version).toBe(4);
+    const { warnings } = await getStatus({ broker: cluster.brokerUrl });
+    expect(warnings.map(({ code }) => code)).toContain('USERS_WITHOUT_CONTROL_PASSWORD');
 
-  await first!.restart();
-  await expectUsersInForce(2);
+    await first!.restart();
+    await expectUsersInForce(2);
 
-  const [victim] = await cluster.getMembers();
-  await killHost(victim!);
-  await until('a replacement', async () => !(await listMembers()).includes(victim!.address), { timeoutMs: WAIT_MS });
-  await expectUsersInForce(2);
+    const [victim] = await cluster.getMembers();
+    await killHost(victim!);
+    await until('a replacement', async () => !(await listMembers()).includes(victim!.address), {
+      timeoutMs: WAIT_MS,
+    });
+    await expectUsersInForce(2);
 
-  await scaleCluster({ broker: cluster.brokerUrl, cluster: 'demo', nodes: 8 });
-  await expectUsersInForce(4);
-});
+    await scaleCluster({ broker: cluster.brokerUrl, cluster: 'demo', nodes: 8 });
+    await expectUsersInForce(4);
+  },
+);

@@ -65,7 +65,10 @@ test('reads the roles, slots and migrations of a proxy', async () => {
 test('reads the users of a proxy, and does not mistake a refusal for having none', async () => {
   const info = { cluster_name: 'demo', epoch: 12, version: 1, has_control_password: true };
   const replies = { GETEPOCH: ':12\r\n', INFOREPL, INFOUSERS: `+${JSON.stringify(info)}\r\n` };
-  const open = await startFakeProxy({ ...replies, GETUSERS: '+{"version":1,"request_ids":[],"users":[]}\r\n' });
+  const open = await startFakeProxy({
+    ...replies,
+    GETUSERS: '+{"version":1,"request_ids":[],"users":[]}\r\n',
+  });
   expect((await fetchRoles(address(open)))?.users).toMatchObject({ version: 1 });
   const closed = await startFakeProxy({ ...replies, GETUSERS: '-NOAUTH no\r\n' });
   expect((await fetchRoles(address(closed)))?.users).toBe('redacted');

@@ -11,6 +11,7 @@ import {
 import { ok, silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { Connector } from '../sockets/connector.ts';
 import { UserChanges, type UserEdit } from './user-changes.ts';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -30,7 +31,7 @@ class Fixture {
   readonly changes = new UserChanges({
     clock: systemClock,
     logger: silentLogger,
-    credentials: null,
+    peers: new Connector({ tls: null, logger: silentLogger }),
     installUsers: async (users) => void (this.installed = users),
     listPeers: () => [],
   });

@@ -165,7 +165,11 @@ function getReportedConfig(
 }
 
 /** Returns the users of the member with the highest epoch among those that have any, or the broker's if they are newer. */
-function findNewestUsers(state: StoreState, { name, reports }: Claim, members: readonly NodeAddress[]): DocumentUsers {
+function findNewestUsers(
+  state: StoreState,
+  { name, reports }: Claim,
+  members: readonly NodeAddress[],
+): DocumentUsers {
   const before = state.clusters.get(name);
   const [newest] = reports
     .filter(({ proxy }) => members.includes(proxy))
