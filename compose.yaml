@@ -1,5 +1,7 @@
 # A three-host Redis cluster on one machine. Build the image with `npm run image`, then run: docker compose up --detach
 #
+#   export REDISCLI_AUTH=$(docker compose exec -T broker-c cat /credentials/password)
+#                                                  read the client password, which the first start generates
 #   redis-cli -c -p 7001 set a 1                   connect any cluster client to port 7001, 7002 or 7003
 #   docker compose exec broker-c undermoon status  show the topology and any problems
 #   docker compose kill {proxy,broker,coordinator,etcd}-a redis-a{1,2}
@@ -14,19 +16,29 @@ x-undermoon: &undermoon
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
+  depends_on: &credentials
+    credentials: { condition: service_completed_successfully }
+  volumes: [credentials:/credentials:ro]
   environment: &environment
     UNDERMOON_BROKER: http://broker-a:7799,http://broker-b:7799,http://broker-c:7799
+    UNDERMOON_BROKER_TOKEN_FILE: /credentials/broker-token
+    UNDERMOON_CONTROL_PASSWORD_FILE: /credentials/control-password
+    UNDERMOON_BACKEND_PASSWORD_FILE: /credentials/redis-password
 
 # Brokers manage the cluster metadata. They elect a leader, and any of them accepts requests.
 x-broker: &broker
   <<: *undermoon
+  networks: [default, metadata]
   environment:
     <<: *environment
+    UNDERMOON_TOKEN_FILE: /credentials/broker-token
     UNDERMOON_STORAGE_TYPE: etcd
     UNDERMOON_ETCD_ENDPOINTS: etcd-a:2379,etcd-b:2379,etcd-c:2379
 
-# Stores the metadata, and stays available while two of its three members are running.
+# Stores the metadata, and stays available while two of its three members are running. It has no password, so
+# only the brokers share its network.
 x-etcd: &etcd
+  networks: [metadata]
   image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.5.21}
   restart: unless-stopped
   environment:
@@ -47,6 +59,7 @@ x-proxy: &proxy
   <<: *undermoon
   environment:
     <<: *environment
+    UNDERMOON_PASSWORD_FILE: /credentials/password
     # Clients on this machine reach all proxies through published ports. For clients inside the Compose network, set
     # UNDERMOON_CLIENT_HOST to an empty value, so that proxies announce service names such as proxy-a:7001.
     UNDERMOON_CLIENT_HOST: ${UNDERMOON_CLIENT_HOST-127.0.0.1}
@@ -54,10 +67,30 @@ x-proxy: &proxy
 # Any Redis-compatible server, without cluster or replication settings. It is reachable only within the Compose network.
 x-redis: &redis
   image: ${REDIS_IMAGE:-valkey/valkey:8}
-  command: valkey-server --appendonly yes --protected-mode no
+  command: valkey-server /credentials/redis.conf --appendonly yes
   restart: unless-stopped
+  depends_on: *credentials
 
 services:
+  # Generates the passwords and the broker token, unless they exist. The Redis servers get only their own password.
+  credentials:
+    image: ${UNDERMOON_IMAGE:-undermoon/undermoon:0.1}
+    user: root
+    read_only: true
+    cap_drop: [ALL]
+    network_mode: none
+    volumes: [credentials:/credentials, redis-credentials:/redis-credentials]
+    command:
+      - sh
+      - -euc
+      - |
+        cd /credentials
+        for name in password control-password redis-password broker-token; do
+          [ -s $$name ] || node -p "crypto.randomBytes(24).toString('hex')" > $$name
+        done
+        sed 's/.*/requirepass &\nmasterauth &/;q' redis-password > /redis-credentials/redis.conf.new
+        mv /redis-credentials/redis.conf.new /redis-credentials/redis.conf
+
   # Registers the proxies and creates the cluster if it does not exist. Writes are acknowledged once two hosts have them.
   setup:
     <<: *undermoon
@@ -79,10 +112,10 @@ services:
     ports: [127.0.0.1:7001:7001]
   redis-a1:
     <<: *redis
-    volumes: [redis-a1:/data]
+    volumes: [redis-a1:/data, redis-credentials:/credentials:ro]
   redis-a2:
     <<: *redis
-    volumes: [redis-a2:/data]
+    volumes: [redis-a2:/data, redis-credentials:/credentials:ro]
   broker-a:
     <<: *broker
     command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-a:7799
@@ -100,10 +133,10 @@ services:
     ports: [127.0.0.1:7002:7002]
   redis-b1:
     <<: *redis
-    volumes: [redis-b1:/data]
+    volumes: [redis-b1:/data, redis-credentials:/credentials:ro]
   redis-b2:
     <<: *redis
-    volumes: [redis-b2:/data]
+    volumes: [redis-b2:/data, redis-credentials:/credentials:ro]
   broker-b:
     <<: *broker
     command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-b:7799
@@ -121,10 +154,10 @@ services:
     ports: [127.0.0.1:7003:7003]
   redis-c1:
     <<: *redis
-    volumes: [redis-c1:/data]
+    volumes: [redis-c1:/data, redis-credentials:/credentials:ro]
   redis-c2:
     <<: *redis
-    volumes: [redis-c2:/data]
+    volumes: [redis-c2:/data, redis-credentials:/credentials:ro]
   broker-c:
     <<: *broker
     command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-c:7799
@@ -136,7 +169,13 @@ services:
     command: etcd --name c --advertise-client-urls http://etcd-c:2379 --initial-advertise-peer-urls http://etcd-c:2380
     volumes: [etcd-c:/data]
 
+networks:
+  default: {}
+  metadata: { internal: true }
+
 volumes:
+  credentials:
+  redis-credentials:
   etcd-a:
   etcd-b:
   etcd-c:

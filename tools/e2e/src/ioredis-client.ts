@@ -18,7 +18,7 @@ function dropTimedOutCommands(node: Redis): void {
 
 /** Connects an ioredis Cluster client with default options, apart from the slot refresh. */
 export async function openIoredis(options: StockClientOptions): Promise<StockClient> {
-  const { nodes, protocol, commandTimeoutMs, slotsTimeoutMs } = options;
+  const { nodes, protocol, password, commandTimeoutMs, slotsTimeoutMs } = options;
   const cluster = new Cluster(
     nodes.map((node) => `redis://${node}`),
     {
@@ -26,6 +26,7 @@ export async function openIoredis(options: StockClientOptions): Promise<StockCli
       ...(slotsTimeoutMs === undefined ? {} : { slotsRefreshTimeout: slotsTimeoutMs }),
       redisOptions: {
         protocol,
+        password,
         ...(commandTimeoutMs === undefined ? {} : { commandTimeout: commandTimeoutMs }),
       },
     },

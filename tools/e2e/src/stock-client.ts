@@ -14,6 +14,8 @@ export interface StockClientOptions {
   /** `host:port` of nodes to start from. */
   readonly nodes: readonly string[];
   readonly protocol: 2 | 3;
+  /** Password of the default user. Only the ioredis client supports it. */
+  readonly password?: string;
   /** Command timeout, for tests that freeze a node. Without it, clients wait for the TCP timeout. */
   readonly commandTimeoutMs?: number;
   /**

@@ -1,7 +1,10 @@
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { expect, it } from 'vitest';
+import { startProgram } from '@undermoon/testkit';
+import { expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
 import { programFile } from '../src/programs.ts';
 import { runTool } from '../src/run-tool.ts';
@@ -21,23 +24,51 @@ interface Service {
 
 const FILE = fileURLToPath(new URL('../../../compose.yaml', import.meta.url));
 // Substitute the default value of each variable.
-const TEXT = readFileSync(FILE, 'utf8').replaceAll(/\$\{\w+:?-([^}]*)\}/g, '$1');
+const TEXT = readFileSync(FILE, 'utf8').replaceAll(/\$\{\w+:?-([^}]*)\}/g, '$1').replaceAll('$$', '$');
 const { services, volumes } = parse(TEXT, { merge: true }) as ComposeFile;
 
-// The other services of each kind differ only in their names.
-it.each([
-  ['broker-a', 'undermoon-broker'],
-  ['coordinator-a', 'undermoon-coordinator'],
-  ['proxy-a', 'undermoon-proxy'],
-] as const)('%s: the program accepts its settings', async (name, program) => {
-  const { command, environment } = services[name] ?? {};
-  const [arg, ...flags] = String(command).split(' ');
-  expect(arg).toBe(program);
-  const argv = [programFile(program), ...flags, '--print-config'];
-  const env = { PATH: process.env['PATH'], ...environment };
-  const { code, stderr } = await runTool(process.execPath, argv, { timeoutMs: 60_000, env });
-  expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-});
+/** Runs the `credentials` service with its volumes in `root`, and returns the contents of the files by name. */
+async function generateCredentials(root: string): Promise<Record<string, string>> {
+  const [shell = '', ...args] = services['credentials']?.command ?? [];
+  const volumePaths = ['credentials', 'redis-credentials'].map((name) => path.join(root, name));
+  for (const volume of volumePaths) mkdirSync(volume, { recursive: true });
+  const argv = args.map((arg) => arg.replaceAll(/ \/(?=(redis-)?credentials)/g, ` ${root}/`));
+  expect(await runTool(shell, argv, { timeoutMs: 60_000 })).toMatchObject({ code: 0, stderr: '' });
+  return Object.fromEntries(
+    volumePaths.flatMap((volume) =>
+      readdirSync(volume).map((name) => [name, readFileSync(path.join(volume, name), 'utf8')]),
+    ),
+  );
+}
+
+it('generates the credentials once, and every program starts with them beyond loopback', async () => {
+  const root = mkdtempSync(path.join(tmpdir(), 'undermoon-compose-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const files = await generateCredentials(root);
+  const password = files['redis-password'];
+  expect(password).toMatch(/^[0-9a-f]{48}\n$/);
+  expect(files['redis.conf']).toBe(`requirepass ${password}masterauth ${password}`);
+  expect(new Set(Object.values(files)).size).toBe(5);
+  expect(await generateCredentials(root)).toEqual(files);
+
+  // The other services of each kind differ only in their names.
+  for (const kind of ['broker', 'coordinator', 'proxy'] as const) {
+    const { command, environment = {} } = services[`${kind}-a`] ?? {};
+    const [name, ...flags] = String(command).replace(/0\.0\.0\.0:\d+/, '0.0.0.0:0').split(' ');
+    expect(name).toBe(`undermoon-${kind}`);
+    const env = Object.fromEntries(
+      Object.entries(environment).map(([key, value]) => [key, value.replace(/^\//, `${root}/`)]),
+    );
+    const file = programFile(`undermoon-${kind}`);
+    const options = { timeoutMs: 60_000, env };
+    const check = await runTool(process.execPath, [file, ...flags, '--print-config'], options);
+    expect(check).toMatchObject({ code: 0, stderr: '' });
+    // There is no etcd here.
+    const storage = kind === 'broker' ? { UNDERMOON_STORAGE_TYPE: 'memory', UNDERMOON_ETCD_ENDPOINTS: '' } : {};
+    await using program = startProgram(file, [...flags, '--json'], { cwd: root, env: { ...env, ...storage } });
+    expect(JSON.parse(await program.firstLine)).toMatchObject({ event: 'ready' });
+  }
+}, 120_000);
 
 it('each proxy publishes the port it announces and is registered with its servers', () => {
   const proxies = Object.entries(services).filter(([name]) => name.startsWith('proxy-'));
@@ -68,9 +99,9 @@ it('every host has a broker and an etcd member that all their clients know', () 
   }
 });
 
-it('every volume is declared and used by exactly one service', () => {
+it('every volume is declared and written by exactly one service', () => {
   const used = Object.values(services).flatMap((service) => service.volumes ?? []);
-  const names = used.map((volume) => volume.replace(/:.*/, ''));
+  const names = used.filter((volume) => !volume.endsWith(':ro')).map((volume) => volume.replace(/:.*/, ''));
   expect(names.toSorted()).toEqual(Object.keys(volumes).toSorted());
 });
 

@@ -13,6 +13,8 @@ type Args = readonly (string | Uint8Array)[];
 export interface ClusterClientOptions {
   /** `host:port` of the nodes to start from. After a failure the client moves to the next one. */
   readonly seeds: readonly string[];
+  /** Password of the default user. Default: none. */
+  readonly password?: string | undefined;
   /** Timeout for connecting and for each reply. Default: none. */
   readonly timeoutMs?: number;
   /** Error replies to retry, and for how long. Redirect loops are retried too. Default: no retries. */
@@ -115,6 +117,15 @@ export class ClusterClient {
     const connection = await RawClient.connect(address, this.#options.timeoutMs);
     this.#connections.set(address, connection);
     void connection.closed.then(() => this.#connections.delete(address));
+    const { password, timeoutMs } = this.#options;
+    if (password === undefined) return connection;
+    try {
+      const reply = await within('AUTH', connection.command('AUTH', password), timeoutMs);
+      if (reply.type === 'error') throw new Error(reply.value);
+    } catch (error) {
+      await connection.close();
+      throw error;
+    }
     return connection;
   }
 

@@ -22,9 +22,9 @@ export class PreloadedKeys {
   #version = 0;
 
   /** `round` is part of every key name, as in `startHostFaultWriter`. */
-  constructor(proxies: readonly string[], round: number, count: number = KEYS) {
+  constructor(proxies: readonly string[], round: number, { count = KEYS, password }: { readonly count?: number; readonly password?: string } = {}) {
     this.#keys = Array.from({ length: count }, (_, index) => `stock:${round}:${index}`);
-    this.#client = new ClusterClient({ seeds: proxies, timeoutMs: TIMEOUT_MS });
+    this.#client = new ClusterClient({ seeds: proxies, password, timeoutMs: TIMEOUT_MS });
   }
 
   /** Gives every key a new value. */

@@ -33,7 +33,7 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
     spares: DATA_HOSTS - 4,
     durability,
   });
-  const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, PRELOADED_KEYS);
+  const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, { count: PRELOADED_KEYS });
   const applied: FaultType[] = [];
   const results: RoundResult[] = [];
   for (let seed = options.seed; applied.length < faults; seed += 1) {
@@ -67,7 +67,7 @@ export async function runScenario(scenario: Scenario, maxLossMs: number): Promis
   const cluster = new ChaosCluster(new Network(), scenario.cluster);
   await scenario.beforeStart?.(cluster);
   await cluster.start();
-  const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, PRELOADED_KEYS);
+  const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, { count: PRELOADED_KEYS });
   await preloaded.fill(FILL_MS);
   await cluster.untilHealthy(FILL_MS);
   const result = await runRound({

@@ -68,10 +68,11 @@ async function runSteps(project: ComposeProject): Promise<void> {
       }
     },
   );
-  await runStep('ioredis writes and reads', useIoredis);
-  await using preloaded = new PreloadedKeys(PROXIES, 0);
+  const password = project.run('broker-c', 'cat', '/credentials/password').trim();
+  await runStep('ioredis writes and reads', () => useIoredis(password));
+  await using preloaded = new PreloadedKeys(PROXIES, 0, { password });
   await preloaded.fill(READ_MS);
-  await using writers = startHostFaultWriter(PROXIES, 0);
+  await using writers = startHostFaultWriter(PROXIES, 0, password);
   const waitForWrites = (): Promise<void> => writers.waitForWrites(performance.now(), OUTAGE_MS);
   await waitForWrites();
   await runStep('everything is restarted', () => (project.restart(), healthy()));
@@ -137,8 +138,8 @@ function fetchStatus(project: ComposeProject): Status {
   return JSON.parse(text) as Status;
 }
 
-async function useIoredis(): Promise<void> {
-  const client = await openIoredis({ nodes: PROXIES, protocol: 2 });
+async function useIoredis(password: string): Promise<void> {
+  const client = await openIoredis({ nodes: PROXIES, protocol: 2, password });
   try {
     for (let n = 0; n < 100; n++) {
       await client.send(`key:${n}`, ['SET', `key:${n}`, `${n}`]);

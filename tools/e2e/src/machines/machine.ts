@@ -14,12 +14,13 @@ const OWN_FOLDERS = ['/etc', '/var/lib'];
 export class Machine {
   readonly host: Host;
   readonly services: HostProcess[] = [];
-  readonly #enter: readonly string[];
+  /** The command prefix that runs a program on this machine. */
+  readonly enter: readonly string[];
   readonly #variables = new Map<string, string>();
 
   private constructor(host: Host, pid: number) {
     this.host = host;
-    this.#enter = ['nsenter', `--target=${pid}`, '--mount', '--net', '--'];
+    this.enter = ['nsenter', `--target=${pid}`, '--mount', '--net', '--'];
   }
 
   /** Boots a machine in the lab network. */
@@ -63,14 +64,14 @@ export class Machine {
     const service = parseService(unit, (file) => this.#call(['cat', file]));
     const state = service.stateDirectory;
     if (state !== null) this.#call(['mkdir', '-p', `/var/lib/${state}`]);
-    const args = [...this.#enter, ...service.args];
+    const args = [...this.enter, ...service.args];
     const process_ = new HostProcess({ name: `${this.host.name}-${unit}`, args, cwd: '/' });
     process_.start();
     this.services.push(process_);
   }
 
   #call(args: readonly string[], input = ''): string {
-    const [command = '', ...rest] = [...this.#enter, ...args];
+    const [command = '', ...rest] = [...this.enter, ...args];
     const env = { ...process.env, ...Object.fromEntries(this.#variables) };
     return execFileSync(command, rest, { env, input, encoding: 'utf8', stdio: 'pipe' });
   }
