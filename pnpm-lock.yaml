@@ -593,6 +593,9 @@ importers:
 
   packages/operator-core:
     dependencies:
+      '@undermoon/acl':
+        specifier: workspace:*
+        version: link:../acl
       '@undermoon/broker-api':
         specifier: workspace:*
         version: link:../broker-api

@@ -9,7 +9,7 @@ export type TlsMode = 'disabled' | 'allow' | 'prefer' | 'require';
 
 /** The TLS configuration of a process. The files are in PEM format, and changes to them apply within a second. */
 export interface TlsOptions {
-  /** Default: `require` if a file is given, otherwise `disabled`. */
+  /** Default: `require` if a certificate or CA is given, otherwise `disabled`. */
   readonly mode?: TlsMode | undefined;
   /** The certificate, followed by any intermediate CAs. It is presented to clients, and to servers that request one. */
   readonly certFile?: string | undefined;
@@ -17,6 +17,8 @@ export interface TlsOptions {
   readonly keyFile?: string | undefined;
   /** The CAs that sign the certificates of servers and clients. Default: the public CAs, for servers only. */
   readonly caFile?: string | undefined;
+  /** The contents of `caFile`, for a client that has no such file. */
+  readonly ca?: string | undefined;
   /** The name that the certificates of servers must contain. Default: the host of each address. */
   readonly serverName?: string | undefined;
   /** Whether clients must present a certificate that `caFile` verifies. Default: `no`. */

@@ -1,6 +1,7 @@
 // `pnpm kubernetes-test` runs many more scenarios, also against a real Kubernetes cluster.
 import { expect, test } from 'vitest';
 import { OBJECTS } from '../src/kubernetes/scenarios/objects.ts';
+import { SECURITY } from '../src/kubernetes/scenarios/security.ts';
 import { stubTarget } from '../src/kubernetes/stub/stub-world.ts';
 import { runScenarios } from '../src/kubernetes/suite.ts';
 
@@ -8,11 +9,12 @@ const SHORT = [
   'invalid specs are rejected',
   'metadata is restored',
   'brokers and coordinators start',
+  'users are reconciled',
 ];
 
 test('the operator creates and repairs a cluster on a Kubernetes stub', async () => {
   const target = await stubTarget();
-  const scenarios = OBJECTS.filter(({ name }) => SHORT.some((start) => name.startsWith(start)));
+  const scenarios = [...OBJECTS, ...SECURITY].filter(({ name }) => SHORT.some((start) => name.startsWith(start)));
   expect(scenarios).toHaveLength(SHORT.length);
   expect(await runScenarios(target, scenarios)).toBe(0);
   await target.close();

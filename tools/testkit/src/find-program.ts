@@ -31,13 +31,19 @@ export const findValkey = (): string | null =>
 export const findActionlint = (): string | null =>
   findFetched('UNDERMOON_ACTIONLINT', 'actionlint', 'actionlint');
 
-/** Finds a Redis server, version 8.8 or later. PATH is not searched, because its `redis-server` may be any version. */
-export function findRedis8(): string | null {
-  const named = process.env['UNDERMOON_REDIS8'] ?? '';
+/** Like `findFetched`, but without PATH, where a program of that name may be any version. */
+function findPinned(variable: string, program: string, folder: string): string | null {
+  const named = process.env[variable] ?? '';
   if (named !== '') return named;
-  const fetched = path.join(FETCHED, 'redis8', 'bin', 'redis-server');
+  const fetched = path.join(FETCHED, folder, 'bin', program);
   return isExecutable(fetched) ? fetched : null;
 }
+
+/** Finds a Redis server, version 8.8 or later. */
+export const findRedis8 = (): string | null => findPinned('UNDERMOON_REDIS8', 'redis-server', 'redis8');
+
+/** Finds a Python interpreter that has redis-py. */
+export const findRedisPy = (): string | null => findPinned('UNDERMOON_REDIS_PY', 'python', 'redis-py');
 
 /** Finds Helm 4. Returns `null` if it is not installed. */
 export const findHelm = (): string | null => findFetched('UNDERMOON_HELM', 'helm', 'helm');

@@ -9,6 +9,12 @@ cluster:
   maxMemory: 256
   port: 5299
   # persistence: { enabled: true, size: 8Gi }
+  # Passwords are generated and stored in the Secret <name>-passwords. To choose the client password:
+  # passwordSecret: my-password
+  # Requires TLS on every connection. The Secret has tls.crt, tls.key and ca.crt.
+  # tls: { secretName: my-cluster-tls }
+  # users:
+  #   - { name: app, rules: '~app:* +@all -@dangerous', passwordSecret: { name: app-password } }
 
 # Name of the resource and of the Service that clients connect to. Defaults to the release name.
 fullnameOverride: ''

@@ -5,7 +5,7 @@ import {
   type KubernetesObject,
   type RemoveOptions,
 } from '@undermoon/kubernetes-client';
-import { getObjectNames, SIDES, storageSetName } from '../core/names.ts';
+import { getObjectNames, MANAGER, SIDES, storageSetName } from '../core/names.ts';
 import { UNDERMOON, type Undermoon } from '../core/resource.ts';
 import { listOwned } from './object-sync.ts';
 
@@ -61,7 +61,11 @@ export async function deleteCluster(
     // Delete the brokers first, or they would write the metadata again.
     await remove(KINDS.statefulSet, getObjectNames(resource).broker);
     await remove(KINDS.configMap, metadata);
-    await remove(KINDS.secret, passwords);
+    // A Secret of the user may have the name of the generated one.
+    const secret = await kubernetes.get(KINDS.secret, passwords, namespace);
+    if (secret?.metadata.labels?.['app.kubernetes.io/managed-by'] === MANAGER) {
+      await remove(KINDS.secret, passwords);
+    }
   }
   await setFinalizers(
     kubernetes,

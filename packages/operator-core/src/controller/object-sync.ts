@@ -17,7 +17,6 @@ const HASH_ANNOTATION = 'undermoon.io/desired-hash';
 /** Kinds that the operator creates for a cluster, plus the pods and claims that their controllers create. */
 const OWNED_KINDS: readonly Kind[] = [
   KINDS.configMap,
-  KINDS.secret,
   KINDS.serviceAccount,
   KINDS.role,
   KINDS.roleBinding,

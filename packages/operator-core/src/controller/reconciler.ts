@@ -13,9 +13,9 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { KINDS, type KubernetesClient, KubernetesError } from '@undermoon/kubernetes-client';
-import { type Logger, unreachable } from '@undermoon/runtime';
-import { getObjectNames, PORTS } from '../core/names.ts';
-import { buildPasswordSecret } from '../core/objects/protection.ts';
+import { type Logger, type TlsOptions, unreachable } from '@undermoon/runtime';
+import { getObjectNames, PORTS, serviceHost } from '../core/names.ts';
+import { buildPasswordSecret, findSecretProblem, locateCredential, readSecretLines, type SecretValues } from '../core/objects/secrets.ts';
 import { buildDesiredObjects } from '../core/objects/desired.ts';
 import {
   parseClaim,
@@ -29,11 +29,20 @@ import { isShrinking, findShrinkBlocker } from '../core/plan/capacity.ts';
 import { listColocatedPods, parseAvailableNode } from '../core/plan/separation.ts';
 import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { type ReconcileStep, planSteps, computeStorageReplicas } from '../core/plan/steps.ts';
+import { listManagedUsers } from '../core/plan/users.ts';
 import type { Undermoon } from '../core/resource.ts';
 import { applyDesired, listOwned, type OwnedObjects } from './object-sync.ts';
+import { fetchSecrets } from './secret-values.ts';
+import { syncUsers } from './user-sync.ts';
 
 const BROKER_TIMEOUT_MS = 5000;
 const NO_ACTIONS = { stepError: null, hasChanged: false, tooSmall: null };
+
+interface Observation {
+  readonly state: ObservedState;
+  readonly owned: OwnedObjects;
+  readonly secrets: SecretValues;
+}
 
 /** Result of one reconcile pass. */
 export interface ReconcileResult {
@@ -46,7 +55,7 @@ export interface ReconcileResult {
 export class Reconciler {
   readonly #kubernetes: KubernetesClient;
   readonly #logger: Logger;
-  #broker: { readonly token: string; readonly client: BrokerClient } | null = null;
+  #broker: { readonly settings: string; readonly client: BrokerClient } | null = null;
 
   constructor(kubernetes: KubernetesClient, logger: Logger) {
     this.#kubernetes = kubernetes;
@@ -55,23 +64,31 @@ export class Reconciler {
 
   /** Runs one reconcile pass. Rejects with `KubernetesError` if an API request fails. */
   async run(resource: Undermoon, now: number): Promise<ReconcileResult> {
-    const { state: initial, owned } = await this.#observe(resource, now);
-    if (resource.spec.paused)
-      return { status: computeStatus(initial, NO_ACTIONS, formatTimestamp(now)), hasActed: false };
+    const { state: initial, owned, secrets } = await this.#observe(resource, now);
+    if (resource.spec.paused) {
+      const managed = listManagedUsers(resource);
+      const users = { reason: 'Pending', message: 'reconciliation is paused', managed } as const;
+      const status = computeStatus(initial, { ...NO_ACTIONS, users }, formatTimestamp(now));
+      return { status, hasActed: false };
+    }
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
-    const changed = await this.#applyAll(state, owned);
+    const hasGenerated = await this.#generateCredentials(state, secrets);
+    const desired = buildDesiredObjects(state.resource, computeStorageReplicas(state));
+    const changed = await applyDesired(this.#kubernetes, desired, owned);
     if (changed.length > 0) this.#logger.info({ objects: changed }, 'applied Kubernetes objects');
     const steps = planSteps(state);
     const stepError = await this.#executeSteps(resource, steps);
+    const users = await syncUsers(this.#broker?.client ?? null, state, secrets, this.#logger);
     const actions = {
+      users,
       stepError,
       hasChanged: changed.length > 0,
       tooSmall: tooSmall?.message ?? null,
     };
     return {
-      status: computeStatus(state, actions, formatTimestamp(now)),
-      hasActed: changed.length > 0 || steps.length > 0,
+      status: computeStatus(hasGenerated ? { ...state, secretProblem: null } : state, actions, formatTimestamp(now)),
+      hasActed: changed.length > 0 || steps.length > 0 || users.reason === 'Pending',
     };
   }
 
@@ -83,16 +100,17 @@ export class Reconciler {
   async #observe(
     resource: Undermoon,
     now: number,
-  ): Promise<{ state: ObservedState; owned: OwnedObjects }> {
+  ): Promise<Observation> {
+    const secrets = await fetchSecrets(this.#kubernetes, resource);
     // Query the broker before listing pods, so that a proxy drained by its preStop hook is always seen together
     // with its terminating pod.
     if (this.#broker === null) {
-      this.#updateBrokerClient(resource, await listOwned(this.#kubernetes, resource));
+      this.#updateBrokerClient(resource, await listOwned(this.#kubernetes, resource), secrets);
     }
     const store = await this.#fetchStore();
     const owned = await listOwned(this.#kubernetes, resource);
     const pods = parsePods(owned);
-    this.#updateBrokerClient(resource, owned);
+    this.#updateBrokerClient(resource, owned, secrets);
     const state: ObservedState = {
       resource,
       now,
@@ -104,13 +122,13 @@ export class Reconciler {
         pods.filter(({ deletionDeadline }) => deletionDeadline !== null),
       ),
       availableNodes: [],
-      hasPasswords: readBrokerToken(owned, resource) !== null,
+      secretProblem: findSecretProblem(resource, secrets),
       memory: null,
     };
     const memory = isShrinking(state) ? await this.#fetchMemory(resource) : null;
     const isColocated = listColocatedPods(state).length > 0;
     const availableNodes = isColocated ? await this.#fetchAvailableNodes(resource) : [];
-    return { state: { ...state, memory, availableNodes }, owned };
+    return { state: { ...state, memory, availableNodes }, owned, secrets };
   }
 
   async #fetchAvailableNodes({ spec }: Undermoon): Promise<ObservedState['availableNodes']> {
@@ -130,8 +148,9 @@ export class Reconciler {
   }
 
   // Use pod IPs, because the operator may not be able to resolve the cluster's DNS names.
-  #updateBrokerClient(resource: Undermoon, owned: OwnedObjects): void {
-    const token = readBrokerToken(owned, resource);
+  #updateBrokerClient(resource: Undermoon, owned: OwnedObjects, secrets: SecretValues): void {
+    const [token] = readSecretLines(secrets, locateCredential(resource, 'broker-token'));
+    const tls = getTlsOptions(resource, secrets);
     const brokers = parsePods(owned)
       .filter(
         ({ component, isReady, deletionDeadline }) =>
@@ -140,11 +159,12 @@ export class Reconciler {
       .flatMap(({ ip }) =>
         ip === null ? [] : [`${ip.includes(':') ? `[${ip}]` : ip}:${PORTS.broker}`],
       );
-    if (token === null) return;
-    if (this.#broker?.token !== token) {
+    if (token === undefined || tls === null) return;
+    const settings = JSON.stringify([token, tls]);
+    if (this.#broker?.settings !== settings) {
       void this.#broker?.client.close();
-      const client = createBrokerClient({ brokers, token, timeoutMs: BROKER_TIMEOUT_MS });
-      this.#broker = { token, client };
+      const client = createBrokerClient({ brokers, token, tls, timeoutMs: BROKER_TIMEOUT_MS });
+      this.#broker = { settings, client };
     }
     this.#broker.client.setBrokers(brokers);
   }
@@ -171,16 +191,14 @@ export class Reconciler {
     }
   }
 
-  async #applyAll(state: ObservedState, owned: OwnedObjects): Promise<readonly string[]> {
-    const { resource } = state;
-    const desired = buildDesiredObjects(resource, computeStorageReplicas(state));
-    const hasPods = state.pods.some(({ component }) => component === 'storage');
-    if (!state.hasPasswords && !hasPods) {
-      // Create the Secret only once: running pods keep using the original passwords.
-      const secret = buildPasswordSecret(resource, () => randomBytes(24).toString('base64url'));
-      await this.#kubernetes.create(KINDS.secret, secret);
-    }
-    return applyDesired(this.#kubernetes, desired, owned);
+  /** Creates the Secret of a new cluster. It is never replaced, because running pods use its values. */
+  async #generateCredentials({ resource, pods }: ObservedState, secrets: SecretValues): Promise<boolean> {
+    const isProvided =
+      resource.spec.credentialsSecret !== undefined || secrets.has(getObjectNames(resource).passwords);
+    if (isProvided || pods.some(({ component }) => component === 'storage')) return false;
+    const secret = buildPasswordSecret(resource, () => randomBytes(24).toString('hex'));
+    await this.#kubernetes.create(KINDS.secret, secret);
+    return true;
   }
 
   /** Executes the steps in order until one fails. Returns its error message, or `null` if all succeeded. */
@@ -277,14 +295,16 @@ function getBackendAddresses(proxy: NodeAddress): readonly [NodeAddress, NodeAdd
   return [first, second];
 }
 
-/** Returns the broker token, or `null` if the Secret or its key is missing. */
-function readBrokerToken(owned: OwnedObjects, resource: Undermoon): string | null {
-  const { passwords } = getObjectNames(resource);
-  const secret = owned.of(KINDS.secret).find(({ metadata }) => metadata.name === passwords);
-  const data = secret?.['data'];
-  if (typeof data !== 'object' || data === null || !('broker-token' in data)) return null;
-  const token = data['broker-token'];
-  return typeof token === 'string' ? Buffer.from(token, 'base64').toString() : null;
+/**
+ * Brokers are reached by IP address, so their certificate is verified against the name of their Service.
+ * @returns `null` if the CA is needed but missing.
+ */
+function getTlsOptions(resource: Undermoon, secrets: SecretValues): TlsOptions | null {
+  const { tls } = resource.spec;
+  if (tls === undefined) return {};
+  const ca = secrets.get(tls.secretName)?.get('ca.crt');
+  if (ca === undefined) return null;
+  return { ca, serverName: serviceHost(resource, getObjectNames(resource).broker) };
 }
 
 const parsePods = (owned: OwnedObjects): readonly ObservedPod[] =>

@@ -40,6 +40,7 @@ function specSchema(version: string): Schema {
     required: ['clusterName'],
     properties: {
       ...clusterSchemas(),
+      ...securitySchemas(),
       ...imageSchemas(version),
       ...placementSchemas(),
       ...programSchemas(),
@@ -67,6 +68,13 @@ function specSchema(version: string): Schema {
         default: false,
       },
     },
+    'x-kubernetes-validations': [
+      {
+        // Redis serves TLS and plaintext on different ports, so old and new pods could not replicate each other.
+        rule: 'has(self.tls) == has(oldSelf.tls)',
+        message: 'tls cannot be added or removed: create a new cluster and import the data',
+      },
+    ],
   };
 }
 
@@ -115,7 +123,64 @@ const clusterSchemas = (): Schema => ({
       },
     ],
   }),
-  passwordSecret: stringField('Name of a Secret whose "password" key holds the client password.'),
+});
+
+const securitySchemas = (): Schema => ({
+  passwordSecret: stringField(
+    'Name of a Secret whose "password" key holds the client password. If unset, a password is generated.',
+    { minLength: 1 },
+  ),
+  credentialsSecret: stringField(
+    'Name of a Secret with the keys password, control-password, redis-password and broker-token. If unset, the operator generates the Secret <name>-passwords.',
+    { minLength: 1 },
+  ),
+  tls: {
+    type: 'object',
+    description: 'Requires TLS on every connection. Cannot be added or removed later.',
+    required: ['secretName'],
+    properties: {
+      secretName: stringField(
+        'Name of a Secret with the keys tls.crt, tls.key and ca.crt, such as that of a cert-manager Certificate.',
+        { minLength: 1 },
+      ),
+    },
+  },
+  users: {
+    type: 'array',
+    description:
+      'ACL users. A user that is removed from this list is deleted. Users that were never listed are left alone.',
+    'x-kubernetes-list-type': 'map',
+    'x-kubernetes-list-map-keys': ['name'],
+    items: userSchema(),
+  },
+});
+
+const userSchema = (): Schema => ({
+  type: 'object',
+  required: ['name', 'rules', 'passwordSecret'],
+  properties: {
+    name: stringField('User name.', { minLength: 1 }),
+    rules: stringField(
+      'ACL SETUSER rules without passwords, such as "~app:* +@read +@write". The user is enabled unless they contain "off".',
+    ),
+    passwordSecret: {
+      type: 'object',
+      description: 'The Secret that holds the passwords of the user, one per line.',
+      required: ['name'],
+      properties: {
+        name: stringField('Name of the Secret.', { minLength: 1 }),
+        key: stringField('Key in the Secret.', { default: 'password' }),
+      },
+    },
+    maxConnections: integerField('Maximum number of connections to each proxy; 0 for no limit.', {
+      minimum: 0,
+      default: 0,
+    }),
+    maxCommandsPerSecond: integerField('Maximum command rate on each proxy; 0 for no limit.', {
+      minimum: 0,
+      default: 0,
+    }),
+  },
 });
 
 const programSchemas = (): Schema => ({
@@ -209,6 +274,7 @@ const STATUS: Schema = {
     chunkNumber: { type: 'integer', format: 'int32' },
     readyPods: { type: 'string' },
     created: { type: 'boolean' },
+    users: { type: 'array', items: { type: 'string' } },
     conditions: {
       type: 'array',
       'x-kubernetes-list-type': 'map',

@@ -13,7 +13,8 @@ export type Component = 'storage' | 'broker' | 'coordinator';
 /** Fixed ports, identical in every cluster. */
 export const PORTS = { broker: 7799, coordinator: 6699, redis: [7001, 7002], ready: 7003 } as const;
 
-const MANAGER = 'undermoon-operator';
+/** Value of the `app.kubernetes.io/managed-by` label of every object that the operator creates. */
+export const MANAGER = 'undermoon-operator';
 
 /** Names of the Kubernetes objects of a cluster. */
 export interface Names {

@@ -12,6 +12,19 @@ export const UNDERMOON: Kind = {
 /** A container type that can be configured separately. */
 export type ContainerType = 'proxy' | 'redis' | 'broker' | 'coordinator';
 
+/** An ACL user that the operator manages. */
+export interface UserSpec {
+  readonly name: string;
+  /** `ACL SETUSER` rules without passwords, separated by spaces. */
+  readonly rules: string;
+  /** The Secret and key that hold the user's passwords, one per line. */
+  readonly passwordSecret: { readonly name: string; readonly key: string };
+  /** Limit per proxy; 0 for none. */
+  readonly maxConnections: number;
+  /** Limit per proxy; 0 for none. */
+  readonly maxCommandsPerSecond: number;
+}
+
 /** The desired state of a cluster. The API server fills in defaults from the CRD. */
 export interface UndermoonSpec {
   readonly clusterName: string;
@@ -34,7 +47,13 @@ export interface UndermoonSpec {
   };
   readonly deletionPolicy: 'Retain' | 'Delete';
   readonly separateNodes: 'Required' | 'Preferred';
+  /** Name of a Secret that replaces the generated client password. */
   readonly passwordSecret?: string | undefined;
+  /** Name of a Secret that replaces all generated credentials. */
+  readonly credentialsSecret?: string | undefined;
+  /** Requires TLS on every connection. The Secret has `tls.crt`, `tls.key` and `ca.crt`. */
+  readonly tls?: { readonly secretName: string } | undefined;
+  readonly users: readonly UserSpec[];
   /** Additional settings for each component, by setting key. */
   readonly settings: Readonly<
     Partial<Record<Exclude<ContainerType, 'redis'>, Readonly<Record<string, string>> | undefined>>
@@ -68,6 +87,14 @@ export interface Undermoon {
 const stringMapSchema = z.record(z.string(), z.string());
 const recordSchema = z.record(z.string(), z.unknown());
 
+const userSchema: z.ZodType<UserSpec> = z.object({
+  name: z.string(),
+  rules: z.string(),
+  passwordSecret: z.object({ name: z.string(), key: z.string() }),
+  maxConnections: z.int().min(0),
+  maxCommandsPerSecond: z.int().min(0),
+});
+
 const specSchema: z.ZodType<UndermoonSpec> = z.object({
   clusterName: z.string(),
   chunkNumber: z.int().min(1),
@@ -88,6 +115,9 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
   deletionPolicy: z.enum(['Retain', 'Delete']),
   separateNodes: z.enum(['Required', 'Preferred']),
   passwordSecret: z.string().optional(),
+  credentialsSecret: z.string().optional(),
+  tls: z.object({ secretName: z.string() }).optional(),
+  users: z.array(userSchema).default([]),
   settings: z
     .object({
       proxy: stringMapSchema.optional(),

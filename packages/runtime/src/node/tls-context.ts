@@ -40,7 +40,7 @@ export class TlsContext {
   constructor(options: TlsOptions = {}, logger: Logger = silentLogger) {
     validateOptions(options);
     const { certFile, caFile, serverName } = options;
-    const hasFiles = (certFile ?? caFile) !== undefined;
+    const hasFiles = (certFile ?? caFile ?? options.ca) !== undefined;
     this.#options = options;
     this.#logger = logger;
     this.mode = options.mode ?? (hasFiles ? 'require' : 'disabled');
@@ -138,7 +138,7 @@ export class TlsContext {
         const [cert, key, ca] = [certFile, keyFile, caFile].map((file) =>
           file === undefined ? undefined : texts[files.indexOf(file)],
         );
-        return this.#createCertificates(cert, key, ca);
+        return this.#createCertificates(cert, key, ca ?? this.#options.ca);
       };
       this.#certificates = new ReloadingFiles(files, parse, this.#logger);
     }

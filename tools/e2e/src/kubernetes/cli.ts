@@ -7,6 +7,7 @@ import { findNodesBlocker, startRealKubernetes } from './real/real-kubernetes.ts
 import { INSTALLED } from './scenarios/charts.ts';
 import { OBJECTS } from './scenarios/objects.ts';
 import { PLANNED } from './scenarios/planned.ts';
+import { SECURITY } from './scenarios/security.ts';
 import { UNPLANNED } from './scenarios/unplanned.ts';
 import { stubTarget } from './stub/stub-world.ts';
 import { runScenarios } from './suite.ts';
@@ -17,7 +18,7 @@ const USAGE = "usage: kubernetes-test [--real] [part of a scenario's name …]";
 const { values, positionals: filters } = parseToolArguments(USAGE, (args) =>
   parseArgs({ args, allowPositionals: true, options: { real: { type: 'boolean' } } }),
 );
-const all = [...OBJECTS, ...INSTALLED, ...PLANNED, ...UNPLANNED];
+const all = [...OBJECTS, ...SECURITY, ...INSTALLED, ...PLANNED, ...UNPLANNED];
 const unknown = filters.find((filter) => !all.some(({ name }) => name.includes(filter)));
 if (unknown !== undefined) exitWithUsage(USAGE, `no scenario has "${unknown}" in its name`);
 const scenarios = all.filter(

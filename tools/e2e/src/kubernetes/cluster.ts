@@ -1,8 +1,8 @@
 import { KINDS, type KubernetesObject } from '@undermoon/kubernetes-client';
+import { createCertificateAuthority } from '@undermoon/local-cluster';
 import { UNDERMOON, type UndermoonStatus } from '@undermoon/operator-core';
-import { RawClient, until } from '@undermoon/testkit';
+import { RawClient, until, within } from '@undermoon/testkit';
 import { z } from 'zod';
-import { queryNode } from '../query-node.ts';
 import type { Target } from './target.ts';
 
 const statusSchema: z.ZodType<UndermoonStatus> = z.looseObject({
@@ -13,6 +13,7 @@ const statusSchema: z.ZodType<UndermoonStatus> = z.looseObject({
   chunkNumber: z.number(),
   readyPods: z.string(),
   created: z.boolean(),
+  users: z.array(z.string()),
   conditions: z.array(
     z.object({
       type: z.string(),
@@ -48,6 +49,7 @@ export interface Pod {
 
 const FIELDS = { fieldManager: 'kubernetes-test' };
 const POLL_MS = 500;
+const QUERY_MS = 2000;
 
 /** An Undermoon custom resource and the objects it owns. */
 export class TestedCluster {
@@ -174,21 +176,46 @@ export class TestedCluster {
 
   /** Counts the masters in a storage pod. */
   async mastersIn(pod: string): Promise<number> {
-    const reply = await queryNode(this.proxyIn(pod), 'CLUSTER', 'NODES');
+    await using client = await RawClient.connect(this.proxyIn(pod), QUERY_MS);
+    await within('AUTH', client.command('AUTH', await this.readCredential('password')), QUERY_MS);
+    const reply = await within('CLUSTER NODES', client.command('CLUSTER', 'NODES'), QUERY_MS);
     if (reply.type !== 'bulk') throw new Error(`${pod} did not reply to CLUSTER NODES`);
     const lines = reply.value.toString().split('\n');
     return lines.filter((line) => line.includes('myself') && line.includes('master')).length;
   }
 
-  /** Shuts down a Redis server in a storage pod without notifying its proxy. */
-  async killRedis(pod: string, port: number): Promise<void> {
+  /** Creates or updates a Secret in the cluster's namespace. */
+  async applySecret(name: string, values: Readonly<Record<string, string>>): Promise<void> {
+    const data = Object.fromEntries(Object.entries(values).map(([key, value]) => [key, btoa(value)]));
+    const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name, namespace: this.namespace }, data };
+    await this.#target.kubernetes.apply(KINDS.secret, secret, FIELDS);
+  }
+
+  /** Stores a certificate with the DNS names that the guide lists in a Secret. Returns its CA. */
+  async issueCertificate(secretName: string): Promise<string> {
+    const { name, namespace } = this;
+    const services = [name, `*.${name}-storage`, `${name}-broker`, `*.${name}-broker`];
+    const hosts = services.map((service) => `${service}.${namespace}.svc.cluster.local`);
+    const authority = await createCertificateAuthority();
+    const { cert, key } = await authority.issue({ commonName: name, hosts });
+    await this.applySecret(secretName, { 'tls.crt': cert, 'tls.key': key, 'ca.crt': authority.ca });
+    return authority.ca;
+  }
+
+  /** Returns a value of the generated Secret. */
+  async readCredential(key: string): Promise<string> {
     const secret = await this.#target.kubernetes.get(
       KINDS.secret,
       `${this.name}-passwords`,
       this.namespace,
     );
     const { data } = z.object({ data: z.record(z.string(), z.string()) }).parse(secret);
-    const password = Buffer.from(data['redis-password'] ?? '', 'base64').toString();
+    return Buffer.from(data[key] ?? '', 'base64').toString();
+  }
+
+  /** Shuts down a Redis server in a storage pod without notifying its proxy. */
+  async killRedis(pod: string, port: number): Promise<void> {
+    const password = await this.readCredential('redis-password');
     const { ip } = await this.pod(pod);
     await using client = await RawClient.connect(`${ip}:${port}`);
     await client.command('AUTH', password);

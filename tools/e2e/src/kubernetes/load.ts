@@ -18,12 +18,14 @@ export async function underLoad(
   work: () => Promise<void>,
 ): Promise<string> {
   rounds += 1;
-  await using preloaded = new PreloadedKeys([cluster.service], rounds);
+  const password = await cluster.readCredential('password');
+  await using preloaded = new PreloadedKeys([cluster.service], rounds, { password });
   await preloaded.fill(READ_MS);
-  await using writers = startHostFaultWriter([cluster.service], rounds);
+  await using writers = startHostFaultWriter([cluster.service], rounds, password);
   const client = await openIoredis({
     nodes: await cluster.proxies(),
     protocol: 2,
+    password,
     commandTimeoutMs: 10_000,
   });
   const probe = startWriteProbe(client, `round:${rounds}`);

@@ -157,7 +157,87 @@
                   },
                   "passwordSecret": {
                     "type": "string",
-                    "description": "Name of a Secret whose \"password\" key holds the client password."
+                    "description": "Name of a Secret whose \"password\" key holds the client password. If unset, a password is generated.",
+                    "minLength": 1
+                  },
+                  "credentialsSecret": {
+                    "type": "string",
+                    "description": "Name of a Secret with the keys password, control-password, redis-password and broker-token. If unset, the operator generates the Secret <name>-passwords.",
+                    "minLength": 1
+                  },
+                  "tls": {
+                    "type": "object",
+                    "description": "Requires TLS on every connection. Cannot be added or removed later.",
+                    "required": [
+                      "secretName"
+                    ],
+                    "properties": {
+                      "secretName": {
+                        "type": "string",
+                        "description": "Name of a Secret with the keys tls.crt, tls.key and ca.crt, such as that of a cert-manager Certificate.",
+                        "minLength": 1
+                      }
+                    }
+                  },
+                  "users": {
+                    "type": "array",
+                    "description": "ACL users. A user that is removed from this list is deleted. Users that were never listed are left alone.",
+                    "x-kubernetes-list-type": "map",
+                    "x-kubernetes-list-map-keys": [
+                      "name"
+                    ],
+                    "items": {
+                      "type": "object",
+                      "required": [
+                        "name",
+                        "rules",
+                        "passwordSecret"
+                      ],
+                      "properties": {
+                        "name": {
+                          "type": "string",
+                          "description": "User name.",
+                          "minLength": 1
+                        },
+                        "rules": {
+                          "type": "string",
+                          "description": "ACL SETUSER rules without passwords, such as \"~app:* +@read +@write\". The user is enabled unless they contain \"off\"."
+                        },
+                        "passwordSecret": {
+                          "type": "object",
+                          "description": "The Secret that holds the passwords of the user, one per line.",
+                          "required": [
+                            "name"
+                          ],
+                          "properties": {
+                            "name": {
+                              "type": "string",
+                              "description": "Name of the Secret.",
+                              "minLength": 1
+                            },
+                            "key": {
+                              "type": "string",
+                              "description": "Key in the Secret.",
+                              "default": "password"
+                            }
+                          }
+                        },
+                        "maxConnections": {
+                          "type": "integer",
+                          "format": "int32",
+                          "description": "Maximum number of connections to each proxy; 0 for no limit.",
+                          "minimum": 0,
+                          "default": 0
+                        },
+                        "maxCommandsPerSecond": {
+                          "type": "integer",
+                          "format": "int32",
+                          "description": "Maximum command rate on each proxy; 0 for no limit.",
+                          "minimum": 0,
+                          "default": 0
+                        }
+                      }
+                    }
                   },
                   "image": {
                     "type": "string",
@@ -347,7 +427,13 @@
                     "description": "Pauses reconciliation. The operator still updates the status.",
                     "default": false
                   }
-                }
+                },
+                "x-kubernetes-validations": [
+                  {
+                    "rule": "has(self.tls) == has(oldSelf.tls)",
+                    "message": "tls cannot be added or removed: create a new cluster and import the data"
+                  }
+                ]
               },
               "status": {
                 "type": "object",
@@ -374,6 +460,12 @@
                   },
                   "created": {
                     "type": "boolean"
+                  },
+                  "users": {
+                    "type": "array",
+                    "items": {
+                      "type": "string"
+                    }
                   },
                   "conditions": {
                     "type": "array",

@@ -24,8 +24,12 @@ rules:
     resourceNames: [undermoons.undermoon.io]
     verbs: [get, patch]
   - apiGroups: ['']
-    resources: [configmaps, secrets, services, serviceaccounts, pods, persistentvolumeclaims]
+    resources: [configmaps, services, serviceaccounts, pods, persistentvolumeclaims]
     verbs: &all [get, list, watch, create, update, patch, delete]
+  # The operator creates the Secret with the credentials once, and never changes a Secret.
+  - apiGroups: ['']
+    resources: [secrets]
+    verbs: [get, list, watch, create, delete]
   - apiGroups: ['']
     resources: [events]
     verbs: [create]

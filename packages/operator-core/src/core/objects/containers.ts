@@ -1,13 +1,10 @@
 import type { ContainerType, Undermoon } from '../resource.ts';
-import { getObjectNames } from '../names.ts';
+import { buildTlsVariables } from './secrets.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
 /** Environment variables by name. Each value is a literal string or a `valueFrom` source. */
-export type Variables = Readonly<Record<string, string | Json>>;
-
-/** Keys of the Secret that the operator generates. */
-export const PASSWORD_KEYS = ['broker-token', 'control-password', 'redis-password'] as const;
+type Variables = Readonly<Record<string, string | Json>>;
 
 /**
  * Without a CPU request, containers starve on a busy node: proxies miss lease renewals and replicas lag. The
@@ -54,28 +51,18 @@ export function buildContainerDefaults({ spec }: Undermoon, part: ContainerType)
 
 /** Builds a container's `env` list. Entries in `spec.settings` override `variables`. */
 export function buildEnv(
-  { spec }: Undermoon,
+  resource: Undermoon,
   part: 'proxy' | 'broker' | 'coordinator',
   variables: Variables,
 ): readonly Json[] {
-  const all: Record<string, string | Json> = { ...variables };
-  for (const [key, value] of Object.entries(spec.settings[part] ?? {})) {
+  const all: Record<string, string | Json> = { ...variables, ...buildTlsVariables(resource) };
+  for (const [key, value] of Object.entries(resource.spec.settings[part] ?? {})) {
     all[`UNDERMOON_${key.toUpperCase()}`] = value;
   }
-  return toEnvList(all);
-}
-
-/** Converts variables to the `env` list format. */
-export function toEnvList(variables: Variables): readonly Json[] {
-  return Object.entries(variables).map(([name, value]) =>
+  return Object.entries(all).map(([name, value]) =>
     typeof value === 'string' ? { name, value } : { name, valueFrom: value },
   );
 }
-
-/** Refers to one of the generated passwords. */
-export const passwordRef = (resource: Undermoon, key: (typeof PASSWORD_KEYS)[number]): Json => ({
-  secretKeyRef: { name: getObjectNames(resource).passwords, key },
-});
 
 /** Refers to a field of the pod through the downward API. */
 export const fieldRef = (fieldPath: string): Json => ({

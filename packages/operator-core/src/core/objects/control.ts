@@ -14,9 +14,9 @@ import {
   buildEnv,
   wildcardAddress,
   fieldRef,
-  passwordRef,
   buildPodDefaults,
 } from './containers.ts';
+import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 type ControlComponent = 'broker' | 'coordinator';
@@ -84,6 +84,7 @@ function buildBrokerRbac(resource: Undermoon): KubernetesObject[] {
 function buildBrokerSet(resource: Undermoon): KubernetesObject {
   const { broker, metadata } = getObjectNames(resource);
   const labels = getSelector(resource, 'broker');
+  const endpoint = { port: PORTS.broker, scheme: resource.spec.tls === undefined ? 'HTTP' : 'HTTPS' };
   const container = {
     name: 'broker',
     ...buildContainerDefaults(resource, 'broker'),
@@ -94,21 +95,21 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
       UNDERMOON_KUBERNETES_CONFIG_MAP: metadata,
       UNDERMOON_KUBERNETES_NAMESPACE: resource.namespace,
       UNDERMOON_ENABLE_ORDERED_PROXY: 'true',
-      UNDERMOON_TOKEN: passwordRef(resource, 'broker-token'),
-      UNDERMOON_CONTROL_PASSWORD: passwordRef(resource, 'control-password'),
+      UNDERMOON_TOKEN_FILE: getSecretPath('broker-token'),
+      UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
     }),
     ports: [{ name: 'http', containerPort: PORTS.broker }],
-    readinessProbe: { httpGet: { path: '/readyz', port: PORTS.broker }, periodSeconds: 2 },
+    readinessProbe: { httpGet: { path: '/readyz', ...endpoint }, periodSeconds: 2 },
     // A broker listens only after it has loaded the metadata and queried the proxies. Restarting it would not make
     // that faster.
     startupProbe: {
-      httpGet: { path: '/healthz', port: PORTS.broker },
+      httpGet: { path: '/healthz', ...endpoint },
       periodSeconds: 2,
       timeoutSeconds: 5,
       failureThreshold: 300,
     },
     livenessProbe: {
-      httpGet: { path: '/healthz', port: PORTS.broker },
+      httpGet: { path: '/healthz', ...endpoint },
       periodSeconds: 10,
       timeoutSeconds: 10,
       failureThreshold: 6,
@@ -140,8 +141,8 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
       UNDERMOON_BROKER_ADDRESS: brokerAddresses(resource).join(','),
       UNDERMOON_REPORTER_ID: fieldRef('metadata.name'),
       UNDERMOON_AUTO_RECOVER_EPOCHS: 'true',
-      UNDERMOON_BROKER_TOKEN: passwordRef(resource, 'broker-token'),
-      UNDERMOON_CONTROL_PASSWORD: passwordRef(resource, 'control-password'),
+      UNDERMOON_BROKER_TOKEN_FILE: getSecretPath('broker-token'),
+      UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
     }),
     ports: [{ name: 'redis', containerPort: PORTS.coordinator }],
     readinessProbe: { tcpSocket: { port: PORTS.coordinator }, periodSeconds: 5 },
@@ -167,7 +168,8 @@ function statelessPod(resource: Undermoon, component: ControlComponent, containe
     ...buildPlacement(resource, component),
     tolerations: [...resource.spec.tolerations, ...FAST_EVICTION_TOLERATIONS],
     terminationGracePeriodSeconds: 10,
-    containers: [container],
+    containers: [{ ...container, volumeMounts: [mountSecrets()] }],
+    volumes: [buildSecretVolume(resource, ['broker-token', 'control-password'])],
   };
 }
 

@@ -4,7 +4,7 @@ import { buildControlObjects } from './control.ts';
 import { buildProtectionObjects } from './protection.ts';
 import { buildStorageObjects } from './storage.ts';
 
-/** Builds every object of a cluster except the password Secret, with `replicas` pods in each storage StatefulSet. */
+/** Builds every object of a cluster except the Secret with its credentials, with `replicas` pods in each storage StatefulSet. */
 export function buildDesiredObjects(
   resource: Undermoon,
   replicas: number,

@@ -1,7 +1,6 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import {
   type Component,
-  retainedMeta,
   getObjectNames,
   buildObject,
   ownedMeta,
@@ -9,19 +8,10 @@ import {
   getSelector,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
-import { PASSWORD_KEYS } from './containers.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
 const COMPONENTS: readonly Component[] = ['storage', 'broker', 'coordinator'];
-
-/** Builds the Secret with the cluster's internal passwords, calling `random` once per password. */
-export function buildPasswordSecret(resource: Undermoon, random: () => string): KubernetesObject {
-  const stringData = Object.fromEntries(PASSWORD_KEYS.map((key) => [key, random()]));
-  return buildObject('v1', 'Secret', retainedMeta(resource, getObjectNames(resource).passwords), {
-    stringData,
-  });
-}
 
 /** Builds the PodDisruptionBudgets and NetworkPolicies of a cluster. */
 export function buildProtectionObjects(resource: Undermoon): KubernetesObject[] {

@@ -18,10 +18,10 @@ import {
   buildEnv,
   wildcardAddress,
   fieldRef,
-  passwordRef,
   buildPodDefaults,
-  toEnvList,
 } from './containers.ts';
+import { buildRedisScript, SOCKET_DIRECTORY } from './redis-script.ts';
+import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -29,6 +29,8 @@ type Json = Readonly<Record<string, unknown>>;
 const DRAIN_SECONDS = 100;
 const GRACE_SECONDS = DRAIN_SECONDS + 20;
 const VOLUME = 'data';
+const REDIS_SECRETS_VOLUME = 'redis-secrets';
+const SOCKET_VOLUME = 'sockets';
 
 /** Builds the two storage StatefulSets, with `replicas` pods each, and their Services. */
 export function buildStorageObjects(resource: Undermoon, replicas: number): KubernetesObject[] {
@@ -99,7 +101,12 @@ function podSpec(resource: Undermoon): Json {
     // Sidecars start before the proxy and stop after it, so Redis is still up while the proxy drains.
     initContainers: PORTS.redis.map((port, index) => redisContainer(resource, port, index + 1)),
     containers: [proxyContainer(resource)],
-    ...(persistence.enabled ? {} : { volumes: [{ name: VOLUME, emptyDir: {} }] }),
+    volumes: [
+      buildSecretVolume(resource, ['password', 'control-password', 'redis-password', 'broker-token']),
+      buildSecretVolume(resource, ['redis-password'], REDIS_SECRETS_VOLUME),
+      { name: SOCKET_VOLUME, emptyDir: { medium: 'Memory' } },
+      ...(persistence.enabled ? [] : [{ name: VOLUME, emptyDir: {} }]),
+    ],
   };
 }
 
@@ -126,7 +133,8 @@ function buildAffinity(resource: Undermoon): Json {
 }
 
 function proxyContainer(resource: Undermoon): Json {
-  const { port, passwordSecret } = resource.spec;
+  const { port, tls } = resource.spec;
+  const broker = `${serviceHost(resource, getObjectNames(resource).broker)}:${PORTS.broker}`;
   const address = `${proxyHost(resource, '$(POD_NAME)')}:${port}`;
   const first = proxyHost(resource, `${storageSetName(resource, 'a')}-0`);
   return {
@@ -139,15 +147,15 @@ function proxyContainer(resource: Undermoon): Json {
       UNDERMOON_READY_ADDRESS: wildcardAddress(PORTS.ready),
       UNDERMOON_ANNOUNCE_ADDRESS: address,
       UNDERMOON_DEFAULT_REDIRECTION_ADDRESS: `${first}:${port}`,
-      UNDERMOON_CONTROL_PASSWORD: passwordRef(resource, 'control-password'),
-      UNDERMOON_BACKEND_PASSWORD: passwordRef(resource, 'redis-password'),
-      ...(passwordSecret === undefined
-        ? {}
-        : { UNDERMOON_PASSWORD: { secretKeyRef: { name: passwordSecret, key: 'password' } } }),
+      UNDERMOON_PASSWORD_FILE: getSecretPath('password'),
+      UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
+      UNDERMOON_BACKEND_PASSWORD_FILE: getSecretPath('redis-password'),
+      ...(tls === undefined ? {} : { UNDERMOON_BACKEND_TLS: 'true' }),
       // Used by the drain command in the preStop hook.
-      UNDERMOON_BROKER: `http://${serviceHost(resource, getObjectNames(resource).broker)}:${PORTS.broker}`,
-      UNDERMOON_BROKER_TOKEN: passwordRef(resource, 'broker-token'),
+      UNDERMOON_BROKER: `${tls === undefined ? 'http' : 'https'}://${broker}`,
+      UNDERMOON_BROKER_TOKEN_FILE: getSecretPath('broker-token'),
     }),
+    volumeMounts: [mountSecrets()],
     ports: [{ name: 'redis', containerPort: port }],
     // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
     startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 300 },
@@ -180,33 +188,38 @@ export function readMaxMemory(set: KubernetesObject): number | null {
 }
 
 function redisContainer(resource: Undermoon, port: number, number: number): Json {
-  const { maxMemory, maxMemoryPolicy, persistence, redisArgs } = resource.spec;
-  const folder = `/data/redis-${number}`;
+  const { maxMemory, maxMemoryPolicy, persistence, redisArgs, tls } = resource.spec;
+  const name = `redis-${number}`;
   const flags = {
-    port: String(port),
-    dir: folder,
-    'protected-mode': 'no',
+    ...(tls === undefined ? { port: String(port) } : buildRedisTlsFlags(port)),
+    dir: `/data/${name}`,
     maxmemory: `${maxMemory}mb`,
     'maxmemory-policy': maxMemoryPolicy,
-    requirepass: '$(REDISCLI_AUTH)',
-    masterauth: '$(REDISCLI_AUTH)',
     appendonly: persistence.enabled ? 'yes' : 'no',
     save: '',
   };
   const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
   return {
-    name: `redis-${number}`,
+    name,
     ...buildContainerDefaults(resource, 'redis'),
     restartPolicy: 'Always',
-    command: [
-      'sh',
-      '-c',
-      `mkdir -p ${folder} && exec "$(command -v valkey-server || command -v redis-server)" "$@"`,
-      'redis',
-    ],
+    command: ['sh', '-c', buildRedisScript(name, tls !== undefined), 'redis'],
     args: [...argv, ...redisArgs],
-    env: toEnvList({ REDISCLI_AUTH: passwordRef(resource, 'redis-password') }),
-    ports: [{ name: `redis-${number}`, containerPort: port }],
-    volumeMounts: [{ name: VOLUME, mountPath: '/data' }],
+    ports: [{ name, containerPort: port }],
+    volumeMounts: [
+      { name: VOLUME, mountPath: '/data' },
+      { name: SOCKET_VOLUME, mountPath: SOCKET_DIRECTORY },
+      mountSecrets(REDIS_SECRETS_VOLUME),
+    ],
   };
 }
+
+const buildRedisTlsFlags = (port: number): Readonly<Record<string, string>> => ({
+  port: '0',
+  'tls-port': String(port),
+  'tls-cert-file': getSecretPath('tls.crt'),
+  'tls-key-file': getSecretPath('tls.key'),
+  'tls-ca-cert-file': getSecretPath('ca.crt'),
+  'tls-auth-clients': 'no',
+  'tls-replication': 'yes',
+});

@@ -70,7 +70,8 @@ export interface ObservedState {
   readonly nodes: ReadonlyMap<string, boolean>;
   /** Fetched only while all brokers or all coordinators share a node. */
   readonly availableNodes: readonly AvailableNode[];
-  readonly hasPasswords: boolean;
+  /** The reason why pods cannot mount their credentials or certificates, or `null` if they can. */
+  readonly secretProblem: string | null;
   /** Broker metadata, fetched before the pods were listed, or `null` if no broker responded. */
   readonly store: MetaStore | null;
   /** Memory usage of the masters, or `null` if unknown. Fetched only while the cluster is shrinking. */

@@ -26,12 +26,23 @@ export interface UndermoonStatus {
   readonly chunkNumber: number;
   readonly readyPods: string;
   readonly created: boolean;
+  /** The ACL users that the operator manages. */
+  readonly users: readonly string[];
   readonly conditions: readonly Condition[];
 }
 
 interface Summary {
   readonly phase: string;
   readonly message: string;
+}
+
+/** The outcome of reconciling `spec.users`. */
+export interface UserReport {
+  /** `Synced` if the broker has every user of the spec. */
+  readonly reason: 'Synced' | 'Pending' | 'InvalidUser' | 'BrokerError';
+  readonly message: string;
+  /** The new value of `status.users`. */
+  readonly managed: readonly string[];
 }
 
 /** The outcome of the actions taken in a reconcile pass. */
@@ -42,6 +53,7 @@ export interface ReconcileActions {
   readonly hasChanged: boolean;
   /** The reason the cluster was not shrunk as requested, or `null`. */
   readonly tooSmall: string | null;
+  readonly users: UserReport;
 }
 
 /** Computes the status of a resource. `time` is the current time as an RFC 3339 timestamp. */
@@ -75,11 +87,19 @@ export function computeStatus(
     chunkNumber: cluster?.chunks.length ?? (state.store === null ? getLastChunkCount(resource) : 0),
     readyPods: `${ready}/${Math.max(members.length, 2 * resource.spec.chunkNumber)}`,
     created: wasCreated(state) || cluster !== null,
+    users: actions.users.managed,
     conditions: [
       ...conditions.map(([type, is]) => buildCondition(state, { type, is, time }, summary)),
       buildRedundancyCondition(state, time),
+      buildUsersCondition(state, actions.users, time),
     ],
   };
+}
+
+/** An invalid user does not affect the phase, because the cluster and its other users work. */
+function buildUsersCondition(state: ObservedState, report: UserReport, time: string): Condition {
+  const { reason: phase, message } = report;
+  return buildCondition(state, { type: 'UsersSynced', is: phase === 'Synced', time }, { phase, message });
 }
 
 /** A single point of failure does not affect the phase, so that a single-node cluster becomes ready. */
@@ -121,7 +141,7 @@ function summarize(
   state: ObservedState,
   { stepError, hasChanged, tooSmall }: ReconcileActions,
 ): Summary {
-  const { resource, store, pods, hasPasswords } = state;
+  const { resource, store, pods, secretProblem } = state;
   const { chunkNumber, paused } = resource.spec;
   const members = listMembers(state);
   const cluster = findCluster(state);
@@ -130,10 +150,8 @@ function summarize(
   if (paused) return { phase: 'Paused', message: 'reconciliation is paused' };
   const stuck = pods.find(({ problem }) => problem !== null);
   const problem = stuck === undefined ? null : `pod ${stuck.name}: ${stuck.problem}`;
-  if (!hasPasswords && members.length > 0) {
-    const message =
-      'the password Secret is missing; running pods are unaffected, but restore it before they restart';
-    return { phase: 'Degraded', message };
+  if (secretProblem !== null) {
+    return { phase: 'Degraded', message: `${secretProblem}; pods cannot start without it` };
   }
   if (store === null)
     return { phase: 'Degraded', message: problem ?? `no broker is reachable${errorSuffix}` };

@@ -142,7 +142,7 @@ function createState(more: Partial<ObservedState>): ObservedState {
     claims: [],
     nodes: new Map([['node1', true]]),
     availableNodes: [],
-    hasPasswords: true,
+    secretProblem: null,
     memory: null,
     store: createStore({ chunks: 1, known: TWO }),
     ...more,

@@ -13,7 +13,7 @@ const CHARTS = fileURLToPath(
 /** Installation with Helm. */
 export const INSTALLED: readonly Scenario[] = [
   {
-    name: 'the charts install an operator and a cluster that passes helm test',
+    name: 'the charts install an operator and a TLS cluster that passes helm test',
     needs: ['running pods', 'two nodes', 'helm'],
     run: async (scene) => {
       const { target } = scene;
@@ -27,8 +27,10 @@ export const INSTALLED: readonly Scenario[] = [
       try {
         const scope = ['--set', `watchNamespace=${namespace}`];
         await helm('install', 'operator', `${CHARTS}undermoon-operator`, ...scope);
+        await cluster.issueCertificate('demo-tls');
         const size = ['--set', 'cluster.maxMemory=64,cluster.deletionPolicy=Delete'];
-        await helm('install', 'demo', `${CHARTS}undermoon-cluster`, ...size);
+        const tls = ['--set', 'cluster.tls.secretName=demo-tls'];
+        await helm('install', 'demo', `${CHARTS}undermoon-cluster`, ...size, ...tls);
         const startedAt = performance.now();
         await cluster.untilReady(STEP_MS);
         const seconds = Math.round((performance.now() - startedAt) / 1000);

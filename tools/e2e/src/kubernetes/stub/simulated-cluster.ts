@@ -1,11 +1,14 @@
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import { type Broker, createBroker, type BackendStatus } from '@undermoon/broker-core';
 import type { KubernetesConnection } from '@undermoon/kubernetes-client';
+import type { TlsOptions } from '@undermoon/runtime';
+import type { SecretSource } from '@undermoon/runtime/node';
 
 /** The address of a broker and the location of its metadata. */
 export interface BrokerLocation {
   readonly address: string;
-  readonly token: string;
+  readonly token: SecretSource;
+  readonly tls: TlsOptions;
   readonly configMap: string;
   readonly namespace: string;
   readonly connection: KubernetesConnection;
@@ -24,11 +27,12 @@ export class SimulatedCluster {
   readonly #client: BrokerClient;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor({ address, token, configMap, namespace, connection }: BrokerLocation) {
-    this.#client = createBrokerClient({ brokers: [address], token });
+  constructor({ address, token, tls, configMap, namespace, connection }: BrokerLocation) {
+    this.#client = createBrokerClient({ brokers: [address], token, tls });
     this.#broker = createBroker({
       address,
       token,
+      tls,
       enableOrderedProxy: true,
       storage: { kind: 'kubernetes', name: configMap, namespace, connection },
       fetchEpoch: async () => this.#broker.state().globalEpoch,

@@ -7,10 +7,14 @@ import {
 } from '@undermoon/kubernetes-client';
 import { UNDERMOON } from '@undermoon/operator-core';
 import { type KubernetesStub, type ObjectRef, startKubernetesStub } from '@undermoon/testkit';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import type { Target } from '../target.ts';
 import { schedulePod } from './scheduler.ts';
+import { mountSecretVolumes } from './secret-volumes.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 import { type Workload, expandWorkload } from './workloads.ts';
 
@@ -82,6 +86,8 @@ function once<T>(schema: z.ZodType<T>): (object: object) => T {
 class StubWorld {
   readonly stub: KubernetesStub;
   readonly #brokers = new Map<string, SimulatedCluster>();
+  /** Holds the volumes of the brokers. */
+  readonly #directory = mkdtempSync(path.join(tmpdir(), 'undermoon-pods-'));
   readonly #stopListening: () => void;
   #isWaiting = false;
   #timer: NodeJS.Timeout | null = null;
@@ -98,6 +104,7 @@ class StubWorld {
     clearTimeout(this.#timer ?? undefined);
     await this.#turn;
     await Promise.all([...this.#brokers.values()].map((broker) => broker.stop()));
+    rmSync(this.#directory, { recursive: true });
   }
 
   /** Schedules one reconcile pass for a burst of changes. */
@@ -187,11 +194,7 @@ class StubWorld {
     this.#addresses += 1;
     const podIP = `127.${Math.floor(this.#addresses / 250) + 10}.0.${(this.#addresses % 250) + 1}`;
     const isBroker = labels['app.kubernetes.io/component'] === 'broker';
-    if (isBroker && !(await this.#startBroker(pod, podIP))) {
-      // Retry, as the kubelet restarts a container that exits.
-      this.#onChange();
-      return;
-    }
+    if (isBroker && !(await this.#startBroker(pod, podIP))) return;
     const containerStatuses = spec.containers.map((container) => ({
       name: container.name,
       started: true,
@@ -205,19 +208,21 @@ class StubWorld {
     });
   }
 
-  /** Returns false if the broker fails to start. */
+  /** Returns false if a Secret is missing or the broker fails to start. */
   async #startBroker(pod: KubernetesObject, ip: string): Promise<boolean> {
     const { name, namespace = '', labels = {} } = pod.metadata;
     const cluster = labels['app.kubernetes.io/instance'] ?? '';
-    const secret = this.stub.store.get({
-      plural: 'secrets',
-      namespace,
-      name: `${cluster}-passwords`,
-    });
-    const { data } = z.object({ data: z.record(z.string(), z.string()) }).parse(secret);
+    const env = mountSecretVolumes(this.stub.store, pod, path.join(this.#directory, namespace, name));
+    if (env === null) return false;
     const broker = new SimulatedCluster({
       address: `${ip}:7799`,
-      token: Buffer.from(data['broker-token'] ?? '', 'base64').toString(),
+      token: { file: env.get('UNDERMOON_TOKEN_FILE') ?? '' },
+      tls: {
+        certFile: env.get('UNDERMOON_TLS_CERT_FILE'),
+        keyFile: env.get('UNDERMOON_TLS_KEY_FILE'),
+        caFile: env.get('UNDERMOON_TLS_CA_FILE'),
+        serverName: `${cluster}-broker.${namespace}.svc.cluster.local`,
+      },
       configMap: `${cluster}-metadata`,
       namespace,
       connection: { server: this.stub.server, token: null, ca: null },
@@ -227,6 +232,8 @@ class StubWorld {
     } catch (error) {
       console.error(`${name} failed to start:`, error);
       await broker.stop();
+      // Retry, as the kubelet restarts a container that exits.
+      this.#onChange();
       return false;
     }
     this.#brokers.set(`${namespace}/${name}`, broker);

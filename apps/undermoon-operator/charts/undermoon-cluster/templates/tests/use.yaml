@@ -17,11 +17,24 @@ spec:
         - sh
         - -ec
         - |
-          cli="$(command -v valkey-cli || command -v redis-cli) -c -h {{ $name }} -p {{ .Values.cluster.port | default 5299 }}"
+          export REDISCLI_AUTH="$(head -n 1 /secrets/password)"
+          cli="$(command -v valkey-cli || command -v redis-cli) -c -h {{ include "cluster.host" . }} -p {{ .Values.cluster.port | default 5299 }}"
+          {{- if .Values.cluster.tls }}
+          cli="$cli --tls --cacert /secrets/ca.crt"
+          {{- end }}
           $cli set undermoon-helm-test works ex 60
           $cli get undermoon-helm-test | grep works
-      {{- with .Values.cluster.passwordSecret }}
-      env:
-        - name: REDISCLI_AUTH
-          valueFrom: { secretKeyRef: { name: {{ . }}, key: password } }
-      {{- end }}
+      volumeMounts:
+        - { name: secrets, mountPath: /secrets, readOnly: true }
+  volumes:
+    - name: secrets
+      projected:
+        sources:
+          - secret:
+              name: {{ include "cluster.passwordSecret" . }}
+              items: [{ key: password, path: password }]
+          {{- with .Values.cluster.tls }}
+          - secret:
+              name: {{ .secretName }}
+              items: [{ key: ca.crt, path: ca.crt }]
+          {{- end }}

@@ -1,0 +1,108 @@
+import type { KubernetesObject } from '@undermoon/kubernetes-client';
+import { buildObject, getObjectNames, retainedMeta } from '../names.ts';
+import type { Undermoon } from '../resource.ts';
+
+type Json = Readonly<Record<string, unknown>>;
+
+const CREDENTIALS = ['password', 'control-password', 'redis-password', 'broker-token'] as const;
+const TLS_KEYS = ['tls.crt', 'tls.key', 'ca.crt'] as const;
+
+/** A key of the credentials Secret. */
+export type Credential = (typeof CREDENTIALS)[number];
+
+/** Identifies one value of a Secret in the resource's namespace. */
+export interface SecretKey {
+  readonly name: string;
+  readonly key: string;
+}
+
+/** The decoded values of the Secrets that exist, by Secret name and key. */
+export type SecretValues = ReadonlyMap<string, ReadonlyMap<string, string>>;
+
+const VOLUME = 'secrets';
+const DIRECTORY = '/etc/undermoon/secrets';
+/** Readable by the pod's `fsGroup` only. */
+const FILE_MODE = 0o440;
+
+/** Builds the Secret with generated credentials, calling `random` once for each. */
+export function buildPasswordSecret(resource: Undermoon, random: () => string): KubernetesObject {
+  const stringData = Object.fromEntries(CREDENTIALS.map((key) => [key, random()]));
+  return buildObject('v1', 'Secret', retainedMeta(resource, getObjectNames(resource).passwords), {
+    stringData,
+  });
+}
+
+/** Returns where a credential is stored: in a Secret that the spec names, or else in the generated one. */
+export function locateCredential(resource: Undermoon, key: Credential): SecretKey {
+  const { credentialsSecret, passwordSecret } = resource.spec;
+  const name = credentialsSecret ?? getObjectNames(resource).passwords;
+  return { name: key === 'password' ? (passwordSecret ?? name) : name, key };
+}
+
+/** Lists the values that a pod with these credentials mounts, including the certificates. */
+function listMountedKeys(resource: Undermoon, credentials: readonly Credential[]): SecretKey[] {
+  const { tls } = resource.spec;
+  return [
+    ...credentials.map((key) => locateCredential(resource, key)),
+    ...(tls === undefined ? [] : TLS_KEYS.map((key) => ({ name: tls.secretName, key }))),
+  ];
+}
+
+/** Lists the names of all Secrets that a resource uses. */
+export function listSecretNames(resource: Undermoon): readonly string[] {
+  const users = resource.spec.users.map(({ passwordSecret }) => passwordSecret);
+  return [...new Set([...listMountedKeys(resource, CREDENTIALS), ...users].map(({ name }) => name))];
+}
+
+/** Returns the non-empty lines of a value. During a rotation there are several, and the first is the one to send. */
+export function readSecretLines(secrets: SecretValues, { name, key }: SecretKey): string[] {
+  return (secrets.get(name)?.get(key) ?? '').split(/\r?\n/).filter((line) => line !== '');
+}
+
+/** Explains why a value is unusable, or returns `null` if it exists. */
+export function findKeyProblem(secrets: SecretValues, location: SecretKey): string | null {
+  const { name, key } = location;
+  if (!secrets.has(name)) return `the Secret ${name} is missing`;
+  if (readSecretLines(secrets, location).length > 0) return null;
+  return `the Secret ${name} has no value for the key ${key}`;
+}
+
+/** Explains why pods cannot mount their credentials and certificates, or returns `null` if they can. */
+export function findSecretProblem(resource: Undermoon, secrets: SecretValues): string | null {
+  const problems = listMountedKeys(resource, CREDENTIALS).map((key) => findKeyProblem(secrets, key));
+  return problems.find((problem) => problem !== null) ?? null;
+}
+
+/** Builds a volume with the certificates and the given credentials. The kubelet updates it when a Secret changes. */
+export function buildSecretVolume(
+  resource: Undermoon,
+  credentials: readonly Credential[],
+  name: string = VOLUME,
+): Json {
+  const sources = listMountedKeys(resource, credentials).map(({ name: secret, key }) => ({
+    secret: { name: secret, items: [{ key, path: key }] },
+  }));
+  return { name, projected: { defaultMode: FILE_MODE, sources } };
+}
+
+/** Mounts a volume from `buildSecretVolume`. */
+export const mountSecrets = (name: string = VOLUME): Json => ({
+  name,
+  mountPath: DIRECTORY,
+  readOnly: true,
+});
+
+/** Returns the path of a mounted value. */
+export const getSecretPath = (key: Credential | (typeof TLS_KEYS)[number]): string =>
+  `${DIRECTORY}/${key}`;
+
+/** Returns the variables that make an undermoon program require TLS, or none without `spec.tls`. */
+export function buildTlsVariables({ spec }: Undermoon): Readonly<Record<string, string>> {
+  if (spec.tls === undefined) return {};
+  return {
+    UNDERMOON_TLS_MODE: 'require',
+    UNDERMOON_TLS_CERT_FILE: getSecretPath('tls.crt'),
+    UNDERMOON_TLS_KEY_FILE: getSecretPath('tls.key'),
+    UNDERMOON_TLS_CA_FILE: getSecretPath('ca.crt'),
+  };
+}

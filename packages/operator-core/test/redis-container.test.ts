@@ -1,0 +1,107 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { connect } from 'node:tls';
+import {
+  createAuthority,
+  findEngine,
+  findOpenssl,
+  findProgram,
+  freePort,
+  onProcessExit,
+  type TestAuthority,
+  until,
+} from '@undermoon/testkit';
+import { expect, onTestFinished, test } from 'vitest';
+import { buildStorageObjects } from '../src/core/objects/storage.ts';
+import type { Undermoon } from '../src/index.ts';
+
+const TIMEOUT = { timeoutMs: 30_000 };
+const OLD_PASSWORD = String.raw`old "$HOME" \n &`;
+
+const RESOURCE = {
+  name: 'demo',
+  namespace: 'default',
+  spec: {
+    maxMemory: 64,
+    maxMemoryPolicy: 'noeviction',
+    persistence: { enabled: false },
+    tls: { secretName: 'tls' },
+    redisArgs: ['--bind', '127.0.0.1'],
+    settings: {},
+    resources: {},
+    nodeSelector: {},
+    tolerations: [],
+    imagePullSecrets: [],
+  },
+} as unknown as Undermoon;
+
+interface StatefulSetSpec {
+  template: { spec: { initContainers: { command: string[]; args: string[] }[] } };
+}
+
+/** Runs the command of the first Redis container, with its volumes in `root`. */
+function startContainer(root: string, port: number): void {
+  const set = buildStorageObjects(RESOURCE, 1).find(({ kind }) => kind === 'StatefulSet')!;
+  const { command, args } = (set['spec'] as StatefulSetSpec).template.spec.initContainers[0]!;
+  const [shell = '', ...argv] = [...command, ...args].map((arg) =>
+    arg
+      .replaceAll(/\/data\b|\/run\/undermoon|\/etc\/undermoon\/secrets/g, root)
+      .replace(/sleep \d+/, 'sleep 0.1')
+      .replace(/^7001$/, `${port}`),
+  );
+  const bin = path.join(root, 'bin');
+  mkdirSync(bin);
+  symlinkSync(findEngine().path, path.join(bin, 'valkey-server'));
+  const env = { PATH: `${bin}:${process.env['PATH']}` };
+  const child = spawn(shell, argv, { env, detached: true, stdio: 'ignore' });
+  const kill = (): void => void process.kill(-child.pid!, 'SIGKILL');
+  const forget = onProcessExit(kill);
+  const exited = once(child, 'exit');
+  onTestFinished(async () => {
+    forget();
+    kill();
+    await exited;
+  });
+}
+
+/** Logs in over TLS, and returns the replies to `AUTH` and `CONFIG GET masterauth`. */
+async function logIn(port: number, { ca }: TestAuthority, password: string): Promise<string> {
+  const socket = connect({ host: '127.0.0.1', port, ca });
+  socket.write(`AUTH '${password}'\r\nCONFIG GET masterauth\r\nQUIT\r\n`);
+  return (await socket.setEncoding('utf8').toArray()).join('');
+}
+
+test.skipIf(findOpenssl() === null || findProgram('redis-cli') === null)(
+  'a Redis container applies new passwords and certificates without a restart',
+  async () => {
+    const root = mkdtempSync(path.join(tmpdir(), 'undermoon-pod-'));
+    onTestFinished(() => rmSync(root, { recursive: true, maxRetries: 3 }));
+    const mount = async (authority: TestAuthority, passwords: string): Promise<void> => {
+      const { certFile, keyFile } = await authority.issue('pod');
+      writeFileSync(path.join(root, 'redis-password'), passwords);
+      copyFileSync(certFile, path.join(root, 'tls.crt'));
+      copyFileSync(keyFile, path.join(root, 'tls.key'));
+      copyFileSync(authority.caFile, path.join(root, 'ca.crt'));
+    };
+    await using oldAuthority = await createAuthority();
+    await using newAuthority = await createAuthority();
+    const port = await freePort();
+    await mount(oldAuthority, `${OLD_PASSWORD}\r\nnew\n`);
+    startContainer(root, port);
+
+    const replies = await until('Redis listens', () => logIn(port, oldAuthority, 'new'), TIMEOUT);
+    expect(replies).toContain(`\r\n${OLD_PASSWORD}\r\n`);
+    expect(await logIn(port, oldAuthority, OLD_PASSWORD)).toMatch(/^\+OK/);
+    expect(await logIn(port, oldAuthority, 'wrong')).toMatch(/^-WRONGPASS/);
+
+    await mount(newAuthority, 'new');
+    const isReloaded = async (): Promise<boolean> =>
+      (await logIn(port, newAuthority, 'new')).includes('\r\nnew\r\n');
+    await until('the files are reloaded', isReloaded, TIMEOUT);
+    expect(await logIn(port, newAuthority, OLD_PASSWORD)).toMatch(/^-WRONGPASS/);
+  },
+  90_000,
+);
