@@ -3,8 +3,8 @@ import { accessSync, constants, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
 const APT_ATTEMPTS_MAX = 3;
-/** Commands that `pnpm chaos` needs to simulate hosts, mapped to their Debian packages. */
-const NETWORK_TOOLS = { ip: 'iproute2', nft: 'nftables' };
+/** Commands that tests need to simulate hosts and to capture packets, mapped to their Debian packages. */
+const NETWORK_TOOLS = { ip: 'iproute2', nft: 'nftables', tcpdump: 'tcpdump' };
 
 /**
  * @typedef {object} Setting
@@ -42,7 +42,7 @@ export function installWithApt({ root, env, note }, packages) {
 }
 
 /**
- * Installs the tools for network namespaces when running as root on a system with apt.
+ * Installs the tools for network namespaces and packet captures when running as root on a system with apt.
  * Tests that need them are skipped if they are unavailable.
  *
  * @param {Setting} setting
@@ -55,7 +55,7 @@ export function installNetworkTools(setting) {
   const canInstall = isRoot && isInPath('apt-get', env);
   if (canInstall) note(`installing ${packages.join(' and ')} with apt-get`);
   if (canInstall && installWithApt(setting, packages) === null) return;
-  note(`${packages.join(' and ')} not found: network namespace tests are skipped`);
+  note(`${packages.join(' and ')} not found: tests that need them are skipped`);
 }
 
 /**

@@ -127,7 +127,8 @@ function installTestTools(env) {
   const setting = { root, env, note, isRoot: process.getuid?.() === 0 };
   fetchEtcd(setting);
   installNetworkTools(setting);
-  for (const name of ['valkey', 'redis8', 'helm', 'actionlint']) fetchFromConda(name, setting);
+  for (const name of ['valkey', 'redis8', 'redis-py', 'helm', 'actionlint'])
+    fetchFromConda(name, setting);
 }
 
 /** @param {readonly string[]} names Steps to run; all if empty. */

@@ -32,6 +32,8 @@ export interface ProcessExit {
 const LOG_TAIL_LINES = 12;
 const LOG_TAIL_CHARS = 4000;
 const READY_CHARS_MAX = 10_000;
+/** What a server without TLS logs when it is given `tls-port`: up to Redis 7.0, and from 7.2. */
+const NO_TLS_SUPPORT = /'tls-port .*\s+Bad directive|Failed finding TLS support/;
 
 /** A spawned process. It has its own process group, so that Ctrl-C reaches only the parent. */
 export class Child {
@@ -79,6 +81,13 @@ export class Child {
     const { name, address, logFile } = this.spec;
     const how = this.pid === -1 ? 'could not be started' : describeExit(this.#exit);
     const tail = readLogTail(logFile);
+    if (this.spec.kind === 'redis' && NO_TLS_SUPPORT.test(tail)) {
+      return new LocalClusterError(
+        'NO_ENGINE',
+        `options.secure: ${this.spec.file} was built without TLS. ` +
+          'Set options.engine to a Redis or Valkey server that was built with BUILD_TLS=yes',
+      );
+    }
     const text = tail === '' ? 'its log is empty' : `last log lines:\n${tail}`;
     return new LocalClusterError(
       'CHILD_FAILED',

@@ -10,7 +10,7 @@ export type LocalClusterErrorCode =
   | 'DIRECTORY_UNUSABLE'
   /** A port is not available. */
   | 'PORT_TAKEN'
-  /** No Redis or Valkey server was found. */
+  /** No Redis or Valkey server was found, or `secure` is set and the server was built without TLS. */
   | 'NO_ENGINE'
   /** The proxy, broker or coordinator package is not installed or not built. */
   | 'PROGRAM_MISSING'

@@ -1,4 +1,5 @@
 export type { ProcessExit, ProcessKind } from './child.ts';
+export type { CredentialFiles } from './credentials.ts';
 export type { Engine } from './engine.ts';
 export { LocalClusterError } from './errors.ts';
 export type { LocalClusterErrorCode } from './errors.ts';
@@ -9,6 +10,7 @@ export type {
   ProcessStartOptions,
   ProgramSettings,
 } from './local-process.ts';
+export type { ClientOptions } from './logins.ts';
 export type { ClusterSettings, LocalClusterOptions } from './options.ts';
 export { getProcessStartTime } from './process-identity.ts';
 export { readRunFile } from './run-file.ts';

@@ -2,8 +2,7 @@ import {
   createClusterAccess,
   findClusterProblems,
   Inspector,
-  type ClusterCredentials,
-  type Credentials,
+  type AdminOptions,
   type Snapshot,
 } from '@undermoon/admin';
 import {
@@ -14,9 +13,10 @@ import {
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import { readLogTail } from './child.ts';
+import type { CredentialFiles } from './credentials.ts';
 import type { Engine } from './engine.ts';
-import type { LocalProcess, LocalProxy, ProgramSettings } from './local-process.ts';
-import type { ClusterSettings } from './options.ts';
+import type { LocalProcess, LocalProxy } from './local-process.ts';
+import type { ClientOptions } from './logins.ts';
 import { waitUntilReady } from './readiness.ts';
 
 /** Options of `LocalCluster.waitUntilHealthy`. */
@@ -29,12 +29,18 @@ export interface WaitOptions {
 /** A running cluster. Release it with `stop()` or `await using`. */
 export interface LocalCluster extends AsyncDisposable {
   readonly name: ClusterName;
-  /** `http://127.0.0.1:port`. */
+  /** The IP address that all processes listen on. */
+  readonly host: string;
+  /** `http://host:port`, or `https://host:port` with the `secure` option. */
   readonly brokerUrl: string;
   /** A client of the broker's HTTP API. `stop()` closes it. */
   readonly brokerClient: BrokerClient;
-  /** The passwords from `settings`, in the form that `@undermoon/admin` takes. */
-  readonly credentials: ClusterCredentials;
+  /** The broker, credentials and CA, as the functions of `@undermoon/admin` take them. */
+  readonly adminOptions: AdminOptions;
+  /** The client password and the CA, as ioredis takes them in `redisOptions`. */
+  readonly clientOptions: ClientOptions;
+  /** The generated credentials and certificates, or `null` if there are none. */
+  readonly credentialFiles: CredentialFiles | null;
   /** Holds the data and, in `logs/`, one log file per process. */
   readonly directory: string;
   readonly engine: Engine;
@@ -64,9 +70,18 @@ export interface LocalCluster extends AsyncDisposable {
 /** The members of a `LocalCluster` that the launcher provides. */
 export type ClusterResources = Pick<
   LocalCluster,
-  'name' | 'directory' | 'engine' | 'broker' | 'coordinators' | 'proxies'
+  | 'name'
+  | 'host'
+  | 'brokerUrl'
+  | 'adminOptions'
+  | 'clientOptions'
+  | 'credentialFiles'
+  | 'directory'
+  | 'engine'
+  | 'broker'
+  | 'coordinators'
+  | 'proxies'
 > & {
-  readonly settings: ClusterSettings;
   /** Aborted when the processes are being stopped. */
   readonly stopSignal: AbortSignal;
   /** Stops the processes and frees the directory and the ports. */
@@ -78,15 +93,12 @@ export const DEFAULT_TIMEOUT_MS = 60_000;
 
 /** Wraps spawned processes in the public interface. */
 export function createLocalCluster(resources: ClusterResources): LocalCluster {
-  const { settings, stopSignal, release, ...members } = resources;
-  const { name, broker, coordinators, proxies } = members;
-  const token = readSetting(settings.broker, 'token');
-  const brokerClient = createBrokerClient({ brokers: [broker.address], token });
-  const credentials = {
-    proxies: readCredentials(settings.proxy, 'password'),
-    servers: readCredentials(settings.redis, 'requirepass'),
-  };
-  const inspector = new Inspector(brokerClient, createClusterAccess({ credentials }));
+  const { stopSignal, release, ...members } = resources;
+  const { name, host, brokerUrl, adminOptions, broker, coordinators, proxies } = members;
+  const access = createClusterAccess(adminOptions);
+  const { token } = adminOptions;
+  const brokerClient = createBrokerClient({ brokers: [brokerUrl], token, tls: access.tls });
+  const inspector = new Inspector(brokerClient, access);
   const programs = [broker, ...coordinators, ...proxies];
 
   const getMembers = async (): Promise<readonly LocalProxy[]> => {
@@ -114,12 +126,10 @@ export function createLocalCluster(resources: ClusterResources): LocalCluster {
 
   return {
     ...members,
-    brokerUrl: `http://${broker.address}`,
     brokerClient,
-    credentials,
     processes: [...programs, ...proxies.flatMap(({ redis }) => redis)],
     getMembers,
-    getSeeds: async () => (await getMembers()).map(({ port }) => ({ host: '127.0.0.1', port })),
+    getSeeds: async () => (await getMembers()).map(({ port }) => ({ host, port })),
     snapshot: () => inspector.snapshot(),
     waitUntilHealthy: ({ timeoutMs = DEFAULT_TIMEOUT_MS, signal = stopSignal } = {}) =>
       waitUntilReady({
@@ -135,13 +145,4 @@ export function createLocalCluster(resources: ClusterResources): LocalCluster {
     stop,
     [Symbol.asyncDispose]: stop,
   };
-}
-
-function readCredentials(settings: ProgramSettings | undefined, name: string): Credentials | null {
-  const password = readSetting(settings, name);
-  return password === null ? null : { username: null, password };
-}
-
-function readSetting(settings: ProgramSettings | undefined, name: string): string | null {
-  return settings?.[name]?.toString() ?? null;
 }

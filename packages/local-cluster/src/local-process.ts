@@ -22,7 +22,7 @@ export interface LocalProcess {
   readonly kind: ProcessKind;
   /** Unique within the cluster, such as `proxy-7001`. */
   readonly name: string;
-  /** `127.0.0.1:port`. */
+  /** `host:port`. */
   readonly address: string;
   readonly port: number;
   /** The process ID of the latest start. */

@@ -1,4 +1,5 @@
 import { rmSync } from 'node:fs';
+import type { ConnectionOptions } from 'node:tls';
 
 import { withProbe } from '@undermoon/admin';
 import { getAddressPort } from '@undermoon/cluster-meta';
@@ -19,6 +20,8 @@ import type { Supervisor } from './supervisor.ts';
 /** State shared by all processes of a cluster. */
 export interface ProcessContext {
   readonly supervisor: Supervisor;
+  /** For connections to the Redis servers; `null` without TLS. */
+  readonly tls: ConnectionOptions | null;
   /** Time limit for one process to accept connections. */
   readonly timeoutMs: number;
   readonly onExit: (process: LocalProcess, child: Child, exit: ProcessExit) => void;
@@ -102,9 +105,9 @@ export class ManagedProcess implements LocalProcess {
 
   async waitUntilListening(): Promise<void> {
     const child = this.#child;
-    const { supervisor, timeoutMs } = this.#context;
+    const { supervisor, tls, timeoutMs } = this.#context;
     const { name, address, printsReady } = child.spec;
-    await withProbe(address, null, (probe) =>
+    await withProbe(address, { credentials: null, tls }, (probe) =>
       waitUntilReady({
         deadline: { at: Date.now() + timeoutMs, limitMs: timeoutMs, signal: supervisor.signal },
         check: async () => {

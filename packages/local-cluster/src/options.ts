@@ -1,3 +1,5 @@
+import { isIPv4 } from 'node:net';
+
 import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
 
 import type { ProcessExit } from './child.ts';
@@ -22,6 +24,13 @@ export interface LocalClusterOptions {
   readonly spareProxies?: number | undefined;
   /** Number of coordinators. Default: 2. */
   readonly coordinators?: number | undefined;
+  /**
+   * The IPv4 address of this machine that all processes listen on. Credentials are generated unless it is a loopback
+   * address. Default: `127.0.0.1`.
+   */
+  readonly host?: string | undefined;
+  /** Generates a CA, a certificate and credentials, and requires TLS on every connection. Default: false. */
+  readonly secure?: boolean | undefined;
   /**
    * Port of the first proxy. The other proxies follow it; Redis servers start 1000 ports higher and
    * replica addresses 1800 higher. Default: free ports.
@@ -65,6 +74,7 @@ export interface Topology {
   readonly nodes: number;
   readonly spareProxies: number;
   readonly coordinators: number;
+  readonly host: string;
   readonly port: number | null;
   readonly brokerPort: number | null;
   readonly standalonePorts: boolean;
@@ -76,6 +86,8 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   nodes: true,
   spareProxies: true,
   coordinators: true,
+  host: true,
+  secure: true,
   port: true,
   brokerPort: true,
   standalonePorts: true,
@@ -114,6 +126,14 @@ export function parseTopology(options: LocalClusterOptions): Topology {
   if (!(nodes >= 0 && nodes % 4 === 0)) {
     throw invalid('nodes', 'a multiple of 4 (two proxies with two Redis servers each)', nodes);
   }
+  const { host = '127.0.0.1' } = options;
+  if (!isIPv4(host) || host === '0.0.0.0') {
+    throw invalid(
+      'host',
+      'one IPv4 address of this machine, which clients are redirected to',
+      host,
+    );
+  }
   checkIntegers({ spareProxies, coordinators }, 0);
   checkIntegers({ port, brokerPort, timeoutMs }, 1);
   if (nodes > 0 && coordinators === 0) {
@@ -124,6 +144,7 @@ export function parseTopology(options: LocalClusterOptions): Topology {
     nodes,
     spareProxies,
     coordinators,
+    host,
     port: port ?? null,
     brokerPort: brokerPort ?? null,
     standalonePorts: options.standalonePorts ?? false,

@@ -34,6 +34,8 @@ export interface FixedPort {
 /** Every process of a local cluster with its addresses. */
 export interface ClusterPlan {
   readonly cluster: ClusterName;
+  /** The IP address that all processes listen on. */
+  readonly host: string;
   readonly nodeCount: number;
   readonly broker: PlannedProcess;
   readonly coordinators: readonly PlannedProcess[];
@@ -64,7 +66,7 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
 
   const excluded = new Set(fixedPorts.map(({ port }) => port));
   const assign = async (fixed?: FixedPort): Promise<NodeAddress> =>
-    toAddress(fixed?.port ?? (await reserve(excluded)));
+    toAddress(topology.host, fixed?.port ?? (await reserve(excluded)));
   const assignNamed = async (kind: string, fixed?: FixedPort): Promise<PlannedProcess> => {
     const address = await assign(fixed);
     return { name: `${kind}-${getAddressPort(address)}`, address };
@@ -87,8 +89,8 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
       redis: [await assignNamed('redis', firstRedis), await assignNamed('redis', secondRedis)],
     });
   }
-  const { name: cluster, nodes: nodeCount } = topology;
-  return { cluster, nodeCount, broker, coordinators, proxies, fixedPorts };
+  const { name: cluster, nodes: nodeCount, host } = topology;
+  return { cluster, host, nodeCount, broker, coordinators, proxies, fixedPorts };
 }
 
 /** Lists the ports of a proxy, of its two Redis servers and of its replica address, in that order. */
@@ -139,8 +141,8 @@ function checkFixedPorts(ports: readonly FixedPort[]): void {
   }
 }
 
-function toAddress(port: number): NodeAddress {
-  const address = parseNodeAddress(`127.0.0.1:${port}`);
+function toAddress(host: string, port: number): NodeAddress {
+  const address = parseNodeAddress(`${host}:${port}`);
   if (address === null) throw new RangeError(`${port} is not a port`);
   return address;
 }

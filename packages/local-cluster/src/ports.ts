@@ -3,6 +3,8 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 
+import { isLoopbackHost } from '@undermoon/runtime/node';
+
 import { LocalClusterError, getErrorCode } from './errors.ts';
 import type { FixedPort } from './plan.ts';
 
@@ -19,6 +21,11 @@ const ATTEMPTS_MAX = 2000;
  */
 export class PortReservations {
   readonly #locks: Socket[] = [];
+  readonly #host: string;
+
+  constructor(host: string) {
+    this.#host = host;
+  }
 
   /** @throws LocalClusterError PORT_TAKEN if no free port is found */
   async reserve(excluded: ReadonlySet<number>): Promise<number> {
@@ -27,7 +34,7 @@ export class PortReservations {
       const lock = excluded.has(port) ? null : await tryLock(port);
       if (lock === null) continue;
       this.#locks.push(lock);
-      if ((await findBindProblem(port)) === null) return port;
+      if ((await findBindProblem(this.#host, port)) === null) return port;
     }
     throw new LocalClusterError('PORT_TAKEN', `no free port from ${FIRST_PORT} to ${LAST_PORT}`);
   }
@@ -53,9 +60,9 @@ async function tryLock(port: number): Promise<Socket | null> {
  * Checks that every port is free.
  * @throws LocalClusterError PORT_TAKEN, listing each unavailable port and the option that changes it
  */
-export async function checkFreePorts(ports: readonly FixedPort[]): Promise<void> {
+export async function checkFreePorts(host: string, ports: readonly FixedPort[]): Promise<void> {
   const checks = await Promise.all(
-    ports.map(async (entry) => ({ entry, reason: await findBindProblem(entry.port) })),
+    ports.map(async (entry) => ({ entry, reason: await findBindProblem(host, entry.port) })),
   );
   const taken = checks.filter(({ reason }) => reason !== null);
   if (taken.length === 0) return;
@@ -71,15 +78,19 @@ export async function checkFreePorts(ports: readonly FixedPort[]): Promise<void>
 
 // Also tries to connect, because some systems allow binding 127.0.0.1 while another process listens on the wildcard
 // address.
-async function findBindProblem(port: number): Promise<string | null> {
-  if (await acceptsConnections(port)) return 'is already in use';
-  const server = createServer().listen({ port, host: '127.0.0.1', exclusive: true });
+async function findBindProblem(host: string, port: number): Promise<string | null> {
+  if (isLoopbackHost(host) && (await acceptsConnections(host, port))) return 'is already in use';
+  const server = createServer().listen({ port, host, exclusive: true });
   try {
     await once(server, 'listening');
     return null;
   } catch (error) {
     const code = getErrorCode(error);
     if (code === 'EADDRINUSE') return 'is already in use';
+    if (code === 'EADDRNOTAVAIL') {
+      const message = `options.host: ${host} is not an address of this machine`;
+      throw new LocalClusterError('INVALID_ARGUMENT', message);
+    }
     if (code === 'EACCES') return 'cannot be used: permission denied';
     return `cannot be used: ${code}`;
   } finally {
@@ -87,8 +98,8 @@ async function findBindProblem(port: number): Promise<string | null> {
   }
 }
 
-async function acceptsConnections(port: number): Promise<boolean> {
-  const socket = connect(port, '127.0.0.1');
+async function acceptsConnections(host: string, port: number): Promise<boolean> {
+  const socket = connect(port, host);
   try {
     await once(socket, 'connect');
     // A TCP self-connection is possible on loopback, and means that nothing is listening.

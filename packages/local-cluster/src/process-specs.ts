@@ -3,6 +3,7 @@ import path from 'node:path';
 import { getAddressPort } from '@undermoon/cluster-meta';
 
 import type { ChildSpec, ProcessKind } from './child.ts';
+import { toRedisPortSettings, toSecuritySettings, type CredentialFiles } from './credentials.ts';
 import type { Engine } from './engine.ts';
 import type { ProgramSettings } from './local-process.ts';
 import type { ClusterSettings } from './options.ts';
@@ -27,12 +28,12 @@ export interface SpecContext {
   readonly directory: RunDirectory;
   readonly engine: Engine;
   readonly settings: ClusterSettings;
+  readonly credentialFiles: CredentialFiles | null;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
 // No persistence, and a full sync starts at once instead of waiting for more replicas.
 const REDIS_DEFAULTS: ProgramSettings = {
-  bind: '127.0.0.1',
   save: '',
   appendonly: 'no',
   'repl-diskless-sync': 'yes',
@@ -42,7 +43,8 @@ const REDIS_DEFAULTS: ProgramSettings = {
 
 /** @throws LocalClusterError PROGRAM_MISSING */
 export function createSpecFactory(context: SpecContext): SpecFactory {
-  const { plan, directory, engine, settings } = context;
+  const { plan, directory, engine, settings, credentialFiles } = context;
+  const security = credentialFiles === null ? {} : toSecuritySettings(credentialFiles);
   const env = withoutSettings(context.env);
   const files = {
     broker: resolveProgram('undermoon-broker'),
@@ -59,11 +61,19 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
   const program =
     (kind: keyof typeof files, planned: PlannedProcess, own: ProgramSettings): BuildSpec =>
     (overrides) => {
-      const all = { address: planned.address, ...own, ...settings[kind], ...overrides };
+      const all = {
+        address: planned.address,
+        ...own,
+        ...security[kind],
+        ...settings[kind],
+        ...overrides,
+      };
+      const { flags, variables } = formatSettings(all);
       return {
         ...common(kind, planned),
+        env: { ...env, ...variables },
         file: process.execPath,
-        args: [files[kind], '--json', '--exit-with-parent', ...formatFlags(all)],
+        args: [files[kind], '--json', '--exit-with-parent', ...flags],
         cwd: directory.path,
         printsReady: true,
       };
@@ -90,12 +100,19 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
       }),
     redis: (planned) => (overrides) => {
       const dir = directory.createDataDirectory(planned.name);
-      const own = { port: getAddressPort(planned.address), dir };
+      const own = {
+        ...toRedisPortSettings(getAddressPort(planned.address), credentialFiles),
+        bind: plan.host,
+        dir,
+      };
       return {
         ...common('redis', planned),
         file: engine.file,
         argv0: engine.argv0,
-        args: formatRedisFlags({ ...own, ...REDIS_DEFAULTS, ...settings.redis, ...overrides }),
+        args: [
+          ...(credentialFiles === null ? [] : [credentialFiles.redisConfig]),
+          ...formatRedisFlags({ ...own, ...REDIS_DEFAULTS, ...settings.redis, ...overrides }),
+        ],
         cwd: dir,
         printsReady: false,
       };
@@ -103,8 +120,19 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
   };
 }
 
-function formatFlags(settings: ProgramSettings): string[] {
-  return Object.entries(settings).map(([name, value]) => `--${name.replaceAll('_', '-')}=${value}`);
+/** Secrets go in the environment, because other users can read command lines. */
+function formatSettings(settings: ProgramSettings): {
+  flags: string[];
+  variables: Record<string, string>;
+} {
+  const flags: string[] = [];
+  const variables: Record<string, string> = {};
+  for (const [name, value] of Object.entries(settings)) {
+    if (/(?:password|token)$/.test(name))
+      variables[`UNDERMOON_${name.toUpperCase()}`] = String(value);
+    else flags.push(`--${name.replaceAll('_', '-')}=${value}`);
+  }
+  return { flags, variables };
 }
 
 function formatRedisFlags(settings: ProgramSettings): string[] {

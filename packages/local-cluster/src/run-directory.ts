@@ -25,7 +25,7 @@ export interface ClaimOptions {
 const MARKER_FILE = '.gitignore';
 const MARKER_TEXT = '# made by "undermoon up", which empties this folder at each start\n*\n';
 
-const OWN_ENTRY = /^(?:redis-\d+|broker|logs|run\.json(?:\.\d+)?|\.gitignore)$/;
+const OWN_ENTRY = /^(?:redis-\d+|broker|credentials|logs|run\.json(?:\.\d+)?|\.gitignore)$/;
 const GONE_DEADLINE_MS = 5000;
 const GONE_POLL_MS = 10;
 
@@ -41,6 +41,10 @@ export class RunDirectory {
 
   get logs(): string {
     return path.join(this.path, 'logs');
+  }
+
+  get credentials(): string {
+    return path.join(this.path, 'credentials');
   }
 
   /** Creates the data directory of one process and returns its path. */

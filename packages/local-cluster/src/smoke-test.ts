@@ -17,12 +17,11 @@ const COMMAND_TIMEOUT_MS = 10_000;
 export async function runSmokeTest(cluster: LocalCluster): Promise<void> {
   // Loaded on demand, because it is slow to load and most callers never need it.
   const ioredis = await import('ioredis');
-  const password = cluster.credentials.proxies?.password;
   const client = new ioredis.Cluster((await cluster.getSeeds()).slice(0, 1), {
     lazyConnect: true,
     enableAutoPipelining: true,
     slotsRefreshTimeout: COMMAND_TIMEOUT_MS,
-    redisOptions: { commandTimeout: COMMAND_TIMEOUT_MS, password },
+    redisOptions: { commandTimeout: COMMAND_TIMEOUT_MS, ...cluster.clientOptions },
   });
   client.on('error', () => undefined);
   try {

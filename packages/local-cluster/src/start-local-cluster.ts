@@ -3,10 +3,13 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 
 import { BrokerClientError } from '@undermoon/broker-api/client';
+import { isLoopbackHost, TlsContext } from '@undermoon/runtime/node';
 
+import { generateCredentials, type CredentialFiles } from './credentials.ts';
 import { findEngine, type Engine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
 import { createLocalCluster, DEFAULT_TIMEOUT_MS, type LocalCluster } from './local-cluster.ts';
+import { readLogins } from './logins.ts';
 import { ManagedProcess, ManagedProxy, type ProcessContext } from './managed-process.ts';
 import { parseTopology, type LocalClusterOptions } from './options.ts';
 import { planCluster, type ClusterPlan } from './plan.ts';
@@ -29,13 +32,18 @@ export async function startLocalCluster(options: LocalClusterOptions = {}): Prom
   };
   let cluster: LocalCluster | undefined;
   try {
-    const { plan, directory, engine, specs } = await prepare(options, cleanups);
+    const { plan, directory, engine, specs, brokerUrl, credentialFiles } = await prepare(
+      options,
+      cleanups,
+    );
+    const { peerOptions: tls } = new TlsContext({ caFile: credentialFiles?.tls?.caFile });
     const supervisor = supervise(directory, options.forceSignal, cleanups);
     // Until the cluster is ready, the exit of any process fails the start at once.
     const failure = new AbortController();
     let isReady = false;
     const context: ProcessContext = {
       supervisor,
+      tls,
       timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       onExit: (process, child, exit) =>
         isReady ? options.onExit?.(process, exit) : failure.abort(child.createExitError()),
@@ -54,12 +62,15 @@ export async function startLocalCluster(options: LocalClusterOptions = {}): Prom
     }
     cluster = createLocalCluster({
       name: plan.cluster,
+      host: plan.host,
+      brokerUrl,
+      credentialFiles,
+      ...readLogins(brokerUrl, options.settings ?? {}, credentialFiles),
       directory: directory.path,
       engine,
       broker,
       coordinators,
       proxies,
-      settings: options.settings ?? {},
       stopSignal: supervisor.signal,
       release,
     });
@@ -84,27 +95,37 @@ interface Prepared {
   readonly directory: RunDirectory;
   readonly engine: Engine;
   readonly specs: SpecFactory;
+  readonly brokerUrl: string;
+  readonly credentialFiles: CredentialFiles | null;
 }
 
-/** Validates the options and acquires the ports and the directory. */
+/** Validates the options and acquires the ports, the directory and the credentials. */
 async function prepare(options: LocalClusterOptions, cleanups: Cleanup[]): Promise<Prepared> {
   // oxlint-disable-next-line node/no-process-env -- the same default as child_process.spawn
   const { env = process.env, settings = {}, onWarning = () => undefined } = options;
-  const ports = new PortReservations();
+  const topology = parseTopology(options);
+  const { host } = topology;
+  const hasTls = options.secure ?? false;
+  const ports = new PortReservations(host);
   cleanups.push(() => ports.release());
-  const plan = await planCluster(parseTopology(options), (excluded) => ports.reserve(excluded));
+  const plan = await planCluster(topology, (excluded) => ports.reserve(excluded));
   const engine = await findEngine(options.engine, env);
   const root = path.resolve(options.directory ?? mkdtempSync(path.join(tmpdir(), 'undermoon-')));
   if (options.directory === undefined) {
     cleanups.push(() => rmSync(root, { recursive: true, force: true }));
   }
   const directory = await claimRunDirectory({ directory: root, onWarning });
-  await checkFreePorts(plan.fixedPorts);
-  directory.begin({ broker: `http://${plan.broker.address}`, cluster: plan.cluster });
+  await checkFreePorts(host, plan.fixedPorts);
+  const brokerUrl = `${hasTls ? 'https' : 'http'}://${plan.broker.address}`;
+  directory.begin({ broker: brokerUrl, cluster: plan.cluster });
   cleanups.push(() => directory.release());
+  const credentialFiles =
+    hasTls || !isLoopbackHost(host)
+      ? await generateCredentials(directory.credentials, { host, hasTls })
+      : null;
   if (options.signal?.aborted || options.forceSignal?.aborted) throw createAbortError();
-  const specs = createSpecFactory({ plan, directory, engine, settings, env });
-  return { plan, directory, engine, specs };
+  const specs = createSpecFactory({ plan, directory, engine, settings, credentialFiles, env });
+  return { plan, directory, engine, specs, brokerUrl, credentialFiles };
 }
 
 function supervise(

@@ -40,7 +40,7 @@ export class TourWorkload {
       retryDelayOnClusterDown: RETRY_MS,
       slotsRefreshInterval: 1000,
       slotsRefreshTimeout: 5000,
-      redisOptions: { password: cluster.credentials.proxies?.password },
+      redisOptions: { ...cluster.clientOptions },
     });
     return new TourWorkload(client);
   }

@@ -1,7 +1,9 @@
-import { existsSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
 
 import { RawClient } from '@undermoon/testkit';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 
 import {
   getProcessStartTime,
@@ -93,6 +95,25 @@ describe('a cluster with passwords', () => {
     await expect(getSpareRedis().start()).rejects.toMatchObject({ code: 'INTERRUPTED' });
     expect(existsSync(cluster.directory)).toBe(false);
   });
+});
+
+it('restarts the processes of a secure cluster with their credentials', async () => {
+  await using cluster = await startLocalCluster({ secure: true, coordinators: 1 });
+  const proxy = cluster.proxies[0]!;
+  await Promise.all([cluster.broker, proxy, proxy.redis[1]].map((each) => each.restart()));
+  await expect(cluster.waitUntilHealthy()).resolves.toBeUndefined();
+}, 150_000);
+
+it.each([
+  `>>> 'tls-port "1"'\nBad directive or wrong number of arguments`,
+  'Failed finding TLS support.',
+])('explains that a server which logs %j has no TLS', async (log) => {
+  const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-engine-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const engine = path.join(directory, 'redis-server');
+  const script = `#!/bin/sh\ncat <<'END'\nRedis server v=7.0.0\n${log}\nEND\n`;
+  writeFileSync(engine, script, { mode: 0o755 });
+  await expect(startLocalCluster({ secure: true, engine })).rejects.toThrow('built without TLS');
 });
 
 it('rejects when the start is aborted', async () => {

@@ -10,7 +10,12 @@ export type {
   ObservedState,
 } from './core/plan/observed-state.ts';
 export { computeStatus } from './core/plan/status.ts';
-export type { Condition, ReconcileActions, UndermoonStatus, UserReport } from './core/plan/status.ts';
+export type {
+  Condition,
+  ReconcileActions,
+  UndermoonStatus,
+  UserReport,
+} from './core/plan/status.ts';
 export { parseUndermoon, UNDERMOON } from './core/resource.ts';
 export type { ContainerType, Undermoon, UndermoonSpec, UserSpec } from './core/resource.ts';
 export { buildDesiredObjects } from './core/objects/desired.ts';

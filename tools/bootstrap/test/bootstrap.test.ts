@@ -214,6 +214,7 @@ describe.runIf(process.platform === 'linux')('installNetworkTools', () => {
 
   it('installs only the missing packages', () => {
     addCommand('ip', '');
+    addCommand('tcpdump', '');
     addCommand('apt-get', '/bin/echo "$*" >> "$LOG"');
     const log = path.join(root, 'apt.log');
     install(environment({ LOG: log }));

@@ -16,7 +16,11 @@ export function startWriteProbe(client: WriterClient, prefix: string, paceMs = 5
  * Starts a writer for tests that cut off or power down whole hosts. Each round needs its own keys:
  * the kernel retransmits into a partition for minutes, so a write can arrive during the next round.
  */
-export function startHostFaultWriter(seeds: readonly string[], round: number, password?: string): CheckedWriter {
+export function startHostFaultWriter(
+  seeds: readonly string[],
+  round: number,
+  password?: string,
+): CheckedWriter {
   return new CheckedWriter({
     clients: { seeds, password, timeoutMs: 1000 },
     prefix: `round:${round}`,

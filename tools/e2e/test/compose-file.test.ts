@@ -24,7 +24,9 @@ interface Service {
 
 const FILE = fileURLToPath(new URL('../../../compose.yaml', import.meta.url));
 // Substitute the default value of each variable.
-const TEXT = readFileSync(FILE, 'utf8').replaceAll(/\$\{\w+:?-([^}]*)\}/g, '$1').replaceAll('$$', '$');
+const TEXT = readFileSync(FILE, 'utf8')
+  .replaceAll(/\$\{\w+:?-([^}]*)\}/g, '$1')
+  .replaceAll('$$', '$');
 const { services, volumes } = parse(TEXT, { merge: true }) as ComposeFile;
 
 /** Runs the `credentials` service with its volumes in `root`, and returns the contents of the files by name. */
@@ -54,7 +56,9 @@ it('generates the credentials once, and every program starts with them beyond lo
   // The other services of each kind differ only in their names.
   for (const kind of ['broker', 'coordinator', 'proxy'] as const) {
     const { command, environment = {} } = services[`${kind}-a`] ?? {};
-    const [name, ...flags] = String(command).replace(/0\.0\.0\.0:\d+/, '0.0.0.0:0').split(' ');
+    const [name, ...flags] = String(command)
+      .replace(/0\.0\.0\.0:\d+/, '0.0.0.0:0')
+      .split(' ');
     expect(name).toBe(`undermoon-${kind}`);
     const env = Object.fromEntries(
       Object.entries(environment).map(([key, value]) => [key, value.replace(/^\//, `${root}/`)]),
@@ -64,8 +68,12 @@ it('generates the credentials once, and every program starts with them beyond lo
     const check = await runTool(process.execPath, [file, ...flags, '--print-config'], options);
     expect(check).toMatchObject({ code: 0, stderr: '' });
     // There is no etcd here.
-    const storage = kind === 'broker' ? { UNDERMOON_STORAGE_TYPE: 'memory', UNDERMOON_ETCD_ENDPOINTS: '' } : {};
-    await using program = startProgram(file, [...flags, '--json'], { cwd: root, env: { ...env, ...storage } });
+    const storage =
+      kind === 'broker' ? { UNDERMOON_STORAGE_TYPE: 'memory', UNDERMOON_ETCD_ENDPOINTS: '' } : {};
+    await using program = startProgram(file, [...flags, '--json'], {
+      cwd: root,
+      env: { ...env, ...storage },
+    });
     expect(JSON.parse(await program.firstLine)).toMatchObject({ event: 'ready' });
   }
 }, 120_000);
@@ -101,7 +109,9 @@ it('every host has a broker and an etcd member that all their clients know', () 
 
 it('every volume is declared and written by exactly one service', () => {
   const used = Object.values(services).flatMap((service) => service.volumes ?? []);
-  const names = used.filter((volume) => !volume.endsWith(':ro')).map((volume) => volume.replace(/:.*/, ''));
+  const names = used
+    .filter((volume) => !volume.endsWith(':ro'))
+    .map((volume) => volume.replace(/:.*/, ''));
   expect(names.toSorted()).toEqual(Object.keys(volumes).toSorted());
 });
 

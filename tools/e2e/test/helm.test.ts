@@ -33,7 +33,9 @@ const EVERYTHING = {
   passwordSecret: 'login',
   credentialsSecret: 'credentials',
   tls: { secretName: 'certificate' },
-  users: [{ name: 'app', rules: '~app:* +get', passwordSecret: { name: 'app' }, maxConnections: 5 }],
+  users: [
+    { name: 'app', rules: '~app:* +get', passwordSecret: { name: 'app' }, maxConnections: 5 },
+  ],
   image: 'registry/undermoon:1',
   redisImage: 'registry/redis:7',
   imagePullPolicy: 'Always',

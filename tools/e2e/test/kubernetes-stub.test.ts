@@ -14,7 +14,9 @@ const SHORT = [
 
 test('the operator creates and repairs a cluster on a Kubernetes stub', async () => {
   const target = await stubTarget();
-  const scenarios = [...OBJECTS, ...SECURITY].filter(({ name }) => SHORT.some((start) => name.startsWith(start)));
+  const scenarios = [...OBJECTS, ...SECURITY].filter(({ name }) =>
+    SHORT.some((start) => name.startsWith(start)),
+  );
   expect(scenarios).toHaveLength(SHORT.length);
   expect(await runScenarios(target, scenarios)).toBe(0);
   await target.close();

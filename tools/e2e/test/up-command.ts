@@ -17,6 +17,14 @@ import { programFile } from '../src/programs.ts';
 const START_TIMEOUT_MS = 75_000;
 const STOP_TIMEOUT_MS = 20_000;
 
+/** How to connect to a cluster with generated credentials. */
+export interface ConnectInfo {
+  readonly envFile: string;
+  readonly examples: Readonly<
+    Record<'redis-cli' | 'ioredis' | 'node-redis' | 'redis-py', readonly string[]>
+  >;
+}
+
 /** The object that `undermoon up --json` prints when it is ready. */
 interface ReadyObject {
   readonly broker: string;
@@ -27,6 +35,7 @@ interface ReadyObject {
     readonly redis: readonly { readonly pid: number }[];
   }[];
   readonly pid: number;
+  readonly connect: ConnectInfo | null;
   readonly startedInMs: number;
 }
 
@@ -72,6 +81,8 @@ export class UpCommand {
     const program = this.launch();
     const line = await within('undermoon up is ready', program.firstLine, START_TIMEOUT_MS);
     this.#ready = JSON.parse(line) as ReadyObject;
+    // The independent health check has no credentials.
+    if (this.#ready.connect !== null) return this.#ready;
     await untilHealthy(
       { brokerUrl: this.#ready.broker, name: this.#ready.cluster },
       START_TIMEOUT_MS,

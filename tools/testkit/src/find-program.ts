@@ -40,10 +40,12 @@ function findPinned(variable: string, program: string, folder: string): string |
 }
 
 /** Finds a Redis server, version 8.8 or later. */
-export const findRedis8 = (): string | null => findPinned('UNDERMOON_REDIS8', 'redis-server', 'redis8');
+export const findRedis8 = (): string | null =>
+  findPinned('UNDERMOON_REDIS8', 'redis-server', 'redis8');
 
 /** Finds a Python interpreter that has redis-py. */
-export const findRedisPy = (): string | null => findPinned('UNDERMOON_REDIS_PY', 'python', 'redis-py');
+export const findRedisPy = (): string | null =>
+  findPinned('UNDERMOON_REDIS_PY', 'python', 'redis-py');
 
 /** Finds Helm 4. Returns `null` if it is not installed. */
 export const findHelm = (): string | null => findFetched('UNDERMOON_HELM', 'helm', 'helm');

@@ -11,7 +11,14 @@ export type { ObjectStore, ObjectRef, StubEvent } from './kubernetes-stub/object
 export { startKubernetesStub } from './kubernetes-stub/stub-server.ts';
 export type { KubernetesStub } from './kubernetes-stub/stub-server.ts';
 export { onProcessExit } from './exit-cleanup.ts';
-export { findActionlint, findHelm, findProgram, findRedis8, findRedisPy, findValkey } from './find-program.ts';
+export {
+  findActionlint,
+  findHelm,
+  findProgram,
+  findRedis8,
+  findRedisPy,
+  findValkey,
+} from './find-program.ts';
 export { FaultRelay, startFaultRelay } from './fault-relay.ts';
 export type { ChunkFault, Direction, FaultRelayOptions, Interceptor } from './fault-relay.ts';
 export { freeClusterPort, freePort, freePorts, takePort } from './free-port.ts';

@@ -29,6 +29,15 @@ export const UP_COMMAND: Command = {
     },
     { name: 'cluster', value: 'name', doc: 'Cluster name (default: demo)' },
     {
+      name: 'secure',
+      doc: 'Generate a CA and credentials, require TLS on every connection, and print how to connect',
+    },
+    {
+      name: 'host',
+      value: 'ip',
+      doc: 'IPv4 address to listen on. Credentials are generated unless it is a loopback address (default: 127.0.0.1)',
+    },
+    {
       name: 'port',
       value: 'port',
       doc: `Port of the first proxy. Other proxies use the next ports; Redis servers start at +1000, replica ports at +1800 (default: ${DEFAULTS.port})`,
@@ -58,6 +67,7 @@ export const UP_COMMAND: Command = {
   examples: [
     'undermoon up',
     'undermoon up --nodes 8 --spare 0',
+    'undermoon up --secure',
     'undermoon up --tour',
     'undermoon up --json --port 21001 --broker-port 21999 --dir /tmp/demo',
   ],
@@ -66,19 +76,20 @@ export const UP_COMMAND: Command = {
     const { createReporter } = await import('../up/reporter.ts');
     const { runUp } = await import('../up/run-up.ts');
     const { stdout, stderr } = process;
+    const self = getOwnCommand(invocation.env['npm_command'], process.argv[1] ?? '');
     const reporter = createReporter({
       json: invocation.has('json'),
       quiet: invocation.has('quiet'),
       stdout,
       stderr,
-      self: getOwnCommand(invocation.env['npm_command'], process.argv[1] ?? ''),
+      self,
       hasColor: hasColor(invocation.env),
     });
-    return runUp(readUpRequest(invocation), reporter);
+    return runUp(readUpRequest(invocation, self), reporter);
   },
 };
 
-function readUpRequest(invocation: Invocation): UpRequest {
+function readUpRequest(invocation: Invocation, self: string): UpRequest {
   const isTour = invocation.has('tour');
   const port = (flag: string, otherwise: number): number =>
     readInteger(invocation, flag, { min: 1, max: PORT_MAX, otherwise });
@@ -97,13 +108,15 @@ function readUpRequest(invocation: Invocation): UpRequest {
     name: invocation.text('cluster') ?? undefined,
     nodes,
     spareProxies: 2 * sparePairs,
+    host: invocation.text('host') ?? undefined,
+    secure: invocation.has('secure'),
     port: port('port', DEFAULTS.port),
     brokerPort: port('broker-port', DEFAULTS.brokerPort),
     directory: invocation.text('dir') ?? DEFAULTS.dir,
     engine: invocation.text('engine') ?? undefined,
     env: invocation.env,
   };
-  return { options, isTour };
+  return { options, isTour, self };
 }
 
 // With `npx` or `npm start`, `undermoon` is not in PATH, so suggested commands need another prefix.

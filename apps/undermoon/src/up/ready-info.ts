@@ -1,5 +1,7 @@
 import type { LocalCluster, LocalProcess } from '@undermoon/local-cluster';
 
+import { formatConnectInfo, type ConnectInfo } from './connect-info.ts';
+
 /** A listening process. */
 export interface ReadyProcess {
   readonly address: string;
@@ -20,6 +22,8 @@ export interface ReadyInfo {
     readonly host: string;
     readonly redis: readonly ReadyProcess[];
   })[];
+  /** `null` if the cluster needs no credentials. */
+  readonly connect: ConnectInfo | null;
   readonly engine: string;
   readonly dir: string;
   readonly pid: number;
@@ -27,7 +31,11 @@ export interface ReadyInfo {
 }
 
 /** Describes a cluster that has started. */
-export function createReadyInfo(cluster: LocalCluster, startedInMs: number): ReadyInfo {
+export function createReadyInfo(
+  cluster: LocalCluster,
+  connect: ConnectInfo | null,
+  startedInMs: number,
+): ReadyInfo {
   return {
     event: 'ready',
     broker: cluster.brokerUrl,
@@ -40,6 +48,7 @@ export function createReadyInfo(cluster: LocalCluster, startedInMs: number): Rea
       host: proxy.host,
       redis: proxy.redis.map(describeProcess),
     })),
+    connect,
     engine: `${cluster.engine.version} (${cluster.engine.file})`,
     dir: cluster.directory,
     pid: process.pid,
@@ -58,7 +67,8 @@ export function formatReadyMessage(
   self: string,
 ): string {
   const seed = members[0] ?? '';
-  const port = seed.slice(seed.lastIndexOf(':') + 1);
+  const [host, port] = seed.split(':');
+  const target = host === '127.0.0.1' ? `-p ${port}` : `-h ${host} -p ${port}`;
   const victim = info.proxies.find(({ address }) => address === seed);
   const kill =
     victim === undefined ? '' : [victim, ...victim.redis].map(({ pid }) => pid).join(' ');
@@ -75,10 +85,14 @@ export function formatReadyMessage(
     `  servers       ${info.engine}`,
     `  directory     ${info.dir} (logs in logs/, emptied on the next start)`,
     '',
-    'Try:',
-    `  redis-cli -c -p ${port} set greeting hello`,
-    `  redis-benchmark --cluster -p ${port} -t get,set -n 200000 -c 50 -P 16 -q`,
-    `  ${self} status --broker ${info.broker}`,
+    ...(info.connect === null
+      ? [
+          'Try:',
+          `  redis-cli -c ${target} set greeting hello`,
+          `  redis-benchmark --cluster ${target} -t get,set -n 200000 -c 50 -P 16 -q`,
+          `  ${self} status --broker ${info.broker}`,
+        ]
+      : [...formatConnectInfo(info.connect), 'Try:']),
     `  kill -9 ${kill}     # kill a proxy and its Redis servers, and watch the failover`,
     '',
     'Press Ctrl-C to stop.',

@@ -12,6 +12,7 @@ import {
 
 import { CommandError } from '../errors.ts';
 import { withStopSignals } from '../stop-signals.ts';
+import { prepareConnectInfo } from './connect-info.ts';
 import type { UpEvent } from './events.ts';
 import { createReadyInfo } from './ready-info.ts';
 import type { Reporter } from './reporter.ts';
@@ -21,12 +22,16 @@ export interface UpRequest {
   readonly options: LocalClusterOptions;
   /** Run the tour and exit, instead of running until a signal. */
   readonly isTour: boolean;
+  /** The command that runs this CLI. */
+  readonly self: string;
 }
 
 /** The flag that sets each option which an error message of the launcher may name. */
 const FLAGS: Readonly<Record<string, string>> = {
   name: '--cluster',
   nodes: '--nodes',
+  host: '--host',
+  secure: '--secure',
   port: '--port',
   brokerPort: '--broker-port',
   directory: '--dir',
@@ -34,7 +39,7 @@ const FLAGS: Readonly<Record<string, string>> = {
 };
 
 /** Runs a local cluster until a signal or the end of the tour, and returns the exit code. */
-export function runUp({ options, isTour }: UpRequest, reporter: Reporter): Promise<number> {
+export function runUp({ options, isTour, self }: UpRequest, reporter: Reporter): Promise<number> {
   const startedAt = Date.now();
   return withStopSignals(async ({ signal, forceSignal }) => {
     let cluster: LocalCluster | undefined;
@@ -49,7 +54,9 @@ export function runUp({ options, isTour }: UpRequest, reporter: Reporter): Promi
         onExit: (process, exit) => cluster && reporter.event(toExitEvent(cluster, process, exit)),
       });
       const members = (await cluster.getMembers()).map(({ address }) => address);
-      reporter.ready(createReadyInfo(cluster, Date.now() - startedAt), members);
+      const files = cluster.credentialFiles;
+      const connect = files === null ? null : prepareConnectInfo(cluster, files, self);
+      reporter.ready(createReadyInfo(cluster, connect, Date.now() - startedAt), members);
       const report = await watch(cluster, isTour, reporter, signal);
       const reason = report === null ? String(signal.reason) : 'tour finished';
       reporter.event({ event: 'stopping', reason });
@@ -80,7 +87,7 @@ async function watch(
   const finished = new AbortController();
   const signal = AbortSignal.any([stopSignal, finished.signal]);
   const watching = watchCluster({
-    broker: cluster.brokerUrl,
+    ...cluster.adminOptions,
     cluster: cluster.name,
     signal,
     onEvent: reporter.event,

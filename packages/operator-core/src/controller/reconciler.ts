@@ -15,7 +15,13 @@ import {
 import { KINDS, type KubernetesClient, KubernetesError } from '@undermoon/kubernetes-client';
 import { type Logger, type TlsOptions, unreachable } from '@undermoon/runtime';
 import { getObjectNames, PORTS, serviceHost } from '../core/names.ts';
-import { buildPasswordSecret, findSecretProblem, locateCredential, readSecretLines, type SecretValues } from '../core/objects/secrets.ts';
+import {
+  buildPasswordSecret,
+  findSecretProblem,
+  locateCredential,
+  readSecretLines,
+  type SecretValues,
+} from '../core/objects/secrets.ts';
 import { buildDesiredObjects } from '../core/objects/desired.ts';
 import {
   parseClaim,
@@ -87,7 +93,11 @@ export class Reconciler {
       tooSmall: tooSmall?.message ?? null,
     };
     return {
-      status: computeStatus(hasGenerated ? { ...state, secretProblem: null } : state, actions, formatTimestamp(now)),
+      status: computeStatus(
+        hasGenerated ? { ...state, secretProblem: null } : state,
+        actions,
+        formatTimestamp(now),
+      ),
       hasActed: changed.length > 0 || steps.length > 0 || users.reason === 'Pending',
     };
   }
@@ -97,10 +107,7 @@ export class Reconciler {
     this.#broker = null;
   }
 
-  async #observe(
-    resource: Undermoon,
-    now: number,
-  ): Promise<Observation> {
+  async #observe(resource: Undermoon, now: number): Promise<Observation> {
     const secrets = await fetchSecrets(this.#kubernetes, resource);
     // Query the broker before listing pods, so that a proxy drained by its preStop hook is always seen together
     // with its terminating pod.
@@ -192,9 +199,13 @@ export class Reconciler {
   }
 
   /** Creates the Secret of a new cluster. It is never replaced, because running pods use its values. */
-  async #generateCredentials({ resource, pods }: ObservedState, secrets: SecretValues): Promise<boolean> {
+  async #generateCredentials(
+    { resource, pods }: ObservedState,
+    secrets: SecretValues,
+  ): Promise<boolean> {
     const isProvided =
-      resource.spec.credentialsSecret !== undefined || secrets.has(getObjectNames(resource).passwords);
+      resource.spec.credentialsSecret !== undefined ||
+      secrets.has(getObjectNames(resource).passwords);
     if (isProvided || pods.some(({ component }) => component === 'storage')) return false;
     const secret = buildPasswordSecret(resource, () => randomBytes(24).toString('hex'));
     await this.#kubernetes.create(KINDS.secret, secret);

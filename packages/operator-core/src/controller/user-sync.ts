@@ -33,9 +33,14 @@ export async function syncUsers(
     }
   };
   const existing = await attempt('cannot list users', broker.users(cluster));
-  if (existing === null) return { reason: 'BrokerError', message: errors.join('; '), managed: recorded };
+  if (existing === null)
+    return { reason: 'BrokerError', message: errors.join('; '), managed: recorded };
 
-  const { updates, deletions, managed, problems, isSettled } = planUsers(resource, secrets, existing.users);
+  const { updates, deletions, managed, problems, isSettled } = planUsers(
+    resource,
+    secrets,
+    existing.users,
+  );
   for (const name of deletions) {
     logger.info({ user: name }, 'deleting ACL user');
     await attempt(`user ${name}`, broker.deleteUser(cluster, name));

@@ -22,7 +22,11 @@ export class PreloadedKeys {
   #version = 0;
 
   /** `round` is part of every key name, as in `startHostFaultWriter`. */
-  constructor(proxies: readonly string[], round: number, { count = KEYS, password }: { readonly count?: number; readonly password?: string } = {}) {
+  constructor(
+    proxies: readonly string[],
+    round: number,
+    { count = KEYS, password }: { readonly count?: number; readonly password?: string } = {},
+  ) {
     this.#keys = Array.from({ length: count }, (_, index) => `stock:${round}:${index}`);
     this.#client = new ClusterClient({ seeds: proxies, password, timeoutMs: TIMEOUT_MS });
   }

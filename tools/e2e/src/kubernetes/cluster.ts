@@ -186,8 +186,15 @@ export class TestedCluster {
 
   /** Creates or updates a Secret in the cluster's namespace. */
   async applySecret(name: string, values: Readonly<Record<string, string>>): Promise<void> {
-    const data = Object.fromEntries(Object.entries(values).map(([key, value]) => [key, btoa(value)]));
-    const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name, namespace: this.namespace }, data };
+    const data = Object.fromEntries(
+      Object.entries(values).map(([key, value]) => [key, btoa(value)]),
+    );
+    const secret = {
+      apiVersion: 'v1',
+      kind: 'Secret',
+      metadata: { name, namespace: this.namespace },
+      data,
+    };
     await this.#target.kubernetes.apply(KINDS.secret, secret, FIELDS);
   }
 

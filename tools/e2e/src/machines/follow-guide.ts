@@ -41,8 +41,10 @@ export async function followGuide(): Promise<void> {
   const guide = readGuide(page);
   installPrograms(machines);
   try {
-    for (const line of guide.commands.get('Generate the credentials') ?? []) show(machines[0], line);
-    const read = (name: string): string => machines[2]?.run(`cat ${CREDENTIALS}/${name}`).trim() ?? '';
+    for (const line of guide.commands.get('Generate the credentials') ?? [])
+      show(machines[0], line);
+    const read = (name: string): string =>
+      machines[2]?.run(`cat ${CREDENTIALS}/${name}`).trim() ?? '';
     const password = read('password');
     const options = {
       broker: `http://${ips[2]}:7799`,

@@ -11,7 +11,13 @@ export interface Service {
 type ReadFile = (path: string) => string;
 
 // These directives have no observable effect in the lab, which has no separate users, limits or restarts.
-const IGNORED_DIRECTIVES = ['DynamicUser', 'LimitNOFILE', 'Restart', 'RestartSec', 'SupplementaryGroups'];
+const IGNORED_DIRECTIVES = [
+  'DynamicUser',
+  'LimitNOFILE',
+  'Restart',
+  'RestartSec',
+  'SupplementaryGroups',
+];
 
 /** Parses the unit that `systemctl start <name>` would start, expanding `%i` and environment variables. */
 export function parseService(name: string, readFile: ReadFile): Service {

@@ -84,7 +84,10 @@ function buildBrokerRbac(resource: Undermoon): KubernetesObject[] {
 function buildBrokerSet(resource: Undermoon): KubernetesObject {
   const { broker, metadata } = getObjectNames(resource);
   const labels = getSelector(resource, 'broker');
-  const endpoint = { port: PORTS.broker, scheme: resource.spec.tls === undefined ? 'HTTP' : 'HTTPS' };
+  const endpoint = {
+    port: PORTS.broker,
+    scheme: resource.spec.tls === undefined ? 'HTTP' : 'HTTPS',
+  };
   const container = {
     name: 'broker',
     ...buildContainerDefaults(resource, 'broker'),

@@ -51,7 +51,9 @@ function listMountedKeys(resource: Undermoon, credentials: readonly Credential[]
 /** Lists the names of all Secrets that a resource uses. */
 export function listSecretNames(resource: Undermoon): readonly string[] {
   const users = resource.spec.users.map(({ passwordSecret }) => passwordSecret);
-  return [...new Set([...listMountedKeys(resource, CREDENTIALS), ...users].map(({ name }) => name))];
+  return [
+    ...new Set([...listMountedKeys(resource, CREDENTIALS), ...users].map(({ name }) => name)),
+  ];
 }
 
 /** Returns the non-empty lines of a value. During a rotation there are several, and the first is the one to send. */
@@ -69,7 +71,9 @@ export function findKeyProblem(secrets: SecretValues, location: SecretKey): stri
 
 /** Explains why pods cannot mount their credentials and certificates, or returns `null` if they can. */
 export function findSecretProblem(resource: Undermoon, secrets: SecretValues): string | null {
-  const problems = listMountedKeys(resource, CREDENTIALS).map((key) => findKeyProblem(secrets, key));
+  const problems = listMountedKeys(resource, CREDENTIALS).map((key) =>
+    findKeyProblem(secrets, key),
+  );
   return problems.find((problem) => problem !== null) ?? null;
 }
 

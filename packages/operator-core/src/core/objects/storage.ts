@@ -102,7 +102,12 @@ function podSpec(resource: Undermoon): Json {
     initContainers: PORTS.redis.map((port, index) => redisContainer(resource, port, index + 1)),
     containers: [proxyContainer(resource)],
     volumes: [
-      buildSecretVolume(resource, ['password', 'control-password', 'redis-password', 'broker-token']),
+      buildSecretVolume(resource, [
+        'password',
+        'control-password',
+        'redis-password',
+        'broker-token',
+      ]),
       buildSecretVolume(resource, ['redis-password'], REDIS_SECRETS_VOLUME),
       { name: SOCKET_VOLUME, emptyDir: { medium: 'Memory' } },
       ...(persistence.enabled ? [] : [{ name: VOLUME, emptyDir: {} }]),

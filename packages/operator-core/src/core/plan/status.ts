@@ -99,7 +99,11 @@ export function computeStatus(
 /** An invalid user does not affect the phase, because the cluster and its other users work. */
 function buildUsersCondition(state: ObservedState, report: UserReport, time: string): Condition {
   const { reason: phase, message } = report;
-  return buildCondition(state, { type: 'UsersSynced', is: phase === 'Synced', time }, { phase, message });
+  return buildCondition(
+    state,
+    { type: 'UsersSynced', is: phase === 'Synced', time },
+    { phase, message },
+  );
 }
 
 /** A single point of failure does not affect the phase, so that a single-node cluster becomes ready. */

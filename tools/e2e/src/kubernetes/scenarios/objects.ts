@@ -326,7 +326,10 @@ async function addNode({ target }: Scene, name: string): Promise<void> {
 }
 
 /** Deletes clusters with their data, and waits until all their objects are gone. */
-export async function removeAll(scene: Scene, ...clusters: readonly TestedCluster[]): Promise<void> {
+export async function removeAll(
+  scene: Scene,
+  ...clusters: readonly TestedCluster[]
+): Promise<void> {
   await Promise.all(
     clusters.map(async (cluster) => {
       await cluster.apply({ deletionPolicy: 'Delete' });

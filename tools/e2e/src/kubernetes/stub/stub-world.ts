@@ -212,7 +212,11 @@ class StubWorld {
   async #startBroker(pod: KubernetesObject, ip: string): Promise<boolean> {
     const { name, namespace = '', labels = {} } = pod.metadata;
     const cluster = labels['app.kubernetes.io/instance'] ?? '';
-    const env = mountSecretVolumes(this.stub.store, pod, path.join(this.#directory, namespace, name));
+    const env = mountSecretVolumes(
+      this.stub.store,
+      pod,
+      path.join(this.#directory, namespace, name),
+    );
     if (env === null) return false;
     const broker = new SimulatedCluster({
       address: `${ip}:7799`,

@@ -1,0 +1,98 @@
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+
+import { createCertificateAuthority } from './certificate-authority.ts';
+import type { ProgramSettings } from './local-process.ts';
+import type { ClusterSettings } from './options.ts';
+
+/** Absolute paths of a cluster's generated credentials. Only the current user can read the files. */
+export interface CredentialFiles {
+  /** The client password, without a trailing newline. */
+  readonly password: string;
+  readonly controlPassword: string;
+  /** The password of the Redis servers. */
+  readonly redisPassword: string;
+  /** The broker's `admin` token. */
+  readonly brokerToken: string;
+  /** A Redis configuration file that sets `requirepass` and `masterauth`. */
+  readonly redisConfig: string;
+  /** The CA and the certificate of all processes, in PEM format, or `null` without TLS. */
+  readonly tls: {
+    readonly caFile: string;
+    readonly certFile: string;
+    readonly keyFile: string;
+  } | null;
+}
+
+/** Generates credentials in a new directory and, with `hasTls`, a CA and a certificate for `host`. */
+export async function generateCredentials(
+  directory: string,
+  { host, hasTls }: { readonly host: string; readonly hasTls: boolean },
+): Promise<CredentialFiles> {
+  mkdirSync(directory, { mode: 0o700 });
+  const write = (name: string, text: string): string => {
+    const file = path.join(directory, name);
+    writeFileSync(file, text, { mode: 0o600 });
+    return file;
+  };
+  const writeCertificates = async (): Promise<CredentialFiles['tls']> => {
+    const authority = await createCertificateAuthority();
+    const hosts = [host, 'localhost'];
+    const { cert, key } = await authority.issue({ commonName: 'undermoon', hosts });
+    return {
+      caFile: write('ca.crt', authority.ca),
+      certFile: write('tls.crt', cert),
+      keyFile: write('tls.key', key),
+    };
+  };
+  const redisPassword = generateSecret();
+  return {
+    password: write('password', generateSecret()),
+    controlPassword: write('control-password', generateSecret()),
+    redisPassword: write('redis-password', redisPassword),
+    brokerToken: write('broker-token', generateSecret()),
+    redisConfig: write('redis.conf', `requirepass ${redisPassword}\nmasterauth ${redisPassword}\n`),
+    tls: hasTls ? await writeCertificates() : null,
+  };
+}
+
+const generateSecret = (): string => randomBytes(24).toString('hex');
+
+/** Returns the settings that make each undermoon program use the files. None of them is secret. */
+export function toSecuritySettings(files: CredentialFiles): Omit<ClusterSettings, 'redis'> {
+  const { tls } = files;
+  const common: ProgramSettings = {
+    control_password_file: files.controlPassword,
+    ...(tls && {
+      tls_mode: 'require',
+      tls_ca_file: tls.caFile,
+      tls_cert_file: tls.certFile,
+      tls_key_file: tls.keyFile,
+    }),
+  };
+  return {
+    broker: { ...common, token_file: files.brokerToken },
+    coordinator: { ...common, broker_token_file: files.brokerToken },
+    proxy: {
+      ...common,
+      password_file: files.password,
+      backend_password_file: files.redisPassword,
+      backend_tls: tls !== null,
+    },
+  };
+}
+
+/** Returns the settings that make a Redis server listen on `port`, with TLS only if there are certificates. */
+export function toRedisPortSettings(port: number, files: CredentialFiles | null): ProgramSettings {
+  if (!files?.tls) return { port };
+  return {
+    port: 0,
+    'tls-port': port,
+    'tls-replication': true,
+    'tls-auth-clients': false,
+    'tls-ca-cert-file': files.tls.caFile,
+    'tls-cert-file': files.tls.certFile,
+    'tls-key-file': files.tls.keyFile,
+  };
+}
