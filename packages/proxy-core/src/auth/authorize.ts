@@ -18,6 +18,7 @@ import {
   RESERVED_CHANNEL_PREFIX,
   RESERVED_KEY_PREFIX,
 } from '../protocol/reserved-names.ts';
+import { findUserTag } from '../protocol/script-user.ts';
 import { CONTROL_USER, hasPermissions, PERMISSION, type Principal } from './principal.ts';
 
 const { DATA, STATUS, PEER, CONTROL, INTERNAL } = PERMISSION;
@@ -75,7 +76,10 @@ export function getRequiredPermissions(id: number, bytes: Buffer, frame: Command
   if (id === COMMAND_ID.PUBLISH || id === COMMAND_ID.SPUBLISH) {
     return DATA | getChannelPermissions(bytes, frame, 1);
   }
-  const isInternal = usesReservedKey(id, bytes, frame) || hasNamespaceArgument(id, bytes, frame);
+  const isInternal =
+    usesReservedKey(id, bytes, frame) ||
+    hasNamespaceArgument(id, bytes, frame) ||
+    findUserTag(id, bytes, frame) !== null;
   return isInternal ? DATA | INTERNAL : DATA;
 }
 

@@ -112,6 +112,8 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   /** Called when an established connection breaks or connecting times out, before the sinks are notified. */
   onLost: (() => void) | null = null;
   readonly reader: Backpressure;
+  /** The mirrored users that the server has confirmed on the current socket. See `mirrored-users.ts`. */
+  mirrors: WeakSet<object> = new WeakSet();
   readonly #loop: DataLoop;
   #demux = new ReplyDemux<BackendConnection, ReplySink>();
   readonly #drainWaiters = new DrainWaiters();
@@ -456,6 +458,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     }
   }
 
+  // Cold path: once per lost connection.
   /**
    * Closes the socket. In-flight commands are resent on the next connection or fail. With `isFinal`, there is no
    * reconnect.
@@ -469,6 +472,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     const unsentBytes = transport === null ? 0 : transport.unsentBytes;
     const nowMs = this.#loop.runningMs;
     this.#transport = null;
+    this.mirrors = new WeakSet();
     this.#handshake.end();
     this.reader.onLost();
     this.#unackedReplies?.clear();

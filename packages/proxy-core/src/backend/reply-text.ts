@@ -28,7 +28,7 @@ export type TextCallback = (text: string | null, loss?: BackendLoss) => void;
 
 /** Reads one short reply to a command that the proxy sent for itself or on behalf of a client. */
 export class ReplyText implements ReplySink {
-  readonly owner = null;
+  readonly owner: ReplySink['owner'];
   readonly isInternal: boolean;
   readonly #onText: TextCallback;
   #text = '';
@@ -36,8 +36,10 @@ export class ReplyText implements ReplySink {
   /**
    * @param onText Receives the reply without its final CRLF, truncated to 4 MiB, or `null` if it was lost.
    * @param isInternal True if no client's reply depends on this one.
+   * @param owner Decides what happens to the command if its connection breaks before it was sent.
    */
-  constructor(onText: TextCallback, isInternal = true) {
+  constructor(onText: TextCallback, isInternal = true, owner: ReplySink['owner'] = null) {
+    this.owner = owner;
     this.isInternal = isInternal;
     this.#onText = onText;
   }

@@ -1,4 +1,4 @@
-import { COMMAND_FLAG, hasFlag, isScript, resolveCommand } from '@undermoon/commands';
+import { COMMAND_FLAG, COMMAND_ID, hasFlag, isScript, resolveCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
 const INITIAL_BYTES = 16_384;
@@ -141,7 +141,8 @@ export class UnackedReplies {
       position = this.#scanner.scan(bytes, position, end);
       if (position < 0) return true;
       const id = resolveCommand(bytes, this.#scanner);
-      if (id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY)) continue;
+      // AUTH surrounds the scripts of restricted users, including those that only read.
+      if (id >= 0 && (hasFlag(id, COMMAND_FLAG.READONLY) || id === COMMAND_ID.AUTH)) continue;
       mayWrite = true;
       if (id < 0 || hasFlag(id, COMMAND_FLAG.WRITE) || isScript(id)) this.#writeCount++;
     }

@@ -1,11 +1,11 @@
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import {
   copyArgs,
   COMMAND_ID,
   commandName,
   integerArgument,
   isFunctionCall,
-  isScriptCall,
+  isScript,
   isScriptText,
   formatUnsupportedError,
   resolveCommand,
@@ -13,7 +13,8 @@ import {
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { isDatabaseCommand } from '../commands/fan-out/database-commands.ts';
-import { cacheScriptSource } from '../commands/scripts/script-calls.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import { findScriptSource } from '../commands/scripts/script-source.ts';
 import { hashScript } from '../commands/scripts/script-lookup.ts';
 import { prefixCommand } from './prefix-command.ts';
 import { isDatabase } from '../protocol/key-namespace.ts';
@@ -26,9 +27,6 @@ import { buildNamespacedScript } from '../session/namespaced-script.ts';
 import { errorReply } from '../protocol/replies.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { isInCluster } from '../request/routes.ts';
-
-/** A script that fails with the error that Redis returns for an unknown digest. */
-const UNKNOWN_SCRIPT = Buffer.from("return {err='NOSCRIPT No matching script. Please use EVAL.'}");
 
 /** Checks whether the client can select a database. Cluster clients have only database 0. */
 export function hasDatabases(client: Client): boolean {
@@ -68,25 +66,31 @@ function getScriptForDatabase(
   scanner: RequestScanner,
   bytes: Buffer,
 ): Buffer | null | 'waits' {
-  const { functions, scripts, scriptLookup, servers } = client.context;
-  if (client.session.database === 0 || scanner.argc < 3) return null;
-  if (isScriptText(id)) {
-    const [start = 0, end = 0] = [scanner.argStart[1], scanner.argEnd[1]];
-    cacheScriptSource(client, scanner, bytes, 1);
-    return scripts.usesOnlyDeclaredKeys(bytes, start, end)
-      ? null
-      : buildNamespacedScript(bytes.subarray(start, end));
-  }
-  let digest: string | null = readLowerCaseArg(bytes, scanner, 1);
-  const [server] = servers;
-  if (isFunctionCall(id) && server !== undefined) {
-    digest = functions.getScriptDigest(client, server, digest);
-    if (digest === null || digest === 'waits') return digest;
-  } else if (!isScriptCall(id)) return null;
-  else if (scriptLookup.isAwaited(client, [digest], null)) return 'waits';
-  if (scripts.getGuardedDigest(digest, hashScript) === '') return null;
-  const body = scripts.getBody(digest);
-  return body === null ? UNKNOWN_SCRIPT : buildNamespacedScript(body);
+  const { session, context } = client;
+  const [server] = context.servers;
+  if (session.database === 0 || scanner.argc < 3 || !isScript(id) || server === undefined)
+    return null;
+  const source = findScriptSource(client, id, scanner, bytes, server);
+  if (source === 'waits') return source;
+  // The wrapper of a restricted user's script hides that it uses only its declared keys.
+  const isPlain = session.acl === null && isDeclaring(client, id, scanner, bytes, server);
+  return isPlain ? null : buildNamespacedScript(source);
+}
+
+/** Checks whether a script whose source has been looked up is known to use only its declared keys. */
+function isDeclaring(
+  client: Client,
+  id: number,
+  scanner: RequestScanner,
+  bytes: Buffer,
+  server: BackendGroup,
+): boolean {
+  const { functions, scripts } = client.context;
+  const [start = 0, end = 0] = [scanner.argStart[1], scanner.argEnd[1]];
+  if (isScriptText(id)) return scripts.usesOnlyDeclaredKeys(bytes, start, end);
+  const name = readLowerCaseArg(bytes, scanner, 1);
+  if (isFunctionCall(id)) return functions.isDeclaring(client, server, name);
+  return scripts.getGuardedDigest(name, hashScript) === '';
 }
 
 /**

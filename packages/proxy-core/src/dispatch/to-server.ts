@@ -32,12 +32,13 @@ import {
 import { checkSubscriberMode } from '../commands/pubsub/pubsub-commands.ts';
 import { needsMaster } from '../forwarding/readonly-mode.ts';
 import { guardScript } from '../commands/scripts/guarded-call.ts';
-import { isScriptReady } from '../commands/scripts/script-calls.ts';
+import { isConfined, isScriptReady } from '../commands/scripts/script-calls.ts';
 import { isForShard, pickShardSlot, getKeySlots } from '../forwarding/shard-slots.ts';
 import { startCommandTimer } from '../forwarding/timed-call.ts';
 import { waitsForSlot, waitsForSlots, waitsForTable } from '../forwarding/waits-for-table.ts';
 import { watch } from '../commands/blocking/watch-commands.ts';
 import { checkKeysServed, checkServerAvailable } from '../forwarding/moved-reply.ts';
+import { sendConfinedScript } from './confine-script.ts';
 import { rejectCommand } from './validate-command.ts';
 import { checkServerAcceptsWrites } from './write-probe.ts';
 import { queueForwarded, queueLocal } from '../commands/transactions/queue-commands.ts';
@@ -133,11 +134,13 @@ function send(
 ): Progress {
   const { context, session } = client;
   const target = isKeyless ? 0 : (context.table.slots[slot] ?? 0);
+  const call = { scanner, span, id, target, isKeyless };
+  if (session.transaction !== null && isForMaster) session.transaction.needsMaster = true;
+  if (isConfined(client, id, scanner, span.bytes)) return sendConfinedScript(client, call, slot);
   if (!isScriptReady(client, id, scanner, span.bytes, target)) return 'parked';
-  const sent = guardScript(client, { scanner, span, id, target, isKeyless });
+  const sent = guardScript(client, call);
   if (typeof sent === 'string') return sent;
   if (session.transaction !== null) {
-    if (isForMaster) session.transaction.needsMaster = true;
     if (usesStringValues(id)) session.transaction.noteValues(null, false);
     queueForwarded(client, id, sent, slot);
   } else if (isBlocking) runBlocking(client, span, slot, isForMaster);

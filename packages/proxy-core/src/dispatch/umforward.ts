@@ -1,6 +1,7 @@
 import {
   findKeys,
   isForwarded,
+  isScript,
   lookupCommand,
   resolveSubcommand,
   SLOT_NONE,
@@ -70,7 +71,8 @@ export function runForwarded(
       : 'unsplit';
   if (outcome !== 'unsplit') return outcome;
   const target = slot < 0 ? -1 : (routes.slots[slot] ?? -1);
-  if (target < routes.table.peerStart) {
+  // The next proxy would run a restricted user's script as this one, so it takes the route that confines it.
+  if (target < routes.table.peerStart || (session.acl !== null && isScript(id))) {
     return runAtServer(client, scanner, command.span, id, runner);
   }
   if (times === 0) client.reply(REPLY_TOO_MANY_HOPS);

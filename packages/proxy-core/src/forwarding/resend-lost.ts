@@ -16,6 +16,7 @@ import {
   REPLY_SLOT_DOWN,
   REPLY_CROSS_SHARD_TRANSACTION,
 } from '../protocol/replies.ts';
+import { findUserTag } from '../protocol/script-user.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';
@@ -83,7 +84,8 @@ function resendUnit(
     return unit.sink.sendPacked?.(connection) === true ? connection : REPLY_CROSSSLOT;
   }
   if (route.digest !== '') ensureScriptLoaded(resender.underlying, group, connection, route.digest);
-  if (resendOver(resender, connection, unit)) return connection;
+  const resend = (): boolean => resendOver(resender, connection, unit);
+  if (context.mirrors.runAs(connection, route.userTag, resend)) return connection;
   return lossReply(connection, toFailedReply(unit).loss);
 }
 
@@ -122,6 +124,8 @@ interface Route {
   readonly hasSeveralSlots: boolean;
   /** Digest of the script being called, or an empty string if there is none. */
   readonly digest: string;
+  /** The user tag of the scripts, if their user is restricted. */
+  readonly userTag: string | null;
 }
 
 class Router {
@@ -136,11 +140,13 @@ class Router {
     const scanner = this.#scanner;
     const slots = new Set<number>();
     let digest = '';
+    let userTag: string | null = null;
     let needsOwner = false;
     for (let pos = 0; pos < bytes.length;) {
       pos = scanner.scan(bytes, pos, bytes.length);
       if (pos < 0) break;
       const id = resolveCommand(bytes, scanner);
+      userTag ??= findUserTag(id, bytes, scanner);
       if (id < 0 || findKeys(id, bytes, scanner, this.#keys) <= 0) continue;
       this.#addSlots(bytes, slots);
       needsOwner ||= !hasFlag(id, COMMAND_FLAG.READONLY);
@@ -150,7 +156,7 @@ class Router {
     }
     const hasSeveralSlots = slots.size > 1;
     const [slot] = slots;
-    if (slot === undefined) return { target: null, error: null, hasSeveralSlots, digest };
+    if (slot === undefined) return { target: null, error: null, hasSeveralSlots, digest, userTag };
     // Only read-only commands may go to replicas.
     const table = needsOwner ? context.owners : context.table;
     const target = table.slots[slot] ?? -1;
@@ -159,7 +165,7 @@ class Router {
       count > 1 ? execAbortReply(REPLY_CROSS_SHARD_TRANSACTION) : REPLY_CROSSSLOT;
     const error =
       checkSlotServed(context, slot, needsOwner) ?? (isTogether ? null : crossSlotError);
-    return { target, error, hasSeveralSlots, digest };
+    return { target, error, hasSeveralSlots, digest, userTag };
   }
 
   #addSlots(bytes: Buffer, slots: Set<number>): void {

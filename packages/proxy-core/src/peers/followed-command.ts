@@ -30,6 +30,8 @@ import {
   checkCompressionSupport,
 } from '../forwarding/compressed-values.ts';
 import { getDiscoveredSlot } from '../forwarding/discovered-lookup.ts';
+import { sendAsUser } from '../forwarding/send-as-user.ts';
+import { findUserTag } from '../protocol/script-user.ts';
 
 const ERROR_MARKER = 0x2d;
 
@@ -88,6 +90,7 @@ class FollowedCommand extends BufferingSink implements Redirected {
     const { client } = this;
     const backend = client.getBackend(group);
     const id = this.#scan();
+    const tag = findUserTag(id, this.#command, client.context.loop.scanner);
     if (isScriptCall(id)) {
       const { scanner } = client.context.loop;
       ensureScriptLoaded(client, group, backend, readLowerCaseArg(this.#command, scanner, 1));
@@ -98,7 +101,8 @@ class FollowedCommand extends BufferingSink implements Redirected {
     if (form === null) return;
     this.#codec = form.codec;
     const { bytes, start, end } = form.span;
-    if (backend.request(this, 1, false, bytes, start, end)) return;
+    const send = (): boolean => backend.request(this, 1, false, bytes, start, end);
+    if (sendAsUser(client, backend, tag, send)) return;
     this.#onReply(lossReply(backend, 'unreachable'), false);
   }
 

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { hideMirrorName } from './script-user.ts';
 
 const encodeLine = (line: string): Buffer => Buffer.from(`${line}\r\n`, 'latin1');
 
@@ -107,7 +108,7 @@ function stripLineBreaks(text: string): string {
  * @param cause The complete error reply that caused the abort.
  */
 export function execAbortReply(cause: Buffer): Buffer {
-  const text = cause.toString().slice(1).trimEnd().replace(/^ERR /, '');
+  const text = hideMirrorName(cause.toString()).slice(1).trimEnd().replace(/^ERR /, '');
   return errorReply(`EXECABORT Transaction discarded because of: ${text}`);
 }
 

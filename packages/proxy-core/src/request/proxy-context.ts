@@ -27,6 +27,7 @@ import type { Waiting } from './waiting.ts';
 import type { ClientTracking, TrackingClients } from './client-tracking.ts';
 import type { DedicatedPool } from '../backend/dedicated-pool.ts';
 import type { ReplyTimeout } from '../backend/reply-timeout.ts';
+import type { MirroredUsers } from '../backend/mirrored-users.ts';
 
 export interface Span {
   readonly bytes: Buffer;
@@ -101,8 +102,14 @@ export interface FunctionFinder {
    * Returns the digest of a cached script that is equivalent to the server's function `name`, `null` if the
    * function accesses only its declared keys, or 'waits' if the client was parked and its command will be
    * dispatched again.
+   * @param isForced Returns a digest even if the function accesses only its declared keys.
    */
-  getScriptDigest(client: Client, group: BackendGroup, name: string): string | null;
+  getScriptDigest(
+    client: Client,
+    group: BackendGroup,
+    name: string,
+    isForced?: boolean,
+  ): string | null;
   /** Checks whether the function is known to access only its declared keys. */
   isDeclaring(client: Client, group: BackendGroup, name: string): boolean;
   /** Clears the cache, because functions may have changed on some server. */
@@ -133,6 +140,7 @@ export interface ProxyContext extends Routes {
   readonly scripts: ScriptCache;
   readonly scriptLookup: ScriptFinder;
   readonly functions: FunctionFinder;
+  readonly mirrors: MirroredUsers;
   readonly redirects: RedirectedCommands;
   readonly discovered: ServerCommands;
   /** Number of running scans for the keys of a slot. */

@@ -127,6 +127,17 @@ export function getPeerAddresses(table: RoutingTable): readonly NodeAddress[] {
   return peers.length === 0 ? localNodes.slice(peerStart) : peers.map(({ address }) => address);
 }
 
+/** Returns the proxy's own masters and replicas. Also accepts a table from `buildForwardingTable`. */
+export function getOwnServers(table: RoutingTable): readonly NodeAddress[] {
+  const foreign = new Set(
+    table.shared.flatMap(({ address, isForeign }) => (isForeign ? [address] : [])),
+  );
+  const masters = table.localNodes
+    .slice(0, table.peerStart)
+    .filter((address) => !foreign.has(address));
+  return [...masters, ...(table.replicas?.nodes ?? [])];
+}
+
 /** Converts a value of `slots` below `SLOT_UNCOVERED` to an index into `peers`. */
 export function toPeerIndex(slotValue: number): number {
   return -2 - slotValue;

@@ -10,13 +10,14 @@ import { refreshClient } from '../dispatch/user-refresh.ts';
 import { getPeerLogins } from '../auth/proxy-logins.ts';
 import { findBlockedSlots, type SlotMarks } from '../routing/blocked-slots.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
-import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
+import { EMPTY_TABLE, getOwnServers, type RoutingTable } from '../routing/routing-table.ts';
 import { ScriptCache } from '../session/script-cache.ts';
 import { Session } from '../session/session.ts';
 import { SlowLog } from '../stats/slow-log.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { BackendConnection, type BackendEndpoint } from '../backend/backend-connection.ts';
 import { BackendPool, getBackendStats } from '../backend/backend-pool.ts';
+import { MirroredUsers } from '../backend/mirrored-users.ts';
 import { ServerGates } from '../backend/server-gate.ts';
 import { ClientConnection } from '../client/client-connection.ts';
 import { type DataLoop, TICK_MS } from '../event-loop/data-loop.ts';
@@ -366,7 +367,7 @@ export class ServingLoop {
   }
 
   #tick(): void {
-    const { loop } = this.#contexts.cluster;
+    const { loop, mirrors, owners } = this.#contexts.cluster;
     loop.tick();
     this.#migrationNotifier.tick(loop.nowMs);
     this.#acceptor.tick();
@@ -374,6 +375,7 @@ export class ServingLoop {
     this.#dedicated.tick(this.#pool.tick());
     this.#contexts.standalone.tracking.tick();
     this.#pubsub.tick();
+    mirrors.tick(loop.nowMs, () => getOwnServers(owners).map((address) => this.control(address)));
     this.#contexts.cluster.monitor.tick(this.#contexts.cluster);
     this.#contexts.sharedConnectionCount = this.#load.next(this.#clients.count);
     this.#contexts.standalone.redirects.wake();
@@ -440,6 +442,7 @@ function createInitialContext(
     ),
     scriptLookup: new ScriptLookup(),
     functions: new FunctionLookup(),
+    mirrors: new MirroredUsers(options, parts),
     redirects: new Redirects(),
     slowLog: new SlowLog(options.slowLog, numbers),
     deniedLogins: new DeniedLogins(options.aclLogEntriesMax, numbers),

@@ -13,7 +13,7 @@ import {
   LAST_KEY,
 } from '@undermoon/commands';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
-import { prependCode, buildSandbox, startsWithCode } from './script-sandbox.ts';
+import { prependCode, buildSandbox, skipCode } from './script-sandbox.ts';
 
 /** Commands that return key names, operate on all keys, or select a database themselves. */
 const FIRST_DATABASE_ONLY: ReadonlySet<number> = new Set([
@@ -87,7 +87,8 @@ function(...)
 local isKnown,fault=pcall(full,...)
 if not isKnown then return {err='ERR '..fault} end
 return R.pcall(full(...))
-end`);
+end,
+function(...) if pcall(full,...) then return R.acl_check_cmd(full(...)) end return R.acl_check_cmd(...) and false end`);
 
 /** Wraps a script for a database other than 0. The result expects the key prefix as its last argument. */
 export function buildNamespacedScript(body: Buffer): Buffer {
@@ -96,5 +97,5 @@ export function buildNamespacedScript(body: Buffer): Buffer {
 
 /** Checks whether a script was wrapped by `buildNamespacedScript`, possibly on another proxy. */
 export function isNamespacedScript(body: Buffer): boolean {
-  return startsWithCode(NAMESPACE_WRAPPER, body);
+  return skipCode(NAMESPACE_WRAPPER, body) !== null;
 }

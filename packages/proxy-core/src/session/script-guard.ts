@@ -9,11 +9,13 @@ import {
 import { SLOT_COUNT } from '@undermoon/slots';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
+import { skipConfinement } from './confined-script.ts';
 import { isNamespacedScript } from './namespaced-script.ts';
 import {
   prependCode,
   buildSandbox,
   findCodeStart,
+  skipCode,
   stripCommentsAndStrings,
 } from './script-sandbox.ts';
 
@@ -43,6 +45,8 @@ const RESERVED_NAME = 'Script attempted to access a reserved key or channel';
  * to keys outside the slot ranges in the last argument, which is hidden from the script. The slot is not computed
  * for keys that share the hash tag of a declared key. If a script has no declared keys and its first key is on
  * another server, it aborts without side effects, so that it can be retried there.
+ *
+ * FLUSHALL becomes FLUSHDB, which keeps the migration record, unless the server is going to deny it anyway.
  *
  * Servers compare names and options only up to a NUL byte, so options are matched by prefix.
  *
@@ -111,7 +115,7 @@ lost=s
 error('${NON_LOCAL_KEY} (slot '..(s-1)..')',0)
 end
 local function safe(c,...)
-if type(c)=='string' and #c==8 and string.lower(c)=='flushall' then return 'flushdb',... end
+if type(c)=='string' and #c==8 and string.lower(c)=='flushall' and (not R.acl_check_cmd or R.acl_check_cmd(c)) then return 'flushdb',... end
 return c,...
 end
 return function(...) local s=check(...) if s then error(refuse(s),0) end done=true return call(safe(...)) end,
@@ -137,7 +141,15 @@ const FIRST_KEYS: ReadonlySet<number> = new Set([
  * argument is a database prefix, which only proxies may pass (see `hasNamespaceArgument`).
  */
 export function buildGuardedScript(body: Buffer): Buffer {
-  return prependCode(isNamespacedScript(body) ? NAMESPACED_GUARD : GUARD, body);
+  return prependCode(isNamespacedScript(skipWrappers(body)) ? NAMESPACED_GUARD : GUARD, body);
+}
+
+/**
+ * Skips the wrapper of a restricted user's script, and the guard that another proxy has put before it. A client can send
+ * both, but the wrapper aborts without a user tag.
+ */
+function skipWrappers(body: Buffer): Buffer {
+  return skipConfinement(skipCode(NAMESPACED_GUARD, body) ?? body) ?? body;
 }
 
 /**

@@ -14,13 +14,13 @@ const SHADOWED = 'redis,server,_G,loadstring,load,getfenv,setfenv,debug';
  * semicolon keeps the script from continuing the statement, in which the original names are still visible.
  *
  * @param wrapper Lua statements that see the server's API as `R`, `KEYS` as `K` and `ARGV` as `A`, and return the
- * replacements for `redis.call` and `redis.pcall`.
+ * replacements for `redis.call`, `redis.pcall` and, optionally, `redis.acl_check_cmd`.
  */
 export function buildSandbox(wrapper: string): Buffer {
   const code = `
-local ${SHADOWED}=(function(G,R,call,pcall)
+local ${SHADOWED}=(function(G,R,call,pcall,check)
 local function readonly() error('Attempt to modify a readonly table',2) end
-local api=setmetatable({call=call,pcall=pcall},{__metatable=false,__newindex=readonly,
+local api=setmetatable({call=call,pcall=pcall,acl_check_cmd=check},{__metatable=false,__newindex=readonly,
 __index=function(_,k) if k~='call' and k~='pcall' then return R[k] end end})
 local g={}
 local function compile(code,name)
@@ -46,10 +46,11 @@ export function prependCode(code: Buffer, body: Buffer): Buffer {
   return Buffer.concat([body.subarray(0, start), code, body.subarray(start)]);
 }
 
-/** Checks whether `prependCode` has added this code to the script. */
-export function startsWithCode(code: Buffer, body: Buffer): boolean {
+/** Returns what follows this code if `prependCode` has added it to the script, or else `null`. */
+export function skipCode(code: Buffer, body: Buffer): Buffer | null {
   const start = findCodeStart(body);
-  return code.equals(body.subarray(start, start + code.length));
+  const end = start + code.length;
+  return code.equals(body.subarray(start, end)) ? body.subarray(end) : null;
 }
 
 /** Returns the offset after the shebang line, or 0 if there is none. */

@@ -86,6 +86,8 @@ export class Transaction {
   readonly scripts: string[] = [];
   /** The script bodies in the queued commands. They are cached after EXEC. */
   readonly scriptTexts: Buffer[] = [];
+  /** The user tag of the queued scripts if their user is restricted. The transaction then runs as that user's mirror. */
+  userTag: string | null = null;
   readonly #limits: TransactionLimits;
   /** The end offset of each forwarded command, needed to send them to another proxy or to several servers. */
   readonly #ends: number[] = [];

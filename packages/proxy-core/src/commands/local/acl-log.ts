@@ -1,9 +1,11 @@
 import { type AclDenial, formatDenial } from '@undermoon/acl';
 import { type CommandFrame, parseRedisInteger } from '@undermoon/commands';
 import { renderClient } from '../../session/client-line.ts';
-import type { DeniedAttempt, DeniedLogin } from '../../auth/denied-logins.ts';
+import { type DeniedAttempt, type DeniedLogin, mergeDenied } from '../../auth/denied-logins.ts';
 import { errorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
-import { queryLoops } from '../../request/query-loops.ts';
+import { replyWhenDone } from '../../request/reply-when-done.ts';
+import type { LoopRequest } from '../../session/loop-request.ts';
+import { queryScriptDenials } from './script-denials.ts';
 import { getClientInfo } from './client-directory.ts';
 import {
   CHANNELS_DENIED,
@@ -15,6 +17,7 @@ import type { LocalClient } from '../../request/proxy-context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const DEFAULT_COUNT = 10;
+const SERVER_ENTRIES_MAX = '128';
 const COMMAND_BYTES_MAX = 16;
 const OBJECT_BYTES_MAX = 1024;
 const COUNTERS = {
@@ -28,16 +31,33 @@ const NOT_AN_INTEGER = errorReply('ERR value is not an integer or out of range')
 /** Handles ACL LOG [count | RESET] across all event loops. The caller has checked the arity. */
 export function aclLog(client: LocalClient, given: Buffer | undefined): void {
   if (given !== undefined && String(given).toLowerCase() === 'reset') {
-    queryLoops(client, { kind: 'denied-clear' }, () => REPLY_OK);
+    queryLogs(client, 'RESET', { kind: 'denied-clear' }, () => REPLY_OK);
     return;
   }
   const count = given === undefined ? DEFAULT_COUNT : parseRedisInteger(given);
   if (Number.isNaN(count)) client.reply(NOT_AN_INTEGER);
   else {
-    queryLoops(client, { kind: 'denied' }, ({ denied }) =>
-      encodeLogReply(client, denied.slice(0, Math.max(0, count))),
+    queryLogs(client, SERVER_ENTRIES_MAX, { kind: 'denied' }, (entries) =>
+      encodeLogReply(client, entries.slice(0, Math.max(0, count))),
     );
   }
+}
+
+/** Queries the logs of the servers and of the event loops, and replies with `toReply` of the merged entries. */
+function queryLogs(
+  client: LocalClient,
+  argument: string,
+  request: LoopRequest,
+  toReply: (entries: readonly DeniedLogin[]) => Buffer,
+): void {
+  const { context } = client;
+  replyWhenDone(client, (done) => {
+    queryScriptDenials(context, argument, (inScripts) => {
+      context.loops.query(request, ({ denied }) => {
+        done(toReply(inScripts.length === 0 ? denied : mergeDenied([denied, inScripts])));
+      });
+    });
+  });
 }
 
 /** Records a failed login. `command` is the command name as the client spelled it. */

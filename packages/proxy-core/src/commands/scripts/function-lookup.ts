@@ -35,7 +35,12 @@ export class FunctionLookup implements FunctionFinder {
   /** The clients parked until each server's lookup completes. */
   #waiting = new Map<BackendGroup, Client[]>();
 
-  getScriptDigest(client: Client, group: BackendGroup, name: string): string | null {
+  getScriptDigest(
+    client: Client,
+    group: BackendGroup,
+    name: string,
+    isForced = false,
+  ): string | null {
     const { loop, scripts } = client.context;
     const entry = this.#cache.get(group);
     if (entry === undefined || entry.untilMs <= loop.nowMs) {
@@ -44,7 +49,7 @@ export class FunctionLookup implements FunctionFinder {
     }
     const { functions, digests } = entry;
     const found = functions?.get(name);
-    if (found === null) return null;
+    if (found?.isDeclaring === true && !isForced) return null;
     const cachedDigest = digests.get(name);
     if (cachedDigest !== undefined && scripts.has(cachedDigest)) return cachedDigest;
     const missing = functions === null ? UNREADABLE : UNKNOWN;
@@ -58,7 +63,7 @@ export class FunctionLookup implements FunctionFinder {
   isDeclaring({ context }: Client, group: BackendGroup, name: string): boolean {
     const entry = this.#cache.get(group);
     const isFresh = entry !== undefined && entry.untilMs > context.loop.nowMs;
-    return isFresh && entry.functions?.get(name) === null;
+    return isFresh && entry.functions?.get(name)?.isDeclaring === true;
   }
 
   forget(): void {

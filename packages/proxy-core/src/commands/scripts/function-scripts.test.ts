@@ -85,5 +85,5 @@ end)`,
     false,
   ],
 ])('%s', (code, isDeclaring) => {
-  expect(parseFunctionList(encodeLibraryReply(code, 'f'))?.get('f') === null).toBe(isDeclaring);
+  expect(parseFunctionList(encodeLibraryReply(code, 'f'))?.get('f')?.isDeclaring).toBe(isDeclaring);
 });

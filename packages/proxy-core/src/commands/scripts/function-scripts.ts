@@ -7,16 +7,17 @@ const LINE_END = 0x0a;
 const NONE = Buffer.alloc(0);
 const FLAG = /[a-z]+(?:-[a-z]+)+/g;
 
-/** A function that may access undeclared keys. */
-interface GuardedFunction {
+interface KnownFunction {
   readonly name: string;
   readonly flags: string;
   /** The source of its library, without the shebang line. */
   readonly code: Buffer;
+  /** True if it accesses only declared keys, and so needs no guard. */
+  readonly isDeclaring: boolean;
 }
 
-/** A server's functions by lowercase name. The value is `null` for a function that accesses only declared keys. */
-export type KnownFunctions = ReadonlyMap<string, GuardedFunction | null>;
+/** A server's functions by lowercase name. */
+export type KnownFunctions = ReadonlyMap<string, KnownFunction>;
 
 /**
  * Parses a reply to FUNCTION LIST WITHCODE.
@@ -27,7 +28,7 @@ export function parseFunctionList(reply: Buffer, guardsAll = false): KnownFuncti
   const libraries = splitElements(reply);
   if (String(reply.subarray(0, reply.indexOf(LINE_END) - 1)) !== `*${libraries.length}`)
     return null;
-  const found = new Map<string, GuardedFunction | null>();
+  const found = new Map<string, KnownFunction>();
   for (const library of libraries) {
     const [, , , , , functions = NONE, , text = NONE] = splitElements(library);
     const body = getBulkPayload(text);
@@ -37,7 +38,7 @@ export function parseFunctionList(reply: Buffer, guardsAll = false): KnownFuncti
       const [, ownName = NONE, , , , flagList = NONE] = splitElements(each);
       const name = getBulkPayload(ownName).toString('latin1');
       const flags = (flagList.toString().match(FLAG) ?? []).join(',');
-      found.set(name.toLowerCase(), isDeclaring ? null : { name, flags, code });
+      found.set(name.toLowerCase(), { name, flags, code, isDeclaring });
     }
   }
   return found;
@@ -47,7 +48,7 @@ export function parseFunctionList(reply: Buffer, guardsAll = false): KnownFuncti
  * Converts a function to an equivalent script, so that the script guard can check its keys. The script runs the
  * library's code, with line numbers preserved, and then calls the function.
  */
-export function convertFunctionToScript({ name, flags, code }: GuardedFunction): Buffer {
+export function convertFunctionToScript({ name, flags, code }: KnownFunction): Buffer {
   return Buffer.concat([
     Buffer.from(`#!lua${flags === '' ? '' : ` flags=${flags}`}\n${LIBRARY_START}`),
     code,

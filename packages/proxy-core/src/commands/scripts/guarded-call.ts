@@ -10,8 +10,10 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { hasSlot } from '@undermoon/slots';
-import { parseNonLocalSlot, buildGuardedScript } from '../../session/script-guard.ts';
+import { ALL_SLOTS, parseNonLocalSlot, buildGuardedScript } from '../../session/script-guard.ts';
 import { errorReply } from '../../protocol/replies.ts';
+import { findUserTag } from '../../protocol/script-user.ts';
+import { sendAsUser } from '../../forwarding/send-as-user.ts';
 import { getKeySlots } from '../../forwarding/shard-slots.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
@@ -19,7 +21,7 @@ import { connectionFor } from '../../forwarding/server-connection.ts';
 import { waitsForTable } from '../../forwarding/waits-for-table.ts';
 import type { Client, Progress, Span } from '../../request/proxy-context.ts';
 import { replyAsync } from '../fan-out/send-by-key.ts';
-import { fetchReplies } from '../fan-out/fan-out-call.ts';
+import { fetchReplies, getPartConnections } from '../fan-out/fan-out-call.ts';
 import { hashScript } from './script-lookup.ts';
 
 /** A digest that matches no script, so the server replies NOSCRIPT. */
@@ -31,7 +33,7 @@ const SLOT_IMPORTING = errorReply(
 );
 
 /** The most recently scanned command, and the index of its server. */
-interface ScriptCall {
+export interface ScriptCall {
   readonly scanner: RequestScanner;
   readonly span: Span;
   readonly id: number;
@@ -50,7 +52,9 @@ export function guardScript(client: Client, call: ScriptCall): Span | Progress {
   const { context, session } = client;
   if (!isScript(id) || isDeclaring(client, call)) return span;
   const isQueued = session.transaction !== null;
-  const own = isQueued && isKeyless ? getTransactionSlots(client) : ownSlots(context, target);
+  const tag = findUserTag(id, span.bytes, scanner);
+  const slots = isQueued && isKeyless ? getTransactionSlots(client) : ownSlots(context, target);
+  const own = withUserFallback(slots, tag);
   const isAnywhere = isKeyless && !isQueued;
   if (own === null && !(isAnywhere && context.servers.length > 1)) return span;
   // The script may access undeclared keys, whose slots could be in a handover.
@@ -65,11 +69,19 @@ export function guardScript(client: Client, call: ScriptCall): Span | Progress {
   }
   const parsed = { args: copyArgs(scanner, span.bytes), id, digest, target };
   if (isAnywhere) {
-    replyAsync(client, runKeyless(client, parsed));
+    replyAsync(client, runKeyless(client, parsed, tag));
     return 'done';
   }
   const bytes = buildGuardedCommand(client, parsed, own ?? '');
   return { bytes, start: 0, end: bytes.length };
+}
+
+/**
+ * A restricted user's script is guarded even on its way to another proxy, because a slot migration or a failover can
+ * bring it back to a local server.
+ */
+function withUserFallback(own: string | null, tag: string | null): string | null {
+  return own ?? (tag === null ? null : ALL_SLOTS);
 }
 
 /** Checks whether the slot of any declared key is still being migrated from an undermoon 0.6 proxy. */
@@ -147,15 +159,23 @@ function buildGuardedCommand(client: Client, call: ParsedScriptCall, own: string
 }
 
 /** Runs a keyless script on the server that owns the first key it accesses. */
-async function runKeyless(client: Client, call: ParsedScriptCall): Promise<Buffer> {
+async function runKeyless(
+  client: Client,
+  call: ParsedScriptCall,
+  tag: string | null,
+): Promise<Buffer> {
   let { target } = call;
   for (let tried = 1; ; tried++) {
-    const own = ownSlots(client.context, target);
+    const own = withUserFallback(ownSlots(client.context, target), tag);
     const command =
       own === null
         ? encodeCommand(call.args)
         : buildGuardedCommand(client, { ...call, target }, own);
-    const [reply = Buffer.alloc(0)] = await fetchReplies(client, [{ target, command, keys: [] }]);
+    const parts = [{ target, command, keys: [] }];
+    const [connection = null] = getPartConnections(client, client.context.groups, parts);
+    const send = () => fetchReplies(client, parts, [connection]);
+    const replies = connection === null ? send() : sendAsUser(client, connection, tag, send);
+    const [reply = Buffer.alloc(0)] = await replies;
     const slot = parseNonLocalSlot(reply);
     const next = slot === null ? -1 : (client.context.slots[slot] ?? -1);
     const isDone = next < 0 || next === target || tried === SERVERS_TRIED_MAX;

@@ -1,6 +1,7 @@
 import {
   COMMAND_ID,
   isFunctionCall,
+  isScript,
   isScriptCall,
   isScriptText,
   readLowerCaseArg,
@@ -12,6 +13,17 @@ import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { hashScript } from './script-lookup.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
+import { findUserTag } from '../../protocol/script-user.ts';
+
+/** Checks whether a command runs a script for a restricted user, who is a client of this proxy or of a peer. */
+export function isConfined(
+  { session }: Client,
+  id: number,
+  scanner: RequestScanner,
+  bytes: Buffer,
+): boolean {
+  return isScript(id) && (session.acl !== null || findUserTag(id, bytes, scanner) !== null);
+}
 
 /**
  * Checks whether the fast path can forward a command as it is: it runs no script, or its script is known and needs
@@ -24,6 +36,8 @@ export function canForwardScript(
   bytes: Buffer,
   target: number,
 ): boolean {
+  if (!isScript(id)) return true;
+  if (isConfined(client, id, scanner, bytes)) return false;
   const { scripts, groups } = client.context;
   if (isScriptText(id)) {
     const [start, end] = [scanner.argStart[1]!, scanner.argEnd[1]!];
@@ -31,7 +45,6 @@ export function canForwardScript(
       return scripts.usesOnlyDeclaredKeys(bytes, start, end);
     return scripts.wasRun(bytes, start, end);
   }
-  if (!isScriptCall(id) && !isFunctionCall(id)) return true;
   const digest = readLowerCaseArg(bytes, scanner, 1);
   if (isFunctionCall(id)) {
     const { functions } = client.context;

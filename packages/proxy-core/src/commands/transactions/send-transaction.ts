@@ -45,8 +45,18 @@ export function isPacked(transaction: Transaction, { options }: BackendConnectio
   return options.isPeer && transaction.hasSeveralSlots;
 }
 
-function send(client: Client, transaction: Transaction, { group, backend, owner }: Route): boolean {
+function send(client: Client, transaction: Transaction, route: Route): boolean {
+  const { group, backend } = route;
   for (const digest of transaction.scripts) ensureScriptLoaded(client, group, backend, digest);
+  const write = (): boolean => writeCommands(client, transaction, route);
+  return client.context.mirrors.runAs(backend, transaction.userTag, write, true);
+}
+
+function writeCommands(
+  client: Client,
+  transaction: Transaction,
+  { backend, owner }: Route,
+): boolean {
   client.tracking?.announceCaching(backend);
   if (isPacked(transaction, backend)) {
     return request(

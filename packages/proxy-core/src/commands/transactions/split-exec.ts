@@ -325,8 +325,11 @@ class ServerPart extends BufferingSink implements Redirected {
       : Buffer.concat([MULTI, ...commands, EXEC]);
     for (const digest of this.#exec.transaction.scripts)
       ensureScriptLoaded(client, group, backend, digest);
-    client.tracking?.announceCaching(backend);
-    if (!backend.request(this, this.#awaited, false, bytes, 0, bytes.length)) {
+    const write = (): boolean => {
+      client.tracking?.announceCaching(backend);
+      return backend.request(this, this.#awaited, false, bytes, 0, bytes.length);
+    };
+    if (!client.context.mirrors.runAs(backend, this.#exec.transaction.userTag, write, true)) {
       this.reject(lossReply(backend, 'unreachable'));
     }
   }

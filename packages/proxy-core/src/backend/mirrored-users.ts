@@ -1,0 +1,294 @@
+// A script has the permissions of its connection's user. So a restricted user is mirrored on the server, and each of
+// its scripts is sent between an AUTH as the mirror and an AUTH back. That happens on the client's usual connection, so
+// command order, WATCH, key tracking, permits and durability need nothing special.
+//
+// A mirror is created ahead of the first script on each socket that uses it. A restart, a failover or a new
+// replica therefore needs no reconciliation. If AUTH fails anyway, the script refuses to run (`confined-script.ts`).
+import { randomBytes } from 'node:crypto';
+import { type AclUser, hashPassword, parseDefinition, type UserDefinition } from '@undermoon/acl';
+import { encodeCommand } from '@undermoon/resp';
+import type { UserTable } from '../auth/user-table.ts';
+import { type DatabaseOptions, getDatabasePrefix } from '../protocol/key-namespace.ts';
+import { errorReply } from '../protocol/replies.ts';
+import { hideMirrorName, MIRROR_PREFIX, parseUserTag } from '../protocol/script-user.ts';
+import { buildMirrorRules, type MirrorScope } from '../session/confined-script.ts';
+import type { BackendConnection, ReplySink } from './backend-connection.ts';
+import { type CommandOwner, toFailedReply } from './lost-replies.ts';
+import { ReplyText, sendTextCommand } from './reply-text.ts';
+
+/** Deleting a user closes its connections, so an outdated mirror is kept until the scripts in flight have run. */
+const CLEANUP_DELAY_MS = 1000;
+/** Errors that say nothing about the server's support for users. Clients get them as they are. */
+const TRANSIENT = /^-(?:BUSY|LOADING|MASTERDOWN) /;
+const LOOP_INDEX = new RegExp(`^${MIRROR_PREFIX}(\\d+)-`);
+
+/** The user on the servers for one version of a user's permissions in one database. */
+interface Mirror extends MirrorScope {
+  readonly name: string;
+  readonly password: string;
+  readonly user: UserDefinition;
+  readonly rules: readonly string[];
+  /** The user that the rules were last compared with. */
+  acl: AclUser;
+}
+
+/** The outcome of creating a mirror: the error reply for the client, or `null` if the script may be sent. */
+type Outcome = Buffer | null;
+
+/** The mirrored users of one event loop. */
+export class MirroredUsers {
+  readonly #options: DatabaseOptions & { readonly users: UserTable };
+  readonly #loopIndex: number;
+  readonly #loopCount: number;
+  /** By user tag. */
+  readonly #mirrors = new Map<string, Mirror>();
+  /** The outcome for each client that has waited, until its command is dispatched again. */
+  readonly #outcomes = new WeakMap<object, Outcome>();
+  #needsCleanup = false;
+  /** The next cleanup, and the mirrors that were current when it was scheduled. */
+  #cleanup: { readonly atMs: number; readonly kept: readonly string[] } | null = null;
+
+  constructor(
+    options: DatabaseOptions & { readonly users: UserTable },
+    { loopIndex, loopCount }: { readonly loopIndex: number; readonly loopCount: number },
+  ) {
+    this.#options = options;
+    this.#loopIndex = loopIndex;
+    this.#loopCount = loopCount;
+    options.users.onChange(() => {
+      const hasRestricted = options.users.list().some(({ acl }) => !acl.isUnrestricted);
+      this.#needsCleanup ||= hasRestricted || this.#mirrors.size > 0;
+    });
+  }
+
+  /**
+   * Creates the mirror for a user tag before a client's script is sent or queued. A client waits at most once per
+   * command.
+   * @returns 'parked' if the command will be dispatched again, the error reply if the server cannot have the mirror,
+   * or `null` to continue.
+   */
+  prepare(
+    client: { park(): void; unpark(): void },
+    connection: BackendConnection,
+    tag: string,
+  ): Outcome | 'parked' {
+    const outcome = this.#outcomes.get(client);
+    if (outcome !== undefined) {
+      this.#outcomes.delete(client);
+      return outcome;
+    }
+    const mirror = connection.options.isPeer ? null : this.#find(tag);
+    if (mirror === null || connection.mirrors.has(mirror)) return null;
+    const resume = (reply: string | null): void => {
+      this.#outcomes.set(client, toOutcome(reply));
+      client.unpark();
+    };
+    const isSent = this.#create(connection, mirror, mirror.rules, (reply) => {
+      if (isUnknownName(reply)) this.#createForOlder(connection, mirror, resume);
+      else resume(reply);
+    });
+    if (!isSent) return null;
+    client.park();
+    return 'parked';
+  }
+
+  /**
+   * Calls `send`, and runs the commands that it sends on `connection` as the mirror for a user tag. Another proxy reads
+   * the tag from the commands instead.
+   * @param isTransaction Creates the mirror again first. If it was deleted, only the scripts of the transaction would
+   * fail.
+   */
+  runAs<T>(
+    connection: BackendConnection,
+    tag: string | null,
+    send: () => T,
+    isTransaction = false,
+  ): T {
+    const mirror = tag === null || connection.options.isPeer ? null : this.#find(tag);
+    if (mirror === null) return send();
+    let isOlder = false;
+    if (isTransaction || !connection.mirrors.has(mirror)) {
+      this.#create(connection, mirror, mirror.rules, (reply) => (isOlder = isUnknownName(reply)));
+    }
+    let isMirror = false;
+    sendOnce(connection, ['AUTH', mirror.name, mirror.password], (reply) => {
+      isMirror = reply === '+OK';
+      if (isMirror) connection.mirrors.add(mirror);
+      else if (reply !== null) {
+        // No connection has confirmed the copy, so the next script creates the mirror again.
+        if (this.#mirrors.get(mirror.tag) === mirror) this.#mirrors.set(mirror.tag, { ...mirror });
+        if (isOlder) this.#createForOlder(connection, mirror, () => undefined);
+      }
+    });
+    try {
+      return send();
+    } finally {
+      logInAgain(connection, () => isMirror);
+    }
+  }
+
+  /**
+   * Deletes outdated mirrors, and those of earlier processes, shortly after a change. Called on every tick.
+   * @param getServers Returns a control connection to each of the proxy's own servers.
+   */
+  tick(nowMs: number, getServers: () => readonly BackendConnection[]): void {
+    if (this.#cleanup === null && this.#needsCleanup) {
+      this.#needsCleanup = false;
+      this.#cleanup = { atMs: nowMs + CLEANUP_DELAY_MS, kept: this.#listCurrent() };
+    }
+    if (this.#cleanup === null || nowMs < this.#cleanup.atMs) return;
+    const { kept } = this.#cleanup;
+    this.#cleanup = null;
+    for (const server of getServers()) this.#deleteStale(server, kept);
+  }
+
+  /** Returns the mirror with the current permissions of a tag's user, or `null` if there is no such user. */
+  #find(tag: string): Mirror | null {
+    const parsed = parseUserTag(tag);
+    const acl = parsed === null ? undefined : this.#options.users.get(parsed.name)?.acl;
+    const existing = this.#mirrors.get(tag);
+    if (existing !== undefined && existing.acl === acl) return existing;
+    this.#mirrors.delete(tag);
+    const definition = acl === undefined ? null : parseDefinition(acl.definition);
+    if (parsed === null || acl === undefined || definition?.ok !== true) return null;
+    const scope = { tag, keyPrefix: getDatabasePrefix(parsed.database, this.#options) };
+    const rules = buildMirrorRules(definition.value, scope);
+    // A change of passwords keeps the mirror.
+    const mirror =
+      existing?.rules.join(' ') === rules.join(' ')
+        ? Object.assign(existing, { acl })
+        : {
+            ...scope,
+            name: createMirrorName(this.#loopIndex, parsed.name),
+            password: randomBytes(16).toString('hex'),
+            user: definition.value,
+            rules,
+            acl,
+          };
+    this.#mirrors.set(tag, mirror);
+    return mirror;
+  }
+
+  #create(
+    connection: BackendConnection,
+    mirror: Mirror,
+    rules: readonly string[],
+    callback: (reply: string | null) => void,
+  ): boolean {
+    const login = ['reset', 'on', `#${hashPassword(mirror.password)}`];
+    return sendOnce(connection, ['ACL', 'SETUSER', mirror.name, ...login, ...rules], (reply) => {
+      if (reply === '+OK' && !connection.mirrors.has(mirror)) {
+        connection.mirrors.add(mirror);
+        this.#needsCleanup = true;
+      }
+      callback(reply);
+    });
+  }
+
+  /**
+   * Creates a mirror without the commands and categories that the server does not have. It tries each name on a
+   * disabled user. The result is never remembered, because the server may have more commands after a restart.
+   */
+  #createForOlder(
+    connection: BackendConnection,
+    mirror: Mirror,
+    callback: (reply: string | null) => void,
+  ): void {
+    const { root, selectors } = mirror.user;
+    const rules = [root, ...selectors].flatMap(({ commandRules }) => commandRules);
+    const pending = new Set(rules.map(({ name }) => name));
+    const unknownNames = new Set<string>();
+    let isLost = false;
+    const finish = (): void => {
+      const known = buildMirrorRules(mirror.user, { ...mirror, unknownNames });
+      if (isLost || !this.#create(connection, mirror, known, callback)) callback(null);
+    };
+    const probe = `${MIRROR_PREFIX}${this.#loopIndex}-probe:`;
+    for (const name of pending) {
+      const isSent = sendOnce(
+        connection,
+        ['ACL', 'SETUSER', probe, 'reset', `+${name}`],
+        (reply) => {
+          if (isUnknownName(reply)) unknownNames.add(name);
+          isLost ||= reply === null;
+          pending.delete(name);
+          if (pending.size === 0) finish();
+        },
+      );
+      if (!isSent) pending.delete(name);
+    }
+    if (pending.size === 0) finish();
+  }
+
+  /** Each event loop is responsible for the mirrors with its index, even if an earlier process had more loops. */
+  #deleteStale(server: BackendConnection, kept: readonly string[]): void {
+    sendTextCommand(server, ['ACL', 'USERS'], (reply) => {
+      const current = new Set([...kept, ...this.#listCurrent()]);
+      const lines = Buffer.from(reply ?? '', 'latin1')
+        .toString()
+        .split('\r\n');
+      const stale = lines.filter((name) => {
+        const index = Number(LOOP_INDEX.exec(name)?.[1]);
+        return index % this.#loopCount === this.#loopIndex && !current.has(name);
+      });
+      if (stale.length > 0) sendTextCommand(server, ['ACL', 'DELUSER', ...stale]);
+    });
+  }
+
+  #listCurrent(): readonly string[] {
+    return [...this.#mirrors.keys()].flatMap((tag) => this.#find(tag)?.name ?? []);
+  }
+}
+
+/** The name has no quotes, because CONFIG REWRITE would write a file that the server cannot read. */
+function createMirrorName(loopIndex: number, userName: string): string {
+  const id = `${loopIndex}-${randomBytes(6).toString('hex')}`;
+  return `${MIRROR_PREFIX}${id}:${userName.replaceAll(/["']/g, '_')}`;
+}
+
+function isUnknownName(reply: string | null): boolean {
+  return reply?.endsWith(': Unknown command or category name in ACL') === true;
+}
+
+/** After a lost reply the script is sent anyway, so that it waits or fails like any other command. */
+function toOutcome(reply: string | null): Outcome {
+  if (reply === null || reply === '+OK') return null;
+  if (TRANSIENT.test(reply)) return errorReply(reply.slice(1));
+  // The reply to an unknown command repeats its arguments.
+  const cause = hideMirrorName(reply.slice(1).replace(/, with args beginning with.*/s, ''));
+  return errorReply(
+    `ERR scripts of restricted users need a server on which the proxy can create ACL users, but ACL SETUSER failed: ${cause}`,
+  );
+}
+
+/** Switches back to the proxy's own user. The connection is closed if it would remain logged in as a mirror. */
+function logInAgain(connection: BackendConnection, isMirror: () => boolean): void {
+  const { address, logger, logins } = connection.options;
+  const [login] = logins();
+  sendOnce(connection, ['AUTH', login?.username ?? 'default', login?.password ?? ''], (reply) => {
+    if (reply === null || reply === '+OK' || !isMirror()) return;
+    logger.warn({ address, reason: reply }, 'failed to log in to the server again after a script');
+    queueMicrotask(() => connection.abort('lost'));
+  });
+}
+
+/** Fails commands instead of resending them. */
+const NEVER_RESENT: CommandOwner<BackendConnection, ReplySink> = {
+  resendLost(_source, units, failed) {
+    failed.push(...units.map(toFailedReply));
+  },
+};
+
+/**
+ * Sends a command that is meaningful only on the current socket.
+ * @returns `false`, without calling `callback`, if the server is unreachable.
+ */
+function sendOnce(
+  connection: BackendConnection,
+  args: readonly string[],
+  callback: (reply: string | null) => void,
+): boolean {
+  const command = encodeCommand(args);
+  const sink = new ReplyText(callback, true, NEVER_RESENT);
+  return connection.request(sink, 1, false, command, 0, command.length);
+}

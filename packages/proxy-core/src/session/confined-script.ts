@@ -1,0 +1,85 @@
+// The server enforces a restricted user's rules, because the script runs as a mirrored user (`mirrored-users.ts`).
+//
+// Invariant: the script starts only if the connection is logged in as the mirror that its user tag names. A failed AUTH
+// leaves the previous user, so the script checks this itself. The check is part of its text and holds on every route.
+import type { Buffer } from 'node:buffer';
+import { describeSelector, type Selector, type UserDefinition } from '@undermoon/acl';
+import { RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
+import { MIRROR_PREFIX } from '../protocol/script-user.ts';
+import { buildSandbox, prependCode, skipCode } from './script-sandbox.ts';
+
+const NOT_MIRRORED =
+  "TRYAGAIN the script did not run because the server does not have its user's rules yet";
+
+/** Commands that no script may call, whatever its user may do. */
+const DENIED = ['-@admin', '-select', '-swapdb', '-move', '-migrate'];
+
+/**
+ * What the proxy sends as the mirror. The gate has already checked the client's own command and keys. Scripts can call
+ * none of these but COMMAND GETKEYS, which the slot guard needs.
+ */
+const REQUIRED = '(~* resetchannels +eval +eval_ro +multi +exec +command|getkeys)';
+
+/**
+ * A mirror is recognized by its permission to MOVE a single key, which is named after the user tag. Any other mirror
+ * may not move that key, and the proxy's own user, if it may, may also move similar keys.
+ */
+const CONFINEMENT = buildSandbox(`
+local key,may,try='${RESERVED_KEY_PREFIX}'..(table.remove(A,1) or ''),R.acl_check_cmd,R.pcall
+if not (may and may('move',key,1) and not may('move',key..'0',1)) then
+error({err="${NOT_MIRRORED}"})
+end
+local function run(raises,...)
+local r=try(...)
+if type(r)~='table' or not r.err then return r end
+r.err=string.gsub(r.err,'${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:','')
+if raises then error(r) end
+return r
+end
+return function(...) return run(true,...) end,function(...) return run(false,...) end`);
+
+/** Wraps a script of a restricted user. The result expects the user tag as its first argument. */
+export function buildConfinedScript(body: Buffer): Buffer {
+  return prependCode(CONFINEMENT, body);
+}
+
+/** Returns the code that follows the wrapper of `buildConfinedScript`, or `null` if the script does not start with it. */
+export function skipConfinement(body: Buffer): Buffer | null {
+  return skipCode(CONFINEMENT, body);
+}
+
+export interface MirrorScope {
+  readonly tag: string;
+  /** The key prefix of the emulated database. */
+  readonly keyPrefix: string;
+  /** The commands and categories that the server does not have, and so rejects in a rule. */
+  readonly unknownNames?: ReadonlySet<string>;
+}
+
+/** Returns the ACL SETUSER rules that give a new user the permissions that a user has in one database. */
+export function buildMirrorRules(user: UserDefinition, scope: MirrorScope): readonly string[] {
+  return [
+    ...listRules(user.root, scope),
+    ...user.selectors.map((selector) => `(${listRules(selector, scope).join(' ')})`),
+    REQUIRED,
+    `(~${RESERVED_KEY_PREFIX}${scope.tag} resetchannels +move)`,
+  ];
+}
+
+function listRules(selector: Selector, { keyPrefix, unknownNames }: MirrorScope): string[] {
+  const commandRules = selector.commandRules.filter(({ name }) => unknownNames?.has(name) !== true);
+  const { keys, channels, commands } = describeSelector({ ...selector, commandRules });
+  const patterns = splitRules(keys).map((rule) => rule.replace('~', `~${keyPrefix}`));
+  // A new selector has all channels if the server's `acl-pubsub-default` says so.
+  return [
+    ...patterns,
+    'resetchannels',
+    ...splitRules(channels),
+    ...splitRules(commands),
+    ...DENIED,
+  ];
+}
+
+function splitRules(text: string): string[] {
+  return text === '' ? [] : text.split(' ');
+}
