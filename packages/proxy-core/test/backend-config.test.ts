@@ -95,7 +95,7 @@ test('exposes allow-listed parameters, but not passwords or those that undermoon
   expect(all).toContain('hash-max-listpack-value');
   for (const hidden of ['requirepass', 'masterauth', 'tls-port']) expect(all).not.toContain(hidden);
   expect(replyToString(await standalone.command('CONFIG', 'SET', 'requirepass', 'x'))).toMatch(
-    /^ERR Unknown option/,
+    /use ACL SETUSER default/,
   );
   expect(
     replyToString(await standalone.command('CONFIG', 'SET', 'replica-read-only', 'no')),

@@ -88,6 +88,7 @@ test('keeps using proxies that do not support it', async () => {
   const peer = await startScriptedPeer({
     connections: [
       [
+        { expect: ['AUTH', 'undermoon-peer', ''], reply: '-ERR no password is set\r\n' },
         { expect: REQUEST, reply: '-Invalid sub command\r\n' },
         { expect: ['GET', high], reply: '$1\r\nx\r\n' },
       ],

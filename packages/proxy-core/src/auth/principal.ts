@@ -143,11 +143,14 @@ function authenticateSystemUser(
   system: Principal,
   given: Uint8Array,
 ): Principal | null {
+  const { client, control } = options.secrets;
+  if (control !== null) return control.matches(given) ? system : null;
+  if (client === null) return system;
+  if (!options.allowUnauthenticatedControl) return null;
   // `password` stands in only next to undermoon 0.6 proxies, which have no control password.
-  const expected = options.secrets.control ?? options.secrets.client;
-  if (expected === null || expected.matches(given)) return system;
+  if (client.matches(given)) return system;
   // Accepted without effect, so that coordinators can get a control password before the proxies do.
-  return options.allowUnauthenticatedControl && system.user === CONTROL_USER ? current : null;
+  return system.user === CONTROL_USER ? current : null;
 }
 
 /** Comparing hashes needs no constant time: an attacker cannot choose the prefix of a hash. */

@@ -18,11 +18,11 @@ export function getPeerLogins(options: AuthOptions): readonly Login[] {
   return getLogins(options, PEER_USER);
 }
 
-function getLogins({ secrets }: AuthOptions, username: string): readonly Login[] {
-  const { client, control } = secrets;
+function getLogins(options: AuthOptions, username: string): readonly Login[] {
+  const { client, control } = options.secrets;
   // undermoon 0.6 has no system users: it needs no login, or else `password`.
   if (client === null) return [{ username, password: control?.current ?? '', isOptional: true }];
-  if (control !== null) return [{ username, password: control.current }];
+  if (!options.allowUnauthenticatedControl) return [{ username, password: control?.current ?? '' }];
   const password = client.current;
   return [
     { username: null, password },

@@ -26,6 +26,8 @@ export class UserUsage {
   /** Commands that this thread may run from `#dueAt` on. */
   #reserved = 0;
   #dueAt = 0n;
+  /** The limit under which the credit was reserved. */
+  #perSecond = 0;
 
   constructor(memory: SharedArrayBuffer) {
     this.memory = memory;
@@ -46,13 +48,18 @@ export class UserUsage {
 
   /** Counts a command. Returns `false` if it has to wait. */
   takeCommand(perSecond: number): boolean {
-    if (this.#credit === 0 && this.getWaitMs(perSecond) > 0) return false;
+    if (this.getWaitMs(perSecond) > 0) return false;
     this.#credit--;
     return true;
   }
 
   /** Returns the time until this thread may run a command, and reserves the next batch if necessary. */
   getWaitMs(perSecond: number): number {
+    if (perSecond !== this.#perSecond) {
+      this.#perSecond = perSecond;
+      this.#credit = 0;
+      this.#reserved = 0;
+    }
     if (this.#credit > 0) return 0;
     const now = hrtime.bigint();
     if (this.#reserved === 0) this.#reserve(perSecond, now);

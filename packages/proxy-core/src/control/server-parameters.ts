@@ -33,6 +33,7 @@ const SHARED: readonly string[] = [
   'slowlog-max-len',
 ];
 
+const USE_ACL = 'use ACL SETUSER default resetpass >password, which applies to the whole cluster';
 const NOT_WRITABLE = 'it cannot be changed through the proxy: set it on the Redis servers';
 
 /** Returns the servers' name for a parameter that clients may change there, or `null`. */
@@ -58,6 +59,7 @@ export function findSharedName(name: string): string | null {
  */
 export function createRejectingParameters(names: readonly string[]): ConfigSource {
   return names.flatMap((name) => {
+    if (isSameName('requirepass', name)) return [readOnlyParameter(name, () => '', { reason: USE_ACL })];
     if (findReadableName(name) === null) return [];
     // A writable parameter on its own would have been forwarded to the servers.
     const reason = findWritableName(name) === null ? NOT_WRITABLE : SET_SEPARATELY;

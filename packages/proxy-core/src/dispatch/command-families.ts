@@ -15,7 +15,7 @@ import { isWaitingForScripts } from '../commands/scripts/script-calls.ts';
 import { scriptsCommand } from '../commands/scripts/script-commands.ts';
 import { handleLocalCommand } from '../commands/local/local-commands.ts';
 import { handleServerConfig } from '../commands/fan-out/server-config.ts';
-import { isDatabaseCommand, runInDatabase } from '../commands/fan-out/database-commands.ts';
+import { runInDatabase } from '../commands/fan-out/database-commands.ts';
 import { runOnAll } from '../commands/fan-out/fan-out-commands.ts';
 import { handleInfo } from '../commands/fan-out/info-command.ts';
 import {
@@ -49,7 +49,7 @@ import {
 } from '../forwarding/waits-for-table.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 import { isReplicaNode } from '../request/routes.ts';
-import { hasDatabases, checkDatabaseSupport } from './databases.ts';
+import { checkDatabaseSupport, isForOneDatabase } from './databases.ts';
 import { rejectCommand } from './validate-command.ts';
 import { runAtServer } from './to-server.ts';
 import { handleUmctl } from './umctl.ts';
@@ -71,8 +71,7 @@ const BY_NUMBER: Readonly<Record<(typeof FAMILY)[keyof typeof FAMILY], FamilyHan
   [FAMILY.CHANNELS]: runPubsubCommand,
   [FAMILY.UMFORWARD]: runForwarded,
   [FAMILY.ALL_SERVERS]: withoutKeys((client, scanner, { bytes }, id) => {
-    const isAboutOne = hasDatabases(client) && isDatabaseCommand(id);
-    (isAboutOne ? runInDatabase : runOnAll)(client, id, copyArgs(scanner, bytes));
+    (isForOneDatabase(client, id) ? runInDatabase : runOnAll)(client, id, copyArgs(scanner, bytes));
   }),
   // Commands that fan out to all servers are timed where they are sent.
   [FAMILY.SCRIPTS]: withoutKeys(handleScriptCommand),

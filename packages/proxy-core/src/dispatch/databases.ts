@@ -25,12 +25,22 @@ import {
 } from '../protocol/namespaced-reply.ts';
 import { buildNamespacedScript } from '../session/namespaced-script.ts';
 import { errorReply } from '../protocol/replies.ts';
+import { seesInternalKeys } from '../request/internal-keys.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { isInCluster } from '../request/routes.ts';
 
 /** Checks whether the client can select a database. Cluster clients have only database 0. */
 export function hasDatabases(client: Client): boolean {
   return client.context.options.databases > 1 && !isInCluster(client);
+}
+
+/**
+ * Checks whether a command for all servers has to be limited to the client's database. On the cluster port DBSIZE is
+ * not, because that needs a scan, and other proxies need the commands as they are.
+ */
+export function isForOneDatabase(client: Client, id: number): boolean {
+  if (client.context.options.databases === 1 || !isDatabaseCommand(id)) return false;
+  return !isInCluster(client) || (id !== COMMAND_ID.DBSIZE && !seesInternalKeys(client));
 }
 
 /**
@@ -98,17 +108,18 @@ function isDeclaring(
  * needed.
  */
 export function getReplyTransform(
-  { session }: Client,
+  client: Client,
   scanner: RequestScanner,
   { bytes }: Span,
 ): ((reply: Buffer) => Buffer) | null {
-  const { keyPrefix: prefix, transaction } = session;
+  const { keyPrefix: prefix, transaction } = client.session;
   const id = resolveCommand(bytes, scanner);
   if (transaction !== null && id === COMMAND_ID.EXEC) {
     const { repliesWithKeys: keyed } = transaction;
     return keyed.size === 0 ? null : (reply) => stripExecReplyPrefix(reply, keyed, prefix);
   }
-  const where = id < 0 ? null : locateKeysInReply(id, prefix);
+  const isRaw = id < 0 || (prefix === '' && seesInternalKeys(client));
+  const where = isRaw ? null : locateKeysInReply(id, prefix);
   if (where === null) return null;
   if (transaction === null) return (reply) => stripReplyPrefix(reply, where, prefix);
   transaction.repliesWithKeys.set(transaction.count, where);
@@ -133,6 +144,10 @@ export function checkDatabaseSupport(
   { bytes }: Span,
 ): Buffer | null {
   const { context, session } = client;
+  if (session.transaction !== null && isForOneDatabase(client, id)) {
+    const feature = `${commandName(id)} in MULTI with several databases`;
+    return errorReply(formatUnsupportedError(feature, READS_ALL));
+  }
   if (!hasDatabases(client)) return null;
   if (id === COMMAND_ID.SUBSCRIBE || id === COMMAND_ID.PSUBSCRIBE) {
     const names = copyArgs(scanner, bytes).slice(1);
@@ -141,14 +156,8 @@ export function checkDatabaseSupport(
       ? errorReply(formatUnsupportedError('a subscription to key events', NO_EVENTS))
       : null;
   }
-  if (session.transaction === null) return null;
-  if (id === COMMAND_ID.SELECT) {
-    const database = integerArgument(bytes, scanner, 1);
-    const isOther = database !== session.database && isDatabase(database, context.options);
-    return isOther ? errorReply(formatUnsupportedError('SELECT in MULTI', OTHER_SELECT)) : null;
-  }
-  if (!isDatabaseCommand(id)) return null;
-  return errorReply(
-    formatUnsupportedError(`${commandName(id)} in MULTI with several databases`, READS_ALL),
-  );
+  if (session.transaction === null || id !== COMMAND_ID.SELECT) return null;
+  const database = integerArgument(bytes, scanner, 1);
+  const isOther = database !== session.database && isDatabase(database, context.options);
+  return isOther ? errorReply(formatUnsupportedError('SELECT in MULTI', OTHER_SELECT)) : null;
 }

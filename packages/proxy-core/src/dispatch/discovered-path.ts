@@ -1,4 +1,5 @@
 import {
+  copyArgs,
   formatUnsupportedError,
   SLOT_NONE,
   findCommonSlot,
@@ -86,8 +87,10 @@ export function runDiscoveredCommand(
     session.transaction.isWriting ||= isWrite;
     session.transaction.needsMaster ||= isWrite;
     queueForwarded(client, NO_ID, span, slot);
-  } else if (command.flags.has('blocking')) runBlocking(client, span, slot, isWrite);
-  else forwardOne(client, span, slot < 0 ? 0 : (context.table.slots[slot] ?? 0));
+  } else if (command.flags.has('blocking')) {
+    session.delayedCommand = copyArgs(scanner, span.bytes);
+    runBlocking(client, span, slot, isWrite);
+  } else forwardOne(client, span, slot < 0 ? 0 : (context.table.slots[slot] ?? 0));
   return 'done';
 }
 

@@ -40,6 +40,17 @@ const RULES_CHANGED = errorReply(
   "NOPERM the user's rules changed between MULTI and EXEC, so the transaction was not run",
 );
 
+/** Commands that start a stream of data, and may wait for a server first. */
+const STREAMING_COMMANDS: ReadonlySet<number> = new Set([
+  COMMAND_ID.CLIENT_TRACKING,
+  COMMAND_ID.MONITOR,
+  COMMAND_ID.PSUBSCRIBE,
+  COMMAND_ID.SSUBSCRIBE,
+  COMMAND_ID.SUBSCRIBE,
+  COMMAND_ID.SYNC,
+]);
+
+
 /** Checks the command that the scanner has just read, without side effects. */
 export function isAllowed(client: Client, scanner: RequestScanner, bytes: Buffer): boolean {
   const id = resolveCommand(bytes, scanner);
@@ -59,7 +70,7 @@ export function authorize(client: Client, scanner: RequestScanner, bytes: Buffer
   const required = getRequiredPermissions(id, bytes, scanner);
   const error = findError(client, id, required, scanner, bytes);
   if (error !== null) return error;
-  const isDelayable = (session.slowPath & SLOW_PATH.PAUSE) !== 0 || mayBlock(id);
+  const isDelayable = (session.slowPath & SLOW_PATH.PAUSE) !== 0 || mayWait(id);
   session.delayedCommand = isDelayable ? copyArgs(scanner, bytes) : null;
   if (transaction !== null) {
     transaction.permissions |= required;
@@ -80,8 +91,8 @@ export function reauthorize(client: Client, args: readonly (Buffer | string)[]):
   return findError(client, id, getRequiredPermissions(id, bytes, scanner), scanner, bytes, true);
 }
 
-function mayBlock(id: number): boolean {
-  return id < 0 || id === COMMAND_ID.SYNC || hasFlag(id, COMMAND_FLAG.BLOCKING);
+function mayWait(id: number): boolean {
+  return id >= 0 && (hasFlag(id, COMMAND_FLAG.BLOCKING) || STREAMING_COMMANDS.has(id));
 }
 
 function findError(

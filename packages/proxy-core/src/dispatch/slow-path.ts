@@ -15,6 +15,7 @@ import { SLOW_PATH } from '../session/session.ts';
 import { runDiscoveredCommand, lookupDiscoveredCommand } from './discovered-path.ts';
 import { isUnservedName } from '../forwarding/discovered-lookup.ts';
 import { endSkipAfterReplies } from '../forwarding/paused-commands.ts';
+import { seesInternalKeys } from '../request/internal-keys.ts';
 import { sendDeferredNotifications } from '../request/maintenance-notifications.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 import { endCaching } from '../commands/tracking/tracking-commands.ts';
@@ -24,7 +25,9 @@ import { NO_CLUSTER, validateCommand, rejectCommand } from './validate-command.t
 
 /** Runs any command that the fast path did not handle, applying checks in the same order as Redis. */
 export function handleSlowPath(client: Client, scanner: RequestScanner, span: Span): Progress {
-  const change = hasDatabases(client) ? getReplyTransform(client, scanner, span) : null;
+  // Outside a transaction, internal keys are removed where the replies of the servers are merged.
+  const mayListKeys = client.session.transaction !== null && !seesInternalKeys(client);
+  const change = hasDatabases(client) || mayListKeys ? getReplyTransform(client, scanner, span) : null;
   const isSkipped = (client.session.slowPath & SLOW_PATH.SKIP) !== 0;
   if (change === null || isSkipped) return runWithCaching(client, scanner, span);
   return runWithTransform(client, scanner, span, change);
@@ -39,9 +42,11 @@ export function deny(client: Client, scanner: RequestScanner, span: Span, denial
   rejectCommand(client, session.lastCommand, denial);
   if (isSkipped) endSkipAfterReplies(client);
   if ((session.slowPath & SLOW_PATH.CACHING) !== 0) endCaching(client);
+  // The client gets another chance when it reconnects.
+  if (session.principal.loginError !== undefined) client.endAfterReplies();
 }
 
-// Cold path: only for replies that contain key names, when multiple databases are enabled.
+// Cold path: only for replies that contain key names.
 function runWithTransform(
   client: Client,
   scanner: RequestScanner,

@@ -44,7 +44,7 @@ function allowsSubscriptions(acl: AclUser, { channel, shard, pattern }: Subscrip
   return allows(channel, false) && allows(shard, false) && allows(pattern, true);
 }
 
-/** Fails a blocking command that is no longer allowed. A paused command is authorized when it resumes. */
+/** Ends a waiting command that is no longer allowed. A paused command is authorized when it resumes. */
 function revokeBlocked(client: Client): void {
   const { delayedCommand } = client.session;
   if (delayedCommand === null || client.isAccepting || client.isPaused) return;

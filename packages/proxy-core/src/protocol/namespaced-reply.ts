@@ -3,6 +3,7 @@ import { COMMAND_ID, COMMAND_NAMES } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
 import { isError } from './replies.ts';
 import { isInNamespace } from './key-namespace.ts';
+import { isReservedKey } from './reserved-names.ts';
 import { splitElements, getBulkPayload } from './split-command.ts';
 
 /**
@@ -43,7 +44,7 @@ export function locateKeysInReply(id: number, prefix: string): KeysInReply | nul
   return prefix === '' && where !== 'list' && where !== 'page' ? null : where;
 }
 
-/** Strips the database prefix from the keys in a reply, and removes keys of other databases from key lists. */
+/** Strips the database prefix from the keys in a reply, and removes internal keys and those of other databases from key lists. */
 export function stripReplyPrefix(reply: Buffer, where: KeysInReply, prefix: string): Buffer {
   if (isError(reply)) return stripErrorPrefix(reply, prefix);
   switch (where) {
@@ -123,7 +124,10 @@ function mapElements(reply: Buffer, change: (element: Buffer, i: number) => Buff
 }
 
 function filterKeys(reply: Buffer, prefix: string): Buffer {
-  const keys = splitElements(reply).filter((key) => isInNamespace(getBulkPayload(key), prefix));
+  const keys = splitElements(reply).filter((key) => {
+    const name = getBulkPayload(key);
+    return prefix === '' ? !isReservedKey(name, 0, name.length) : isInNamespace(name, prefix);
+  });
   const own = keys.map((key) => stripKeyPrefix(key, prefix));
   return Buffer.concat([Buffer.from(`*${own.length}\r\n`), ...own]);
 }

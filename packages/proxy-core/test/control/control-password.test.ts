@@ -49,13 +49,13 @@ test.each([1, 2])(
   },
 );
 
-test('without a control password, admin commands require the client password', async () => {
-  const { query, stop } = await start({ password: 'for clients' });
-  expect(await query('AUTH', 'undermoon', 'x')).toMatch(/^WRONGPASS/);
-  expect(await query(...ADMIN_COMMAND)).toMatch(/^NOAUTH/);
+test('never accepts the client password for admin commands', async () => {
+  const { query, stop } = await start({ password: 'for clients', allowUnauthenticatedControl: false });
   expect(await query('UMCTL', 'GETEPOCH')).toMatch(/^NOAUTH/);
-  expect(await query('AUTH', 'undermoon', 'for clients')).toBe('OK');
-  expect(await query(...ADMIN_COMMAND)).toBe('OK');
+  expect(await query('AUTH', 'for clients')).toBe('OK');
+  expect(await query('AUTH', 'undermoon', 'for clients')).toMatch(/^WRONGPASS/);
+  expect(await query('AUTH', 'undermoon-peer', 'for clients')).toMatch(/^WRONGPASS/);
+  expect(await query(...ADMIN_COMMAND)).toMatch(/^NOAUTH/);
   await stop();
 });
 

@@ -111,6 +111,7 @@ beforeAll(async () => {
     password: 'client',
     controlPassword: 'control',
     databases: 4,
+    loginDelayMs: 0,
     threads: 2,
     balanceClients: 'at-once',
     onShutdown: () => undefined,

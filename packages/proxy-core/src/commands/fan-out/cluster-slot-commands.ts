@@ -13,6 +13,7 @@ import { REPLY_NO_CONNECTION } from '../../backend/dedicated-pool.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
+import { isHiddenKey } from '../../request/internal-keys.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
 import { replyAsync, pause } from './send-by-key.ts';
 
@@ -112,7 +113,7 @@ async function scanSlotKeys(
       const page = await fetchPage(reservation.connection, cursor);
       if (Buffer.isBuffer(page)) return page;
       for (const { value } of page.keys) {
-        if (keySlot(value, 0, value.length) !== slot) continue;
+        if (keySlot(value, 0, value.length) !== slot || isHiddenKey(client, value, 0, value.length)) continue;
         found.add(value.toString('latin1'));
         bytes += value.length + KEY_BYTES;
         if (found.size === keysMax) return found;

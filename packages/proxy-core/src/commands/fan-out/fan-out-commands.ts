@@ -26,6 +26,8 @@ import {
   REPLY_SLOT_DOWN,
   REPLY_TOO_MANY_HOPS,
 } from '../../protocol/replies.ts';
+import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
+import { isHiddenKey } from '../../request/internal-keys.ts';
 import { SLOT_UNCOVERED } from '../../routing/routing-table.ts';
 import { withValues } from '../../routing/slot-runs.ts';
 import { formatCursor, nextScanSlot, parseCursor, type ScanCursor } from './scan-cursor.ts';
@@ -271,7 +273,7 @@ function getMerge(client: Client, id: number): Merge {
       return (parts, replies) =>
         pickKey(
           client,
-          replies.filter((reply, i) => isServedKey(client, parts[i]?.target ?? 0, reply)),
+          replies.filter((reply, i) => isListedKey(client, parts[i]?.target ?? 0, reply)),
         );
     default:
       return pickFirstReply;
@@ -319,11 +321,20 @@ function isNull(reply: Buffer): boolean {
   return /^(\$-1|_)\r\n$/.test(reply.toString('latin1', 0, 6));
 }
 
-/** Removes the stray keys of a slot migration from an array reply. */
+/** Removes internal keys and the stray keys of a slot migration from an array reply. */
 function filterServedKeys(client: Client, target: number, reply: Buffer): Buffer {
-  if (!client.context.table.hasStrayKeys) return reply;
-  const keys = splitElements(reply).filter((key) => isServedKey(client, target, key));
+  if (!mayHideKeys(client, reply)) return reply;
+  const keys = splitElements(reply).filter((key) => isListedKey(client, target, key));
   return Buffer.concat([Buffer.from(`*${keys.length}\r\n`), ...keys]);
+}
+
+function mayHideKeys({ context }: Client, reply: Buffer): boolean {
+  return context.table.hasStrayKeys || reply.includes(RESERVED_KEY_PREFIX);
+}
+
+function isListedKey(client: Client, target: number, key: Buffer): boolean {
+  const isHidden = isHiddenKey(client, key, key.indexOf(LINE_END) + 1, key.length - 2);
+  return !isHidden && isServedKey(client, target, key);
 }
 
 /**
@@ -360,10 +371,10 @@ function planScan(client: Client, args: readonly Buffer[]): Plan | Buffer {
   return { parts: [{ target, command, keys: [] }], merge: unlessError(merge) };
 }
 
-/** Removes stray keys from a SCAN reply. */
+/** Removes internal and stray keys from a SCAN reply. */
 function filterScanPage(client: Client, target: number, reply: Buffer): Buffer {
   const [cursor, keys] = splitElements(reply);
-  if (!client.context.table.hasStrayKeys || cursor === undefined || keys === undefined)
+  if (!mayHideKeys(client, reply) || cursor === undefined || keys === undefined)
     return reply;
   return Buffer.concat([Buffer.from('*2\r\n'), cursor, filterServedKeys(client, target, keys)]);
 }

@@ -4,6 +4,7 @@ import { mergeSlowLogs } from './merged-slow-log.ts';
 import { selectNewest, formatLegacySlowEntry, type SlowCommand } from '../../stats/slow-log.ts';
 import type { LoopRequest } from '../../session/loop-request.ts';
 import { queryServersAndLoops } from '../fan-out/query-servers-and-loops.ts';
+import { isHiddenKey } from '../../request/internal-keys.ts';
 import { queryLoops } from '../../request/query-loops.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
@@ -55,7 +56,7 @@ function querySlowLogs(
 ): void {
   const { entriesMax } = client.context.slowLog.settings;
   queryServersAndLoops(client, { servers: [serverCommand], loops }, ({ slow }, replies) =>
-    buildReply(mergeSlowLogs(slow, replies, entriesMax)),
+    buildReply(mergeSlowLogs(withoutHiddenKeys(client, slow), replies, entriesMax)),
   );
 }
 
@@ -70,7 +71,7 @@ export function umctlSlowLog(client: LocalClient, args: readonly Buffer[]): void
     const digits = /^\d{1,9}/.exec(String(given));
     const count = digits === null ? Number.MAX_SAFE_INTEGER : Number(digits[0]);
     queryLoops(client, ALL, ({ slow }) => {
-      const commands = selectNewest(slow, Number.MAX_SAFE_INTEGER).toReversed().slice(0, count);
+      const commands = selectNewest(withoutHiddenKeys(client, slow), Number.MAX_SAFE_INTEGER).toReversed().slice(0, count);
       return encodeClientReply(client, (writer) => {
         writer.array(commands.length);
         for (const command of commands) {
@@ -81,6 +82,10 @@ export function umctlSlowLog(client: LocalClient, args: readonly Buffer[]): void
       });
     });
   }
+}
+
+function withoutHiddenKeys(client: LocalClient, slow: readonly SlowCommand[]): readonly SlowCommand[] {
+  return slow.filter(({ args }) => !args.some((arg) => isHiddenKey(client, arg, 0, arg.length)));
 }
 
 function formatTimestamp({ atMs }: SlowCommand): string {

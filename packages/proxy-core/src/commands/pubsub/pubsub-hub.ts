@@ -7,8 +7,10 @@ import {
   getSubscriptionCommand,
   writeConfirmation,
 } from './pubsub-frames.ts';
-import { isAboutServedKey, isClusterWide, isKeyspaceChannel } from './pubsub-scope.ts';
+import { getEventKey, isClusterWide, isKeyspaceChannel, isServedKey } from './pubsub-scope.ts';
 import { errorReply } from '../../protocol/replies.ts';
+import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
+import { isHiddenKey } from '../../request/internal-keys.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
 import { Subscriptions, type TopicKind } from '../../session/subscriptions.ts';
 import { type Topic, TopicRegistry } from '../../session/topic-registry.ts';
@@ -189,13 +191,13 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     if (topic === undefined || channel.startsWith(MARK_CHANNEL_PREFIX)) return;
     const { isPeer, address } = link.options;
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
-    if (isEvent && !isPeer) {
-      const text = readMessagePayload(bytes, parts, end);
-      if (!isAboutServedKey({ channel, text }, address, this.#table)) return;
-    }
+    const key = isEvent ? getEventKey(channel, readMessagePayload(bytes, parts, end)) : null;
+    if (isEvent && !isPeer && (key === null || !isServedKey(key, address, this.#table))) return;
+    const internal = key?.startsWith(RESERVED_KEY_PREFIX) === true ? Buffer.from(key, 'latin1') : null;
     const frames = new SharedFrame(bytes, start, end);
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
+      if (internal !== null && isHiddenKey(client, internal, 0, internal.length)) continue;
       if (!isForeignEvent || client.context.isStandalone) client.push(frames.encodeFor(client));
     }
     if (isPeer) return;

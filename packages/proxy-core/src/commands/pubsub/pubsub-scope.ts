@@ -20,18 +20,21 @@ export function isKeyspaceChannel(name: string): boolean {
   return name.startsWith('__keyspace@') || name.startsWith('__keyevent@');
 }
 
+/** Returns the key of a keyspace notification, or `null` if it is about one of the servers' other databases. */
+export function getEventKey(channel: string, payload: string): string | null {
+  if (channel.startsWith(KEYSPACE)) return channel.slice(KEYSPACE.length);
+  return channel.startsWith(KEYEVENT) ? payload : null;
+}
+
 /**
- * Checks whether a keyspace notification concerns a client key that `server` serves. Servers also emit events for
- * the proxies' internal keys and, during a slot migration, for keys that are served elsewhere.
+ * Checks whether the key of a keyspace notification is one that `server` serves. Servers also emit events for the
+ * records of a slot migration, and for keys that are served elsewhere.
  */
-export function isAboutServedKey(
-  { channel, text }: { readonly channel: string; readonly text: string },
+export function isServedKey(
+  key: string,
   server: NodeAddress,
   { slots, localNodes }: Pick<RoutingTable, 'slots' | 'localNodes'>,
 ): boolean {
-  const isKeyspace = channel.startsWith(KEYSPACE);
-  if (!isKeyspace && !channel.startsWith(KEYEVENT)) return false;
-  const key = isKeyspace ? channel.slice(KEYSPACE.length) : text;
   return localNodes[slots[latin1KeySlot(key)] ?? -1] === server && !key.startsWith(WITNESS_PREFIX);
 }
 
