@@ -1,3 +1,5 @@
+import { applyRules } from '@undermoon/acl';
+import { type ClusterUser, encodeUserSet } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import type { RawClient, RedisServer } from '@undermoon/testkit';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
@@ -50,6 +52,13 @@ export async function startFixture(
   };
 }
 
+/** Builds a user from ACL SETUSER rules, separated by spaces. */
+export function createUser(name: string, rules: string, limits: Partial<ClusterUser> = {}): ClusterUser {
+  const definition = applyRules(null, rules.split(' '));
+  if (!definition.ok) throw new Error(definition.message);
+  return { name, rules: definition.value, maxConnections: 0, maxCommandsPerSecond: 0, ...limits };
+}
+
 /** Sends UMCTL SETREPL (unless `roles` is false) and SETCLUSTER, like a coordinator. */
 export async function setCluster(
   proxy: ProxyServer,
@@ -59,6 +68,9 @@ export async function setCluster(
     epoch?: number;
     roles?: boolean;
     config?: readonly (readonly [field: string, value: string])[];
+    /** The cluster's ACL users, as a broker stores them. */
+    users?: readonly ClusterUser[];
+    name?: string;
   } = {},
 ): Promise<void> {
   const epoch = String(options.epoch ?? 1);
@@ -73,8 +85,9 @@ export async function setCluster(
   const others = peers.flatMap(([address, range]) => [address, '1', range]);
   const part = others.length > 0 ? ['PEER', ...others] : [];
   const fields = options.config === undefined ? [] : ['CONFIG', ...options.config.flat()];
-  const setCommand = ['UMCTL', 'SETCLUSTER', 'v2', epoch, 'NOFLAG', 'test'];
-  replies.push(await client.command(...setCommand, ...args, ...part, ...fields));
+  const setCommand = ['UMCTL', 'SETCLUSTER', 'v2', epoch, 'NOFLAG', options.name ?? 'test'];
+  const users = options.users === undefined ? [] : ['USERS', encodeUserSet({ version: Number(epoch), requestIds: [], users: options.users })];
+  replies.push(await client.command(...setCommand, ...args, ...part, ...users, ...fields));
   await client.close();
   for (const reply of replies) {
     if (reply.type !== 'simple') throw new Error(`metadata refused: ${JSON.stringify(reply)}`);

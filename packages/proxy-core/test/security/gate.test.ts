@@ -4,7 +4,7 @@ import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
-import { ALL_SLOTS, RELAXED_TIMEOUTS, setCluster } from '../fixture.ts';
+import { ALL_SLOTS, createUser, RELAXED_TIMEOUTS, setCluster } from '../fixture.ts';
 import { createProxyServer } from '../program-proxy.ts';
 import { formatReply } from '../use-replicated.ts';
 
@@ -14,12 +14,15 @@ type Right = 'none' | 'data' | 'peer' | 'control' | 'internal';
 interface Case {
   readonly args: Args;
   readonly requires: Right;
+  /** Set if the rules of the restricted user allow the command. */
+  readonly isWithinRules?: boolean;
 }
 
 interface Principal {
   readonly name: string;
   readonly login: Args | null;
   readonly rights: readonly Right[];
+  readonly isRestricted?: boolean;
 }
 
 interface Route {
@@ -36,9 +39,14 @@ const RESERVED_KEY = 'undermoon:db:2:k';
 /** An anonymous client is not told which module commands exist. */
 const DENIED = /\bNO(?:AUTH|PERM)\b|unknown command 'MODULE.GETDEL'/;
 
+/** The generated arguments are all "1". The other two names replace one of them at a time. */
+const RULES = 'on >secret ~1 %R~readable &1 +@all -@admin -@hash -client|id';
+const OTHER_NAMES = ['readable', 'forbidden'];
+
 const PRINCIPALS: readonly Principal[] = [
   { name: 'anonymous', login: null, rights: ['none'] },
   { name: 'client', login: ['client'], rights: ['none', 'data'] },
+  { name: 'restricted user', login: ['app', 'secret'], rights: ['none', 'data'], isRestricted: true },
   {
     name: 'peer',
     login: ['undermoon-peer', 'control'],
@@ -101,6 +109,7 @@ const INTERNAL: readonly string[] = [
 let redis: RedisServer;
 let proxy: ProxyServer;
 let cases: readonly Case[];
+let restrictedCases: readonly Case[];
 
 beforeAll(async () => {
   redis = await startRedis({ args: ['--rename-command', 'getdel', 'module.getdel'] });
@@ -117,8 +126,10 @@ beforeAll(async () => {
     onShutdown: () => undefined,
   });
   await proxy.listen();
-  await setCluster(proxy, [[redis.address, ALL_SLOTS]]);
+  const users = [createUser('app', `${RULES} +umforward`)];
+  await setCluster(proxy, [[redis.address, ALL_SLOTS]], { users });
   cases = await generateCases();
+  restrictedCases = await generateRestrictedCases();
 });
 
 afterAll(async () => {
@@ -174,6 +185,31 @@ async function generateCases(): Promise<readonly Case[]> {
   return generated;
 }
 
+/** Adds cases with other keys and channels. A server with the same user says which of them are allowed. */
+async function generateRestrictedCases(): Promise<readonly Case[]> {
+  await using server = await RawClient.connect(redis.address);
+  await server.command('ACL', 'SETUSER', 'app', ...RULES.split(' '));
+  const variants = cases.flatMap(({ args }): Case[] => {
+    const index = args.indexOf(RESERVED_KEY);
+    if (index < 0) return [];
+    return OTHER_NAMES.map((name) => ({ args: args.with(index, name), requires: 'data' }));
+  });
+  const channels = ['PUBLISH forbidden 1', 'SPUBLISH forbidden 1', 'SUBSCRIBE 1 forbidden', 'PSUBSCRIBE *'];
+  const all = [...cases, ...variants, ...channels.map((line): Case => ({ args: line.split(' '), requires: 'data' }))];
+  const replies = await Promise.all(all.map(({ args }) => server.command('ACL', 'DRYRUN', 'app', ...args)));
+  return all.flatMap((one, i) => {
+    const [reply, line] = [replies[i]!, one.args.join(' ')];
+    if (/^(?:UMCTL|cluster getkeysinslot)/.test(line)) return [one];
+    // The server does not know the command.
+    if (reply.type === 'error') return [];
+    return [{ ...one, isWithinRules: formatReply(reply) === 'OK' }];
+  });
+}
+
+function getCases({ isRestricted }: Principal): readonly Case[] {
+  return isRestricted === true ? restrictedCases : cases;
+}
+
 /** Sends the cases in one pipeline and returns the text of the replies to each. RESET separates them. */
 async function run(
   { login }: Principal,
@@ -210,14 +246,14 @@ function listErrors(reply: RespValue): string {
 
 /** Describes the cases whose outcome differs from the rights of the principal. */
 function findViolations(
-  { rights }: Principal,
+  { rights, isRestricted }: Principal,
   route: Route,
   batch: readonly Case[],
   results: readonly string[],
 ): readonly string[] {
-  return batch.flatMap(({ args, requires }, i) => {
+  return batch.flatMap(({ args, requires, isWithinRules }, i) => {
     const errors = results[i]!;
-    const isAllowed = rights.includes(requires) && rights.includes(route.requires ?? 'none');
+    const isAllowed = (isRestricted !== true || isWithinRules === true) && rights.includes(requires) && rights.includes(route.requires ?? 'none');
     // A bare HELLO is open to everyone, and reports the missing login itself.
     if (args[0] === 'hello' || route.unsupported?.test(errors) === true) return [];
     return DENIED.test(errors) === isAllowed ? [`${args.join(' ')} -> ${errors || 'ran'}`] : [];
@@ -227,20 +263,25 @@ function findViolations(
 test('the generated cases cover the command table', () => {
   expect(cases.filter(({ requires }) => requires === 'data').length).toBeGreaterThan(300);
   expect(cases.filter(({ requires }) => requires === 'internal').length).toBeGreaterThan(200);
+  for (const isAllowed of [true, false]) {
+    const matching = restrictedCases.filter(({ isWithinRules }) => isWithinRules === isAllowed);
+    expect(matching.length).toBeGreaterThan(200);
+  }
 });
 
 describe.each(PRINCIPALS)('$name', (principal) => {
   test.each(ROUTES)('gets exactly its rights through $name', async (route) => {
-    const results = await run(principal, route, cases);
-    expect(findViolations(principal, route, cases, results)).toEqual([]);
+    const batch = getCases(principal);
+    const results = await run(principal, route, batch);
+    expect(findViolations(principal, route, batch, results)).toEqual([]);
   });
 
   test('gets exactly its rights on both threads', async () => {
     // Connections that are open at the same time are spread over the threads.
     const clients = await Promise.all([1, 2].map(() => RawClient.connect(proxy.address)));
     for (const client of clients) {
-      const results = await run(principal, DIRECT, cases, client);
-      expect(findViolations(principal, DIRECT, cases, results)).toEqual([]);
+      const results = await run(principal, DIRECT, getCases(principal), client);
+      expect(findViolations(principal, DIRECT, getCases(principal), results)).toEqual([]);
     }
   });
 
@@ -248,7 +289,7 @@ describe.each(PRINCIPALS)('$name', (principal) => {
     await using admin = await RawClient.connect(proxy.address);
     await admin.command('AUTH', 'undermoon', 'control');
     // A pause holds only the first command of a connection, so the cases are spread over many.
-    const batches = Array.from({ length: 64 }, (_, n) => cases.filter((__, i) => i % 64 === n));
+    const batches = Array.from({ length: 64 }, (_, n) => getCases(principal).filter((__, i) => i % 64 === n));
     const clients = await Promise.all(batches.map(() => RawClient.connect(proxy.address)));
     const { login } = principal;
     if (login !== null) await Promise.all(clients.map((one) => one.command('AUTH', ...login)));
