@@ -53,7 +53,11 @@ export async function startFixture(
 }
 
 /** Builds a user from ACL SETUSER rules, separated by spaces. */
-export function createUser(name: string, rules: string, limits: Partial<ClusterUser> = {}): ClusterUser {
+export function createUser(
+  name: string,
+  rules: string,
+  limits: Partial<ClusterUser> = {},
+): ClusterUser {
   const definition = applyRules(null, rules.split(' '));
   if (!definition.ok) throw new Error(definition.message);
   return { name, rules: definition.value, maxConnections: 0, maxCommandsPerSecond: 0, ...limits };
@@ -86,7 +90,10 @@ export async function setCluster(
   const part = others.length > 0 ? ['PEER', ...others] : [];
   const fields = options.config === undefined ? [] : ['CONFIG', ...options.config.flat()];
   const setCommand = ['UMCTL', 'SETCLUSTER', 'v2', epoch, 'NOFLAG', options.name ?? 'test'];
-  const users = options.users === undefined ? [] : ['USERS', encodeUserSet({ version: Number(epoch), requestIds: [], users: options.users })];
+  const users =
+    options.users === undefined
+      ? []
+      : ['USERS', encodeUserSet({ version: Number(epoch), requestIds: [], users: options.users })];
   replies.push(await client.command(...setCommand, ...args, ...part, ...users, ...fields));
   await client.close();
   for (const reply of replies) {

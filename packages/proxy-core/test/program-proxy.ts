@@ -15,8 +15,15 @@ const ADMIN_PASSWORDS = new WeakMap<ProxyServer, string | null | undefined>();
 export function createProxyServer(options: ProxyServerOptions): ProxyServer {
   // The command refuses `password` without either a control password or this option.
   const allowUnauthenticatedControl =
-    typeof options.password === 'string' && !options.controlPassword && !options.controlPasswordFile;
-  const proxy = createEmbedded({ sockets: 'raw-handle', pausesWhenBusy: true, allowUnauthenticatedControl, ...options });
+    typeof options.password === 'string' &&
+    !options.controlPassword &&
+    !options.controlPasswordFile;
+  const proxy = createEmbedded({
+    sockets: 'raw-handle',
+    pausesWhenBusy: true,
+    allowUnauthenticatedControl,
+    ...options,
+  });
   ADMIN_PASSWORDS.set(proxy, options.controlPassword ?? options.password);
   TLS_OPTIONS.set(proxy, options.tls);
   return proxy;

@@ -6,6 +6,7 @@ import { runFailover } from './failover/run-failover.ts';
 import { runGuard } from './guard/run-guard.ts';
 import { runMigration } from './migration/run-migration.ts';
 import { runScaling } from './scaling/run-scaling.ts';
+import { runAcl } from './run-acl.ts';
 import { runCompare } from './run-compare.ts';
 import { runProxy } from './run-proxy.ts';
 
@@ -21,6 +22,8 @@ async function main(argv: readonly string[]): Promise<number> {
     switch (command.kind) {
       case 'proxy':
         return await runProxy(command);
+      case 'acl':
+        return await runAcl(command);
       case 'compare':
         return await runCompare(command);
       case 'guard':

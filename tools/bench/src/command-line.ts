@@ -19,6 +19,12 @@ export type BenchCommand =
       readonly isBuilt: boolean;
       readonly only: readonly string[];
     }
+  | {
+      readonly kind: 'acl';
+      readonly isJson: boolean;
+      readonly isBuilt: boolean;
+      readonly rounds: number;
+    }
   | { readonly kind: 'guard' }
   | {
       readonly kind: 'failover';
@@ -75,6 +81,9 @@ pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--write] [--n
   --no-build   measure the existing apps/undermoon-proxy/dist
   Exits with 0 if all measured goals are met, 1 if any is missed, and 3 if none is missed but some are inconclusive.
 
+pnpm bench proxy --acl [--json] [--quick] [--rounds N] [--no-build]
+  Compares users with full rights and with 100 key patterns against clients without a login. Exit codes as above.
+
 pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--write] [--no-build]
                     [--overload MINUTES] [--control-plane-down MINUTES]
   Measures the write outage after a fault and the impact of a planned switchover, compared with Redis Cluster.
@@ -129,6 +138,7 @@ const OPTIONS = {
   clusters: { type: 'string' },
   overload: { type: 'string' },
   'control-plane-down': { type: 'string' },
+  acl: { type: 'boolean', default: false },
   where: { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false },
 } as const;
@@ -156,6 +166,7 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   if (rest.length > 0) throw new Error(`unexpected arguments: ${rest.join(' ')}\n\n${USAGE}`);
   if (kind === 'proxy') {
     const rounds = parseRounds(values.rounds, values.quick);
+    if (values.acl) return { kind: 'acl', isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
     return { kind, ...shared, rounds, isWritten: values.write };
   }
   if (kind === 'compare') {

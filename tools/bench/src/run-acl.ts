@@ -50,9 +50,14 @@ interface Sample {
 }
 
 /** Runs `bench proxy --acl` and returns its exit code. */
-export async function runAcl(command: Extract<BenchCommand, { readonly kind: 'acl' }>): Promise<number> {
+export async function runAcl(
+  command: Extract<BenchCommand, { readonly kind: 'acl' }>,
+): Promise<number> {
   const program = command.isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY);
-  const [baseline = [], ...others] = await measureSubjects(program, command.rounds * SAMPLES_PER_ROUND);
+  const [baseline = [], ...others] = await measureSubjects(
+    program,
+    command.rounds * SAMPLES_PER_ROUND,
+  );
   const rows = SUBJECTS.map(({ title, costMax }, index) => {
     const samples = others[index - 1] ?? baseline;
     const costs = samples.map(({ cpuUs }, i) => cpuUs / (baseline[i]?.cpuUs ?? Number.NaN) - 1);
@@ -77,7 +82,9 @@ export async function runAcl(command: Extract<BenchCommand, { readonly kind: 'ac
     ]),
   };
   const report = { date: new Date().toISOString(), machine: describeMachine(), rows };
-  process.stdout.write(command.isJson ? `${JSON.stringify(report, null, 2)}\n` : renderText([section]));
+  process.stdout.write(
+    command.isJson ? `${JSON.stringify(report, null, 2)}\n` : renderText([section]),
+  );
   if (rows.some(({ outcome }) => outcome === 'missed')) return EXIT_MISSED;
   return rows.some(({ outcome }) => outcome === 'inconclusive') ? EXIT_INCONCLUSIVE : 0;
 }
@@ -110,7 +117,10 @@ async function measureSubjects(program: string, count: number): Promise<Sample[]
     }
     for (let i = 0; i < count; i++) {
       const first = i % targets.length;
-      for (const { proxy, part, samples } of [...targets.slice(first), ...targets.slice(0, first)]) {
+      for (const { proxy, part, samples } of [
+        ...targets.slice(first),
+        ...targets.slice(0, first),
+      ]) {
         const beforeUs = processCpuUs(proxy.process.pid);
         const { rps } = await flood([part], requests, { port: proxy.port, cores: cores.rest });
         samples.push({ rps, cpuUs: (processCpuUs(proxy.process.pid) - beforeUs) / requests });

@@ -59,7 +59,8 @@ export function findSharedName(name: string): string | null {
  */
 export function createRejectingParameters(names: readonly string[]): ConfigSource {
   return names.flatMap((name) => {
-    if (isSameName('requirepass', name)) return [readOnlyParameter(name, () => '', { reason: USE_ACL })];
+    if (isSameName('requirepass', name))
+      return [readOnlyParameter(name, () => '', { reason: USE_ACL })];
     if (findReadableName(name) === null) return [];
     // A writable parameter on its own would have been forwarded to the servers.
     const reason = findWritableName(name) === null ? NOT_WRITABLE : SET_SEPARATELY;

@@ -50,7 +50,6 @@ const STREAMING_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND_ID.SYNC,
 ]);
 
-
 /** Checks the command that the scanner has just read, without side effects. */
 export function isAllowed(client: Client, scanner: RequestScanner, bytes: Buffer): boolean {
   const id = resolveCommand(bytes, scanner);

@@ -27,7 +27,8 @@ import { NO_CLUSTER, validateCommand, rejectCommand } from './validate-command.t
 export function handleSlowPath(client: Client, scanner: RequestScanner, span: Span): Progress {
   // Outside a transaction, internal keys are removed where the replies of the servers are merged.
   const mayListKeys = client.session.transaction !== null && !seesInternalKeys(client);
-  const change = hasDatabases(client) || mayListKeys ? getReplyTransform(client, scanner, span) : null;
+  const change =
+    hasDatabases(client) || mayListKeys ? getReplyTransform(client, scanner, span) : null;
   const isSkipped = (client.session.slowPath & SLOW_PATH.SKIP) !== 0;
   if (change === null || isSkipped) return runWithCaching(client, scanner, span);
   return runWithTransform(client, scanner, span, change);

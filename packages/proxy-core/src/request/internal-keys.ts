@@ -14,7 +14,12 @@ export function seesInternalKeys({ session }: LocalClient): boolean {
  * Checks whether the stored key `bytes[start, end)` is hidden from the client. The keys of emulated databases are
  * not hidden on the standalone port, where they belong to the client that selects them.
  */
-export function isHiddenKey(client: LocalClient, bytes: Uint8Array, start: number, end: number): boolean {
+export function isHiddenKey(
+  client: LocalClient,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): boolean {
   if (!isReservedKey(bytes, start, end) || seesInternalKeys(client)) return false;
   return isInCluster(client) || !startsWith(NAMESPACE_PREFIX, bytes, start, end);
 }

@@ -74,13 +74,13 @@ export class LoopGroup {
   }
 
   /**
-   * Replaces the ACL users, and resolves when every event loop has them. Every loop gets them before any routing table
-   * that is set after this call.
+   * Replaces the ACL users, and resolves when every event loop has them. Every loop gets them before its next chunk of
+   * input, and before any routing table that is set after this call.
    */
   installUsers(users: readonly ClusterUser[], realm: string | null): Promise<void> {
     this.#own.users.install(users, realm);
     const shared = this.#own.users.share();
-    for (const thread of this.#threads) thread.sendSignal({ kind: 'users', users: shared, realm });
+    this.#barrier.broadcast((number) => ({ kind: 'users', number, users: shared, realm }));
     // A thread handles its pending signals before any request.
     return new Promise((resolve) => this.query({ kind: 'settle', server: null }, () => resolve()));
   }

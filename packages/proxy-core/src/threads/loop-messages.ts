@@ -48,7 +48,12 @@ export type SignalMessage =
     }
   | { readonly kind: 'commit'; readonly number: number; readonly table: SharedTable }
   /** Replaces the ACL users. It shares a port with the routing tables so that a cluster's users arrive before its slots. */
-  | { readonly kind: 'users'; readonly users: readonly SharedUser[]; readonly realm: string | null }
+  | {
+      readonly kind: 'users';
+      readonly number: number;
+      readonly users: readonly SharedUser[];
+      readonly realm: string | null;
+    }
   /** Announces a client that moves from the control loop. Its connection follows on the handle channel. */
   | { readonly kind: 'arrival'; readonly client: IncomingClient }
   /** The connection of an announced client was lost in transit. */

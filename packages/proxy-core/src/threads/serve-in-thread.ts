@@ -132,6 +132,7 @@ class ThreadLoop {
     this.#isHandlingMessage = true;
     switch (message.kind) {
       case 'users':
+        this.#signal.seen = message.number;
         this.serving.users.install(message.users, message.realm);
         break;
       case 'arrival':

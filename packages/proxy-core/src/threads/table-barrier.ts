@@ -82,7 +82,7 @@ export class TableBarrier {
   #hold(target: RoutingTable, generation: number): void {
     const { own, clock, timeoutMs } = this.#parts;
     const slots = findChangedSlots(this.#committed, target);
-    this.#broadcast((number) => ({ kind: 'hold', number, generation, slots }));
+    this.broadcast((number) => ({ kind: 'hold', number, generation, slots }));
     own.holdSlots(slots);
     this.#cancelTimeout ??= clock.after(timeoutMs, () => {
       this.#cancelTimeout = null;
@@ -96,12 +96,12 @@ export class TableBarrier {
     this.#cancelTimeout = null;
     this.#committed = target;
     const table = shareTable(target);
-    this.#broadcast((number) => ({ kind: 'commit', number, table }));
+    this.broadcast((number) => ({ kind: 'commit', number, table }));
     own.useTable(target);
   }
 
   /** The signal is raised after the message is posted, so a thread that sees the signal always finds the message. */
-  #broadcast(createMessage: (number: number) => SignalMessage): void {
+  broadcast(createMessage: (number: number) => SignalMessage): void {
     const number = ++this.#messageCount;
     const message = createMessage(number);
     for (const thread of this.#parts.threads) thread.sendSignal(message);

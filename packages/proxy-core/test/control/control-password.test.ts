@@ -50,7 +50,10 @@ test.each([1, 2])(
 );
 
 test('never accepts the client password for admin commands', async () => {
-  const { query, stop } = await start({ password: 'for clients', allowUnauthenticatedControl: false });
+  const { query, stop } = await start({
+    password: 'for clients',
+    allowUnauthenticatedControl: false,
+  });
   expect(await query('UMCTL', 'GETEPOCH')).toMatch(/^NOAUTH/);
   expect(await query('AUTH', 'for clients')).toBe('OK');
   expect(await query('AUTH', 'undermoon', 'for clients')).toMatch(/^WRONGPASS/);

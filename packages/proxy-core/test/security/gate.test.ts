@@ -46,7 +46,12 @@ const OTHER_NAMES = ['readable', 'forbidden'];
 const PRINCIPALS: readonly Principal[] = [
   { name: 'anonymous', login: null, rights: ['none'] },
   { name: 'client', login: ['client'], rights: ['none', 'data'] },
-  { name: 'restricted user', login: ['app', 'secret'], rights: ['none', 'data'], isRestricted: true },
+  {
+    name: 'restricted user',
+    login: ['app', 'secret'],
+    rights: ['none', 'data'],
+    isRestricted: true,
+  },
   {
     name: 'peer',
     login: ['undermoon-peer', 'control'],
@@ -194,9 +199,20 @@ async function generateRestrictedCases(): Promise<readonly Case[]> {
     if (index < 0) return [];
     return OTHER_NAMES.map((name) => ({ args: args.with(index, name), requires: 'data' }));
   });
-  const channels = ['PUBLISH forbidden 1', 'SPUBLISH forbidden 1', 'SUBSCRIBE 1 forbidden', 'PSUBSCRIBE *'];
-  const all = [...cases, ...variants, ...channels.map((line): Case => ({ args: line.split(' '), requires: 'data' }))];
-  const replies = await Promise.all(all.map(({ args }) => server.command('ACL', 'DRYRUN', 'app', ...args)));
+  const channels = [
+    'PUBLISH forbidden 1',
+    'SPUBLISH forbidden 1',
+    'SUBSCRIBE 1 forbidden',
+    'PSUBSCRIBE *',
+  ];
+  const all = [
+    ...cases,
+    ...variants,
+    ...channels.map((line): Case => ({ args: line.split(' '), requires: 'data' })),
+  ];
+  const replies = await Promise.all(
+    all.map(({ args }) => server.command('ACL', 'DRYRUN', 'app', ...args)),
+  );
   return all.flatMap((one, i) => {
     const [reply, line] = [replies[i]!, one.args.join(' ')];
     if (/^(?:UMCTL|cluster getkeysinslot)/.test(line)) return [one];
@@ -253,7 +269,10 @@ function findViolations(
 ): readonly string[] {
   return batch.flatMap(({ args, requires, isWithinRules }, i) => {
     const errors = results[i]!;
-    const isAllowed = (isRestricted !== true || isWithinRules === true) && rights.includes(requires) && rights.includes(route.requires ?? 'none');
+    const isAllowed =
+      (isRestricted !== true || isWithinRules === true) &&
+      rights.includes(requires) &&
+      rights.includes(route.requires ?? 'none');
     // A bare HELLO is open to everyone, and reports the missing login itself.
     if (args[0] === 'hello' || route.unsupported?.test(errors) === true) return [];
     return DENIED.test(errors) === isAllowed ? [`${args.join(' ')} -> ${errors || 'ran'}`] : [];
@@ -289,7 +308,9 @@ describe.each(PRINCIPALS)('$name', (principal) => {
     await using admin = await RawClient.connect(proxy.address);
     await admin.command('AUTH', 'undermoon', 'control');
     // A pause holds only the first command of a connection, so the cases are spread over many.
-    const batches = Array.from({ length: 64 }, (_, n) => getCases(principal).filter((__, i) => i % 64 === n));
+    const batches = Array.from({ length: 64 }, (_, n) =>
+      getCases(principal).filter((__, i) => i % 64 === n),
+    );
     const clients = await Promise.all(batches.map(() => RawClient.connect(proxy.address)));
     const { login } = principal;
     if (login !== null) await Promise.all(clients.map((one) => one.command('AUTH', ...login)));

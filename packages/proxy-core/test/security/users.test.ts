@@ -116,7 +116,9 @@ describe('logins', () => {
   test('CLIENT KILL USER reaches the standalone clients of every proxy', async () => {
     const { proxy, other, setUsers } = await startPair();
     await setUsers([createUser('app', OWN)]);
-    const victims = await Promise.all([proxy, other].map((one) => open(one.standaloneAddress, 'app pw')));
+    const victims = await Promise.all(
+      [proxy, other].map((one) => open(one.standaloneAddress, 'app pw')),
+    );
     const admin = await open(proxy.standaloneAddress, 'client');
     expect(await send(admin, 'CLIENT KILL USER none', 'CLIENT KILL USER app')).toEqual([
       "ERR No such user 'none'",
@@ -140,11 +142,20 @@ describe('key patterns', () => {
       `GEORADIUS ${LOW} 0 0 1 km STORE ${LOW}2 STORE {b}`,
       `XREADGROUP GROUP STREAMS ${LOW} STREAMS {b} >`,
     ];
-    expect(await send(client, ...denied, `EXISTS ${LOW}`)).toEqual([...denied.map(() => NOPERM), '0']);
+    expect(await send(client, ...denied, `EXISTS ${LOW}`)).toEqual([
+      ...denied.map(() => NOPERM),
+      '0',
+    ]);
     const moved = [`SET ${LOW} 1`, `RENAME ${LOW} ${HIGH}`, `MODULE.GETDEL ${HIGH}`];
-    expect(await send(client, ...moved, 'SELECT 1', ...moved.slice(0, 2), 'GET {b}')).toEqual(
-      ['OK', 'OK', '1', 'OK', 'OK', 'OK', NOPERM],
-    );
+    expect(await send(client, ...moved, 'SELECT 1', ...moved.slice(0, 2), 'GET {b}')).toEqual([
+      'OK',
+      'OK',
+      '1',
+      'OK',
+      'OK',
+      'OK',
+      NOPERM,
+    ]);
     expect(await send(client, `SORT ${LOW} BY *`, `SORT ${LOW} GET app:*`)).toEqual([
       matching(/^ERR BY option of SORT denied/),
       matching(/^ERR GET option of SORT denied/),
@@ -173,7 +184,11 @@ describe('key patterns', () => {
       'CLIENT TRACKING ON BCAST PREFIX app:1 PREFIX ap',
     ];
     const allowed = ['CLIENT TRACKING ON BCAST PREFIX app:1', 'UMCTL GETEPOCH'];
-    expect(await send(client, ...denied, ...allowed)).toEqual([...denied.map(() => NOPERM), 'OK', '1']);
+    expect(await send(client, ...denied, ...allowed)).toEqual([
+      ...denied.map(() => NOPERM),
+      'OK',
+      '1',
+    ]);
   });
 });
 
@@ -187,7 +202,13 @@ describe('a change of rights', () => {
       return client;
     };
     const losing = [await start('gone pw', 'PING'), await start('gone pw', 'PING')];
-    for (const line of ['SUBSCRIBE a', 'PSUBSCRIBE app:1*', 'SSUBSCRIBE b', 'MONITOR', 'CLIENT TRACKING ON BCAST']) {
+    for (const line of [
+      'SUBSCRIBE a',
+      'PSUBSCRIBE app:1*',
+      'SSUBSCRIBE b',
+      'MONITOR',
+      'CLIENT TRACKING ON BCAST',
+    ]) {
       losing.push(await start('app pw', line));
     }
     const keeping = [];
@@ -253,7 +274,9 @@ describe('limits', () => {
     await setUsers([createUser('app', OWN, { maxConnections: 2, maxCommandsPerSecond: 500 })]);
     const clients = [await open(proxy.address, 'app pw'), await open(proxy.address, 'app pw')];
     const third = await open(proxy.address);
-    expect(await send(third, 'AUTH app pw')).toEqual([matching(/^ERR max number of clients .* 'app'/)]);
+    expect(await send(third, 'AUTH app pw')).toEqual([
+      matching(/^ERR max number of clients .* 'app'/),
+    ]);
 
     // 500 commands are the burst, and the other 200 take 400 ms. Either thread alone would stay within the burst.
     const startMs = performance.now();
@@ -265,7 +288,8 @@ describe('limits', () => {
     await send(clients[0]!, 'RESET');
     expect(await send(third, 'AUTH app pw')).toEqual(['OK']);
     await clients[1]!.close();
-    const logsIn = async (): Promise<boolean> => (await send(clients[0]!, 'AUTH app pw'))[0] === 'OK';
+    const logsIn = async (): Promise<boolean> =>
+      (await send(clients[0]!, 'AUTH app pw'))[0] === 'OK';
     await until('the closed connection no longer counts', logsIn, WAIT);
   });
 

@@ -113,7 +113,8 @@ async function scanSlotKeys(
       const page = await fetchPage(reservation.connection, cursor);
       if (Buffer.isBuffer(page)) return page;
       for (const { value } of page.keys) {
-        if (keySlot(value, 0, value.length) !== slot || isHiddenKey(client, value, 0, value.length)) continue;
+        if (keySlot(value, 0, value.length) !== slot || isHiddenKey(client, value, 0, value.length))
+          continue;
         found.add(value.toString('latin1'));
         bytes += value.length + KEY_BYTES;
         if (found.size === keysMax) return found;

@@ -374,8 +374,7 @@ function planScan(client: Client, args: readonly Buffer[]): Plan | Buffer {
 /** Removes internal and stray keys from a SCAN reply. */
 function filterScanPage(client: Client, target: number, reply: Buffer): Buffer {
   const [cursor, keys] = splitElements(reply);
-  if (!mayHideKeys(client, reply) || cursor === undefined || keys === undefined)
-    return reply;
+  if (!mayHideKeys(client, reply) || cursor === undefined || keys === undefined) return reply;
   return Buffer.concat([Buffer.from('*2\r\n'), cursor, filterServedKeys(client, target, keys)]);
 }
 

@@ -71,7 +71,9 @@ export function umctlSlowLog(client: LocalClient, args: readonly Buffer[]): void
     const digits = /^\d{1,9}/.exec(String(given));
     const count = digits === null ? Number.MAX_SAFE_INTEGER : Number(digits[0]);
     queryLoops(client, ALL, ({ slow }) => {
-      const commands = selectNewest(withoutHiddenKeys(client, slow), Number.MAX_SAFE_INTEGER).toReversed().slice(0, count);
+      const commands = selectNewest(withoutHiddenKeys(client, slow), Number.MAX_SAFE_INTEGER)
+        .toReversed()
+        .slice(0, count);
       return encodeClientReply(client, (writer) => {
         writer.array(commands.length);
         for (const command of commands) {
@@ -84,7 +86,10 @@ export function umctlSlowLog(client: LocalClient, args: readonly Buffer[]): void
   }
 }
 
-function withoutHiddenKeys(client: LocalClient, slow: readonly SlowCommand[]): readonly SlowCommand[] {
+function withoutHiddenKeys(
+  client: LocalClient,
+  slow: readonly SlowCommand[],
+): readonly SlowCommand[] {
   return slow.filter(({ args }) => !args.some((arg) => isHiddenKey(client, arg, 0, arg.length)));
 }
 

@@ -193,7 +193,8 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
     const key = isEvent ? getEventKey(channel, readMessagePayload(bytes, parts, end)) : null;
     if (isEvent && !isPeer && (key === null || !isServedKey(key, address, this.#table))) return;
-    const internal = key?.startsWith(RESERVED_KEY_PREFIX) === true ? Buffer.from(key, 'latin1') : null;
+    const internal =
+      key?.startsWith(RESERVED_KEY_PREFIX) === true ? Buffer.from(key, 'latin1') : null;
     const frames = new SharedFrame(bytes, start, end);
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
