@@ -1,5 +1,4 @@
 import { hashPassword } from '@undermoon/acl';
-import type { Secret } from '@undermoon/runtime/node';
 import { DEFAULT_USER, type ProxyUser, type UserTable } from './user-table.ts';
 
 /** Bits of `Principal.permissions`. */
@@ -31,10 +30,17 @@ export interface Principal {
   readonly loginError?: string;
 }
 
+/** A configured password. */
+interface Password {
+  /** The value to send. */
+  readonly current: string;
+  matches(given: Uint8Array): boolean;
+}
+
 /** The options that decide who can authenticate. */
 export interface AuthOptions {
   readonly users: UserTable;
-  readonly secrets: { readonly client: Secret | null; readonly control: Secret | null };
+  readonly secrets: { readonly client: Password | null; readonly control: Password | null };
   readonly allowUnauthenticatedControl: boolean;
 }
 

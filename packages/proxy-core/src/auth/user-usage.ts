@@ -1,4 +1,5 @@
-import { hrtime } from 'node:process';
+/** Returns the time in nanoseconds, from a monotonic clock that all threads share. */
+type SharedClock = () => bigint;
 
 const NS_PER_SECOND = 1_000_000_000n;
 const NS_PER_MS = 1e6;
@@ -18,7 +19,7 @@ export function createUsageMemory(): SharedArrayBuffer {
  */
 export class UserUsage {
   readonly memory: SharedArrayBuffer;
-  /** The time until which commands have been reserved, in nanoseconds of `hrtime`. */
+  /** The time until which commands have been reserved, in nanoseconds. */
   readonly #reservedUntil: BigInt64Array;
   readonly #connections: Int32Array;
   /** Commands that this thread may run now. */
@@ -47,21 +48,21 @@ export class UserUsage {
   }
 
   /** Counts a command. Returns `false` if it has to wait. */
-  takeCommand(perSecond: number): boolean {
-    if (this.getWaitMs(perSecond) > 0) return false;
+  takeCommand(perSecond: number, getNow: SharedClock): boolean {
+    if (this.getWaitMs(perSecond, getNow) > 0) return false;
     this.#credit--;
     return true;
   }
 
   /** Returns the time until this thread may run a command, and reserves the next batch if necessary. */
-  getWaitMs(perSecond: number): number {
+  getWaitMs(perSecond: number, getNow: SharedClock): number {
     if (perSecond !== this.#perSecond) {
       this.#perSecond = perSecond;
       this.#credit = 0;
       this.#reserved = 0;
     }
     if (this.#credit > 0) return 0;
-    const now = hrtime.bigint();
+    const now = getNow();
     if (this.#reserved === 0) this.#reserve(perSecond, now);
     if (this.#dueAt > now) return Math.ceil(Number(this.#dueAt - now) / NS_PER_MS);
     this.#credit = this.#reserved;

@@ -66,13 +66,12 @@ export function authorize(client: Client, scanner: RequestScanner, bytes: Buffer
   const { session } = client;
   const { transaction, acl } = session;
   const id = resolveCommand(bytes, scanner);
-  const required = getRequiredPermissions(id, bytes, scanner);
-  const error = findError(client, id, required, scanner, bytes);
+  const error = findError(client, id, scanner, bytes);
   if (error !== null) return error;
   const isDelayable = (session.slowPath & SLOW_PATH.PAUSE) !== 0 || mayWait(id);
   session.delayedCommand = isDelayable ? copyArgs(scanner, bytes) : null;
   if (transaction !== null) {
-    transaction.permissions |= required;
+    transaction.permissions |= getRequiredPermissions(id, bytes, scanner);
     if (acl !== null) transaction.keepOriginal(copyArgs(scanner, bytes));
   }
   return null;
@@ -86,8 +85,7 @@ export function reauthorize(client: Client, args: readonly (Buffer | string)[]):
   const { secondScanner: scanner } = client.context;
   const bytes = encodeCommand(args);
   scanner.scan(bytes, 0, bytes.length);
-  const id = resolveCommand(bytes, scanner);
-  return findError(client, id, getRequiredPermissions(id, bytes, scanner), scanner, bytes, true);
+  return findError(client, resolveCommand(bytes, scanner), scanner, bytes, true);
 }
 
 function mayWait(id: number): boolean {
@@ -97,13 +95,13 @@ function mayWait(id: number): boolean {
 function findError(
   client: Client,
   id: number,
-  required: number,
   scanner: RequestScanner,
   bytes: Buffer,
   isAgain = false,
 ): Buffer | null {
   const { session } = client;
   const { principal, transaction } = session;
+  const required = getRequiredPermissions(id, bytes, scanner);
   const isExec = id === COMMAND_ID.EXEC && transaction !== null;
   // EXEC is authorized for everything that it runs, with the permissions of that moment.
   const error = findDenial(principal, isExec ? required | transaction.permissions : required);

@@ -1,4 +1,5 @@
 // Enforces `maxCommandsPerSecond` by backpressure: a client over the limit is not read from until its turn comes.
+import { hrtime } from 'node:process';
 import { COMMAND_FLAG, COMMAND_ID, hasFlag, lookupCommand } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
@@ -21,10 +22,14 @@ export function waitsForRate(
   if (user === null || user.usage === null) return false;
   if (scanner !== null && isExempt(client, scanner, bytes)) return false;
   const { usage, maxCommandsPerSecond } = user;
-  if (usage.takeCommand(maxCommandsPerSecond)) return false;
+  if (usage.takeCommand(maxCommandsPerSecond, getNow)) return false;
   client.park();
-  enqueue(client, usage, usage.getWaitMs(maxCommandsPerSecond));
+  enqueue(client, usage, usage.getWaitMs(maxCommandsPerSecond, getNow));
   return true;
+}
+
+function getNow(): bigint {
+  return hrtime.bigint();
 }
 
 function isExempt({ session }: Client, scanner: RequestScanner, bytes: Buffer): boolean {
@@ -61,7 +66,7 @@ function enqueue(client: Client, usage: UserUsage, waitMs: number): void {
 function resumeInTurn(queue: Set<Client>, usage: UserUsage): number {
   for (const client of queue) {
     const perSecond = client.isClosed ? 0 : (client.session.limitedUser?.maxCommandsPerSecond ?? 0);
-    const waitMs = perSecond === 0 ? 0 : usage.getWaitMs(perSecond);
+    const waitMs = perSecond === 0 ? 0 : usage.getWaitMs(perSecond, getNow);
     if (waitMs > 0) return waitMs;
     queue.delete(client);
     client.unpark();
