@@ -139,6 +139,7 @@ test('applies SCRIPT FLUSH to the whole cluster', async () => {
 test('serves scripts only to authenticated proxies', async () => {
   await clients[0]!.command('SCRIPT', 'LOAD', 'return 1');
   const digest = sha1Hex('return 1');
+  await clients[0]!.command('AUTH', 'undermoon-peer', PASSWORD);
   expect(await fetchReplies(clients[0]!, [`UMCTL SCRIPT GET ${digest}`, 'UMCTL SCRIPT X'])).toEqual(
     ['$8\r\nreturn 1\r\n', '-ERR expected UMCTL SCRIPT GET <digest> or UMCTL SCRIPT FLUSH\r\n'],
   );
@@ -163,7 +164,7 @@ async function startFaultyPeer(reply: string): Promise<{ server: Server; asked: 
   const server = createServer((socket) => {
     socket.on('data', (bytes) => {
       asked.push(...(String(bytes).match(/[0-9a-f]{40}/g) ?? []));
-      socket.write(reply);
+      socket.write(bytes.includes('AUTH') ? '+OK\r\n' : reply);
     });
     socket.on('error', () => undefined);
   });

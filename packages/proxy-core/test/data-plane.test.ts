@@ -300,7 +300,10 @@ describe.each([
 });
 
 test('requires the password for all commands, including admin commands', async () => {
-  const fixture = await startFixture(['0-16383'], { password: 'secret' });
+  const fixture = await startFixture(['0-16383'], {
+    password: 'secret',
+    controlPassword: 'control',
+  });
   const client = await fixture.connect();
   const first = await client.command('GET', 'a');
   expect(first).toMatchObject({ value: 'NOAUTH Authentication required.' });

@@ -27,6 +27,7 @@ import { applyMetadata, type Pair } from './replicated.ts';
 import { query, useReplicated } from './use-replicated.ts';
 
 const KEYS = 100;
+const CONTROL_SECRET = 'for the control plane';
 const SECRET = 'of-the-operator';
 const logger = new RecordingLogger();
 const { startProxy } = useReplicated({
@@ -58,7 +59,9 @@ const toSide = (proxy: ProxyServer, server: RedisServer): Side => ({
 
 async function startUnassigned(options: RedisServerOptions = {}): Promise<Pair> {
   const [master, replica] = await Promise.all([redis(options), redis(options)]);
-  const logins = options.requirepass ? { backendPassword: SECRET, password: SECRET } : {};
+  const logins = options.requirepass
+    ? { backendPassword: SECRET, password: SECRET, controlPassword: CONTROL_SECRET }
+    : {};
   const [proxy, replicaProxy] = [await startProxy(logins), await startProxy(logins)];
   return { master, replica, proxy, replicaProxy, slots: [[0, 16_383]] };
 }
@@ -70,7 +73,7 @@ async function startPair(
 ): Promise<ManagedPair> {
   const pair = await startUnassigned(options);
   const sides = [toSide(pair.proxy, pair.master), toSide(pair.replicaProxy, pair.replica)] as const;
-  const login = options.requirepass ? { password: SECRET } : {};
+  const login = options.requirepass ? { password: CONTROL_SECRET } : {};
   return { ...pair, shard: await ManagedShard.start(...sides, { durability, ...login }) };
 }
 

@@ -365,10 +365,9 @@ describe('UMCTL TRANSACTION', () => {
   test('requires authentication', async () => {
     await open({ password: 'secret' });
     expect(await peer.query(packed('PING'))).toEqual(['NOAUTH Authentication required.']);
-    expect(await peer.query('AUTH secret', packed(`SET ${a} 1`, `SET ${b} 1`))).toEqual([
-      'OK',
-      '[OK OK]',
-    ]);
+    expect(
+      await peer.query('AUTH undermoon-peer secret', packed(`SET ${a} 1`, `SET ${b} 1`)),
+    ).toEqual(['OK', '[OK OK]']);
   });
 
   test('waits as a unit for CLIENT PAUSE to end', async () => {

@@ -38,7 +38,7 @@ export interface ManagedShardOptions {
   readonly leaseMs?: number;
   /** Default: `async`. */
   readonly durability?: Durability;
-  /** The password of both proxies. */
+  /** The control password of both proxies. */
   readonly password?: string;
   readonly tls?: ConnectionOptions;
 }
@@ -132,7 +132,7 @@ export class ManagedShard {
     ...args: readonly string[]
   ): Promise<RespValue | null> {
     const { password } = this.#options;
-    const credentials = password === undefined ? null : { username: null, password };
+    const credentials = password === undefined ? null : { username: 'undermoon', password };
     const timeouts = { connectTimeoutMs: 5000, commandTimeoutMs: 5000 };
     const client =
       this.#clients.get(proxy) ??
