@@ -2,7 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { KeyPositions } from '@undermoon/commands';
 import type { RequestScanner, RespValue } from '@undermoon/resp';
 import type { Clock, Logger, LoginThrottle } from '@undermoon/runtime';
-import type { DeniedLogins } from '../auth/denied-logins.ts';
+import type { DenialLog } from '../auth/denial-log.ts';
 import type { Fields } from '../stats/info.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
@@ -148,7 +148,7 @@ export interface ProxyContext extends Routes {
   readonly monitor: Monitoring;
   readonly loginThrottle: LoginThrottle;
   readonly slowLog: SlowLog;
-  readonly deniedLogins: DeniedLogins;
+  readonly denialLog: DenialLog;
   readonly replyTimeout: ReplyTimeout;
   /** A scanner for re-parsing commands while `loop.scanner` is in use. */
   readonly secondScanner: RequestScanner;

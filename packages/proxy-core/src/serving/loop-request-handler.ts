@@ -74,7 +74,7 @@ function handleSync(
   clients: LoopClients,
   request: Exclude<LoopRequest, { kind: 'unblock' | 'settle' | 'leave' }>,
 ): Partial<LoopResponse> {
-  const { clock, deniedLogins, loop, monitor, scripts, slowLog } = context;
+  const { clock, denialLog, loop, monitor, scripts, slowLog } = context;
   switch (request.kind) {
     case 'list':
       return { lines: clients.list(request.filter) };
@@ -94,7 +94,7 @@ function handleSync(
     case 'latency-reset':
       return { latency: loop.latency.reset(request.names) };
     case 'denied':
-      return { denied: deniedLogins.entries };
+      return { denied: denialLog.entries };
     case 'topics':
     case 'subscribers':
       return queryTopics(context, request);
@@ -128,7 +128,7 @@ function handleSync(
       slowLog.clear();
       break;
     case 'denied-clear':
-      deniedLogins.clear();
+      denialLog.clear();
       break;
     case 'settings':
       applySettings(context, clients, request.settings);
@@ -138,12 +138,12 @@ function handleSync(
 }
 
 function applySettings(context: ProxyContext, clients: LoopClients, settings: LiveSettings): void {
-  const { counters, deniedLogins, loop, replyTimeout, slowLog } = context;
+  const { counters, denialLog, loop, replyTimeout, slowLog } = context;
   clients.clientsMax = settings.clientsMax;
   clients.sessionTimeoutMs = settings.sessionTimeoutMs;
   replyTimeout.ms = settings.backendTimeoutMs;
   loop.latency.thresholdMs = settings.latencyMonitorThresholdMs;
-  deniedLogins.entriesMax = settings.aclLogEntriesMax;
+  denialLog.entriesMax = settings.aclLogEntriesMax;
   slowLog.change(settings, counters[COMMANDS_PROCESSED] ?? 0);
 }
 

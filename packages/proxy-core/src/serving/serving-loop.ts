@@ -3,7 +3,7 @@ import { KeyPositions } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
 import { type Logger, LoginThrottle } from '@undermoon/runtime';
 import type { PortKind } from '../routing/connection-label.ts';
-import { DeniedLogins } from '../auth/denied-logins.ts';
+import { DenialLog } from '../auth/denial-log.ts';
 import { getInitialPrincipal } from '../auth/principal.ts';
 import type { UserTable } from '../auth/user-table.ts';
 import { refreshClient } from '../dispatch/user-refresh.ts';
@@ -445,7 +445,7 @@ function createInitialContext(
     mirrors: new MirroredUsers(options, parts),
     redirects: new Redirects(),
     slowLog: new SlowLog(options.slowLog, numbers),
-    deniedLogins: new DeniedLogins(options.aclLogEntriesMax, numbers),
+    denialLog: new DenialLog(options.aclLogEntriesMax, numbers),
     loginThrottle: new LoginThrottle(options.clock, options.loginDelayMs),
     secondScanner: new RequestScanner(options.limits),
     monitor: new CommandMonitor(parts.loop),

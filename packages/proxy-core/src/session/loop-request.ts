@@ -1,6 +1,6 @@
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { ClientFilter } from './client-filter.ts';
-import { type DeniedLogin, mergeDenied } from '../auth/denied-logins.ts';
+import { type DenialEntry, mergeDenied } from '../auth/denial-log.ts';
 import { type LatencyEvent, mergeLatency } from '../stats/latency-events.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { TopicKind } from './subscriptions.ts';
@@ -132,7 +132,7 @@ export interface LoopResponse {
   /** One entry for each event name. */
   readonly latency: readonly LatencyEvent[];
   /** Newest first. */
-  readonly denied: readonly DeniedLogin[];
+  readonly denied: readonly DenialEntry[];
 }
 
 /** The response to a request that returns no data. */

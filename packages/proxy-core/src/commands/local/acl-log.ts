@@ -1,7 +1,7 @@
 import { type AclDenial, formatDenial } from '@undermoon/acl';
 import { type CommandFrame, parseRedisInteger } from '@undermoon/commands';
 import { renderClient } from '../../session/client-line.ts';
-import { type DeniedAttempt, type DeniedLogin, mergeDenied } from '../../auth/denied-logins.ts';
+import { type DeniedAttempt, type DenialEntry, mergeDenied } from '../../auth/denial-log.ts';
 import { errorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 import type { LoopRequest } from '../../session/loop-request.ts';
@@ -48,7 +48,7 @@ function queryLogs(
   client: LocalClient,
   argument: string,
   request: LoopRequest,
-  toReply: (entries: readonly DeniedLogin[]) => Buffer,
+  toReply: (entries: readonly DenialEntry[]) => Buffer,
 ): void {
   const { context } = client;
   replyWhenDone(client, (done) => {
@@ -94,7 +94,7 @@ function record(client: LocalClient, attempt: Omit<DeniedAttempt, 'context' | 'c
   const { context, session } = client;
   const counter = COUNTERS[attempt.reason];
   context.counters[counter] = (context.counters[counter] ?? 0) + 1;
-  context.deniedLogins.record(
+  context.denialLog.record(
     {
       ...attempt,
       context: session.transaction === null ? 'toplevel' : 'multi',
@@ -104,7 +104,7 @@ function record(client: LocalClient, attempt: Omit<DeniedAttempt, 'context' | 'c
   );
 }
 
-function encodeLogReply(client: LocalClient, entries: readonly DeniedLogin[]): Buffer {
+function encodeLogReply(client: LocalClient, entries: readonly DenialEntry[]): Buffer {
   const nowMs = client.context.clock.now();
   return encodeClientReply(client, (writer) => {
     writer.array(entries.length);

@@ -1,6 +1,6 @@
 // The servers deny the commands of scripts, so those entries of ACL LOG come from the servers' logs.
 import { getReplyText, type RespValue, scanReply, ValueDecoder } from '@undermoon/resp';
-import type { DeniedLogin } from '../../auth/denied-logins.ts';
+import type { DenialEntry } from '../../auth/denial-log.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
 import { hideMirrorName, MIRROR_PREFIX } from '../../protocol/script-user.ts';
@@ -18,12 +18,12 @@ const DATABASE_PREFIX = new RegExp(`^${NAMESPACE_PREFIX}[{\\d}]+:`);
 export function queryScriptDenials(
   { clock, dedicated, options, owners }: ProxyContext,
   argument: string,
-  callback: (entries: readonly DeniedLogin[]) => void,
+  callback: (entries: readonly DenialEntry[]) => void,
 ): void {
   const servers = options.users.list().some(({ acl }) => !acl.isUnrestricted)
     ? getOwnServers(owners)
     : [];
-  const entries: DeniedLogin[] = [];
+  const entries: DenialEntry[] = [];
   let remaining = servers.length;
   if (remaining === 0) callback(entries);
   for (const address of servers) {
@@ -44,7 +44,7 @@ function decodeItems(text: string | null): readonly RespValue[] {
   return reply?.type === 'array' ? reply.items : [];
 }
 
-function parseEntry(entry: RespValue, nowMs: number): DeniedLogin | null {
+function parseEntry(entry: RespValue, nowMs: number): DenialEntry | null {
   const items = entry.type === 'array' ? entry.items : [];
   const read = (name: string): string => {
     const index = items.findIndex((item, i) => i % 2 === 0 && getReplyText(item) === name);

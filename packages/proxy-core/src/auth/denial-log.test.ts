@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type DeniedAttempt, DeniedLogins, mergeDenied } from './denied-logins.ts';
+import { type DeniedAttempt, DenialLog, mergeDenied } from './denial-log.ts';
 
 const attempt = (username: string, more: Partial<DeniedAttempt> = {}): DeniedAttempt => ({
   reason: 'auth',
@@ -18,7 +18,7 @@ function summarize(entries: ReturnType<typeof mergeDenied>): readonly string[] {
 }
 
 test('groups similar failures within a minute and moves the entry to the front', () => {
-  const log = new DeniedLogins(128);
+  const log = new DenialLog(128);
   log.record(attempt('a'), 1000);
   log.record(attempt('b'), 2000);
   log.record(attempt('a', { client: 'id=2' }), 61_000);
@@ -33,7 +33,7 @@ test('groups similar failures within a minute and moves the entry to the front',
 });
 
 test('drops the oldest entries when full and truncates long user names', () => {
-  const log = new DeniedLogins(2);
+  const log = new DenialLog(2);
   for (const name of ['a', 'b', 'c']) log.record(attempt(name), 0);
   expect(summarize(log.entries)).toEqual(['2 c 1', '1 b 1']);
   log.entriesMax = 1;
@@ -48,8 +48,8 @@ test('drops the oldest entries when full and truncates long user names', () => {
 
 test('merges the entries of several loops', () => {
   const [one, other] = [
-    new DeniedLogins(9, { next: 0, step: 2 }),
-    new DeniedLogins(9, { next: 1, step: 2 }),
+    new DenialLog(9, { next: 0, step: 2 }),
+    new DenialLog(9, { next: 1, step: 2 }),
   ];
   one.record(attempt('a'), 1000);
   one.record(attempt('b'), 5000);

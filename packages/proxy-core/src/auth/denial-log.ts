@@ -4,7 +4,7 @@ import { Buffer } from 'node:buffer';
  * An ACL LOG entry: one failed login or denied command, or a group of similar ones. It is cloned between threads, so it must be plain
  * data without views of larger buffers.
  */
-export interface DeniedLogin {
+export interface DenialEntry {
   readonly id: number;
   readonly count: number;
   readonly reason: 'auth' | 'command' | 'key' | 'channel';
@@ -20,7 +20,7 @@ export interface DeniedLogin {
 }
 
 export type DeniedAttempt = Pick<
-  DeniedLogin,
+  DenialEntry,
   'reason' | 'context' | 'object' | 'username' | 'client'
 >;
 
@@ -30,9 +30,9 @@ const GROUPING_SCAN_MAX = 10;
 const USERNAME_BYTES_MAX = 1024;
 
 /** The ACL LOG of one event loop, newest first. When the log is full, the oldest entries are dropped. */
-export class DeniedLogins {
+export class DenialLog {
   #entriesMax: number;
-  #entries: DeniedLogin[] = [];
+  #entries: DenialEntry[] = [];
   /** The next entry id and its increment. Ids are interleaved, so that they are unique across event loops. */
   readonly #ids: { next: number; readonly step: number };
 
@@ -41,7 +41,7 @@ export class DeniedLogins {
     this.#ids = { ...ids };
   }
 
-  get entries(): readonly DeniedLogin[] {
+  get entries(): readonly DenialEntry[] {
     return this.#entries;
   }
 
@@ -52,7 +52,7 @@ export class DeniedLogins {
 
   /** Records a failure. As in Redis, a recent similar entry is incremented instead of adding a new one. */
   record(attempt: DeniedAttempt, nowMs: number): void {
-    const kept: DeniedLogin = {
+    const kept: DenialEntry = {
       ...attempt,
       username: truncateUsername(attempt.username),
       id: this.#ids.next,
@@ -79,9 +79,9 @@ export class DeniedLogins {
 }
 
 /** Merges the entries of several event loops, newest first, and combines similar ones. */
-export function mergeDenied(lists: readonly (readonly DeniedLogin[])[]): readonly DeniedLogin[] {
+export function mergeDenied(lists: readonly (readonly DenialEntry[])[]): readonly DenialEntry[] {
   if (lists.length === 1) return lists[0] ?? [];
-  const merged: DeniedLogin[] = [];
+  const merged: DenialEntry[] = [];
   for (const entry of lists.flat().toSorted((a, b) => b.updatedMs - a.updatedMs)) {
     const at = merged.findIndex((existing) => isSimilar(existing, entry));
     const existing = merged[at];
@@ -92,7 +92,7 @@ export function mergeDenied(lists: readonly (readonly DeniedLogin[])[]): readonl
 }
 
 /** Checks whether two entries describe the same failure within the grouping window. */
-function isSimilar(a: DeniedLogin, b: DeniedLogin): boolean {
+function isSimilar(a: DenialEntry, b: DenialEntry): boolean {
   return (
     Math.abs(a.updatedMs - b.updatedMs) <= GROUPING_WINDOW_MS &&
     a.reason === b.reason &&
@@ -102,7 +102,7 @@ function isSimilar(a: DeniedLogin, b: DeniedLogin): boolean {
   );
 }
 
-function combineEntries(later: DeniedLogin, earlier: DeniedLogin): DeniedLogin {
+function combineEntries(later: DenialEntry, earlier: DenialEntry): DenialEntry {
   const { id, createdMs } = earlier;
   return { ...later, id, createdMs, count: later.count + earlier.count };
 }
