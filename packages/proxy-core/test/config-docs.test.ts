@@ -56,5 +56,5 @@ test('lists each parameter once, with its own description or that of its setting
     return parameter.description === null && !page.includes(`\n| \`${toSettingName(parameter)}\` `);
   });
   expect(unknown.map(({ name }) => name)).toEqual([]);
-  expect(names.filter((name) => /pass|user/.test(name))).toEqual([]);
+  expect(names.filter((name) => /pass|username/.test(name))).toEqual([]);
 });

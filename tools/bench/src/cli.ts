@@ -9,6 +9,7 @@ import { runScaling } from './scaling/run-scaling.ts';
 import { runAcl } from './run-acl.ts';
 import { runCompare } from './run-compare.ts';
 import { runProxy } from './run-proxy.ts';
+import { runTls } from './tls/run-tls.ts';
 
 const USAGE_ERROR = 2;
 
@@ -24,6 +25,8 @@ async function main(argv: readonly string[]): Promise<number> {
         return await runProxy(command);
       case 'acl':
         return await runAcl(command);
+      case 'tls':
+        return await runTls(command);
       case 'compare':
         return await runCompare(command);
       case 'guard':

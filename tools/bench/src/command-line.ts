@@ -25,6 +25,7 @@ export type BenchCommand =
       readonly isBuilt: boolean;
       readonly rounds: number;
     }
+  | { readonly kind: 'tls'; readonly isJson: boolean; readonly isQuick: boolean; readonly isBuilt: boolean; readonly rounds: number }
   | { readonly kind: 'guard' }
   | {
       readonly kind: 'failover';
@@ -84,6 +85,10 @@ pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--write] [--n
 pnpm bench proxy --acl [--json] [--quick] [--rounds N] [--no-build]
   Compares users with full rights and with 100 key patterns against clients without a login. Exit codes as above.
 
+pnpm bench proxy --tls [--json] [--quick] [--rounds N] [--no-build]
+  Compares the proxy's TLS with stunnel and with the TLS port of Redis. Takes about 3 minutes.
+  Exits with 1 if a goal is missed.
+
 pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--write] [--no-build]
                     [--overload MINUTES] [--control-plane-down MINUTES]
   Measures the write outage after a fault and the impact of a planned switchover, compared with Redis Cluster.
@@ -139,6 +144,7 @@ const OPTIONS = {
   overload: { type: 'string' },
   'control-plane-down': { type: 'string' },
   acl: { type: 'boolean', default: false },
+  tls: { type: 'boolean', default: false },
   where: { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false },
 } as const;
@@ -166,6 +172,7 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   if (rest.length > 0) throw new Error(`unexpected arguments: ${rest.join(' ')}\n\n${USAGE}`);
   if (kind === 'proxy') {
     const rounds = parseRounds(values.rounds, values.quick);
+    if (values.tls) return { kind: 'tls', ...shared, rounds };
     if (values.acl) return { kind: 'acl', isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
     return { kind, ...shared, rounds, isWritten: values.write };
   }

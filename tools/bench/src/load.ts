@@ -18,6 +18,8 @@ import {
 export interface LoadDestination {
   readonly port: number;
   readonly cores: string;
+  /** Connects with TLS and trusts this CA. Default: plaintext. */
+  readonly caFile?: string;
 }
 
 /** Runs one redis-benchmark per part concurrently, dividing the requests evenly. */
@@ -73,7 +75,7 @@ export async function openIdleConnections(
 ): Promise<MeasuredProcess> {
   const worker = startWorker(
     'idle-worker.ts',
-    [`${destination.port}`, `${count}`],
+    [`${destination.port}`, `${count}`, ...(destination.caFile === undefined ? [] : [destination.caFile])],
     destination.cores,
   );
   const opened = once(worker.child.stdout ?? process.stdin, 'data');
@@ -88,9 +90,10 @@ export async function openIdleConnections(
 async function runBenchmark(
   part: LoadPart,
   requests: number,
-  { port, cores }: LoadDestination,
+  { port, cores, caFile }: LoadDestination,
 ): Promise<BenchmarkResult> {
-  const args = benchmarkArguments(part, port, requests);
+  const tls = caFile === undefined ? [] : ['--tls', '--cacert', caFile];
+  const args = [...tls, ...benchmarkArguments(part, port, requests)];
   const { child } = startProcess({ command: findBenchmark(), args, cores });
   let csv = '';
   let stderr = '';

@@ -2,7 +2,7 @@ import type { Disturbance } from './disturbance.ts';
 import { computeDisturbance } from './disturbance.ts';
 import type { Endpoint, Fixture } from './fixture.ts';
 import { type LatencyHistogram } from './latency-histogram.ts';
-import { flood, openIdleConnections, offerRate } from './load.ts';
+import { flood, openIdleConnections, offerRate, type LoadDestination } from './load.ts';
 import { ownCpuUs, processCpuUs, residentBytes, systemCpu } from './os-counters.ts';
 import type { LoadPart } from './redis-benchmark.ts';
 import type { MetricValues } from './samples.ts';
@@ -94,7 +94,7 @@ async function measureFlood(
 /** Estimates the number of requests that take `sampleMs`. The trial run doubles as a warm-up. */
 export async function calibrateRequestCount(
   parts: readonly LoadPart[],
-  destination: { readonly port: number; readonly cores: string },
+  destination: LoadDestination,
   sampleMs: number,
 ): Promise<number> {
   const [{ pipeline, isKeptAlive } = { pipeline: 1, isKeptAlive: true }] = parts;

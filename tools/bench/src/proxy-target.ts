@@ -41,6 +41,8 @@ export interface ProxyPlan {
   readonly isStandalone?: boolean;
   /** Node.js flags for undermoon-proxy. Default: none. */
   readonly nodeFlags?: readonly string[];
+  /** Additional arguments for undermoon-proxy. Default: none. */
+  readonly args?: readonly string[];
   /** See `ProcessPlan`; default: false. */
   readonly hasChannel?: boolean;
 }
@@ -57,6 +59,7 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
     // Pass these flags only when needed, because older builds may not support them.
     if (isStandalone) args.push('--standalone-address', `127.0.0.1:${port}`);
     if (threads > 1) args.push('--thread-number', `${threads}`);
+    args.push(...(plan.args ?? []));
     const server = startProcess({
       command: process.execPath,
       args,

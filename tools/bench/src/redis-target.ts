@@ -20,6 +20,8 @@ export interface RedisPlan {
   readonly isCluster: boolean;
   /** Number of keys to preload per prefix. Default: KEY_COUNT. */
   readonly keyCount?: number;
+  /** Additional server arguments. */
+  readonly args?: readonly string[];
 }
 
 export async function startRedisInstance(plan: RedisPlan): Promise<RedisInstance> {
@@ -27,7 +29,7 @@ export async function startRedisInstance(plan: RedisPlan): Promise<RedisInstance
   const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-bench-redis-'));
   const server = startProcess({
     command: engineLink(folder),
-    args: await serverArguments(port, folder, plan.isCluster),
+    args: [...(await serverArguments(port, folder, plan.isCluster)), ...(plan.args ?? [])],
     cores: plan.cores,
     cwd: folder,
   });

@@ -6,7 +6,7 @@ import { GOALS } from './goals.ts';
 import { describeMachine } from './machine.ts';
 import type { Pace } from './measure.ts';
 import { extractMigrationPart, withMigrationPart } from './migration/page-part.ts';
-import { ensureNutcracker } from './nutcracker-program.ts';
+import { ensureProgram, NUTCRACKER } from './debian-program.ts';
 import { benchmarksPage } from './page.ts';
 import { printFailure, progressPrinter } from './progress.ts';
 import type { ProxyReport } from './proxy-report.ts';
@@ -34,7 +34,7 @@ export async function runProxy(
   const note = (text: string): void => void process.stderr.write(`${text}\n`);
   const needsNutcracker = selected.some(({ targets }) => targets.includes('nutcracker'));
   const nutcracker = needsNutcracker
-    ? ensureNutcracker(path.join(REPOSITORY, '.tools'), note)
+    ? ensureProgram(NUTCRACKER, path.join(REPOSITORY, '.tools'), note)
     : null;
   if (command.isBuilt) note('building undermoon-proxy');
   const undermoon = command.isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY);

@@ -33,6 +33,8 @@ const DESCRIPTIONS: ReadonlyMap<string, string> = new Map([
   ['client-query-buffer-limit', 'The setting `query_buffer_bytes_max`.'],
   ['port', 'The port in `announce_address`.'],
   ['proto-max-bulk-len', 'Maximum size of a command argument, in bytes.'],
+  ['tls-auth-clients', 'The setting `tls_auth_clients`.'],
+  ['tls-port', 'The same as `port` if the proxy accepts TLS, otherwise 0.'],
   ['tcp-keepalive', 'Idle time in seconds before TCP keepalive probes are sent to a client.'],
 ]);
 
@@ -54,6 +56,8 @@ export function buildConfigSource(
     ['port', getAddressPort(announceAddress)],
     ['proto-max-bulk-len', options.limits.bulkBytesMax],
     ['tcp-keepalive', KEEP_ALIVE_DELAY_MS / 1000],
+    ['tls-auth-clients', options.tls.authClients ?? 'no'],
+    ['tls-port', (options.tls.mode ?? 'disabled') === 'disabled' ? 0 : getAddressPort(announceAddress)],
   ];
   const { clientsMax, sessionTimeoutMs, backendTimeoutMs } = options;
   const { latencyMonitorThresholdMs, aclLogEntriesMax, slowLog } = options;

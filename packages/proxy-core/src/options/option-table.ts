@@ -134,6 +134,14 @@ export const PROXY_OPTIONS = {
     default: false,
     doc: 'Accepts admin commands without `password`, as undermoon 0.6 coordinators, brokers and proxies send them. Anyone who reaches the port can then take over the proxy and obtain its passwords. Cannot be combined with `control_password`.',
   },
+  tls_auth_clients_user: {
+    option: 'tlsAuthClientsUser',
+    type: 'enum',
+    group: 'Clients',
+    default: 'off',
+    values: ['off', 'cn', 'uri'],
+    doc: 'Logs a client in as the ACL user that its certificate names: by common name, or by a URI among its alternative names. Requires `tls_auth_clients`.',
+  },
   enable_debug_command: {
     option: 'enableDebugCommand',
     type: 'bool',

@@ -116,6 +116,9 @@ export function resolveOptions(input: ProxyServerOptions): ProxyOptions {
     throw invalid('announceReplicaAddress', 'requires replicaAddress');
   }
   checkDatabases(table);
+  if (table.tlsAuthClientsUser !== 'off' && (input.tls?.authClients ?? 'no') === 'no') {
+    throw invalid('tlsAuthClientsUser', 'requires tls_auth_clients "optional" or "yes"');
+  }
   const logger = input.logger ?? silentLogger;
   const secrets = loadSecrets(table, logger);
   checkProtectedMode(table, secrets);

@@ -54,6 +54,7 @@ import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-s
 import { RejectedClients } from '../sockets/listener.ts';
 import { TlsAcceptor } from '../sockets/tls-acceptor.ts';
 import type { Network } from './network.ts';
+import { findCertificateUser } from './certificate-login.ts';
 
 export interface ServingLoopParts {
   readonly options: ProxyOptions;
@@ -230,7 +231,11 @@ export class ServingLoop {
     const session = this.#createSession(id, port, 0);
     this.#contexts.cluster.loop.requests.expect();
     const client = this.#createClient(session);
-    client.attach(this.#acceptor.accept(connection, client));
+    const transport = this.#acceptor.accept(connection, client, (socket) => {
+      const name = findCertificateUser(socket, this.#options);
+      if (name !== null) session.useCertificate(name);
+    });
+    client.attach(transport);
   }
 
   /** Serves a client that was moved from another event loop. */

@@ -103,7 +103,7 @@ export class Session {
   #usage: UserUsage | null = null;
   #isClosed = false;
   readonly #auth: AuthOptions;
-  readonly #certificateName: string | undefined;
+  #certificateName: string | undefined;
 
   constructor(options: {
     readonly id: number;
@@ -118,7 +118,6 @@ export class Session {
     this.createdMs = options.createdMs;
     this.port = options.port;
     this.#auth = options.auth;
-    this.#certificateName = options.principal.certificateName;
     this.#principal = options.principal;
     this.#logInImplicitly(options.principal);
   }
@@ -129,6 +128,12 @@ export class Session {
 
   get isAuthenticated(): boolean {
     return this.#principal.user !== null;
+  }
+
+  /** Logs in as the user that a verified client certificate names, now and after RESET. */
+  useCertificate(name: string): void {
+    this.#certificateName = name;
+    this.#logInImplicitly(getCertificatePrincipal(this.#auth, name));
   }
 
   /**

@@ -98,6 +98,14 @@ test('a plaintext client is told that TLS is required, and its command is not ru
   expect(client.receivedBytes.toString()).toMatch(/^-ERR TLS required[^\n]*\r\n$/);
 });
 
+test('CONFIG GET reports the TLS port, and no paths', async () => {
+  const proxy = await startProxy({ tls: tls.options });
+  await using client = await connectTo(proxy);
+  const parameters = await query(client, 'CONFIG GET tls*');
+  expect(parameters).toContain(`tls-port ${proxy.address.split(':')[1]}`);
+  expect(parameters).not.toContain('.pem');
+});
+
 test('a client over the limit gets the error in its own protocol', async () => {
   const proxy = await startProxy({ tls: { ...tls.options, mode: 'allow' }, clientsMax: 1 });
   await using _first = await connectTo(proxy);
