@@ -293,7 +293,11 @@ class Proxy implements ProxyServer {
       announceReplicaAddress,
       clientHost: options.clientHost,
       config: buildConfigSource(
-        { ...options, address: listening.address, tls: { ...options.tls, mode: this.#network.tls.mode } },
+        {
+          ...options,
+          address: listening.address,
+          tls: { ...options.tls, mode: this.#network.tls.mode },
+        },
         { address: announceAddress, replicaAddress: announceReplicaAddress },
         (settings) => {
           this.#options = { ...this.#options, clientsMax: settings.clientsMax };

@@ -10,7 +10,8 @@ const REQUEST = '*2\r\n$3\r\nGET\r\n$16\r\nv64:000000000000\r\n';
 
 const [port = 0, count = 0] = process.argv.slice(2).map(Number);
 const caFile = process.argv[4];
-const secureContext = caFile === undefined ? null : tls.createSecureContext({ ca: readFileSync(caFile) });
+const secureContext =
+  caFile === undefined ? null : tls.createSecureContext({ ca: readFileSync(caFile) });
 let opened = 0;
 await Promise.all(Array.from({ length: CONCURRENCY }, openNext));
 writeSync(1, 'open\n');
@@ -22,7 +23,8 @@ async function openNext(): Promise<void> {
   while (opened < count) {
     opened += 1;
     const target = { port, host: '127.0.0.1' };
-    const socket = secureContext === null ? connect(target) : tls.connect({ ...target, secureContext });
+    const socket =
+      secureContext === null ? connect(target) : tls.connect({ ...target, secureContext });
     socket.on('close', () => fail('a connection was closed'));
     socket.write(REQUEST);
     const received: unknown[] = await once(socket, 'data');

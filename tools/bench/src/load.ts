@@ -75,7 +75,11 @@ export async function openIdleConnections(
 ): Promise<MeasuredProcess> {
   const worker = startWorker(
     'idle-worker.ts',
-    [`${destination.port}`, `${count}`, ...(destination.caFile === undefined ? [] : [destination.caFile])],
+    [
+      `${destination.port}`,
+      `${count}`,
+      ...(destination.caFile === undefined ? [] : [destination.caFile]),
+    ],
     destination.cores,
   );
   const opened = once(worker.child.stdout ?? process.stdin, 'data');

@@ -9,6 +9,7 @@ import {
   type ImportTable,
 } from './package-graph.ts';
 import type { Problem } from './problem.ts';
+import { checkProxyConnections } from './proxy-connections.ts';
 import { checkTestRejections } from './test-rejections.ts';
 import { checkTestSleeps } from './test-sleeps.ts';
 import { isSource, type Repository } from './repository.ts';
@@ -26,6 +27,9 @@ export function checkRepository(repository: Repository): Problem[] {
     ...repository.files
       .filter((file) => isCode(file) && file.endsWith('.test.ts'))
       .flatMap((file) => checkTest(file, repository.read(file))),
+    ...repository.files
+      .filter(isSource)
+      .flatMap((file) => checkProxyConnections(file, repository.read(file))),
     ...checkHotFileList(hotFiles, repository.files),
     ...hotFiles
       .filter((file) => repository.files.includes(file))

@@ -5,6 +5,7 @@ import { checkMarkdownLinks } from './markdown-links.ts';
 import { renderProblem } from './problem.ts';
 import { checkTestRejections } from './test-rejections.ts';
 import { checkTestSleeps } from './test-sleeps.ts';
+import { checkProxyConnections } from './proxy-connections.ts';
 
 describe('checkHotFile', () => {
   it.each([
@@ -122,4 +123,10 @@ describe('checkTestRejections', () => {
   ])('allows %s', (body) => {
     expect(linesOf(body)).toEqual([]);
   });
+});
+
+it('rejects a connection of the proxy that does not start at a connector', () => {
+  const source = 'const client = new RedisControlClient(options);';
+  expect(checkProxyConnections('packages/proxy-core/src/node/probe.ts', source)).toHaveLength(1);
+  expect(checkProxyConnections('packages/proxy-core/src/sockets/connector.ts', source)).toEqual([]);
 });

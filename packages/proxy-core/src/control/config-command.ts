@@ -57,7 +57,10 @@ export function buildConfigSource(
     ['proto-max-bulk-len', options.limits.bulkBytesMax],
     ['tcp-keepalive', KEEP_ALIVE_DELAY_MS / 1000],
     ['tls-auth-clients', options.tls.authClients ?? 'no'],
-    ['tls-port', (options.tls.mode ?? 'disabled') === 'disabled' ? 0 : getAddressPort(announceAddress)],
+    [
+      'tls-port',
+      (options.tls.mode ?? 'disabled') === 'disabled' ? 0 : getAddressPort(announceAddress),
+    ],
   ];
   const { clientsMax, sessionTimeoutMs, backendTimeoutMs } = options;
   const { latencyMonitorThresholdMs, aclLogEntriesMax, slowLog } = options;

@@ -601,7 +601,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     max: 1024,
     unit: 'threads',
-    doc: 'Number of event loop threads that serve clients. More than one helps with pipelined workloads on machines with spare cores.',
+    doc: 'Number of event loop threads that serve clients. More than one helps with pipelined workloads on machines with spare cores. With TLS, the first of several threads serves no clients.',
   },
   balance_clients: {
     option: 'balanceClients',

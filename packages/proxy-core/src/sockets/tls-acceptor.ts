@@ -229,6 +229,8 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
       socket.on('error', () => undefined).destroy();
       return;
     }
+    // A renegotiation would be a handshake that bypasses the queue.
+    socket.disableRenegotiation();
     const transport = new TlsTransport(socket, this.#handler, this.#shared.loop.arena);
     this.#use(transport, negotiation);
     negotiation.onSecure?.(socket);

@@ -1,7 +1,13 @@
 import { once } from 'node:events';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { connect, type ConnectionOptions } from 'node:tls';
-import { createTestTls, RawClient, readTlsFiles, startRedis, type TestTls } from '@undermoon/testkit';
+import {
+  createTestTls,
+  RawClient,
+  readTlsFiles,
+  startRedis,
+  type TestTls,
+} from '@undermoon/testkit';
 import { beforeAll, expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
 import { RecordingLogger } from '../control/control-fixture.ts';
@@ -20,7 +26,11 @@ beforeAll(async () => {
 });
 
 /** Runs a command on a new connection. Resolves to 'rejected' if the proxy does not reply. */
-async function tryQuery(proxy: ProxyServer, options: ConnectionOptions, line: string): Promise<string> {
+async function tryQuery(
+  proxy: ProxyServer,
+  options: ConnectionOptions,
+  line: string,
+): Promise<string> {
   try {
     await using client = await RawClient.connectTls(proxy.address, { ca: tls.ca, ...options });
     return await query(client, line);
@@ -49,13 +59,18 @@ test('a client needs a certificate of the CA, and is then the user that it names
   await query(admin, 'AUTH undermoon control');
   expect(await query(admin, 'ACL SETUSER alice on +@all')).toBe('OK');
 
-  await using alice = await RawClient.connectTls(proxy.address, { ca: tls.ca, ...(await tls.issue('alice')) });
+  await using alice = await RawClient.connectTls(proxy.address, {
+    ca: tls.ca,
+    ...(await tls.issue('alice')),
+  });
   expect(await query(alice, 'ACL WHOAMI')).toBe('alice');
   await query(alice, 'RESET');
   expect(await query(alice, 'ACL WHOAMI')).toBe('alice');
   expect(await tryQuery(proxy, {}, 'PING')).toBe('rejected');
   expect(await tryQuery(proxy, await stranger.issue('alice'), 'PING')).toBe('rejected');
-  await expect.poll(() => findLine(logger, 'TLS handshake failed'), POLL).toContain('client certificate rejected');
+  await expect
+    .poll(() => findLine(logger, 'TLS handshake failed'), POLL)
+    .toContain('client certificate rejected');
 });
 
 test('an optional certificate can name its user by URI', async () => {
@@ -69,7 +84,9 @@ test('an optional certificate can name its user by URI', async () => {
   const altNames = `URI:spiffe://example.org/other,URI:${uri}`;
   expect(await tryQuery(proxy, {}, `ACL SETUSER ${uri} on +@all`)).toBe('OK');
   expect(await tryQuery(proxy, await tls.issue('shop', { altNames }), 'ACL WHOAMI')).toBe(uri);
-  expect(await tryQuery(proxy, await stranger.issue('shop', { altNames }), 'PING')).toBe('rejected');
+  expect(await tryQuery(proxy, await stranger.issue('shop', { altNames }), 'PING')).toBe(
+    'rejected',
+  );
   expect(await tryQuery(proxy, {}, 'ACL WHOAMI')).toBe('default');
 });
 
@@ -81,7 +98,9 @@ test('new files take effect without dropping connections, and a removed CA canno
   const proxy = await startProxy({ tls: { certFile, keyFile, caFile, authClients: 'yes' } });
   await using established = await connectTo(proxy);
   const readDaysLeft = async (): Promise<number> => {
-    const seconds = /tls_certificate_expires_at:(\d+)/.exec(await query(established, 'INFO server'))?.[1];
+    const seconds = /tls_certificate_expires_at:(\d+)/.exec(
+      await query(established, 'INFO server'),
+    )?.[1];
     return Math.round((Number(seconds) - Date.now() / 1000) / 86_400);
   };
   expect(await readDaysLeft()).toBe(90);
@@ -108,13 +127,22 @@ test('the log says why a server or a peer cannot be trusted', async () => {
   await using server = await startRedis({ tls: stranger.options });
   const { certFile, keyFile } = await tls.issue('elsewhere', { altNames: 'DNS:elsewhere' });
   const peer = await startProxy({ tls: { certFile, keyFile } });
-  const proxy = await startProxy({ tls: tls.options, backendTls: true, standaloneAddress: '127.0.0.1:0', logger });
+  const proxy = await startProxy({
+    tls: tls.options,
+    backendTls: true,
+    standaloneAddress: '127.0.0.1:0',
+    logger,
+  });
   await setCluster(proxy, [[server.address, '0-1']], { peers: [[peer.address, '2-16383']] });
   await using client = await connectTo(proxy, proxy.standaloneAddress!);
   await client.send('GET key\r\n');
   const getLog = (): string => findLine(logger, 'cannot connect with TLS');
-  await expect.poll(getLog, POLL).toMatch(new RegExp(`${server.address}","code":"(SELF_SIGNED|UNABLE_TO)`));
-  await expect.poll(getLog, POLL).toContain(`${peer.address}","code":"ERR_TLS_CERT_ALTNAME_INVALID`);
+  await expect
+    .poll(getLog, POLL)
+    .toMatch(new RegExp(`${server.address}","code":"(SELF_SIGNED|UNABLE_TO)`));
+  await expect
+    .poll(getLog, POLL)
+    .toContain(`${peer.address}","code":"ERR_TLS_CERT_ALTNAME_INVALID`);
 });
 
 test('the log reports a server that would replicate in plaintext', async () => {

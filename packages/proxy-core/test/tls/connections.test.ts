@@ -86,7 +86,7 @@ describe.each<ProxyServerOptions>([
     other.forgetReceived();
     await other.send(encodeCommand(['SYNC']));
     await other.closed;
-    expect(other.receivedBytes.toString('latin1')).not.toMatch(/^-|^$/);
+    expect(other.receivedBytes.toString('latin1')).toMatch(/^[\n$]/);
   });
 });
 

@@ -55,7 +55,8 @@ const GOALS: readonly Goal[] = [
     name: `CPU per request ÷ stunnel, pipeline ${pipeline}`,
     bound: 'at most',
     limit: 0.8,
-    read: ({ samples }) => samples[`undermoon/${pipeline}`].cpuUs / samples[`stunnel/${pipeline}`].cpuUs,
+    read: ({ samples }) =>
+      samples[`undermoon/${pipeline}`].cpuUs / samples[`stunnel/${pipeline}`].cpuUs,
   })),
   ...PIPELINES.map((pipeline): Goal => ({
     name: `throughput ÷ TLS port of Redis, pipeline ${pipeline}`,
@@ -63,13 +64,20 @@ const GOALS: readonly Goal[] = [
     limit: pipeline === 1 ? 0.5 : 0.8,
     read: ({ samples }) => samples[`undermoon/${pipeline}`].rps / samples[`redis/${pipeline}`].rps,
   })),
-  { name: 'kB per idle connection', bound: 'at most', limit: 45, read: ({ idleBytes }) => idleBytes / 1000 },
+  {
+    name: 'kB per idle connection',
+    bound: 'at most',
+    limit: 45,
+    read: ({ idleBytes }) => idleBytes / 1000,
+  },
 ];
 
 const note = (text: string): void => void process.stderr.write(`${text}\n`);
 
 /** Runs `bench proxy --tls` and returns its exit code: 1 if a goal is missed. */
-export async function runTls(command: Extract<BenchCommand, { readonly kind: 'tls' }>): Promise<number> {
+export async function runTls(
+  command: Extract<BenchCommand, { readonly kind: 'tls' }>,
+): Promise<number> {
   const stunnel = ensureProgram(STUNNEL, path.join(REPOSITORY, '.tools'), note);
   const undermoon = command.isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY);
   await using tls = await createTestTls();
@@ -82,7 +90,12 @@ export async function runTls(command: Extract<BenchCommand, { readonly kind: 'tl
   const goals = GOALS.map(({ read, ...goal }) => {
     const values = rounds.map(read);
     const value = median(values);
-    return { ...goal, value, values, isMet: goal.bound === 'at most' ? value <= goal.limit : value >= goal.limit };
+    return {
+      ...goal,
+      value,
+      values,
+      isMet: goal.bound === 'at most' ? value <= goal.limit : value >= goal.limit,
+    };
   });
   const report = { date: new Date().toISOString(), machine: describeMachine(), rounds, goals };
   const goalSection = {
@@ -97,7 +110,9 @@ export async function runTls(command: Extract<BenchCommand, { readonly kind: 'tl
     ]),
   };
   process.stdout.write(
-    command.isJson ? `${JSON.stringify(report, null, 2)}\n` : renderText([buildSampleSection(rounds), goalSection]),
+    command.isJson
+      ? `${JSON.stringify(report, null, 2)}\n`
+      : renderText([buildSampleSection(rounds), goalSection]),
   );
   return goals.every(({ isMet }) => isMet) ? 0 : 1;
 }
@@ -110,7 +125,12 @@ function buildSampleSection(rounds: readonly Round[]): Section {
       TARGETS.map((target) => {
         const read = (figure: keyof Sample): number =>
           median(rounds.map(({ samples }) => samples[`${target}/${pipeline}`][figure]));
-        return [`pipeline ${pipeline}`, target, Math.round(read('rps')).toLocaleString('en'), `${read('cpuUs').toFixed(2)} µs`];
+        return [
+          `pipeline ${pipeline}`,
+          target,
+          Math.round(read('rps')).toLocaleString('en'),
+          `${read('cpuUs').toFixed(2)} µs`,
+        ];
       }),
     ),
   };
@@ -120,7 +140,10 @@ function buildSampleSection(rounds: readonly Round[]): Section {
  * Measures all targets with new processes. stunnel and the proxy have a core to themselves and reach Redis in
  * plaintext; Redis shares the other core with the load generator.
  */
-async function measureRound({ undermoon, stunnel, tls, pace }: Plan, index: number): Promise<Round> {
+async function measureRound(
+  { undermoon, stunnel, tls, pace }: Plan,
+  index: number,
+): Promise<Round> {
   const cores = assignCores('pinned');
   const started: { stop(): Promise<void> }[] = [];
   const track = <T extends (typeof started)[number]>(one: T): T => {
@@ -130,12 +153,23 @@ async function measureRound({ undermoon, stunnel, tls, pace }: Plan, index: numb
   try {
     const [tlsPort, stunnelPort] = [await freePort(), await freePort()];
     const redis = track(
-      await startRedisInstance({ cores: cores.rest, isCluster: false, args: await tls.redisArguments(tlsPort) }),
+      await startRedisInstance({
+        cores: cores.rest,
+        isCluster: false,
+        args: await tls.redisArguments(tlsPort),
+      }),
     );
     const { certFile, keyFile, caFile } = tls.options;
     // The setup uses plaintext. The mode makes no difference to a TLS connection.
     const args = ['--tls-mode', 'allow', '--tls-cert-file', certFile, '--tls-key-file', keyFile];
-    const proxy = track(await startUndermoon({ program: undermoon, redisPorts: [redis.port], cores: cores.proxy, args }));
+    const proxy = track(
+      await startUndermoon({
+        program: undermoon,
+        redisPorts: [redis.port],
+        cores: cores.proxy,
+        args,
+      }),
+    );
     const config = writeStunnelConfig(tls, stunnelPort, redis.port);
     const tunnel = track(startProcess({ command: stunnel, args: [config], cores: cores.proxy }));
     const connect = () => RawClient.connectTls({ port: stunnelPort }, { ca: tls.ca });
@@ -150,11 +184,20 @@ async function measureRound({ undermoon, stunnel, tls, pace }: Plan, index: numb
       for (const target of index % 2 === 0 ? TARGETS : TARGETS.toReversed()) {
         const [port, server] = endpoints[target];
         const destination = { port, cores: cores.rest, caFile };
-        samples.push([`${target}/${pipeline}`, await measureSample(server, destination, pipeline, pace.sampleMs)]);
+        samples.push([
+          `${target}/${pipeline}`,
+          await measureSample(server, destination, pipeline, pace.sampleMs),
+        ]);
       }
     }
     const before = residentBytes(proxy.process.pid);
-    track(await openIdleConnections(pace.idleConnections, { port: proxy.port, cores: cores.rest, caFile }));
+    track(
+      await openIdleConnections(pace.idleConnections, {
+        port: proxy.port,
+        cores: cores.rest,
+        caFile,
+      }),
+    );
     const idleBytes = (residentBytes(proxy.process.pid) - before) / pace.idleConnections;
     return { samples: Object.fromEntries(samples) as Round['samples'], idleBytes };
   } finally {
@@ -168,7 +211,9 @@ async function measureSample(
   pipeline: number,
   sampleMs: number,
 ): Promise<Sample> {
-  const parts = [{ connections: 50, pipeline, command: ['GET', 'v64:__rand_int__'], isKeptAlive: true }];
+  const parts = [
+    { connections: 50, pipeline, command: ['GET', 'v64:__rand_int__'], isKeptAlive: true },
+  ];
   // The second trial also warms up the JIT compiler.
   const trial = await calibrateRequestCount(parts, destination, sampleMs / 2);
   const requests = Math.round(((await flood(parts, trial, destination)).rps * sampleMs) / 1000);
@@ -184,9 +229,20 @@ function readCpuUs(pid: number): number {
 
 function writeStunnelConfig({ options }: TestTls, port: number, redisPort: number): string {
   const file = path.join(path.dirname(options.certFile), 'stunnel.conf');
-  const global = ['foreground = quiet', 'syslog = no', 'pid =', 'socket = l:TCP_NODELAY=1', 'socket = r:TCP_NODELAY=1'];
+  const global = [
+    'foreground = quiet',
+    'syslog = no',
+    'pid =',
+    'socket = l:TCP_NODELAY=1',
+    'socket = r:TCP_NODELAY=1',
+  ];
   const addresses = [`accept = 127.0.0.1:${port}`, `connect = 127.0.0.1:${redisPort}`];
-  const service = ['[redis]', ...addresses, `cert = ${options.certFile}`, `key = ${options.keyFile}`];
+  const service = [
+    '[redis]',
+    ...addresses,
+    `cert = ${options.certFile}`,
+    `key = ${options.keyFile}`,
+  ];
   writeFileSync(file, `${[...global, ...service].join('\n')}\n`);
   return file;
 }

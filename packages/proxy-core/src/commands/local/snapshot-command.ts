@@ -80,6 +80,7 @@ class SnapshotTunnel implements ConnectHandler, Blocking {
   }
 
   onEnd(): void {
+    this.#transport.destroy();
     this.onClose();
   }
 
