@@ -25,7 +25,13 @@ export type BenchCommand =
       readonly isBuilt: boolean;
       readonly rounds: number;
     }
-  | { readonly kind: 'tls'; readonly isJson: boolean; readonly isQuick: boolean; readonly isBuilt: boolean; readonly rounds: number }
+  | {
+      readonly kind: 'tls';
+      readonly isJson: boolean;
+      readonly isQuick: boolean;
+      readonly isBuilt: boolean;
+      readonly rounds: number;
+    }
   | { readonly kind: 'guard' }
   | {
       readonly kind: 'failover';

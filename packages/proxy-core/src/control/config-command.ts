@@ -84,7 +84,7 @@ export function buildConfigSource(
 function listOtherSettings(options: ProxyOptions, others: ConfigSource): ConfigSource {
   return Object.entries(PROXY_OPTIONS).flatMap(([name, entry]) => {
     const isShown = others.some((other) => isSameName(other.name, name));
-    if (isShown || 'secret' in entry || name === 'backend_username') return [];
+    if (isShown || 'secret' in entry || /password|username/.test(name)) return [];
     const value = options[entry.option] ?? '';
     const text = typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value);
     return [readOnlyParameter(name, () => text)];
