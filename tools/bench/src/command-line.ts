@@ -179,7 +179,6 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   if (kind === 'proxy') {
     const rounds = parseRounds(values.rounds, values.quick);
     if (values.tls) return { kind: 'tls', ...shared, rounds };
-    if (values.tls) return { kind: 'tls', ...shared, rounds };
     if (values.acl) return { kind: 'acl', isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
     return { kind, ...shared, rounds, isWritten: values.write };
   }
