@@ -60,9 +60,9 @@ test('applies rules on top of the current ones, also during a migration', async 
   });
   expect(await client.migrations(DEMO)).toEqual(migrations);
 
-  const epoch = await client.epoch();
+  const before = await client.epoch();
   expect(await client.setUser(DEMO, name, { rules: ['+get'] })).toEqual({ version, user });
-  expect(await client.epoch()).toBe(epoch);
+  expect(await client.epoch()).toBe(before);
 
   await client.deleteCluster(DEMO);
   await client.createCluster(DEMO, 4);
