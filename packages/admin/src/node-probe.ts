@@ -14,6 +14,9 @@ const PROBE_TIMEOUT_MS = 1000;
 const AUTH_ERROR = /^(?:NOAUTH|WRONGPASS)\b/;
 // Probes only send commands with small replies.
 const REPLY_BYTES_MAX = 1024 * 1024;
+const LIMITS = {
+ connectTimeoutMs: PROBE_TIMEOUT_MS, commandTimeoutMs: PROBE_TIMEOUT_MS, replyBytesMax: REPLY_BYTES_MAX };
+const TLS_REQUIRED = 'the server accepts only TLS; set tls_ca_file';
 
 /** The user name and password for a proxy or a Redis server. */
 export type Credentials = RedisCredentials;
@@ -22,6 +25,8 @@ export type Credentials = RedisCredentials;
 export interface NodeAccess {
   readonly credentials: Credentials | null;
   readonly tls: ConnectionOptions | null;
+  /** Obtains the reply to a command that the server rejects for lack of a login, or `null` if it cannot. */
+  readonly relay?: (address: NodeAddress, command: string) => Promise<RespValue | null>;
 }
 
 const PLAINTEXT: NodeAccess = { credentials: null, tls: null };
@@ -31,15 +36,17 @@ export class NodeProbe {
   readonly #address: NodeAddress;
   readonly #credentials: Credentials | null;
   readonly #tls: ConnectionOptions | null;
+  readonly #relay: NodeAccess['relay'];
   #client: RedisControlClient | null = null;
   #requiresAuth = false;
   #tlsProblem: string | null = null;
   #failure: string | null = null;
 
-  constructor(address: NodeAddress, { credentials, tls }: NodeAccess = PLAINTEXT) {
+  constructor(address: NodeAddress, { credentials, tls, relay }: NodeAccess = PLAINTEXT) {
     this.#address = address;
     this.#credentials = credentials;
     this.#tls = tls;
+    this.#relay = relay;
   }
 
   /** True if the last reply was an authentication error. */
@@ -93,16 +100,28 @@ export class NodeProbe {
       // A server without a password rejects AUTH but serves commands. A wrong password shows in the next reply.
       isAuthOptional: true,
       tls: this.#tls,
-      connectTimeoutMs: PROBE_TIMEOUT_MS,
-      commandTimeoutMs: PROBE_TIMEOUT_MS,
-      replyBytesMax: REPLY_BYTES_MAX,
+      ...LIMITS,
     });
     const result = await this.#client.callRaw(args);
-    this.#tlsProblem = findTlsProblem(result);
+    this.#tlsProblem = await this.#findTlsProblem(result);
     this.#failure = result.ok ? null : (this.#tlsProblem ?? result.message);
     if (!result.ok) return null;
-    this.#requiresAuth = result.value.type === 'error' && AUTH_ERROR.test(result.value.value);
-    return result.value;
+    const isDenied = result.value.type === 'error' && AUTH_ERROR.test(result.value.value);
+    const relayed = isDenied ? ((await this.#relay?.(this.#address, args.join(' '))) ?? null) : null;
+    this.#requiresAuth = isDenied && relayed === null;
+    return relayed ?? result.value;
+  }
+
+  async #findTlsProblem(result: ControlResult): Promise<string | null> {
+    if (result.ok) return isTlsRequired(result.value) ? TLS_REQUIRED : null;
+    if (this.#tls !== null) return explainTlsError(result.message);
+    // A proxy that requires TLS sends one error and disconnects. That error may have answered another command.
+    const isDisconnected = result.code === 'CONNECTION_LOST' || result.code === 'NOT_CONNECTED';
+    if (!isDisconnected || this.#client === null) return null;
+    const client = new RedisControlClient({ address: this.#address, ...LIMITS });
+    const reply = await client.callRaw(['PING']);
+    client.destroy();
+    return reply.ok && isTlsRequired(reply.value) ? TLS_REQUIRED : null;
   }
 }
 
@@ -120,10 +139,8 @@ export async function withProbe<T>(
   }
 }
 
-function findTlsProblem(result: ControlResult): string | null {
-  if (!result.ok) return explainTlsError(result.message);
-  const isRefused = result.value.type === 'error' && /\bTLS\b/.test(result.value.value);
-  return isRefused ? 'the server accepts only TLS; set tls_ca_file' : null;
+function isTlsRequired(reply: RespValue): boolean {
+  return reply.type === 'error' && reply.value.startsWith('ERR TLS required');
 }
 
 function parseFields(text: string): ReadonlyMap<string, string> {

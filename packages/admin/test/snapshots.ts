@@ -43,6 +43,7 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
     migrations: [],
     requiresAuth: false,
     tlsProblem: null,
+    isIndirect: false,
     hasSaveError: false,
     isFull: false,
     isOutOfSync: false,

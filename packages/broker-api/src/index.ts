@@ -146,3 +146,5 @@ export type {
   UserStatus,
   UserUpdate,
 } from './payloads/users.ts';
+export { STATUS_COMMANDS } from './payloads/proxy-replies.ts';
+export type { ProxyReplies, RelayedReply } from './payloads/proxy-replies.ts';

@@ -16,6 +16,7 @@ import { fetchRoles, type FetchRoles } from './proxies/fetch-roles.ts';
 import { fetchMemory, type FetchMemory } from './proxies/fetch-memory.ts';
 import { fetchStatus, type FetchStatus } from './proxies/fetch-status.ts';
 import { fetchUsersInfo, type FetchUsersInfo } from './proxies/fetch-users.ts';
+import { relayStatus, type RelayStatus } from './proxies/relay-status.ts';
 import { requestCancel, type CancelResult } from './proxies/request-cancel.ts';
 import { fetchProxyEpoch } from './proxies/fetch-epoch.ts';
 import { isShared, type MetaStorage } from './persistence/meta-storage.ts';
@@ -151,6 +152,8 @@ export interface BrokerOptions extends SecurityOptions {
   readonly requestCancel?: RequestCancel;
   /** Fetches the memory usage of a proxy's masters. Defaults to `INFO memory` with a one-second timeout. */
   readonly fetchMemory?: FetchMemory;
+  /** Queries a proxy for `GET /proxies/status`. Defaults to sending the commands with a one-second timeout. */
+  readonly relayStatus?: RelayStatus;
 
   /**
    * Time that `POST /clusters/migrations/auto` waits for the proxies to receive the new nodes. Keep it below
@@ -244,6 +247,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     requestCancel: options.requestCancel ?? ((task) => requestCancel(task, security)),
     fetchMemory: options.fetchMemory ?? ((proxy) => fetchMemory(proxy, security)),
     fetchUsersInfo: options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, security)),
+    relayStatus: options.relayStatus ?? ((proxy) => relayStatus(proxy, security)),
     scaleSyncTimeoutMs: requireInteger(
       'scaleSyncTimeoutMs',
       options.scaleSyncTimeoutMs ?? 25_000,

@@ -31,7 +31,7 @@ const READ_FILTERED: Routes = [
   'failovers',
   'failures',
 ];
-const READ_ONE: Routes = ['cluster', 'clusterInfo', 'clusterMemory', 'migrations', 'userStatus'];
+const READ_ONE: Routes = ['cluster', 'clusterInfo', 'clusterMemory', 'migrations', 'userStatus', 'proxyStatus'];
 const READ_ALL: Routes = ['metrics', 'watch', 'audit', 'checkResources', 'config'];
 const OPERATE_ONE: Routes = [
   'changeClusterConfig',

@@ -275,7 +275,7 @@ describe('etcd options', () => {
     },
     { options: { storage: { kind: 'etcd', endpoints, prefix: 'x' } }, names: 'storage.prefix' },
     {
-      options: { storage: { kind: 'etcd', endpoints }, address: '0.0.0.0:7799' },
+      options: { storage: { kind: 'etcd', endpoints }, address: '0.0.0.0:7799', token: 'secret' },
       names: 'advertiseAddress',
     },
     {

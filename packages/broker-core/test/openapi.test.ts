@@ -95,6 +95,8 @@ const CALLS: readonly Call[] = [
   ['ready', 200],
   ['brokers', 200],
   ['certificate', 200],
+  ['proxyStatus', 200, { address: '10.0.0.1:6001' }],
+  ['proxyStatus', 404, { address: '10.9.9.9:6001' }],
   ['createToken', 200, { tokenName: 'a' }, { role: 'read', clusters: ['demo'] }],
   ['createToken', 409, { tokenName: 'a' }, { role: 'read' }],
   ['tokens', 200],

@@ -85,6 +85,15 @@ function isCurrent({ broker, peers }: Fleet): boolean {
   );
 }
 
+test('protected mode refuses to listen beyond loopback without a password', () => {
+  const create = (options: CoordinatorOptions) => (): void =>
+    createCoordinator({ address: '0.0.0.0:0', ...options }).destroy();
+  expect(create({})).toThrow(/control_password_file.*allow_unauthenticated_control/);
+  expect(create({ controlPassword: 'secret' })).not.toThrow();
+  expect(create({ brokerToken: 'secret' })).not.toThrow();
+  expect(create({ allowUnauthenticatedControl: true })).not.toThrow();
+});
+
 describe('on real sockets', () => {
   test('pushes metadata to all proxies, fails over a dead member and updates its replacement', async () => {
     const parts = await fleet();

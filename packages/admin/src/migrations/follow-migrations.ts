@@ -6,6 +6,7 @@ import type { Context } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { NodeProbe } from '../node-probe.ts';
 import { countTaggedSlots, formatSlots } from '../slot-ranges.ts';
+import { withBrokerRelay } from '../status/broker-relay.ts';
 import {
   fetchMigrationProgress,
   findMigrationProgress,
@@ -55,8 +56,9 @@ export async function followMigrations(context: ScalingContext): Promise<void> {
   const query = <T>(request: () => Promise<T>): Promise<T> =>
     retryWhileBrokerIsDown(request, () => emit({ type: 'broker-unreachable' }), signal);
   const probes = new Map<NodeAddress, NodeProbe>();
+  const access = withBrokerRelay(context.access.proxies, broker);
   const fetchProgress = (proxy: NodeAddress): Promise<readonly MigrationProgress[]> => {
-    const probe = probes.get(proxy) ?? new NodeProbe(proxy, context.access.proxies);
+    const probe = probes.get(proxy) ?? new NodeProbe(proxy, access);
     probes.set(proxy, probe);
     return fetchMigrationProgress(probe);
   };

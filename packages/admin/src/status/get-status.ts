@@ -11,6 +11,7 @@ import {
 import { takeSnapshot } from './inspector.ts';
 import {
   fetchRunningBrokers,
+  findIndirectWarnings,
   findLeaseWarnings,
   findRedundancyWarnings,
   type RedundancyWarning,
@@ -90,6 +91,7 @@ export function getStatus(options: AdminOptions): Promise<Status> {
       warnings: [
         ...findRedundancyWarnings(store, brokers),
         ...findLeaseWarnings(snapshot),
+        ...findIndirectWarnings(snapshot),
         ...(await fetchUserWarnings(broker, store)),
         ...findCertificateWarnings(certificates, Date.now() / 1000),
       ],

@@ -11,6 +11,7 @@ import { createClusterAccess, type ClusterAccess } from '../cluster-access.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 import { fetchMigrationProgress } from '../migrations/migration-progress.ts';
 import { NodeProbe, type NodeAccess } from '../node-probe.ts';
+import { withBrokerRelay } from './broker-relay.ts';
 import { numberShards } from './shards.ts';
 import { getOwnedSlots, countTaggedSlots, getNodeMigrations, formatSlots } from '../slot-ranges.ts';
 import {
@@ -19,6 +20,7 @@ import {
   isOutOfSync,
   isUnmanaged,
   parseReplication,
+  toReplication,
 } from './server-info.ts';
 import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
 
@@ -26,9 +28,12 @@ import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
 export class Inspector {
   readonly #broker: BrokerClient;
   readonly #access: ClusterAccess;
+  readonly #allowsIndirect: boolean;
   readonly #probes = new Map<NodeAddress, NodeProbe>();
 
-  constructor(broker: BrokerClient, access: ClusterAccess = createClusterAccess()) {
+  /** With `allowsIndirect`, a Redis server for which there is no password is described by its proxy's report. */
+  constructor(broker: BrokerClient, access: ClusterAccess = createClusterAccess(), options: { readonly allowsIndirect?: boolean } = {}) {
+    this.#allowsIndirect = options.allowsIndirect === true && access.servers.credentials === null;
     this.#broker = broker;
     this.#access = access;
   }
@@ -111,41 +116,45 @@ export class Inspector {
 
   async #inspectNode(node: NodeMeta, shards: Shards): Promise<NodeStatus> {
     const probe = this.#getProbe(node.address, this.#access.servers);
-    const [replication, saving, memory, shard] = await Promise.all([
+    const [replication, saving, memory, { own, ...shard }] = await Promise.all([
       probe.queryFields('INFO', 'replication'),
       probe.queryFields('INFO', 'persistence'),
       probe.queryFields('INFO', 'memory'),
       this.#inspectShard(node),
     ]);
     const owned = getOwnedSlots(node.slots);
+    const report = this.#allowsIndirect && probe.requiresAuth ? (own?.status ?? null) : null;
+    const peer = node.peers[0]?.nodeAddress ?? null;
     return {
       address: node.address,
       role: node.role,
-      peer: node.peers[0]?.nodeAddress ?? null,
+      peer,
       shard: shards.get(node.address) ?? null,
       slots: formatSlots(owned),
       slotCount: countTaggedSlots(owned),
       migrations: getNodeMigrations(node.slots),
-      requiresAuth: probe.requiresAuth,
+      requiresAuth: probe.requiresAuth && report === null,
+      isIndirect: report !== null,
       tlsProblem: probe.tlsProblem,
       hasSaveError: hasSaveError(saving),
       isFull: isMemoryFull(memory),
-      replication: parseReplication(replication),
+      replication: report === null ? parseReplication(replication) : toReplication(report, peer),
       ...shard,
     };
   }
 
   async #inspectShard(
     node: NodeMeta,
-  ): Promise<Pick<NodeStatus, 'isOutOfSync' | 'hasDataLoss' | 'mode'>> {
+  ): Promise<Pick<NodeStatus, 'isOutOfSync' | 'hasDataLoss' | 'mode'> & { readonly own: BackendInfo | null }> {
     const [peer] = node.peers;
-    if (peer === undefined) return { isOutOfSync: false, hasDataLoss: false, mode: null };
+    if (peer === undefined) return { own: null, isOutOfSync: false, hasDataLoss: false, mode: null };
     const isReplica = node.role === 'replica';
     const [own, master] = await Promise.all([
       this.#fetchBackend(node.address, node.proxyAddress),
       isReplica ? this.#fetchBackend(peer.nodeAddress, peer.proxyAddress) : null,
     ]);
     return {
+      own,
       isOutOfSync: isReplica && isOutOfSync(node.sync, own, master),
       hasDataLoss: own?.status?.hasDataLoss ?? false,
       mode: isUnmanaged(own) ? 'unmanaged' : (own?.status?.mode ?? null),
@@ -167,9 +176,10 @@ export class Inspector {
   }
 }
 
-/** Takes a single snapshot. */
+/** Takes a single snapshot, with the help of the broker and the proxies if passwords are missing. */
 export async function takeSnapshot(broker: BrokerClient, access: ClusterAccess): Promise<Snapshot> {
-  const inspector = new Inspector(broker, access);
+  const proxies = withBrokerRelay(access.proxies, broker);
+  const inspector = new Inspector(broker, { ...access, proxies }, { allowsIndirect: true });
   try {
     return await inspector.snapshot();
   } finally {

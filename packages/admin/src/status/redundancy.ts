@@ -10,7 +10,7 @@ export interface RedundancyWarning {
     | 'SINGLE_BROKER'
     | 'BROKERS_SHARE_HOST'
     | 'CHUNK_IN_ONE_ZONE'
-    | 'NO_LEASES'
+    | 'NO_LEASES' | 'SERVERS_NOT_QUERIED'
     | 'USERS_NOT_ENFORCED'
     | 'USERS_WITHOUT_CONTROL_PASSWORD';
   /** The risk and how to fix it. The wording may change; branch on `code`. */
@@ -50,6 +50,14 @@ export function findLeaseWarnings({ proxies }: Snapshot): RedundancyWarning[] {
     `no leases are used by proxy ${first.address}${others}, so a network partition can cause split brain and lose writes. ` +
     'Upgrade all proxies, coordinators and brokers from undermoon 0.6, and do not set "lease" to 0';
   return [{ code: 'NO_LEASES', message }];
+}
+
+/** Warns that some checks were skipped, because Redis servers could only be observed through their proxies. */
+export function findIndirectWarnings({ proxies }: Snapshot): RedundancyWarning[] {
+  if (!proxies.some(({ nodes }) => nodes.some(({ isIndirect }) => isIndirect))) return [];
+  const message =
+    'the Redis servers require a password, so their memory and disks were not checked. Set UNDERMOON_BACKEND_PASSWORD to include them';
+  return [{ code: 'SERVERS_NOT_QUERIED', message }];
 }
 
 function findBrokerWarnings(brokers: readonly RunningBroker[]): RedundancyWarning[] {

@@ -1,6 +1,6 @@
 // Parsers for Redis INFO replies and for the replica status in `UMCTL INFOREPL`.
 
-import type { BackendInfo, ShardSync } from '@undermoon/cluster-meta';
+import type { BackendInfo, BackendStatus, ShardSync } from '@undermoon/cluster-meta';
 
 import type { Replication } from './snapshot.ts';
 
@@ -16,6 +16,17 @@ export function parseReplication(info: Fields | null): Replication | null {
     masterAddress: `${info.get('master_host')}:${info.get('master_port')}`,
     isLinkUp: info.get('master_link_status') === 'up',
   };
+}
+
+/** Derives a server's replication state from its proxy's report. `peer` is the other server of its shard. */
+export function toReplication(
+  { observedRole: role, state, link }: BackendStatus,
+  peer: string | null,
+): Replication | null {
+  if (role === 'master') return { role, masterAddress: null, isLinkUp: false };
+  if (role !== 'replica') return null;
+  const followsPeer = state === 'ok' || state === 'link-down';
+  return { role, masterAddress: followsPeer ? peer : 'another master', isLinkUp: link === 'connected' };
 }
 
 /** Checks `INFO persistence` for a failed AOF write or RDB save. */

@@ -27,6 +27,8 @@ export interface NodeStatus {
   readonly migrations: readonly NodeMigration[];
   /** It requires a password that is missing or wrong. */
   readonly requiresAuth: boolean;
+  /** It is described by its proxy's report for lack of a password, so `hasSaveError` and `isFull` are unknown. */
+  readonly isIndirect: boolean;
   /** The cause and the fix if no TLS connection to it can be established. */
   readonly tlsProblem: string | null;
   /** Its last write to disk failed, so it may reject client writes. */

@@ -16,6 +16,7 @@ import type { EpochRecovery } from '../payloads/epoch.ts';
 import type { MetaStore, RestoreOptions } from '../payloads/meta-store.ts';
 import type { ClusterMigrations } from '../payloads/migration.ts';
 import type { AddProxyRequest } from '../payloads/proxy.ts';
+import type { ProxyReplies } from '../payloads/proxy-replies.ts';
 import type { ClusterMemory } from '../payloads/cluster-memory.ts';
 import type { ResourceCheck } from '../payloads/resource-check.ts';
 import type { ClusterPlan } from '../payloads/scale.ts';
@@ -167,6 +168,11 @@ export interface UserCalls {
 
 /** Requests that manage proxies and their failures. */
 export interface ProxyCalls {
+  /**
+   * Has the broker send status commands to a registered proxy. Returns `null` if the proxy does not respond or rejects
+   * the broker's login.
+   */
+  proxyStatus(address: NodeAddress): Promise<ProxyReplies | null>;
   /** Lists all proxy addresses, following pagination. Rejects if any page fails. */
   proxyAddresses(): Promise<NodeAddress[]>;
   proxy(address: NodeAddress): Promise<ProxyMeta | null>;

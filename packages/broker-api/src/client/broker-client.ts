@@ -11,6 +11,7 @@ import { clusterMigrationsSchema } from '../payloads/migration.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { addProxyToJson, proxySchema } from '../payloads/proxy.ts';
 import { createdTokenSchema, tokensSchema } from '../payloads/tokens.ts';
+import { proxyRepliesSchema } from '../payloads/proxy-replies.ts';
 import { watchChangesSchema } from '../payloads/watch.ts';
 import { syncRequestToJson, userRequestToJson } from '@undermoon/cluster-meta';
 import { failoversSchema } from '../payloads/failovers.ts';
@@ -232,6 +233,8 @@ function proxyCalls(api: Requests): ProxyCalls {
         async (query) => (await api.read('proxyAddresses', addressesSchema, { query })).addresses,
       ),
     proxy: async (address) => (await api.read('proxy', proxySchema, { params: { address } })).proxy,
+    proxyStatus: async (address) =>
+      (await api.read('proxyStatus', proxyRepliesSchema, { params: { address } })).replies,
     addProxy: (request) => api.execute('addProxy', { body: addProxyToJson(request) }),
     removeProxy: (address) => api.execute('removeProxy', { params: { address } }),
     drainProxy: (address) => api.execute('drainProxy', { params: { address } }),

@@ -20,3 +20,4 @@ export type { BrokerClientOptions } from './options.ts';
 export { parseTokenName, TOKEN_NAME_RULE, TOKEN_ROLES } from '../payloads/tokens.ts';
 export type { TokenGrant, TokenInfo, TokenRole } from '../payloads/tokens.ts';
 export { createConnector, toBrokerUrl } from './connector.ts';
+export type { ProxyReplies, RelayedReply } from '../payloads/proxy-replies.ts';

@@ -9,6 +9,7 @@ import { addressesSchema, clusterNamesSchema, pageSchema } from '../payloads/lis
 import { META_STORE_VERSION, metaStoreSchema, restoreQuerySchema } from '../payloads/meta-store.ts';
 import { clusterMigrationsSchema, migrationTaskSchema } from '../payloads/migration.ts';
 import { addProxySchema, proxySchema } from '../payloads/proxy.ts';
+import { proxyRepliesSchema } from '../payloads/proxy-replies.ts';
 import { clusterMemorySchema } from '../payloads/cluster-memory.ts';
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
 import {
@@ -354,6 +355,12 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     summary: 'Returns the metadata for a proxy, or null if it is not registered.',
     response: json(proxySchema),
     hasEtag: true,
+  },
+  proxyStatus: {
+    tag: 'proxies',
+    summary: "Relays a proxy's replies to status commands, for callers without the control password.",
+    response: json(proxyRepliesSchema),
+    codes: ['PROXY_NOT_FOUND'],
   },
   addProxy: {
     tag: 'proxies',

@@ -103,6 +103,7 @@ export const ROUTES: readonly RouteDefinition[] = [
   { route: 'commitMigration', body: 'json', handle: commitMigration },
   { route: 'proxyAddresses', handle: proxyAddresses },
   { route: 'proxy', handle: proxy },
+  { route: 'proxyStatus', handle: proxyStatus },
   { route: 'addProxy', body: 'json', handle: addProxy },
   { route: 'removeProxy', handle: removeProxy },
   { route: 'drainProxy', handle: drainProxy },
@@ -219,6 +220,15 @@ function proxy({ caller, runner, cache, recovery }: RouteContext, call: RouteCal
       ? new JsonDocument({ proxy: null })
       : cache.proxy(runner.state, address, call.isAdmin),
   );
+}
+
+async function proxyStatus({ runner, options }: RouteContext, call: RouteCall): Promise<RouteReply> {
+  const address = parseAddressParam(call);
+  // The broker logs in with the control password, so the caller must not be able to choose the server.
+  if (!runner.state.proxies.has(address)) {
+    return { ok: false, code: 'PROXY_NOT_FOUND', message: 'address: not a registered proxy' };
+  }
+  return json({ replies: await options.relayStatus(address) });
 }
 
 async function addProxy(context: RouteContext, call: RouteCall): Promise<RouteReply> {

@@ -18,11 +18,23 @@ const REPLY_BYTES_MAX = 16 * 1024 * 1024;
 export async function sendProxyCommand(
   address: NodeAddress,
   args: readonly string[],
+  access: ProxyAccess,
+  connectTimeoutMs?: number,
+): Promise<ControlResult> {
+  const client = createProxyClient(address, access, connectTimeoutMs);
+  const result = await client.call(args);
+  client.destroy();
+  return result;
+}
+
+/** Creates a client that logs in to a proxy. The caller destroys it. */
+export function createProxyClient(
+  address: NodeAddress,
   { controlPassword, tls }: ProxyAccess,
   connectTimeoutMs: number = TIMEOUT_MS,
-): Promise<ControlResult> {
+): RedisControlClient {
   const password = controlPassword?.current ?? null;
-  const client = new RedisControlClient({
+  return new RedisControlClient({
     address,
     credentials: password === null ? null : { username: 'undermoon', password },
     tls: tls?.peerOptions,
@@ -31,9 +43,6 @@ export async function sendProxyCommand(
     commandTimeoutMs: TIMEOUT_MS,
     replyBytesMax: REPLY_BYTES_MAX,
   });
-  const result = await client.call(args);
-  client.destroy();
-  return result;
 }
 
 /** Calls `request` for each item in batches of `BATCH_SIZE`, and returns the results in order. */

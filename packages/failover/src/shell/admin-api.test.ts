@@ -122,6 +122,21 @@ describe('access', () => {
     await locked.close();
   });
 
+  test('repeated failed logins wait, and a valid one from the same address does not', async () => {
+    const locked = create({ password: 'secret' });
+    const lockedPort = await locked.listen();
+    const [attacker, admin] = [new Client(lockedPort), new Client(lockedPort)];
+    for (let n = 0; n < 10; n++) await attacker.ask('AUTH', 'guess');
+    const timerCount = clock.timerCount;
+    attacker.socket.write(Buffer.concat([encodeCommand(['AUTH', 'guess']), encodeCommand(['PING'])]));
+    await expect.poll(() => clock.timerCount, { timeout: 20_000 }).toBe(timerCount + 1);
+    expect(await admin.ask('AUTH', 'secret')).toEqual(simple('OK'));
+    clock.advance(25);
+    expect(await attacker.reply()).toMatchObject({ type: 'error' });
+    expect(await attacker.reply()).toEqual(simple('PONG'));
+    await locked.close();
+  });
+
   test.each(['POST', 'PUT'])('the body of an HTTP %s does not run', async (method) => {
     const before = brokers;
     client.socket.write(`${method} / HTTP/1.1\r\nHost: a\r\n\r\nCONFIG SET brokers 10.9.9.9:1\r\n`);

@@ -127,5 +127,5 @@ export class AdminApi {
 }
 
 function refusePlaintext(socket: Socket): void {
-  socket.resume().end('-ERR this port accepts only TLS connections\r\n', () => socket.destroy());
+  socket.resume().end('-ERR TLS required: this port does not accept plaintext\r\n', () => socket.destroy());
 }

@@ -1,8 +1,7 @@
 import { gunzipSync } from 'node:zlib';
 import { encodeHeartbeat, parseSetCluster, buildSetCluster } from '@undermoon/cluster-meta';
-import { systemClock } from '@undermoon/runtime/node';
+import { Secret, systemClock } from '@undermoon/runtime/node';
 import { RespWriter } from '@undermoon/resp';
-import { Secret } from '@undermoon/runtime/node';
 import { afterEach, describe, expect, test } from 'vitest';
 import {
   address,
