@@ -506,6 +506,9 @@ importers:
         specifier: workspace:*
         version: link:../runtime
     devDependencies:
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../../tools/testkit
       fast-check:
         specifier: 'catalog:'
         version: 4.10.2

@@ -71,6 +71,8 @@ describe('undermoon-broker', () => {
 
   it.each([
     ['storage_type is "etcd", but etcd_endpoints is empty', ['--storage-type=etcd']],
+    ['--token is not accepted, because other users can read command lines', ['--token=a']],
+    ['refusing to listen on 0.0.0.0 without a token', ['--address=0.0.0.0:0']],
     ['etcd_endpoints is set, but storage_type is "memory"', ['--etcd-endpoints=a:1']],
     [
       'replica_addresses is set',

@@ -15,7 +15,10 @@ const AUTH_ERROR = /^(?:NOAUTH|WRONGPASS)\b/;
 // Probes only send commands with small replies.
 const REPLY_BYTES_MAX = 1024 * 1024;
 const LIMITS = {
- connectTimeoutMs: PROBE_TIMEOUT_MS, commandTimeoutMs: PROBE_TIMEOUT_MS, replyBytesMax: REPLY_BYTES_MAX };
+  connectTimeoutMs: PROBE_TIMEOUT_MS,
+  commandTimeoutMs: PROBE_TIMEOUT_MS,
+  replyBytesMax: REPLY_BYTES_MAX,
+};
 const TLS_REQUIRED = 'the server accepts only TLS; set tls_ca_file';
 
 /** The user name and password for a proxy or a Redis server. */
@@ -107,7 +110,9 @@ export class NodeProbe {
     this.#failure = result.ok ? null : (this.#tlsProblem ?? result.message);
     if (!result.ok) return null;
     const isDenied = result.value.type === 'error' && AUTH_ERROR.test(result.value.value);
-    const relayed = isDenied ? ((await this.#relay?.(this.#address, args.join(' '))) ?? null) : null;
+    const relayed = isDenied
+      ? ((await this.#relay?.(this.#address, args.join(' '))) ?? null)
+      : null;
     this.#requiresAuth = isDenied && relayed === null;
     return relayed ?? result.value;
   }

@@ -84,3 +84,11 @@ it.each([
 ])('rejects %s as a source', (text) => {
   expect(() => parseImportSource(text)).toThrow('expected redis://');
 });
+
+it.each([
+  ['redis://:s3cret@h:1/3', 'redis://(redacted)@h:1/3'],
+  ['http://s3cret@h:1/demo', 'Set UNDERMOON_SOURCE_TOKEN'],
+])('rejects %s without repeating its secret', (text, expected) => {
+  expect(() => parseImportSource(text)).toThrow(expected);
+  expect(() => parseImportSource(text)).not.toThrow('s3cret');
+});

@@ -194,7 +194,12 @@ export const BROKER_ROUTES = {
     scope: 'filtered',
   },
   proxy: { method: 'GET', path: '/api/v3/proxies/meta/:address', role: 'read', scope: 'filtered' },
-  proxyStatus: { method: 'GET', path: '/api/v3/proxies/status/:address', role: 'read', scope: 'proxy' },
+  proxyStatus: {
+    method: 'GET',
+    path: '/api/v3/proxies/status/:address',
+    role: 'read',
+    scope: 'proxy',
+  },
   addProxy: { method: 'POST', path: '/api/v3/proxies/meta', role: 'admin' },
   removeProxy: { method: 'DELETE', path: '/api/v3/proxies/meta/:address', role: 'admin' },
   drainProxy: {

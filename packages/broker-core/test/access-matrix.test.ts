@@ -31,7 +31,14 @@ const READ_FILTERED: Routes = [
   'failovers',
   'failures',
 ];
-const READ_ONE: Routes = ['cluster', 'clusterInfo', 'clusterMemory', 'migrations', 'userStatus', 'proxyStatus'];
+const READ_ONE: Routes = [
+  'cluster',
+  'clusterInfo',
+  'clusterMemory',
+  'migrations',
+  'userStatus',
+  'proxyStatus',
+];
 const READ_ALL: Routes = ['metrics', 'watch', 'audit', 'checkResources', 'config'];
 const OPERATE_ONE: Routes = [
   'changeClusterConfig',
@@ -212,6 +219,8 @@ async function findViolations(
   await send('GET', '/custom', ({ allowed }) => allowed === ROUTES);
   await send('HEAD', routePath('metadata'), ({ allowed }) => allowed === ROUTES);
   await send('GET', `${routePath('metadata')}/ignored`, ({ allowed }) => allowed === ROUTES);
+  const forced = routePath('failover', { address }, { force: 'true', node: '10.9.9.9:1' });
+  await send('POST', forced, ({ allowed }) => allowed.includes('drainProxy'));
   await send('GET', '/api/v3/docs', () => true);
   await send('GET', '/api/v3/unknown', ({ rejection }) => rejection === 403);
   for (const route of ROUTES) {

@@ -144,6 +144,16 @@ test('a restore brings back tokens only on request', async () => {
   await expect(client.restoreMetadata(topology.json)).rejects.toMatchObject({ field: 'version' });
 });
 
+test('a dump that is put in place of the metadata file brings back no tokens', async () => {
+  const { client } = await startBroker({ token: TOKEN });
+  await client.createToken('leaked', READ);
+  const file = path.join(await createFolder(), 'metadata');
+  await writeFile(file, JSON.stringify(await client.metadata()), { mode: 0o644 });
+  const restored = await startBroker({ token: TOKEN, storage: { kind: 'file', path: file } });
+  expect(await restored.client.tokens()).toEqual([]);
+  expect((await stat(file)).mode & 0o777).toBe(0o600);
+});
+
 test('a standby broker follows the tokens of its primary', async () => {
   const standby = await startBroker({ token: TOKEN });
   await standby.client.createToken('stale', READ);

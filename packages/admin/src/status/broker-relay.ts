@@ -1,4 +1,9 @@
-import { BrokerClientError, type BrokerClient, type ProxyReplies, type RelayedReply } from '@undermoon/broker-api/client';
+import {
+  BrokerClientError,
+  type BrokerClient,
+  type ProxyReplies,
+  type RelayedReply,
+} from '@undermoon/broker-api/client';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 
@@ -14,7 +19,8 @@ export function withBrokerRelay(access: NodeAccess, broker: BrokerClient): NodeA
   const inFlight = new Map<NodeAddress, Promise<ProxyReplies | null>>();
   const relay = async (address: NodeAddress, command: string): Promise<RespValue | null> => {
     const request =
-      inFlight.get(address) ?? fetchReplies(broker, address).finally(() => inFlight.delete(address));
+      inFlight.get(address) ??
+      fetchReplies(broker, address).finally(() => inFlight.delete(address));
     inFlight.set(address, request);
     const reply = (await request)?.[command];
     return reply === undefined ? null : toRespValue(reply);
@@ -22,7 +28,10 @@ export function withBrokerRelay(access: NodeAccess, broker: BrokerClient): NodeA
   return { ...access, relay };
 }
 
-async function fetchReplies(broker: BrokerClient, address: NodeAddress): Promise<ProxyReplies | null> {
+async function fetchReplies(
+  broker: BrokerClient,
+  address: NodeAddress,
+): Promise<ProxyReplies | null> {
   try {
     return await broker.proxyStatus(address);
   } catch (error) {

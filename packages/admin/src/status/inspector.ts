@@ -32,7 +32,11 @@ export class Inspector {
   readonly #probes = new Map<NodeAddress, NodeProbe>();
 
   /** With `allowsIndirect`, a Redis server for which there is no password is described by its proxy's report. */
-  constructor(broker: BrokerClient, access: ClusterAccess = createClusterAccess(), options: { readonly allowsIndirect?: boolean } = {}) {
+  constructor(
+    broker: BrokerClient,
+    access: ClusterAccess = createClusterAccess(),
+    options: { readonly allowsIndirect?: boolean } = {},
+  ) {
     this.#allowsIndirect = options.allowsIndirect === true && access.servers.credentials === null;
     this.#broker = broker;
     this.#access = access;
@@ -145,9 +149,12 @@ export class Inspector {
 
   async #inspectShard(
     node: NodeMeta,
-  ): Promise<Pick<NodeStatus, 'isOutOfSync' | 'hasDataLoss' | 'mode'> & { readonly own: BackendInfo | null }> {
+  ): Promise<
+    Pick<NodeStatus, 'isOutOfSync' | 'hasDataLoss' | 'mode'> & { readonly own: BackendInfo | null }
+  > {
     const [peer] = node.peers;
-    if (peer === undefined) return { own: null, isOutOfSync: false, hasDataLoss: false, mode: null };
+    if (peer === undefined)
+      return { own: null, isOutOfSync: false, hasDataLoss: false, mode: null };
     const isReplica = node.role === 'replica';
     const [own, master] = await Promise.all([
       this.#fetchBackend(node.address, node.proxyAddress),

@@ -10,7 +10,8 @@ export interface RedundancyWarning {
     | 'SINGLE_BROKER'
     | 'BROKERS_SHARE_HOST'
     | 'CHUNK_IN_ONE_ZONE'
-    | 'NO_LEASES' | 'SERVERS_NOT_QUERIED'
+    | 'NO_LEASES'
+    | 'SERVERS_NOT_QUERIED'
     | 'USERS_NOT_ENFORCED'
     | 'USERS_WITHOUT_CONTROL_PASSWORD';
   /** The risk and how to fix it. The wording may change; branch on `code`. */

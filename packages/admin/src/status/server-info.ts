@@ -26,7 +26,11 @@ export function toReplication(
   if (role === 'master') return { role, masterAddress: null, isLinkUp: false };
   if (role !== 'replica') return null;
   const followsPeer = state === 'ok' || state === 'link-down';
-  return { role, masterAddress: followsPeer ? peer : 'another master', isLinkUp: link === 'connected' };
+  return {
+    role,
+    masterAddress: followsPeer ? peer : 'another master',
+    isLinkUp: link === 'connected',
+  };
 }
 
 /** Checks `INFO persistence` for a failed AOF write or RDB save. */

@@ -72,7 +72,7 @@ function routeNames(): BrokerRouteName[] {
 
 function buildOperation(name: BrokerRouteName): JsonObject {
   const doc = ROUTE_DOCS[name];
-  const { method, path, role = 'admin' }: BrokerRoute = BROKER_ROUTES[name];
+  const { method, path, role }: BrokerRoute = BROKER_ROUTES[name];
   const { isMutation = method !== 'GET' } = doc;
   const parameters = [...path.matchAll(/:([A-Za-z]+)/g)].map(([, key = '']) => ({
     name: key,
@@ -84,7 +84,7 @@ function buildOperation(name: BrokerRouteName): JsonObject {
     operationId: name,
     tags: [doc.tag],
     summary: doc.summary,
-    description: role === 'public' ? 'Needs no token.' : `Least token role: \`${role}\`.`,
+    description: role === 'public' ? 'Needs no token.' : `Least token role: \`${role ?? 'admin'}\`.`,
     security: role === 'public' ? [] : [{ token: [] }],
     parameters: [...parameters, ...buildQueryParameters(doc)],
     ...(doc.body === undefined

@@ -358,7 +358,8 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
   },
   proxyStatus: {
     tag: 'proxies',
-    summary: "Relays a proxy's replies to status commands, for callers without the control password.",
+    summary:
+      "Relays a proxy's replies to status commands, for callers without the control password.",
     response: json(proxyRepliesSchema),
     codes: ['PROXY_NOT_FOUND'],
   },

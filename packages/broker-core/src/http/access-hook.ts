@@ -9,7 +9,7 @@ import { LoginThrottle } from '@undermoon/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
-import { authorize, hasStoredToken, type Caller } from './access-policy.ts';
+import { authorize, hasStoredToken, type AccessRequest, type Caller } from './access-policy.ts';
 import { isApiPageRoute } from './api-page.ts';
 import type { ServerContext } from './route-definition.ts';
 
@@ -48,9 +48,15 @@ export function addAccessHook(app: FastifyInstance, context: ServerContext): voi
  */
 export function getCaller({ options, runner }: ServerContext, request: FastifyRequest): Caller {
   const { method, headers } = request;
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the router produces an object of strings
-  const params = request.params as Readonly<Record<string, string>>;
-  return authorize(options, runner.state, { method, headers, params, route: getAccess(request) });
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the router produces both objects for every request
+  const { params, query } = request as Pick<AccessRequest, 'params' | 'query'>;
+  return authorize(options, runner.state, {
+    method,
+    headers,
+    params,
+    query,
+    route: getAccess(request),
+  });
 }
 
 function getAccess({ routeOptions: { url, config } }: FastifyRequest): RouteAccess {

@@ -30,6 +30,7 @@ export interface AccessRequest {
   readonly method: string;
   readonly headers: IncomingHttpHeaders;
   readonly params: Readonly<Record<string, string>>;
+  readonly query: object;
   readonly route: RouteAccess;
 }
 
@@ -69,7 +70,9 @@ export function authorize(
   if (options.token === null) return admitAnonymous(options, request, ANONYMOUS_ADMIN);
   if (route.role === 'public') return ANONYMOUS;
   if (headers.authorization === undefined) {
-    if (options.allowUnauthenticatedControl && LEGACY_COORDINATOR_ROUTES.has(route)) {
+    // A coordinator never forces a failover, which can lose data.
+    const isLegacy = LEGACY_COORDINATOR_ROUTES.has(route) && !('force' in request.query);
+    if (options.allowUnauthenticatedControl && isLegacy) {
       return admitAnonymous(options, request, ANONYMOUS);
     }
     throw new BrokerError(

@@ -222,7 +222,10 @@ function proxy({ caller, runner, cache, recovery }: RouteContext, call: RouteCal
   );
 }
 
-async function proxyStatus({ runner, options }: RouteContext, call: RouteCall): Promise<RouteReply> {
+async function proxyStatus(
+  { runner, options }: RouteContext,
+  call: RouteCall,
+): Promise<RouteReply> {
   const address = parseAddressParam(call);
   // The broker logs in with the control password, so the caller must not be able to choose the server.
   if (!runner.state.proxies.has(address)) {

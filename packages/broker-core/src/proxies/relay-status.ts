@@ -7,13 +7,20 @@ import { createProxyClient, type ProxyAccess } from './proxy-command.ts';
 export type RelayStatus = (proxy: NodeAddress) => Promise<ProxyReplies | null>;
 
 /** Implements `RelayStatus` over one connection. */
-export async function relayStatus(proxy: NodeAddress, access: ProxyAccess): ReturnType<RelayStatus> {
+export async function relayStatus(
+  proxy: NodeAddress,
+  access: ProxyAccess,
+): ReturnType<RelayStatus> {
   const client = createProxyClient(proxy, access);
-  const results = await Promise.all(STATUS_COMMANDS.map((command) => client.call(command.split(' '))));
+  const results = await Promise.all(
+    STATUS_COMMANDS.map((command) => client.call(command.split(' '))),
+  );
   client.destroy();
   if (results[0]?.ok !== true) return null;
   const replies = results.map((result) => (result.ok ? toJson(result.value) : null));
-  return Object.fromEntries(STATUS_COMMANDS.map((command, index) => [command, replies[index] ?? null]));
+  return Object.fromEntries(
+    STATUS_COMMANDS.map((command, index) => [command, replies[index] ?? null]),
+  );
 }
 
 function toJson(value: RespValue): RelayedReply {

@@ -104,6 +104,9 @@ export class RoleRecovery {
   async recover(isForced: boolean, origin: Origin | null): Promise<Recovery> {
     const { runner } = this.#options;
     const reports = await this.#fetchRoles(runner.state.proxies.keys(), QUERY_TIMEOUT_MS);
+    if (runner.state.tokens.size > 0 && reports.some((each) => isAhead(runner.state, each))) {
+      this.#warnAboutTokens();
+    }
     const isUndecided = !isForced && isInconclusive(runner.state, reports);
     const { outcome } = await runner.run({ kind: 'adopt-roles', reports, isForced }, origin);
     const unreachable = reports
@@ -118,6 +121,14 @@ export class RoleRecovery {
       this.#blockMutations(this.#differences ?? [`no response from ${unreachable.join(', ')}`]);
     } else this.#unblockMutations();
     return { outcome, unreachable };
+  }
+
+  // Proxies know nothing about tokens, so a revocation that was lost with the newer state cannot be recovered.
+  #warnAboutTokens(): void {
+    const { runner, logger } = this.#options;
+    if (this.#differences !== null) return;
+    const tokenNames = [...runner.state.tokens.keys()];
+    logger.warn({ tokenNames }, 'the metadata is outdated, so revoked tokens may be valid again');
   }
 
   stop(): void {

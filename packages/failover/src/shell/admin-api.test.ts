@@ -128,7 +128,9 @@ describe('access', () => {
     const [attacker, admin] = [new Client(lockedPort), new Client(lockedPort)];
     for (let n = 0; n < 10; n++) await attacker.ask('AUTH', 'guess');
     const timerCount = clock.timerCount;
-    attacker.socket.write(Buffer.concat([encodeCommand(['AUTH', 'guess']), encodeCommand(['PING'])]));
+    attacker.socket.write(
+      Buffer.concat([encodeCommand(['AUTH', 'guess']), encodeCommand(['PING'])]),
+    );
     await expect.poll(() => clock.timerCount, { timeout: 20_000 }).toBe(timerCount + 1);
     expect(await admin.ask('AUTH', 'secret')).toEqual(simple('OK'));
     clock.advance(25);

@@ -24,6 +24,8 @@ export interface AdminApiOptions {
 }
 
 const REQUEST_ARGS_MAX = 1024;
+/** Time that a plaintext client gets to read its error. */
+const REFUSAL_TIMEOUT_MS = 5000;
 const SWEEPS_PER_IDLE_TIME = 10;
 
 /** The coordinator's RESP server. */
@@ -127,5 +129,8 @@ export class AdminApi {
 }
 
 function refusePlaintext(socket: Socket): void {
-  socket.resume().end('-ERR TLS required: this port does not accept plaintext\r\n', () => socket.destroy());
+  const timer = setTimeout(() => socket.destroy(), REFUSAL_TIMEOUT_MS);
+  socket.once('close', () => clearTimeout(timer));
+  // Closing with unread input would reset the connection before the client has seen the error.
+  socket.resume().end('-ERR TLS required: this port does not accept plaintext\r\n');
 }

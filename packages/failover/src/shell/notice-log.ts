@@ -6,7 +6,7 @@ type Line = readonly [level: keyof Logger, message: string];
 const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'failure-reported': ['warn', 'proxy or its Redis server is down; reported to the broker'],
   'report-failed': ['warn', 'failed to send failure report to the broker'],
-  'probe-rejected': ['error', 'proxy rejects heartbeats; check control_password'],
+  'probe-rejected': ['error', 'proxy rejects heartbeats; check control_password and TLS'],
   'server-unavailable': ['warn', 'Redis server is unavailable'],
   'server-recovered': ['info', 'Redis server is available again'],
   'replica-out-of-sync': ['warn', 'replica is out of sync; its master cannot be failed over'],

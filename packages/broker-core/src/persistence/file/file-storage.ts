@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
-import { copyFile, link, readdir, rename, rm } from 'node:fs/promises';
+import { chmod, copyFile, link, readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { metaStoreToJson, type MetaStore } from '@undermoon/broker-api';
 import type { Logger } from '@undermoon/runtime';
 import { makeFolders } from '@undermoon/runtime/node';
 import { APPLY_VERSION } from '../../core/operations/apply.ts';
 import { BrokerError, getErrorCode } from '../../errors.ts';
-import { DIRECTORY_MODE, replaceFile } from '../durable-files.ts';
+import { DIRECTORY_MODE, FILE_MODE, replaceFile } from '../durable-files.ts';
 import { FileLock } from './file-lock.ts';
 import { LogFile } from './log-file.ts';
 import { encodeLogRecord } from './log-records.ts';
@@ -120,9 +120,11 @@ class FileStorage implements MetaStorage {
     const found = await readStore(path);
     if (found === null) return null;
     const { snapshot, replayed, logs } = found;
+    const state =
+      snapshot.storeId === null ? await this.#adoptDump(replayed.state) : replayed.state;
     this.#hasFile = true;
     this.#storeId = snapshot.storeId;
-    this.#state = replayed.state;
+    this.#state = state;
     this.#sequence = replayed.sequence;
     this.#snapshotSequence = snapshot.sequence;
     this.#logs = logs;
@@ -141,7 +143,18 @@ class FileStorage implements MetaStorage {
     this.#loggedBytes = logs
       .filter((log) => log.lastSequence > snapshot.sequence)
       .reduce((sum, log) => sum + log.validBytes, 0);
-    return replayed.state;
+    return state;
+  }
+
+  // A bare dump in place of the metadata file is a restored backup, whose tokens may have been revoked since.
+  async #adoptDump(dump: MetaStore): Promise<MetaStore> {
+    const { path, logger } = this.#options;
+    await chmod(path, FILE_MODE).catch((error: unknown) => {
+      logger.warn({ path, error }, 'cannot restrict the permissions of the metadata file');
+    });
+    if (dump.tokens.size === 0) return dump;
+    logger.warn({ tokenNames: [...dump.tokens.keys()] }, 'tokens in the dump were not restored');
+    return { ...dump, tokens: new Map() };
   }
 
   // A change without steps probes whether the disk is writable again, so pad it to the size of the record that
