@@ -51,12 +51,12 @@ it.each([
   [
     ['status', '--broker', 'ftp://x'],
     {},
-    'undermoon: --broker: expected http://host:port, got "ftp://x"\n',
+    'undermoon: --broker: expected http://host:port or https://host:port, got "ftp://x"\n',
   ],
   [
     ['status'],
     { UNDERMOON_BROKER: 'nowhere' },
-    'undermoon: UNDERMOON_BROKER: expected http://host:port, got "nowhere"\n',
+    'undermoon: UNDERMOON_BROKER: expected http://host:port or https://host:port, got "nowhere"\n',
   ],
 ] as const)('rejects %j with exit code 2', async (argv, env, text) => {
   const end = await run(argv, env);

@@ -55,6 +55,8 @@ it('parses text, integer and INFO replies', async () => {
 it('returns null on a closed connection or malformed reply, and reconnects', async () => {
   const acts = [
     (socket: Socket) => socket.destroy(),
+    // After a disconnect, the probe checks whether the server requires TLS.
+    (socket: Socket) => socket.destroy(),
     (socket: Socket) => socket.write('?\r\n'),
     (socket: Socket) => socket.write(':1\r\n'),
   ];

@@ -19,10 +19,10 @@ let tls: TestTls;
 async function fetchEpoch(broker: string, options: BrokerClientOptions['tls']): Promise<number> {
   const client = createBrokerClient({ brokers: [broker], tls: options });
   try {
- return await client.epoch();
- } finally {
- await client.close();
- }
+    return await client.epoch();
+  } finally {
+    await client.close();
+  }
 }
 
 /** Starts a TLS server that requires a client certificate, and returns its address. */

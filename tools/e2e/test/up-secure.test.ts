@@ -18,7 +18,8 @@ import { programFile } from '../src/programs.ts';
 import { runTool } from '../src/run-tool.ts';
 import { type ConnectInfo, UpCommand } from './up-command.ts';
 
-type StatusJson = Pick<Snapshot, 'proxies'> & Pick<Status, 'clusters'>;
+type StatusJson = Pick<Snapshot, 'proxies'> &
+  Pick<Status, 'clusters' | 'certificates' | 'warnings'>;
 
 const STEP_MS = 120_000;
 const VALUE = 'a-value-that-must-stay-private';
@@ -62,8 +63,8 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     return run('sh', '-c', `. '${connect.envFile}'; ${variables} exec ${command} ${args}`);
   }
 
-  async function fetchHealthyStatus(): Promise<StatusJson | null> {
-    const status = JSON.parse(await undermoon('status --json')) as StatusJson;
+  async function fetchHealthyStatus(variables = ''): Promise<StatusJson | null> {
+    const status = JSON.parse(await undermoon('status --json', variables)) as StatusJson;
     return status.clusters[0]?.isHealthy === true ? status : null;
   }
 
@@ -120,6 +121,25 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     const read = `print(*{client.get(key).decode() for key in ${JSON.stringify(KEYS)}})`;
     const program = [...connect.examples['redis-py'], read].join('\n');
     expect(await run(findRedisPy() ?? '', '-c', program)).toBe(`${VALUE}\n`);
+  });
+
+  it('reports status with only a read token, until that is revoked', async () => {
+    const token = (await undermoon('token create viewer --role read')).trim();
+    const viewer = `UNDERMOON_BROKER_TOKEN_FILE= UNDERMOON_CONTROL_PASSWORD_FILE= UNDERMOON_BACKEND_PASSWORD_FILE= UNDERMOON_BROKER_TOKEN=${token}`;
+    // Both commands give each server one second to reply, which a busy machine can exceed.
+    const poll = { timeout: STEP_MS };
+    const fetchSummary = async (): Promise<unknown> => {
+      const status = await fetchHealthyStatus(viewer);
+      return [new Set(status?.certificates.map(({ kind }) => kind)), status?.warnings];
+    };
+    await expect
+      .poll(fetchSummary, poll)
+      .toMatchObject([new Set(['broker', 'proxy']), [{ code: 'SERVERS_NOT_QUERIED' }]]);
+    await expect.poll(() => undermoon('check --json', viewer), poll).toContain('hostsCannotFail');
+    await expect(undermoon('cluster balance demo', viewer)).rejects.toThrow('--role operate');
+    await undermoon('token revoke viewer');
+    await expect(undermoon('status', viewer)).rejects.toThrow('invalid or has been revoked');
+    await expect(undermoon('status', 'UNDERMOON_TLS_CA_FILE=')).rejects.toThrow('--tls-ca-file');
   });
 
   it('scales out and fails a host over without losing data', async () => {

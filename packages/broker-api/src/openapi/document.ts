@@ -84,7 +84,8 @@ function buildOperation(name: BrokerRouteName): JsonObject {
     operationId: name,
     tags: [doc.tag],
     summary: doc.summary,
-    description: role === 'public' ? 'Needs no token.' : `Least token role: \`${role ?? 'admin'}\`.`,
+    description:
+      role === 'public' ? 'Needs no token.' : `Least token role: \`${role ?? 'admin'}\`.`,
     security: role === 'public' ? [] : [{ token: [] }],
     parameters: [...parameters, ...buildQueryParameters(doc)],
     ...(doc.body === undefined

@@ -57,6 +57,7 @@ export function apply(state: StoreState, command: StoreCommand, context: ApplyCo
   };
 }
 
+// oxlint-disable-next-line max-lines-per-function -- one case per command
 function applyCommand(state: StoreState, command: StoreCommand, context: ApplyContext): StoreStep {
   switch (command.kind) {
     case 'add-proxy':
