@@ -42,6 +42,21 @@ test('acknowledges a write only after the replica has it', async () => {
   expect(await countSoloWrites(shard)).toBe(0);
 });
 
+test("acknowledges a restricted user's script like any other write", async () => {
+  const shard = await startShard(replicated, 'replicated');
+  const { client } = shard;
+  await query(client, 'ACL SETUSER alice on nopass ~a +@all');
+  expect(await query(client, 'AUTH alice any')).toBe('OK');
+  expect(await query(client, "EVAL return(redis.call('incr','a')) 1 a")).toBe('1');
+  const thaw = freeze(shard.replica);
+  expect(await query(client, "EVAL_RO return(redis.call('get','a')) 1 a")).toBe('1');
+  const write = begin(client, "EVAL return(redis.call('incr','a')) 1 a");
+  await awaitRetry(shard);
+  expect(write.replies).toEqual([]);
+  thaw();
+  expect(await write.done).toBe('2');
+});
+
 test('acknowledges writes without the replica only while the master is solo', async () => {
   const shard = await startShard(replicated, 'replicated');
   const { client, direct, setPermit } = shard;

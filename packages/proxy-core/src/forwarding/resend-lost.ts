@@ -22,6 +22,7 @@ import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { toFailedReply, type FailedReply } from '../backend/lost-replies.ts';
 import type { Client, ProxyContext } from '../request/proxy-context.ts';
+import { guardLate } from './late-guard.ts';
 import { ensureScriptLoaded } from './script-loading.ts';
 import { checkSlotServed } from './moved-reply.ts';
 
@@ -84,7 +85,8 @@ function resendUnit(
     return unit.sink.sendPacked?.(connection) === true ? connection : REPLY_CROSSSLOT;
   }
   if (route.digest !== '') ensureScriptLoaded(resender.underlying, group, connection, route.digest);
-  const resend = (): boolean => resendOver(resender, connection, unit);
+  const bytes = isPeer ? guardLate(routes, connection, unit.bytes) : unit.bytes;
+  const resend = (): boolean => resendOver(resender, connection, { ...unit, bytes });
   if (context.mirrors.runAs(connection, route.userTag, resend)) return connection;
   return lossReply(connection, toFailedReply(unit).loss);
 }

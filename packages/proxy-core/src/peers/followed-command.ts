@@ -1,4 +1,5 @@
 import {
+  isScript,
   isScriptCall,
   locateKeys,
   lookupCommand,
@@ -30,6 +31,7 @@ import {
   checkCompressionSupport,
 } from '../forwarding/compressed-values.ts';
 import { getDiscoveredSlot } from '../forwarding/discovered-lookup.ts';
+import { guardLate } from '../forwarding/late-guard.ts';
 import { sendAsUser } from '../forwarding/send-as-user.ts';
 import { findUserTag } from '../protocol/script-user.ts';
 
@@ -101,7 +103,11 @@ class FollowedCommand extends BufferingSink implements Redirected {
     if (form === null) return;
     this.#codec = form.codec;
     const { bytes, start, end } = form.span;
-    const send = (): boolean => backend.request(this, 1, false, bytes, start, end);
+    const command =
+      id >= 0 && isScript(id)
+        ? guardLate(client.context, backend, bytes)
+        : bytes.subarray(start, end);
+    const send = (): boolean => backend.request(this, 1, false, command, 0, command.length);
     if (sendAsUser(client, backend, tag, send)) return;
     this.#onReply(lossReply(backend, 'unreachable'), false);
   }

@@ -32,13 +32,17 @@ export function parseDatabaseList(list: string): readonly number[] {
 }
 
 /**
- * Checks whether a command passes a database prefix as the last argument of a script. That argument gives a wrapped
- * script access to the database, whether it is called by source or by digest, here or on another proxy.
+ * Checks whether a command passes a database prefix as the last argument of a script, or before the argument of a
+ * guard. That gives a wrapped script access to the database, whether it is called by source or by digest, here or on
+ * another proxy.
  */
 export function hasNamespaceArgument(id: number, bytes: Buffer, frame: CommandFrame): boolean {
   if (id < 0 || !isScript(id)) return false;
-  const last = frame.argc - 1;
-  return startsWith(NAMESPACE_PREFIX, bytes, frame.argStart[last] ?? 0, frame.argEnd[last] ?? 0);
+  const { argc, argStart, argEnd } = frame;
+  for (let i = Math.max(1, argc - 2); i < argc; i++) {
+    if (startsWith(NAMESPACE_PREFIX, bytes, argStart[i] ?? 0, argEnd[i] ?? 0)) return true;
+  }
+  return false;
 }
 
 /** Checks whether a stored key belongs to the database with this prefix. */

@@ -11,7 +11,7 @@ const TAG = new RegExp(`^${TAG_PREFIX}(\\d{1,9}):([\\da-f]+)$`);
 export const MIRROR_PREFIX = 'undermoon-mirror:';
 
 /** The user and the emulated database that a script runs for. */
-export interface ScriptUser {
+interface ScriptUser {
   readonly name: string;
   readonly database: number;
 }

@@ -137,19 +137,23 @@ const FIRST_KEYS: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Prepends the guard to a script. Anyone can send the text of the namespace wrapper, but it aborts unless its last
- * argument is a database prefix, which only proxies may pass (see `hasNamespaceArgument`).
+ * Prepends the guard to a script. Anyone can send the text of the namespace wrapper, but it aborts unless it gets a
+ * database prefix, which only proxies may pass (see `hasNamespaceArgument`).
  */
 export function buildGuardedScript(body: Buffer): Buffer {
-  return prependCode(isNamespacedScript(skipWrappers(body)) ? NAMESPACED_GUARD : GUARD, body);
+  // A script that was guarded for one server can be resent to another proxy after a failover.
+  const inner = skipCode(NAMESPACED_GUARD, body) ?? body;
+  return prependCode(usesNamespace(inner) ? NAMESPACED_GUARD : GUARD, body);
 }
 
-/**
- * Skips the wrapper of a restricted user's script, and the guard that another proxy has put before it. A client can send
- * both, but the wrapper aborts without a user tag.
- */
-function skipWrappers(body: Buffer): Buffer {
-  return skipConfinement(skipCode(NAMESPACED_GUARD, body) ?? body) ?? body;
+/** Checks whether a script starts with the guard that `buildGuardedScript` would give the rest of it. */
+export function isGuardedScript(body: Buffer): boolean {
+  const inner = skipCode(NAMESPACED_GUARD, body);
+  return inner === null ? skipCode(GUARD, body) !== null : usesNamespace(inner);
+}
+
+function usesNamespace(body: Buffer): boolean {
+  return isNamespacedScript(skipConfinement(body) ?? body);
 }
 
 /**

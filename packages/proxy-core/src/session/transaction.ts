@@ -88,6 +88,8 @@ export class Transaction {
   readonly scriptTexts: Buffer[] = [];
   /** The user tag of the queued scripts if their user is restricted. The transaction then runs as that user's mirror. */
   userTag: string | null = null;
+  /** Set if a script was queued without a guard, as it is for another proxy. See `guardLate`. */
+  hasUnguardedScript = false;
   readonly #limits: TransactionLimits;
   /** The end offset of each forwarded command, needed to send them to another proxy or to several servers. */
   readonly #ends: number[] = [];

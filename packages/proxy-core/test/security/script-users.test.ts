@@ -260,7 +260,7 @@ describe.each([
       for (const call of [
         ['select', '1'],
         ['lastsave'],
-        ['mget', 'undermoon:db:2:k', NEAR],
+        ['mget', 'undermoon:db:2:k', NEAR, NEAR],
         ['copy', NEAR, `${NEAR}2`, 'db', '1'],
       ]) {
         expect(await send(bob, 'EVAL', CALL, '1', NEAR, ...call)).toMatch(/^ERR/);
@@ -321,29 +321,54 @@ describe.each([
       expect(await call('hexpire', `app:h${NEAR}`, '1', 'FIELDS', '1', 'f')).toMatch(/^ERR/);
     });
 
-    test('a script that is redirected back to a local server is confined', async () => {
-      await setUser(proxies, '~* +@all -incr');
-      const client = await connect();
-      const scripts = [
-        ['echo', 'ran'],
-        ['incr', FAR],
-        ['get', `undermoon:${FAR}`],
-      ].map((call) => ['EVAL', CALL, '1', FAR, ...call]);
-      const expected = ['ran', A_DENIAL, expect.stringMatching(/reserved/)];
-      const queuing = await connect();
-      await pipeline(queuing, [['MULTI'], ...scripts]);
-      await assignSlots(1, HALVES.toReversed());
-      const peer = await logIn(proxies[1]!.address);
-      const countErrors = async () =>
-        /total_error_replies:\d+/.exec(await send(peer, 'INFO', 'stats'))?.[0];
-      const before = await countErrors();
-      const replies = pipeline(client, scripts);
-      await expect.poll(countErrors, { timeout: 20_000 }).not.toBe(before);
-      await assignSlots(0, HALVES.toReversed());
-      expect(await replies).toEqual(expected);
-      const reply = await queuing.command('EXEC');
-      expect(reply.type === 'array' ? reply.items.map(formatReply) : reply).toEqual(expected);
-    });
+    test.each([
+      { name: 'a restricted user', rules: '~* +@all -incr', incr: A_DENIAL, fcall: /reserved/ },
+      {
+        name: 'a user with all rights',
+        rules: '~* &* +@all',
+        incr: expect.stringMatching(/^\d+$/) as unknown,
+        fcall: /^TRYAGAIN/,
+      },
+    ])(
+      'a script of $name is confined if its slot moves to this proxy',
+      async ({ rules, incr, fcall }) => {
+        await setUser(proxies, rules);
+        const steal = ['1', FAR, 'get', `undermoon:${FAR}`];
+        const scripts = [
+          ['EVAL', CALL, '1', FAR, 'echo', 'ran'],
+          ['EVAL', CALL, '1', FAR, 'incr', FAR],
+          ['EVAL', CALL, ...steal],
+          ['EVALSHA_RO', hash('sha1', CALL), ...steal],
+          ['FCALL', 'run', ...steal],
+        ];
+        const reserved: unknown = expect.stringMatching(/reserved/);
+        const expected: unknown[] = ['ran', incr, reserved, reserved, expect.stringMatching(fcall)];
+        const [client, queuing, splitting] = [await connect(), await connect(), await connect()];
+        await pipeline(queuing, [['MULTI'], ...scripts]);
+        await pipeline(splitting, [
+          ['SELECT', '2'],
+          ['MULTI'],
+          ['EVAL', CALL, '1', FAR, 'set', FAR, '1'],
+          ['EVAL', CALL, '1', NEAR, 'set', NEAR, '1'],
+        ]);
+        await assignSlots(1, HALVES.toReversed());
+        const peer = await logIn(proxies[1]!.address);
+        const countErrors = async () =>
+          /total_error_replies:\d+/.exec(await send(peer, 'INFO', 'stats'))?.[0];
+        const before = await countErrors();
+        const replies = pipeline(client, scripts);
+        await expect.poll(countErrors, { timeout: 20_000 }).not.toBe(before);
+        await assignSlots(0, HALVES.toReversed());
+        // A script that is dispatched after the move is guarded at once.
+        expect(await replies).toEqual([
+          ...expected.slice(0, -1),
+          expect.stringMatching(/^TRYAGAIN|reserved/),
+        ]);
+        const reply = await queuing.command('EXEC');
+        expect(reply.type === 'array' ? reply.items.map(formatReply) : reply).toEqual(expected);
+        expect(await send(splitting, 'EXEC')).toMatch(/^\[OK /);
+      },
+    );
 
     test('ACL LOG shows denials in scripts under the name of the user', async () => {
       const [admin, client] = [await logIn(proxies[0]!.standaloneAddress), await connect()];
@@ -469,6 +494,33 @@ describe('one server', () => {
       .toEqual(['0', '1']);
     for (const client of clients) expect(await send(client, ...STEAL)).toMatch(DENIED);
   });
+});
+
+test('a script that waits for an unreachable peer is confined if this proxy takes over', async () => {
+  const redis = await startRedis();
+  const proxy = await startProxy({ backendWaitMs: 60_000 });
+  onTestFinished(async () => {
+    proxy.destroy();
+    await redis.stop();
+  });
+  await setCluster(proxy, [[redis.address, HALVES[0]]], { peers: [['127.0.0.1:1', HALVES[1]]] });
+  await setUser([proxy], RULES);
+  const [admin, client] = [
+    await logIn(proxy.standaloneAddress),
+    await logIn(proxy.standaloneAddress, 'alice', 'pw'),
+  ];
+  const steal = (key: string) => ['EVAL', CALL, '1', `app:${FAR}`, 'get', key];
+  // The reply to the first command shows that the script behind it has been dispatched.
+  await admin.send(
+    Buffer.concat([['PING'], steal(`undermoon:${FAR}`)].map((args) => encodeCommand(args))),
+  );
+  await client.send(
+    Buffer.concat([['PING'], steal(`other:${FAR}`)].map((args) => encodeCommand(args))),
+  );
+  await Promise.all([admin.reply(), client.reply()]);
+  await setCluster(proxy, [[redis.address, ALL_SLOTS]], { epoch: 2 });
+  expect(formatReply(await admin.reply())).toMatch(/reserved/);
+  expect(formatReply(await client.reply())).toMatch(DENIED);
 });
 
 test('a script on a replica is confined', async () => {

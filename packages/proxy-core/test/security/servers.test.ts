@@ -199,6 +199,8 @@ describe.each([
           for (const keys of [['0'], ['1', 'a']]) {
             const reply = await each.command(...call, ...keys, 'undermoon:db:2:');
             expect(formatReply(reply)).toMatch(/^NOPERM/);
+            const guarded = await each.command(...call, ...keys, 'undermoon:db:2:', ALL_SLOTS);
+            expect(formatReply(guarded)).toMatch(/^NOPERM/);
           }
         }
       }

@@ -10,7 +10,7 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { hasSlot } from '@undermoon/slots';
-import { ALL_SLOTS, parseNonLocalSlot, buildGuardedScript } from '../../session/script-guard.ts';
+import { parseNonLocalSlot, buildGuardedScript } from '../../session/script-guard.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import { findUserTag } from '../../protocol/script-user.ts';
 import { sendAsUser } from '../../forwarding/send-as-user.ts';
@@ -52,10 +52,9 @@ export function guardScript(client: Client, call: ScriptCall): Span | Progress {
   const { context, session } = client;
   if (!isScript(id) || isDeclaring(client, call)) return span;
   const isQueued = session.transaction !== null;
-  const tag = findUserTag(id, span.bytes, scanner);
-  const slots = isQueued && isKeyless ? getTransactionSlots(client) : ownSlots(context, target);
-  const own = withUserFallback(slots, tag);
+  const own = isQueued && isKeyless ? getTransactionSlots(client) : ownSlots(context, target);
   const isAnywhere = isKeyless && !isQueued;
+  if (own === null && session.transaction !== null) session.transaction.hasUnguardedScript = true;
   if (own === null && !(isAnywhere && context.servers.length > 1)) return span;
   // The script may access undeclared keys, whose slots could be in a handover.
   if (waitsForTable(client)) return 'parked';
@@ -69,19 +68,11 @@ export function guardScript(client: Client, call: ScriptCall): Span | Progress {
   }
   const parsed = { args: copyArgs(scanner, span.bytes), id, digest, target };
   if (isAnywhere) {
-    replyAsync(client, runKeyless(client, parsed, tag));
+    replyAsync(client, runKeyless(client, parsed, findUserTag(id, span.bytes, scanner)));
     return 'done';
   }
   const bytes = buildGuardedCommand(client, parsed, own ?? '');
   return { bytes, start: 0, end: bytes.length };
-}
-
-/**
- * A restricted user's script is guarded even on its way to another proxy, because a slot migration or a failover can
- * bring it back to a local server.
- */
-function withUserFallback(own: string | null, tag: string | null): string | null {
-  return own ?? (tag === null ? null : ALL_SLOTS);
 }
 
 /** Checks whether the slot of any declared key is still being migrated from an undermoon 0.6 proxy. */
@@ -166,7 +157,7 @@ async function runKeyless(
 ): Promise<Buffer> {
   let { target } = call;
   for (let tried = 1; ; tried++) {
-    const own = withUserFallback(ownSlots(client.context, target), tag);
+    const own = ownSlots(client.context, target);
     const command =
       own === null
         ? encodeCommand(call.args)

@@ -6,6 +6,7 @@ import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { ExecCall, type ExecOwner } from './exec-call.ts';
 import type { Client, RetryBudget, Redirected } from '../../request/proxy-context.ts';
+import { guardLate } from '../../forwarding/late-guard.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
@@ -70,7 +71,9 @@ function writeCommands(
   // If the connection accepts MULTI it accepts the rest, because all are written synchronously.
   if (!request(backend, call, 1, MULTI)) return false;
   if (transaction.forwardedCount > 0) {
-    request(backend, call, transaction.forwardedCount, transaction.body);
+    const { body, hasUnguardedScript } = transaction;
+    const commands = hasUnguardedScript ? guardLate(client.context, backend, body) : body;
+    request(backend, call, transaction.forwardedCount, commands);
   }
   request(backend, call, 1, EXEC);
   return true;

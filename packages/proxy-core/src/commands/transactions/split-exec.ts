@@ -15,6 +15,7 @@ import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
+import { guardLate } from '../../forwarding/late-guard.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import { startExecTimer } from '../../forwarding/timed-call.ts';
@@ -320,9 +321,11 @@ class ServerPart extends BufferingSink implements Redirected {
     this.#isPacked = backend.options.isPeer && commands.length > 0;
     this.#awaited = this.#isPacked ? 1 : commands.length + 2;
     this.unitSize = this.#awaited;
-    const bytes = this.#isPacked
+    const queued = this.#isPacked
       ? packCommands(commands)
       : Buffer.concat([MULTI, ...commands, EXEC]);
+    const { hasUnguardedScript } = this.#exec.transaction;
+    const bytes = hasUnguardedScript ? guardLate(client.context, backend, queued) : queued;
     for (const digest of this.#exec.transaction.scripts)
       ensureScriptLoaded(client, group, backend, digest);
     const write = (): boolean => {
