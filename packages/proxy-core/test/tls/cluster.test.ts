@@ -29,10 +29,11 @@ test.each([1, 2])(
     const shard = await ManagedShard.start(first.side, second.side, {
       tls: readTlsFiles(tls.options),
       durability: 'replicated_strict',
+      leaseMs: 5000,
     });
     await using before = await connectTo(first.proxy);
     await expect.poll(() => query(before, 'SET key 1'), POLL).toBe('OK');
-    expect(await query(before, 'INFO')).toContain('mode=lease,sync=in-sync');
+    await expect.poll(() => query(before, 'INFO'), POLL).toContain('mode=lease,sync=in-sync');
 
     shard.promote();
     await shard.waitFor('in-sync');

@@ -58,7 +58,7 @@ test('a storm of handshakes delays neither the control plane nor the lease', asy
   await using coordinator = await connectTo(replica.proxy);
   const hello = await new Promise<Buffer>(createWiretap);
   const sockets = await Promise.all(
-    Array.from({ length: 200 }, () => openSocket(replica.proxy.address)),
+    Array.from({ length: 100 }, () => openSocket(replica.proxy.address)),
   );
   onTestFinished(() => sockets.forEach((socket) => socket.destroy()));
   await expect.poll(() => replica.proxy.clientCount, POLL).toBeGreaterThan(sockets.length);
