@@ -23,8 +23,10 @@ const address = { host: isWildcard ? '127.0.0.1' : host, port: Number(port) };
 
 setTimeout(() => fail('timed out'), TIMEOUT_MS).unref();
 if (file.endsWith('broker')) {
-  const { ok, status } = await fetch(`http://${address.host}:${address.port}/healthz`);
-  if (!ok) fail(`status ${status}`);
+  const response = await fetch(`http://${address.host}:${address.port}/healthz`);
+  // A broker that refuses plaintext has responded too.
+  const isAlive = response.ok || (await response.text()).includes('TLS_REQUIRED');
+  if (!isAlive) fail(`status ${response.status}`);
 } else {
   const socket = connect(address).on('error', ({ message }) => fail(message));
   socket.write('PING\r\n');
