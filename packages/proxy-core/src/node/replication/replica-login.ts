@@ -101,8 +101,11 @@ export class ReplicaLogin {
   async #setCredentials(client: RedisControlClient, user: ReplicationUser): Promise<void> {
     const { username, password } = user;
     const applied = `${username} ${password}`;
-    if (applied === this.#applied) return;
-    if (!(await this.#saveOriginal(client))) return;
+    // Read them every time: a rotation of the Redis password overwrites `masterauth` without the proxy's knowledge.
+    const current = await readCredentials(client);
+    if (current === null) return;
+    if (!current.username.startsWith(OWN_PREFIX)) this.#original = current;
+    if (applied === this.#applied && current.password === password) return;
     // Older servers accept one parameter per CONFIG SET. The credentials are briefly inconsistent, but the server
     // retries.
     for (const [name, value] of [
@@ -129,14 +132,6 @@ export class ReplicaLogin {
     await client.request(['CONFIG', 'SET', 'masteruser', username]);
     await client.request(['CONFIG', 'SET', 'masterauth', password]);
     this.#applied = '';
-  }
-
-  /** Saves the original credentials. Resolves to false if the server does not support `masteruser`. */
-  async #saveOriginal(client: RedisControlClient): Promise<boolean> {
-    const current = await readCredentials(client);
-    if (current === null) return false;
-    if (!current.username.startsWith(OWN_PREFIX)) this.#original = current;
-    return true;
   }
 
   /** Warns once per reason. The replica then uses its own configuration. */
