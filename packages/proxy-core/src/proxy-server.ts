@@ -308,7 +308,7 @@ class Proxy implements ProxyServer {
       clock: options.clock,
       version: manifest.version,
       permits,
-      hasControlPassword: options.controlPassword !== null,
+      hasControlPassword: (options.controlPassword ?? options.controlPasswordFile) !== null,
       getDefaultRules: () => options.users.defaultUser.rules,
       onShutdown: () => this.#onShutdown(),
       stats: () => this.#stats(),

@@ -97,6 +97,11 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     expect(new Set(modes)).toEqual(new Set([0o600]));
   });
 
+  it('does not warn that ACL users can be bypassed', async () => {
+    await undermoon('user set demo app on +get');
+    expect(await undermoon('status')).not.toContain('bypass');
+  });
+
   it('imports from a TLS source', async () => {
     await using authority = await createTestTls();
     const sourcePort = port + 30;
@@ -106,9 +111,9 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     await using client = await RawClient.connect(source.address);
     await client.command('AUTH', SOURCE_PASSWORD);
     await client.command('MSET', ...KEYS.flatMap((key) => [key, VALUE]));
-    const url = `rediss://:${SOURCE_PASSWORD}@127.0.0.1:${sourcePort}`;
-    const trust = `NODE_EXTRA_CA_CERTS='${authority.caFile}'`;
-    expect(await undermoon(`import demo ${url} --cut-over`, trust)).toContain('has all writes');
+    const url = `rediss://127.0.0.1:${sourcePort}`;
+    const variables = `UNDERMOON_SOURCE_PASSWORD=${SOURCE_PASSWORD} NODE_EXTRA_CA_CERTS='${authority.caFile}'`;
+    expect(await undermoon(`import demo ${url} --cut-over`, variables)).toContain('has all writes');
   });
 
   it.for(['ioredis', 'node-redis'] as const)('%s connects as printed', expectWorkingClient);
