@@ -11,7 +11,11 @@ import type { Connector } from '../src/sockets/connector.ts';
 it('sets the replication password again after a rotation has overwritten it', async () => {
   await using server = await startRedis();
   const address = parseNodeAddress(server.address)!;
-  const client = new RedisControlClient({ address, connectTimeoutMs: 30_000, commandTimeoutMs: 30_000 });
+  const client = new RedisControlClient({
+    address,
+    connectTimeoutMs: 30_000,
+    commandTimeoutMs: 30_000,
+  });
   onTestFinished(() => client.destroy());
   await client.connect();
   const user = { kind: 'user', username: 'undermoon-run', password: 'issued' };
