@@ -103,7 +103,7 @@ export function redactTokens(text: string): string {
 }
 
 /** Checks whether the caller may see a cluster. `null` stands for the free proxies. */
-export function canSeeCluster({ clusters }: Caller, name: string | null): boolean {
+function canSeeCluster({ clusters }: Caller, name: string | null): boolean {
   return clusters === null || clusters.some((each) => each === name);
 }
 
