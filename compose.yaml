@@ -78,7 +78,6 @@ services:
     user: root
     read_only: true
     cap_drop: [ALL]
-    network_mode: none
     volumes: [credentials:/credentials, redis-credentials:/redis-credentials]
     command:
       - sh
