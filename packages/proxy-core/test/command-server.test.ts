@@ -419,7 +419,7 @@ describe('COMMAND', () => {
     expect(names).toContain('object|encoding');
     expect(names).toContain('subscribe');
     expect(names).not.toContain('shutdown');
-    expect(names).not.toContain('acl|deluser');
+    expect(names).not.toContain('config|rewrite');
     decoder.push(ours(3, ['COMMAND']));
     const entries = getItems(decoder.next() ?? { type: 'null' });
     expect(entries.map((entry) => getReplyText(getItems(entry)[0]!))).toEqual(

@@ -88,8 +88,9 @@ pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--write] [--n
   --no-build   measure the existing apps/undermoon-proxy/dist
   Exits with 0 if all measured goals are met, 1 if any is missed, and 3 if none is missed but some are inconclusive.
 
-pnpm bench proxy --acl [--json] [--quick] [--rounds N] [--no-build]
-  Compares users with full rights and with 100 key patterns against clients without a login. Exit codes as above.
+pnpm bench proxy --acl [--json] [--rounds N] [--no-build]
+  Compares users with full rights and with 100 key patterns against clients without a login.
+  Exit codes as above. Fewer than 5 rounds are always inconclusive.
 
 pnpm bench proxy --tls [--json] [--quick] [--rounds N] [--no-build]
   Compares the proxy's TLS with stunnel and with the TLS port of Redis. Takes about 3 minutes.

@@ -37,9 +37,9 @@ const LOAD: LoadPart = {
   command: ['GET', 'v64:__rand_int__'],
   isKeptAlive: true,
 };
-const SAMPLE_MS = 500;
-/** Short samples in turn cancel out slow changes in the machine's speed. */
-const SAMPLES_PER_ROUND = 3;
+const WARM_UP_REQUESTS = 200_000;
+/** Short slices in turn cancel out slow changes in the machine's speed. */
+const SLICE_MS = 500;
 const ERROR_PROBABILITY = 0.05;
 const EXIT_MISSED = 1;
 const EXIT_INCONCLUSIVE = 3;
@@ -56,7 +56,7 @@ export async function runAcl(
   const program = command.isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY);
   const [baseline = [], ...others] = await measureSubjects(
     program,
-    command.rounds * SAMPLES_PER_ROUND,
+    command.rounds,
   );
   const rows = SUBJECTS.map(({ title, costMax }, index) => {
     const samples = others[index - 1] ?? baseline;
@@ -96,39 +96,48 @@ function judge(costs: readonly number[], costMax: number): 'met' | 'missed' | 'i
   return interval.high <= costMax ? 'met' : 'inconclusive';
 }
 
-/** Returns `count` interleaved samples for each subject. */
-async function measureSubjects(program: string, count: number): Promise<Sample[][]> {
+/** Returns one sample per round for each subject. */
+async function measureSubjects(program: string, rounds: number): Promise<Sample[][]> {
+  const redis = await startRedisInstance({ cores: assignCores('pinned').rest, isCluster: false });
+  const results: Sample[][] = [];
+  try {
+    for (let i = 0; i < rounds; i++) results.push(await measureRound(program, redis.port));
+  } finally {
+    await redis.stop();
+  }
+  return SUBJECTS.map((_, index) => results.flatMap((round) => round.slice(index, index + 1)));
+}
+
+/** Starts new proxies, because processes of the same build differ in speed for as long as they run. */
+async function measureRound(program: string, redisPort: number): Promise<Sample[]> {
   const cores = assignCores('pinned');
-  const redis = await startRedisInstance({ cores: cores.rest, isCluster: false });
-  const targets: { proxy: ProxyInstance; part: LoadPart; samples: Sample[] }[] = [];
+  const targets: { proxy: ProxyInstance; part: LoadPart; slices: Sample[] }[] = [];
   try {
     let requests = 0;
     for (const { patterns } of SUBJECTS) {
-      const proxy = await startUndermoon({ cores: cores.proxy, redisPorts: [redis.port], program });
+      const proxy = await startUndermoon({ cores: cores.proxy, redisPorts: [redisPort], program });
       const part = patterns === null ? LOAD : { ...LOAD, login: LOGIN };
-      targets.push({ proxy, part, samples: [] });
+      targets.push({ proxy, part, slices: [] });
       if (patterns !== null) {
         const rules = ['on', `>${LOGIN.password}`, '&*', '+@all', ...patterns];
         await sendRedisCommand(proxy.port, 'ACL', 'SETUSER', LOGIN.user, ...rules);
       }
       const destination = { port: proxy.port, cores: cores.rest };
-      await flood([part], await calibrateRequestCount([part], destination, SAMPLE_MS), destination);
-      requests = await calibrateRequestCount([part], destination, SAMPLE_MS);
+      await flood([part], WARM_UP_REQUESTS, destination);
+      requests = await calibrateRequestCount([part], destination, SLICE_MS);
     }
-    for (let i = 0; i < count; i++) {
-      const first = i % targets.length;
-      for (const { proxy, part, samples } of [
-        ...targets.slice(first),
-        ...targets.slice(0, first),
-      ]) {
+    for (let first = 0; first < targets.length; first++) {
+      for (const { proxy, part, slices } of [...targets.slice(first), ...targets.slice(0, first)]) {
         const beforeUs = processCpuUs(proxy.process.pid);
         const { rps } = await flood([part], requests, { port: proxy.port, cores: cores.rest });
-        samples.push({ rps, cpuUs: (processCpuUs(proxy.process.pid) - beforeUs) / requests });
+        slices.push({ rps, cpuUs: (processCpuUs(proxy.process.pid) - beforeUs) / requests });
       }
     }
-    return targets.map(({ samples }) => samples);
+    return targets.map(({ slices }) => ({
+      rps: median(slices.map(({ rps }) => rps)),
+      cpuUs: median(slices.map(({ cpuUs }) => cpuUs)),
+    }));
   } finally {
     await Promise.all(targets.map(({ proxy }) => proxy.stop()));
-    await redis.stop();
   }
 }
