@@ -54,10 +54,7 @@ export async function runAcl(
   command: Extract<BenchCommand, { readonly kind: 'acl' }>,
 ): Promise<number> {
   const program = command.isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY);
-  const [baseline = [], ...others] = await measureSubjects(
-    program,
-    command.rounds,
-  );
+  const [baseline = [], ...others] = await measureSubjects(program, command.rounds);
   const rows = SUBJECTS.map(({ title, costMax }, index) => {
     const samples = others[index - 1] ?? baseline;
     const costs = samples.map(({ cpuUs }, i) => cpuUs / (baseline[i]?.cpuUs ?? Number.NaN) - 1);

@@ -35,7 +35,12 @@ test.each([2, 3])(
     const fixture = await startFixture([ALL_SLOTS], { threads, logger });
     expect(logger.lines).toContainEqual({
       message: 'proxy listening',
-      fields: { address: fixture.proxy.address, sockets: 'raw-handle', loops: threads },
+      fields: {
+        address: fixture.proxy.address,
+        sockets: 'raw-handle',
+        tls: 'disabled',
+        loops: threads,
+      },
     });
     const clients = await Promise.all(Array.from({ length: 9 }, () => fixture.connect()));
     const ids = await Promise.all(clients.map((client) => client.command('CLIENT', 'ID')));
