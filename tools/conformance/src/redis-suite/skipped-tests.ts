@@ -35,6 +35,8 @@ export const SKIPPED_AT_STANDALONE_PORT: Readonly<Record<string, string>> = {
     'it expects a large key to evict a small one, but they are on different servers',
   'Server is able to evacuate enough keys when num of keys surpasses limit by more than defined initial effort':
     'it counts the keys above a limit, but each of the two servers has its own limit',
+  'ACL can log errors in the context of Lua scripting':
+    'the script may run behind the other proxy, which then has the ACL LOG entry',
   'MULTI and script timeout': BUSY,
   'EXEC and script timeout': BUSY,
   'MULTI-EXEC body and script timeout': BUSY,
