@@ -5,6 +5,9 @@ export interface BrokerResponse {
   readonly json: unknown;
 }
 
+/** The token of test brokers that listen beyond loopback. Others have none and ignore it. */
+export const TEST_BROKER_TOKEN = 'test-broker-token';
+
 /** Sends one request to a broker, bypassing the product's own client. A string `body` is sent unchanged. */
 export async function requestBroker(
   brokerUrl: string,
@@ -15,12 +18,11 @@ export async function requestBroker(
   const response = await fetch(`${brokerUrl}/api/v3${path}`, {
     method,
     signal: AbortSignal.timeout(5000),
-    ...(body === undefined
-      ? {}
-      : {
-          headers: { 'content-type': 'application/json' },
-          body: typeof body === 'string' ? body : JSON.stringify(body),
-        }),
+    headers: {
+      authorization: `Bearer ${TEST_BROKER_TOKEN}`,
+      ...(body !== undefined && { 'content-type': 'application/json' }),
+    },
+    ...(body !== undefined && { body: typeof body === 'string' ? body : JSON.stringify(body) }),
   });
   const text = await response.text();
   return { status: response.status, text, json: decode(text) };

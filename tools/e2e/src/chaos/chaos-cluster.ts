@@ -1,13 +1,19 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
-import { createCluster, getStatus, listProxies, registerProxy } from '@undermoon/admin';
+import {
+  type AdminOptions,
+  createCluster,
+  getStatus,
+  listProxies,
+  registerProxy,
+} from '@undermoon/admin';
 import { keySlot, until } from '@undermoon/testkit';
-import { clusterDocument, requestBroker } from '../broker-http.ts';
+import { clusterDocument, requestBroker, TEST_BROKER_TOKEN } from '../broker-http.ts';
 import { memberAddresses } from '../cluster-state.ts';
 import { programFile } from '../programs.ts';
 import { queryText } from '../query-node.ts';
 import { runTool, type ToolRun } from '../run-tool.ts';
-import { createProgram, DataHost, type LabRedis } from './data-host.ts';
+import { CONTROL_PASSWORD, createProgram, DataHost, type LabRedis } from './data-host.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { HostProcess } from './host-process.ts';
 import type { Host, Network } from './network.ts';
@@ -93,8 +99,17 @@ export class ChaosCluster {
   }
 
   /** Returns the options for one call of `@undermoon/admin`, which is aborted after `timeoutMs`. */
-  admin(timeoutMs: number = REQUEST_MS): { broker: string; signal: AbortSignal } {
-    return { broker: this.brokerUrl, signal: AbortSignal.timeout(timeoutMs) };
+  admin(timeoutMs: number = REQUEST_MS): AdminOptions & { readonly broker: string } {
+    const credentials = {
+      proxies: { username: 'undermoon', password: CONTROL_PASSWORD },
+      servers: null,
+    };
+    return {
+      broker: this.brokerUrl,
+      token: TEST_BROKER_TOKEN,
+      credentials,
+      signal: AbortSignal.timeout(timeoutMs),
+    };
   }
 
   /** Starts an empty cluster, discarding any previous one, and waits until it is healthy. */
@@ -171,7 +186,8 @@ export class ChaosCluster {
   /** Runs `undermoon status`. */
   runStatus(): Promise<ToolRun> {
     const args = [programFile('undermoon'), 'status', '--broker', this.brokerUrl];
-    return runTool(process.execPath, args, { timeoutMs: 30_000 });
+    const env = { ...process.env, UNDERMOON_BROKER_TOKEN: TEST_BROKER_TOKEN };
+    return runTool(process.execPath, args, { env, timeoutMs: 30_000 });
   }
 
   /** Fetches the members in chunk order, so that partners are adjacent, followed by the other hosts. */

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { findEngine } from '@undermoon/testkit';
+import { TEST_BROKER_TOKEN } from '../broker-http.ts';
 import { programFile, type ProgramName } from '../programs.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import { HostProcess } from './host-process.ts';
@@ -8,6 +9,15 @@ import type { Heal, Host, Network } from './network.ts';
 
 const PROXY_PORT = 6001;
 const SERVER_PORTS = [7001, 7002];
+
+export const CONTROL_PASSWORD = 'test-control-password';
+
+/** Lab hosts are not on loopback, so the control plane needs credentials. Clients need none. */
+const CREDENTIALS: Partial<Record<ProgramName, Readonly<Record<string, string>>>> = {
+  'undermoon-proxy': { UNDERMOON_PROTECTED_MODE: 'false' },
+  'undermoon-broker': { UNDERMOON_TOKEN: TEST_BROKER_TOKEN },
+  'undermoon-coordinator': { UNDERMOON_BROKER_TOKEN: TEST_BROKER_TOKEN },
+};
 
 /** A Redis server with an append-only file, so that a crash loses no write unless `wipe` is called. */
 export class LabRedis extends HostProcess {
@@ -87,7 +97,8 @@ export function createProgram(
 ): HostProcess {
   const args = [...network.on(host), process.execPath, programFile(program), ...flags];
   const name = program === 'undermoon-proxy' ? `${host.name}-proxy` : host.name;
-  return new HostProcess({ name, args: [...args, '--exit-with-parent'] });
+  const env = { UNDERMOON_CONTROL_PASSWORD: CONTROL_PASSWORD, ...CREDENTIALS[program] };
+  return new HostProcess({ name, env, args: [...args, '--exit-with-parent'] });
 }
 
 /** Kills processes at the same time. */

@@ -11,6 +11,7 @@ export interface HostProgram {
   readonly args: readonly string[];
   /** Defaults to the lab directory. */
   readonly cwd?: string;
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 /** A restartable process on a lab host. All of its runs append to one log file. */
@@ -36,13 +37,13 @@ export class HostProcess {
   start(): void {
     if (this.#child !== null) return;
     logEvent(`start ${this.name}`);
-    const { args, cwd = LAB_DIR } = this.#program;
+    const { args, cwd = LAB_DIR, env } = this.#program;
     const [command = '', ...rest] = args;
     const { PATH, HOME } = process.env;
     const log = openSync(this.#logFile, 'a');
     const child = spawn(command, rest, {
       cwd,
-      env: { PATH, HOME },
+      env: { PATH, HOME, ...env },
       stdio: ['pipe', log, log],
     });
     closeSync(log);
