@@ -100,19 +100,11 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
       }),
     redis: (planned) => (overrides) => {
       const dir = directory.createDataDirectory(planned.name);
-      const own = {
-        ...toRedisPortSettings(getAddressPort(planned.address), credentialFiles),
-        bind: plan.host,
-        dir,
-      };
       return {
         ...common('redis', planned),
         file: engine.file,
         argv0: engine.argv0,
-        args: [
-          ...(credentialFiles === null ? [] : [credentialFiles.redisConfig]),
-          ...formatRedisFlags({ ...own, ...REDIS_DEFAULTS, ...settings.redis, ...overrides }),
-        ],
+        args: formatRedisArgs(context, planned, dir, overrides),
         cwd: dir,
         printsReady: false,
       };
@@ -133,6 +125,18 @@ function formatSettings(settings: ProgramSettings): {
     else flags.push(`--${name.replaceAll('_', '-')}=${value}`);
   }
   return { flags, variables };
+}
+
+function formatRedisArgs(
+  { plan, settings, credentialFiles }: SpecContext,
+  { address }: PlannedProcess,
+  dir: string,
+  overrides: ProgramSettings,
+): string[] {
+  const ports = toRedisPortSettings(getAddressPort(address), credentialFiles);
+  const own = { ...ports, bind: plan.host, dir, ...REDIS_DEFAULTS };
+  const flags = formatRedisFlags({ ...own, ...settings.redis, ...overrides });
+  return credentialFiles === null ? flags : [credentialFiles.redisConfig, ...flags];
 }
 
 function formatRedisFlags(settings: ProgramSettings): string[] {
