@@ -313,7 +313,7 @@ describe('Redis compatibility', () => {
     ],
     [
       'a redirection to itself',
-      'a: CLIENT TRACKING ON REDIRECT $a | a: GET k | c: SET k 1 | a: CLIENT GETREDIR',
+      'a: CLIENT TRACKING ON REDIRECT $a | a: GET k | c: SET k 1 | a: EXISTS sync | a: CLIENT GETREDIR',
     ],
     [
       'a redirection to a client that cannot receive pushes',
