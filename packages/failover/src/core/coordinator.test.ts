@@ -370,6 +370,13 @@ describe('migrations', () => {
     });
   }
 
+  test('ignores a task that is reported by neither of its ends', () => {
+    const story = settled();
+    story.pass(1200, () => replyToProbes(story));
+    finish(story, FREE, 'migrating');
+    expect(story.take('commit')).toEqual([]);
+  });
+
   test('commits a task reported by both ends once, then updates the destination and the source', () => {
     const story = settled();
     story.pass(1200, () => replyToProbes(story));

@@ -1,7 +1,7 @@
 // Tracks the finished migrations that proxies report until the broker has committed them. Both ends and all
 // coordinators report the same task, so a duplicate commit counts as success.
 
-import type { MigrationMeta, MigrationTask } from '@undermoon/cluster-meta';
+import type { MigrationMeta, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import type { CoordinatorEffect } from './effect.ts';
 import { notify } from './effect.ts';
@@ -41,6 +41,12 @@ function migrationKey(task: MigrationTask, meta: MigrationMeta): string {
     meta.dstNodeAddress,
   ];
   return [task.clusterName, meta.epoch, ...ends, JSON.stringify(task.slots.ranges)].join(' ');
+}
+
+/** Checks whether a proxy is one of the two ends of a migration. No other may report it as finished. */
+export function isParticipant({ slots: { tag } }: MigrationTask, proxy: NodeAddress): boolean {
+  if (tag.kind === 'none') return false;
+  return proxy === tag.meta.srcProxyAddress || proxy === tag.meta.dstProxyAddress;
 }
 
 /** Records migrations that a proxy has reported as finished. */

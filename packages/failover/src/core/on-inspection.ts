@@ -43,6 +43,7 @@ export function onInspection(
           effects: [...lifted.effects, notify({ kind: 'inspection-failed', address, code })],
         };
   if (isFailed) return andThen(notified, replan);
+  const tasks = event.tasks.filter((task) => migrations.isParticipant(task, address));
   return andThen(notified, (from) => {
     const reported: CoordinatorState = {
       ...from,
@@ -50,7 +51,7 @@ export function onInspection(
         epoch === null
           ? from.epochs
           : epochs.recordEpoch(from.epochs, address, epoch, job.startedAt),
-      migrations: migrations.reportFinished(from.migrations, state.settings, event.tasks, event.at),
+      migrations: migrations.reportFinished(from.migrations, state.settings, tasks, event.at),
     };
     return andThen(planCommits(reported, event.at), replan);
   });

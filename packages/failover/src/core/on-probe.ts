@@ -21,7 +21,9 @@ export function onProbe(state: CoordinatorState, event: detector.ProbeResult): C
   const { heartbeat } = event;
   const notices = describeServerChanges(address, target.heartbeat, heartbeat).map(notify);
   // A broker of undermoon 0.6.2 has no use for the requests.
-  const requests = state.broker.isLegacy === true ? [] : (heartbeat?.requests ?? []);
+  const received = state.broker.isLegacy === true ? [] : (heartbeat?.requests ?? []);
+  // The broker trusts what coordinators relay, so a proxy must not be able to speak for another one.
+  const requests = received.filter(({ proxy }) => proxy === address);
   const seen = {
     address,
     heartbeat,

@@ -321,6 +321,12 @@ describe('requests of masters', () => {
     expect(new Set(story.one('sync-shards').requests)).toEqual(new Set(requests));
   });
 
+  test('are ignored if they name another proxy', () => {
+    const chunk = new Chunk();
+    chunk.heartbeats.set(A, { requests: [createShrink(B, A)] });
+    expect(chunk.pass(1000).story.take('sync-shards')).toEqual([]);
+  });
+
   test('are collected right after a push, and every 25 ms during a takeover', () => {
     const chunk = new Chunk();
     const { story } = chunk;

@@ -11,8 +11,8 @@ import type { CoordinatorEvent } from './event.ts';
 import { withEntries } from './schedule.ts';
 
 export interface RelayState {
-  /** The latest request of each master that has not been sent yet. */
-  readonly queued: ReadonlyMap<NodeAddress, SyncRequest>;
+  /** The latest unsent request of each master. The key includes its proxy, so that no other can displace it. */
+  readonly queued: ReadonlyMap<string, SyncRequest>;
   readonly runningId: number | null;
   /** The error code of the last batch, which is not announced again. */
   readonly code: string | null;
@@ -42,7 +42,7 @@ export function newRelay(): RelayState {
 
 /** Queues requests, and sends the next batch unless one is in flight. */
 export function relayRequests(state: RelayState, requests: readonly SyncRequest[]): RelayStep {
-  const entries = requests.map((request) => [request.master, request] as const);
+  const entries = requests.map((request) => [`${request.proxy} ${request.master}`, request] as const);
   const queued = withEntries(state.queued, entries);
   if (state.runningId !== null || queued.size === 0) {
     return { state: { ...state, queued }, effects: [] };
