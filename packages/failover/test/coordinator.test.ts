@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { encodeCommand } from '@undermoon/resp';
+import { RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Coordinator, CoordinatorNotice, CoordinatorOptions } from '../src/index.ts';
@@ -256,6 +257,27 @@ describe('on real sockets', () => {
     expect(first.broker.requests).toEqual([]);
     socket.destroy();
   });
+});
+
+test('the control password is not enough to have the broker token sent elsewhere', async () => {
+  const subject = createCoordinator({
+    address: '127.0.0.1:0',
+    brokers: [],
+    brokerToken: 'token',
+    controlPassword: 'control',
+  });
+  await subject.listen();
+  const client = new RedisControlClient({
+    address: subject.address,
+    credentials: { username: 'undermoon', password: 'control' },
+    connectTimeoutMs: 20_000,
+    commandTimeoutMs: 20_000,
+  });
+  const result = await client.call(['CONFIG', 'SET', 'brokers', 'http://127.0.0.1:1']);
+  client.destroy();
+  await subject.close();
+  expect(result).toMatchObject({ message: expect.stringContaining('broker_address') as unknown });
+  expect(subject.brokers).toEqual([]);
 });
 
 describe('lifetime', () => {

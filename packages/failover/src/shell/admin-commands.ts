@@ -157,7 +157,6 @@ function setBrokers(value: string, context: AdminContext, reply: RespWriter): vo
   try {
     context.setBrokers(brokers);
   } catch (error) {
-    // The broker client validates hosts more strictly than `parseNodeAddress`.
     if (!(error instanceof RangeError)) throw error;
     reply.error(`Invalid CONFIG SET value for ${error.message}`);
     return;

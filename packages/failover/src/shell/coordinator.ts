@@ -43,6 +43,8 @@ export function createCoordinator(options: CoordinatorOptions = {}): Coordinator
 const PROBE_TIMEOUT_FRACTION = 0.75;
 const REQUEST_BYTES_MAX = 64 * 1024;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
+const BROKERS_ARE_FIXED =
+  'brokers: a coordinator with a broker token sends it only to its configured brokers; change broker_address and restart it';
 
 class CoordinatorServer implements Coordinator {
   readonly #options: ResolvedOptions;
@@ -191,10 +193,14 @@ class CoordinatorServer implements Coordinator {
       outputBytesMax: OUTPUT_BYTES_MAX,
       context: {
         version,
-        // `CONFIG SET brokers` decides who receives both secrets, so holding either one makes a login necessary.
+        // `CONFIG SET brokers` decides who receives the control password, so it needs a login.
         password: this.#options.controlPassword ?? this.#options.brokerToken,
         brokers: () => this.brokers,
-        setBrokers: (brokers) => this.setBrokers(brokers),
+        setBrokers: (brokers) => {
+          // Every proxy knows the control password, which must not be enough to have the token sent elsewhere.
+          if (this.#options.brokerToken !== null) throw new RangeError(BROKERS_ARE_FIXED);
+          this.setBrokers(brokers);
+        },
         reporterId: () => this.reporterId,
         status: () => this.status(),
         uptimeMs: () => clock.monotonicMs() - this.#startedAt,
