@@ -390,7 +390,7 @@ const OWN_SETTINGS = {
     default: 10_000,
     min: 1,
     unit: 'connections',
-    doc: 'Maximum number of concurrent connections. Additional connections are closed immediately.',
+    doc: 'Maximum number of concurrent connections. A further one replaces the oldest that has not made a request with full admin rights, or is closed if there is none.',
   },
   watchers_max: {
     type: 'int',

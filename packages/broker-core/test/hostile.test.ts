@@ -103,6 +103,22 @@ describe('limits', () => {
     await kept[0]?.until(() => (kept[0]?.text.split('"ok"').length ?? 0) === 3);
   });
 
+  test('do not let connections without a token lock out a coordinator', async () => {
+    const running = await startBroker({ connectionsMax: 2, token: 'secret' });
+    const request = `GET /api/v3/version HTTP/1.1\r\n${HEAD}Authorization: Bearer secret\r\n\r\n`;
+    const send = async (peer: Peer, text: string): Promise<Peer> => {
+      peer.text = '';
+      peer.socket.write(text);
+      await peer.until(() => peer.text.includes('HTTP/1.1 200'));
+      return peer;
+    };
+    const coordinator = await send(new Peer(running), request);
+    const stranger = await send(new Peer(running), `GET /healthz HTTP/1.1\r\n${HEAD}\r\n`);
+    await send(new Peer(running), request);
+    await stranger.closed();
+    await send(coordinator, request);
+  });
+
   test('reject oversized headers with 431', async () => {
     const running = await startBroker({ headerBytesMax: 2048 });
     const peer = new Peer(running);

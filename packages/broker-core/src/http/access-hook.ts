@@ -11,6 +11,7 @@ import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
 import { authorize, hasStoredToken, type AccessRequest, type Caller } from './access-policy.ts';
 import { isApiPageRoute } from './api-page.ts';
+import type { ConnectionLimit } from './connection-limit.ts';
 import type { ServerContext } from './route-definition.ts';
 
 declare module 'fastify' {
@@ -24,12 +25,16 @@ const PUBLIC: RouteAccess = { role: 'public' };
 const UNKNOWN_ROUTE: RouteAccess = { role: 'read', scope: 'filtered' };
 
 /** Authorizes every request to the server before its body is read. */
-export function addAccessHook(app: FastifyInstance, context: ServerContext): void {
+export function addAccessHook(app: FastifyInstance, context: ServerContext, limit: ConnectionLimit): void {
   const throttle = new LoginThrottle(context.options.clock);
   app.addHook('onRequest', async (request, reply) => {
     try {
       await refreshTokens(context, request);
-      trackReporter(context, request, getCaller(context, request));
+      const { role, clusters } = getCaller(context, request);
+      // Only such a caller can be a coordinator.
+      if (role !== 'admin' || clusters !== null) return;
+      limit.protect(request.raw.socket);
+      trackReporter(context, request);
     } catch (error) {
       if (error instanceof BrokerError && error.code === 'UNAUTHORIZED') {
         reply.header('www-authenticate', 'Bearer realm="undermoon"');
@@ -82,11 +87,9 @@ async function refreshTokens({ options }: ServerContext, request: FastifyRequest
 function trackReporter(
   { reporters }: ServerContext,
   { headers }: FastifyRequest,
-  { role, clusters }: Caller,
 ): void {
   const reporterId = headers[REPORTER_HEADER];
   if (typeof reporterId !== 'string' || reporterId === '') return;
-  if (role !== 'admin' || clusters !== null) return;
   const value = headers[MASS_FAILURE_HEADER];
   reporters.markActive(reporterId);
   reporters.setMassFailure(reporterId, typeof value === 'string' ? parseMassFailure(value) : null);

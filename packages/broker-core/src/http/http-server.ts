@@ -7,6 +7,7 @@ import { addAccessHook, getCaller } from './access-hook.ts';
 import { redactTokens } from './access-policy.ts';
 import { addApiPage, type ApiDocument } from './api-page.ts';
 import { handleUnknownRoute, stripQuery, routedUrl } from './api-paths.ts';
+import { ConnectionLimit } from './connection-limit.ts';
 import { handleClientError, toApiError, sendError } from './http-errors.ts';
 import { HIDDEN_CONFLICTS, ROUTES } from './http-routes.ts';
 import { getOrigin, getRequestId } from './request-origin.ts';
@@ -50,10 +51,9 @@ export function createHttpServer(
     forceCloseConnections: 'idle',
     return503OnClosing: false,
   });
-  app.server.maxConnections = options.connectionsMax;
   acceptTls(app, options.tls);
   observeRequests(app, context);
-  addAccessHook(app, context);
+  addAccessHook(app, context, new ConnectionLimit(app.server, options.connectionsMax));
   // Keep bodies as buffers. Routes that accept one check its content type and decode it themselves.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, next) => next(null, body));
