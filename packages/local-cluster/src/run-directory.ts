@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { makeFolders } from '@undermoon/runtime/node';
@@ -10,6 +10,7 @@ import {
   readRunFile,
   replaceRunFile,
   getRunFilePath,
+  isOwnedByOtherUser,
   type RecordedProcess,
   type RunRecord,
 } from './run-file.ts';
@@ -26,6 +27,8 @@ const MARKER_FILE = '.gitignore';
 const MARKER_TEXT = '# made by "undermoon up", which empties this folder at each start\n*\n';
 
 const OWN_ENTRY = /^(?:redis-\d+|broker|credentials|logs|run\.json(?:\.\d+)?|\.gitignore)$/;
+/** Redis writes its data to files that every user can read. */
+const DIRECTORY_MODE = 0o700;
 const GONE_DEADLINE_MS = 5000;
 const GONE_POLL_MS = 10;
 
@@ -50,7 +53,7 @@ export class RunDirectory {
   /** Creates the data directory of one process and returns its path. */
   createDataDirectory(name: string): string {
     const folder = path.join(this.path, name);
-    makeFolders(folder);
+    makeFolders(folder, DIRECTORY_MODE);
     return folder;
   }
 
@@ -114,7 +117,7 @@ export async function claimRunDirectory({
 }: ClaimOptions): Promise<RunDirectory> {
   let names: string[];
   try {
-    makeFolders(directory);
+    makeFolders(directory, DIRECTORY_MODE);
     names = readdirSync(directory);
   } catch (error) {
     if (getErrorCode(error) === '') throw error;
@@ -123,13 +126,19 @@ export async function claimRunDirectory({
       `options.directory: ${directory} cannot be used: ${getErrorCode(error)}`,
     );
   }
+  if (isOwnedByOtherUser(statSync(directory))) {
+    throw new LocalClusterError(
+      'DIRECTORY_UNUSABLE',
+      `options.directory: ${directory} belongs to another user, who could replace the credentials; use your own directory`,
+    );
+  }
   if (names.length > 0) checkOwnership(directory, names);
   await cleanUpPreviousRun(directory, onWarning);
   for (const name of names.filter((entry) => OWN_ENTRY.test(entry))) {
     rmSync(path.join(directory, name), { recursive: true, force: true });
   }
   writeFileSync(path.join(directory, MARKER_FILE), MARKER_TEXT);
-  mkdirSync(path.join(directory, 'logs'));
+  mkdirSync(path.join(directory, 'logs'), DIRECTORY_MODE);
   return new RunDirectory(directory);
 }
 

@@ -1,4 +1,4 @@
-import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, fstatSync, linkSync, openSync, readFileSync, renameSync, rmSync, writeFileSync, type Stats } from 'node:fs';
 import path from 'node:path';
 
 import { getErrorCode } from './errors.ts';
@@ -56,18 +56,30 @@ function writeTempFile(directory: string, record: RunRecord): string {
 
 /**
  * Reads the run file in a cluster's `directory`.
- * @returns `none` if there is no such file, or `damaged` if it cannot be parsed.
+ * @returns `none` if there is no such file, or `damaged` if it cannot be parsed or belongs to another user.
  */
 export function readRunFile(directory: string): RunRecord | 'none' | 'damaged' {
-  let text: string;
+  let fd: number;
   try {
-    text = readFileSync(getRunFilePath(directory), 'utf8');
+    fd = openSync(getRunFilePath(directory), 'r');
   } catch (error) {
     const code = getErrorCode(error);
     if (code === 'ENOENT' || code === 'ENOTDIR') return 'none';
+    if (code === 'EACCES') return 'damaged';
     throw error;
   }
-  return parseRunRecord(text) ?? 'damaged';
+  try {
+    // The file says which processes to kill, and where the CLI sends its token.
+    if (isOwnedByOtherUser(fstatSync(fd))) return 'damaged';
+    return parseRunRecord(readFileSync(fd, 'utf8')) ?? 'damaged';
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** Checks whether a file belongs to a user other than the current one and root. */
+export function isOwnedByOtherUser({ uid }: Stats): boolean {
+  return uid !== 0 && uid !== process.getuid?.();
 }
 
 function parseRunRecord(text: string): RunRecord | null {

@@ -1,10 +1,10 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chownSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 
 import { getProcessStartTime } from '../src/process-identity.ts';
 import { createRunFile, readRunFile, getRunFilePath, type RunRecord } from '../src/run-file.ts';
@@ -54,6 +54,25 @@ it('creates the directory, records processes, and removes the run file on releas
   folder.release();
   expect(readRunFile(directory)).toBe('none');
   expect(readdirSync(directory).toSorted()).toEqual(['.gitignore', 'logs']);
+});
+
+it('hides the data from other users', async () => {
+  mkdirSync(directory, 0o755);
+  const folder = await claim();
+  expect(statSync(folder.createDataDirectory('redis-8001')).mode & 0o077).toBe(0);
+});
+
+it('trusts neither the directory nor the run file of another user', async () => {
+  await abandoned([]);
+  const uid = process.getuid?.() ?? 0;
+  if (uid === 0) {
+    for (const file of [directory, getRunFilePath(directory)]) chownSync(file, 1, 1);
+  } else {
+    const spy = vi.spyOn(process, 'getuid').mockReturnValue(uid + 1);
+    onTestFinished(() => spy.mockRestore());
+  }
+  expect(readRunFile(directory)).toBe('damaged');
+  await expect(claim()).rejects.toThrow('belongs to another user');
 });
 
 it('tolerates deletion of the directory', async () => {
