@@ -114,6 +114,22 @@ describe.skipIf(findKubernetes() === null)(
       await expect.poll(() => getObject('service', 'demo')).not.toBeNull();
     });
 
+    test('neither overwrites nor deletes an object that it does not own', async () => {
+      const metadata = { name: 'taken-metadata', namespace: NAMESPACE };
+      const foreign = await kubernetes.create(KINDS.configMap, {
+        apiVersion: 'v1',
+        kind: 'ConfigMap',
+        metadata,
+      });
+      const getResource = (): Promise<unknown> => kubernetes.get(UNDERMOON, 'taken', NAMESPACE);
+      await apply('taken', { clusterName: 'taken', deletionPolicy: 'Delete' });
+      const message = expect.stringContaining('ConfigMap taken-metadata') as unknown;
+      await expect.poll(getResource).toMatchObject({ status: { phase: 'Invalid', message } });
+      await kubernetes.remove(UNDERMOON, 'taken', NAMESPACE);
+      await expect.poll(getResource).toBeNull();
+      expect(await kubernetes.get(KINDS.configMap, metadata.name, NAMESPACE)).toEqual(foreign);
+    });
+
     test('retains or deletes metadata and passwords according to deletionPolicy', async () => {
       for (const [name, deletionPolicy] of [
         ['kept', 'Retain'],

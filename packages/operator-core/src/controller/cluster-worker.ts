@@ -11,7 +11,7 @@ import { parseUndermoon, UNDERMOON, type Undermoon } from '../core/resource.ts';
 import { Reconciler, formatTimestamp } from './reconciler.ts';
 import { deleteCluster, addFinalizer } from './deletion.ts';
 import { wait } from './leadership.ts';
-import { FIELD_MANAGER } from './object-sync.ts';
+import { FIELD_MANAGER, NameConflictError } from './object-sync.ts';
 import type { Semaphore } from './semaphore.ts';
 
 /** Delays between passes. The first two poll for changes that raise no watch event; the last coalesces events. */
@@ -91,9 +91,15 @@ export class ClusterWorker {
       return (await deleteCluster(kubernetes, resource, object)) ? null : BUSY_INTERVAL_MS;
     }
     await addFinalizer(kubernetes, resource, object);
-    const { status, hasActed } = await this.#reconciler.run(resource, clock.now());
-    await this.#updateStatus(resource, status);
-    return hasActed || status.phase !== 'Ready' ? BUSY_INTERVAL_MS : IDLE_INTERVAL_MS;
+    try {
+      const { status, hasActed } = await this.#reconciler.run(resource, clock.now());
+      await this.#updateStatus(resource, status);
+      return hasActed || status.phase !== 'Ready' ? BUSY_INTERVAL_MS : IDLE_INTERVAL_MS;
+    } catch (error) {
+      if (!(error instanceof NameConflictError)) throw error;
+      await this.#markInvalid(object, error.message);
+      return IDLE_INTERVAL_MS;
+    }
   }
 
   async #updateStatus(resource: Undermoon, status: UndermoonStatus): Promise<void> {
@@ -132,7 +138,8 @@ export class ClusterWorker {
   }
 
   async #markInvalid(object: KubernetesObject, message: string): Promise<void> {
-    const status = { phase: 'Invalid', message };
+    // Applying a status removes the fields that it omits, and later passes rely on the recorded ones.
+    const status = { ...Object(object['status']), phase: 'Invalid', message };
     if (isSubset(status, object['status'])) return;
     const { name, namespace } = object.metadata;
     await this.#options.kubernetes.apply(

@@ -36,6 +36,9 @@ export async function deleteCluster(
   const owned = await listOwned(kubernetes, resource);
   const remove = (kind: Kind, name: string, options?: RemoveOptions): Promise<void> =>
     kubernetes.remove(kind, name, namespace, options);
+  const removeIfOwned = async (kind: Kind, name: string): Promise<void> => {
+    if (owned.of(kind).some(({ metadata }) => metadata.name === name)) await remove(kind, name);
+  };
   const sets = new Set(SIDES.map((side) => storageSetName(resource, side)));
   for (const { metadata } of owned.of(KINDS.statefulSet)) {
     // Orphan the pods. A cascading delete would give each one its full grace period, which it would spend waiting
@@ -54,13 +57,13 @@ export async function deleteCluster(
   }
   if (pods.length > 0) return false;
   if (spec.deletionPolicy === 'Delete' || !spec.persistence.enabled) {
-    const { metadata, passwords } = getObjectNames(resource);
+    const { broker, metadata, passwords } = getObjectNames(resource);
     for (const claim of owned.of(KINDS.persistentVolumeClaim)) {
       await remove(KINDS.persistentVolumeClaim, claim.metadata.name);
     }
     // Delete the brokers first, or they would write the metadata again.
-    await remove(KINDS.statefulSet, getObjectNames(resource).broker);
-    await remove(KINDS.configMap, metadata);
+    await removeIfOwned(KINDS.statefulSet, broker);
+    await removeIfOwned(KINDS.configMap, metadata);
     // A Secret of the user may have the name of the generated one.
     const secret = await kubernetes.get(KINDS.secret, passwords, namespace);
     if (secret?.metadata.labels?.['app.kubernetes.io/managed-by'] === MANAGER) {

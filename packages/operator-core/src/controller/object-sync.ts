@@ -65,6 +65,34 @@ export async function listOwned(
   return new OwnedObjects(objects);
 }
 
+/** An object that a resource needs already exists and belongs to something else. */
+export class NameConflictError extends Error {
+  override readonly name = 'NameConflictError';
+}
+
+/**
+ * Throws `NameConflictError` if applying the objects would overwrite one that the resource does not own. Otherwise the
+ * name of a resource would be enough to take over a Service or a ServiceAccount with the operator's permissions.
+ */
+export async function checkNamesAreFree(
+  kubernetes: KubernetesClient,
+  resource: Undermoon,
+  desired: readonly KubernetesObject[],
+  owned: OwnedObjects,
+): Promise<void> {
+  const labels = getOwnerLabels(resource.name);
+  for (const object of desired.filter((each) => owned.find(each) === null)) {
+    const { name } = object.metadata;
+    const found = await kubernetes.get(findKind(object), name, resource.namespace);
+    if (found === null || isSubset(labels, found.metadata.labels)) continue;
+    const list = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+    throw new NameConflictError(
+      `the ${object.kind} ${name} already exists and does not belong to this cluster; ` +
+        `use another name for the resource, or hand the object over with the labels ${list.join(' ')}`,
+    );
+  }
+}
+
 /** Applies the objects that differ from their desired state and returns their names. */
 export async function applyDesired(
   kubernetes: KubernetesClient,

@@ -37,11 +37,13 @@ import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { type ReconcileStep, planSteps, computeStorageReplicas } from '../core/plan/steps.ts';
 import { listManagedUsers } from '../core/plan/users.ts';
 import type { Undermoon } from '../core/resource.ts';
-import { applyDesired, listOwned, type OwnedObjects } from './object-sync.ts';
+import { applyDesired, checkNamesAreFree, listOwned, type OwnedObjects } from './object-sync.ts';
 import { fetchSecrets } from './secret-values.ts';
 import { syncUsers } from './user-sync.ts';
 
 const BROKER_TIMEOUT_MS = 5000;
+/** A resource chooses its broker's image, and must not be able to exhaust the memory of the shared operator. */
+const BROKER_RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
 const NO_ACTIONS = { stepError: null, hasChanged: false, tooSmall: null };
 
 interface Observation {
@@ -68,7 +70,7 @@ export class Reconciler {
     this.#logger = logger;
   }
 
-  /** Runs one reconcile pass. Rejects with `KubernetesError` if an API request fails. */
+  /** Runs one reconcile pass. Rejects with `KubernetesError` if an API request fails, or with `NameConflictError`. */
   async run(resource: Undermoon, now: number): Promise<ReconcileResult> {
     const { state: initial, owned, secrets } = await this.#observe(resource, now);
     if (resource.spec.paused) {
@@ -79,8 +81,9 @@ export class Reconciler {
     }
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
-    const hasGenerated = await this.#generateCredentials(state, secrets);
     const desired = buildDesiredObjects(state.resource, computeStorageReplicas(state));
+    await checkNamesAreFree(this.#kubernetes, resource, desired, owned);
+    const hasGenerated = await this.#generateCredentials(state, secrets);
     const changed = await applyDesired(this.#kubernetes, desired, owned);
     if (changed.length > 0) this.#logger.info({ objects: changed }, 'applied Kubernetes objects');
     const steps = planSteps(state);
@@ -170,7 +173,7 @@ export class Reconciler {
     const settings = JSON.stringify([token, tls]);
     if (this.#broker?.settings !== settings) {
       void this.#broker?.client.close();
-      const client = createBrokerClient({ brokers, token, tls, timeoutMs: BROKER_TIMEOUT_MS });
+      const client = createBrokerClient({ brokers, token, tls, timeoutMs: BROKER_TIMEOUT_MS, responseBytesMax: BROKER_RESPONSE_BYTES_MAX });
       this.#broker = { settings, client };
     }
     this.#broker.client.setBrokers(brokers);
