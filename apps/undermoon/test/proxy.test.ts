@@ -115,7 +115,7 @@ it(
   async () => {
     const failover = ['proxy', 'failover', '127.1.0.1:6001'];
     const blockedMessage =
-      "undermoon: the broker rejected the request: FAILOVER_BLOCKED: the replica's proxy 127.1.0.2:6001 is unreachable or has no roles yet; " +
+      "undermoon: the broker rejected the request: FAILOVER_BLOCKED: the replica's proxy 127.1.0.2:6001 is unreachable, rejects the broker's login or has no roles yet; " +
       '"undermoon proxy failover 127.1.0.1:6001 --force" would lose all data of 127.1.0.1:7001 if 127.1.0.2:7002 comes back empty\n';
     expect(await run(...failover)).toMatchObject({ code: 1, stdout: '', stderr: blockedMessage });
     expect(await run(...failover, '--node', '127.1.0.1:7002')).toMatchObject({

@@ -16,6 +16,7 @@ import { fetchRoles, type FetchRoles } from './proxies/fetch-roles.ts';
 import { fetchMemory, type FetchMemory } from './proxies/fetch-memory.ts';
 import { fetchStatus, type FetchStatus } from './proxies/fetch-status.ts';
 import { fetchUsersInfo, type FetchUsersInfo } from './proxies/fetch-users.ts';
+import { createRejectionLog } from './proxies/proxy-command.ts';
 import { relayStatus, type RelayStatus } from './proxies/relay-status.ts';
 import { requestCancel, type CancelResult } from './proxies/request-cancel.ts';
 import { fetchProxyEpoch } from './proxies/fetch-epoch.ts';
@@ -105,7 +106,10 @@ export interface BrokerOptions extends SecurityOptions {
    * the broker first. It counts towards `drainTimeoutMs`. Defaults to 0.
    */
   readonly shutdownDelayMs?: number;
-  /** Maximum number of open connections. Further ones are closed immediately. Defaults to 10,000. */
+  /**
+   * Maximum number of open connections. A further one replaces the oldest that has not made a request with full admin
+   * rights, or is closed if there is none. Defaults to 10,000.
+   */
   readonly connectionsMax?: number;
   /** Maximum number of queued mutations. Defaults to 10,000. */
   readonly queueLengthMax?: number;
@@ -201,7 +205,9 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
   const address = toAddress('address', options.address ?? '127.0.0.1:7799');
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
-  const security = resolveSecurityOptions(options, host, options.logger ?? silentLogger);
+  const { logger = silentLogger, clock = systemClock } = options;
+  const security = resolveSecurityOptions(options, host, logger);
+  const access = { ...security, onFailure: createRejectionLog(logger, clock) };
   return {
     host,
     port: Number(address.slice(colon + 1)),
@@ -241,21 +247,21 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     watchWaitMsMax: requireInteger('watchWaitMsMax', options.watchWaitMsMax ?? 60_000, 1),
     auditEntriesMax: requireInteger('auditEntriesMax', options.auditEntriesMax ?? 10_000, 0),
     auditFile: toAuditFile(options),
-    fetchEpoch: options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, security)),
-    fetchStatus: options.fetchStatus ?? ((proxy) => fetchStatus(proxy, security)),
-    fetchRoles: options.fetchRoles ?? ((proxy) => fetchRoles(proxy, security)),
-    requestCancel: options.requestCancel ?? ((task) => requestCancel(task, security)),
-    fetchMemory: options.fetchMemory ?? ((proxy) => fetchMemory(proxy, security)),
-    fetchUsersInfo: options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, security)),
-    relayStatus: options.relayStatus ?? ((proxy) => relayStatus(proxy, security)),
+    fetchEpoch: options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, access)),
+    fetchStatus: options.fetchStatus ?? ((proxy) => fetchStatus(proxy, access)),
+    fetchRoles: options.fetchRoles ?? ((proxy) => fetchRoles(proxy, access)),
+    requestCancel: options.requestCancel ?? ((task) => requestCancel(task, access)),
+    fetchMemory: options.fetchMemory ?? ((proxy) => fetchMemory(proxy, access)),
+    fetchUsersInfo: options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, access)),
+    relayStatus: options.relayStatus ?? ((proxy) => relayStatus(proxy, access)),
     scaleSyncTimeoutMs: requireInteger(
       'scaleSyncTimeoutMs',
       options.scaleSyncTimeoutMs ?? 25_000,
       0,
     ),
     routes: checkCustomRoutes(options.routes ?? []),
-    logger: options.logger ?? silentLogger,
-    clock: options.clock ?? systemClock,
+    logger,
+    clock,
   };
 }
 

@@ -35,7 +35,8 @@ const WAIT_FLAG: Flag = {
 const PENDING_REASONS: Readonly<Record<ProxyUserStatus['state'], string>> = {
   current: '',
   behind: 'it has not received the change yet. Check that a coordinator is running',
-  unreachable: 'the broker cannot reach it or log in. It gets the change once a coordinator can',
+  rejecting: 'unknown, because the broker cannot log in to it. Check control_password and TLS',
+  unreachable: 'the broker cannot reach it. It gets the change once a coordinator can',
   unsupported: 'it runs undermoon 0.6, which has no ACL users',
 };
 
@@ -218,7 +219,7 @@ function reportPending(pending: UserChangeResult['pending']): number {
     'the change is stored, but the broker did not report whether it is in force. Run "undermoon status"',
   ];
   for (const line of lines) process.stderr.write(`undermoon: ${line}\n`);
-  return pending?.every(({ state }) => state !== 'behind') === true
+  return pending?.every(({ state }) => state !== 'behind' && state !== 'rejecting') === true
     ? EXIT_CODES.ok
     : EXIT_CODES.failure;
 }

@@ -10,6 +10,7 @@ export interface RedundancyWarning {
     | 'SINGLE_BROKER'
     | 'BROKERS_SHARE_HOST'
     | 'CHUNK_IN_ONE_ZONE'
+    | 'BROKER_LOGIN_FAILED'
     | 'NO_LEASES'
     | 'SERVERS_NOT_QUERIED'
     | 'USERS_NOT_ENFORCED'

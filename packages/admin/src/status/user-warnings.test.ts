@@ -7,6 +7,7 @@ import { findUserWarnings } from './user-warnings.ts';
 test.each<[ProxyUserStatus['state'], boolean | null, number, string[]]>([
   ['current', true, 1, []],
   ['unreachable', null, 1, []],
+  ['rejecting', null, 0, ['BROKER_LOGIN_FAILED']],
   ['current', false, 1, ['USERS_WITHOUT_CONTROL_PASSWORD']],
   ['unsupported', null, 1, ['USERS_NOT_ENFORCED']],
   ['unsupported', null, 0, []],

@@ -1,27 +1,35 @@
-import type {
-  BrokerClient,
-  MetaStore,
-  ProxyUserStatus,
-  UserStatus,
+import {
+  BrokerClientError,
+  type BrokerClient,
+  type MetaStore,
+  type ProxyUserStatus,
+  type UserStatus,
 } from '@undermoon/broker-api/client';
 
+import { orElse } from './inspector.ts';
 import type { RedundancyWarning } from './redundancy.ts';
 
-/** Queries the clusters that have ACL users, and warns about proxies at which those users are no boundary. */
+/** Warns about proxies that the broker cannot log in to, or at which the ACL users are no boundary. */
 export async function fetchUserWarnings(
   broker: BrokerClient,
   { clusters }: MetaStore,
 ): Promise<RedundancyWarning[]> {
-  const warnings = [...clusters.values()]
-    .filter(({ users }) => users !== undefined)
-    .map(async ({ name }) => findUserWarnings(name, await broker.userStatus(name)));
+  const warnings = [...clusters.keys()].map(async (name) => {
+    try {
+      const status = await orElse(null, broker.userStatus(name));
+      return status === null ? [] : findUserWarnings(name, status);
+    } catch (error) {
+      if (error instanceof BrokerClientError && error.code === 'CLUSTER_NOT_FOUND') return [];
+      throw error;
+    }
+  });
   return (await Promise.all(warnings)).flat();
 }
 
 /** Unreachable proxies are left out, because they are reported as problems of the cluster. */
 export function findUserWarnings(
   cluster: string,
-  { userCount, proxies }: UserStatus,
+  { version, userCount, proxies }: UserStatus,
 ): RedundancyWarning[] {
   const warnings: RedundancyWarning[] = [];
   const warn = (
@@ -34,6 +42,14 @@ export function findUserWarnings(
     const more = others.length > 0 ? ` and ${others.length} more` : '';
     warnings.push({ code, message: describe(`proxy ${first.address}${more}`) });
   };
+  warn(
+    'BROKER_LOGIN_FAILED',
+    ({ state }) => state === 'rejecting',
+    (subject) =>
+      `the broker cannot log in to ${subject}, which blocks failovers in cluster ${cluster}. ` +
+      'Give brokers and proxies the same control_password, and check their certificates',
+  );
+  if (version === 0) return warnings;
   warn(
     'USERS_NOT_ENFORCED',
     ({ state }) => state === 'behind',

@@ -49,8 +49,8 @@ export interface UserStatus {
 /** The users of one proxy, compared with the broker's. */
 export interface ProxyUserStatus {
   readonly address: NodeAddress;
-  /** A proxy of undermoon 0.6.2 is `unsupported`. One that rejects the broker's login is `unreachable`. */
-  readonly state: 'current' | 'behind' | 'unsupported' | 'unreachable';
+  /** A proxy of undermoon 0.6.2 is `unsupported`. With one that is `rejecting`, the broker's login or TLS handshake fails. */
+  readonly state: 'current' | 'behind' | 'unsupported' | 'rejecting' | 'unreachable';
   /** `null` if the proxy did not report it. */
   readonly hasControlPassword: boolean | null;
 }
@@ -96,7 +96,7 @@ export const userStatusSchema: z.ZodType<UserStatus> = wireObject({
   proxies: z.array(
     wireObject({
       address: nodeAddressSchema,
-      state: z.enum(['current', 'behind', 'unsupported', 'unreachable']),
+      state: z.enum(['current', 'behind', 'unsupported', 'rejecting', 'unreachable']),
       has_control_password: z.nullable(z.boolean()),
     }),
   ),

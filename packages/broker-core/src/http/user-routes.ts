@@ -132,7 +132,7 @@ async function fetchProxyStatus(
   fetchInfo: FetchUsersInfo,
 ): Promise<ProxyUserStatus> {
   const info = await fetchInfo(address);
-  if (info === null || info === 'unsupported') {
+  if (info === null || typeof info === 'string') {
     return { address, state: info ?? 'unreachable', hasControlPassword: null };
   }
   const isCurrent = info.cluster === cluster.name && info.version >= getUsers(cluster).version;

@@ -7,13 +7,13 @@ import {
   type UsersInfo,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import { sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
+import { explainRejection, sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 
 /**
- * Fetches the version of a proxy's ACL users. Resolves to `unsupported` for a proxy of undermoon 0.6.2, and to `null`
- * if the proxy does not respond or rejects the login.
+ * Fetches the version of a proxy's ACL users. Resolves to `unsupported` for a proxy of undermoon 0.6.2, to `rejecting`
+ * if the login or the TLS handshake fails, and to `null` if the proxy does not respond.
  */
-export type FetchUsersInfo = (proxy: NodeAddress) => Promise<UsersInfo | 'unsupported' | null>;
+export type FetchUsersInfo = (proxy: NodeAddress) => Promise<UsersInfo | 'unsupported' | 'rejecting' | null>;
 
 /** Implements `FetchUsersInfo` with `UMCTL INFOUSERS`. */
 export async function fetchUsersInfo(
@@ -21,6 +21,7 @@ export async function fetchUsersInfo(
   access: ProxyAccess,
 ): ReturnType<FetchUsersInfo> {
   const reply = await sendProxyCommand(proxy, ['UMCTL', 'INFOUSERS'], access);
+  if (!reply.ok && explainRejection(reply) !== null) return 'rejecting';
   if (!reply.ok) return reply.message.includes('Invalid sub command') ? 'unsupported' : null;
   const info = parseUsersInfo(getReplyText(reply.value) ?? '');
   return info.ok ? info.value : null;
@@ -32,7 +33,7 @@ export async function fetchUsers(
   access: ProxyAccess,
 ): Promise<DocumentUsers | null> {
   const info = await fetchUsersInfo(proxy, access);
-  if (info === null) return null;
+  if (info === null || info === 'rejecting') return null;
   if (info === 'unsupported' || info.cluster === null) return undefined;
   if (info.version === 0) return NO_USERS;
   const reply = await sendProxyCommand(proxy, ['UMCTL', 'GETUSERS'], access);

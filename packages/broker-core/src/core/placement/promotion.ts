@@ -29,7 +29,7 @@ export function findPromotionBlocker(
   const { master, replica, replicaProxy, sync } = shard;
   const status = findBackendStatus(statuses, replicaProxy, replica);
   if (status === undefined) {
-    const message = `the replica's proxy ${replicaProxy} is unreachable or has no roles yet`;
+    const message = `the replica's proxy ${replicaProxy} is unreachable, rejects the broker's login or has no roles yet`;
     return { reason: 'PARTNER_DOWN', message, loss: describeUnknownLoss(shard) };
   }
   const isTracked = isRecordValid(shard, status);
