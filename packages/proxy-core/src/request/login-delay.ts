@@ -1,8 +1,11 @@
 // Slows down password guessing. While an address has many failed logins, each of its logins waits before the password
 // is checked. Delaying only the failures would not help: a guesser does not have to wait for an error.
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { argumentIs, COMMAND_ID, type CommandFrame, resolveCommand } from '@undermoon/commands';
+import { CONTROL_USER } from '../auth/principal.ts';
 import type { Client, LocalClient } from './proxy-context.ts';
+
+const CONTROL_USER_BYTES = Buffer.from(CONTROL_USER);
 
 /** Sessions whose next login has already waited. */
 const waited = new WeakSet<object>();
@@ -18,7 +21,12 @@ export function delayLogin(client: Client, frame: CommandFrame, bytes: Buffer): 
   // A guesser on the same host must not delay lease renewals and health checks.
   const password = bytes.subarray(frame.argStart[index], frame.argEnd[index]);
   waited.add(session);
-  if (context.options.secrets.control?.matches(password) === true) return false;
+  const { control } = context.options.secrets;
+  if (control?.matches(password) === true) return false;
+  // A coordinator with a wrong password must get its error in time, or it reports this proxy as down. Guessers gain
+  // nothing, because the correct password of this user is never delayed either.
+  const user = bytes.subarray(frame.argStart[index - 1], frame.argEnd[index - 1]);
+  if (control !== null && user.equals(CONTROL_USER_BYTES)) return false;
   client.park();
   context.clock.after(delayMs, () => {
     client.unpark();

@@ -73,6 +73,7 @@ describe('an unauthenticated client', () => {
     for (let i = 0; i < 11; i++) expect(await send(proxy, 'AUTH', 'guess')).toMatch(/WRONGPASS/);
 
     expect(await send(proxy, 'AUTH', 'undermoon', 'control')).toMatch(/OK/);
+    expect(await send(proxy, 'AUTH', 'undermoon', 'outdated')).toMatch(/WRONGPASS/);
     expect(replyToString(await insider.command('EXEC'))).toMatch(/WRONGPASS/);
     const logins = [
       send(proxy, 'AUTH', 'client'),
