@@ -117,6 +117,7 @@ describe('limits', () => {
     await send(new Peer(running), request);
     await stranger.closed();
     await send(coordinator, request);
+    expect(coordinator.isClosed).toBe(false);
   });
 
   test('reject oversized headers with 431', async () => {

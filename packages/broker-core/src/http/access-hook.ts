@@ -25,7 +25,11 @@ const PUBLIC: RouteAccess = { role: 'public' };
 const UNKNOWN_ROUTE: RouteAccess = { role: 'read', scope: 'filtered' };
 
 /** Authorizes every request to the server before its body is read. */
-export function addAccessHook(app: FastifyInstance, context: ServerContext, limit: ConnectionLimit): void {
+export function addAccessHook(
+  app: FastifyInstance,
+  context: ServerContext,
+  limit: ConnectionLimit,
+): void {
   const throttle = new LoginThrottle(context.options.clock);
   app.addHook('onRequest', async (request, reply) => {
     try {
@@ -84,10 +88,7 @@ async function refreshTokens({ options }: ServerContext, request: FastifyRequest
 }
 
 // Every reporter raises the quorum, so invented ones could stop all failovers.
-function trackReporter(
-  { reporters }: ServerContext,
-  { headers }: FastifyRequest,
-): void {
+function trackReporter({ reporters }: ServerContext, { headers }: FastifyRequest): void {
   const reporterId = headers[REPORTER_HEADER];
   if (typeof reporterId !== 'string' || reporterId === '') return;
   const value = headers[MASS_FAILURE_HEADER];

@@ -13,7 +13,9 @@ import { explainRejection, sendProxyCommand, type ProxyAccess } from './proxy-co
  * Fetches the version of a proxy's ACL users. Resolves to `unsupported` for a proxy of undermoon 0.6.2, to `rejecting`
  * if the login or the TLS handshake fails, and to `null` if the proxy does not respond.
  */
-export type FetchUsersInfo = (proxy: NodeAddress) => Promise<UsersInfo | 'unsupported' | 'rejecting' | null>;
+export type FetchUsersInfo = (
+  proxy: NodeAddress,
+) => Promise<UsersInfo | 'unsupported' | 'rejecting' | null>;
 
 /** Implements `FetchUsersInfo` with `UMCTL INFOUSERS`. */
 export async function fetchUsersInfo(

@@ -42,7 +42,9 @@ export function newRelay(): RelayState {
 
 /** Queues requests, and sends the next batch unless one is in flight. */
 export function relayRequests(state: RelayState, requests: readonly SyncRequest[]): RelayStep {
-  const entries = requests.map((request) => [`${request.proxy} ${request.master}`, request] as const);
+  const entries = requests.map(
+    (request) => [`${request.proxy} ${request.master}`, request] as const,
+  );
   const queued = withEntries(state.queued, entries);
   if (state.runningId !== null || queued.size === 0) {
     return { state: { ...state, queued }, effects: [] };

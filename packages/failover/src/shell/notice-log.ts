@@ -55,7 +55,8 @@ const HINTS: Readonly<Partial<Record<string, string>>> = {
   UNAUTHORIZED: 'the broker token is missing, wrong or revoked; check broker_token_file',
   FORBIDDEN: 'a coordinator needs a token with the role admin that is not limited to clusters',
   USERS_REDACTED: 'a coordinator needs a token with the role admin to deliver ACL users',
-  TLS_REQUIRED: 'the broker accepts only TLS; set tls_ca_file, and remove http:// from broker_address',
+  TLS_REQUIRED:
+    'the broker accepts only TLS; set tls_ca_file, and remove http:// from broker_address',
   BROKER_TLS_FAILED:
     'the TLS handshake failed; check the expiry and host names of the certificates, tls_ca_file and tls_mode',
 };

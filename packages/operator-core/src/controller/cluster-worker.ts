@@ -139,8 +139,9 @@ export class ClusterWorker {
 
   async #markInvalid(object: KubernetesObject, message: string): Promise<void> {
     // Applying a status removes the fields that it omits, and later passes rely on the recorded ones.
-    const status = { ...Object(object['status']), phase: 'Invalid', message };
-    if (isSubset(status, object['status'])) return;
+    const recorded = object['status'];
+    const status = { ...(typeof recorded === 'object' && recorded), phase: 'Invalid', message };
+    if (isSubset(status, recorded)) return;
     const { name, namespace } = object.metadata;
     await this.#options.kubernetes.apply(
       UNDERMOON,

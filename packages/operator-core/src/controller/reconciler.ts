@@ -173,7 +173,13 @@ export class Reconciler {
     const settings = JSON.stringify([token, tls]);
     if (this.#broker?.settings !== settings) {
       void this.#broker?.client.close();
-      const client = createBrokerClient({ brokers, token, tls, timeoutMs: BROKER_TIMEOUT_MS, responseBytesMax: BROKER_RESPONSE_BYTES_MAX });
+      const client = createBrokerClient({
+        brokers,
+        token,
+        tls,
+        timeoutMs: BROKER_TIMEOUT_MS,
+        responseBytesMax: BROKER_RESPONSE_BYTES_MAX,
+      });
       this.#broker = { settings, client };
     }
     this.#broker.client.setBrokers(brokers);
