@@ -28,6 +28,18 @@ export function argumentIs(
   return true;
 }
 
+/** No option is longer than this. */
+const KEYWORD_BYTES_MAX = 32;
+
+/**
+ * Returns an argument in upper case, so that it equals a keyword exactly if `argumentIs` says so. Code that runs a
+ * command must read its options like the code that authorized it. `toUpperCase` does not: it turns "ſ" into "S".
+ */
+export function readKeyword(arg: Buffer | undefined): string {
+  const [text = ''] = (arg?.toString('latin1', 0, KEYWORD_BYTES_MAX) ?? '').split('\0');
+  return text.replaceAll(/[a-z]+/g, (letters) => letters.toUpperCase());
+}
+
 /**
  * Parses argument `index` like Redis: a signed 64-bit integer without a plus sign or leading zeros.
  * @returns The value, rounded if it exceeds 53 bits, or `NaN` if the argument is not a valid integer.

@@ -4,6 +4,7 @@ export {
   getArgViews,
   integerArgument,
   parseRedisInteger,
+  readKeyword,
   readLowerCaseArg,
 } from './command-argument.ts';
 export { BLOCKS, hasPatterns, isOptionError } from './command-condition.ts';

@@ -2,7 +2,7 @@
 // temporary key in the source slot, prefixed "undermoon:moving:", which is deleted only after the destination has
 // stored it. Two clients therefore never get the same element, and after a crash the data remains in the temporary
 // key.
-import { COMMAND_ID } from '@undermoon/commands';
+import { COMMAND_ID, readKeyword } from '@undermoon/commands';
 import { getBulkPayload } from '../../protocol/split-command.ts';
 import { randomBytes } from 'node:crypto';
 import { encodeCommand } from '@undermoon/resp';
@@ -55,7 +55,7 @@ export function moveAcross(client: Client, id: number, args: readonly Buffer[]):
       replyAsync(client, rename(client, keys, id === COMMAND_ID.RENAME));
       return true;
     case COMMAND_ID.COPY: {
-      const isReplacing = String(rest[0]).toUpperCase() === 'REPLACE';
+      const isReplacing = readKeyword(rest[0]) === 'REPLACE';
       if (rest.length > (isReplacing ? 1 : 0)) return false;
       replyAsync(client, copy(client, keys, isReplacing));
       return true;
@@ -81,7 +81,7 @@ function moveElement(
   { source, destination, temporary }: MovedKeys,
   given: { from: Buffer | undefined; to: Buffer | undefined; timeout: Buffer | undefined },
 ): void {
-  const end = String(given.to).toUpperCase();
+  const end = readKeyword(given.to);
   const from = given.from ?? LEFT;
   if (end !== 'LEFT' && end !== 'RIGHT') {
     client.reply(REPLY_SYNTAX);

@@ -1,4 +1,4 @@
-import { COMMAND_ID } from '@undermoon/commands';
+import { COMMAND_ID, readKeyword } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
@@ -104,7 +104,7 @@ function parseMultiPop(
   const keysEnd = Number(count);
   const options = rest.slice(keysEnd);
   if (options.length === 0) return null;
-  const side = String(options[0]).toLowerCase() === 'left' ? 'LPUSH' : 'RPUSH';
+  const side = readKeyword(options[0]) === 'LEFT' ? 'LPUSH' : 'RPUSH';
   const strategy: PopStrategy = {
     command: (key) => encodeCommand([name, '1', key, ...options]),
     restore(key, reply) {

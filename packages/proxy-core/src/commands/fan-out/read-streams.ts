@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { COMMAND_ID } from '@undermoon/commands';
+import { COMMAND_ID, readKeyword } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { isError } from '../../protocol/replies.ts';
@@ -83,8 +83,8 @@ function parseStreamRead(args: readonly Buffer[]): StreamRead {
   const options = args.slice(0, 1);
   let timeoutMs: number | null = null;
   let at = 1;
-  for (let option = ''; option !== 'STREAMS';) {
-    option = String(args[at]).toUpperCase();
+  for (let option = ''; option !== 'STREAMS' && at < args.length;) {
+    option = readKeyword(args[at]);
     const size = option === 'GROUP' ? 3 : option === 'BLOCK' || option === 'COUNT' ? 2 : 1;
     if (option === 'BLOCK') timeoutMs = Number(args[at + 1]);
     else if (option !== 'STREAMS') options.push(...args.slice(at, at + size));

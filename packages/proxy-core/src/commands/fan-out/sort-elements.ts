@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { readKeyword } from '@undermoon/commands';
 import { ok, type Outcome, err } from '@undermoon/runtime';
 
 /** The options of a SORT command. */
@@ -20,7 +21,7 @@ export interface PatternTarget {
   readonly field: Buffer | null;
 }
 
-const NUMBER = /^\s*[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
+const NUMBER = /^\s*[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITE = /^\s*([+-]?)inf(?:inity)?$/i;
 const INTEGER = /^-?\d{1,15}$/;
 const STAR = 0x2a;
@@ -34,7 +35,7 @@ export function parseSort(args: readonly Buffer[]): Outcome<SortRequest, 'ERR'> 
   let store: Buffer | null = null;
   let [offset, count, isDescending, isAlpha] = [0, -1, false, false];
   for (let i = 0; i < args.length; i++) {
-    const name = String(args[i]).toUpperCase();
+    const name = readKeyword(args[i]);
     const [first, second] = args.slice(i + 1, i + 3);
     if (name === 'ASC' || name === 'DESC') isDescending = name === 'DESC';
     else if (name === 'ALPHA') isAlpha = true;
