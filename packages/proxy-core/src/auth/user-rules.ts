@@ -55,8 +55,12 @@ export function checkDiscoveredRules(
   bytes: Buffer,
   frame: CommandFrame,
 ): AclDenial | null {
-  const isKnown = findDiscoveredKeys(command, bytes, frame, discoveredKeys) !== KEYS_UNKNOWN;
-  return acl.checkDiscovered(command, isKnown ? discoveredKeys : null, bytes, frame);
+  const count = findDiscoveredKeys(command, bytes, frame, discoveredKeys);
+  const keys = count === KEYS_UNKNOWN ? null : discoveredKeys;
+  const denial = acl.checkDiscovered(command, keys, bytes, frame);
+  // A command such as FT.SEARCH finds its keys itself. Its module would check them against the proxy's own user.
+  if (denial !== null || count !== 0 || acl.readsKeyPrefix(ALL_KEYS)) return denial;
+  return { reason: 'key', command: command.name, index: 0 };
 }
 
 /** CLIENT TRACKING BCAST reports every key that has one of the prefixes. */

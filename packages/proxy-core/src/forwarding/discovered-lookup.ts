@@ -68,7 +68,9 @@ function findSubcommand(
   command: DiscoveredCommand,
   scanner: RequestScanner,
   bytes: Buffer,
-): DiscoveredCommand {
+): DiscoveredCommand | null {
   if (command.subcommands.size === 0 || scanner.argc < 2) return command;
-  return command.subcommands.get(readLowerCaseArg(bytes, scanner, 1)) ?? command;
+  const name = readLowerCaseArg(bytes, scanner, 1);
+  // The server could run the subcommand before the NUL byte, whose flags and categories the container lacks.
+  return name.includes('\0') ? null : (command.subcommands.get(name) ?? command);
 }
