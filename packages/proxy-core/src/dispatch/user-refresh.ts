@@ -15,11 +15,12 @@ export function refreshClient(client: Client, before: Principal = client.session
   const { acl } = session;
   const principal = refreshPrincipal(context.options, before);
   session.logIn(principal ?? getAnonymousPrincipal(context.options));
-  if (principal !== null && principal.user === before.user && session.acl === acl) return;
+  const isUnchanged = principal !== null && principal.user === before.user && session.acl === acl;
+  // Even an unchanged user is checked, because the client may have started to listen as another one.
   if (!mayKeepListening(client)) client.destroy();
   // The client may be waiting for the reply to the command that deleted its own user.
   else if (principal === null) client.endAfterReplies();
-  else revokeBlocked(client);
+  else if (!isUnchanged) revokeBlocked(client);
 }
 
 /** Checks the state in which a client receives data without sending commands. */

@@ -14,8 +14,12 @@ const MAY_WRITE: ReadonlySet<number> = new Set([
   COMMAND_ID.PUBLISH,
   COMMAND_ID.SPUBLISH,
 ]);
-// Coordinators and other proxies use these for health checks and admin commands.
-const NEVER_PAUSED: ReadonlySet<number> = new Set([COMMAND_ID.PING, COMMAND_ID.UMCTL]);
+// Coordinators and other proxies use these to log in, and for health checks and admin commands.
+const NEVER_PAUSED: ReadonlySet<number> = new Set([
+  COMMAND_ID.AUTH,
+  COMMAND_ID.PING,
+  COMMAND_ID.UMCTL,
+]);
 
 const EMPTY = Buffer.alloc(0);
 
