@@ -12,6 +12,7 @@ import {
   NET_INPUT_BYTES,
 } from '../stats/loop-counters.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
+import { failClient } from '../request/fail-client.ts';
 import type { Blocking, Client, ProxyContext, Watching } from '../request/proxy-context.ts';
 import type { TransportHandler } from '../sockets/transport.ts';
 
@@ -76,7 +77,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.#isParked = false;
     const action = this.#afterPark;
     this.#afterPark = null;
-    if (!this.isClosed) action?.();
+    if (!this.isClosed) this.#resume(action);
     if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
     if (this.#endsWhenUnparked && !this.#isParked) this.endAfterReplies();
     this.updateReading();
@@ -186,7 +187,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.isClosed || this.#isEnding) return;
     if (this.#queryBuffer === null) {
       this.#chunkBytes = length;
-      const consumed = this.#isStalled ? 0 : dispatch(this, buffer, 0, length);
+      const consumed = this.#isStalled ? 0 : this.#dispatch(buffer, length);
       this.#chunkBytes = 0;
       if (consumed < length) this.#bufferInput(buffer, consumed, length);
     } else {
@@ -238,7 +239,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #unstall(): void {
     const action = this.#afterReplies;
     this.#afterReplies = null;
-    action?.();
+    this.#resume(action);
     if (this.pendingReplies === 0) this.tracking?.release();
     if (this.#isEnding && this.pendingReplies === 0) this.#finish();
     else if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
@@ -274,10 +275,28 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.destroy();
   }
 
+  #dispatch(bytes: Buffer, length: number): number {
+    try {
+      return dispatch(this, bytes, 0, length);
+    } catch (error) {
+      failClient(this, error);
+      return length;
+    }
+  }
+
+  /** Runs the part of a command that had to wait. */
+  #resume(action: (() => void) | null): void {
+    try {
+      action?.();
+    } catch (error) {
+      failClient(this, error);
+    }
+  }
+
   #runBuffered(queryBuffer: QueryBuffer): void {
     const { scanner } = this.context.loop;
     if (!queryBuffer.isWorthScanning(scanner)) return;
-    const consumed = dispatch(this, queryBuffer.bytes, 0, queryBuffer.length);
+    const consumed = this.#dispatch(queryBuffer.bytes, queryBuffer.length);
     if (this.#queryBuffer !== queryBuffer) return;
     if (consumed === queryBuffer.length) this.#queryBuffer = null;
     else {

@@ -48,7 +48,7 @@ export function prefixCommand(
   if (id === COMMAND_ID.SORT || id === COMMAND_ID.SORT_RO) {
     const patterns = findOptionValues(['BY', 'GET'], ['STORE'], bytes, frame);
     // Patterns without '*' name no key; '#' stands for the element itself.
-    indexes.push(...patterns.filter((index) => args[index]?.includes('*') === true));
+    for (const index of patterns) if (args[index]?.includes('*') === true) indexes.push(index);
   }
   for (const index of indexes) args[index] = withPrefix(prefix, args[index]);
   if (script === null) return encodeCommand(args);

@@ -176,9 +176,10 @@ function writeFiltered(
     const found = ids.filter((id) => isInCategory(id, value));
     writeNames(writer, [...found.map(commandName), ...listDiscoveredNames(discovered, value)]);
   } else if (kind === 'pattern') {
+    const pattern = value.toLowerCase();
     writeNames(
       writer,
-      all.filter((name) => matchesGlob(value.toLowerCase(), name)),
+      all.filter((name) => matchesGlob(pattern, name)),
     );
   } else writer.error(SYNTAX);
 }

@@ -38,6 +38,8 @@ const DEFAULT_OPTIONS: TrackingOptions = {
   prefixes: [],
 };
 const SYNTAX = 'ERR syntax error';
+/** Every prefix is compared with all others. */
+const PREFIXES_MAX = 1024;
 const OTHER_MODE =
   'before disabling tracking for this client, and then re-enabling it with a different mode.';
 
@@ -70,6 +72,9 @@ export function parseTracking(
       parsed = { ...parsed, redirect: id };
       i++;
     } else if (option === 'prefix' && value !== undefined) {
+      if (parsed.prefixes.length + (current?.prefixes.length ?? 0) >= PREFIXES_MAX) {
+        return reject(redirect, `ERR a client can track at most ${PREFIXES_MAX} prefixes`);
+      }
       parsed = { ...parsed, prefixes: [...parsed.prefixes, decodeLatin1(value)] };
       i++;
     } else return reject(redirect, SYNTAX);

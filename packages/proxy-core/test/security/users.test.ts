@@ -1,7 +1,8 @@
 // ACL users on open connections: logins, changes of rights, and limits. gate.test.ts covers each command and route.
 import type { ClusterUser } from '@undermoon/cluster-meta';
+import { RespWriter } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis, until } from '@undermoon/testkit';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
 import { createUser, RELAXED_TIMEOUTS, setCluster } from '../fixture.ts';
 import { connectAsAdmin, createProxyServer } from '../program-proxy.ts';
@@ -21,7 +22,12 @@ const NOPERM = matching(/^NOPERM/);
 let servers: readonly RedisServer[];
 
 beforeAll(async () => {
-  const args = ['--rename-command', 'getdel', 'module.getdel', '--notify-keyspace-events', 'KEA'];
+  const renamed = ['getdel', 'latency', 'lolwut'].flatMap((name) => [
+    '--rename-command',
+    name,
+    `module.${name}`,
+  ]);
+  const args = [...renamed, '--notify-keyspace-events', 'KEA'];
   servers = await Promise.all(HALVES.map(() => startRedis({ args })));
 });
 
@@ -192,7 +198,101 @@ describe('key patterns', () => {
   });
 });
 
+describe('unusual arguments', () => {
+  test('mean the same to the emulation of a command as to the gate', async () => {
+    const { proxy, setUsers } = await startPair();
+    await setUsers([createUser('app', OWN)]);
+    const admin = await open(proxy.standaloneAddress, 'client');
+    const client = await open(proxy.standaloneAddress, 'app pw');
+    await send(admin, 'SET secret1 hidden', `RPUSH ${LOW} 1`, 'XADD {a} 1-1 f v');
+    // In Unicode, the upper case of "ſ" is "S".
+    const sorts = [
+      `SORT ${LOW} STORE ${HIGH} ſTORE secret1`,
+      `SORT ${LOW} ſTORE LIMIT GET secret* STORE ${HIGH}`,
+    ];
+    expect(await send(client, ...sorts)).toEqual(sorts.map(() => 'ERR syntax error'));
+    expect(await send(admin, 'XREAD COUNT\0 1 STREAMS\0 {a} {b} 0 0')).toEqual([
+      '[[{a} [[1-1 [f v]]]]]',
+    ]);
+  });
+
+  test('cannot select a module subcommand or read keys without naming them', async () => {
+    const { proxy, setUsers } = await startPair();
+    await setUsers([createUser('app', OWN), createUser('reader', `${OWN} %R~*`)]);
+    const reader = await open(proxy.address, 'reader pw');
+    // Each suffix has a chance to land in the hash bucket of the real subcommand.
+    const aliases = Array.from({ length: 50 }, (_, i) => `MODULE.LATENCY RESET\0${i}`);
+    expect(await send(reader, ...aliases)).toEqual(aliases.map(() => matching(/unknown command/)));
+    expect(await send(reader, 'MODULE.LOLWUT')).toEqual([matching(/Redis ver|Valkey ver/)]);
+    expect(await send(await open(proxy.address, 'app pw'), 'MODULE.LOLWUT')).toEqual([NOPERM]);
+  });
+
+  test('cannot multiply the work of the proxy', async () => {
+    const { proxy, setUsers } = await startPair();
+    await setUsers([createUser('app', ALL)]);
+    const client = await open(proxy.standaloneAddress, 'app pw');
+    const prefixes = Array.from({ length: 1025 }, (_, i) => ` PREFIX ${i}:`).join('');
+    expect(
+      await send(
+        client,
+        `RPUSH l${' 1'.repeat(1000)}`,
+        `SORT l${' GET #'.repeat(501)}`,
+        `COMMAND DOCS${' set'.repeat(2049)}`,
+        `CLIENT TRACKING ON BCAST${prefixes}`,
+      ),
+    ).toEqual(['1000', ...[/limited/, /at most/, /at most/].map(matching)]);
+    await send(await open(proxy.address, 'app pw'), `SUBSCRIBE ${'a'.repeat(5000)}b`);
+    expect(await send(client, `PUBSUB CHANNELS *${'a'.repeat(2500)}b`)).toEqual(['[]']);
+  });
+
+  test('close only their own connection if they cause an exception', async () => {
+    const { proxy, setUsers } = await startPair();
+    await setUsers([createUser('app', OWN)]);
+    const [client, other] = [
+      await open(proxy.address, 'app pw'),
+      await open(proxy.address, 'app pw'),
+    ];
+    // A real cause, such as an argument that is too long for a string, would need half a gigabyte.
+    const bulk = vi.spyOn(RespWriter.prototype, 'bulk').mockImplementation(function (
+      this: RespWriter,
+      value,
+    ) {
+      if (String(value) === 'too long') throw new RangeError('Invalid string length');
+      return this.raw(
+        Buffer.concat([
+          Buffer.from(`$${Buffer.from(value).length}\r\n`),
+          Buffer.from(value),
+          Buffer.from('\r\n'),
+        ]),
+      );
+    });
+    onTestFinished(() => bulk.mockRestore());
+    await expect(client.command('ECHO', 'too long')).rejects.toThrow(/closed|ECONNRESET/);
+    expect(await send(other, 'ECHO short')).toEqual(['short']);
+  });
+});
+
+test('coordinators can log in during CLIENT PAUSE', async () => {
+  const { proxy, setUsers } = await startPair();
+  await setUsers([]);
+  await send(await open(proxy.address, 'client'), 'CLIENT PAUSE 600000 ALL');
+  expect(await send(await open(proxy.address, 'undermoon control'), 'PING')).toEqual(['PONG']);
+});
+
 describe('a change of rights', () => {
+  test('ends a subscription whose client has logged in as another user since', async () => {
+    const { proxy, setUsers } = await startPair();
+    const guest = createUser('guest', 'on >pw');
+    await setUsers([createUser('app', OWN), guest]);
+    const client = await open(proxy.address, 'app pw');
+    await client.command('HELLO', '3');
+    await client.send('SUBSCRIBE app:news\r\n');
+    await client.reply();
+    expect(await send(client, 'AUTH guest pw')).toEqual(['OK']);
+    await setUsers([guest]);
+    await client.closed;
+  });
+
   test('disconnects the clients that may not continue, on every thread', async () => {
     const { proxy, setUsers } = await startPair({ ...SECURE, threads: 2 });
     await setUsers([createUser('app', ALL), createUser('gone', ALL)]);

@@ -6,12 +6,21 @@ import { replyAsync } from './send-by-key.ts';
 import { getPartConnections, fetchReplies } from './fan-out-call.ts';
 import type { Client, LocalClient } from '../../request/proxy-context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
+import { errorReply } from '../../protocol/replies.ts';
+
+/** Each name adds up to some kilobytes to the reply, even if it is repeated. */
+const NAMES_MAX = 2048;
+const TOO_MANY_NAMES = errorReply(`ERR at most ${NAMES_MAX} commands can be described at once`);
 
 /**
  * Handles COMMAND and its subcommands. Built-in commands are described from the command table; others, such as
  * module commands, are discovered from the servers.
  */
 export function commandCommand(client: LocalClient, args: readonly Buffer[]): void {
+  if (args.length - 2 > NAMES_MAX && /^(?:docs|info)$/.test(getLowercaseArg(args, 1))) {
+    client.reply(TOO_MANY_NAMES);
+    return;
+  }
   if (getLowercaseArg(args, 1) === 'docs') {
     replyAsync(client, docs(client, args.slice(2)));
     return;

@@ -3,6 +3,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import { isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
+import { failClient } from '../../request/fail-client.ts';
 import type { LocalClient, Client } from '../../request/proxy-context.ts';
 import { fetchReplies } from './fan-out-call.ts';
 
@@ -13,7 +14,9 @@ const NULL_BULK = Buffer.from('$-1\r\n');
 /** Defers the reply to the client's current command until `reply` resolves. */
 export function replyAsync(client: LocalClient, reply: Promise<Buffer>): void {
   client.deferReply();
-  void reply.then((bytes) => client.replyDeferred(bytes));
+  void reply
+    .then((bytes) => client.replyDeferred(bytes))
+    .catch((error: unknown) => failClient(client.underlying, error));
 }
 
 export function pause({ context }: LocalClient, ms: number): Promise<void> {

@@ -16,6 +16,9 @@ const ELEMENTS_MAX = 50_000;
 const TOO_MANY = errorReply(
   `ERR SORT with BY or GET patterns is limited to ${ELEMENTS_MAX} elements, because patterns may refer to keys on other servers`,
 );
+/** Bounds the memory of one command: the number of elements times the number of GET patterns. */
+const VALUES_MAX = 10 * ELEMENTS_MAX;
+const TOO_MANY_VALUES = errorReply(`ERR SORT with GET patterns is limited to ${VALUES_MAX} values`);
 const SELF = Buffer.from('#');
 
 /** An error reply that aborts the command. */
@@ -41,6 +44,7 @@ async function sort(client: Client, key: Buffer, request: SortRequest): Promise<
   if (sorted instanceof Failure) return sorted.reply;
   const { gets, store } = request;
   const patterns = gets.length === 0 ? [SELF] : gets;
+  if (sorted.length * patterns.length > VALUES_MAX) return TOO_MANY_VALUES;
   const found = await lookUp(
     client,
     sorted.flatMap((element) => patterns.map((pattern) => ({ pattern, element }))),

@@ -29,16 +29,15 @@ export function formatMonitorLine(
   const args = Array.from({ length: frame.argc }, (_, i) =>
     bytes.subarray(frame.argStart[i], frame.argEnd[i]),
   );
-  const quotedArgs = redactArguments(args).map((arg) => quoteBytes(arg, 0, arg.length));
+  const quotedArgs = redactArguments(args).map(quoteBytes);
   const seconds = Math.floor(from.atMs / 1000);
   const micros = Math.floor((from.atMs - seconds * 1000) * 1000);
   const time = `${seconds}.${String(micros).padStart(6, '0')}`;
-  return Buffer.from(
-    `+${time} [${from.database} ${from.peer}] ${quotedArgs.join(' ')}\r\n`,
-    'latin1',
-  );
+  const head = Buffer.from(`+${time} [${from.database} ${from.peer}]`, 'latin1');
+  return Buffer.concat([head, ...quotedArgs, LINE_END]);
 }
 
+const LINE_END = Buffer.from('\r\n');
 const ESCAPES: ReadonlyMap<number, string> = new Map([
   [0x5c, '\\\\'],
   [0x22, '\\"'],
@@ -49,15 +48,22 @@ const ESCAPES: ReadonlyMap<number, string> = new Map([
   [0x08, '\\b'],
 ]);
 
-/** Quotes `bytes[start, end)`, escaping everything except printable ASCII, as Redis does. */
-function quoteBytes(bytes: Uint8Array, start: number, end: number): string {
-  let text = '"';
-  for (let i = start; i < end; i++) {
-    const byte = bytes[i] ?? 0;
-    const escape = ESCAPES.get(byte);
-    if (escape !== undefined) text += escape;
-    else if (byte >= 0x20 && byte < 0x7f) text += String.fromCharCode(byte);
-    else text += `\\x${byte.toString(16).padStart(2, '0')}`;
+/** The text for each byte. Like Redis, it escapes everything except printable ASCII. */
+const QUOTED: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
+  const isPrintable = byte >= 0x20 && byte < 0x7f;
+  const hex = `\\x${byte.toString(16).padStart(2, '0')}`;
+  return ESCAPES.get(byte) ?? (isPrintable ? String.fromCharCode(byte) : hex);
+});
+
+/** Quotes an argument and puts a space before it. It builds no string, which a large value would overflow. */
+function quoteBytes(arg: Uint8Array): Buffer {
+  let length = 3;
+  for (const byte of arg) length += QUOTED[byte]?.length ?? 0;
+  const quoted = Buffer.alloc(length, '"');
+  let at = quoted.write(' "');
+  for (const byte of arg) {
+    const text = QUOTED[byte] ?? '';
+    for (let i = 0; i < text.length; i++) quoted[at++] = text.charCodeAt(i);
   }
-  return `${text}"`;
+  return quoted;
 }

@@ -1,12 +1,17 @@
 import type { Session } from '../../session/session.ts';
 import type { ClientTracking } from '../../request/client-tracking.ts';
+import { failClient } from '../../request/fail-client.ts';
 import type { LocalClient, Client, ProxyContext } from '../../request/proxy-context.ts';
 
 /** Runs a command on behalf of a client, and resolves with the reply instead of sending it. */
 export function captureReply(client: Client, run: (client: LocalClient) => void): Promise<Buffer> {
   return new Promise((resolve) => {
     const captured = new CapturedClient(client, resolve);
-    run(captured);
+    try {
+      run(captured);
+    } catch (error) {
+      failClient(client, error);
+    }
     if (!captured.isDeferred) resolve(Buffer.concat(captured.replies));
   });
 }

@@ -27,6 +27,9 @@ const ERROR_BYTES_MAX = 1024;
 const REPLY_MOVING = errorReply(
   'EXECABORT Transaction discarded because its slots are being migrated.',
 );
+const REPLY_TOO_LARGE = errorReply(
+  'ERR the command was not run, because the reply to EXEC already exceeds the output limit',
+);
 
 export interface ExecOwner {
   /** The connection on which the client expects the reply. */
@@ -254,12 +257,16 @@ export async function composeReply(
   reply: Buffer,
 ): Promise<Buffer> {
   const localReplies: Buffer[] = [];
+  let bytesLeft = replyBytesMax(client.context);
   for (const { args, error: rejection } of transaction.locals) {
     const name = String(args[0]).toLowerCase();
     const run = (inner: LocalClient): void => {
       if (!handleUnsubscribe(client, inner, name, args)) handleLocalCommand(inner, name, args);
     };
-    localReplies.push(rejection ?? reauthorize(client, args) ?? (await captureReply(client, run)));
+    const error = rejection ?? (bytesLeft < 0 ? REPLY_TOO_LARGE : reauthorize(client, args));
+    const localReply = error ?? (await captureReply(client, run));
+    localReplies.push(localReply);
+    bytesLeft -= localReply.length;
   }
   return assembleReply(client, transaction, reply, localReplies);
 }
