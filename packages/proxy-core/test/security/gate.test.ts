@@ -150,6 +150,9 @@ function buildArgs(id: number, extra: number): string[] {
   const args = Array.from({ length: count }, (_, i) => words[i] ?? '1');
   if (/^b[lz]mpop$/.test(name)) args[1] = '-1';
   else if (/^b[lrz](?:pop|move)/.test(name)) args[count - 1] = '-1';
+  // A valid change of users would wait for a broker.
+  else if (name === 'acl|setuser') args[2] = 'undermoon';
+  else if (name === 'acl|deluser') args[2] = 'default';
   return args;
 }
 
