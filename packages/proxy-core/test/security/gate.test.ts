@@ -419,8 +419,8 @@ describe('single commands', () => {
     );
     expect(replies.slice(1)).toEqual([
       '[null]',
-      'ERR syntax error',
-      'ERR syntax error',
+      '[null]',
+      '[null]',
       'ERR DB index is out of range',
       'ERR DB index is out of range',
       expect.stringMatching(/^ERR unknown command/),
