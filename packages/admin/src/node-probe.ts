@@ -42,6 +42,7 @@ export class NodeProbe {
   readonly #relay: NodeAccess['relay'];
   #client: RedisControlClient | null = null;
   #requiresAuth = false;
+  #wasRelayed = false;
   #tlsProblem: string | null = null;
   #failure: string | null = null;
 
@@ -55,6 +56,11 @@ export class NodeProbe {
   /** True if the last reply was an authentication error. */
   get requiresAuth(): boolean {
     return this.#requiresAuth;
+  }
+
+  /** True if the probe has a password for the server, or has needed the relay for lack of one. */
+  get isProtected(): boolean {
+    return this.#credentials !== null || this.#wasRelayed;
   }
 
   /** Why the last command got no reply, or `null` if it got one. */
@@ -114,6 +120,7 @@ export class NodeProbe {
       ? ((await this.#relay?.(this.#address, args.join(' '))) ?? null)
       : null;
     this.#requiresAuth = isDenied && relayed === null;
+    this.#wasRelayed ||= relayed !== null;
     return relayed ?? result.value;
   }
 

@@ -127,7 +127,13 @@ export class Inspector {
       this.#inspectShard(node),
     ]);
     const owned = getOwnedSlots(node.slots);
-    const report = this.#allowsIndirect && probe.requiresAuth ? (own?.status ?? null) : null;
+    // In a cluster with passwords, a firewall or the server's TLS settings often keep us out before any login.
+    const isShutOut =
+      replication === null &&
+      own?.status?.downForMs === 0 &&
+      this.#getProbe(node.proxyAddress, this.#access.proxies).isProtected;
+    const isIndirect = this.#allowsIndirect && (probe.requiresAuth || isShutOut);
+    const report = isIndirect ? (own?.status ?? null) : null;
     const peer = node.peers[0]?.nodeAddress ?? null;
     return {
       address: node.address,
@@ -139,7 +145,7 @@ export class Inspector {
       migrations: getNodeMigrations(node.slots),
       requiresAuth: probe.requiresAuth && report === null,
       isIndirect: report !== null,
-      tlsProblem: probe.tlsProblem,
+      tlsProblem: report === null ? probe.tlsProblem : null,
       hasSaveError: hasSaveError(saving),
       isFull: isMemoryFull(memory),
       replication: report === null ? parseReplication(replication) : toReplication(report, peer),

@@ -58,7 +58,7 @@ export function findLeaseWarnings({ proxies }: Snapshot): RedundancyWarning[] {
 export function findIndirectWarnings({ proxies }: Snapshot): RedundancyWarning[] {
   if (!proxies.some(({ nodes }) => nodes.some(({ isIndirect }) => isIndirect))) return [];
   const message =
-    'the Redis servers require a password, so their memory and disks were not checked. Set UNDERMOON_BACKEND_PASSWORD to include them';
+    'the Redis servers were checked only through their proxies, which excludes memory and disks. Set UNDERMOON_BACKEND_PASSWORD to include them';
   return [{ code: 'SERVERS_NOT_QUERIED', message }];
 }
 
