@@ -54,13 +54,13 @@ export class HostProcess {
     });
   }
 
-  /** Kills the process with SIGKILL. */
-  async kill(): Promise<void> {
+  /** Sends the signal and waits for the process to exit. */
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#child;
     if (child === null) return;
     logEvent(`kill ${this.name}`);
     const ended = once(child, 'exit');
-    child.kill('SIGKILL');
+    child.kill(signal);
     await ended;
   }
 

@@ -24,3 +24,24 @@ export function readGuide(page: string): Guide {
   }
   return { files, commands };
 }
+
+/** A block of shell commands. */
+export interface Step {
+  /** The level 2 heading above it. */
+  readonly section: string;
+  /** The text between the previous block or heading and this block. */
+  readonly text: string;
+  readonly script: string;
+}
+
+/** Parses a guide whose blocks are all scripts for one shell session. */
+export function readSteps(page: string): Step[] {
+  return page.split(/^## /m).flatMap((part) => {
+    const section = part.slice(0, part.indexOf('\n'));
+    return [...part.matchAll(/([^]*?)^```\w+\n([^]*?)^```$/gm)].map(
+      ([, text = '', script = '']) => {
+        return { section, text, script };
+      },
+    );
+  });
+}

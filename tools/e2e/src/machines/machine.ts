@@ -1,6 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { LAB_DIR } from '../chaos/enter-lab.ts';
 import { HostProcess } from '../chaos/host-process.ts';
@@ -13,13 +13,16 @@ const OWN_FOLDERS = ['/etc', '/var/lib'];
 /** A lab host with its own /etc and /var/lib, on which commands run as root. */
 export class Machine {
   readonly host: Host;
-  readonly services: HostProcess[] = [];
+  /** By unit name. */
+  readonly services: Map<string, HostProcess> = new Map();
   /** The command prefix that runs a program on this machine. */
   readonly enter: readonly string[];
+  readonly #pid: number;
   readonly #variables = new Map<string, string>();
 
   private constructor(host: Host, pid: number) {
     this.host = host;
+    this.#pid = pid;
     this.enter = ['nsenter', `--target=${pid}`, '--mount', '--net', '--'];
   }
 
@@ -46,6 +49,10 @@ export class Machine {
     this.#call(['sh', '-c', 'mkdir -p "$(dirname "$0")" && cat > "$0"', file], text);
   }
 
+  readFile(file: string): string {
+    return readFileSync(`/proc/${this.#pid}/root${file}`, 'utf8');
+  }
+
   /** Runs one shell command and returns its output. `systemctl` commands are emulated, because there is no systemd. */
   run(line: string): string {
     if (line === 'systemctl daemon-reload') return '';
@@ -60,14 +67,23 @@ export class Machine {
     return '';
   }
 
+  /** Emulates `systemctl restart`, with the current contents of the unit's files. */
+  async restart(unit: string): Promise<void> {
+    const service = this.services.get(unit);
+    if (service === undefined) throw new Error(`${unit} is not running on ${this.host.name}`);
+    await service.kill('SIGTERM');
+    this.#start(unit);
+  }
+
   #start(unit: string): void {
-    const service = parseService(unit, (file) => this.#call(['cat', file]));
+    const service = parseService(unit, (file) => this.readFile(file));
     const state = service.stateDirectory;
     if (state !== null) this.#call(['mkdir', '-p', `/var/lib/${state}`]);
-    const args = [...this.enter, ...service.args];
+    const variables = [...service.variables].map(([key, value]) => `${key}=${value}`);
+    const args = [...this.enter, 'env', ...variables, ...service.args];
     const process_ = new HostProcess({ name: `${this.host.name}-${unit}`, args, cwd: '/' });
     process_.start();
-    this.services.push(process_);
+    this.services.set(unit, process_);
   }
 
   #call(args: readonly string[], input = ''): string {

@@ -3,6 +3,8 @@ export interface Service {
   readonly name: string;
   /** The program and its arguments. */
   readonly args: readonly string[];
+  /** The variables of its `EnvironmentFile`. */
+  readonly variables: ReadonlyMap<string, string>;
   /** Relative to /var/lib. Created before the service starts. */
   readonly stateDirectory: string | null;
 }
@@ -40,7 +42,7 @@ export function parseService(name: string, readFile: ReadFile): Service {
       `${name}: unsupported directives or syntax: ${unknown.join(', ')} in ${args.join(' ')}`,
     );
   }
-  return { name, args, stateDirectory: state === undefined ? null : fill(state) };
+  return { name, args, variables, stateDirectory: state === undefined ? null : fill(state) };
 }
 
 function parseSetting(line: string): readonly [key: string, value: string] {
