@@ -74,6 +74,8 @@ describe('an unauthenticated client', () => {
 
     expect(await send(proxy, 'AUTH', 'undermoon', 'control')).toMatch(/OK/);
     expect(await send(proxy, 'AUTH', 'undermoon', 'outdated')).toMatch(/WRONGPASS/);
+    const disguised = ['AUTH', 'undermoon', 'guess', 'AUTH', 'default', 'client'];
+    expect(await send(proxy, 'HELLO', '2', ...disguised)).toMatch(/WRONGPASS/);
     expect(replyToString(await insider.command('EXEC'))).toMatch(/WRONGPASS/);
     const logins = [
       send(proxy, 'AUTH', 'client'),

@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
 import { X509Certificate } from 'node:crypto';
-import { isIP, type Socket } from 'node:net';
+import { isIP, Socket } from 'node:net';
 import tls from 'node:tls';
 import { type Logger, silentLogger } from '../logger.ts';
 import type { TlsMode, TlsOptions } from '../tls-options.ts';
@@ -33,7 +33,7 @@ export class TlsContext {
   readonly peerOptions: tls.ConnectionOptions | null;
   readonly #options: TlsOptions;
   readonly #logger: Logger;
-  readonly #handshakes = new WeakMap<object, (result: tls.TLSSocket | Error) => void>();
+  readonly #handshakes = new WeakMap<Socket, (result: tls.TLSSocket | Error) => void>();
   #certificates: ReloadingFiles<Certificates> | null = null;
 
   /** Throws if the options are inconsistent or a file is invalid. The message names the setting. */
@@ -160,7 +160,8 @@ export class TlsContext {
       const failure = findCertificateError(socket, requestCert) ?? error;
       if (failure !== null) socket.on('error', () => undefined).destroy();
       // Node.js has no public link from a TLS socket to the socket that it wraps.
-      this.#handshakes.get(Object(Reflect.get(socket, '_parent')))?.(failure ?? socket);
+      const wrapped: unknown = Reflect.get(socket, '_parent');
+      if (wrapped instanceof Socket) this.#handshakes.get(wrapped)?.(failure ?? socket);
     };
     server.on('secureConnection', (socket) => finish(socket, null));
     server.on('tlsClientError', (error, socket) => finish(socket, error));

@@ -84,6 +84,8 @@ async function run<D extends SettingDefinitions>(
       base: { pid: process.pid, hostname: hostname(), program: name },
       level: settings.values.log_level,
       timestamp: stdTimeFunctions.isoTime,
+      // An Error has no enumerable message, and its other properties can hold a request with credentials.
+      serializers: { error: (error: unknown) => (error instanceof Error ? error.message : error) },
       formatters: { level: (label) => ({ level: label }) },
     },
     destination({ fd: 2, sync: true }),

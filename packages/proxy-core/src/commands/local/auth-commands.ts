@@ -83,7 +83,7 @@ function logIn(
 ): string | null {
   const { context, session } = client;
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
-  const principal = takeLoginTurn(client)
+  const principal = takeLoginTurn(client, user)
     ? authenticate(context.options, session.principal, user, credentials.password)
     : null;
   if (principal === 'loading') return USERS_LOADING;
