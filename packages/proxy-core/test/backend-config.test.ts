@@ -93,7 +93,8 @@ test('exposes allow-listed parameters, but not passwords or those that undermoon
   }
   const all = replyToStrings(await standalone.command('CONFIG', 'GET', '*'));
   expect(all).toContain('hash-max-listpack-value');
-  for (const hidden of ['requirepass', 'masterauth', 'tls-port']) expect(all).not.toContain(hidden);
+  for (const hidden of ['requirepass', 'masterauth', 'tls-key-file-pass'])
+    expect(all).not.toContain(hidden);
   expect(replyToString(await standalone.command('CONFIG', 'SET', 'requirepass', 'x'))).toMatch(
     /use ACL SETUSER default/,
   );
