@@ -9,6 +9,7 @@ import {
   KEY_SPEC_OFFSET,
   KeyPositions,
   locateKeys,
+  locateReportedKeys,
   takesKeys,
 } from '@undermoon/commands';
 import { READ, READ_WRITE, WRITE } from './definition.ts';
@@ -37,6 +38,7 @@ export const TAKES_KEYS: Uint8Array = tabulate(() => 1);
 /** What one command uses. Reuse one instance for all commands. */
 export class CommandAccess {
   readonly #located = new KeyPositions();
+  readonly #used = new KeyPositions();
   keys: KeyPositions = this.#located;
   firstKeyNeed = 0;
   otherKeyNeed = 0;
@@ -54,7 +56,8 @@ export class CommandAccess {
   load(id: number, bytes: Uint8Array, frame: CommandFrame): void {
     this.#reset();
     // The server rejects a command whose keys cannot be located because of a syntax error.
-    if (TAKES_KEYS[id] === 1 && locateKeys(id, bytes, frame, this.keys) < 0) this.keys.count = 0;
+    if (TAKES_KEYS[id] === 1 && locateReportedKeys(id, bytes, frame, this.keys) < 0)
+      this.keys.count = 0;
     this.firstKeyNeed = FIRST_KEY_NEED[id]!;
     this.otherKeyNeed = OTHER_KEY_NEED[id]!;
     switch (id) {
@@ -66,7 +69,8 @@ export class CommandAccess {
         break;
       case COMMAND_ID.SORT:
       case COMMAND_ID.SORT_RO:
-        this.#loadSortOptions(id, bytes, frame);
+        this.hasUnknownKeys = this.#usesOtherKeys(id, bytes, frame);
+        this.#loadSortOptions(bytes, frame);
         break;
       case COMMAND_ID.GEORADIUS:
       case COMMAND_ID.GEORADIUSBYMEMBER:
@@ -75,7 +79,7 @@ export class CommandAccess {
         break;
       case COMMAND_ID.XREAD:
       case COMMAND_ID.XREADGROUP:
-        this.#loadStreamOptions(bytes, frame);
+        this.hasUnknownKeys = this.#usesOtherKeys(id, bytes, frame);
         break;
       default:
         this.lastChannel = getLastChannel(id, frame.argc);
@@ -116,14 +120,13 @@ export class CommandAccess {
     this.lastChannel = 0;
   }
 
-  /** Parses the options as the server does, which differs from the key search for `STORE get STORE other`. */
-  #loadSortOptions(id: number, bytes: Uint8Array, frame: CommandFrame): void {
-    let destination = 0;
+  /** Finds the options that read keys by pattern. */
+  #loadSortOptions(bytes: Uint8Array, frame: CommandFrame): void {
     for (let i = 2; i < frame.argc; i++) {
       if (hasByte(0, bytes, frame, i)) this.hasUnknownKeys = true;
       if (i + 1 === frame.argc) break;
       if (argumentIs('LIMIT', bytes, frame, i)) i += 2;
-      else if (argumentIs('STORE', bytes, frame, i)) destination = ++i;
+      else if (argumentIs('STORE', bytes, frame, i)) i++;
       else if (argumentIs('GET', bytes, frame, i)) {
         this.patternOption ||= i;
         i++;
@@ -132,20 +135,15 @@ export class CommandAccess {
         i++;
       }
     }
-    const located = this.keys.count > 1 ? this.keys.indexes[1]! : 0;
-    if (id === COMMAND_ID.SORT && located !== destination) this.hasUnknownKeys = true;
   }
 
-  /** Parses the options as the server does, which differs from the key search if a group is named `streams`. */
-  #loadStreamOptions(bytes: Uint8Array, frame: CommandFrame): void {
-    for (let i = 1; i + 2 < frame.argc; i++) {
-      if (hasByte(0, bytes, frame, i)) this.hasUnknownKeys = true;
-      if (argumentIs('STREAMS', bytes, frame, i)) {
-        if (this.keys.count === 0 || this.keys.indexes[0] !== i + 1) this.hasUnknownKeys = true;
-        return;
-      }
-      if (argumentIs('GROUP', bytes, frame, i)) i += 2;
-    }
+  /** Checks whether the command would use other keys than those that the key search reports. */
+  #usesOtherKeys(id: number, bytes: Uint8Array, frame: CommandFrame): boolean {
+    const used = this.#used;
+    if (locateKeys(id, bytes, frame, used) < 0) return false;
+    if (used.count !== this.keys.count) return true;
+    for (let i = 0; i < used.count; i++) if (used.indexes[i] !== this.keys.indexes[i]) return true;
+    return false;
   }
 }
 

@@ -99,8 +99,36 @@ export function findKeys(
   return code < 0 ? code : count;
 }
 
-/** Finds keys like COMMAND GETKEYS in Redis, which allows any command, any option, and scripts without keys. */
+/**
+ * Finds the keys that a server uses when it runs the command. Unlike `findKeys`, it allows any command, any option, and
+ * scripts without keys.
+ */
 export function locateKeys(
+  id: number,
+  bytes: Uint8Array,
+  frame: CommandFrame,
+  out: KeyPositions,
+): number {
+  out.count = 0;
+  if (!isArityOk(id, frame.argc)) return BAD_ARITY;
+  switch (id) {
+    case COMMAND_ID.GEORADIUS:
+    case COMMAND_ID.GEORADIUSBYMEMBER:
+    case COMMAND_ID.SORT:
+      return findSourceAndDestination(id, bytes, frame, out);
+    case COMMAND_ID.XREAD:
+    case COMMAND_ID.XREADGROUP:
+      return findStreamKeys(bytes, frame, out);
+    default:
+      return locateReportedKeys(id, bytes, frame, out);
+  }
+}
+
+/**
+ * Finds the keys that COMMAND GETKEYS reports and that the ACL of a server checks. They differ from those of
+ * `locateKeys` if a keyword is repeated or is the value of an option, so never route or rewrite a command by them.
+ */
+export function locateReportedKeys(
   id: number,
   bytes: Uint8Array,
   frame: CommandFrame,
@@ -117,12 +145,12 @@ export function locateKeys(
     case KEY_FINDER.SPECS:
       return findBySpecs(id, bytes, frame, out);
     case KEY_FINDER.SORT:
-      return findSortKeys(bytes, frame, out);
+      return findReportedSortKeys(bytes, frame, out);
     case KEY_FINDER.MIGRATE:
       return findMigrateKeys(bytes, frame, out);
     case KEY_FINDER.SUBCOMMAND: {
       const subcommand = resolveSubcommand(id, bytes, frame);
-      return subcommand < 0 ? KEYS_SYNTAX : locateKeys(subcommand, bytes, frame, out);
+      return subcommand < 0 ? KEYS_SYNTAX : locateReportedKeys(subcommand, bytes, frame, out);
     }
     default:
       return 0;
@@ -275,8 +303,43 @@ function hasOptionalKeys(id: number): boolean {
   return hasFlag(id, COMMAND_FLAG.NO_MANDATORY_KEYS);
 }
 
-/** SORT has a source key, and a destination key after the last STORE. Values of other options are skipped. */
-function findSortKeys(bytes: Uint8Array, frame: CommandFrame, out: KeyPositions): number {
+/** SORT and GEORADIUS have a source key, and a destination key after the last option that names one. */
+function findSourceAndDestination(
+  id: number,
+  bytes: Uint8Array,
+  frame: CommandFrame,
+  out: KeyPositions,
+): number {
+  out.add(1);
+  const isSort = id === COMMAND_ID.SORT;
+  let destination = 0;
+  // The options follow the required arguments.
+  for (let i = -COMMAND_ARITY[id]!; i + 1 < frame.argc; i++) {
+    if (argumentIs('STORE', bytes, frame, i)) destination = ++i;
+    else if (!isSort && argumentIs('STOREDIST', bytes, frame, i)) destination = ++i;
+    else if (isSort && argumentIs('LIMIT', bytes, frame, i)) i += 2;
+    else if (isSort && (argumentIs('GET', bytes, frame, i) || argumentIs('BY', bytes, frame, i)))
+      i++;
+  }
+  if (destination > 0) out.add(destination);
+  return out.count;
+}
+
+/** The first half of the arguments after the STREAMS option are keys, and the second half are IDs. */
+function findStreamKeys(bytes: Uint8Array, frame: CommandFrame, out: KeyPositions): number {
+  for (let i = 1; i + 2 < frame.argc; i++) {
+    if (argumentIs('STREAMS', bytes, frame, i)) {
+      addCounted(i + 1, Math.trunc((frame.argc - i - 1) / 2), frame.argc, out);
+      return out.count;
+    }
+    if (argumentIs('BLOCK', bytes, frame, i) || argumentIs('COUNT', bytes, frame, i)) i++;
+    else if (argumentIs('GROUP', bytes, frame, i)) i += 2;
+  }
+  return KEYS_SYNTAX;
+}
+
+/** Like the key search of Redis, this also reads the value of STORE as an option. */
+function findReportedSortKeys(bytes: Uint8Array, frame: CommandFrame, out: KeyPositions): number {
   out.add(1);
   let store = -1;
   for (let i = 2; i < frame.argc; i++) {

@@ -27,6 +27,7 @@ export {
   keyErrorText,
   KeyPositions,
   locateKeys,
+  locateReportedKeys,
   SCRIPT_WITHOUT_KEYS,
   singleKeyIndex,
   SLOT_NONE,

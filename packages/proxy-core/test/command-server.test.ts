@@ -22,7 +22,7 @@ import {
   KEY_SPEC_KEYWORDS,
   keyErrorText,
   KeyPositions,
-  locateKeys,
+  locateReportedKeys,
   getUnsupportedError,
   resolveCommand,
 } from '@undermoon/commands';
@@ -106,7 +106,7 @@ function extractKeys(args: readonly string[]): readonly string[] | string {
   const { bytes, frame } = encodeFrame(args);
   const id = resolveCommand(bytes, frame);
   const keys = new KeyPositions();
-  const count = locateKeys(id, bytes, frame, keys);
+  const count = locateReportedKeys(id, bytes, frame, keys);
   if (count === BAD_ARITY) return 'ERR Invalid number of arguments specified for command';
   if (count > 0) return [...keys.indexes.subarray(0, count)].map((index) => args[index]!);
   if (hasFlag(id, COMMAND_FLAG.NO_MANDATORY_KEYS)) return [];

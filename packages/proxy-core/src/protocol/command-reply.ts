@@ -11,7 +11,7 @@ import {
   KeyPositions,
   listedCommands,
   listedSubcommands,
-  locateKeys,
+  locateReportedKeys,
   lookupCommand,
   lookupSubcommand,
   mayLackKeys,
@@ -203,7 +203,7 @@ function writeKeys(writer: RespWriter, args: readonly Uint8Array[], hasFlags: bo
     writer.error('ERR Invalid number of arguments specified for command');
   } else {
     const keys = new KeyPositions();
-    const count = locateKeys(id, bytes, frame, keys);
+    const count = locateReportedKeys(id, bytes, frame, keys);
     if (count > 0) {
       const indexes = [...keys.indexes.subarray(0, count)];
       writer.array(count);

@@ -11,6 +11,8 @@ import { buildSandbox, prependCode, skipCode } from './script-sandbox.ts';
 const NOT_MIRRORED =
   "TRYAGAIN the script did not run because the server does not have its user's rules yet";
 
+const AMBIGUOUS_KEYS = 'NOPERM a script of this user cannot repeat STORE, STOREDIST or STREAMS';
+
 /** Commands that no script may call, whatever its user may do. */
 const DENIED = ['-@admin', '-select', '-swapdb', '-move', '-migrate'];
 
@@ -23,14 +25,30 @@ const REQUIRED = '(~* resetchannels +eval +eval_ro +multi +exec +command|getkeys
 /**
  * A mirror is recognized by its permission to MOVE a single key, which is named after the user tag. Any other mirror
  * may not move that key, and the proxy's own user, if it may, may also move similar keys.
+ *
+ * If the keyword in front of a key occurs twice, the server checks one key and uses another, so such commands are
+ * denied here. Servers compare keywords only up to a NUL byte.
  */
 const CONFINEMENT = buildSandbox(`
 local key,may,try='${RESERVED_KEY_PREFIX}'..(table.remove(A,1) or ''),R.acl_check_cmd,R.pcall
 if not (may and may('move',key,1) and not may('move',key..'0',1)) then
 error({err="${NOT_MIRRORED}"})
 end
+local function keyword(s) return type(s)=='string' and string.lower(string.match(string.sub(s,1,18),'^[^%z]*')) end
+local function ambiguous(c,...)
+c=keyword(c)
+if c~='sort' and c~='georadius' and c~='georadiusbymember' and c~='xreadgroup' then return false end
+local a,seen={...},{}
+for i=2,select('#',...) do
+local k=keyword(a[i])
+if k=='store' or k=='storedist' or k=='streams' then
+if seen[k] then return {err='${AMBIGUOUS_KEYS}'} end
+seen[k]=true
+end
+end
+end
 local function run(raises,...)
-local r=try(...)
+local r=ambiguous(...) or try(...)
 if type(r)~='table' or not r.err then return r end
 r.err=string.gsub(r.err,'${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:','')
 if raises then error(r) end

@@ -216,6 +216,47 @@ describe('unusual arguments', () => {
     ]);
   });
 
+  test('cannot hide a key behind a repeated keyword or an option value', async () => {
+    const { proxy, setUsers } = await startPair();
+    await setUsers([createUser('app', 'on >pw ~stream* +@all'), createUser('full', ALL)]);
+    const full = await open(proxy.standaloneAddress, 'full pw');
+    const client = await open(proxy.standaloneAddress, 'app pw');
+    await send(full, 'XADD {a} 1-1 f hidden');
+    const read = 'XREAD BLOCK streams streams stream:{b} {a} 0 0';
+    expect(await send(client, read)).toEqual([NOPERM]);
+    expect(await send(full, read)).toEqual([matching(/^ERR timeout is not an integer/)]);
+
+    await send(full, 'SELECT 1', 'GEOADD {b}geo 0 0 m', 'RPUSH {b}list 1');
+    const stores = [
+      'GEORADIUS {b}geo 0 0 1 km STORE {b}unused STORE {b}1',
+      'GEORADIUSBYMEMBER {b}geo m 1 km STOREDIST {b}unused STOREDIST {a}2',
+      'SORT {b}list STORE by STORE {b}3',
+      'SORT {b}list STORE {b}unused STORE by STORE {b}4',
+    ];
+    const exists = 'EXISTS {b}1 {a}2 {b}3 {b}4';
+    const replies = await send(full, ...stores, exists, 'SELECT 0', exists);
+    expect(replies).toEqual([...stores.map(() => '1'), '4', 'OK', '0']);
+  });
+
+  test("cannot hide a key from the server's check of a script", async () => {
+    const { proxy, setUsers } = await startPair();
+    await setUsers([createUser('app', `${OWN} ~by ~STREAMS`)]);
+    const admin = await open(proxy.address, 'client');
+    const client = await open(proxy.address, 'app pw');
+    await send(admin, 'XADD {b} 1-1 f hidden', 'XGROUP CREATE {b} streams 0');
+    await send(client, `GEOADD ${LOW} 0 0 m`);
+    const call = `EVAL return(redis.call(unpack(ARGV))) 1 ${LOW}`;
+    const denied = [
+      `${call} XREADGROUP COUNT 1 GROUP streams ${LOW} STREAMS {b} >`,
+      `${call} GEORADIUS ${LOW} 0 0 1 km STORE ${LOW}1 store\0 {b}1`,
+      `${call} GEORADIUSBYMEMBER ${LOW} m 1 km STOREDIST ${LOW}1 STOREDIST {b}2`,
+      `${call.replace('call', 'pcall')} SORT ${LOW} ALPHA STORE by STORE {b}3`,
+    ];
+    const allowed = `${call} GEORADIUS ${LOW} 0 0 1 km STORE ${LOW}1`;
+    expect(await send(client, ...denied, allowed)).toEqual([...denied.map(() => NOPERM), '1']);
+    expect(await send(admin, 'EXISTS {b}1 {b}2 {b}3')).toEqual(['0']);
+  });
+
   test('cannot select a module subcommand or read keys without naming them', async () => {
     const { proxy, setUsers } = await startPair();
     await setUsers([createUser('app', OWN), createUser('reader', `${OWN} %R~*`)]);

@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer';
-import { COMMAND_ID, readKeyword } from '@undermoon/commands';
+import { COMMAND_ID, parseRedisInteger, readKeyword } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
-import { isError } from '../../protocol/replies.ts';
+import { errorReply, isError } from '../../protocol/replies.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import type { Client } from '../../request/proxy-context.ts';
 import { sendEachByKey } from './send-by-key.ts';
@@ -12,6 +12,8 @@ import { type PollResult, PollingCall } from './polling-call.ts';
 const LINE_END = 0x0a;
 /** The special ID that stands for the last entry of a stream. */
 const LAST = '$';
+const BAD_TIMEOUT = errorReply('ERR timeout is not an integer or out of range');
+const NEGATIVE_TIMEOUT = errorReply('ERR timeout is negative');
 
 export function isStreamRead(id: number): boolean {
   return id === COMMAND_ID.XREAD || id === COMMAND_ID.XREADGROUP;
@@ -20,6 +22,11 @@ export function isStreamRead(id: number): boolean {
 /** Runs XREAD or XREADGROUP for streams on several servers, and merges their entries. */
 export function readStreams(client: Client, id: number, args: readonly Buffer[]): void {
   const { timeoutMs, options, keys, ids: given } = parseStreamRead(args);
+  // The servers never see BLOCK, so they cannot reject its value.
+  if (timeoutMs !== null && !(timeoutMs >= 0)) {
+    client.reply(timeoutMs < 0 ? NEGATIVE_TIMEOUT : BAD_TIMEOUT);
+    return;
+  }
   const call = new PollingCall(client, () =>
     encodeClientReply(client, (writer) => writer.nullArray()),
   );
@@ -78,7 +85,7 @@ interface StreamRead {
   readonly timeoutMs: number | null;
 }
 
-/** Parses a command whose options have already been validated. */
+/** Parses a command whose option names have already been validated. */
 function parseStreamRead(args: readonly Buffer[]): StreamRead {
   const options = args.slice(0, 1);
   let timeoutMs: number | null = null;
@@ -86,7 +93,7 @@ function parseStreamRead(args: readonly Buffer[]): StreamRead {
   for (let option = ''; option !== 'STREAMS' && at < args.length;) {
     option = readKeyword(args[at]);
     const size = option === 'GROUP' ? 3 : option === 'BLOCK' || option === 'COUNT' ? 2 : 1;
-    if (option === 'BLOCK') timeoutMs = Number(args[at + 1]);
+    if (option === 'BLOCK') timeoutMs = parseRedisInteger(args[at + 1] ?? Buffer.alloc(0));
     else if (option !== 'STREAMS') options.push(...args.slice(at, at + size));
     at += size;
   }
