@@ -58,7 +58,11 @@ describe('undermoon-proxy', () => {
     try {
       const file = path.join(directory, 'proxy.toml');
       await writeFile(file, 'address = "127.0.0.1:23009"\npassword = "from file"\n');
-      const env = { UNDERMOON_PASSWORD: 'from-env', UNDERMOON_AUTO_SELECT_CLUSTER: 'true' };
+      const env = {
+        UNDERMOON_PASSWORD: 'from-env',
+        UNDERMOON_CONTROL_PASSWORD: 'control',
+        UNDERMOON_AUTO_SELECT_CLUSTER: 'true',
+      };
       const program = programs.start([file, '--address=127.0.0.1:0', '--json'], env);
       const ready: unknown = JSON.parse(await program.firstLine);
       expect(ready).toMatchObject({ event: 'ready', pid: program.pid });
@@ -69,6 +73,15 @@ describe('undermoon-proxy', () => {
     } finally {
       await rm(directory, { recursive: true });
     }
+  });
+
+  it.each([
+    [['--address=0.0.0.0:0'], {}, 'protected mode'],
+    [[], { UNDERMOON_PASSWORD: 'client' }, 'password requires control_password'],
+  ])('refuses to start without credentials: %j %j', async (args, env, message) => {
+    const program = programs.start(args, env);
+    expect((await program.ended).code).toBe(2);
+    expect(program.stderr).toContain(message);
   });
 
   it('exits with code 0 on UMCTL SHUTDOWN', async () => {

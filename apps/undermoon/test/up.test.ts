@@ -69,6 +69,7 @@ describe('a running cluster', () => {
     expect(info).toEqual({
       event: 'ready',
       broker: sandbox.broker,
+      connect: null,
       brokerPid: ANY_NUMBER,
       cluster: 'demo',
       coordinators: [

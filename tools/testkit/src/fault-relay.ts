@@ -47,6 +47,8 @@ export class FaultRelay {
   readonly isFrozen: Record<Direction, boolean> = { up: false, down: false };
   /** Bytes left to forward before all connections are cut, or `Infinity` for no limit. */
   readonly budgetBytes: Record<Direction, number> = { up: Infinity, down: Infinity };
+  /** Freezes the replies once a client sends a chunk that contains this text, and then resets to `null`. */
+  freezeRepliesAfter: string | null = null;
   readonly #options: FaultRelayOptions;
   readonly #server: Server;
   readonly #pipes = new Set<Pipe>();
@@ -177,6 +179,11 @@ class Pipe {
     from.setNoDelay(true);
     from.on('data', (bytes: Buffer) => {
       relay.receivedBytes[direction] += bytes.length;
+      const trigger = relay.freezeRepliesAfter;
+      if (direction === 'up' && trigger !== null && bytes.includes(trigger)) {
+        relay.freezeRepliesAfter = null;
+        relay.freeze(['down']);
+      }
       this.#enqueue(intercept(bytes, direction));
     });
     from.on('end', () => this.#enqueue(null));

@@ -166,7 +166,7 @@ export class MigrationTestbed {
 
   /** Fetches the progress fields that the source proxy reports. */
   async progress({ from }: PlannedMigration): Promise<ReadonlyMap<string, string>> {
-    const text = textOfReply(await this.queryProxy(from, 'UMCTL', 'MOVES'));
+    const text = textOfReply(await this.queryProxy(from, 'UMCTL', 'MIGRATIONS'));
     const [line = ''] = text.split('\n');
     return new Map(
       line.split(' ').map((entry): [string, string] => {

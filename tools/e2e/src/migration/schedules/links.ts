@@ -51,7 +51,8 @@ export const LINKS: readonly Schedule[] = [
       await underLoad(testbed, async () => {
         const { resume } = await startPausedMigration(testbed);
         const { relay } = testbed.node(1);
-        relay.freeze(['down']);
+        // Not earlier: on a busy machine, the source may need a reply to start another attempt.
+        relay.freezeRepliesAfter = 'FINALSWITCH';
         resume();
         await until('taken', async () => (await testbed.fetchRecord(1)).startsWith('taken'), {
           timeoutMs: LATE_MS,
