@@ -48,7 +48,7 @@ const FAULTS = [
 /** Repeatedly injects faults into one cluster under load and repairs it after each. Throws on the first violation. */
 export async function runSoak(options: SoakOptions): Promise<SoakResult> {
   const { seed, note } = options;
-  const cluster = await startTestCluster();
+  const cluster = await startTestCluster({ settings: { coordinator: { balance_roles: true } } });
   try {
     return await soak(cluster, options);
   } catch (error) {

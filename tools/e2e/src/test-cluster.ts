@@ -13,12 +13,21 @@ const START_TIMEOUT_MS = 60_000;
 /** A restarted Redis server loads the RDB file of its last full sync, as it does in production. */
 const KEEP_DATA = { keepData: true };
 
-/** Starts a local cluster, by default with two spare proxies, and waits until it is able to fail over. */
+/**
+ * Starts a local cluster, by default with two spare proxies, and waits until it is able to fail over.
+ *
+ * Masters are not moved back after a failover unless `balance_roles` is set. Such a switchover starts on a timer and
+ * leaves the replica out of sync for a moment, so a test's next fault would block the failover at random.
+ */
 export async function startTestCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
   const cluster = await startLocalCluster({
     spareProxies: 2,
     engine: findEngine().path,
     ...options,
+    settings: {
+      ...options.settings,
+      coordinator: { balance_roles: false, ...options.settings?.coordinator },
+    },
   });
   const stop = async (): Promise<void> => {
     // Faster than a graceful shutdown.

@@ -1,4 +1,4 @@
-import { isLongTier, RawClient, until } from '@undermoon/testkit';
+import { isLongTier, RawClient } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { clusterDocument } from '../src/broker-http.ts';
 import { untilHealthy } from '../src/cluster-state.ts';
@@ -26,11 +26,6 @@ const REPLICATION_LAG_MS = 1000;
  * data.
  */
 async function fill(): Promise<void> {
-  // Roles may still be rebalancing after the previous fault. In that case, retry on the new master.
-  await until('the masters are filled', fillMasters, { timeoutMs: 60_000 });
-}
-
-async function fillMasters(): Promise<true> {
   const { nodes } = await clusterDocument(running().brokerUrl, 'demo');
   for (const { address, repl, slots } of nodes) {
     if (repl.role !== 'master' || slots.length === 0) continue;
@@ -40,7 +35,6 @@ async function fillMasters(): Promise<true> {
     }
     expect(await server.command('WAIT', '1', '60000')).toEqual({ type: 'integer', value: 1 });
   }
-  return true;
 }
 
 /** migration-schedules.test.ts also kills these two, so only the long tier repeats them with a complete cluster. */

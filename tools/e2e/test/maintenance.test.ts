@@ -28,7 +28,7 @@ const running = useCluster(() =>
   startTestCluster({
     spareProxies: 1,
     // In such a small cluster, two failed proxies would otherwise trip the mass-failure circuit breaker.
-    settings: { coordinator: { mass_failure_percent: 100 } },
+    settings: { coordinator: { mass_failure_percent: 100, balance_roles: true } },
   }),
 );
 
