@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import type { Snapshot, Status } from '@undermoon/admin';
+import { getReplyText } from '@undermoon/resp';
 import { readRunFile } from '@undermoon/local-cluster';
 import {
   createTestTls,
@@ -159,12 +160,23 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     // The examples start from the first proxy, so kill another one.
     const victim = up.ready.proxies.at(-1)!;
     for (const { pid } of [victim, ...victim.redis]) process.kill(pid, 'SIGKILL');
+    // node-redis never finishes connecting if its first slot map has a dead master.
+    await using seed = await RawClient.connectTls(
+      { port },
+      { ca: readFileSync(connect.caFile!, 'utf8') },
+    );
+    await seed.command('AUTH', secrets[0]!.trim());
+    const isFailedOver = async (): Promise<boolean> => {
+      const nodes = getReplyText(await seed.command('CLUSTER', 'NODES')) ?? '';
+      const owners = nodes.split('\n').filter((line) => /connected \d/.test(line));
+      return owners.length === 3 && !owners.some((line) => line.includes(victim.address));
+    };
+    await until('the seed has the new slot map', isFailedOver, { timeoutMs: STEP_MS });
     await until(
       'all keys are served again',
       () => expectWorkingClient('node-redis').then(() => true),
       {
         timeoutMs: STEP_MS,
-        intervalMs: 1000,
       },
     );
   });
