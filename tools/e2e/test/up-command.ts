@@ -20,6 +20,7 @@ const STOP_TIMEOUT_MS = 20_000;
 /** How to connect to a cluster with generated credentials. */
 export interface ConnectInfo {
   readonly envFile: string;
+  readonly caFile: string;
   readonly examples: Readonly<
     Record<'redis-cli' | 'ioredis' | 'node-redis' | 'redis-py', readonly string[]>
   >;

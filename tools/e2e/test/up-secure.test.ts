@@ -163,7 +163,7 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     // node-redis never finishes connecting if its first slot map has a dead master.
     await using seed = await RawClient.connectTls(
       { port },
-      { ca: readFileSync(connect.caFile!, 'utf8') },
+      { ca: readFileSync(connect.caFile, 'utf8') },
     );
     await seed.command('AUTH', secrets[0]!.trim());
     const isFailedOver = async (): Promise<boolean> => {
