@@ -159,7 +159,7 @@ export class UserChanges {
 
   #install(users: UserSet): void {
     const { set, remove } = diffUsers(this.stored.users, users.users);
-    // Whoever logged in as a local user must not inherit the rights of a cluster user with that name.
+    // A client that logged in as a local user must not inherit the rights of a cluster user with that name.
     const origin = this.#source.cluster === null ? 'local' : 'broker';
     const realm = this.#cluster === null ? null : `${origin}:${this.#cluster}`;
     const isChanged = set.length + remove.length > 0 || realm !== this.#realm;

@@ -27,7 +27,7 @@ interface Certificates {
 /** The certificates of one event loop, for both ends of a connection. Reloading them affects only new connections. */
 export class TlsContext {
   readonly mode: TlsMode;
-  /** Options for `tls.connect`. `secureContext` is a getter, so spread the object anew for each connection. */
+  /** Options for `tls.connect`. `secureContext` is a getter, so spread the object again for each connection. */
   readonly connectOptions: tls.ConnectionOptions;
   /** `connectOptions` if `mode` says to connect to other undermoon processes with TLS, otherwise `null`. */
   readonly peerOptions: tls.ConnectionOptions | null;
