@@ -678,7 +678,11 @@ importers:
         specifier: 'catalog:'
         version: 4.10.2
 
-  packages/runtime: {}
+  packages/runtime:
+    dependencies:
+      fastest-levenshtein:
+        specifier: 'catalog:'
+        version: 1.0.16
 
   packages/settings:
     dependencies:
@@ -688,9 +692,6 @@ importers:
       cac:
         specifier: 'catalog:'
         version: 7.1.0
-      fastest-levenshtein:
-        specifier: 'catalog:'
-        version: 1.0.16
       pino:
         specifier: 'catalog:'
         version: 10.4.0

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 
-import { suggestion } from '@undermoon/settings';
+import { suggestion } from '@undermoon/runtime';
 
 import { CommandError } from './errors.ts';
 

@@ -4,3 +4,4 @@ export { PROXY_OPTIONS } from './options/option-table.ts';
 export type { ProxyServerOptions } from './options/options.ts';
 export { createProxyServer } from './proxy-server.ts';
 export type { ProxyServer } from './proxy-server.ts';
+export type { ClientInfo } from './request/client-info.ts';

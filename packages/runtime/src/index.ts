@@ -10,3 +10,4 @@ export type { Variants } from './variants.ts';
 export { LoginThrottle } from './login-throttle.ts';
 export type { TlsMode, TlsOptions } from './tls-options.ts';
 export { explainTlsError } from './tls-errors.ts';
+export { findNearest, findUnknownOption, suggestion } from './nearest.ts';

@@ -2,7 +2,7 @@ import { parseBoolean } from './coerce.ts';
 import type { SettingDefinition } from './definition.ts';
 import { toVariableName } from './environment.ts';
 import { SettingsError } from './errors.ts';
-import { findNearest } from './nearest.ts';
+import { findNearest } from '@undermoon/runtime';
 
 /** The action that the command line requests. */
 export type ProgramAction = 'run' | 'help' | 'version' | 'print-config';

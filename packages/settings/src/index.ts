@@ -20,7 +20,6 @@ export type { SettingsErrorCode, SettingsProblem } from './errors.ts';
 export type { ProgramAction, RunSwitches } from './flags.ts';
 export { flagsByGroup } from './help.ts';
 export type { FlagHelp } from './help.ts';
-export { suggestion } from './nearest.ts';
 export { printConfig } from './print-config.ts';
 export { readSettings } from './read-settings.ts';
 export type { Settings, SettingsInput, SettingsWarning } from './read-settings.ts';

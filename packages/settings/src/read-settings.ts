@@ -10,7 +10,7 @@ import type {
 import { type Environment, readEnvironment, toVariableName } from './environment.ts';
 import { SettingsError, type SettingsProblem } from './errors.ts';
 import { toFlagName, parseCommandLine, type ProgramAction, type RunSwitches } from './flags.ts';
-import { suggestion } from './nearest.ts';
+import { suggestion } from '@undermoon/runtime';
 import type { SettingValues } from './setting-values.ts';
 import { formatRawValue } from './show-value.ts';
 import { type ReadFile, readTomlFile, type TomlFile } from './toml-file.ts';

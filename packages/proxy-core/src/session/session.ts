@@ -97,6 +97,8 @@ export class Session {
   limitedUser: ProxyUser | null = null;
   /** The last command as the client sent it, if it may have to wait and be authorized again. */
   delayedCommand: readonly Buffer[] | null = null;
+  /** The `data` of the grant that the client logged in with. */
+  data: unknown = undefined;
   #notifications: Buffer[] | null = null;
   #principal: Principal;
   /** Where this connection is counted. */

@@ -19,3 +19,25 @@ export function suggestion(word: string, candidates: Iterable<string>, quote: st
   const near = findNearest(word, candidates);
   return near === null ? '' : `, did you mean ${quote}${near}${quote}?`;
 }
+
+/**
+ * Looks for a misspelled option. Properties whose value is `undefined` count as not set.
+ * @param known The valid option names.
+ * @param path The name of the enclosing option, if `options` is nested.
+ * @returns A message such as `unknown option "pasword", did you mean "password"?`, or `null` if all names are valid.
+ */
+export function findUnknownOption(
+  options: object,
+  known: Iterable<string>,
+  path?: string,
+): string | null {
+  const names = new Set(known);
+  const prefix = path === undefined ? '' : `${path}.`;
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || names.has(name)) continue;
+    const nearest = findNearest(name, names);
+    const hint = nearest === null ? '' : `, did you mean "${prefix}${nearest}"?`;
+    return `unknown option ${JSON.stringify(prefix + name)}${hint}`;
+  }
+  return null;
+}

@@ -1,0 +1,60 @@
+import type { Client } from './proxy-context.ts';
+
+/** A client connection, as callbacks, plugins and events see it. The properties always show the current state. */
+export interface ClientInfo<Data = unknown> {
+  /** The value of CLIENT ID. */
+  readonly id: number;
+  /** The remote address, usually "host:port". */
+  readonly address: string;
+  /** The user name, or `null` before authentication. */
+  readonly user: string | null;
+  /** The name set with CLIENT SETNAME, or an empty string. */
+  readonly name: string;
+  /** The selected database. */
+  readonly database: number;
+  /** The `data` of the grant that the client logged in with. */
+  readonly data: Data | undefined;
+  /** Closes the connection after the replies that are already pending. Later commands are not run. */
+  close(): void;
+}
+
+const infos = new WeakMap<Client, ClientInfo>();
+
+/** Returns the same object for a connection each time, so that it can be the key of a `WeakMap`. */
+export function getClientInfo(client: Client): ClientInfo {
+  let info = infos.get(client);
+  if (info === undefined) infos.set(client, (info = new LiveClientInfo(client)));
+  return info;
+}
+
+class LiveClientInfo implements ClientInfo {
+  readonly id: number;
+  readonly address: string;
+  readonly #client: Client;
+
+  constructor(client: Client) {
+    this.id = client.session.id;
+    this.address = client.peer;
+    this.#client = client;
+  }
+
+  get user(): string | null {
+    return this.#client.session.principal.user;
+  }
+
+  get name(): string {
+    return this.#client.session.name;
+  }
+
+  get database(): number {
+    return this.#client.session.database;
+  }
+
+  get data(): unknown {
+    return this.#client.session.data;
+  }
+
+  close(): void {
+    this.#client.endAfterReplies();
+  }
+}
