@@ -1,16 +1,18 @@
 import { execFile } from 'node:child_process';
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
-import { installTarballs, startRedis } from '@undermoon/testkit';
-import { expect, it } from 'vitest';
+import { type InstalledFolder, installTarballs, startRedis } from '@undermoon/testkit';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const PACKAGES = path.join(ROOT, 'packages');
+const EXAMPLES = path.join(ROOT, 'docs/examples');
 
 // A strict configuration, as an application might use, to check the published type declarations.
 const TSCONFIG = {
@@ -26,18 +28,34 @@ const TSCONFIG = {
   include: ['*.ts'],
 };
 
-it('examples of all READMEs compile and run with the packed libraries', async () => {
-  const names = await readdir(PACKAGES);
+interface Manifest {
+  readonly name: string;
+  readonly version: string;
+  readonly dependencies?: Record<string, string>;
+  readonly devDependencies?: Record<string, string>;
+}
+
+const names = await readdir(PACKAGES);
+const folders = [
+  ...names.map((name) => path.join(PACKAGES, name)),
   // @undermoon/local-cluster depends on the server commands.
-  const commands = ['undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy'];
-  const folders = [
-    ...names.map((name) => path.join(PACKAGES, name)),
-    ...commands.map((name) => path.join(ROOT, 'apps', name)),
-  ];
-  await using installed = await installTarballs(folders, [
+  ...['broker', 'coordinator', 'proxy'].map((name) => path.join(ROOT, `apps/undermoon-${name}`)),
+];
+const projects = (await readdir(EXAMPLES, { withFileTypes: true }))
+  .filter((entry) => entry.isDirectory())
+  .map((entry) => entry.name);
+let installed: InstalledFolder;
+
+beforeAll(async () => {
+  installed = await installTarballs(folders, [
     path.dirname(createRequire(import.meta.url).resolve('ioredis/package.json')),
     path.join(ROOT, 'node_modules/@types/node'),
   ]);
+}, 240_000);
+
+afterAll(() => installed[Symbol.asyncDispose]());
+
+it('examples of all READMEs compile and run with the packed libraries', async () => {
   const { directory } = installed;
   const examples: string[] = [];
   for (const name of names) {
@@ -74,3 +92,43 @@ it('examples of all READMEs compile and run with the packed libraries', async ()
     });
   }
 }, 240_000);
+
+it.each(projects)(
+  'the example project %s installs and passes its test',
+  async (name) => {
+    // Outside the shared installation, so that an undeclared dependency is not found there.
+    const cwd = await mkdtemp(path.join(tmpdir(), 'undermoon-example-'));
+    onTestFinished(() => rm(cwd, { recursive: true, force: true }));
+    await cp(path.join(EXAMPLES, name), cwd, { recursive: true });
+    await useTarballs(cwd);
+    await run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund'], { cwd });
+
+    await using redis = await startRedis();
+    const inherited = Object.entries(process.env).filter(([key]) => !key.startsWith('VITEST'));
+    const env = { ...Object.fromEntries(inherited), REDIS_URL: `redis://${redis.address}` };
+    const result = await run('npm', ['test'], { cwd, env }).then(
+      () => 'passed',
+      (error: { stdout: string; stderr: string }) => error.stdout + error.stderr,
+    );
+    expect(result).toBe('passed');
+  },
+  240_000,
+);
+
+async function readManifest(folder: string): Promise<Manifest> {
+  return JSON.parse(await readFile(path.join(folder, 'package.json'), 'utf8'));
+}
+
+/** Points a project's direct and transitive dependencies on undermoon packages at the tarballs. */
+async function useTarballs(project: string): Promise<void> {
+  const manifest = await readManifest(project);
+  const dependencies = { ...manifest.dependencies, ...manifest.devDependencies };
+  const overrides: Record<string, string> = {};
+  for (const { name, version } of await Promise.all(folders.map(readManifest))) {
+    const file = `${name.replace('@', '').replace('/', '-')}-${version}.tgz`;
+    overrides[name] = `file:${path.join(installed.directory, file)}`;
+    if (name in dependencies) dependencies[name] = overrides[name];
+  }
+  const changed = { ...manifest, dependencies, devDependencies: {}, overrides };
+  await writeFile(path.join(project, 'package.json'), JSON.stringify(changed));
+}

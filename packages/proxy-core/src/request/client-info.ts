@@ -14,7 +14,7 @@ export interface ClientInfo<Data = unknown> {
   readonly database: number;
   /** The `data` of the grant that the client logged in with. */
   readonly data: Data | undefined;
-  /** Closes the connection after the replies that are already pending. Later commands are not run. */
+  /** Closes the connection gracefully. Pending replies are still sent. */
   close(): void;
 }
 
