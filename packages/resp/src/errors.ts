@@ -9,7 +9,8 @@ export type RespErrorCode =
   | 'LINE_TOO_LONG'
   | 'TOO_MANY_ELEMENTS'
   | 'TOO_DEEP'
-  | 'INPUT_NOT_DRAINED';
+  | 'INPUT_NOT_DRAINED'
+  | 'NOT_ONE_REPLY';
 
 /**
  * The peer violated the protocol or exceeded a limit; see `code`. Close the connection, because the start of the

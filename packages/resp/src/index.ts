@@ -26,3 +26,5 @@ export type {
 } from './resp-value.ts';
 export { RespWriter } from './writer.ts';
 export { encodeCommand } from './encode-command.ts';
+export { decodeReply, encodeReply } from './reply.ts';
+export type { Reply, SimpleString } from './reply.ts';

@@ -142,7 +142,7 @@ export class DiscoveredCommands implements ServerCommands {
     };
     for (const { address } of getServersToQuery(context)) {
       const control = this.#getControlConnection(context, address);
-      const sink = new ReplyText((text) => settle(text === null ? null : decodeReply(text)));
+      const sink = new ReplyText((text) => settle(text === null ? null : parseReplyText(text)));
       if (control.request(sink, 1, false, command, 0, command.length)) left++;
     }
     return left > 0;
@@ -170,7 +170,7 @@ function getServersToQuery({ servers, table }: Routes): readonly BackendGroup[] 
 }
 
 /** Decodes a reply. Returns `null` if it is malformed or was truncated. */
-function decodeReply(text: string): RespValue | null {
+function parseReplyText(text: string): RespValue | null {
   try {
     const decoder = new ValueDecoder();
     decoder.push(Buffer.from(`${text}\r\n`, 'latin1'));

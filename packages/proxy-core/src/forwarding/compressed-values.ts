@@ -1,7 +1,7 @@
 import type { CommandFrame } from '@undermoon/commands';
 import {
   type Compression,
-  decodeReply,
+  decompressReply,
   encodeValues,
   accessesPartialValue,
   type ValueCodec,
@@ -99,7 +99,7 @@ class DecompressingSink extends BufferingSink {
     const { context } = this.client;
     const reply = this.buffered.toBuffer();
     this.buffered.discard();
-    if (reply !== null) return decodeReply(reply, this.#codec, replyBytesMax(context));
+    if (reply !== null) return decompressReply(reply, this.#codec, replyBytesMax(context));
     return tooLargeReply(context, 'the reply is');
   }
 }

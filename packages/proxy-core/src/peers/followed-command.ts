@@ -11,7 +11,7 @@ import {
 import {
   type Compression,
   usesStringValues,
-  decodeReply,
+  decompressReply,
   type ValueCodec,
 } from '../protocol/compressed-arguments.ts';
 import { type Redirection, parseRedirection } from '../routing/read-redirection.ts';
@@ -132,7 +132,7 @@ class FollowedCommand extends BufferingSink implements Redirected {
     else if (reply === null) {
       this.#onReply(tooLargeReply(client.context, 'the reply to a redirected command is'), false);
     } else if (this.#codec === null) this.#onReply(reply, isPeer);
-    else this.#onReply(decodeReply(reply, this.#codec, replyBytesMax(client.context)), isPeer);
+    else this.#onReply(decompressReply(reply, this.#codec, replyBytesMax(client.context)), isPeer);
   }
 
   /** Scans the command into the loop's shared scanner and returns its id. */

@@ -121,7 +121,7 @@ export function encodeValues(
 }
 
 /** Decompresses the values in a bulk string or array reply. Returns an error reply on failure. */
-export function decodeReply(reply: Buffer, codec: ValueCodec, bytesMax: number): Buffer {
+export function decompressReply(reply: Buffer, codec: ValueCodec, bytesMax: number): Buffer {
   if (reply[0] === BULK_MARKER) return decodeBulk(reply, codec, bytesMax);
   if (reply[0] !== ARRAY_MARKER) return reply;
   const elements: Buffer[] = [];

@@ -51,7 +51,7 @@ function run(client: LocalClient, query: SlotQuery): void {
   const { slotScans, options } = client.context;
   const server = query.keysMax === 0 ? undefined : getLocalOwner(client, query.slot);
   if (server === undefined) {
-    client.reply(encodeReply(client, query, []));
+    client.reply(encodeSlotReply(client, query, []));
   } else if (slotScans.count >= options.slotScansMax) {
     const limit = `${options.slotScansMax} (slot_scans_max)`;
     client.reply(errorReply(`ERR too many slot scans in progress: at most ${limit}`));
@@ -65,7 +65,7 @@ async function scan(client: LocalClient, query: SlotQuery, server: NodeAddress):
   slotScans.count--;
   if (Buffer.isBuffer(found)) return found;
   return getLocalOwner(client, query.slot) === server
-    ? encodeReply(client, query, [...found])
+    ? encodeSlotReply(client, query, [...found])
     : SLOT_MOVED;
 }
 
@@ -74,7 +74,11 @@ function getLocalOwner({ context }: LocalClient, slot: number): NodeAddress | un
   return localNodes[slots[slot] ?? -1];
 }
 
-function encodeReply(client: LocalClient, { keysMax }: SlotQuery, keys: readonly string[]): Buffer {
+function encodeSlotReply(
+  client: LocalClient,
+  { keysMax }: SlotQuery,
+  keys: readonly string[],
+): Buffer {
   return encodeClientReply(client, (writer) => {
     if (keysMax === null) writer.integer(keys.length);
     else {

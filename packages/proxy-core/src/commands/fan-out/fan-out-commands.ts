@@ -3,7 +3,7 @@ import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import {
   usesStringValues,
-  decodeReply,
+  decompressReply,
   type ValueCodec,
 } from '../../protocol/compressed-arguments.ts';
 import {
@@ -198,7 +198,7 @@ function withDecoding(
   return unlessError((parts, replies) => {
     const decoded = replies.map((reply, i) =>
       (parts[i]?.target ?? peerStart) < peerStart
-        ? decodeReply(reply, codec, replyBytesMax(context))
+        ? decompressReply(reply, codec, replyBytesMax(context))
         : reply,
     );
     return unlessError(merge)(parts, decoded);

@@ -5,7 +5,7 @@ import { writeHistograms } from './merge-histograms.ts';
 type Histograms = readonly (readonly [name: string, calls: number, buckets: readonly number[]])[];
 
 /** Encodes a server's reply to LATENCY HISTOGRAM. */
-function encodeReply(protocol: 2 | 3, histograms: Histograms): Buffer {
+function encodeHistograms(protocol: 2 | 3, histograms: Histograms): Buffer {
   const writer = new RespWriter(protocol);
   writer.map(histograms.length);
   for (const [name, calls, buckets] of histograms) {
@@ -20,7 +20,7 @@ function merged(protocol: 2 | 3, replies: readonly Histograms[]): Buffer {
   const writer = new RespWriter(protocol);
   writeHistograms(
     writer,
-    replies.map((reply) => encodeReply(protocol, reply)),
+    replies.map((reply) => encodeHistograms(protocol, reply)),
   );
   return writer.take();
 }
@@ -37,7 +37,7 @@ test.each([2, 3] as const)(
       ['get', 7, [2, 3, 8, 5, 16, 7]],
     ];
     expect(merged(protocol, [one, other])).toEqual(
-      encodeReply(protocol, [
+      encodeHistograms(protocol, [
         ['get', 17, [1, 4, 2, 7, 8, 15, 16, 17]],
         ['config|get', 1, [33, 1]],
         ['set', 2, [2, 2]],
@@ -48,8 +48,8 @@ test.each([2, 3] as const)(
 
 test.each([2, 3] as const)('leaves a single reply unchanged in RESP%i', (protocol) => {
   const shown: Histograms = [['get', 10, [1, 4, 8, 10]]];
-  expect(merged(protocol, [shown])).toEqual(encodeReply(protocol, shown));
-  expect(merged(protocol, [])).toEqual(encodeReply(protocol, []));
+  expect(merged(protocol, [shown])).toEqual(encodeHistograms(protocol, shown));
+  expect(merged(protocol, [])).toEqual(encodeHistograms(protocol, []));
 });
 
 test('ignores a malformed reply and still produces valid RESP', () => {

@@ -2,7 +2,7 @@ import { resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
 import { findDenial, getRequiredPermissions } from '../../auth/authorize.ts';
 import { checkUserRules } from '../../auth/user-rules.ts';
-import { decodeReply } from '../../protocol/compressed-arguments.ts';
+import { decompressReply } from '../../protocol/compressed-arguments.ts';
 import { parseSubscriptionCommand } from '../pubsub/pubsub-frames.ts';
 import { type Redirection, parseRedirection } from '../../routing/read-redirection.ts';
 import { errorReply, execAbortReply, hasErrorCode } from '../../protocol/replies.ts';
@@ -336,5 +336,5 @@ function assembleReply(
 function decodeElement(client: Client, { compression }: Transaction, element: Buffer): Buffer {
   const codec = compression?.codec;
   if (codec === null || codec === undefined) return element;
-  return decodeReply(element, codec, replyBytesMax(client.context));
+  return decompressReply(element, codec, replyBytesMax(client.context));
 }
