@@ -27,8 +27,8 @@ await runProgram({
       ...toProxyOptions(values),
       logger,
       onShutdown: () => requestStop?.('UMCTL SHUTDOWN'),
-      onFailure: (error) => fail?.(error),
     });
+    server.on('error', (error) => fail?.(error));
     return { server, stopRequested };
   },
 });

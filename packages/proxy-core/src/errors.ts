@@ -4,6 +4,8 @@ export type ProxyErrorCode =
   | 'INVALID_OPTION'
   /** The proxy cannot listen on the address. */
   | 'CANNOT_LISTEN'
+  /** The call needs `listen()` to have resolved, or needs a port that the proxy does not have. */
+  | 'NOT_LISTENING'
   /** `setMetadata` rejected the metadata. The message is the error reply that a coordinator would receive. */
   | 'METADATA_REJECTED'
   /** The proxy has already been closed or destroyed. */

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { EventEmitter } from 'node:events';
 import {
   encodeSetCluster,
   encodeSetRepl,
@@ -7,6 +8,8 @@ import {
   buildSetRepl,
 } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
+import type { ProxyEvents, ProxyServer } from './api.ts';
+import { formatUrl } from './routing/port-addresses.ts';
 import type { PortKind } from './routing/connection-label.ts';
 import { ProxyError } from './errors.ts';
 import {
@@ -50,47 +53,18 @@ interface Running {
   readonly readyPort: ReadyPort | null;
 }
 
-/** A running server proxy. */
-export interface ProxyServer {
-  /** Starts listening. Rejects with ProxyError CANNOT_LISTEN or CLOSED. */
-  listen(): Promise<void>;
-  /** The address of the cluster port. If port 0 was requested, it contains the assigned port. */
-  readonly address: string;
-  /** The address of the standalone port, or `null` if it is disabled. */
-  readonly standaloneAddress: string | null;
-  /** The address of the replica port, or `null` if it is disabled. */
-  readonly replicaAddress: string | null;
-  /** The number of connected clients. */
-  readonly clientCount: number;
-  /** The epoch of the routing metadata, or 0 if none has been received. */
-  readonly epoch: number;
-  /**
-   * Installs metadata as a coordinator does over UMCTL: first the replication roles, then the routing. Intended for
-   * programs that manage clusters themselves. The call is synchronous, so unlike UMCTL it blocks the data path for
-   * a few milliseconds if there are thousands of slot ranges.
-   * @throws ProxyError METADATA_REJECTED (stale epoch, or servers on another host) or CLOSED. The routing is then
-   * unchanged, but the roles may already have been updated.
-   */
-  setMetadata(meta: ProxyMeta, options?: { force?: boolean }): void;
-  /**
-   * Shuts down gracefully: stops accepting connections, replies to the commands already received, then closes all
-   * connections. Connections still busy after `drainTimeoutMs` (default 5000) are destroyed. Idempotent.
-   */
-  close(options?: { drainTimeoutMs?: number }): Promise<void>;
-  /** Closes all connections immediately. Idempotent. */
-  destroy(reason?: Error): void;
-}
-
 /**
  * Creates a Redis Cluster protocol proxy for the local Redis servers. It serves no slots until a coordinator (or
  * the embedding program) sends `UMCTL SETCLUSTER`.
  * @throws ProxyError INVALID_OPTION.
  */
-export function createProxyServer(options: ProxyServerOptions = {}): ProxyServer {
-  return new Proxy(applyOpenFileLimit(resolveOptions(options)));
+export function createProxyServer<Data = unknown>(
+  options: ProxyServerOptions<Data> = {},
+): ProxyServer<Data> {
+  return new Proxy<Data>(applyOpenFileLimit(resolveOptions(options)));
 }
 
-class Proxy implements ProxyServer {
+class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer<Data> {
   #options: ProxyOptions;
   readonly #ports: Ports;
   readonly #network: Network;
@@ -112,6 +86,7 @@ class Proxy implements ProxyServer {
   #ended: Promise<void> | null = null;
 
   constructor(options: ProxyOptions) {
+    super();
     this.#options = options;
     this.#network = createNetwork(options);
     this.#startedMs = options.clock.monotonicMs();
@@ -122,7 +97,14 @@ class Proxy implements ProxyServer {
   }
 
   get address(): string {
-    return this.#ports.addresses.address;
+    if (this.#options.hasMainPort) return this.#ports.addresses.address;
+    throw new ProxyError('NOT_LISTENING', 'the proxy has no main port, because address is null');
+  }
+
+  get url(): string {
+    const { address } = this;
+    if (this.#running === null) throw notStarted('url');
+    return formatUrl(address, this.#network.tls.mode);
   }
 
   get standaloneAddress(): string | null {
@@ -141,7 +123,7 @@ class Proxy implements ProxyServer {
     return this.#running?.control.table.epoch ?? 0;
   }
 
-  async listen(): Promise<void> {
+  async listen(): Promise<this> {
     if (this.#isClosed || this.#closing !== null) {
       throw new ProxyError('CLOSED', 'the proxy was closed');
     }
@@ -176,6 +158,7 @@ class Proxy implements ProxyServer {
       tls: this.#network.tls.mode,
     };
     logger.info({ ...logFields, loops: 1 + extra.threads.length }, 'proxy listening');
+    return this;
   }
 
   setMetadata(meta: ProxyMeta, options: { force?: boolean } = {}): void {
@@ -192,6 +175,10 @@ class Proxy implements ProxyServer {
     await this.#closing;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   destroy(reason?: Error): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -200,8 +187,20 @@ class Proxy implements ProxyServer {
     this.#ports.close();
     this.#running?.readyPort?.stop();
     this.#running?.functions.destroy();
-    this.#ended = this.#running?.loops.destroy() ?? null;
+    const threadsEnded = this.#running?.loops.destroy();
     this.#running?.control.destroy();
+    this.#ended = this.#emitClose(threadsEnded);
+  }
+
+  /** Emits `close` after all other events, and outside the promise, which a listener that throws must not reject. */
+  async #emitClose(threadsEnded: Promise<void> | undefined): Promise<void> {
+    await threadsEnded;
+    await new Promise<void>((resolve) => {
+      process.nextTick(() => {
+        resolve();
+        this.emit('close');
+      });
+    });
   }
 
   #startThreads(transports: TransportFactory): Promise<WorkerLoops> {
@@ -272,13 +271,12 @@ class Proxy implements ProxyServer {
 
   /** Destroys the proxy when a worker thread dies, because a partly working proxy would still look healthy. */
   #onThreadDeath({ index }: LoopThread, error: Error): void {
-    const { logger, onFailure } = this.#options;
-    logger.error(
+    this.#options.logger.error(
       { loop: index, error: error.message },
       'worker thread died; shutting down the proxy',
     );
     this.destroy(error);
-    onFailure?.(error);
+    process.nextTick(() => this.emit('error', error));
   }
 
   #createControl(permits: ServerPermits): ProxyControl {
@@ -379,6 +377,11 @@ class Proxy implements ProxyServer {
     this.destroy();
     await this.#ended;
   }
+}
+
+function notStarted(member: string): ProxyError {
+  const text = `${member} is not available before the proxy has started: await listen() first`;
+  return new ProxyError('NOT_LISTENING', text);
 }
 
 /** Builds the settings for the control plane's connections to Redis servers and other proxies. */

@@ -8,6 +8,7 @@ import type { SlowLogSettings } from '../stats/slow-log.ts';
 import { ProxyError } from '../errors.ts';
 import { parseDatabaseList, type DatabaseOptions, isDatabase } from '../protocol/key-namespace.ts';
 import { checkProtectedMode, loadSecrets, type ProxySecrets } from './credentials.ts';
+import { checkNestedOptionNames, checkOptionNames } from './option-names.ts';
 import { PROXY_OPTIONS } from './option-table.ts';
 import type { SocketKind } from '../sockets/transport.ts';
 
@@ -72,15 +73,14 @@ interface ApiOnlyOptions {
   clock: Clock;
   /** Called when a peer sends UMCTL SHUTDOWN. Default: the proxy closes itself. */
   onShutdown: (() => void) | null;
-  /** Called after the proxy has been destroyed because one of its worker threads died. */
-  onFailure: ((error: Error) => void) | null;
 }
 
 /**
  * Options for `createProxyServer`. All are optional. See `PROXY_OPTIONS` or docs/reference/configuration.md for
  * descriptions, defaults and ranges.
  */
-export interface ProxyServerOptions extends Partial<InputOptions>, Partial<ApiOnlyOptions> {
+export interface ProxyServerOptions<Data = unknown>
+  extends Partial<InputOptions>, Partial<ApiOnlyOptions> {
   /**
    * Slow log settings. `slowerThanUs` is the threshold from dispatch to reply in microseconds (default 50000;
    * negative disables the log). `entriesMax` is the log length (default 1024). One in `sampleRate` commands is
@@ -91,10 +91,31 @@ export interface ProxyServerOptions extends Partial<InputOptions>, Partial<ApiOn
   limits?: Partial<RespLimits>;
 }
 
+/** The names of all options. The type check fails if one is missing. */
+const OPTION_NAMES = [
+  ...Object.values(PROXY_OPTIONS).map(({ option }) => option),
+  ...Object.keys({
+    backendRetryDelayMs: 0,
+    clock: 0,
+    limits: 0,
+    logger: 0,
+    loopHoldTimeoutMs: 0,
+    onShutdown: 0,
+    pausesWhenBusy: 0,
+    replicationCheckIntervalMs: 0,
+    slowLog: 0,
+    sockets: 0,
+    tls: 0,
+  } satisfies Record<Exclude<keyof ProxyServerOptions, keyof InputOptions>, 0>),
+];
+
 /** The options with every default filled in. */
 export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'> &
   Readonly<ApiOnlyOptions> & {
+    /** Without a main port, this is only the name that the proxy gives itself. */
     readonly address: NodeAddress;
+    /** False if the `address` option is `null`. */
+    readonly hasMainPort: boolean;
     readonly backendConnNumLarge: number;
     /** The ACL users of this thread. */
     readonly users: UserTable;
@@ -108,7 +129,9 @@ export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'>
  * Applies defaults and validates the options.
  * @throws ProxyError INVALID_OPTION, with the name of the option.
  */
-export function resolveOptions(input: ProxyServerOptions): ProxyOptions {
+export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOptions {
+  checkOptionNames(input, OPTION_NAMES);
+  checkNestedOptionNames(input);
   const table = resolveTableOptions(input);
   const { address, backendConnNum, backendConnNumLarge, outputPauseBytes, outputSoftBytes } = table;
   if (address === null) throw invalid('address', 'expected host:port');
@@ -139,6 +162,7 @@ export function resolveOptions(input: ProxyServerOptions): ProxyOptions {
   return {
     ...table,
     address,
+    hasMainPort: input.address !== null,
     backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
     backendRetryDelayMs,
     loopHoldTimeoutMs,
@@ -153,7 +177,6 @@ export function resolveOptions(input: ProxyServerOptions): ProxyOptions {
     logger,
     clock: input.clock ?? systemClock,
     onShutdown: input.onShutdown ?? null,
-    onFailure: input.onFailure ?? null,
   };
 }
 
@@ -173,7 +196,7 @@ export function listLimits(options: ProxyOptions): readonly (readonly [string, n
   });
 }
 
-function resolveTableOptions(input: ProxyServerOptions): TableOptions {
+function resolveTableOptions(input: Partial<InputOptions>): TableOptions {
   const options: object = Object.fromEntries(
     Object.values(PROXY_OPTIONS).map((entry) => [
       entry.option,

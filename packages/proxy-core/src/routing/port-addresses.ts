@@ -1,4 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { TlsMode } from '@undermoon/runtime';
 import type { PortKind } from './connection-label.ts';
 
 /** The addresses on which a proxy listens. */
@@ -9,6 +10,12 @@ export interface PortAddresses {
   readonly standaloneAddress: NodeAddress | null;
   /** The port for cluster clients that read from replicas, or `null` if it is disabled. */
   readonly replicaAddress: NodeAddress | null;
+}
+
+/** Returns the URL at which a client on this machine reaches a listening address. */
+export function formatUrl(address: string, tlsMode: TlsMode): string {
+  const scheme = tlsMode === 'prefer' || tlsMode === 'require' ? 'rediss' : 'redis';
+  return `${scheme}://${address.replace(/^0\.0\.0\.0:/, '127.0.0.1:').replace(/^\[::\]:/, '[::1]:')}`;
 }
 
 export function getPortAddress(addresses: PortAddresses, port: PortKind): NodeAddress {

@@ -13,6 +13,7 @@ interface EarlyConnection {
 /** The listeners of a proxy: the cluster port, and the optional standalone and replica ports. */
 export class Ports {
   readonly #configured: PortAddresses;
+  readonly #hasMainPort: boolean;
   readonly #listeners: Readonly<Record<PortKind, Listener>>;
   readonly #onAccepted: (connection: AcceptedConnection, port: PortKind) => void;
   #addresses: PortAddresses;
@@ -22,10 +23,12 @@ export class Ports {
 
   /** @param onAccepted Not called until `begin`. */
   constructor(
-    { address, standaloneAddress, replicaAddress }: PortAddresses,
+    options: PortAddresses & { readonly hasMainPort: boolean },
     onAccepted: (connection: AcceptedConnection, port: PortKind) => void,
     onError: (error: Error) => void,
   ) {
+    const { address, standaloneAddress, replicaAddress } = options;
+    this.#hasMainPort = options.hasMainPort;
     this.#onAccepted = onAccepted;
     const listener = (port: PortKind): Listener =>
       new Listener((connection) => {
@@ -56,7 +59,7 @@ export class Ports {
       configured: NodeAddress | null,
     ): Promise<NodeAddress | null> =>
       configured === null ? null : await listener.listen(configured, transports);
-    const bound = await cluster.listen(address, transports);
+    const bound = this.#hasMainPort ? await cluster.listen(address, transports) : address;
     try {
       this.#addresses = {
         address: bound,

@@ -13,7 +13,7 @@ import type { SharedTable } from '../routing/shared-table.ts';
 /** The proxy options that can be sent to a worker thread. Functions and objects with methods cannot be cloned. */
 export type LoopOptions = Omit<
   ProxyOptions,
-  'secrets' | 'users' | 'logger' | 'clock' | 'onShutdown' | 'onFailure'
+  'secrets' | 'users' | 'logger' | 'clock' | 'onShutdown'
 >;
 
 /** The `workerData` of an event loop thread. */

@@ -41,7 +41,6 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
     logger,
     secrets,
     onShutdown: null,
-    onFailure: null,
     users: new UserTable(secrets.client),
   };
   const loop = new DataLoop(options);

@@ -71,7 +71,6 @@ function toLoopOptions(options: ProxyOptions): LoopOptions {
     logger: _logger,
     clock: _clock,
     onShutdown: _shutdown,
-    onFailure: _failure,
     users: _users,
     ...rest
   } = options;

@@ -5,7 +5,7 @@ import type { RunSwitches } from '../flags.ts';
 export interface RunnableServer {
   /** The configured address, or the bound address once `listen` has resolved. */
   readonly address: string;
-  listen(): Promise<void>;
+  listen(): Promise<unknown>;
   close(options?: { readonly drainTimeoutMs?: number }): Promise<void>;
   destroy(reason?: Error): void;
 }

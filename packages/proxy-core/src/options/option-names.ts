@@ -1,0 +1,41 @@
+import { DEFAULT_RESP_LIMITS } from '@undermoon/resp';
+import { findUnknownOption, type TlsOptions } from '@undermoon/runtime';
+import { ProxyError } from '../errors.ts';
+import type { SlowLogSettings } from '../stats/slow-log.ts';
+
+const NESTED_NAMES = {
+  tls: Object.keys({
+    mode: 0,
+    certFile: 0,
+    keyFile: 0,
+    caFile: 0,
+    ca: 0,
+    serverName: 0,
+    authClients: 0,
+  } satisfies Record<keyof TlsOptions, 0>),
+  slowLog: Object.keys({
+    slowerThanUs: 0,
+    entriesMax: 0,
+    sampleRate: 0,
+  } satisfies Record<keyof SlowLogSettings, 0>),
+  limits: Object.keys(DEFAULT_RESP_LIMITS),
+};
+
+/**
+ * @param path The name of a nested option object.
+ * @throws ProxyError INVALID_OPTION if `options` is not an object or has a property that is not in `names`.
+ */
+export function checkOptionNames(options: unknown, names: readonly string[], path?: string): void {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+    throw new ProxyError('INVALID_OPTION', `${path ?? 'options'}: expected an object`);
+  }
+  const message = findUnknownOption(options, names, path);
+  if (message !== null) throw new ProxyError('INVALID_OPTION', message);
+}
+
+/** @throws ProxyError INVALID_OPTION if a nested option object of the proxy has an unknown property. */
+export function checkNestedOptionNames(options: object): void {
+  for (const [path, names] of Object.entries(NESTED_NAMES)) {
+    checkOptionNames(Reflect.get(options, path) ?? {}, names, path);
+  }
+}
