@@ -24,6 +24,7 @@ import type { ConnectHandler, ConnectTarget, Transport } from '../sockets/transp
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { WaitingCommands } from './waiting-commands.ts';
 import type { Connector } from '../sockets/connector.ts';
+import type { BackendKind } from '../routing/backend-kind.ts';
 
 /** Receives replies from a backend. A sink must live as long as its own connection. */
 export interface ReplySink
@@ -55,8 +56,7 @@ export interface BackendEndpoint {
   readonly socketPath: string | null;
   /** Returns the current credentials, at least one of which must be accepted. Empty if no password is required. */
   readonly logins: () => readonly BackendCredentials[];
-  /** True if the endpoint is another proxy rather than a Redis server. */
-  readonly isPeer: boolean;
+  readonly kind: BackendKind;
   /** An optional command to send in the handshake of each connection. An error reply to it is ignored. */
   readonly request: readonly string[] | null;
   /**
@@ -391,7 +391,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
    * long to do so, unlike another proxy.
    */
   get #isAwaitingHandshake(): boolean {
-    return this.#handshake.isOn && !this.options.isPeer;
+    return this.#handshake.isOn && !this.options.kind.isAlwaysResponsive;
   }
 
   #canAccept(): boolean {

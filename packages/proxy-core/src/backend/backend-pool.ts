@@ -46,7 +46,7 @@ export class BackendGroup {
       ...options,
       ...endpoint,
       address,
-      gate: endpoint.isPeer ? null : options.gates.get(address),
+      gate: endpoint.kind.needsPermit ? options.gates.get(address) : null,
       isDedicated: false,
     };
     this.#resp2 = Array.from({ length: options.connectionsPerNode }, () => null);

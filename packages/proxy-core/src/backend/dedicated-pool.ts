@@ -215,7 +215,7 @@ export class DedicatedPool {
     isForClients: boolean,
   ): BackendConnection {
     const fixed = { ...this.#options, ...this.#options.getEndpoint(address) };
-    const gate = isForClients && !fixed.isPeer ? fixed.gates.get(address) : null;
+    const gate = isForClients && fixed.kind.needsPermit ? fixed.gates.get(address) : null;
     const own = { address, protocol, waitMs, gate, resendBytesMax: 0, isDedicated: true };
     const options = { ...fixed, ...own };
     return new BackendConnection(this.#loop, options);
@@ -245,7 +245,8 @@ export class DedicatedPool {
   #tickAuxiliary(connections: Map<NodeAddress, BackendConnection>): void {
     for (const [address, connection] of connections) {
       // Another proxy handles PING itself, so a busy Redis server cannot explain the delay.
-      if (connections === this.#pings && connection.options.isPeer) connection.failIfLate();
+      if (connections === this.#pings && connection.options.kind.isAlwaysResponsive)
+        connection.failIfLate();
       else connection.checkDeadline();
       if (this.#addresses.has(address) || connection.pending > 0) continue;
       connections.delete(address);
@@ -275,7 +276,9 @@ export class DedicatedPool {
 
   #failUnresponsive(address: NodeAddress): void {
     // A Redis server may just be busy. A proxy is never busy for long, so an unresponsive one is treated as down.
-    const owing = this.#getNonBlocking(address).filter(({ options }) => options.isPeer);
+    const owing = this.#getNonBlocking(address).filter(
+      ({ options }) => options.kind.isAlwaysResponsive,
+    );
     for (const connection of owing) connection.failIfLate();
     for (const entry of this.#reserved) {
       if (entry.address !== address || !isWaiting(entry)) continue;

@@ -77,7 +77,7 @@ export class MirroredUsers {
       this.#outcomes.delete(client);
       return outcome;
     }
-    const mirror = connection.options.isPeer ? null : this.#find(tag);
+    const mirror = connection.options.kind.confinesScripts ? null : this.#find(tag);
     if (mirror === null || connection.mirrors.has(mirror)) return null;
     const resume = (reply: string | null): void => {
       this.#outcomes.set(client, toOutcome(reply));
@@ -104,7 +104,7 @@ export class MirroredUsers {
     send: () => T,
     isTransaction = false,
   ): T {
-    const mirror = tag === null || connection.options.isPeer ? null : this.#find(tag);
+    const mirror = tag === null || connection.options.kind.confinesScripts ? null : this.#find(tag);
     if (mirror === null) return send();
     let isOlder = false;
     if (isTransaction || !connection.mirrors.has(mirror)) {

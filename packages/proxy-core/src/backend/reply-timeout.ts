@@ -1,3 +1,5 @@
+import type { BackendKind } from '../routing/backend-kind.ts';
+
 /**
  * Time without a reply after which a server or another proxy is probed on a separate connection. All connections of
  * an event loop share this object, so that it can be changed at runtime.
@@ -14,7 +16,8 @@ const PEER_TIMEOUT_FACTOR = 100;
 /** Returns how long a connection may go without a reply before it is closed. */
 export function getHardTimeoutMs(options: {
   readonly replyTimeout: ReplyTimeout;
-  readonly isPeer: boolean;
+  readonly kind: BackendKind;
 }): number {
-  return options.replyTimeout.ms * (options.isPeer ? PEER_TIMEOUT_FACTOR : SERVER_TIMEOUT_FACTOR);
+  const factor = options.kind.isAlwaysResponsive ? PEER_TIMEOUT_FACTOR : SERVER_TIMEOUT_FACTOR;
+  return options.replyTimeout.ms * factor;
 }

@@ -16,6 +16,7 @@ import type { TimedCall } from './timed-call.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import type { Routes } from '../request/routes.ts';
 import { lossReply } from '../backend/loss-reply.ts';
+import { getBackendKind } from '../routing/backend-kind.ts';
 
 const REPLY_PARTIAL = errorReply('ERR unsupported string command when compression is enabled');
 
@@ -24,7 +25,8 @@ export function getCompression(
   { compression, isStandalone, table }: Routes,
   slot: number,
 ): Compression | null {
-  const isElsewhere = isStandalone && (table.slots[slot] ?? SLOT_UNCOVERED) >= table.peerStart;
+  const isElsewhere =
+    isStandalone && getBackendKind(table, table.slots[slot] ?? SLOT_UNCOVERED).decompressesValues;
   return isElsewhere ? null : compression;
 }
 

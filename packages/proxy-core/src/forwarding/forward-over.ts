@@ -10,7 +10,7 @@ export function forwardOver(
   end: number,
   count: number,
 ): boolean {
-  if (!backend.options.isPeer) return client.forward(backend, count, bytes, start, end);
+  if (!backend.options.kind.redirects) return client.forward(backend, count, bytes, start, end);
   const replies = client.context.redirects.getSink(client, backend);
   if (!backend.request(replies, count, false, bytes, start, end)) return false;
   replies.keep(bytes, start, end, count);

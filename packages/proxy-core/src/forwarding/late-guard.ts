@@ -26,8 +26,8 @@ export function guardLate(
   connection: BackendConnection,
   commands: Buffer,
 ): Buffer {
-  const { address, isPeer } = connection.options;
-  if (isPeer || context.options.secrets.control === null) return commands;
+  const { address, kind } = connection.options;
+  if (kind.confinesScripts || context.options.secrets.control === null) return commands;
   const target = context.groups.findIndex((group) => group.address === address);
   const own = target < 0 ? '' : (ownSlots(context, target) ?? '');
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);

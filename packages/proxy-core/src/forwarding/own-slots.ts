@@ -1,6 +1,7 @@
 import { SLOT_COUNT } from '@undermoon/slots';
 import type { ProxyContext } from '../request/proxy-context.ts';
 import { ALL_SLOTS } from '../session/script-guard.ts';
+import { getBackendKind } from '../routing/backend-kind.ts';
 
 /** Caches the slot ranges of each server, keyed by the routing table's slot array. */
 const RANGES_CACHE = new WeakMap<Int16Array, Map<number, string>>();
@@ -14,7 +15,7 @@ export function ownSlots(
   { table, isStandalone, options }: ProxyContext,
   target: number,
 ): string | null {
-  if (isStandalone && target >= table.peerStart) return null;
+  if (isStandalone && getBackendKind(table, target).confinesScripts) return null;
   const own = findOwnSlots(table, target);
   const isUnprotected = options.databases === 1 && options.secrets.control === null;
   return isUnprotected && own === ALL_SLOTS ? null : own;

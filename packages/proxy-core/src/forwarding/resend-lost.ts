@@ -75,17 +75,19 @@ function resendUnit(
   const { groups } = route.target === null ? context : routes;
   const group = route.error === null ? findGroup(groups, source, route.target) : undefined;
   if (group === undefined) return route.error ?? REPLY_SLOT_DOWN;
-  const { protocol, isPeer } = source.options;
+  const { protocol, kind } = source.options;
   const isSame = group.connections().includes(source);
   const connection = isSame ? source : resender.connectionTo(group, protocol);
   // Another proxy expects uncompressed values, whereas a server expects compressed ones.
-  const isOtherForm = context.compression !== null && connection.options.isPeer !== isPeer;
+  const isOtherForm =
+    context.compression !== null &&
+    connection.options.kind.decompressesValues !== kind.decompressesValues;
   if (isOtherForm) return lossReply(source, toFailedReply(unit).loss);
-  if (route.hasSeveralSlots && connection.options.isPeer) {
+  if (route.hasSeveralSlots && connection.options.kind.isSingleSlot) {
     return unit.sink.sendPacked?.(connection) === true ? connection : REPLY_CROSSSLOT;
   }
   if (route.digest !== '') ensureScriptLoaded(resender.underlying, group, connection, route.digest);
-  const bytes = isPeer ? guardLate(routes, connection, unit.bytes) : unit.bytes;
+  const bytes = kind.confinesScripts ? guardLate(routes, connection, unit.bytes) : unit.bytes;
   const resend = (): boolean => resendOver(resender, connection, { ...unit, bytes });
   if (context.mirrors.runAs(connection, route.userTag, resend)) return connection;
   return lossReply(connection, toFailedReply(unit).loss);
@@ -100,7 +102,7 @@ function resendOver(
   const { underlying } = resender;
   const { sink, bytes, count } = unit;
   if (sink !== resender && sink.discardLastCommand === undefined) return connection.resend(unit);
-  if (!connection.options.isPeer) return connection.resend({ ...unit, sink: resender });
+  if (!connection.options.kind.redirects) return connection.resend({ ...unit, sink: resender });
   const replies = underlying.context.redirects.getSink(underlying, connection);
   if (!connection.resend({ ...unit, sink: replies })) return false;
   replies.keep(bytes, 0, bytes.length, count);

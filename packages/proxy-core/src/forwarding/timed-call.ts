@@ -19,7 +19,7 @@ export function forwardSampled(
   const { slowLog, counters, secondScanner } = client.context;
   const backend = client.getBackend(group);
   // Commands for another proxy may be redirected, and are timed where they run.
-  if (backend.options.isPeer) {
+  if (backend.options.kind.redirects) {
     if (!forwardOver(client, backend, bytes, start, end, count))
       replyUnreachable(client, backend, count);
     return;

@@ -98,7 +98,7 @@ class FollowedCommand extends BufferingSink implements Redirected {
       ensureScriptLoaded(client, group, backend, readLowerCaseArg(this.#command, scanner, 1));
     }
     const compression = usesStringValues(id) ? getCompression(client.context, this.slots[0]) : null;
-    const isStoredHere = !backend.options.isPeer && compression !== null;
+    const isStoredHere = !backend.options.kind.decompressesValues && compression !== null;
     const form = isStoredHere ? this.#storedForm(id, compression) : this.#uncompressedForm();
     if (form === null) return;
     this.#codec = form.codec;
@@ -123,7 +123,7 @@ class FollowedCommand extends BufferingSink implements Redirected {
   protected onComplete(source: BackendConnection): void {
     const { client } = this;
     const { redirects } = client.context;
-    const { isPeer } = source.options;
+    const isPeer = source.options.kind.speaksUmctl;
     const reply = this.buffered.toBuffer();
     this.buffered.discard();
     if (client.isClosed) return;

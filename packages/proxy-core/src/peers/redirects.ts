@@ -13,6 +13,7 @@ import type {
 } from '../request/proxy-context.ts';
 import { areTogether, isAnySlotBlocked } from '../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../forwarding/moved-reply.ts';
+import { getBackendKind } from '../routing/backend-kind.ts';
 
 /** Maximum number of redirects to follow in a row. After that, the command waits for the routing tables to converge. */
 const HOPS_MAX = 3;
@@ -43,7 +44,7 @@ export class Redirects implements RedirectedCommands {
     const { groups, table } = getForwardingContext(client);
     const group = groups.find(
       ({ address }, i) =>
-        i >= table.peerStart &&
+        getBackendKind(table, i).redirects &&
         address !== source.address &&
         isRedirectionTo(to, address, client.context.options.clientHost),
     );

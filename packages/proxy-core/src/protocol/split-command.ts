@@ -48,7 +48,7 @@ export function getSplitRule(id: number): SplitRule | null {
 }
 
 /**
- * Splits a command by the backends of its keys. Targets from `peerStart` on are other proxies, which get one part
+ * Splits a command by the backends of its keys. A backend that accepts only one slot per command gets one part
  * per slot. Keys without an owner go into parts with a negative target.
  */
 export function splitByKeys(
@@ -57,26 +57,27 @@ export function splitByKeys(
   keys: KeyPositions,
   routes: {
     slots: Int16Array;
-    peerStart: number;
+    getKind: (target: number) => { isSingleSlot: boolean; decompressesValues: boolean };
     argumentsPerKey: number;
     /** Converts a value to its stored form. Applied to parts for local servers, not to parts for other proxies. */
     store: (value: Uint8Array) => Uint8Array;
   },
 ): FanOutPart[] {
-  const { slots, peerStart, argumentsPerKey, store } = routes;
+  const { slots, getKind, argumentsPerKey, store } = routes;
   const name = bytes.subarray(frame.argStart[0], frame.argEnd[0]);
   const groups = new Map<string, { target: number; keys: number[]; args: Uint8Array[] }>();
   for (let i = 0; i < keys.count; i++) {
     const argument = keys.indexes[i] ?? 0;
     const slot = keySlot(bytes, frame.argStart[argument] ?? 0, frame.argEnd[argument] ?? 0);
     const target = slots[slot] ?? -1;
-    const groupName = target < peerStart ? `${target}` : `${target} ${slot}`;
+    const { isSingleSlot, decompressesValues } = getKind(target);
+    const groupName = isSingleSlot ? `${target} ${slot}` : `${target}`;
     let group = groups.get(groupName);
     if (group === undefined) groups.set(groupName, (group = { target, keys: [], args: [name] }));
     group.keys.push(i);
     for (let j = argument; j < argument + argumentsPerKey; j++) {
       const arg = bytes.subarray(frame.argStart[j], frame.argEnd[j]);
-      group.args.push(j > argument && target < peerStart ? store(arg) : arg);
+      group.args.push(j > argument && !decompressesValues ? store(arg) : arg);
     }
   }
   return [...groups.values()].map((group) => ({
@@ -100,8 +101,8 @@ export function splitBySlot(
   const split = getSplitRule(id);
   if (split === null || findKeys(id, command, scanner, keys) <= 1) return null;
   const { argumentsPerKey, merge } = split;
-  // Treat every target as a proxy, which yields one part per slot.
-  const routes = { slots: new Int16Array(SLOT_COUNT), peerStart: 0, argumentsPerKey };
+  const getKind = () => ({ isSingleSlot: true, decompressesValues: true });
+  const routes = { slots: new Int16Array(SLOT_COUNT), getKind, argumentsPerKey };
   const parts = splitByKeys(command, scanner, keys, { ...routes, store: (value) => value });
   return parts.length === 1 ? null : { parts, merge };
 }

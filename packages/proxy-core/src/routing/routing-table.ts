@@ -15,6 +15,7 @@ import {
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import type { Departure } from './departures.ts';
 import { withValues } from './slot-runs.ts';
+import type { BackendKinds } from './backend-kind.ts';
 
 /** The value in `RoutingTable.slots` for a slot without an owner. */
 export const SLOT_UNCOVERED = -1;
@@ -54,7 +55,7 @@ export interface SharedServer {
 }
 
 /** An immutable map from slots to their owners, built from metadata. New metadata replaces the entire table. */
-export interface RoutingTable {
+export interface RoutingTable extends BackendKinds {
   readonly epoch: Epoch;
   /** `null` if the proxy is not in a cluster. */
   readonly clusterName: ClusterName | null;
@@ -63,8 +64,6 @@ export interface RoutingTable {
   /** For each slot, an index into `localNodes`, or `SLOT_UNCOVERED`, or -2 minus an index into `peers`. */
   readonly slots: Int16Array;
   readonly localNodes: readonly NodeAddress[];
-  /** Entries of `localNodes` from this index on are other proxies. See `buildForwardingTable`. */
-  readonly peerStart: number;
   readonly peers: readonly PeerTarget[];
   readonly config: ClusterConfig;
   /** The addresses to list as replicas, or `null` if the metadata does not include them. */
@@ -94,6 +93,7 @@ export const EMPTY_TABLE: RoutingTable = {
   formerPeer: null,
   slots: new Int16Array(SLOT_COUNT).fill(SLOT_UNCOVERED),
   localNodes: [],
+  serverKind: 'server',
   peerStart: 0,
   peers: [],
   config: DEFAULT_CLUSTER_CONFIG,

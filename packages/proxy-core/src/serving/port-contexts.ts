@@ -10,6 +10,7 @@ import {
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { ProxyContext, SessionMode, Balancer } from '../request/proxy-context.ts';
+import { BACKEND_KINDS, type BackendKind, getServerKind } from '../routing/backend-kind.ts';
 
 /** Returns the connection groups for these servers, in the same order. */
 type Retain = (addresses: readonly NodeAddress[]) => readonly BackendGroup[];
@@ -23,6 +24,8 @@ export class PortContexts {
   readonly standalone: ProxyContext;
   /** The other proxies in the latest routing table. */
   peers: ReadonlySet<NodeAddress> = new Set();
+  /** The kind of the Redis servers in the latest routing table. */
+  serverKind: BackendKind = BACKEND_KINDS.server;
   readonly #readonly: ProxyContext;
   /** Contexts for clients of the replica port, without and with READONLY. */
   readonly #replicaPort: ProxyContext;
@@ -90,6 +93,7 @@ export class PortContexts {
     const standaloneTable = hasPeerServers ? fullTable : table;
     // Must be set before connections to the peers are created.
     this.peers = new Set(getPeerAddresses(table));
+    this.serverKind = getServerKind(table);
     const addresses = [...fullTable.localNodes, ...(table.replicas?.nodes ?? [])];
     const groups = retain(addresses);
     setServers(standalone, standaloneTable, groups.slice(0, standaloneTable.localNodes.length));

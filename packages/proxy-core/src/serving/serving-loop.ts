@@ -9,6 +9,7 @@ import type { UserTable } from '../auth/user-table.ts';
 import { refreshClient } from '../dispatch/user-refresh.ts';
 import { getPeerLogins } from '../auth/proxy-logins.ts';
 import { findBlockedSlots, type SlotMarks } from '../routing/blocked-slots.ts';
+import { BACKEND_KINDS, type BackendKind } from '../routing/backend-kind.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import { EMPTY_TABLE, getOwnServers, type RoutingTable } from '../routing/routing-table.ts';
 import { ScriptCache } from '../session/script-cache.ts';
@@ -169,7 +170,10 @@ export class ServingLoop {
       getEndpoint: (address: NodeAddress) =>
         this.#contexts.peers.has(address)
           ? createPeerEndpoint(parts)
-          : { ...createServerEndpoint(parts, address), getExpectedRunId },
+          : {
+              ...createServerEndpoint(parts, address, this.#contexts.serverKind),
+              getExpectedRunId,
+            },
       connectTimeoutMs: options.backendConnectTimeoutMs,
       replyTimeout: { ms: options.backendTimeoutMs },
       retryDelayMs: options.backendRetryDelayMs,
@@ -472,6 +476,7 @@ function createInitialContext(
 function createServerEndpoint(
   { options, loop, network }: ServingLoopParts,
   address: NodeAddress,
+  kind: BackendKind,
 ): BackendEndpoint {
   const { credentials } = network.servers;
   const logins = credentials === null ? [] : [credentials];
@@ -480,7 +485,7 @@ function createServerEndpoint(
     // For a server on another host, the Unix socket path would lead to a different server on this host.
     socketPath: loop.arriving?.isForeign(address) === true ? null : options.backendSocketPath,
     logins: () => logins,
-    isPeer: false,
+    kind,
     request: null,
     getExpectedRunId: null,
   };
@@ -494,7 +499,7 @@ function createPeerEndpoint({ options, network }: ServingLoopParts): BackendEndp
     connector: network.peers,
     socketPath: null,
     logins,
-    isPeer: true,
+    kind: BACKEND_KINDS.proxy,
     request,
     getExpectedRunId: null,
   };

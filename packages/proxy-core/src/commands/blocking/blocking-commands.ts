@@ -194,7 +194,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   ): void {
     if (!this.#isStarted) {
       this.#isStarted = true;
-      const mayBeRedirected = this.#redirection !== null || source.options.isPeer;
+      const mayBeRedirected = this.#redirection !== null || source.options.kind.redirects;
       this.#isBuffering = mayBeRedirected && bytes[start] === ERROR_MARKER;
     }
     if (!this.#isBuffering) {
@@ -247,7 +247,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     const { isStandalone, redirects } = this.client.context;
     const error = Buffer.concat(this.#error);
     const localRedirect = this.#redirection;
-    const peerRedirect = source.options.isPeer ? parseRedirection(error) : null;
+    const peerRedirect = source.options.kind.redirects ? parseRedirection(error) : null;
     if (
       !this.#isSuspended &&
       (!isStandalone || (localRedirect === null && peerRedirect === null))

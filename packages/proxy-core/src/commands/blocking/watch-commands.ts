@@ -124,7 +124,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
   add(keys: readonly Buffer[], slots: ReadonlySet<number>): void {
     for (const slot of slots) this.#slots.add(slot);
     const { connection } = this;
-    if (connection.options.isPeer)
+    if (connection.options.kind.redirects)
       this.#addAtPeer(connection, slots.size > 1 ? groupKeysBySlot(keys) : [keys]);
     else {
       const command = encodeCommand(['WATCH', ...keys]);

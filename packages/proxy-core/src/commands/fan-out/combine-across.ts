@@ -9,6 +9,7 @@ import { isError, isUnreachable, REPLY_OK } from '../../protocol/replies.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import type { Client } from '../../request/proxy-context.ts';
 import { replyAsync, sendByKey, restoreFrom } from './send-by-key.ts';
+import { getBackendKind } from '../../routing/backend-kind.ts';
 
 /** TTL of the temporary keys, in case they are never deleted. */
 const TEMPORARY_TTL_MS = 60_000;
@@ -81,8 +82,8 @@ function planCopies(
   const getSlot = (key: Buffer): number => keySlot(key, 0, key.length);
   const homeSlot = getSlot(home);
   const slots = keyIndexes.map((index) => getSlot(args[index] ?? home));
-  // Other proxies accept only one slot per command.
-  const isNative = areTogether(context, slots) && (table.slots[homeSlot] ?? -1) < table.peerStart;
+  const { isSingleSlot } = getBackendKind(table, table.slots[homeSlot] ?? -1);
+  const isNative = areTogether(context, slots) && !isSingleSlot;
   const copies = new Map<number, Buffer>();
   for (const [i, index] of keyIndexes.entries()) {
     if (isNative || slots[i] === homeSlot) continue;

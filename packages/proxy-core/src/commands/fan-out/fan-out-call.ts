@@ -68,7 +68,7 @@ export class FanOutCall {
   /** Handles the reply to one part, following redirects from other proxies. */
   onPartReply(index: number, source: BackendConnection, reply: Buffer): void {
     const part = this.#parts[index];
-    const isFollowed = source.options.isPeer && part?.isPassedOn !== true;
+    const isFollowed = source.options.kind.redirects && part?.isPassedOn !== true;
     const redirection = isFollowed ? parseRedirection(reply) : null;
     if (redirection === null || part === undefined) this.settle(index, reply);
     else {

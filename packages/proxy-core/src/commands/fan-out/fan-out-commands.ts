@@ -47,6 +47,7 @@ import { checkCompressionSupport } from '../../forwarding/compressed-values.ts';
 import { isReplicaNode } from '../../request/routes.ts';
 import { replyBytesMax } from '../../request/buffering-sink.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
+import { getBackendKind } from '../../routing/backend-kind.ts';
 
 const LINE_END = 0x0a;
 /** RANDOMKEY attempts per server while stray keys must be filtered out. */
@@ -171,7 +172,8 @@ function runParts(
   }
   const codec = compression?.codec ?? null;
   const store = (value: Uint8Array): Uint8Array => codec?.encode(value) ?? value;
-  const routes = { slots, peerStart, argumentsPerKey, store };
+  const getKind = (target: number) => getBackendKind(by.table, target);
+  const routes = { slots, getKind, argumentsPerKey, store };
   const parts = splitByKeys(span.bytes, scanner, context.keys, routes);
   if (hopsMax === 0 && parts.some(({ target }) => target >= peerStart)) {
     client.reply(REPLY_TOO_MANY_HOPS);

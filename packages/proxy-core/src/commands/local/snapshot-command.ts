@@ -35,7 +35,7 @@ export function sendSnapshot(client: Client): void {
   client.afterReplies(() => {
     const [server, ...others] = client.context.servers;
     const options = server?.connection(2, 0).options;
-    if (options === undefined || options.isPeer || others.length > 0) {
+    if (options === undefined || options.kind.redirects || others.length > 0) {
       client.reply(errorReply(NOT_ONE_SERVER));
     } else {
       client.deferReply();

@@ -10,6 +10,7 @@ import { connectionFor } from '../../forwarding/server-connection.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { countReceivers, type ReceiverCount } from './receiver-count.ts';
+import { getBackendKind } from '../../routing/backend-kind.ts';
 
 const ERROR_MARKER = 0x2d;
 const CACHED_INTEGER_COUNT = 256;
@@ -43,8 +44,8 @@ export function publishSharded(client: Client, span: Span, channel: Buffer, slot
     client.reply(REPLY_SLOT_DOWN);
     return;
   }
-  const isPeer = target >= context.owners.peerStart;
-  const retained = isPeer ? RetainedCommand.create(client, span) : null;
+  const { redirects } = getBackendKind(context.owners, target);
+  const retained = redirects ? RetainedCommand.create(client, span) : null;
   const count = countReceivers(client, { channel, isSharded: true });
   send(client, group, span, new PublishReply(client, count, true, retained));
 }
@@ -137,7 +138,7 @@ class PublishReply implements ReplySink {
     end: number,
     completed: number,
   ): void {
-    if (source.options.isPeer) {
+    if (source.options.kind.redirects) {
       this.#chunks.push(Buffer.from(bytes.subarray(start, end)));
       if (completed > 0) this.#handlePeerReply(source);
       return;
@@ -152,7 +153,7 @@ class PublishReply implements ReplySink {
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     this.#release();
     this.#chunks = [];
-    if (source.options.isPeer) this.#getPeerSink(source).lose(source, loss);
+    if (source.options.kind.redirects) this.#getPeerSink(source).lose(source, loss);
     else this.#client.onReplyLoss(source, count, loss, isCut && this.#isError === true);
   }
 

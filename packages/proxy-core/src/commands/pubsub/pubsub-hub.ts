@@ -189,7 +189,8 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
       kind === 'pattern' ? bytes.toString('latin1', parts.nameStart, parts.nameEnd) : channel;
     const topic = this.book.find(kind, name);
     if (topic === undefined || channel.startsWith(MARK_CHANNEL_PREFIX)) return;
-    const { isPeer, address } = link.options;
+    const { address } = link.options;
+    const isPeer = link.options.kind.speaksUmctl;
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
     const key = isEvent ? getEventKey(channel, readMessagePayload(bytes, parts, end)) : null;
     if (isEvent && !isPeer && (key === null || !isServedKey(key, address, this.#table))) return;

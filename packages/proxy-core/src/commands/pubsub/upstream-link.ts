@@ -32,8 +32,6 @@ const STABLE_AFTER_MS = 1000;
 
 export interface UpstreamOptions extends BackendEndpoint {
   readonly address: NodeAddress;
-  /** True for another proxy, false for a local server. */
-  readonly isPeer: boolean;
   readonly connectTimeoutMs: number;
   /** The link is checked with PING after this long without data. */
   readonly replyTimeout: ReplyTimeout;
@@ -154,7 +152,8 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
     if (idleMs < this.options.replyTimeout.ms) return;
     if (this.#state === 'handshake' || this.#isPinged || this.#pending.pendingCount > 0) {
       // A local server may just be busy. It publishes nothing in that state, so waiting longer loses no messages.
-      if (this.options.isPeer || idleMs >= getHardTimeoutMs(this.options)) this.#fail();
+      if (this.options.kind.isAlwaysResponsive || idleMs >= getHardTimeoutMs(this.options))
+        this.#fail();
     } else {
       this.#isPinged = true;
       this.#lastReadMs = runningMs;
@@ -169,8 +168,12 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
 
   onConnect(transport: Transport): void {
     if (this.#transport !== transport) return;
-    const { logins, isPeer } = this.options;
-    const handshake = new BackendHandshake(2, logins(), isPeer ? LINK_COMMAND : ROLE_COMMAND);
+    const { logins, kind } = this.options;
+    const handshake = new BackendHandshake(
+      2,
+      logins(),
+      kind.speaksUmctl ? LINK_COMMAND : ROLE_COMMAND,
+    );
     this.#lastReadMs = this.#loop.runningMs;
     this.#state = 'handshake';
     this.#handshake = handshake;

@@ -121,7 +121,8 @@ export class Upstreams<S> implements LinkOwner {
     };
     for (const [address, link] of this.#links) {
       const isInvolved =
-        owners.has(address) || (link.options.isPeer ? isSubscribedOnPeers : isSubscribedLocally);
+        owners.has(address) ||
+        (link.options.kind.speaksUmctl ? isSubscribedOnPeers : isSubscribedLocally);
       if (isInvolved && link.awaitConfirmations(onConfirmed)) remaining++;
     }
     return remaining > 0;
@@ -146,7 +147,8 @@ export class Upstreams<S> implements LinkOwner {
   }
 
   onReady(link: UpstreamLink): void {
-    const { address, isPeer } = link.options;
+    const { address } = link.options;
+    const isPeer = link.options.kind.speaksUmctl;
     for (const kind of ['channel', 'pattern'] as const) {
       for (const topic of this.#registry.all(kind)) {
         if (isPeer ? topic.isSubscribedOnPeers : topic.isSubscribedLocally)
@@ -191,7 +193,7 @@ export class Upstreams<S> implements LinkOwner {
 
   #setSubscribedOnAll(topic: Topic<S>, isOn: boolean, isPeer: boolean): void {
     for (const link of this.#links.values()) {
-      if (link.options.isPeer === isPeer) this.#setSubscribed(link, topic, isOn);
+      if (link.options.kind.speaksUmctl === isPeer) this.#setSubscribed(link, topic, isOn);
     }
   }
 
@@ -227,7 +229,7 @@ export class Upstreams<S> implements LinkOwner {
   #link(address: NodeAddress, isPeer: boolean): UpstreamLink {
     const existing = this.#links.get(address);
     if (existing !== undefined) return existing;
-    const options = { ...this.#options, ...this.#options.getEndpoint(address), address, isPeer };
+    const options = { ...this.#options, ...this.#options.getEndpoint(address), address };
     const link = new UpstreamLink(this.#loop, options, this);
     link.topicCount = isPeer ? this.#peerCount : this.#ownCount;
     link.idleSinceMs = this.#loop.nowMs;

@@ -26,7 +26,7 @@ export function sendTransaction(
   group: BackendGroup,
   backend: BackendConnection,
 ): boolean {
-  const owner = backend.options.isPeer ? new PeerExec(client, transaction, backend) : null;
+  const owner = backend.options.kind.redirects ? new PeerExec(client, transaction, backend) : null;
   if (!send(client, transaction, { group, backend, owner })) return false;
   client.expectReplies(backend);
   return true;
@@ -43,7 +43,7 @@ interface Route {
  * single slot only.
  */
 export function isPacked(transaction: Transaction, { options }: BackendConnection): boolean {
-  return options.isPeer && transaction.hasSeveralSlots;
+  return options.kind.speaksUmctl && transaction.hasSeveralSlots;
 }
 
 function send(client: Client, transaction: Transaction, route: Route): boolean {
@@ -127,7 +127,9 @@ class PeerExec implements Redirected, ExecOwner {
   retry(group: BackendGroup): void {
     const backend = this.client.getBackend(group);
     const { compression, slot } = this.#transaction;
-    const isStored = !backend.options.isPeer && getCompression(this.client.context, slot) !== null;
+    const isStored =
+      !backend.options.kind.decompressesValues &&
+      getCompression(this.client.context, slot) !== null;
     // The values were queued for a peer, uncompressed, but this local server stores compressed values.
     if (isStored && compression !== undefined) this.reject(REPLY_OTHER_COMPRESSION);
     else if (!send(this.client, this.#transaction, { group, backend, owner: this })) {

@@ -34,6 +34,7 @@ import {
   type ShardCommand,
   splitMultiSlotCommands,
 } from './shard-commands.ts';
+import { getBackendKind } from '../../routing/backend-kind.ts';
 
 const MULTI = encodeCommand(['MULTI']);
 const EXEC = encodeCommand(['EXEC']);
@@ -212,7 +213,7 @@ class SplitExec {
       return [[table.slots[slot] ?? 0, { command, slots, pinnedTo: null, onReply }]];
     const collect = collectReplies(split, onReply);
     return split.parts.map(({ target, command: share }, index) => {
-      const isOneSlot = slots.length > 0 && target >= table.peerStart;
+      const isOneSlot = slots.length > 0 && getBackendKind(table, target).isSingleSlot;
       const shardCommand: ShardCommand = {
         command: share,
         slots: isOneSlot
@@ -239,9 +240,10 @@ function planSplit(client: Client, { command }: QueuedForwarded): Plan | Buffer 
   if (split === null || findKeys(id, command, scanner, keys) <= 0) return null;
   const { argumentsPerKey, merge } = split;
   if ((scanner.argc - 1) % argumentsPerKey !== 0) return null;
-  const { slots, peerStart } = table;
+  const { slots } = table;
+  const getKind = (target: number) => getBackendKind(table, target);
   const store = (value: Uint8Array): Uint8Array => value;
-  const parts = splitByKeys(command, scanner, keys, { slots, peerStart, argumentsPerKey, store });
+  const parts = splitByKeys(command, scanner, keys, { slots, getKind, argumentsPerKey, store });
   return { parts, merge };
 }
 
@@ -318,7 +320,7 @@ class ServerPart extends BufferingSink implements Redirected {
     const { client } = this;
     const commands = this.#shardCommands.map(({ command }) => command);
     this.#group = group;
-    this.#isPacked = backend.options.isPeer && commands.length > 0;
+    this.#isPacked = backend.options.kind.speaksUmctl && commands.length > 0;
     this.#awaited = this.#isPacked ? 1 : commands.length + 2;
     this.unitSize = this.#awaited;
     const queued = this.#isPacked

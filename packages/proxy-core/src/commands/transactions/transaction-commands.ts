@@ -23,6 +23,7 @@ import { getCompression } from '../../forwarding/compressed-values.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
+import { getBackendKind } from '../../routing/backend-kind.ts';
 
 const EXEC_BEFORE_MULTI = errorReply('ERR EXEC without MULTI');
 const DISCARD_BEFORE_MULTI = errorReply('ERR DISCARD without MULTI');
@@ -95,7 +96,7 @@ export function exec(client: Client): void {
   else if (transaction.forwardedCount > 0 || client.watching !== null) {
     // An earlier reply from another proxy may still be waiting for a redirected command.
     const isLate =
-      isForPeer(client, transaction) ||
+      mayBeRedirected(client, transaction) ||
       isCrossShard(client, transaction) ||
       (transaction.canBeSplit && client.watching !== null);
     if (isLate) client.afterReplies(() => execLate(client, transaction));
@@ -123,11 +124,12 @@ function rejectExec(client: Client, error: Buffer): void {
   if (client.watching !== null) client.afterReplies(() => endWatch(client, false));
 }
 
-function isForPeer({ context, watching }: Client, { slot }: Transaction): boolean {
-  const { slots, peerStart } = context.table;
-  if (watching === null) return slot !== SLOT_NONE && (slots[slot] ?? 0) >= peerStart;
+function mayBeRedirected({ context, watching }: Client, { slot }: Transaction): boolean {
+  const { table } = context;
+  if (watching === null)
+    return slot !== SLOT_NONE && getBackendKind(table, table.slots[slot] ?? 0).redirects;
   const index = context.groups.findIndex(({ address }) => address === watching.address);
-  return index < 0 || index >= peerStart;
+  return index < 0 || getBackendKind(table, index).redirects;
 }
 
 function spansServers({ context }: Client, { slots }: Transaction): boolean {
@@ -149,7 +151,7 @@ function execOn(client: Client, transaction: Transaction): void {
   const { watching } = client;
   // The peer may have the keys on several of its servers.
   const maySpanPeerServers =
-    transaction.canBeSplit && transaction.hasSeveralSlots && isForPeer(client, transaction);
+    transaction.canBeSplit && transaction.hasSeveralSlots && mayBeRedirected(client, transaction);
   if (watching === null && (maySpanPeerServers || isCrossShard(client, transaction))) {
     runSplitExec(client, transaction);
   } else if (watching === null) execOnServer(client, transaction);
@@ -238,7 +240,7 @@ function execOnServer(client: Client, transaction: Transaction): void {
 
 /** Checks whether the client's reply can lag behind the server's, because of local commands or redirects. */
 function mayReplyLate(transaction: Transaction, backend: BackendConnection): boolean {
-  return transaction.locals.length > 0 || backend.options.isPeer;
+  return transaction.locals.length > 0 || backend.options.kind.redirects;
 }
 
 /** Returns the server that owns the transaction's keys, or the first server if it has no keys. */
