@@ -6,15 +6,16 @@ packages:
 # One version of each shared dependency; packages refer to it as "catalog:".
 catalog:
   '@bokuweb/zstd-wasm': 0.0.27
-  '@fastify/swagger': 9.5.2
   '@fastify/swagger-ui': 5.2.6
   '@peculiar/x509': 3.1.0
   '@seriousme/openapi-schema-validator': 2.11.0
+  '@types/express': 5.0.3
   ajv: 8.20.0
   bullmq: 6.7.0
   cac: 7.1.0
   cli-table3: 0.6.5
   esbuild: 0.28.2
+  express: 5.1.0
   fast-check: 4.10.2
   fastest-levenshtein: 1.0.16
   fastify: 5.12.8

@@ -233,8 +233,7 @@ class HttpBroker implements Broker {
       fetchEpoch: options.fetchEpoch,
       syncTimeoutMs: options.scaleSyncTimeoutMs,
     });
-    const api = openApiDocument();
-    const apiDocument = new JsonDocument(api);
+    const apiDocument = new JsonDocument(openApiDocument());
     const context = {
       options,
       runner,
@@ -251,7 +250,7 @@ class HttpBroker implements Broker {
       getAdvertisedAddress: () => this.#advertisedAddress,
       isStopping: () => this.#stopping !== null,
     };
-    const app: FastifyInstance = createHttpServer(context, { hub, api });
+    const app: FastifyInstance = createHttpServer(context, hub);
     app.addHook('preClose', async () => scaleJobs.stop());
     this.#closeConnectionsWhenClosing(app);
     const forwarding = this.#installForwarding(app);

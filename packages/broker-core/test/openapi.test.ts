@@ -288,12 +288,11 @@ describe('the OpenAPI document', () => {
     expect(page.headers.get('content-type')).toMatch(/^text\/html/);
     expect(page.headers.get('content-security-policy')).toMatch(/^default-src 'self'/);
     const links = [...page.text.matchAll(/(?:src|href)="([^"]+)"/g)].map(([, link]) => link ?? '');
-    expect(links.length).toBeGreaterThan(4);
+    expect(links.length).toBe(4);
     for (const link of links) {
-      expect(link).toMatch(/^\/api\/v3\/docs\/static\//);
-      expect([link, (await ask('GET', link)).status]).toEqual([link, 200]);
+      expect(link).toMatch(/^docs\//);
+      expect([link, (await ask('GET', `/api/v3/${link}`)).status]).toEqual([link, 200]);
     }
-    expect((await ask('GET', '/api/v3/docs/json')).json).toEqual(DOCUMENT);
     expect((await ask('GET', '/api/v3/docs/nothing')).status).toBe(405);
   });
 });

@@ -10,7 +10,6 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
 import { authorize, hasStoredToken, type AccessRequest, type Caller } from './access-policy.ts';
-import { isApiPageRoute } from './api-page.ts';
 import type { ConnectionLimit } from './connection-limit.ts';
 import type { ServerContext } from './route-definition.ts';
 
@@ -20,7 +19,6 @@ declare module 'fastify' {
   }
 }
 
-const PUBLIC: RouteAccess = { role: 'public' };
 /** Any valid token may learn that a route does not exist. */
 const UNKNOWN_ROUTE: RouteAccess = { role: 'read', scope: 'filtered' };
 
@@ -70,7 +68,7 @@ export function getCaller({ options, runner }: ServerContext, request: FastifyRe
 
 function getAccess({ routeOptions: { url, config } }: FastifyRequest): RouteAccess {
   if (url === undefined) return UNKNOWN_ROUTE;
-  return config.access ?? (isApiPageRoute(url) ? PUBLIC : {});
+  return config.access ?? {};
 }
 
 // Another broker may just have created or revoked the token.

@@ -5,7 +5,7 @@ import type { CustomRoute } from '../custom-route.ts';
 import { BrokerError } from '../errors.ts';
 import { addAccessHook, getCaller } from './access-hook.ts';
 import { redactTokens } from './access-policy.ts';
-import { addApiPage, type ApiDocument } from './api-page.ts';
+import { addApiPage } from './api-page.ts';
 import { handleUnknownRoute, stripQuery, routedUrl } from './api-paths.ts';
 import { ConnectionLimit } from './connection-limit.ts';
 import { handleClientError, toApiError, sendError } from './http-errors.ts';
@@ -19,17 +19,8 @@ import { addWatchRoute } from './watch-route.ts';
 
 const URL_PARAMETER_LENGTH_MAX = 512;
 
-/** Dependencies of the routes that are not in the route table. */
-export interface ServerExtras {
-  readonly hub: WatchHub;
-  readonly api: ApiDocument;
-}
-
 /** Creates the broker's HTTP server without starting it. */
-export function createHttpServer(
-  context: ServerContext,
-  { hub, api }: ServerExtras,
-): FastifyInstance {
+export function createHttpServer(context: ServerContext, hub: WatchHub): FastifyInstance {
   const { options } = context;
   const app = fastify({
     bodyLimit: options.bodyBytesMax,
@@ -67,7 +58,7 @@ export function createHttpServer(
     waitMsMax: options.watchWaitMsMax,
     bufferBytesMax: options.watchBufferBytesMax,
   });
-  addApiPage(app, api);
+  addApiPage(app);
   app.setNotFoundHandler(handleUnknownRoute);
   app.setErrorHandler((error, request, reply) =>
     handleError(error, request, reply, options.logger),
