@@ -5,13 +5,14 @@ import type { PROXY_SETTINGS } from './settings.ts';
 
 /** Converts the command's settings to options for `createProxyServer`. */
 export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions {
-  checkControlPassword(values);
+  if (values.upstream === null) checkControlPassword(values);
   const valuesByName = new Map(Object.entries(values));
   const options = Object.entries(PROXY_OPTIONS).map(
     ([name, { option }]) => [option, valuesByName.get(name)] as const,
   );
   return {
     ...Object.fromEntries(options),
+    upstream: toUpstream(values),
     tls: toTlsOptions(values),
     slowLog: {
       slowerThanUs: values.slowlog_log_slower_than,
@@ -22,6 +23,16 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
     sockets: 'raw-handle',
     pausesWhenBusy: values.backend_batch_strategy !== 'disabled',
   };
+}
+
+function toUpstream(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions['upstream'] {
+  const { upstream, upstream_sentinel_name: name } = values;
+  if (name === null) return upstream;
+  if (upstream !== null) return { sentinel: [upstream], name };
+  throw new SettingsError({
+    code: 'INVALID_VALUE',
+    text: 'upstream_sentinel_name requires upstream, the URLs of the Sentinels.',
+  });
 }
 
 /** An embedded proxy can get its metadata from its host program, but this command needs a coordinator to log in. */

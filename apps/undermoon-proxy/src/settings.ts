@@ -6,6 +6,23 @@ import { type Program, TLS_SETTINGS } from '@undermoon/settings';
  * and defaults.
  */
 const OWN_SETTINGS = {
+  upstream: {
+    type: 'string',
+    group: 'Upstream',
+    default: null,
+    unset: 'none; a coordinator assigns the servers',
+    secret: true,
+    isEmptyAllowed: false,
+    doc: 'URLs of existing servers to serve without a broker, separated by commas: one server, shards, or nodes of a Redis Cluster. Each is `redis://[[user]:password@]host[:port][/database]`, or `rediss://` for TLS.',
+  },
+  upstream_sentinel_name: {
+    type: 'string',
+    group: 'Upstream',
+    default: null,
+    unset: 'no Sentinel',
+    isEmptyAllowed: false,
+    doc: 'Name of a master that Sentinel monitors. `upstream` then lists Sentinels, and `backend_username` and `backend_password` are the login for the servers.',
+  },
   backend_batch_strategy: {
     type: 'enum',
     group: 'Redis servers',

@@ -8,6 +8,8 @@ export type ProxyErrorCode =
   | 'NOT_LISTENING'
   /** `setMetadata` rejected the metadata. The message is the error reply that a coordinator would receive. */
   | 'METADATA_REJECTED'
+  /** `listen` cannot reach or use the `upstream`. The message has the URL without its password, the cause and the fix. */
+  | 'UPSTREAM_UNAVAILABLE'
   /** The proxy has already been closed or destroyed. */
   | 'CLOSED';
 

@@ -20,7 +20,7 @@ import {
 } from './options/options.ts';
 import manifest from '../package.json' with { type: 'json' };
 import { buildConfigSource } from './control/config-command.ts';
-import type { ReplicationSettings } from './control/control-state.ts';
+import type { ProxyControlOptions, ReplicationSettings } from './control/control-state.ts';
 import { LocalAdmin } from './control/local-admin.ts';
 import { createProxyControl, type ProxyControl } from './control/proxy-control.ts';
 import { chooseTransports } from './sockets/choose-transports.ts';
@@ -41,6 +41,8 @@ import { terminateThreads, type WorkerLoops, startThreads } from './threads/star
 import type { AcceptedConnection, TransportFactory } from './sockets/transport.ts';
 import { warmUp, warmUpMetadata, warmUpSwap } from './serving/warm-up.ts';
 import { handleAdminRequest } from './threads/remote-admin.ts';
+import { UpstreamControl } from './upstream/upstream-control.ts';
+import { UpstreamWatcher } from './upstream/upstream-watcher.ts';
 import { NO_DEDICATED, NO_PUBSUB, type ProxyStats } from './stats/proxy-stats.ts';
 
 const DEFAULT_DRAIN_MS = 5000;
@@ -73,6 +75,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   #connectionsReceived = 0;
   #connectionsRejected = 0;
   #running: Running | null = null;
+  #upstream: UpstreamWatcher | null = null;
   #nextSessionId = 1;
   /**
    * Clients of the standalone port address each other by id across proxies. A random offset keeps the ids of proxies
@@ -134,11 +137,13 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     warmUp(dataLoop);
     let extra: WorkerLoops | null = null;
     try {
+      await this.#startUpstream();
       dataLoop.transports = await chooseTransports(sockets, dataLoop.arena);
       extra = await this.#startThreads(dataLoop.transports);
       await this.#ports.listen(dataLoop.transports);
     } catch (error) {
       this.#isStarted = false;
+      this.#upstream?.stop();
       await terminateThreads(extra?.threads ?? []);
       throw error;
     }
@@ -162,6 +167,9 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   }
 
   setMetadata(meta: ProxyMeta, options: { force?: boolean } = {}): void {
+    if (this.#options.upstream !== null) {
+      throw new ProxyError('METADATA_REJECTED', 'a proxy with upstream finds its servers itself');
+    }
     const control = this.#running?.control;
     if (this.#isClosed || control === undefined) {
       throw new ProxyError('CLOSED', 'the proxy is not listening');
@@ -187,6 +195,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     this.#ports.close();
     this.#running?.readyPort?.stop();
     this.#running?.functions.destroy();
+    this.#upstream?.stop();
     const threadsEnded = this.#running?.loops.destroy();
     this.#running?.control.destroy();
     this.#ended = this.#emitClose(threadsEnded);
@@ -201,6 +210,15 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
         this.emit('close');
       });
     });
+  }
+
+  async #startUpstream(): Promise<void> {
+    const options = this.#options;
+    const { upstream } = options;
+    if (upstream === null) return;
+    this.#upstream = new UpstreamWatcher({ upstream, options, servers: this.#network.servers });
+    await this.#upstream.start();
+    if (options.readyAddress !== null) this.#upstream.startHealthChecks();
   }
 
   #startThreads(transports: TransportFactory): Promise<WorkerLoops> {
@@ -257,7 +275,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     const readyPort = this.#createReadyPort(control);
     this.#running = { control, loops, functions, readyPort };
     control.onTableChange((table) => loops.useTable(table));
-    control.onTableChange((table) => functions.onTable(table));
+    if (this.#upstream === null) control.onTableChange((table) => functions.onTable(table));
     control.start();
     this.#ports.begin();
     readyPort?.start();
@@ -285,7 +303,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     const announceAddress = options.announceAddress ?? listening.address;
     const announceReplicaAddress = options.announceReplicaAddress ?? listening.replicaAddress;
     warmUpMetadata(announceAddress);
-    return createProxyControl({
+    const controlOptions: ProxyControlOptions = {
       ...this.#network,
       announceAddress,
       announceReplicaAddress,
@@ -314,7 +332,9 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       installUsers: async (users, realm) => this.#running?.loops.installUsers(users, realm),
       resetStats: () => this.#resetStats(),
       replication: buildReplicationSettings(options),
-    });
+    };
+    if (this.#upstream === null) return createProxyControl(controlOptions);
+    return new UpstreamControl(controlOptions, this.#upstream);
   }
 
   #stats(): ProxyStats {

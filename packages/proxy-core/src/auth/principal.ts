@@ -42,6 +42,8 @@ export interface AuthOptions {
   readonly users: UserTable;
   readonly secrets: { readonly client: Password | null; readonly control: Password | null };
   readonly allowUnauthenticatedControl: boolean;
+  /** Set in upstream mode, which has no system users and no admin commands. */
+  readonly upstream?: object | null;
 }
 
 /** The user of coordinators, brokers, administrators, and control connections between proxies. */
@@ -109,7 +111,7 @@ export function authenticate(
   name: string,
   password: Uint8Array,
 ): Principal | 'loading' | null {
-  const system = SYSTEM_USERS.find((candidate) => candidate.user === name);
+  const system = options.upstream ? undefined : SYSTEM_USERS.find(({ user }) => user === name);
   if (system !== undefined) return authenticateSystemUser(options, current, system, password);
   // Hash first, so that the time does not reveal whether the user exists.
   const passwordHash = hashPassword(password);
@@ -176,6 +178,6 @@ function getOpenPermissions(options: AuthOptions): number {
   return options.allowUnauthenticatedControl || hasNoCredentials(options) ? STATUS | CONTROL : 0;
 }
 
-function hasNoCredentials({ secrets }: AuthOptions): boolean {
-  return secrets.client === null && secrets.control === null;
+function hasNoCredentials({ secrets, upstream }: AuthOptions): boolean {
+  return !upstream && secrets.client === null && secrets.control === null;
 }

@@ -36,14 +36,14 @@ export class BackendHandshake {
    * @param logins Credentials to try. At least one must be accepted.
    * @param last An additional command. If it is ROLE, only a master is accepted.
    * @param isLastOptional Tolerates an error reply to `last`.
-   * @param run The `run_id` that the server must report. See `ServerRuns`.
+   * @param server The database to select, and the `run_id` that the server must report. See `ServerRuns`.
    */
   constructor(
     protocol: 2 | 3,
     logins: readonly BackendCredentials[],
     last: readonly string[] | null = null,
     isLastOptional = false,
-    run?: string | null,
+    { run, database = 0 }: { run?: string | null | undefined; database?: number | undefined } = {},
   ) {
     const commands: (readonly string[])[] = logins.map(({ username, password }) =>
       username === null ? ['AUTH', password] : ['AUTH', username, password],
@@ -51,6 +51,7 @@ export class BackendHandshake {
     this.#loginsLeft = logins.length;
     this.#isLoggedIn = logins.every(({ isOptional }) => isOptional === true);
     if (protocol === 3) commands.push(['HELLO', '3']);
+    if (database !== 0) commands.push(['SELECT', `${database}`]);
     if (last !== null) commands.push(last);
     if (run !== undefined) commands.push(['INFO', 'server']);
     this.bytes = Buffer.concat(commands.map((command) => encodeCommand(command)));
@@ -121,6 +122,7 @@ export interface HandshakeOptions {
   readonly address: NodeAddress;
   readonly protocol: 2 | 3;
   readonly logins: () => readonly BackendCredentials[];
+  readonly database?: number;
   readonly request: readonly string[] | null;
   readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
   readonly logger: Logger;
@@ -143,10 +145,13 @@ export class HandshakeRunner {
 
   /** Starts a handshake. Returns the bytes to send, or `null` if none is needed. */
   begin(): Buffer | null {
-    const { address, protocol, logins, request, getExpectedRunId } = this.#options;
+    const { address, protocol, logins, database, request, getExpectedRunId } = this.#options;
     const isOptional = request !== null;
     const run = getExpectedRunId?.(address);
-    const handshake = new BackendHandshake(protocol, logins(), request, isOptional, run);
+    const handshake = new BackendHandshake(protocol, logins(), request, isOptional, {
+      run,
+      database,
+    });
     if (handshake.isDone) return null;
     this.#handshake = handshake;
     return handshake.bytes;

@@ -35,9 +35,19 @@ interface Mirror extends MirrorScope {
 /** The outcome of creating a mirror: the error reply for the client, or `null` if the script may be sent. */
 type Outcome = Buffer | null;
 
+interface MirrorOptions extends DatabaseOptions {
+  readonly users: UserTable;
+  readonly upstream: object | null;
+  readonly upstreamScriptUsers: boolean;
+}
+
+const NOT_ALLOWED = errorReply(
+  'NOPERM scripts of restricted users need ACL users on the upstream servers: set upstream_script_users to let the proxy create them',
+);
+
 /** The mirrored users of one event loop. */
 export class MirroredUsers {
-  readonly #options: DatabaseOptions & { readonly users: UserTable };
+  readonly #options: MirrorOptions;
   readonly #loopIndex: number;
   readonly #loopCount: number;
   /** By user tag. */
@@ -49,13 +59,14 @@ export class MirroredUsers {
   #cleanup: { readonly atMs: number; readonly kept: readonly string[] } | null = null;
 
   constructor(
-    options: DatabaseOptions & { readonly users: UserTable },
+    options: MirrorOptions,
     { loopIndex, loopCount }: { readonly loopIndex: number; readonly loopCount: number },
   ) {
     this.#options = options;
     this.#loopIndex = loopIndex;
     this.#loopCount = loopCount;
     options.users.onChange(() => {
+      if (!mayCreateUsers(options)) return;
       const hasRestricted = options.users.list().some(({ acl }) => !acl.isUnrestricted);
       this.#needsCleanup ||= hasRestricted || this.#mirrors.size > 0;
     });
@@ -72,6 +83,7 @@ export class MirroredUsers {
     connection: BackendConnection,
     tag: string,
   ): Outcome | 'parked' {
+    if (!mayCreateUsers(this.#options)) return NOT_ALLOWED;
     const outcome = this.#outcomes.get(client);
     if (outcome !== undefined) {
       this.#outcomes.delete(client);
@@ -244,6 +256,11 @@ export class MirroredUsers {
 function createMirrorName(loopIndex: number, userName: string): string {
   const id = `${loopIndex}-${randomBytes(6).toString('hex')}`;
   return `${MIRROR_PREFIX}${id}:${userName.replaceAll(/["']/g, '_')}`;
+}
+
+/** Upstream servers belong to someone else, so changing their users needs consent. */
+function mayCreateUsers({ upstream, upstreamScriptUsers }: MirrorOptions): boolean {
+  return upstream === null || upstreamScriptUsers;
 }
 
 function isUnknownName(reply: string | null): boolean {

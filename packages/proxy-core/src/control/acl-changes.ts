@@ -7,6 +7,8 @@ import { DEFAULT_USER } from '../auth/user-table.ts';
 import { errorReply, REPLY_OK } from '../protocol/replies.ts';
 import type { ControlState } from './control-state.ts';
 
+type UserState = Pick<ControlState, 'options' | 'users'>;
+
 const NO_FILE = 'ERR This Redis instance is not configured to use an ACL file.';
 const NOTHING_TO_LOAD = errorReply(
   `${NO_FILE} Proxies receive their users from the broker; change them with ACL SETUSER or 'undermoon user'`,
@@ -17,10 +19,7 @@ const NOT_STORED = errorReply(
 const KEEPS_DEFAULT = errorReply(`ERR The '${DEFAULT_USER}' user cannot be removed`);
 
 /** Runs ACL SETUSER, DELUSER, SAVE or LOAD, whose arity has been checked. Never rejects. */
-export async function handleAclChange(
-  state: ControlState,
-  args: readonly Buffer[],
-): Promise<Buffer> {
+export async function handleAclChange(state: UserState, args: readonly Buffer[]): Promise<Buffer> {
   // The arguments may be views of a buffer that is reused, and an edit can run later.
   const [, subcommand, ...rest] = args.map((arg) => Buffer.from(arg));
   switch (String(subcommand).toLowerCase()) {
@@ -35,11 +34,7 @@ export async function handleAclChange(
   }
 }
 
-async function setUser(
-  state: ControlState,
-  name: string,
-  rules: readonly Buffer[],
-): Promise<Buffer> {
+async function setUser(state: UserState, name: string, rules: readonly Buffer[]): Promise<Buffer> {
   const nameError = validateUserName(name);
   if (nameError !== null) return errorReply(`ERR ${nameError}`);
   const changed = await state.users.changeUsers((users) => {
@@ -60,7 +55,7 @@ async function setUser(
   return changed.ok ? REPLY_OK : errorReply(`${changed.code} ${changed.message}`);
 }
 
-async function deleteUsers(state: ControlState, names: ReadonlySet<string>): Promise<Buffer> {
+async function deleteUsers(state: UserState, names: ReadonlySet<string>): Promise<Buffer> {
   if (names.has(DEFAULT_USER)) return KEEPS_DEFAULT;
   let count = 0;
   const changed = await state.users.changeUsers((users) => {

@@ -20,6 +20,8 @@ import type { ControlCall, ControlSession, ControlState } from './control-state.
 import { decodeArg } from './command-args.ts';
 import type { OwnAddresses } from './cluster-replies.ts';
 
+type ConfigState = Pick<ControlState, 'options' | 'config'>;
+
 const ARG_BYTES_MAX = 512;
 
 /** Descriptions of the parameters that have no setting of the same name. */
@@ -105,7 +107,7 @@ function formatOutputLimits({
 }
 
 /** Executes CONFIG. The subcommand and its arity have already been validated against the command table. */
-export function executeConfig(state: ControlState, call: ControlCall): void {
+export function executeConfig(state: ConfigState, call: ControlCall): void {
   const name = decodeArg(call.args, 1)?.toUpperCase();
   if (name === 'GET') configGet(state, call);
   else if (name === 'SET') configSet(state, call);
@@ -116,14 +118,14 @@ export function executeConfig(state: ControlState, call: ControlCall): void {
 }
 
 function getSessionConfig(
-  { config }: ControlState,
+  { config }: ConfigState,
   { isStandalone }: ControlSession,
   serverParameters: ConfigSource,
 ): ConfigSource {
   return [...config, ...portParameters(isStandalone), ...serverParameters];
 }
 
-function configGet(state: ControlState, { args, writer, session }: ControlCall): void {
+function configGet(state: ConfigState, { args, writer, session }: ControlCall): void {
   const patterns = args.slice(2).map((_, i) => decodeArg(args, i + 2) ?? '');
   const found = readConfig(
     getSessionConfig(state, session, toServerParameters(session.fromServers)),
@@ -133,7 +135,7 @@ function configGet(state: ControlState, { args, writer, session }: ControlCall):
   for (const [name, value] of found) writer.bulk(name).bulk(value);
 }
 
-function configSet(state: ControlState, { args, writer, session }: ControlCall): void {
+function configSet(state: ConfigState, { args, writer, session }: ControlCall): void {
   // Decode one character per byte: valid names and values are ASCII, and errors echo anything else unchanged.
   const pairs = args.slice(2).map((arg) => quotedBytes(arg, ARG_BYTES_MAX));
   const names = pairs.filter((_, i) => i % 2 === 0);

@@ -2,44 +2,53 @@ import os from 'node:os';
 import process from 'node:process';
 import { getAddressPort } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { renderInfo, type ProcessInfo } from '../stats/info.ts';
+import { renderInfo, type InfoSnapshot, type ProcessInfo } from '../stats/info.ts';
 import { getProxyRole } from '../stats/proxy-role.ts';
 import { countDownSlots } from './cluster-command.ts';
-import type { ControlCall, ControlState } from './control-state.ts';
+import type { ControlCall, ControlState, ProxyControlOptions } from './control-state.ts';
 import { decodeArg } from './command-args.ts';
 
-export function executeInfo(state: ControlState, { args, writer, session }: ControlCall): void {
+export function executeInfo(state: ControlState, call: ControlCall): void {
   const { options, table, heartbeatAt } = state;
-  const sections = args.slice(1).map((_, i) => decodeArg(args, i + 1) ?? '');
   const statuses = state.replication.statuses();
-  const text = renderInfo(
-    {
-      version: options.version,
-      nodeId: state.clusterReplies.getSelfId(table),
-      port: getAddressPort(options.announceAddress),
-      tls: options.tls,
-      clusterName: table.clusterName ?? '',
-      epoch: table.epoch,
-      replicationEpoch: state.replicationEpoch,
-      isClusterOk:
-        state.clusterReplies.coveredCount(table) === SLOT_COUNT && countDownSlots(state) === 0,
-      isStandalone: session.isStandalone,
-      collected: session.fromServers,
-      role: getProxyRole(statuses, session),
-      lease: [
-        ['lease_ms', state.replication.leaseMs ?? 0],
-        [
-          'coordinator_seen_ms',
-          heartbeatAt === null ? -1 : Math.round(options.clock.monotonicMs() - heartbeatAt),
-        ],
+  const isClusterOk =
+    state.clusterReplies.coveredCount(table) === SLOT_COUNT && countDownSlots(state) === 0;
+  writeInfo(options, call, {
+    nodeId: state.clusterReplies.getSelfId(table),
+    role: getProxyRole(statuses, call.session),
+    localNodes: statuses,
+    topology: [
+      ['cluster_name', table.clusterName ?? ''],
+      ['cluster_state', isClusterOk ? 'ok' : 'fail'],
+      ['epoch', table.epoch],
+      ['replication_epoch', state.replicationEpoch],
+      ['lease_ms', state.replication.leaseMs ?? 0],
+      [
+        'coordinator_seen_ms',
+        heartbeatAt === null ? -1 : Math.round(options.clock.monotonicMs() - heartbeatAt),
       ],
-      stats: options.stats(),
-      process: readProcessInfo(),
-      localNodes: statuses,
-    },
-    sections,
-  );
-  writer.verbatim('txt', text);
+    ],
+  });
+}
+
+/** Writes the reply to INFO. `node` has the parts that differ in upstream mode. */
+export function writeInfo(
+  options: ProxyControlOptions,
+  { args, writer, session }: ControlCall,
+  node: Pick<InfoSnapshot, 'nodeId' | 'role' | 'localNodes' | 'topology'>,
+): void {
+  const sections = args.slice(1).map((_, i) => decodeArg(args, i + 1) ?? '');
+  const info = {
+    ...node,
+    version: options.version,
+    port: getAddressPort(options.announceAddress),
+    tls: options.tls,
+    isStandalone: session.isStandalone,
+    collected: session.fromServers,
+    stats: options.stats(),
+    process: readProcessInfo(),
+  };
+  writer.verbatim('txt', renderInfo(info, sections));
 }
 
 function readProcessInfo(): ProcessInfo {

@@ -116,7 +116,11 @@ export class UserChanges {
   }
 
   /** Installs the users of accepted metadata. Metadata of the same cluster without users leaves them unchanged. */
-  onMetadata({ clusterName, epoch, users }: SetCluster): void {
+  onMetadata({
+    clusterName,
+    epoch,
+    users,
+  }: Pick<SetCluster, 'clusterName' | 'epoch' | 'users'>): void {
     const isNewCluster = clusterName !== this.#cluster;
     if (isNewCluster) this.#switchCluster(clusterName);
     if (clusterName === null || users === undefined) {

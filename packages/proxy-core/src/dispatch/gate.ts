@@ -101,6 +101,10 @@ function findError(
 ): Buffer | null {
   const { session } = client;
   const { principal, transaction } = session;
+  const isProxyCommand = id === COMMAND_ID.UMCTL || id === COMMAND_ID.UMFORWARD;
+  if (isProxyCommand && client.context.options.upstream !== null) {
+    return unknownCommandReply(copyArgs(scanner, bytes));
+  }
   const required = getRequiredPermissions(id, bytes, scanner);
   const isExec = id === COMMAND_ID.EXEC && transaction !== null;
   // EXEC is authorized for everything that it runs, with the permissions of that moment.

@@ -17,6 +17,7 @@ interface ProtectedModeOptions {
   readonly address: NodeAddress | null;
   readonly standaloneAddress: NodeAddress | null;
   readonly replicaAddress: NodeAddress | null;
+  readonly upstream: object | null;
   readonly protectedMode: boolean;
   readonly allowUnauthenticatedControl: boolean;
 }
@@ -56,7 +57,7 @@ export function checkProtectedMode(options: ProtectedModeOptions, secrets: Proxy
   );
   if (exposed === undefined) return;
   const fixes: string[] = [];
-  if (control === null && !options.allowUnauthenticatedControl) {
+  if (control === null && !options.allowUnauthenticatedControl && options.upstream === null) {
     fixes.push(
       'Set control_password (UNDERMOON_CONTROL_PASSWORD), the same as on the coordinators and brokers.',
     );

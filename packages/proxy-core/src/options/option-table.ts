@@ -524,6 +524,22 @@ export const PROXY_OPTIONS = {
     isEmptyAllowed: false,
     doc: 'Path of a file that contains `backend_password`, reloaded when it changes. The first line is used.',
   },
+  upstream_hold_ms: {
+    option: 'upstreamHoldMs',
+    type: 'int',
+    group: 'Upstream',
+    default: 10_000,
+    min: 0,
+    unit: 'milliseconds',
+    doc: 'Maximum time that commands are held during a Sentinel failover. If no replica has been promoted by then, they go to the old master again.',
+  },
+  upstream_script_users: {
+    option: 'upstreamScriptUsers',
+    type: 'bool',
+    group: 'Upstream',
+    default: false,
+    doc: 'Allows the proxy to create ACL users on the upstream servers, which confine the scripts of restricted users and tenants. If `false`, those scripts are rejected.',
+  },
   active_redirection: {
     option: 'activeRedirection',
     type: 'bool',

@@ -10,6 +10,7 @@ import { parseDatabaseList, type DatabaseOptions, isDatabase } from '../protocol
 import { checkProtectedMode, loadSecrets, type ProxySecrets } from './credentials.ts';
 import { checkNestedOptionNames, checkOptionNames } from './option-names.ts';
 import { PROXY_OPTIONS } from './option-table.ts';
+import { resolveUpstream, type Upstream, type UpstreamOption } from './upstream-option.ts';
 import type { SocketKind } from '../sockets/transport.ts';
 
 type Table = typeof PROXY_OPTIONS;
@@ -87,6 +88,11 @@ export interface ProxyServerOptions<Data = unknown>
    * timed (default 1000).
    */
   slowLog?: Partial<SlowLogSettings>;
+  /**
+   * Existing servers to serve: one server, shards, a Redis Cluster or a Sentinel group. `address` then serves clients
+   * without cluster support, and no broker or coordinator is involved. See docs/guides/upstream.md. Default: none.
+   */
+  upstream?: UpstreamOption | null | undefined;
   /** Limits of the protocol parser. */
   limits?: Partial<RespLimits>;
 }
@@ -106,6 +112,7 @@ const OPTION_NAMES = [
     slowLog: 0,
     sockets: 0,
     tls: 0,
+    upstream: 0,
   } satisfies Record<Exclude<keyof ProxyServerOptions, keyof InputOptions>, 0>),
 ];
 
@@ -121,6 +128,8 @@ export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'>
     readonly users: UserTable;
     /** Use these instead of the password options, which do not reflect the files. */
     readonly secrets: ProxySecrets;
+    /** `null` if a broker or the embedding program manages the servers. */
+    readonly upstream: Upstream | null;
     readonly slowLog: SlowLogSettings;
     readonly limits: RespLimits;
   };
@@ -132,7 +141,7 @@ export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'>
 export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOptions {
   checkOptionNames(input, OPTION_NAMES);
   checkNestedOptionNames(input);
-  const table = resolveTableOptions(input);
+  const table = { ...resolveTableOptions(input), upstream: resolveUpstream(input) };
   const { address, backendConnNum, backendConnNumLarge, outputPauseBytes, outputSoftBytes } = table;
   if (address === null) throw invalid('address', 'expected host:port');
   if (table.announceReplicaAddress !== null && table.replicaAddress === null) {

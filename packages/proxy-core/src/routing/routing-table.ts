@@ -83,6 +83,8 @@ export interface RoutingTable extends BackendKinds {
   /** Set if local servers may contain keys of slots that they do not serve, because of a slot migration. */
   readonly hasStrayKeys: boolean;
   readonly shared: readonly SharedServer[];
+  /** True if the upstream is one standalone server, so that commands are never split and slots do not matter. */
+  readonly isSingleServer: boolean;
   /** The metadata that the table was built from, or `null` before the first metadata. */
   readonly meta: SetCluster | null;
 }
@@ -105,6 +107,7 @@ export const EMPTY_TABLE: RoutingTable = {
   departures: [],
   hasStrayKeys: false,
   shared: [],
+  isSingleServer: false,
   meta: null,
 };
 

@@ -12,12 +12,12 @@ export interface Network extends Connectors {
 
 /** @throws ProxyError INVALID_OPTION if the TLS options or files are invalid. */
 export function createNetwork(options: ProxyOptions): Network {
-  const { logger } = options;
+  const { logger, upstream } = options;
   const tls = createTlsContext(options);
   return {
     tls,
     servers: new Connector({
-      tls: options.backendTls ? tls.connectOptions : null,
+      tls: options.backendTls || upstream?.usesTls === true ? tls.connectOptions : null,
       credentials: getBackendCredentials(options),
       logger,
     }),
@@ -25,9 +25,12 @@ export function createNetwork(options: ProxyOptions): Network {
   };
 }
 
-function createTlsContext({ tls, logger }: ProxyOptions): TlsContext {
+function createTlsContext({ tls, logger, upstream }: ProxyOptions): TlsContext {
+  // Without a certificate, the CA can only be meant for the upstream.
+  const mode =
+    tls.mode ?? (upstream !== null && tls.certFile === undefined ? 'disabled' : undefined);
   try {
-    const context = new TlsContext(tls, logger);
+    const context = new TlsContext({ ...tls, mode }, logger);
     context.checkCanAccept();
     return context;
   } catch (cause) {

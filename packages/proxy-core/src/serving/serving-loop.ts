@@ -16,6 +16,7 @@ import { ScriptCache } from '../session/script-cache.ts';
 import { Session } from '../session/session.ts';
 import { SlowLog } from '../stats/slow-log.ts';
 import type { ProxyOptions } from '../options/options.ts';
+import { findServerCredentials } from '../options/upstream-option.ts';
 import { BackendConnection, type BackendEndpoint } from '../backend/backend-connection.ts';
 import { BackendPool, getBackendStats } from '../backend/backend-pool.ts';
 import { MirroredUsers } from '../backend/mirrored-users.ts';
@@ -153,7 +154,8 @@ export class ServingLoop {
       sharedConnectionCount: lanes.usual,
       replyTimeout: backend.replyTimeout,
     });
-    const hasStandaloneClients = options.standaloneAddress !== null || options.activeRedirection;
+    const hasStandaloneClients =
+      options.standaloneAddress !== null || options.activeRedirection || options.upstream !== null;
     this.#contexts = new PortContexts(cluster, hasStandaloneClients);
     options.users.onChange(() => {
       for (const client of this.#clients.all()) refreshClient(client);
@@ -349,7 +351,7 @@ export class ServingLoop {
     return new Session({
       id,
       lane: this.#acceptedCount++,
-      port,
+      port: this.#options.upstream === null ? port : 'standalone',
       createdMs: this.#contexts.cluster.loop.nowMs - ageMs,
       auth: this.#options,
       principal: getInitialPrincipal(this.#options),
@@ -478,13 +480,16 @@ function createServerEndpoint(
   address: NodeAddress,
   kind: BackendKind,
 ): BackendEndpoint {
-  const { credentials } = network.servers;
+  const { upstream } = options;
+  const credentials =
+    (upstream && findServerCredentials(upstream, address)) ?? network.servers.credentials;
   const logins = credentials === null ? [] : [credentials];
   return {
     connector: network.servers,
     // For a server on another host, the Unix socket path would lead to a different server on this host.
     socketPath: loop.arriving?.isForeign(address) === true ? null : options.backendSocketPath,
     logins: () => logins,
+    database: upstream?.database ?? 0,
     kind,
     request: null,
     getExpectedRunId: null,

@@ -19,7 +19,6 @@ import {
   REQUEST_PAUSES,
 } from './loop-counters.ts';
 import {
-  type Epoch,
   getAddressHost,
   getAddressPort,
   type BackendStatus,
@@ -57,10 +56,6 @@ export interface InfoSnapshot {
   readonly port: number;
   /** `expiresAt` is in milliseconds since the Unix epoch, or `null` without certificates. */
   readonly tls: { readonly mode: string; readonly expiresAt: number | null };
-  readonly clusterName: string;
-  readonly epoch: Epoch;
-  readonly replicationEpoch: Epoch;
-  readonly isClusterOk: boolean;
   /** Set if the client sees a standalone server instead of a cluster. */
   readonly isStandalone: boolean;
   /**
@@ -69,8 +64,8 @@ export interface InfoSnapshot {
    */
   readonly collected: Fields;
   readonly role: ProxyRole;
-  /** Fields that describe the lease. */
-  readonly lease: Fields;
+  /** Fields that describe the cluster or the upstream. */
+  readonly topology: Fields;
   readonly stats: ProxyStats;
   readonly process: ProcessInfo;
   readonly localNodes: readonly LocalNodeInfo[];
@@ -273,11 +268,7 @@ function undermoonFields(info: InfoSnapshot): Fields {
   return [
     ['undermoon_version', info.version],
     ['node_id', info.nodeId],
-    ['cluster_name', info.clusterName],
-    ['cluster_state', info.isClusterOk ? 'ok' : 'fail'],
-    ['epoch', info.epoch],
-    ['replication_epoch', info.replicationEpoch],
-    ...info.lease,
+    ...info.topology,
     ...info.localNodes.map(localNodeField),
     ['proxy_memory_used', info.process.usedMemoryBytes],
     ['proxy_memory_rss', info.process.residentMemoryBytes],

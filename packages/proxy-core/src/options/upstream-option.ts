@@ -1,0 +1,184 @@
+import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import type { RedisCredentials } from '@undermoon/resp/node';
+import { findUnknownOption } from '@undermoon/runtime';
+import { ProxyError } from '../errors.ts';
+
+/**
+ * Existing Redis or Valkey servers to serve, without a broker. Each is given as
+ * `redis://[[user]:password@]host[:port][/database]`, or `rediss://` for TLS. Percent-encode special characters in the
+ * user name and password. A URL without a password uses `backendUsername` and `backendPassword`.
+ *
+ * A string is one URL, or several separated by commas. They are cluster seeds if the servers have cluster mode
+ * enabled, and shards otherwise.
+ */
+export type UpstreamOption =
+  | string
+  | {
+      /** Independent servers that share the keys by hash slot. Their number and order decide where each key is. */
+      readonly shards: readonly string[];
+    }
+  | {
+      /** Nodes of a Redis Cluster. The others are discovered. */
+      readonly cluster: readonly string[];
+    }
+  | {
+      /**
+       * Sentinels (default port 26379). The others are discovered. The login in these URLs is for the Sentinels; the
+       * servers get `backendUsername` and `backendPassword`. The scheme and the database apply to the servers too.
+       */
+      readonly sentinel: readonly string[];
+      /** The name of the master in `sentinel monitor`. */
+      readonly name: string;
+    };
+
+/** One URL of the `upstream` option. */
+export interface UpstreamSeed {
+  readonly address: NodeAddress;
+  readonly credentials: RedisCredentials | null;
+  /** The URL without its login, for errors and logs. */
+  readonly url: string;
+}
+
+/** The validated `upstream` option. It is plain data, so that it can be sent to other threads. */
+export type Upstream = {
+  readonly seeds: readonly UpstreamSeed[];
+  readonly usesTls: boolean;
+  /** The database that every connection selects on the servers. */
+  readonly database: number;
+} & (
+  | { readonly kind: 'detect' | 'shards' | 'cluster' }
+  | { readonly kind: 'sentinel'; readonly name: string }
+);
+
+const LIST_KINDS = ['shards', 'cluster', 'sentinel'] as const;
+const FORMS = 'expected a URL, { shards: [URL] }, { cluster: [URL] } or { sentinel: [URL], name }';
+const URL_FORM = 'expected redis://[[user]:password@]host[:port][/database], or rediss:// for TLS';
+/** Commas elsewhere belong to a password. */
+const URL_SEPARATOR = /,(?=\s*rediss?:\/\/)/i;
+const SERVER_PORT = 6379;
+const SENTINEL_PORT = 26_379;
+const URLS_MAX = 1024;
+
+/** Options that have a meaning only in a cluster that a broker manages. */
+const BROKER_OPTIONS: ReadonlySet<string> = new Set([
+  'activeRedirection',
+  'allowUnauthenticatedControl',
+  'announceReplicaAddress',
+  'clientHost',
+  'controlPassword',
+  'controlPasswordFile',
+  'defaultRedirectionAddress',
+  'replicaAddress',
+  'standaloneAddress',
+]);
+
+/**
+ * Validates the `upstream` option, and that the other options can be combined with it.
+ * @throws ProxyError INVALID_OPTION. The message never contains a password.
+ */
+export function resolveUpstream(input: { readonly upstream?: unknown }): Upstream | null {
+  if (input.upstream === undefined || input.upstream === null) return null;
+  for (const [name, value] of Object.entries(input)) {
+    if (!BROKER_OPTIONS.has(name) || !value) continue;
+    const text = `${name}: cannot be combined with upstream, because it applies only to a cluster that a broker manages. With upstream, all clients connect to address.`;
+    throw new ProxyError('INVALID_OPTION', text);
+  }
+  return parseUpstream(input.upstream);
+}
+
+/** Returns the login in the URL of a server, or `null`. Discovered cluster nodes get that of the first URL. */
+export function findServerCredentials(
+  { kind, seeds }: Upstream,
+  address?: NodeAddress,
+): RedisCredentials | null {
+  if (kind === 'sentinel') return null;
+  return (seeds.find((seed) => seed.address === address) ?? seeds[0])?.credentials ?? null;
+}
+
+function parseUpstream(value: unknown): Upstream {
+  if (typeof value === 'string') {
+    return { kind: 'detect', ...parseUrls([value], SERVER_PORT) };
+  }
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw invalid(FORMS);
+  const unknown = findUnknownOption(value, [...LIST_KINDS, 'name'], 'upstream');
+  if (unknown !== null) throw new ProxyError('INVALID_OPTION', unknown);
+  const fields = new Map<string, unknown>(Object.entries(value));
+  const [kind, otherKind] = LIST_KINDS.filter((key) => fields.get(key) !== undefined);
+  const urls = fields.get(kind ?? '');
+  const name = fields.get('name');
+  if (kind === undefined || otherKind !== undefined || !Array.isArray(urls)) throw invalid(FORMS);
+  if (kind !== 'sentinel') {
+    if (name !== undefined) throw invalid('name applies only to sentinel');
+    return { kind, ...parseUrls(urls, SERVER_PORT) };
+  }
+  if (typeof name !== 'string' || !/^\S+$/.test(name)) {
+    throw invalid('sentinel requires name, the name of the master in "sentinel monitor"');
+  }
+  return { kind, name, ...parseUrls(urls, SENTINEL_PORT) };
+}
+
+function parseUrls(list: readonly unknown[], defaultPort: number): Omit<Upstream, 'kind'> {
+  const urls = list.flatMap((item) =>
+    typeof item === 'string' ? item.split(URL_SEPARATOR) : item,
+  );
+  const parsed = urls.map((url, i) =>
+    parseUrl(url, defaultPort, urls.length === 1 ? 'the URL' : `URL ${i + 1}`),
+  );
+  const [first] = parsed;
+  if (first === undefined || parsed.length > URLS_MAX)
+    throw invalid(`expected 1 to ${URLS_MAX} URLs`);
+  const { usesTls, database } = first;
+  if (parsed.some((other) => other.usesTls !== usesTls || other.database !== database)) {
+    throw invalid('all URLs must have the same scheme and database');
+  }
+  const seeds = parsed.map(({ seed }) => seed);
+  const repeated = seeds.find(
+    (seed) => seeds.find(({ address }) => address === seed.address) !== seed,
+  );
+  if (repeated !== undefined) throw invalid(`${repeated.address} is listed twice`);
+  return { seeds, usesTls, database };
+}
+
+/** Errors do not quote the text: in a malformed URL, any part may be the password. */
+function parseUrl(
+  text: unknown,
+  defaultPort: number,
+  label: string,
+): { seed: UpstreamSeed; usesTls: boolean; database: number } {
+  const url = typeof text === 'string' && URL.canParse(text) ? new URL(text) : null;
+  const address = url && parseNodeAddress(`${url.hostname}:${url.port || defaultPort}`);
+  const path = /^\/?(\d{0,9})$/.exec(url?.pathname ?? '');
+  if (!url || !address || !path || !/^rediss?:$/.test(url.protocol) || url.search || url.hash) {
+    throw invalid(
+      `${label} is invalid: ${URL_FORM}. Percent-encode special characters in the password.`,
+    );
+  }
+  const credentials = parseCredentials(url, label);
+  return {
+    seed: { address, credentials, url: `${url.protocol}//${address}` },
+    usesTls: url.protocol === 'rediss:',
+    database: Number(path[1]),
+  };
+}
+
+function parseCredentials({ username, password }: URL, label: string): RedisCredentials | null {
+  if (username === '' && password === '') return null;
+  // Some clients read `redis://text@host` as a password, others as a user name.
+  if (password === '') {
+    throw invalid(
+      `${label} has a user name but no password. Write :password@ or user:password@, or use backendUsername.`,
+    );
+  }
+  try {
+    return {
+      username: username === '' ? null : decodeURIComponent(username),
+      password: decodeURIComponent(password),
+    };
+  } catch {
+    throw invalid(`${label} has invalid percent-encoding in its login. Write % as %25.`);
+  }
+}
+
+function invalid(reason: string): ProxyError {
+  return new ProxyError('INVALID_OPTION', `upstream: ${reason}`);
+}

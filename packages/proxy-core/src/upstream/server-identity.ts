@@ -1,0 +1,84 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getReplyText, type RespValue } from '@undermoon/resp';
+import type { ControlResult, RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
+import { ProxyError } from '../errors.ts';
+import { findServerCredentials } from '../options/upstream-option.ts';
+import type { SourceContext } from './topology-source.ts';
+
+const REPLY_BYTES_MAX = 16 * 2 ** 20;
+
+/** What a server says about itself. */
+export interface ServerIdentity {
+  /** `standalone`, `cluster` or `sentinel`. */
+  readonly mode: string;
+  readonly isMaster: boolean;
+}
+
+export type Failure = Extract<ControlResult, { ok: false }>;
+
+/** Creates a control connection to an upstream server, by default with the login of the data path. */
+export function createUpstreamClient(
+  { upstream, options, servers }: SourceContext,
+  address: NodeAddress,
+  credentials: RedisCredentials | null = findServerCredentials(upstream, address) ??
+    servers.credentials,
+): RedisControlClient {
+  return servers.createClient({
+    address,
+    credentials,
+    clock: options.clock,
+    connectTimeoutMs: options.backendConnectTimeoutMs,
+    commandTimeoutMs: options.backendTimeoutMs,
+    replyBytesMax: REPLY_BYTES_MAX,
+  });
+}
+
+/** Uses HELLO, which every ACL user may run, unlike INFO and ROLE. Servers before Redis 6 are sent INFO. */
+export async function fetchIdentity(
+  client: RedisControlClient,
+): Promise<ControlResult<ServerIdentity>> {
+  const hello = await client.call(['HELLO', '2']);
+  if (hello.ok) {
+    const fields = parseFields(hello.value);
+    const mode = fields.get('mode') ?? 'standalone';
+    return { ok: true, value: { mode, isMaster: fields.get('role') === 'master' } };
+  }
+  if (!hello.message.startsWith('ERR unknown')) return hello;
+  const info = await client.call(['INFO']);
+  if (!info.ok) return info;
+  const text = getReplyText(info.value) ?? '';
+  const mode = /^redis_mode:(\w+)/m.exec(text)?.[1] ?? 'standalone';
+  return { ok: true, value: { mode, isMaster: /^role:master/m.test(text) } };
+}
+
+/** Parses a flat array of names and values. Values that are not text become empty. */
+export function parseFields(reply: RespValue): ReadonlyMap<string, string> {
+  const texts = listTexts(reply);
+  return new Map(texts.flatMap((name, i) => (i % 2 === 0 ? [[name, texts[i + 1] ?? '']] : [])));
+}
+
+/** Returns the items of an array reply as text, or none for another reply. */
+export function listTexts(reply: RespValue): readonly string[] {
+  return reply.type === 'array' ? reply.items.map((item) => getReplyText(item) ?? '') : [];
+}
+
+/** Formats the cause of a failure and its likely fix. */
+export function describeFailure({ code, message }: Failure): string {
+  // A server without AUTH repeats the arguments in its error.
+  const cause = message.replace(/, with args beginning with.*/s, '').replace(/[.\s]+$/, '');
+  if (code === 'AUTH_REFUSED' || cause.startsWith('NOAUTH')) {
+    const text = cause.startsWith('NOAUTH') ? 'authentication required' : cause;
+    return `${text}. Check the login: redis://user:password@host, or backend_username and backend_password.`;
+  }
+  if (code === 'ERROR_REPLY') return `${cause}.`;
+  if (/certificate|altnames/i.test(cause)) {
+    return `${cause}. Check tls_ca_file and tls_server_name, and tls_cert_file if the server requires a client certificate.`;
+  }
+  if (code === 'CONNECT_REFUSED') return `${cause}. Check that the server is running.`;
+  return `${cause}. Check the host and port, and whether the server uses TLS (rediss://) or not (redis://).`;
+}
+
+/** Creates the error of `listen`, from one problem per URL. */
+export function createUnavailableError(problems: readonly string[]): ProxyError {
+  return new ProxyError('UPSTREAM_UNAVAILABLE', `Cannot use upstream ${problems.join('\n')}`);
+}

@@ -1,0 +1,113 @@
+import { randomBytes } from 'node:crypto';
+import { EPOCH_ZERO, nextEpoch } from '@undermoon/cluster-meta';
+import { RespWriter } from '@undermoon/resp';
+import { handleAclChange } from '../control/acl-changes.ts';
+import { decodeArg, writeError } from '../control/command-args.ts';
+import { executeConfig } from '../control/config-command.ts';
+import type {
+  ControlCall,
+  ControlSession,
+  ProxyControlOptions,
+  ReplyCallback,
+} from '../control/control-state.ts';
+import type { ProxyControl } from '../control/proxy-control.ts';
+import { writeInfo } from '../control/proxy-info.ts';
+import { UserChanges } from '../control/user-changes.ts';
+import { REFRESH_TOPOLOGY } from '../request/refresh-topology.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
+import { getProxyRole } from '../stats/proxy-role.ts';
+import { buildUpstreamTable, UPSTREAM_NAME } from './upstream-table.ts';
+import type { UpstreamWatcher } from './upstream-watcher.ts';
+
+/**
+ * The control plane in upstream mode. It turns topologies into routing tables and runs the commands about the proxy
+ * itself. It has none of the components that manage servers, so it cannot change one.
+ */
+export class UpstreamControl implements ProxyControl {
+  table: RoutingTable = EMPTY_TABLE;
+  readonly #options: ProxyControlOptions;
+  readonly #watcher: UpstreamWatcher;
+  readonly #users: UserChanges;
+  readonly #listeners: ((table: RoutingTable) => void)[] = [];
+  readonly #runId = randomBytes(20).toString('hex');
+
+  /** @param watcher It must have been started. */
+  constructor(options: ProxyControlOptions, watcher: UpstreamWatcher) {
+    const { installUsers = () => Promise.resolve() } = options;
+    this.#options = options;
+    this.#watcher = watcher;
+    this.#users = new UserChanges({ ...options, installUsers, listPeers: () => [] });
+  }
+
+  get isHealthy(): boolean {
+    return this.#watcher.isHealthy;
+  }
+
+  onTableChange(listener: (table: RoutingTable) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  start(): void {
+    // Without users in the metadata, ACL changes apply to this proxy only.
+    this.#users.onMetadata({ clusterName: UPSTREAM_NAME, epoch: EPOCH_ZERO });
+    this.#watcher.onChange = () => this.#publish();
+    this.#publish();
+  }
+
+  destroy(): void {
+    this.#users.stop();
+  }
+
+  begin(args: readonly Buffer[], session: ControlSession, callback: ReplyCallback): Buffer | null {
+    if (decodeArg(args, 0)?.toUpperCase() === 'ACL') {
+      void handleAclChange({ options: this.#options, users: this.#users }, args).then(callback);
+      return null;
+    }
+    const writer = new RespWriter(session.protocol);
+    this.execute(args, session, writer);
+    return writer.take();
+  }
+
+  execute(args: readonly Buffer[], session: ControlSession, writer: RespWriter): void {
+    const options = this.#options;
+    const name = decodeArg(args, 0)?.toUpperCase() ?? '';
+    writer.protocol = session.protocol;
+    switch (name) {
+      case 'CONFIG':
+        executeConfig({ options, config: options.config }, { args, session, writer });
+        break;
+      case 'INFO':
+        this.#writeInfo({ args, session, writer });
+        break;
+      case 'ROLE':
+        writer.array(3).bulk('master').integer(0).array(0);
+        break;
+      case REFRESH_TOPOLOGY:
+        this.#watcher.refresh();
+        writer.simple('OK');
+        break;
+      default:
+        writeError(writer, `ERR unknown command '${name}'`);
+    }
+  }
+
+  #publish(): void {
+    this.table = buildUpstreamTable(this.#watcher.topology, nextEpoch(this.table.epoch));
+    for (const listener of this.#listeners) listener(this.table);
+  }
+
+  #writeInfo(call: ControlCall): void {
+    const { kind, topology } = this.#watcher;
+    writeInfo(this.#options, call, {
+      nodeId: this.#runId,
+      role: getProxyRole([], call.session),
+      localNodes: [],
+      topology: [
+        ['upstream_kind', kind],
+        ['upstream_masters', topology.masters.length],
+        ['upstream_held', this.table.handoverSlots === null ? 0 : 1],
+        ['epoch', this.table.epoch],
+      ],
+    });
+  }
+}

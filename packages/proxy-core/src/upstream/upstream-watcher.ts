@@ -1,0 +1,163 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { RedisControlClient } from '@undermoon/resp/node';
+import type { CancelTimer } from '@undermoon/runtime';
+import { ProxyError } from '../errors.ts';
+import type { UpstreamSeed } from '../options/upstream-option.ts';
+import {
+  createUnavailableError,
+  createUpstreamClient,
+  describeFailure,
+  fetchIdentity,
+} from './server-identity.ts';
+import { createShardSource } from './shard-source.ts';
+import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
+
+const HEALTH_INTERVAL_MS = 500;
+
+/** The mode of the server behind a URL, or why it cannot be used. */
+type SeedStatus =
+  | { readonly url: string; readonly mode: string }
+  | { readonly problem: string; readonly isRejected: boolean };
+
+/** Finds out what kind of upstream the URLs lead to, and keeps its latest topology. */
+export class UpstreamWatcher {
+  topology: Topology = { kind: 'servers', masters: [] };
+  onChange: () => void = () => undefined;
+  readonly #context: SourceContext;
+  readonly #clients = new Map<NodeAddress, RedisControlClient>();
+  #source: TopologySource | null = null;
+  #isHealthy = true;
+  #isStopped = false;
+  #cancelHealthCheck: CancelTimer | null = null;
+
+  constructor(context: SourceContext) {
+    this.#context = context;
+  }
+
+  /** `server`, `shards`, `cluster` or `sentinel`. */
+  get kind(): string {
+    if (this.#context.upstream.kind === 'sentinel') return 'sentinel';
+    if (this.topology.kind === 'cluster') return 'cluster';
+    return this.topology.masters.length === 1 ? 'server' : 'shards';
+  }
+
+  /**
+   * True if a master replied to the last health check. One is enough: otherwise a failed shard would take every
+   * proxy out of its load balancer.
+   */
+  get isHealthy(): boolean {
+    return this.#isHealthy;
+  }
+
+  /**
+   * Resolves once the topology is known.
+   * @throws ProxyError UPSTREAM_UNAVAILABLE, or CLOSED after `stop`.
+   */
+  async start(): Promise<void> {
+    try {
+      const source = await this.#chooseSource();
+      this.#source = source;
+      if (!this.#isStopped) await source.start((topology) => this.#onTopology(topology));
+    } catch (error) {
+      if (!this.#isStopped) throw error;
+    }
+    if (this.#isStopped) throw new ProxyError('CLOSED', 'the proxy was closed during startup');
+  }
+
+  /** Keeps `isHealthy` up to date. */
+  startHealthChecks(): void {
+    void this.#checkHealth();
+  }
+
+  refresh(): void {
+    this.#source?.refresh();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#source?.stop();
+    this.#cancelHealthCheck?.();
+    this.#closeClients([]);
+  }
+
+  #onTopology(topology: Topology): void {
+    if (this.#isStopped || JSON.stringify(topology) === JSON.stringify(this.topology)) return;
+    this.topology = topology;
+    this.onChange();
+  }
+
+  async #chooseSource(): Promise<TopologySource> {
+    const { upstream, options } = this.#context;
+    if (upstream.kind === 'sentinel') throw createUnavailableError(['Sentinel is not supported']);
+    const statuses = await Promise.all(upstream.seeds.map((seed) => this.#inspect(seed)));
+    this.#closeClients([]);
+    const failed = statuses.filter((status) => 'problem' in status);
+    const found = statuses.filter((status) => 'mode' in status);
+    // A server that is down may come back, but a wrong login or database is a configuration error.
+    if (found[0] === undefined || failed.some(({ isRejected }) => isRejected)) {
+      throw createUnavailableError(failed.map(({ problem }) => problem));
+    }
+    const isCluster =
+      upstream.kind === 'detect' ? found[0].mode === 'cluster' : upstream.kind === 'cluster';
+    const other = found.find(({ mode }) => mode !== (isCluster ? 'cluster' : 'standalone'));
+    if (other !== undefined) {
+      throw createUnavailableError([`${other.url}: ${describeWrongMode(other.mode)}`]);
+    }
+    for (const { problem } of failed) options.logger.warn({ problem }, 'upstream is unreachable');
+    if (isCluster) throw createUnavailableError(['Redis Cluster is not supported']);
+    return createShardSource(upstream.seeds.map(({ address }) => address));
+  }
+
+  async #inspect({ address, url }: UpstreamSeed): Promise<SeedStatus> {
+    const { database } = this.#context.upstream;
+    const client = this.#getClient(address);
+    const identity = await fetchIdentity(client);
+    if (!identity.ok) {
+      const isRejected = identity.code === 'AUTH_REFUSED' || identity.message.startsWith('NOAUTH');
+      return { problem: `${url}: ${describeFailure(identity)}`, isRejected };
+    }
+    const selected = database === 0 ? identity : await client.call(['SELECT', `${database}`]);
+    if (selected.ok) return { url, mode: identity.value.mode };
+    const problem = `${url}/${database}: ${describeFailure(selected)} Check the database in the URL.`;
+    return { problem, isRejected: selected.code === 'ERROR_REPLY' };
+  }
+
+  async #checkHealth(): Promise<void> {
+    const addresses = this.topology.masters.map(({ address }) => address);
+    this.#closeClients(addresses);
+    const pings = addresses.map(async (address) => {
+      const reply = await this.#getClient(address).call(['PING']);
+      if (!reply.ok) throw new Error(reply.message);
+    });
+    this.#isHealthy = await Promise.any(pings).then(
+      () => true,
+      () => false,
+    );
+    if (this.#isStopped) return;
+    const { clock } = this.#context.options;
+    this.#cancelHealthCheck = clock.after(HEALTH_INTERVAL_MS, () => void this.#checkHealth());
+  }
+
+  #getClient(address: NodeAddress): RedisControlClient {
+    const client = this.#clients.get(address) ?? createUpstreamClient(this.#context, address);
+    this.#clients.set(address, client);
+    return client;
+  }
+
+  #closeClients(kept: readonly NodeAddress[]): void {
+    for (const [address, client] of this.#clients) {
+      if (kept.includes(address)) continue;
+      client.destroy();
+      this.#clients.delete(address);
+    }
+  }
+}
+
+function describeWrongMode(mode: string): string {
+  if (mode === 'sentinel') {
+    return 'it is a Sentinel. Name the master with upstream_sentinel_name, or upstream: { sentinel, name }.';
+  }
+  return mode === 'cluster'
+    ? 'it is a Redis Cluster node, so it cannot be a shard. List only nodes of one cluster, as upstream: { cluster }.'
+    : 'it has cluster mode disabled. List either nodes of one cluster or standalone servers.';
+}
