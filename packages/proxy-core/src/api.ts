@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import type { ProxyMeta } from '@undermoon/cluster-meta';
-import type { ClientInfo } from './request/client-info.ts';
+import type { ClientInfo } from './client-info.ts';
 
 /** The events of a `ProxyServer`, with the arguments of their listeners. */
 export interface ProxyEvents<Data = unknown> {

@@ -5,4 +5,4 @@ export { PROXY_OPTIONS } from './options/option-table.ts';
 export type { ProxyServerOptions } from './options/options.ts';
 export type { UpstreamOption } from './options/upstream-option.ts';
 export { createProxyServer } from './proxy-server.ts';
-export type { ClientInfo } from './request/client-info.ts';
+export type { ClientInfo } from './client-info.ts';

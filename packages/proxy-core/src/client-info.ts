@@ -1,0 +1,17 @@
+/** A client connection, as callbacks, plugins and events see it. The properties always show the current state. */
+export interface ClientInfo<Data = unknown> {
+  /** The value of CLIENT ID. */
+  readonly id: number;
+  /** The remote address, usually "host:port". */
+  readonly address: string;
+  /** The user name, or `null` before authentication. */
+  readonly user: string | null;
+  /** The name set with CLIENT SETNAME, or an empty string. */
+  readonly name: string;
+  /** The selected database. */
+  readonly database: number;
+  /** The `data` of the grant that the client logged in with. */
+  readonly data: Data | undefined;
+  /** Closes the connection gracefully. Pending replies are still sent. */
+  close(): void;
+}
