@@ -1,13 +1,33 @@
 import type { EventEmitter } from 'node:events';
 import type { ProxyMeta } from '@undermoon/cluster-meta';
 import type { ClientInfo } from './client-info.ts';
+import type { Duplex } from 'node:stream';
+import type { ProxyMetadata } from './control/set-metadata.ts';
+import type { HandleOptions } from './options/handle-options.ts';
+import type { ProxyStats } from './stats/stats-snapshot.ts';
 
-/** The events of a `ProxyServer`, with the arguments of their listeners. */
+/**
+ * The events of a `ProxyServer`, with the arguments of their listeners. Listeners run on the thread that created the
+ * proxy, after the fact, so they cannot prevent anything. An exception from a listener is an uncaught exception, and
+ * leaves the proxy intact.
+ */
 export interface ProxyEvents<Data = unknown> {
-  /** A client has connected. It has not run a command yet. */
+  /**
+   * A client, a coordinator or another proxy has connected. With several threads, `client` is a snapshot, so match
+   * it with that of `clientClose` by `id`.
+   */
   clientConnect: [client: ClientInfo<Data>];
-  /** A client has disconnected, or the proxy has closed its connection. */
+  /** A connection has closed. Emitted once for each that was opened while either client event had a listener. */
   clientClose: [client: ClientInfo<Data>];
+  /** The proxy has connected to a backend for the first time, or again after `backendDown`. */
+  backendUp: [backend: { readonly address: string }];
+  /**
+   * The proxy has no connection to a backend and has failed to open one. It connects only when it has commands to
+   * send, so this is not a health check. The state is sampled every 100 ms.
+   */
+  backendDown: [backend: { readonly address: string }];
+  /** The proxy has accepted new metadata or has learned a new upstream topology. */
+  routingChange: [routing: { readonly epoch: number }];
   /**
    * The proxy has been destroyed because one of its worker threads died. `close` follows. As with every
    * `EventEmitter`, an error without a listener is an uncaught exception.
@@ -51,10 +71,23 @@ export interface ProxyServer<Data = unknown>
    * Installs metadata as a coordinator does over UMCTL: first the replication roles, then the routing. Intended for
    * programs that manage clusters themselves. The call is synchronous, so unlike UMCTL it blocks the data path for
    * a few milliseconds if there are thousands of slot ranges.
-   * @throws ProxyError METADATA_REJECTED (stale epoch, or servers on another host) or CLOSED. The routing is then
-   * unchanged, but the roles may already have been updated.
+   * @throws ProxyError METADATA_REJECTED (an invalid field, a stale epoch, or servers on another host), NOT_LISTENING
+   * or CLOSED. The routing is then unchanged, but the roles may already have been updated.
    */
-  setMetadata(meta: ProxyMeta, options?: { force?: boolean }): void;
+  setMetadata(metadata: ProxyMetadata, options?: { force?: boolean }): void;
+  /**
+   * Serves a client on a stream that carries RESP, such as a TLS socket, a WebSocket stream or one end of an
+   * in-memory pair. The proxy owns the stream from then on: it handles its errors, and ends or destroys it.
+   * Passwords, plugins and limits apply as on a port; TLS options and protected mode do not. The client stays on the
+   * main thread. If the proxy is closing or closed, the stream is destroyed.
+   * @throws ProxyError INVALID_OPTION, or NOT_LISTENING before `listen` has resolved. The stream is then untouched.
+   */
+  handle(stream: Duplex, options?: HandleOptions): void;
+  /**
+   * Returns the proxy's own statistics, as in INFO, without querying any server. The gauges of worker threads can be
+   * 100 ms old.
+   */
+  stats(): ProxyStats;
   /**
    * Shuts down gracefully: stops accepting connections, replies to the commands already received, then closes all
    * connections. Connections still busy after `drainTimeoutMs` (default 5000) are destroyed. Afterwards nothing of

@@ -1,13 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { EventEmitter } from 'node:events';
-import {
-  encodeSetCluster,
-  encodeSetRepl,
-  type ProxyMeta,
-  buildSetCluster,
-  buildSetRepl,
-} from '@undermoon/cluster-meta';
-import { RespWriter } from '@undermoon/resp';
+import type { Duplex } from 'node:stream';
 import type { ProxyEvents, ProxyServer } from './api.ts';
 import { formatUrl } from './routing/port-addresses.ts';
 import type { PortKind } from './routing/connection-label.ts';
@@ -26,6 +19,12 @@ import { createProxyControl, type ProxyControl } from './control/proxy-control.t
 import { chooseTransports } from './sockets/choose-transports.ts';
 import { DataLoop } from './event-loop/data-loop.ts';
 import { FunctionCopy } from './commands/scripts/function-copy.ts';
+import { installMetadata, type ProxyMetadata } from './control/set-metadata.ts';
+import { type HandleOptions, parseHandleArguments } from './options/handle-options.ts';
+import { checkOptionNames } from './options/option-names.ts';
+import { LoopObserver } from './serving/loop-observer.ts';
+import { createSnapshot, type ProxyStats } from './stats/stats-snapshot.ts';
+import { EventHub } from './threads/event-hub.ts';
 import { ControlSignal } from './event-loop/control-signal.ts';
 import { LoopCounters } from './stats/loop-counters.ts';
 import { LoopGroup } from './threads/loop-group.ts';
@@ -43,7 +42,7 @@ import { warmUp, warmUpMetadata, warmUpSwap } from './serving/warm-up.ts';
 import { handleAdminRequest } from './threads/remote-admin.ts';
 import { UpstreamControl } from './upstream/upstream-control.ts';
 import { UpstreamWatcher } from './upstream/upstream-watcher.ts';
-import { NO_DEDICATED, NO_PUBSUB, type ProxyStats } from './stats/proxy-stats.ts';
+import { NO_DEDICATED, NO_PUBSUB, type StatsSource } from './stats/proxy-stats.ts';
 
 const DEFAULT_DRAIN_MS = 5000;
 
@@ -70,6 +69,9 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   #options: ProxyOptions;
   readonly #ports: Ports;
   readonly #network: Network;
+  readonly #hub = new EventHub(this, (client) =>
+    this.#running?.loops.query({ kind: 'end', client }),
+  );
   #counters = new LoopCounters(1);
   readonly #startedMs: number;
   #connectionsReceived = 0;
@@ -166,18 +168,32 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     return this;
   }
 
-  setMetadata(meta: ProxyMeta, options: { force?: boolean } = {}): void {
+  setMetadata(metadata: ProxyMetadata, options: { force?: boolean } = {}): void {
+    checkOptionNames(options, ['force']);
     if (this.#options.upstream !== null) {
       throw new ProxyError('METADATA_REJECTED', 'a proxy with upstream finds its servers itself');
     }
-    const control = this.#running?.control;
-    if (this.#isClosed || control === undefined) {
-      throw new ProxyError('CLOSED', 'the proxy is not listening');
-    }
-    installMetadata(control, meta, options);
+    if (this.#isClosed) throw new ProxyError('CLOSED', 'the proxy was closed');
+    if (this.#running === null) throw notStarted('setMetadata()');
+    const ownAddress = this.#options.announceAddress ?? this.#ports.addresses.address;
+    installMetadata(this.#running.control, metadata, { ownAddress, force: options.force ?? false });
+  }
+
+  handle(stream: Duplex, options: HandleOptions = {}): void {
+    const { connection, port } = parseHandleArguments(stream, options, this.#options);
+    // These are races that the caller, usually a 'connection' listener, cannot prevent.
+    if (this.#isClosed || this.#closing !== null || stream.destroyed) {
+      stream.on('error', () => undefined).destroy();
+    } else if (this.#running === null) throw notStarted('handle()');
+    else this.#accept(connection, port);
+  }
+
+  stats(): ProxyStats {
+    return createSnapshot(this.#stats(), this.epoch);
   }
 
   async close(options: { drainTimeoutMs?: number } = {}): Promise<void> {
+    checkOptionNames(options, ['drainTimeoutMs']);
     if (this.#isClosed) return this.#ended ?? undefined;
     this.#closing ??= this.#drain(options.drainTimeoutMs ?? DEFAULT_DRAIN_MS);
     await this.#closing;
@@ -198,6 +214,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     this.#upstream?.stop();
     const threadsEnded = this.#running?.loops.destroy();
     this.#running?.control.destroy();
+    this.#hub.destroy();
     this.#ended = this.#emitClose(threadsEnded);
   }
 
@@ -232,6 +249,8 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
         this.#running?.loops.onBroadcast(thread, requestId, request),
       onResponse: (number, response) => this.#running?.loops.onResponse(number, response),
       onBlocked: (thread, generation) => this.#running?.loops.onBlocked(thread, generation),
+      reportsClients: this.#hub.reportsClients,
+      onClient: (change, client) => this.#hub.onMovableClient(change, client),
       onDeath: (thread, error) => this.#onThreadDeath(thread, error),
     });
   }
@@ -243,6 +262,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     const { addresses } = this.#ports;
     dataLoop.permits = extra.permits;
     const control = this.#createControl(extra.permits);
+    const hub = this.#hub;
     const broadcaster = new LoopBroadcaster(threads);
     const mainLoop = new ServingLoop({
       options: this.#options,
@@ -256,9 +276,13 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       signal: new ControlSignal(),
       loopCount: 1 + threads.length,
       loopIndex: 0,
+      observer: new LoopObserver(hub.reportsClients, (change, client) =>
+        threads.length === 0 ? hub.onClient(change, client) : hub.onMovableClient(change, client),
+      ),
+      onTick: () => hub.checkBackends(() => loops.backendStats()),
     });
     warmUpSwap(mainLoop);
-    const loops = new LoopGroup({
+    const loops: LoopGroup = new LoopGroup({
       ...extra,
       own: mainLoop,
       requests: dataLoop.requests,
@@ -276,6 +300,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     this.#running = { control, loops, functions, readyPort };
     control.onTableChange((table) => loops.useTable(table));
     if (this.#upstream === null) control.onTableChange((table) => functions.onTable(table));
+    control.onTableChange((table) => hub.onTable(table));
     control.start();
     this.#ports.begin();
     readyPort?.start();
@@ -337,7 +362,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     return new UpstreamControl(controlOptions, this.#upstream);
   }
 
-  #stats(): ProxyStats {
+  #stats(): StatsSource {
     const { clock, clientsMax } = this.#options;
     return {
       uptimeSeconds: Math.floor((clock.monotonicMs() - this.#startedMs) / 1000),
@@ -371,6 +396,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   }
 
   #accept(connection: AcceptedConnection, port: PortKind): void {
+    this.#hub.onAccept();
     this.#connectionsReceived++;
     const isRejected = this.#closing !== null || this.clientCount >= this.#options.clientsMax;
     if (isRejected) this.#connectionsRejected++;
@@ -411,35 +437,4 @@ function buildReplicationSettings(options: ProxyOptions): Partial<ReplicationSet
     connectTimeoutMs: options.backendConnectTimeoutMs,
     waitMs: options.backendWaitMs,
   };
-}
-
-/** Runs the UMCTL commands that a coordinator would send for this metadata. */
-function installMetadata(
-  control: ProxyControl,
-  meta: ProxyMeta,
-  options: { force?: boolean },
-): void {
-  const commands = [
-    ['UMCTL', 'SETREPL', ...encodeSetRepl(buildSetRepl(meta, options))],
-    [
-      'UMCTL',
-      'SETCLUSTER',
-      ...encodeSetCluster(buildSetCluster(meta, options), { compress: false }),
-    ],
-  ];
-  for (const args of commands) {
-    const writer = new RespWriter();
-    control.execute(
-      args.map((arg) => Buffer.from(arg)),
-      {
-        protocol: 2,
-        isStandalone: false,
-        isReplicaPort: false,
-        fromServers: [],
-      },
-      writer,
-    );
-    const reply = writer.take().toString().trim();
-    if (reply.startsWith('-')) throw new ProxyError('METADATA_REJECTED', reply.slice(1));
-  }
 }

@@ -37,14 +37,14 @@ export function clusterConfigToJson(config: ClusterConfig): unknown {
 }
 
 /**
- * Parses a configuration. Missing members get their deerrors, but `migration_config`, if present, must have all
+ * Parses a configuration. Missing members get their defaults, but `migration_config`, if present, must have all
  * four numbers. An error names the path of the first invalid field.
  */
 export function parseClusterConfigJson(value: unknown, path = ''): JsonOutcome<ClusterConfig> {
   return readJson(CLUSTER_CONFIG, value, path);
 }
 
-/** A configuration whose invalid fields were replaced by their deerrors. */
+/** A configuration whose invalid fields were replaced by their defaults. */
 export interface LenientConfig {
   readonly config: ClusterConfig;
   readonly errors: readonly JsonFieldError[];

@@ -113,6 +113,8 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   readonly options: BackendOptions;
   /** Called when an established connection breaks or connecting times out, before the sinks are notified. */
   onLost: (() => void) | null = null;
+  /** True from a failed connection attempt until a successful one. */
+  hasFailedToConnect = false;
   readonly reader: Backpressure;
   /** The mirrored users that the server has confirmed on the current socket. See `mirrored-users.ts`. */
   mirrors: WeakSet<object> = new WeakSet();
@@ -450,6 +452,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
 
   #becomeReady(): void {
     this.#state = 'ready';
+    this.hasFailedToConnect = false;
     this.#loop.latency.recordSince('backend-connect', this.#connectingSinceMs);
     this.#progressMs = this.#loop.runningMs;
     this.#outage.onConnected(this.#progressMs);
@@ -482,6 +485,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     this.#state = isFinal || this.#isDraining ? 'closed' : 'idle';
     transport?.destroy();
     const waitMs = isFinal || (wasReady && this.options.isDedicated) ? 0 : this.options.waitMs;
+    this.hasFailedToConnect = !wasReady;
     if (wasReady) this.#outage.onBroken(nowMs);
     else this.#outage.onRefused(nowMs);
     if (wasReady) this.#resendOrFail(this.#output.remains(this.pending, unsentBytes), loss, waitMs);

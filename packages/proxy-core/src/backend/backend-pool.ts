@@ -190,9 +190,11 @@ export class BackendPool {
 export function getBackendStats(group: BackendGroup): BackendStats {
   const connections = group.connections();
   const states = new Set(connections.map((connection) => connection.state));
+  const isDown = connections.some((connection) => connection.hasFailedToConnect);
+  const unconnected = states.has('connecting') ? 'connecting' : 'idle';
   return {
     address: group.address,
-    state: states.has('ready') ? 'up' : states.has('connecting') ? 'connecting' : 'idle',
+    state: states.has('ready') ? 'up' : isDown ? 'down' : unconnected,
     connectionCount: connections.filter((connection) => connection.state === 'ready').length,
     pendingCount: connections.reduce((sum, connection) => sum + connection.pending, 0),
   };

@@ -34,6 +34,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   blocked: Blocking | null = null;
   watching: Watching | null = null;
   isPaused = false;
+  hasLeft = false;
   #queryBuffer: QueryBuffer | null = null;
   /** Size of the input being executed directly from the shared read buffer. */
   #chunkBytes = 0;
@@ -102,6 +103,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       connection,
     };
     this.transport = null;
+    this.hasLeft = true;
     this.onClose();
     return handover;
   }

@@ -15,7 +15,7 @@ import type {
   ReplicationRunnerOptions,
 } from '../node/replication/replication-runner.ts';
 import type { ServerPermits } from '../event-loop/server-permits.ts';
-import type { ProxyStats } from '../stats/proxy-stats.ts';
+import type { StatsSource } from '../stats/proxy-stats.ts';
 import type { UserChanges } from './user-changes.ts';
 import type { Connectors } from '../sockets/connector.ts';
 
@@ -34,7 +34,7 @@ export interface ProxyControlOptions extends Connectors {
   readonly version: string;
   /** Called once, after the reply to UMCTL SHUTDOWN has been written. */
   readonly onShutdown: () => void;
-  readonly stats: () => ProxyStats;
+  readonly stats: () => StatsSource;
   /** Sets all counters to zero, for CONFIG RESETSTAT. */
   readonly resetStats: () => void;
   readonly replication?: Partial<ReplicationSettings>;

@@ -12,7 +12,7 @@ import { executeControl, IDLE_STATS } from '../../test/control/control-fixture.t
 import { integerParameter, readOnlyParameter } from './config-table.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import { createProxyControl, type ProxyControl } from './proxy-control.ts';
-import type { ProxyStats } from '../stats/proxy-stats.ts';
+import type { StatsSource } from '../stats/proxy-stats.ts';
 import { Connector } from '../sockets/connector.ts';
 
 const COUNTS: ReadonlyMap<number, number> = new Map([
@@ -21,7 +21,7 @@ const COUNTS: ReadonlyMap<number, number> = new Map([
   [NET_INPUT_BYTES, 100],
   [NET_OUTPUT_BYTES, 200],
 ]);
-const STATS: ProxyStats = {
+const STATS: StatsSource = {
   ...IDLE_STATS,
   uptimeSeconds: 90_000,
   connectedClients: 3,

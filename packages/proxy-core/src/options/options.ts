@@ -13,6 +13,8 @@ import { PROXY_OPTIONS } from './option-table.ts';
 import { resolveUpstream, type Upstream, type UpstreamOption } from './upstream-option.ts';
 import type { SocketKind } from '../sockets/transport.ts';
 
+const SOCKET_KINDS: readonly SocketKind[] = ['raw-handle', 'shared-buffer', 'data-events'];
+
 type Table = typeof PROXY_OPTIONS;
 
 /** The fields of a `PROXY_OPTIONS` entry that validation uses. */
@@ -156,10 +158,6 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   checkProtectedMode(table, secrets);
   // The soft limit is only checked for clients that are paused.
   if (outputSoftBytes !== 0) checkInteger('outputSoftBytes', outputSoftBytes, outputPauseBytes);
-  const slowLog = { slowerThanUs: 50_000, entriesMax: 1024, sampleRate: 1000, ...input.slowLog };
-  checkInteger('slowLog.sampleRate', slowLog.sampleRate, 0);
-  checkInteger('slowLog.entriesMax', slowLog.entriesMax, 0);
-  checkInteger('slowLog.slowerThanUs', slowLog.slowerThanUs, Number.MIN_SAFE_INTEGER);
   const {
     backendRetryDelayMs = 100,
     loopHoldTimeoutMs = 1000,
@@ -168,6 +166,9 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   checkInteger('backendRetryDelayMs', backendRetryDelayMs, 0);
   checkInteger('loopHoldTimeoutMs', loopHoldTimeoutMs, 1);
   checkInteger('replicationCheckIntervalMs', replicationCheckIntervalMs, 1);
+  if (input.sockets !== undefined && !SOCKET_KINDS.includes(input.sockets)) {
+    throw invalid('sockets', `expected '${SOCKET_KINDS.join("' or '")}'`);
+  }
   return {
     ...table,
     address,
@@ -180,13 +181,27 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     pausesWhenBusy: input.pausesWhenBusy ?? false,
     users: new UserTable(secrets.client),
     secrets,
-    slowLog,
-    limits: { ...DEFAULT_RESP_LIMITS, ...input.limits },
+    slowLog: resolveSlowLog(input.slowLog ?? {}),
+    limits: resolveLimits(input.limits ?? {}),
     sockets: input.sockets ?? (table.threads > 1 ? 'raw-handle' : 'shared-buffer'),
     logger,
     clock: input.clock ?? systemClock,
     onShutdown: input.onShutdown ?? null,
   };
+}
+
+function resolveSlowLog(input: Partial<SlowLogSettings>): SlowLogSettings {
+  const { slowerThanUs = 50_000, entriesMax = 1024, sampleRate = 1000 } = input;
+  checkInteger('slowLog.sampleRate', sampleRate, 0);
+  checkInteger('slowLog.entriesMax', entriesMax, 0);
+  checkInteger('slowLog.slowerThanUs', slowerThanUs, Number.MIN_SAFE_INTEGER);
+  return { slowerThanUs, entriesMax, sampleRate };
+}
+
+function resolveLimits(input: Partial<RespLimits>): RespLimits {
+  const given = Object.entries(input).filter(([, value]) => value !== undefined);
+  for (const [name, value] of given) checkInteger(`limits.${name}`, value, 1);
+  return { ...DEFAULT_RESP_LIMITS, ...Object.fromEntries(given) };
 }
 
 function checkDatabases(options: DatabaseOptions): void {

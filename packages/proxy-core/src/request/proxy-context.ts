@@ -414,6 +414,8 @@ export interface Client extends LocalClient, Waiting, ReplySink {
    * cannot move.
    */
   leave(): ClientHandover | null;
+  /** True after `leave` has succeeded. The connection is then still open, on another event loop. */
+  readonly hasLeft: boolean;
   /**
    * Turns replies on or off, or resets them to the default. Only 'on' cancels skipping the current command's reply.
    * No other replies may be pending.

@@ -106,6 +106,9 @@ function handleSync(
         untilMs: clock.monotonicMs() + request.forMs,
       });
       break;
+    case 'end':
+      clients.find(request.client)?.endAfterReplies();
+      break;
     case 'unpause':
       clients.unpause();
       break;

@@ -55,6 +55,7 @@ import { TrackingClients } from '../request/client-tracking.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
 import { RejectedClients } from '../sockets/listener.ts';
 import { TlsAcceptor } from '../sockets/tls-acceptor.ts';
+import type { LoopObserver } from './loop-observer.ts';
 import type { Network } from './network.ts';
 import { findCertificateUser } from './certificate-login.ts';
 
@@ -73,6 +74,8 @@ export interface ServingLoopParts {
   readonly loopCount: number;
   /** Zero-based. */
   readonly loopIndex: number;
+  readonly observer?: LoopObserver;
+  readonly onTick?: () => void;
 }
 
 /** One event loop of a proxy, with its clients, backend connections and routing table. */
@@ -95,12 +98,14 @@ export class ServingLoop {
     () => this.#contexts,
     () => this.#clients.all(),
   );
+  readonly #observer: LoopObserver | undefined;
   readonly #timer: NodeJS.Timeout;
   #acceptedCount = 0;
 
   constructor(parts: ServingLoopParts) {
     const { options, loop } = parts;
     this.#options = options;
+    this.#observer = parts.observer;
     this.#acceptor = new TlsAcceptor(loop, parts.network.tls, parts.logger);
     const { outputSoftBytes, outputSoftMs } = options;
     this.#clients = new LoopClients({
@@ -161,7 +166,7 @@ export class ServingLoop {
       for (const client of this.#clients.all()) refreshClient(client);
       loop.output.flush();
     });
-    this.#timer = setInterval(() => this.#tick(), TICK_MS);
+    this.#timer = setInterval(() => this.#tick(parts.onTick), TICK_MS);
   }
 
   #createBackendOptions(parts: ServingLoopParts) {
@@ -242,6 +247,7 @@ export class ServingLoop {
       if (name !== null) session.useCertificate(name);
     });
     client.attach(transport);
+    this.#observer?.onConnect(client);
   }
 
   /** Serves a client that was moved from another event loop. */
@@ -250,6 +256,7 @@ export class ServingLoop {
     session.restore(from.session);
     const client = this.#createClient(session);
     client.attach(client.context.loop.transports.accepted(connection, client));
+    this.#observer?.onAdopt(client);
     // The users may have changed while the client was in transit.
     refreshClient(client, from.session.principal);
     client.takeOver(Buffer.from(from.input));
@@ -369,6 +376,7 @@ export class ServingLoop {
 
   #forget(client: Client): void {
     this.#clients.delete(client);
+    if (!client.hasLeft) this.#observer?.onClose(client);
     client.session.close();
     this.#pubsub.forget(client);
     client.context.monitor.delete(client);
@@ -377,7 +385,8 @@ export class ServingLoop {
     counters[CLIENTS_CLOSED] = (counters[CLIENTS_CLOSED] ?? 0) + 1;
   }
 
-  #tick(): void {
+  #tick(onTick: (() => void) | undefined): void {
+    onTick?.();
     const { loop, mirrors, owners } = this.#contexts.cluster;
     loop.tick();
     this.#migrationNotifier.tick(loop.nowMs);

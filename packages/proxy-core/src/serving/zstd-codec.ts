@@ -42,7 +42,11 @@ export async function loadZstdCodec(): Promise<ValueCodec> {
 
 async function load(): Promise<Zstd> {
   const zstd = await import('@bokuweb/zstd-wasm');
-  await zstd.init();
+  await zstd.init().catch((cause: unknown) => {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    const hint = 'If the proxy is bundled, mark @bokuweb/zstd-wasm as external.';
+    throw new Error(`cannot load zstd.wasm: ${reason}. ${hint}`, { cause });
+  });
   const probe = Buffer.from('a value that is stored and read again');
   if (!probe.equals(zstd.decompress(zstd.compress(probe, LEVEL)))) {
     throw new Error('the Zstandard module failed its round-trip self-test');

@@ -17,6 +17,8 @@ export type LoopRequest =
    * here.
    */
   | { readonly kind: 'kill'; readonly filter: ClientFilter; readonly callerId: number }
+  /** Closes a client after its pending replies. */
+  | { readonly kind: 'end'; readonly client: number }
   | { readonly kind: 'pause'; readonly isForAll: boolean; readonly forMs: number }
   | { readonly kind: 'unpause' }
   | {

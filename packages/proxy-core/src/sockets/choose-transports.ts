@@ -1,12 +1,15 @@
-import net from 'node:net';
 import { tryRawTransports } from './raw-transports.ts';
 import type { Arena } from './slab.ts';
-import { DataEventTransports, SharedBufferTransports } from './stream-transport.ts';
+import {
+  canAdoptHandles,
+  DataEventTransports,
+  SharedBufferTransports,
+} from './stream-transport.ts';
 import type { SocketKind, TransportFactory } from './transport.ts';
 
 /**
  * Returns the preferred transport, or the next fastest one that works on this runtime. Raw handles are not a public
- * API and must pass a self-test. The shared buffer requires access to the handle of an accepted socket. Data events
+ * API and must pass a self-test. The shared buffer requires sockets that can adopt a handle. Data events
  * always work.
  */
 export async function chooseTransports(
@@ -17,7 +20,7 @@ export async function chooseTransports(
     const raw = await tryRawTransports(arena);
     if (raw !== null) return raw;
   }
-  if (preferred !== 'data-events' && '_handle' in new net.Socket()) {
+  if (preferred !== 'data-events' && canAdoptHandles()) {
     return new SharedBufferTransports(arena);
   }
   return new DataEventTransports();

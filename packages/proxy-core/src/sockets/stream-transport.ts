@@ -96,6 +96,27 @@ export function takeHandle(socket: net.Socket): object | null {
 }
 
 /**
+ * Checks that a socket created around a handle makes the handle read into the `onread` buffer. Bun accepts both
+ * options, but such a socket never receives anything.
+ */
+export function canAdoptHandles(): boolean {
+  const buffer = Buffer.alloc(1);
+  let used: unknown = null;
+  const handle = {
+    useUserBuffer: (given: unknown) => (used = given),
+    readStart: () => 0,
+    close: (callback?: () => void) => callback?.(),
+  };
+  try {
+    const options = { handle, allowHalfOpen: true, onread: { buffer, callback: () => true } };
+    new net.Socket(options).on('error', () => undefined).destroy();
+  } catch {
+    return false;
+  }
+  return used === buffer;
+}
+
+/**
  * Reads all sockets into one buffer, so that reads allocate nothing and idle connections need no read buffer.
  * `onread` is public only for outgoing sockets, so the handle of an accepted socket is moved to a new one.
  */

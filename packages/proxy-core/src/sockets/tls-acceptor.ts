@@ -3,6 +3,7 @@ import type { TLSSocket } from 'node:tls';
 import type { Logger } from '@undermoon/runtime';
 import { TLS_HANDSHAKE_BYTE, type TlsContext } from '@undermoon/runtime/node';
 import { errorReply } from '../protocol/replies.ts';
+import { DuplexTransport, HandedStream } from './duplex-transport.ts';
 import { HandshakeQueue, type QueuedHandshake } from './handshake-queue.ts';
 import type { Arena, Slab } from './slab.ts';
 import { takeHandle } from './stream-transport.ts';
@@ -60,6 +61,9 @@ export class TlsAcceptor {
     onSecure?: (socket: TLSSocket) => void,
   ): Transport {
     const { loop, tls } = this.#shared;
+    // The application is responsible for the security of its own streams.
+    if (connection instanceof HandedStream)
+      return new DuplexTransport(connection, handler, loop.arena);
     return tls.mode === 'disabled'
       ? loop.transports.accepted(connection, handler)
       : new NegotiatedTransport(this.#shared, connection, handler, onSecure);

@@ -25,7 +25,7 @@ import {
   type ReplEntry,
 } from '@undermoon/cluster-meta';
 import type { ConnectedReplica, ProxyRole } from './proxy-role.ts';
-import type { BackendStats, ProxyStats } from './proxy-stats.ts';
+import type { BackendStats, StatsSource } from './proxy-stats.ts';
 
 /** The Redis version that the proxy emulates. */
 export const REDIS_VERSION = '7.2.0';
@@ -66,7 +66,7 @@ export interface InfoSnapshot {
   readonly role: ProxyRole;
   /** Fields that describe the cluster or the upstream. */
   readonly topology: Fields;
-  readonly stats: ProxyStats;
+  readonly stats: StatsSource;
   readonly process: ProcessInfo;
   readonly localNodes: readonly LocalNodeInfo[];
 }

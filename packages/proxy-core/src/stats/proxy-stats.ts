@@ -1,9 +1,10 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
-
 /** Statistics about the connections to one backend. */
 export interface BackendStats {
-  readonly address: NodeAddress;
-  readonly state: 'up' | 'connecting' | 'idle';
+  /** The backend's address as "host:port". */
+  readonly address: string;
+  /** 'up' if a connection is open, 'down' if the last attempt failed, and 'idle' if no command has needed one. */
+  readonly state: 'up' | 'down' | 'connecting' | 'idle';
+  /** Number of open connections that clients share. */
   readonly connectionCount: number;
   /** Number of commands in flight. */
   readonly pendingCount: number;
@@ -51,8 +52,8 @@ export const NO_PUBSUB: PubsubStats = {
   readyLinkCount: 0,
 };
 
-/** Cumulative values count from startup or from the last CONFIG RESETSTAT. */
-export interface ProxyStats {
+/** The source of INFO and `stats()`. Cumulative values count from startup or from the last CONFIG RESETSTAT. */
+export interface StatsSource {
   /** Reads a counter. The indexes are in `loop-counters.ts`. */
   readonly count: (counter: number) => number;
   readonly uptimeSeconds: number;
@@ -72,7 +73,7 @@ export interface ProxyStats {
 export function mergeBackends(
   loops: readonly (readonly BackendStats[])[],
 ): readonly BackendStats[] {
-  const merged = new Map<NodeAddress, BackendStats>();
+  const merged = new Map<string, BackendStats>();
   for (const backend of loops.flat()) {
     const existing = merged.get(backend.address);
     merged.set(backend.address, existing === undefined ? backend : combineStats(existing, backend));
@@ -84,7 +85,8 @@ function combineStats(left: BackendStats, right: BackendStats): BackendStats {
   const states = [left.state, right.state];
   return {
     address: left.address,
-    state: states.includes('up') ? 'up' : states.includes('connecting') ? 'connecting' : 'idle',
+    state:
+      (['up', 'down', 'connecting'] as const).find((state) => states.includes(state)) ?? 'idle',
     connectionCount: left.connectionCount + right.connectionCount,
     pendingCount: left.pendingCount + right.pendingCount,
   };

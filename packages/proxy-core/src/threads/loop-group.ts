@@ -8,6 +8,7 @@ import type { LoopBroadcaster } from './loop-broadcaster.ts';
 import type { LoopThread } from './loop-thread.ts';
 import type { ServingLoop } from '../serving/serving-loop.ts';
 import { TableBarrier, type TableBarrierParts } from './table-barrier.ts';
+import { HandedStream } from '../sockets/duplex-transport.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 import {
   type BackendStats,
@@ -55,7 +56,7 @@ export class LoopGroup {
 
   /** Assigns a new connection to one of the event loops. */
   accept(connection: AcceptedConnection, port: PortKind, id: number): void {
-    const thread = this.#balancer?.choose() ?? null;
+    const thread = connection instanceof HandedStream ? null : (this.#balancer?.choose() ?? null);
     if (thread === null) this.#own.accept(connection, port, id);
     else thread.serve(connection, port, id);
   }

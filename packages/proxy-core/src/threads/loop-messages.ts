@@ -8,6 +8,7 @@ import type { ProxyOptions } from '../options/options.ts';
 import type { ControlSession } from '../control/control-state.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
+import type { ClientChange, ClientSnapshot } from '../serving/loop-observer.ts';
 import type { SharedTable } from '../routing/shared-table.ts';
 
 /** The proxy options that can be sent to a worker thread. Functions and objects with methods cannot be cloned. */
@@ -31,6 +32,8 @@ export interface LoopBoot {
   readonly signalPort: MessagePort;
   /** Shared memory behind this loop's counters. See `loop-counters.ts`. */
   readonly counters: Float64Array;
+  /** Shared memory behind `LoopObserver`. */
+  readonly reportsClients: Int32Array;
 }
 
 // All threads run the same version of the code, so these messages are not validated.
@@ -91,6 +94,7 @@ export type MessageFromWorker =
   | { readonly kind: 'broadcast'; readonly requestId: number; readonly request: LoopRequest }
   /** This loop's response to a broadcast request. */
   | { readonly kind: 'response'; readonly number: number; readonly response: LoopResponse }
+  | { readonly kind: 'client'; readonly change: ClientChange; readonly client: ClientSnapshot }
   /** Statistics about this loop's backend connections. */
   | ({ readonly kind: 'stats' } & LoopStats)
   | {

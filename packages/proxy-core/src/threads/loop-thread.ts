@@ -13,18 +13,13 @@ import type {
 } from './loop-messages.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
 import type { AcceptedConnection, TransportFactory } from '../sockets/transport.ts';
+import type { ClientChange, ClientSnapshot } from '../serving/loop-observer.ts';
 import { checkHandlePassing } from './handle-passing-check.ts';
 import { NO_DEDICATED, NO_PUBSUB } from '../stats/proxy-stats.ts';
 
 // This only catches threads that hang; a thread that fails reports the failure itself. It is generous because
 // giving up on a slow thread leaves the process with a single event loop until it restarts.
 const START_TIMEOUT_MS = 60_000;
-
-/** The entry point of a worker thread: the TypeScript source or the compiled file, whichever this module is. */
-export const LOOP_WORKER: URL = new URL(
-  import.meta.url.endsWith('.ts') ? '../loop-worker.ts' : './loop-worker.js',
-  import.meta.url,
-);
 
 export interface LoopThreadEvents {
   onAdminRequest(thread: LoopThread, request: AdminRequest): void;
@@ -33,6 +28,9 @@ export interface LoopThreadEvents {
   /** Called when the thread responds to the broadcast request with this number. */
   onResponse(number: number, response: LoopResponse): void;
   onBlocked(thread: LoopThread, generation: number): void;
+  /** Shared memory that enables `onClient`. See `LoopObserver`. */
+  readonly reportsClients: Int32Array;
+  onClient(change: ClientChange, client: ClientSnapshot): void;
   /** Called when the thread exits unexpectedly. */
   onDeath(thread: LoopThread, error: Error): void;
 }
@@ -174,6 +172,9 @@ export class LoopThread {
         break;
       case 'response':
         events.onResponse(report.number, report.response);
+        break;
+      case 'client':
+        events.onClient(report.change, report.client);
         break;
       case 'stats':
         this.stats = report;

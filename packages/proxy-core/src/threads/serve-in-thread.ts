@@ -20,6 +20,7 @@ import { CLIENTS_CLOSED } from '../stats/loop-counters.ts';
 import { LoopRequestQueue } from './loop-request-queue.ts';
 import { RemoteBroadcaster } from './loop-broadcaster.ts';
 import { RemoteAdmin } from './remote-admin.ts';
+import { LoopObserver, snapshotClient } from '../serving/loop-observer.ts';
 import { ServingLoop } from '../serving/serving-loop.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 import { echoProbe } from './handle-passing-check.ts';
@@ -119,6 +120,9 @@ class ThreadLoop {
       logger: options.logger,
       loopCount: options.threads,
       loopIndex: boot.loopIndex,
+      observer: new LoopObserver(boot.reportsClients, (change, client) => {
+        this.#report({ kind: 'client', change, client: snapshotClient(client) });
+      }),
     });
     this.#requests = new LoopRequestQueue((number, request) => {
       this.serving.requestHandler.query(request, (response) => {

@@ -1,9 +1,11 @@
+import { existsSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
+import { ProxyError } from '../errors.ts';
 import { ServerPermits } from '../event-loop/server-permits.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { LoopCounters } from '../stats/loop-counters.ts';
 import type { LoopOptions } from './loop-messages.ts';
-import { LOOP_WORKER, LoopThread, type LoopThreadEvents } from './loop-thread.ts';
+import { LoopThread, type LoopThreadEvents } from './loop-thread.ts';
 import type { TransportFactory } from '../sockets/transport.ts';
 
 /** The worker threads of a proxy, and the memory that all event loops share. */
@@ -22,7 +24,7 @@ export async function startThreads(
   options: ProxyOptions,
   transports: TransportFactory,
   events: LoopThreadEvents,
-  file: URL = LOOP_WORKER,
+  workerFile?: URL,
 ): Promise<WorkerLoops> {
   const { threads: loopCount, logger } = options;
   const counters = new LoopCounters(loopCount);
@@ -38,6 +40,7 @@ export async function startThreads(
     );
     return { threads: [], ...shared };
   }
+  const file = workerFile ?? findLoopWorker();
   const started = await Promise.all(
     Array.from({ length: loopCount - 1 }, (_, i) => {
       const loopIndex = i + 1;
@@ -45,6 +48,7 @@ export async function startThreads(
         options: toLoopOptions(options),
         loopIndex,
         signalWord,
+        reportsClients: events.reportsClients,
         permitMemory: permits.memory,
         counters: counters.of(loopIndex),
       };
@@ -59,6 +63,23 @@ export async function startThreads(
   );
   await terminateThreads(threads);
   return { threads: [], ...shared };
+}
+
+/**
+ * Returns the entry point of a worker thread: the TypeScript source or the compiled file, whichever this module is.
+ * @throws ProxyError INVALID_OPTION if a bundler has separated this module from that file.
+ */
+export function findLoopWorker(): URL {
+  // A CommonJS bundle has no module URL.
+  const base: unknown = import.meta.url;
+  if (typeof base === 'string') {
+    const file = new URL(base.endsWith('.ts') ? '../loop-worker.ts' : './loop-worker.js', base);
+    if (existsSync(file)) return file;
+  }
+  throw new ProxyError(
+    'INVALID_OPTION',
+    'threads: cannot find loop-worker.js, probably because the proxy was bundled. Mark @undermoon/proxy-core as external, or set threads to 1.',
+  );
 }
 
 export async function terminateThreads(threads: readonly LoopThread[]): Promise<void> {

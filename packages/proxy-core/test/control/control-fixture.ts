@@ -6,11 +6,11 @@ import { systemClock } from '@undermoon/runtime/node';
 import { integerParameter, readOnlyParameter } from '../../src/control/config-table.ts';
 import { createProxyControl, type ProxyControl } from '../../src/control/proxy-control.ts';
 import type { ReplicationSettings } from '../../src/control/control-state.ts';
-import type { ProxyStats } from '../../src/stats/proxy-stats.ts';
+import type { StatsSource } from '../../src/stats/proxy-stats.ts';
 import { Connector } from '../../src/sockets/connector.ts';
 
 /** Statistics of a proxy that has served a single command. */
-export const IDLE_STATS: ProxyStats = {
+export const IDLE_STATS: StatsSource = {
   count: (counter) => (counter === COMMANDS_PROCESSED ? 1 : 0),
   uptimeSeconds: 1,
   connectedClients: 1,

@@ -8,8 +8,8 @@ import { createProxyServer } from '../program-proxy.ts';
 import { resolveOptions } from '../../src/options/options.ts';
 import { chooseTransports } from '../../src/sockets/choose-transports.ts';
 import { DataLoop } from '../../src/event-loop/data-loop.ts';
-import { LOOP_WORKER, type LoopThread } from '../../src/threads/loop-thread.ts';
-import { terminateThreads, startThreads } from '../../src/threads/start-threads.ts';
+import type { LoopThread } from '../../src/threads/loop-thread.ts';
+import { findLoopWorker, terminateThreads, startThreads } from '../../src/threads/start-threads.ts';
 import { RecordingLogger } from '../control/control-fixture.ts';
 import { ALL_SLOTS, setCluster, startFixture } from '../fixture.ts';
 import { buildMetadata } from './metadata.ts';
@@ -245,6 +245,8 @@ test('falls back to one event loop when a worker fails to start, and reports a l
     onBroadcast: () => undefined,
     onResponse: () => undefined,
     onBlocked: () => undefined,
+    reportsClients: new Int32Array(1),
+    onClient: () => undefined,
     onDeath: (thread: LoopThread, error: Error) => report([thread, error]),
   };
   const start = (file: string): ReturnType<typeof startThreads> =>
@@ -257,7 +259,7 @@ test('falls back to one event loop when a worker fails to start, and reports a l
   // The first message after startup tells the worker to listen.
   const dyingWorker = `
     import { parentPort } from 'node:worker_threads';
-    await import(${JSON.stringify(LOOP_WORKER.href)});
+    await import(${JSON.stringify(findLoopWorker().href)});
     parentPort.once('message', () => { throw new Error('dies on purpose'); });`;
   const { threads } = await start(`data:text/javascript,${encodeURIComponent(dyingWorker)}`);
   const { address } = options;

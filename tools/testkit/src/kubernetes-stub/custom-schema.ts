@@ -1,6 +1,6 @@
 import { type Fields, asFields, isFields, isSame } from './fields.ts';
 
-/** The value with deerrors applied and unknown fields pruned, and its validation errors. */
+/** The value with defaults applied and unknown fields pruned, and its validation errors. */
 interface Checked {
   readonly value: unknown;
   readonly errors: readonly string[];

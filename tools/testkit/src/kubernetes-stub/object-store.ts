@@ -234,7 +234,7 @@ export class ObjectStore {
     return this.#store('MODIFIED', ref, { ...checked, metadata: { ...metadata, generation } });
   }
 
-  /** Applies deerrors and validates the object for its kind. */
+  /** Applies defaults and validates the object for its kind. */
   #checked(ref: ObjectRef, object: Fields, old: Fields): Fields {
     if (ref.plural === 'statefulsets') this.#checkStatefulSet(object, old);
     if (ref.plural === 'services') {

@@ -1,0 +1,69 @@
+import net from 'node:net';
+import type { Duplex } from 'node:stream';
+import { ProxyError } from '../errors.ts';
+import { HandedStream } from '../sockets/duplex-transport.ts';
+import { hasMethods } from '../sockets/runtime-binding.ts';
+import { formatPeer } from '../sockets/transport.ts';
+import { checkOptionNames } from './option-names.ts';
+import type { ProxyOptions } from './options.ts';
+
+/** Options for `ProxyServer.handle`. */
+export interface HandleOptions {
+  /**
+   * The client's address: "host:port", or only a host, which gets port 0. It appears in CLIENT LIST and in logs,
+   * and failed logins are throttled by its host. Default: the remote address if the stream is a socket, otherwise
+   * "?:0".
+   */
+  address?: string | undefined;
+  /**
+   * Serves the client as the cluster port does (with MOVED) or as the standalone port does. 'standalone' requires
+   * `standaloneAddress`. Default: 'cluster'. With `upstream`, all clients are standalone clients.
+   */
+  port?: 'cluster' | 'standalone' | undefined;
+}
+
+const OPTION_NAMES = Object.keys({
+  address: 0,
+  port: 0,
+} satisfies Record<keyof HandleOptions, 0>);
+
+/** @throws ProxyError INVALID_OPTION. */
+export function parseHandleArguments(
+  stream: Duplex,
+  options: HandleOptions,
+  proxy: ProxyOptions,
+): { connection: HandedStream; port: 'cluster' | 'standalone' } {
+  if (!hasMethods(stream, ['read', 'write', 'end', 'destroy', 'on'])) {
+    throw invalid(
+      'stream: expected a Node.js Duplex. Use createWebSocketStream() for a WebSocket, or Duplex.fromWeb() for web streams',
+    );
+  }
+  checkOptionNames(options, OPTION_NAMES);
+  const { port = 'cluster', address } = options;
+  if (port !== 'cluster' && port !== 'standalone') {
+    throw invalid("port: expected 'cluster' or 'standalone'");
+  }
+  if (port === 'standalone' && proxy.standaloneAddress === null && proxy.upstream === null) {
+    throw invalid("port: 'standalone' requires the standaloneAddress option");
+  }
+  const peer = address === undefined ? getRemoteAddress(stream) : parseAddress(address);
+  return { connection: new HandedStream(stream, peer), port };
+}
+
+function getRemoteAddress(stream: Duplex): string {
+  const socket = stream instanceof net.Socket ? stream : null;
+  return formatPeer(socket?.remoteAddress, socket?.remotePort);
+}
+
+function parseAddress(address: unknown): string {
+  // It is printed as is in the lines of CLIENT LIST and MONITOR.
+  if (typeof address !== 'string' || !/^[!-~]{1,255}$/.test(address)) {
+    throw invalid('address: expected "host:port" or a host, in ASCII and without spaces');
+  }
+  if (net.isIP(address) !== 0) return formatPeer(address, 0);
+  return /:\d+$/.test(address) ? address : `${address}:0`;
+}
+
+function invalid(message: string): ProxyError {
+  return new ProxyError('INVALID_OPTION', message);
+}

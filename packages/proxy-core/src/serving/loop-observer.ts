@@ -1,0 +1,38 @@
+import type { ClientInfo } from '../client-info.ts';
+import { getClientInfo } from '../request/client-info.ts';
+import type { Client } from '../request/proxy-context.ts';
+
+/** The state of a client at one moment. It can be cloned between threads. */
+export type ClientSnapshot = Omit<ClientInfo, 'close'>;
+
+export type ClientChange = 'clientConnect' | 'clientClose';
+
+/** Reports the clients of one event loop to the application's event listeners. */
+export class LoopObserver {
+  readonly #isEnabled: Int32Array;
+  readonly #report: (change: ClientChange, client: ClientInfo) => void;
+
+  /** @param isEnabled Shared memory whose only element is 0 until the application listens for client events. */
+  constructor(isEnabled: Int32Array, report: (change: ClientChange, client: ClientInfo) => void) {
+    this.#isEnabled = isEnabled;
+    this.#report = report;
+  }
+
+  onConnect(client: Client): void {
+    if (this.#isEnabled[0] !== 0) this.#report('clientConnect', getClientInfo(client));
+  }
+
+  /** Records the address of a client from another event loop, because a closed socket no longer has one. */
+  onAdopt(client: Client): void {
+    if (this.#isEnabled[0] !== 0) getClientInfo(client);
+  }
+
+  onClose(client: Client): void {
+    if (this.#isEnabled[0] !== 0) this.#report('clientClose', getClientInfo(client));
+  }
+}
+
+export function snapshotClient(client: ClientSnapshot): ClientSnapshot {
+  const { id, address, user, name, database, data } = client;
+  return { id, address, user, name, database, data };
+}

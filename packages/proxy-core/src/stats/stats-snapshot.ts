@@ -1,0 +1,131 @@
+import * as counter from './loop-counters.ts';
+import type { BackendStats, StatsSource } from './proxy-stats.ts';
+
+/**
+ * The result of `ProxyServer.stats()`: plain data, summed over all threads. Fields whose names end in `Total` are
+ * counters since startup or the last CONFIG RESETSTAT. The others are current values.
+ */
+export interface ProxyStats {
+  /** Whole seconds since the proxy was created. */
+  readonly uptimeSeconds: number;
+  /** The epoch of the routing metadata, or 0 if there is none. */
+  readonly epoch: number;
+  /** Incoming connections, including those of coordinators and other proxies. */
+  readonly clients: {
+    readonly connected: number;
+    /** The `clientsMax` in effect. */
+    readonly max: number;
+    /** Clients in a blocking command, or held by CLIENT PAUSE. */
+    readonly blocked: number;
+    /** Clients with CLIENT TRACKING on. */
+    readonly tracking: number;
+    /** Clients with at least one subscription. */
+    readonly subscribed: number;
+    /** All connections, including the rejected ones. */
+    readonly receivedTotal: number;
+    /** Connections that were rejected because of `clientsMax` or during shutdown. */
+    readonly rejectedTotal: number;
+    /** Clients that were disconnected for a command that was too large. */
+    readonly overInputLimitTotal: number;
+    /** Clients that were disconnected for not reading their replies. */
+    readonly overOutputLimitTotal: number;
+  };
+  /** Commands from clients. */
+  readonly commands: {
+    readonly processedTotal: number;
+    /** Error replies from the proxy itself. Errors that it relays from a server are not counted. */
+    readonly errorsTotal: number;
+    /** Commands whose first send was delayed because their backend connection was down. */
+    readonly retriedTotal: number;
+    /** Read-only commands that were sent again because their replies were lost. */
+    readonly resentTotal: number;
+    /** Commands with an unknown outcome, because their backend connection broke. */
+    readonly lostTotal: number;
+    /** Commands that failed because their backend was unreachable. */
+    readonly unreachableTotal: number;
+    /** Writes with durability `replicated` that were acknowledged without the replica. */
+    readonly soloWritesTotal: number;
+  };
+  /** Failed logins, and commands that an ACL denied, by what was denied. */
+  readonly denied: {
+    readonly loginsTotal: number;
+    readonly commandsTotal: number;
+    readonly keysTotal: number;
+    readonly channelsTotal: number;
+  };
+  /** Traffic from and to clients, without TLS overhead. */
+  readonly network: { readonly inputBytesTotal: number; readonly outputBytesTotal: number };
+  /** Subscriptions. A name counts once for each thread that has subscribers to it. */
+  readonly pubsub: {
+    readonly channels: number;
+    readonly patterns: number;
+    readonly shardChannels: number;
+    /** Subscriber connections to backends that broke. Messages may have been lost. */
+    readonly linksLostTotal: number;
+    /** Messages that exceeded `pubsubMessageBytesMax`. */
+    readonly messagesDroppedTotal: number;
+  };
+  /** Backend connections for blocking commands, WATCH and key tracking. */
+  readonly dedicatedConnections: {
+    readonly inUse: number;
+    readonly idle: number;
+    /** Requests that failed because of `dedicatedConnectionsMax`. CONFIG RESETSTAT does not reset it. */
+    readonly rejectedTotal: number;
+  };
+  /** The servers and other proxies to which this proxy forwards commands. */
+  readonly backends: readonly BackendStats[];
+  /** The event loops that are running, starting with the main thread's. */
+  readonly threads: readonly { readonly clients: number }[];
+}
+
+export function createSnapshot(source: StatsSource, epoch: number): ProxyStats {
+  const { count, dedicated, pubsub } = source;
+  return {
+    uptimeSeconds: source.uptimeSeconds,
+    epoch,
+    clients: {
+      connected: source.connectedClients,
+      max: source.connectionsMax,
+      blocked: dedicated.blockedCount,
+      tracking: dedicated.trackingCount,
+      subscribed: pubsub.clientCount,
+      receivedTotal: source.connectionsReceived,
+      rejectedTotal: source.connectionsRejected,
+      overInputLimitTotal: count(counter.CLIENTS_OVER_INPUT),
+      overOutputLimitTotal: count(counter.CLIENTS_OVER_OUTPUT),
+    },
+    commands: {
+      processedTotal: count(counter.COMMANDS_PROCESSED),
+      errorsTotal: count(counter.ERROR_REPLIES),
+      retriedTotal: count(counter.COMMANDS_RETRIED),
+      resentTotal: count(counter.COMMANDS_RESENT),
+      lostTotal: count(counter.COMMANDS_LOST),
+      unreachableTotal: count(counter.COMMANDS_UNREACHABLE),
+      soloWritesTotal: count(counter.SOLO_WRITES),
+    },
+    denied: {
+      loginsTotal: count(counter.LOGINS_DENIED),
+      commandsTotal: count(counter.COMMANDS_DENIED),
+      keysTotal: count(counter.KEYS_DENIED),
+      channelsTotal: count(counter.CHANNELS_DENIED),
+    },
+    network: {
+      inputBytesTotal: count(counter.NET_INPUT_BYTES),
+      outputBytesTotal: count(counter.NET_OUTPUT_BYTES),
+    },
+    pubsub: {
+      channels: pubsub.channelCount,
+      patterns: pubsub.patternCount,
+      shardChannels: pubsub.shardChannelCount,
+      linksLostTotal: count(counter.PUBSUB_LINKS_LOST),
+      messagesDroppedTotal: count(counter.PUBSUB_MESSAGES_DROPPED),
+    },
+    dedicatedConnections: {
+      inUse: dedicated.reservedCount,
+      idle: dedicated.idleCount,
+      rejectedTotal: dedicated.refusedCount,
+    },
+    backends: source.backends.map((backend) => ({ ...backend })),
+    threads: source.loopClients.map((clients) => ({ clients })),
+  };
+}
