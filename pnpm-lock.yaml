@@ -27,9 +27,6 @@ catalogs:
     bullmq:
       specifier: 6.7.0
       version: 6.7.0
-    cac:
-      specifier: 7.1.0
-      version: 7.1.0
     cli-table3:
       specifier: 0.6.5
       version: 0.6.5
@@ -149,9 +146,6 @@ importers:
 
   apps/undermoon:
     dependencies:
-      cac:
-        specifier: 'catalog:'
-        version: 7.1.0
       cli-table3:
         specifier: 'catalog:'
         version: 0.6.5
@@ -207,9 +201,6 @@ importers:
       '@fastify/swagger-ui':
         specifier: 'catalog:'
         version: 5.2.6
-      cac:
-        specifier: 'catalog:'
-        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -247,9 +238,6 @@ importers:
 
   apps/undermoon-coordinator:
     dependencies:
-      cac:
-        specifier: 'catalog:'
-        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -278,9 +266,6 @@ importers:
 
   apps/undermoon-operator:
     dependencies:
-      cac:
-        specifier: 'catalog:'
-        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -315,9 +300,6 @@ importers:
       '@bokuweb/zstd-wasm':
         specifier: 'catalog:'
         version: 0.0.27
-      cac:
-        specifier: 'catalog:'
-        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -692,9 +674,6 @@ importers:
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime
-      cac:
-        specifier: 'catalog:'
-        version: 7.1.0
       pino:
         specifier: 'catalog:'
         version: 10.4.0

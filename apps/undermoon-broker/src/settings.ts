@@ -426,4 +426,30 @@ export const BROKER_PROGRAM: Program<typeof BROKER_SETTINGS> = {
   fileName: 'broker.toml',
   settings: BROKER_SETTINGS,
   obsolete: [],
+  examples: [
+    'undermoon-broker --storage-type file --meta-filename /var/lib/undermoon/metadata',
+    'undermoon-broker --storage-type etcd --etcd-endpoints 10.0.0.1:2379,10.0.0.2:2379',
+    'undermoon-broker broker.toml',
+  ],
+  commonSettings: {
+    address: 'Listen address of the HTTP API.',
+    storage_type: 'Where metadata is stored.',
+    meta_filename: 'Path of the metadata file.',
+    etcd_endpoints: 'Addresses of the etcd servers.',
+    token_file: 'File with the admin token. Required beyond loopback.',
+    control_password_file: 'File with the control password of the proxies.',
+    failure_quorum: 'Reports needed for a failover.',
+    tls_cert_file: 'Certificate (PEM). Enables TLS.',
+    tls_key_file: 'Private key (PEM) of the certificate.',
+  },
+  describeNextStep: (
+    address,
+  ) => `This broker has no clusters yet, and loses its metadata on exit unless you set --storage-type.
+Next, start a coordinator and at least two proxies with two Redis servers each, and create a cluster:
+
+  npx undermoon-coordinator --broker-address ${address}
+  npx undermoon proxy add <proxy> --redis <host:port>,<host:port> --broker http://${address}
+  npx undermoon cluster create demo --nodes 4 --broker http://${address}
+
+To try a complete cluster on this machine instead, stop this broker and run: npx undermoon up`,
 };

@@ -43,7 +43,11 @@ describe('undermoon-broker', () => {
     expect(line).toMatch(/^undermoon-broker listening on 127\.0\.0\.1:\d+$/);
     expect((await fetch(`${urlOf(line)}/version`)).status).toBe(200);
     program.kill('SIGTERM');
-    expect(await program.ended).toMatchObject({ code: 0, stdout: `${line}\n` });
+    const { code, stdout } = await program.ended;
+    expect(code).toBe(0);
+    expect(stdout).toContain(
+      `undermoon cluster create demo --nodes 4 --broker ${new URL(urlOf(line)).origin}\n`,
+    );
     expect(await readdir(directory)).toEqual([]);
   });
 
@@ -146,7 +150,7 @@ describe('undermoon-broker', () => {
   it('never prints the storage password, including the default', async () => {
     const { stdout } = await programs.start(['--print-config']).ended;
     expect(stdout).toContain('storage_password = "********" # default\n');
-    const help = await programs.start(['--help']).ended;
+    const help = await programs.start(['--help-all']).ended;
     expect(stdout + help.stdout).not.toContain('my_storage_password');
   });
 });

@@ -213,4 +213,27 @@ export const COORDINATOR_PROGRAM: Program<typeof COORDINATOR_SETTINGS> = {
   fileName: 'coordinator.toml',
   settings: COORDINATOR_SETTINGS,
   obsolete: [],
+  examples: [
+    'undermoon-coordinator --broker-address 10.0.0.1:7799 --reporter-id coordinator-1',
+    'undermoon-coordinator coordinator.toml',
+  ],
+  commonSettings: {
+    broker_address: 'Broker addresses.',
+    address: 'Listen address for admin commands.',
+    reporter_id: 'Name in failure reports. Must be unique per coordinator.',
+    broker_token_file: 'File with an admin token of the broker.',
+    control_password_file: 'File with the control password of the proxies.',
+    proxy_down_time: 'Time until a proxy counts as down.',
+    disable_failover: 'Report failures, but never request a failover.',
+    tls_ca_file: 'CA certificates (PEM). Enables TLS.',
+  },
+  describeNextStep:
+    () => `This coordinator does nothing until it reaches a broker at ${OWN_SETTINGS.broker_address.default.join(',')}. Next, do one of these:
+
+  Start a broker there:
+    npx undermoon-broker
+  Use another broker:
+    undermoon-coordinator --broker-address <host:port>
+  Try a complete cluster on this machine:
+    npx undermoon up`,
 };

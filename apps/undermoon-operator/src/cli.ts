@@ -42,10 +42,23 @@ function toKubernetesConnection(
   values: SettingValues<typeof OPERATOR_SETTINGS>,
 ): KubernetesConnection {
   const { kubernetes_server: server, kubernetes_token: token, kubernetes_ca_file: file } = values;
-  if (server === '') return loadInClusterConnection();
+  if (server === '') return loadOwnConnection();
   return {
     server,
     token: token === null ? null : () => token,
     ca: file === '' ? null : readFileSync(file, 'utf8'),
   };
+}
+
+function loadOwnConnection(): KubernetesConnection {
+  try {
+    return loadInClusterConnection();
+  } catch (error) {
+    if (error instanceof Error) {
+      error.message +=
+        '\nInstall the operator in Kubernetes with the Helm chart undermoon-operator.' +
+        '\nTo run it here, start "kubectl proxy" and pass --kubernetes-server http://127.0.0.1:8001';
+    }
+    throw error;
+  }
 }

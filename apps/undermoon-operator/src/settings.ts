@@ -60,4 +60,17 @@ export const OPERATOR_PROGRAM: Program<typeof OPERATOR_SETTINGS> = {
   fileName: 'operator.toml',
   settings: OPERATOR_SETTINGS,
   obsolete: [],
+  examples: [
+    'undermoon-operator --namespace redis --lease-namespace redis',
+    'undermoon-operator --kubernetes-server http://127.0.0.1:8001',
+  ],
+  commonSettings: {
+    namespace: 'Namespace to watch, instead of all of them.',
+    lease_namespace: 'Namespace of the Lease for leader election.',
+    kubernetes_server: 'URL of the API server, for running outside of a pod.',
+    address: 'Listen address of `/healthz`.',
+  },
+  describeNextStep:
+    () => `This operator does nothing until an Undermoon resource exists. Next, create one with the Helm chart
+undermoon-cluster, and watch it with: kubectl get undermoon --watch`,
 };

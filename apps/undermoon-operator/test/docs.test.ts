@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 
-import { replaceSettingsTable } from '@undermoon/settings';
+import { formatShortHelp, replaceSettingsTable } from '@undermoon/settings';
 import { expect, it } from 'vitest';
 
 import { OPERATOR_PROGRAM } from '../src/settings.ts';
@@ -12,4 +12,9 @@ it('docs/reference/configuration.md has the tables of this program (UPDATE_DOCS=
   const wanted = replaceSettingsTable(page, OPERATOR_PROGRAM);
   if (process.env['UPDATE_DOCS'] === '1' && wanted !== null) writeFileSync(PAGE, wanted);
   else expect(page).toBe(wanted);
+});
+
+it('has a --help that fits a screen', () => {
+  const lines = formatShortHelp(OPERATOR_PROGRAM, '1.0.0').trimEnd().split('\n');
+  expect(lines.length).toBeLessThanOrEqual(40);
 });

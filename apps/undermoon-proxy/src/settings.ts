@@ -122,4 +122,29 @@ export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
     'backend_batch_min_time',
     'backend_batch_max_time',
   ],
+  examples: [
+    'undermoon-proxy --address 127.0.0.1:6001 --standalone-address 127.0.0.1:6380',
+    'undermoon-proxy proxy.toml',
+  ],
+  commonSettings: {
+    address: 'Address to listen on.',
+    standalone_address: 'Additional address for clients without cluster support.',
+    announce_address: 'Address at which clients and other proxies reach this proxy.',
+    password_file: 'File with the password that clients must send.',
+    control_password_file: 'File with the password for coordinators and other proxies.',
+    backend_password_file: 'File with the password of the Redis servers.',
+    tls_cert_file: 'Certificate (PEM). Enables TLS.',
+    tls_key_file: 'Private key (PEM) of the certificate.',
+    thread_number: 'Number of event loop threads.',
+  },
+  describeNextStep: (
+    address,
+  ) => `This proxy serves nothing until a coordinator sends it metadata. Next, do one of these:
+
+  Put it in front of an existing Redis server or cluster:
+    undermoon-proxy --upstream redis://127.0.0.1:6379
+  Try a complete cluster on this machine:
+    npx undermoon up
+  Register it and two Redis servers with a running broker:
+    npx undermoon proxy add ${address} --redis <host:port>,<host:port>`,
 };

@@ -35,7 +35,8 @@ describe('undermoon-proxy', () => {
     expect(await ask(line, 'PING')).toBe('+PONG\r\n');
     program.kill('SIGTERM');
     const { code, stdout, stderr } = await program.ended;
-    expect({ code, stdout }).toEqual({ code: 0, stdout: `${line}\n` });
+    expect(code).toBe(0);
+    expect(stdout).toContain('serves nothing until a coordinator sends it metadata');
     const levels = stderr
       .trim()
       .split('\n')
@@ -48,8 +49,8 @@ describe('undermoon-proxy', () => {
     const line = await program.firstLine;
     for (let i = 0; i < 4; i++) expect(await ask(line, 'PING')).toBe('+PONG\r\n');
     program.kill('SIGTERM');
-    const { code, stderr } = await program.ended;
-    expect(code).toBe(0);
+    const { code, stdout, stderr } = await program.ended;
+    expect({ code, stdout }).toEqual({ code: 0, stdout: `${line}\n` });
     expect(stderr).toContain('"loops":3');
   });
 

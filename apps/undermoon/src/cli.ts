@@ -2,32 +2,10 @@
 import { AdminError } from '@undermoon/admin';
 import { EXIT_CODES, packageVersion } from '@undermoon/settings/node';
 
-import { parseCommandLine, type Command } from './command-line.ts';
-import { CLUSTER_COMMANDS } from './commands/cluster.ts';
-import { IMPORT_COMMAND } from './commands/import.ts';
-import { MAINTENANCE_COMMANDS } from './commands/maintenance.ts';
-import { PROXY_COMMANDS } from './commands/proxy.ts';
-import { SCALE_COMMANDS } from './commands/scale.ts';
-import { STATUS_COMMAND } from './commands/status.ts';
-import { TOKEN_COMMANDS } from './commands/token.ts';
-import { UP_COMMAND } from './commands/up.ts';
-import { UPGRADE_COMMAND } from './commands/upgrade.ts';
-import { USER_COMMANDS } from './commands/user.ts';
+import { parseCommandLine } from './command-line.ts';
+import { COMMANDS } from './commands/all-commands.ts';
 import { CommandError } from './errors.ts';
-import { printHelp } from './help.ts';
-
-const COMMANDS: readonly Command[] = [
-  UP_COMMAND,
-  STATUS_COMMAND,
-  ...CLUSTER_COMMANDS,
-  ...SCALE_COMMANDS,
-  ...USER_COMMANDS,
-  IMPORT_COMMAND,
-  ...PROXY_COMMANDS,
-  ...MAINTENANCE_COMMANDS,
-  ...TOKEN_COMMANDS,
-  UPGRADE_COMMAND,
-];
+import { formatHelpPage } from './help.ts';
 
 // A closed stdout or stderr must not crash the process, which would stop a running cluster.
 for (const stream of [process.stdout, process.stderr]) {
@@ -43,7 +21,7 @@ async function main(argv: readonly string[]): Promise<number> {
     const request = parseCommandLine(argv, COMMANDS, process.env);
     switch (request.kind) {
       case 'help':
-        printHelp(COMMANDS, request.topic, packageVersion(import.meta.url));
+        process.stdout.write(formatHelpPage(COMMANDS, request, packageVersion(import.meta.url)));
         return EXIT_CODES.ok;
       case 'version':
         process.stdout.write(`undermoon/${packageVersion(import.meta.url)}\n`);

@@ -50,11 +50,12 @@ describe('parseCommandLine', () => {
 
   it('shows help and version, with and without a command or a group', () => {
     for (const line of ['', '-h', '--help', 'help']) {
-      expect(parse(line)).toEqual({ kind: 'help', topic: null });
+      expect(parse(line)).toEqual({ kind: 'help', topic: null, isFull: false });
     }
     for (const line of ['cluster -h', 'cluster --help', 'help cluster']) {
-      expect(parse(line)).toEqual({ kind: 'help', topic: 'cluster' });
+      expect(parse(line)).toEqual({ kind: 'help', topic: 'cluster', isFull: false });
     }
+    expect(parse('cluster --help-all')).toEqual({ kind: 'help', topic: 'cluster', isFull: true });
     expect(parse('up --help')).toMatchObject({ kind: 'help', topic: { name: 'up' } });
     expect(parse('help up')).toMatchObject({ kind: 'help', topic: { name: 'up' } });
     expect(parse('cluster info --help')).toMatchObject({ topic: { name: 'cluster info' } });

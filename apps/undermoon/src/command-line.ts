@@ -12,6 +12,8 @@ export interface Flag {
   /** The placeholder for its value in the help text, such as `port`. */
   readonly value?: string;
   readonly doc: string;
+  /** Lists it only in `--help-all`. */
+  readonly isAdvanced?: boolean;
 }
 
 /** The parsed arguments and the environment of one command run. */
@@ -46,13 +48,14 @@ export type Topic = Command | string | null;
 
 /** The action that the command line requests. */
 export type Request =
-  | { readonly kind: 'help'; readonly topic: Topic }
+  | { readonly kind: 'help'; readonly topic: Topic; readonly isFull: boolean }
   | { readonly kind: 'version' }
   | { readonly kind: 'run'; readonly command: Command; readonly invocation: Invocation };
 
 /** Flags that every command accepts. */
 export const COMMON_FLAGS: readonly Flag[] = [
-  { name: 'help', short: 'h', doc: 'Show this help.' },
+  { name: 'help', short: 'h', doc: 'Show the common options.' },
+  { name: 'help-all', doc: 'Show all commands and options.' },
   { name: 'version', short: 'v', doc: 'Show the version.' },
 ];
 
@@ -67,9 +70,10 @@ export function parseCommandLine(
 ): Request {
   const { command, group, rest } = findCommand(argv, commands);
   const { args: words, values } = parseFlags(rest, command);
-  if (values.has('help')) return { kind: 'help', topic: command ?? group };
+  const isFull = values.has('help-all');
+  if (isFull || values.has('help')) return { kind: 'help', topic: command ?? group, isFull };
   if (values.has('version')) return { kind: 'version' };
-  if (command === null) return { kind: 'help', topic: null };
+  if (command === null) return { kind: 'help', topic: null, isFull };
   checkArguments(words, command);
   return { kind: 'run', command, invocation: createInvocation(words, values, env) };
 }
@@ -100,7 +104,7 @@ function findCommand(argv: readonly string[], commands: readonly Command[]): Fou
   }
   const pair = commands.find(({ name }) => name === `${first} ${second}`);
   if (pair !== undefined) return { command: pair, group: null, rest: argv.slice(2) };
-  const isHelp = second === '--help' || second === '-h';
+  const isHelp = ['--help', '-h', '--help-all'].includes(second);
   if (isHelp) return { command: null, group: first, rest: argv.slice(1) };
   const choice = `${first} requires a subcommand: ${seconds.join(', ')}`;
   if (second === '' || second.startsWith('-')) throw usage(choice);

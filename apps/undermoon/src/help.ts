@@ -1,45 +1,64 @@
-import { cac } from 'cac';
+import { formatHelp, type HelpEntry, type HelpSection } from '@undermoon/settings';
 
 import { COMMON_FLAGS, formatUsage, type Command, type Flag, type Topic } from './command-line.ts';
 
-type Program = ReturnType<typeof cac>;
+const FIRST_STEPS: readonly HelpEntry[] = [
+  ['$ undermoon up', 'Start a cluster on this machine.'],
+  ['$ undermoon status', 'Check it from another terminal.'],
+  ['$ undermoon cluster scale demo --nodes 8', 'Scale it out.'],
+  ['$ undermoon help <command>', 'See the options and examples of a command.'],
+];
 
-/** Prints the help text of one command, of a group of commands, or of the whole program. */
-export function printHelp(commands: readonly Command[], topic: Topic, version: string): void {
-  const cli = cac('undermoon');
-  cli.globalCommand.versionNumber = version;
-  cli.globalCommand.helpCallback = (sections) =>
-    [
-      ...sections.slice(0, 1),
-      ...buildAboutSections(topic),
-      ...sections.slice(1).filter(({ title }) => title?.startsWith('For more info') !== true),
-    ].map((section) => ({ ...section, body: section.body.replaceAll(/ +$/gm, '') }));
-  if (topic === null) describeList(cli, commands, null);
-  else if (typeof topic === 'string') describeList(cli, filterCommands(topic, commands), topic);
-  else describeCommand(cli, topic);
-  cli.outputHelp();
-}
-
-/** Returns the commands of a group. */
-function filterCommands(group: string, commands: readonly Command[]): readonly Command[] {
-  return commands.filter(({ name }) => name.startsWith(`${group} `));
-}
-
-function buildAboutSections(topic: Topic): { body: string }[] {
-  if (topic === null || typeof topic === 'string') return [];
-  const { summary, details } = topic;
-  return [{ body: details === undefined ? summary : `${summary}\n${details}` }];
-}
-
-function describeList(cli: Program, commands: readonly Command[], group: string | null): void {
-  if (group !== null) cli.usage(`${group} <command> [options]`);
-  for (const command of commands) cli.command(formatUsage(command), command.summary);
-  for (const flag of findSharedFlags(commands)) cli.option(formatFlag(flag), flag.doc);
-  for (const flag of COMMON_FLAGS) {
-    // `--version` is only listed on the top-level help page.
-    if (group === null || flag.name !== 'version') cli.option(formatFlag(flag), flag.doc);
+/** Formats the help page of one command, of a group of commands, or of the whole program. */
+export function formatHelpPage(
+  commands: readonly Command[],
+  { topic, isFull }: { readonly topic: Topic; readonly isFull: boolean },
+  version: string,
+): string {
+  const title = `undermoon/${version}`;
+  if (topic === null) {
+    return formatHelp([
+      { entries: [title, 'Runs and manages Redis clusters.'] },
+      describeUsage('<command>'),
+      { title: 'Commands', entries: isFull ? commands.map(toEntry) : summarizeGroups(commands) },
+      { title: 'Options', entries: COMMON_FLAGS.map(describeFlag) },
+      { title: 'Get started', entries: FIRST_STEPS },
+    ]);
   }
-  for (const { examples } of commands) cli.example(`  $ ${examples[0] ?? ''}`);
+  if (typeof topic === 'string') {
+    const members = commands.filter((command) => getGroup(command) === topic);
+    return formatHelp([
+      { entries: [title] },
+      describeUsage(`${topic} <command>`),
+      { title: 'Commands', entries: members.map(toEntry) },
+      describeOptions(findSharedFlags(members), isFull),
+      describeExamples(members.flatMap(({ examples }) => examples.slice(0, 1))),
+    ]);
+  }
+  return formatHelp([
+    { entries: [title, topic.summary, topic.details ?? ''] },
+    describeUsage(formatUsage(topic)),
+    describeOptions(topic.flags, isFull),
+    describeExamples(topic.examples),
+  ]);
+}
+
+function getGroup({ name }: Command): string {
+  return name.split(' ')[0] ?? name;
+}
+
+function toEntry(command: Command): HelpEntry {
+  return [formatUsage(command), command.summary];
+}
+
+/** Lists each group of commands in one entry. */
+function summarizeGroups(commands: readonly Command[]): HelpEntry[] {
+  return [...new Set(commands.map(getGroup))].map((group) => {
+    const members = commands.filter((command) => getGroup(command) === group);
+    const single = members.find(({ name }) => name === group);
+    const subcommands = members.map(({ name }) => name.slice(group.length + 1));
+    return single ? [group, single.summary] : [`${group} <command>`, subcommands.join(', ')];
+  });
 }
 
 // Flags that only some commands accept are listed on those commands' own help pages.
@@ -48,14 +67,23 @@ function findSharedFlags(commands: readonly Command[]): readonly Flag[] {
   return (first?.flags ?? []).filter((flag) => others.every(({ flags }) => flags.includes(flag)));
 }
 
-function describeCommand(cli: Program, command: Command): void {
-  for (const flag of COMMON_FLAGS) cli.option(formatFlag(flag), flag.doc);
-  const entry = cli.command(formatUsage(command), command.summary);
-  for (const flag of command.flags) entry.option(formatFlag(flag), flag.doc);
-  for (const example of command.examples) entry.example(`  $ ${example}`);
-  cli.matchedCommand = entry;
+function describeUsage(usage: string): HelpSection {
+  return { title: 'Usage', entries: [`$ undermoon ${usage} [options]`] };
 }
 
-function formatFlag({ name, short, value }: Flag): string {
-  return `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` <${value}>`}`;
+function describeOptions(flags: readonly Flag[], isFull: boolean): HelpSection {
+  const shown = flags.filter(({ isAdvanced = false }) => isFull || !isAdvanced);
+  const entries = shown.map(describeFlag);
+  if (shown.length < flags.length)
+    entries.push(['--help-all', 'Also show the options for tokens and TLS']);
+  return { title: 'Options', entries };
+}
+
+function describeExamples(examples: readonly string[]): HelpSection {
+  return { title: 'Examples', entries: examples.map((example) => `$ ${example}`) };
+}
+
+function describeFlag({ name, short, value, doc }: Flag): HelpEntry {
+  const prefix = short === undefined ? '' : `-${short}, `;
+  return [`${prefix}--${name}${value === undefined ? '' : ` <${value}>`}`, doc];
 }

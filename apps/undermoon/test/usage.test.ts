@@ -17,7 +17,7 @@ const run = (argv: readonly string[], env: Readonly<Record<string, string>> = {}
   startProgram(CLI, argv, { cwd: directory, env }).ended;
 
 it('prints the version, and help for the program, a group and a command', async () => {
-  const help = await run(['--help']);
+  const help = await run(['--help-all']);
   expect(help).toMatchObject({ code: 0, stderr: '' });
   for (const name of ['up', 'status', 'cluster list', 'cluster create <name>']) {
     expect(help.stdout).toContain(`\n  ${name} `);
@@ -34,9 +34,7 @@ it('prints the version, and help for the program, a group and a command', async 
   expect(group.stdout).not.toMatch(/undermoon (?:up|status)$|--version|--yes/m);
   expect((await run(['help', 'cluster'])).stdout).toBe(group.stdout);
   const scale = await run(['help', 'cluster', 'scale']);
-  expect(scale.stdout).toMatch(
-    /\n\nScale a cluster out .*\nThe cluster stays online\. .*\n.*\n.*\n\nUsage:\n/,
-  );
+  expect(scale.stdout).toMatch(/\nScale a cluster out .*\nThe cluster stays online\. /);
   expect((await run(['--version'])).stdout).toMatch(/^undermoon\/\d+\.\d+\.\d+\n$/);
 });
 

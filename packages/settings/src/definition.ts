@@ -1,5 +1,5 @@
 interface SettingCommon {
-  /** The heading under which the setting appears in `--help` and the documentation. */
+  /** The heading under which the setting appears in `--help-all` and the documentation. */
   readonly group: string;
   /** A short description. Omit the default and the range, which are appended automatically. */
   readonly doc: string;
@@ -87,6 +87,15 @@ export interface Program<D extends SettingDefinitions = SettingDefinitions> {
   readonly settings: D;
   /** Keys from earlier versions that are silently ignored. */
   readonly obsolete: readonly string[];
+  /** Complete command lines for the help text. */
+  readonly examples?: readonly string[];
+  /** The settings that `--help` lists, in order, each with a one-line description. `--help-all` lists all settings. */
+  readonly commonSettings?: { readonly [K in keyof D]?: string };
+  /**
+   * Returns instructions for a new user, given the bound address. They follow the ready line if none of `settings` is
+   * set other than `address`, and `--json` is not used.
+   */
+  readonly describeNextStep?: (address: string) => string;
 }
 
 /** A value of any setting. */

@@ -53,7 +53,7 @@ describe('parseCommandLine', () => {
     ['UNKNOWN_FLAG', 'unknown flag --adress, did you mean --address?', ['--adress', 'a:1']],
     ['UNKNOWN_FLAG', 'unknown flag --adress, did you mean --address?', ['--adress=a:1']],
     ['UNKNOWN_FLAG', 'unknown flag --print-confg, did you mean --print-config?', ['--print-confg']],
-    ['UNKNOWN_FLAG', 'unknown flag --qqqqqqqq; see --help', ['--qqqqqqqq']],
+    ['UNKNOWN_FLAG', 'unknown flag --qqqqqqqq; see --help-all', ['--qqqqqqqq']],
     ['UNKNOWN_FLAG', 'unknown flag --no-password', ['--no-password']],
     ['MISSING_FLAG_VALUE', '--password requires a value', ['--password']],
     ['MISSING_FLAG_VALUE', '--password requires a value', ['--password', '--redirect']],

@@ -5,7 +5,10 @@ import { SettingsError } from './errors.ts';
 import { findNearest } from '@undermoon/runtime';
 
 /** The action that the command line requests. */
-export type ProgramAction = 'run' | 'help' | 'version' | 'print-config';
+export type ProgramAction = 'run' | 'help' | 'help-all' | 'version' | 'print-config';
+
+/** The actions that have a flag of the same name, by precedence. */
+const ACTIONS: readonly ProgramAction[] = ['help-all', 'help', 'version', 'print-config'];
 
 /** Common flags that control a single run and cannot be set in the configuration file. */
 export interface RunSwitches {
@@ -29,13 +32,20 @@ export interface SwitchDefinition {
   readonly flag: string;
   readonly short?: string;
   readonly doc: string;
+  /** Lists it in `--help`, and not only in `--help-all`. */
+  readonly isCommon?: boolean;
 }
 
 /** Flags that every program accepts in addition to its settings. */
 export const SWITCHES: readonly SwitchDefinition[] = [
-  { flag: '--help', short: '-h', doc: 'Show this help.' },
-  { flag: '--version', short: '-v', doc: 'Show the version.' },
-  { flag: '--print-config', doc: 'Print the effective settings and their sources as TOML.' },
+  { flag: '--help', short: '-h', doc: 'Show the common flags.', isCommon: true },
+  { flag: '--help-all', doc: 'Show all flags and their defaults.', isCommon: true },
+  { flag: '--version', short: '-v', doc: 'Show the version.', isCommon: true },
+  {
+    flag: '--print-config',
+    doc: 'Print the effective settings and their sources as TOML.',
+    isCommon: true,
+  },
   { flag: '--json', doc: 'Print the ready line as one JSON object.' },
   { flag: '--exit-with-parent', doc: 'Exit when stdin closes, as it does when the parent dies.' },
 ];
@@ -106,15 +116,8 @@ class CommandLineReader {
 
   finish(): CommandLine {
     const has = (flag: string): boolean => this.#switches.has(flag);
-    const action: ProgramAction = has('--help')
-      ? 'help'
-      : has('--version')
-        ? 'version'
-        : has('--print-config')
-          ? 'print-config'
-          : 'run';
     return {
-      action,
+      action: ACTIONS.find((action) => has(`--${action}`)) ?? 'run',
       switches: { json: has('--json'), exitWithParent: has('--exit-with-parent') },
       file: this.#file,
       values: this.#values,
@@ -165,7 +168,7 @@ class CommandLineReader {
   #unknown(flag: string): SettingsError {
     const validFlags = [...SWITCHES.map((entry) => entry.flag), ...this.#keysByFlag.keys()];
     const near = findNearest(flag, validFlags);
-    const hint = near === null ? '; see --help' : `, did you mean ${near}?`;
+    const hint = near === null ? '; see --help-all' : `, did you mean ${near}?`;
     return new SettingsError({ code: 'UNKNOWN_FLAG', text: `unknown flag ${flag}${hint}` });
   }
 }

@@ -46,7 +46,7 @@ interface Candidate {
 
 /**
  * Reads a program's settings. The precedence is flags, environment variables, the file, then defaults. Overridden
- * values are validated too. For the actions `help` and `version`, only the command line is parsed and all values
+ * values are validated too. For the actions `help`, `help-all` and `version`, only the command line is parsed and all values
  * are defaults.
  * @throws SettingsError listing every invalid value
  */

@@ -169,7 +169,7 @@ describe('a program that does not start', () => {
 
   it('prints its help, its version and its settings on stdout and exits with 0', async () => {
     const [help, version, config] = await Promise.all([
-      start('--help').ended,
+      start('--help-all').ended,
       start('--version').ended,
       start('--print-config', '--stuck').ended,
     ]);

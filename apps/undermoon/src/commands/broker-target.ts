@@ -22,7 +22,7 @@ const BROKER_FLAG: Flag = {
 export const BROKER_FLAGS: readonly Flag[] = [
   BROKER_FLAG,
   { name: 'json', doc: 'Print JSON, one object per line' },
-  ...LOGIN_FLAGS,
+  ...LOGIN_FLAGS.map((flag) => ({ ...flag, isAdvanced: true })),
 ];
 
 /** The brokers to connect to, and the source of their URLs. */

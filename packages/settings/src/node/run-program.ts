@@ -3,12 +3,12 @@ import { hostname } from 'node:os';
 import { type Logger, unreachable } from '@undermoon/runtime';
 import { destination, pino, stdTimeFunctions } from 'pino';
 
-import type { Program, SettingDefinitions } from '../definition.ts';
+import type { Program, SettingDefinitions, SettingSource } from '../definition.ts';
 import { SettingsError } from '../errors.ts';
+import { formatFullHelp, formatShortHelp } from '../help.ts';
 import { printConfig } from '../print-config.ts';
 import { readSettings, type Settings } from '../read-settings.ts';
 import { packageVersion } from './package-version.ts';
-import { printHelp, printVersion } from './print-help.ts';
 import { readTextFile } from './read-text-file.ts';
 import { EXIT_CODES, type RunnableServer, runServer } from './run-server.ts';
 
@@ -56,14 +56,19 @@ async function main<D extends SettingDefinitions>(parts: ProgramParts<D>): Promi
   const version = packageVersion(moduleUrl);
   switch (settings.action) {
     case 'help':
-      printHelp(program, version);
+      await print(formatShortHelp(program, version));
+      return EXIT_CODES.ok;
+    case 'help-all':
+      await print(formatFullHelp(program, version));
       return EXIT_CODES.ok;
     case 'version':
-      printVersion(program, version);
+      await print(
+        `${program.name}/${version} ${process.platform}-${process.arch} node-${process.version}\n`,
+      );
       return EXIT_CODES.ok;
     case 'print-config':
       for (const { text } of settings.warnings) printError(text);
-      process.stdout.write(printConfig(program, settings));
+      await print(printConfig(program, settings));
       return EXIT_CODES.ok;
     case 'run':
       return run(parts, settings, version, printError);
@@ -72,12 +77,29 @@ async function main<D extends SettingDefinitions>(parts: ProgramParts<D>): Promi
   }
 }
 
+/** Waits until the text is written, because `process.exit` would cut off a pipe. */
+function print(text: string): Promise<unknown> {
+  // A reader such as `head` may close the pipe early.
+  process.stdout.on('error', () => undefined);
+  return new Promise((resolve) => {
+    process.stdout.write(text, resolve);
+  });
+}
+
+/** Checks that nothing but the address is set, as when someone tries the program for the first time. */
+function isUnconfigured(program: Program, sources: ReadonlyMap<string, SettingSource>): boolean {
+  return Object.keys(program.settings).every(
+    (key) => key === 'address' || sources.get(key)?.kind === 'default',
+  );
+}
+
 async function run<D extends SettingDefinitions>(
-  { program: { name }, createServer }: ProgramParts<D>,
+  { program, createServer }: ProgramParts<D>,
   settings: Settings<D>,
   version: string,
   printError: (text: string) => void,
 ): Promise<number> {
+  const { name } = program;
   const logger = pino(
     {
       // Not pino's `name`, because many events have a field of that name.
@@ -105,6 +127,9 @@ async function run<D extends SettingDefinitions>(
     logger,
     shutdownTimeoutMs: settings.values.shutdown_timeout,
     switches: settings.switches,
+    describeNextStep: isUnconfigured(program, settings.sources)
+      ? program.describeNextStep
+      : undefined,
     ...started,
   });
 }

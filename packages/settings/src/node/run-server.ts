@@ -20,6 +20,8 @@ export interface RunOptions {
   readonly switches: RunSwitches;
   /** Resolves with a reason to stop the server without a signal. Rejects on a fatal server error. */
   readonly stopRequested?: Promise<string>;
+  /** Returns text to print after the ready line, given the bound address. Not used with `switches.json`. */
+  readonly describeNextStep?: ((address: string) => string) | undefined;
 }
 
 /** The exit codes of every program. */
@@ -44,8 +46,8 @@ export async function runServer(options: RunOptions): Promise<number> {
     const { server, logger } = options;
     const failure = await listen(options, stops.first);
     if (failure !== null) return failure;
-    printReady(options);
     logger.info({ address: server.address }, 'listening');
+    printReady(options);
     const reason = await stops.first.catch((error: unknown) => {
       logger.error({ err: error }, 'server failed');
       return null;
@@ -147,9 +149,11 @@ function ignoreBrokenPipe(error: NodeJS.ErrnoException): void {
   if (error.code !== 'EPIPE') throw error;
 }
 
-function printReady({ name, server, switches }: RunOptions): void {
+function printReady({ name, server, switches, describeNextStep }: RunOptions): void {
   const event = { event: 'ready', address: server.address, pid: process.pid };
-  const text = `${name} listening on ${server.address}`;
+  const nextStep =
+    describeNextStep === undefined ? '' : `\n\n${describeNextStep(server.address)}\n`;
+  const text = `${name} listening on ${server.address}${nextStep}`;
   process.stdout.write(`${switches.json ? JSON.stringify(event) : text}\n`);
 }
 
