@@ -1,5 +1,6 @@
 export type { ProxyEvents, ProxyServer } from './api.ts';
 export type { NodeMetadata, ProxyMetadata, SlotMetadata } from './control/set-metadata.ts';
+export type { Grant } from './auth/grant.ts';
 export { ProxyError } from './errors.ts';
 export type { ProxyErrorCode } from './errors.ts';
 export type { HandleOptions } from './options/handle-options.ts';
@@ -8,5 +9,6 @@ export type { ProxyServerOptions } from './options/options.ts';
 export type { UpstreamOption } from './options/upstream-option.ts';
 export { createProxyServer } from './proxy-server.ts';
 export type { ClientInfo } from './client-info.ts';
+export type { Authenticate, Login } from './session/authenticator.ts';
 export type { BackendStats } from './stats/proxy-stats.ts';
 export type { ProxyStats } from './stats/stats-snapshot.ts';

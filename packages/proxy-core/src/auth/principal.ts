@@ -1,4 +1,5 @@
 import { hashPassword } from '@undermoon/acl';
+import type { ParsedGrant } from './grant.ts';
 import { DEFAULT_USER, type ProxyUser, type UserTable } from './user-table.ts';
 
 /** Bits of `Principal.permissions`. */
@@ -28,6 +29,8 @@ export interface Principal {
   readonly certificateName?: string;
   /** The error that replaces NOAUTH, if a login without a password failed for a temporary reason. */
   readonly loginError?: string;
+  /** Set if the application has authenticated the client. */
+  readonly grant?: ParsedGrant;
 }
 
 /** A configured password. */
@@ -44,6 +47,8 @@ export interface AuthOptions {
   readonly allowUnauthenticatedControl: boolean;
   /** Set in upstream mode, which has no system users and no admin commands. */
   readonly upstream?: object | null;
+  /** Set if the application verifies logins. A user without a password would bypass it, and so cannot log in. */
+  readonly hasAuthenticate: boolean;
 }
 
 /** The user of coordinators, brokers, administrators, and control connections between proxies. */
@@ -80,7 +85,8 @@ export function getAnonymousPrincipal(options: AuthOptions): Principal {
 /** Returns the principal of a new connection: the default user if it is enabled and needs no password. */
 export function getInitialPrincipal(options: AuthOptions): Principal {
   const user = options.users.defaultUser;
-  if (!user.acl.isEnabled || !user.acl.hasNoPassword) return getAnonymousPrincipal(options);
+  const isOpen = user.acl.isEnabled && user.acl.hasNoPassword && !options.hasAuthenticate;
+  if (!isOpen) return getAnonymousPrincipal(options);
   const principal = createPrincipal(options, user);
   return { ...principal, permissions: principal.permissions | getOpenPermissions(options) };
 }
@@ -117,7 +123,7 @@ export function authenticate(
   const passwordHash = hashPassword(password);
   const user = options.users.get(name);
   if (user === null) return options.users.realm === null ? 'loading' : null;
-  return acceptsHash(user, passwordHash)
+  return acceptsHash(options, user, passwordHash)
     ? { ...createPrincipal(options, user), passwordHash }
     : null;
 }
@@ -132,6 +138,8 @@ export function refreshPrincipal(options: AuthOptions, principal: Principal): Pr
   const { users } = options;
   const { realm } = users;
   const { user: name, passwordHash, certificateName } = principal;
+  if (principal.grant?.rules === null) return users.get(name ?? '') === null ? null : principal;
+  if (principal.grant !== undefined) return principal;
   const isVerified = realm === null || realm === principal.realm;
   if (!isVerified && passwordHash === undefined) {
     return certificateName === undefined
@@ -140,7 +148,7 @@ export function refreshPrincipal(options: AuthOptions, principal: Principal): Pr
   }
   if (name !== null) {
     const user = users.get(name);
-    if (user === null || !(isVerified || acceptsHash(user, passwordHash))) return null;
+    if (user === null || !(isVerified || acceptsHash(options, user, passwordHash))) return null;
   }
   return realm === principal.realm ? principal : { ...principal, realm };
 }
@@ -162,8 +170,15 @@ function authenticateSystemUser(
 }
 
 /** Comparing hashes needs no constant time: an attacker cannot choose the prefix of a hash. */
-function acceptsHash({ acl }: ProxyUser, passwordHash = ''): boolean {
-  return acl.isEnabled && (acl.hasNoPassword || acl.passwordHashes.includes(passwordHash));
+function acceptsHash(options: AuthOptions, { acl }: ProxyUser, passwordHash = ''): boolean {
+  if (!acl.isEnabled) return false;
+  return acl.hasNoPassword ? !options.hasAuthenticate : acl.passwordHashes.includes(passwordHash);
+}
+
+/** Returns the principal for a grant. It can never run admin commands or use reserved names. */
+export function createGrantedPrincipal(grant: ParsedGrant): Principal {
+  const isAclUser = grant.rules === null && grant.tenant === null;
+  return { user: grant.user, permissions: isAclUser ? DATA | STATUS : DATA, grant };
 }
 
 /** Returns the principal of a connection that has logged in as `user`. */

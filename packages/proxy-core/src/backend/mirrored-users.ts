@@ -7,11 +7,16 @@
 import { randomBytes } from 'node:crypto';
 import { type AclUser, hashPassword, parseDefinition, type UserDefinition } from '@undermoon/acl';
 import { encodeCommand } from '@undermoon/resp';
+import { compileRules } from '../auth/grant.ts';
 import type { UserTable } from '../auth/user-table.ts';
 import { type DatabaseOptions, getDatabasePrefix } from '../protocol/key-namespace.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { hideMirrorName, MIRROR_PREFIX, parseUserTag } from '../protocol/script-user.ts';
-import { buildMirrorRules, type MirrorScope } from '../session/confined-script.ts';
+import {
+  buildMirrorRules,
+  type MirrorScope,
+  restrictToTenant,
+} from '../session/confined-script.ts';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
 import { type CommandOwner, toFailedReply } from './lost-replies.ts';
 import { ReplyText, sendTextCommand } from './reply-text.ts';
@@ -28,6 +33,8 @@ interface Mirror extends MirrorScope {
   readonly password: string;
   readonly user: UserDefinition;
   readonly rules: readonly string[];
+  /** The rules are part of the tag, so they never change. */
+  readonly isGranted: boolean;
   /** The user that the rules were last compared with. */
   acl: AclUser;
 }
@@ -157,14 +164,20 @@ export class MirroredUsers {
   /** Returns the mirror with the current permissions of a tag's user, or `null` if there is no such user. */
   #find(tag: string): Mirror | null {
     const parsed = parseUserTag(tag);
-    const acl = parsed === null ? undefined : this.#options.users.get(parsed.name)?.acl;
     const existing = this.#mirrors.get(tag);
+    if (existing?.isGranted === true) return existing;
+    const granted = parsed?.rules ?? null;
+    const acl =
+      granted === null ? this.#options.users.get(parsed?.name ?? '')?.acl : compileRules(granted);
     if (existing !== undefined && existing.acl === acl) return existing;
     this.#mirrors.delete(tag);
     const definition = acl === undefined ? null : parseDefinition(acl.definition);
     if (parsed === null || acl === undefined || definition?.ok !== true) return null;
-    const scope = { tag, keyPrefix: getDatabasePrefix(parsed.database, this.#options) };
-    const rules = buildMirrorRules(definition.value, scope);
+    const { database, tenant } = parsed;
+    const keyPrefix = getDatabasePrefix(database, this.#options) + (tenant?.keyPrefix ?? '');
+    const scope = { tag, keyPrefix, channelPrefix: tenant?.channelPrefix ?? '' };
+    const user = tenant === null ? definition.value : restrictToTenant(definition.value);
+    const rules = buildMirrorRules(user, scope);
     // A change of passwords keeps the mirror.
     const mirror =
       existing?.rules.join(' ') === rules.join(' ')
@@ -173,7 +186,8 @@ export class MirroredUsers {
             ...scope,
             name: createMirrorName(this.#loopIndex, parsed.name),
             password: randomBytes(16).toString('hex'),
-            user: definition.value,
+            user,
+            isGranted: granted !== null,
             rules,
             acl,
           };

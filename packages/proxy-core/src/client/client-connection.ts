@@ -261,8 +261,11 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const { queryBufferBytesMax, unauthenticatedBytesMax } = this.context.options;
     const bytesMax = Math.min(queryBufferBytesMax, unauthenticatedBytesMax);
     const { isAuthenticated, principal } = this.session;
+    // Commands may be pipelined behind a login. No more input is read until it has been verified.
     const isTrusted =
-      isAuthenticated || (hasPermissions(principal, PERMISSION.CONTROL) && queryBuffer.isControl);
+      isAuthenticated ||
+      this.session.abortLogin !== null ||
+      (hasPermissions(principal, PERMISSION.CONTROL) && queryBuffer.isControl);
     const error = isTrusted ? null : checkUnauthenticatedLimits(queryBuffer, bytesMax);
     if (error === null && queryBuffer.length <= queryBufferBytesMax) return;
     this.context.counters[CLIENTS_OVER_INPUT]!++;

@@ -9,6 +9,7 @@ import {
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { REPLY_READONLY } from '../protocol/replies.ts';
+import { checkQueuedLogin } from '../commands/local/auth-commands.ts';
 import { connectionCommand } from '../commands/local/connection-commands.ts';
 import { forwardCommandQuery } from '../commands/fan-out/command-command.ts';
 import { isWaitingForScripts } from '../commands/scripts/script-calls.ts';
@@ -81,7 +82,7 @@ const BY_NUMBER: Readonly<Record<(typeof FAMILY)[keyof typeof FAMILY], FamilyHan
       forwardToControlTimed(client, scanner, span, id);
   }),
   [FAMILY.CONTROL]: withoutKeys(forwardToControlTimed),
-  [FAMILY.INFO]: withoutKeys(withTiming(handleInfo)),
+  [FAMILY.INFO]: withoutKeys(withTiming(handleInfoQuery)),
   [FAMILY.TRANSACTIONS]: withoutKeys(withTiming(runTransaction)),
   [FAMILY.CONNECTION]: withoutKeys(withTiming(connectionCommand)),
   [FAMILY.COMMAND]: withoutKeys(withTiming(handleCommandQuery)),
@@ -132,7 +133,10 @@ function checkWithoutKeys(
   if (deferIfPaused(client, id, span, rerun)) return 'paused';
   if (id === COMMAND_ID.EXEC && waitsForQueuedReceivers(client)) return 'parked';
   if (transaction === null || isRunAtOnce(id)) return null;
-  const queueError = checkQueueable(id) ?? checkDatabaseSupport(client, id, scanner, span);
+  const queueError =
+    checkQueueable(id) ??
+    checkQueuedLogin(client, id, scanner) ??
+    checkDatabaseSupport(client, id, scanner, span);
   if (queueError === null) queueKeyless(client, scanner, span, id);
   else rejectCommand(client, id, queueError);
   return 'done';
@@ -154,6 +158,11 @@ function forwardToControl(client: Client, scanner: RequestScanner, span: Span, i
 
 function handleLocally(client: Client, scanner: RequestScanner, { bytes }: Span, id: number): void {
   handleLocalCommand(client, commandName(getContainerId(id)), copyArgs(scanner, bytes));
+}
+
+function handleInfoQuery(client: Client, scanner: RequestScanner, span: Span, id: number): void {
+  if (client.session.tenant === null) handleInfo(client, scanner, span);
+  else handleLocally(client, scanner, span, id);
 }
 
 function handleScriptCommand(

@@ -59,7 +59,11 @@ function tagScript(client: Client, call: ScriptCall, group: BackendGroup): Scrip
   const source = findScriptSource(client, id, scanner, span.bytes, group);
   if (source === 'waits') return 'parked';
   const taggedId = commandName(id).endsWith('_ro') ? COMMAND_ID.EVAL_RO : COMMAND_ID.EVAL;
-  const tag = encodeUserTag({ name: session.principal.user ?? '', database: session.database });
+  const { principal, database, tenant } = session;
+  const rules = principal.grant?.rules ?? null;
+  // Grants that differ only in their labels share a mirror.
+  const name = rules === null ? (principal.user ?? '') : 'grant';
+  const tag = encodeUserTag({ name, database, rules, tenant });
   const args = getArgViews(scanner, span.bytes);
   const keysEnd = 3 + integerArgument(span.bytes, scanner, 2);
   const bytes = encodeCommand([

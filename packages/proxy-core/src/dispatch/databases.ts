@@ -29,25 +29,31 @@ import { seesInternalKeys } from '../request/internal-keys.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { isInCluster } from '../request/routes.ts';
 
+/** Checks whether the client sees only a part of the servers' keys. */
+export function hasNamespace(client: Client): boolean {
+  return client.session.tenant !== null || hasDatabases(client);
+}
+
 /** Checks whether the client can select a database. Cluster clients have only database 0. */
-export function hasDatabases(client: Client): boolean {
+function hasDatabases(client: Client): boolean {
   return client.context.options.databases > 1 && !isInCluster(client);
 }
 
 /**
- * Checks whether a command for all servers has to be limited to the client's database. On the cluster port DBSIZE is
+ * Checks whether a command for all servers has to be limited to the client's namespace. On the cluster port DBSIZE is
  * not, because that needs a scan, and other proxies need the commands as they are.
  */
 export function isForOneDatabase(client: Client, id: number): boolean {
+  if (client.session.tenant !== null) return isDatabaseCommand(id) || id === COMMAND_ID.FLUSHALL;
   if (client.context.options.databases === 1 || !isDatabaseCommand(id)) return false;
   return !isInCluster(client) || (id !== COMMAND_ID.DBSIZE && !seesInternalKeys(client));
 }
 
 /**
- * Rewrites a command for the client's database and leaves `scanner` positioned on the result.
+ * Rewrites a command for the client's tenant and database, and leaves `scanner` positioned on the result.
  * @returns `null` if the client was parked. The command is then dispatched again later.
  */
-export function rewriteForDatabase(
+export function rewriteForNamespace(
   client: Client,
   scanner: RequestScanner,
   span: Span,
@@ -59,7 +65,7 @@ export function rewriteForDatabase(
   const script = getScriptForDatabase(client, id, scanner, bytes);
   if (script === 'waits') return null;
   const { keys, options } = context;
-  const namespace = { prefix: session.keyPrefix, options, keys, script };
+  const namespace = { prefix: session.keyPrefix, tenant: session.tenant, options, keys, script };
   const command = prefixCommand(id, bytes, scanner, namespace);
   if (command === null) return span;
   scanner.scan(command, 0, command.length);
@@ -78,7 +84,7 @@ function getScriptForDatabase(
 ): Buffer | null | 'waits' {
   const { session, context } = client;
   const [server] = context.servers;
-  if (session.database === 0 || scanner.argc < 3 || !isScript(id) || server === undefined)
+  if (session.keyPrefix === '' || scanner.argc < 3 || !isScript(id) || server === undefined)
     return null;
   const source = findScriptSource(client, id, scanner, bytes, server);
   if (source === 'waits') return source;
@@ -145,7 +151,8 @@ export function checkDatabaseSupport(
 ): Buffer | null {
   const { context, session } = client;
   if (session.transaction !== null && isForOneDatabase(client, id)) {
-    const feature = `${commandName(id)} in MULTI with several databases`;
+    const scope = session.tenant === null ? 'with several databases' : 'for a tenant';
+    const feature = `${commandName(id)} in MULTI ${scope}`;
     return errorReply(formatUnsupportedError(feature, READS_ALL));
   }
   if (!hasDatabases(client)) return null;

@@ -36,6 +36,7 @@ const NO_ID = -1;
 const NO_KEY = 'it names no key, so it cannot be routed; send it directly to the Redis server';
 const FOR_ONE_SERVER = 'it manages one Redis server; send it to that server';
 const KEYS_UNRESOLVED = 'its keys could not be determined with COMMAND GETKEYS';
+const NOT_FOR_TENANTS = 'tenants can run only the commands that are built into the proxy';
 const DATABASE_0_ONLY = 'commands that are not built into the proxy work only in database 0';
 const HAS_STATE = 'it changes connection state, and backend connections are shared';
 
@@ -106,6 +107,7 @@ function validateDiscovered(
 ): Buffer | null {
   const { name, flags } = command;
   if (!isDiscoveredArityOk(command, argc)) return arityReply(name);
+  if (session.tenant !== null) return errorReply(formatUnsupportedError(name, NOT_FOR_TENANTS));
   if (session.database > 0) return errorReply(formatUnsupportedError(name, DATABASE_0_ONLY));
   if (flags.has('admin')) return errorReply(formatUnsupportedError(name, FOR_ONE_SERVER));
   if (flags.has('pubsub')) return errorReply(formatUnsupportedError(name, HAS_STATE));

@@ -22,7 +22,7 @@ import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
-import { hasDatabases, rewriteForDatabase } from './databases.ts';
+import { hasNamespace, rewriteForNamespace } from './databases.ts';
 import { authorize, isAllowed } from './gate.ts';
 import { waitsForRate } from './rate-limit.ts';
 import { handleSlowPath, deny } from './slow-path.ts';
@@ -181,7 +181,7 @@ function dispatchSlow(client: Client, scanner: RequestScanner, span: Span): bool
     deny(client, scanner, span, denial);
     return true;
   }
-  const rewritten = hasDatabases(client) ? rewriteForDatabase(client, scanner, span) : span;
+  const rewritten = hasNamespace(client) ? rewriteForNamespace(client, scanner, span) : span;
   if (rewritten !== null && handleSlowPath(client, scanner, rewritten) !== 'parked') return true;
   counters[COMMANDS_PROCESSED]!--;
   return false;

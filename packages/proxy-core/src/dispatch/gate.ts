@@ -22,6 +22,7 @@ import {
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { findDenial, getRequiredPermissions } from '../auth/authorize.ts';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
+import { isTenantCommand } from '../auth/tenant-commands.ts';
 import { checkDiscoveredRules, checkUserRules } from '../auth/user-rules.ts';
 import { recordDenial } from '../commands/local/acl-log.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
@@ -129,12 +130,15 @@ function checkUser(
   bytes: Buffer,
   isAgain = false,
 ): AclDenial | null {
-  const { acl, principal } = client.session;
+  const { acl, principal, tenant } = client.session;
   if (acl === null) return null;
   if (id < 0) return checkDiscovered(client, acl, scanner, bytes, isAgain);
   // Coordinators that have no password are the default user, whose rules must not lock them out.
   if (id === COMMAND_ID.UMCTL && hasPermissions(principal, PERMISSION.CONTROL)) return null;
-  return isArityOk(id, scanner.argc) ? checkUserRules(acl, id, bytes, scanner) : null;
+  if (!isArityOk(id, scanner.argc)) return null;
+  return tenant === null || isTenantCommand(id)
+    ? checkUserRules(acl, id, bytes, scanner)
+    : { reason: 'command', command: commandName(id), index: 0 };
 }
 
 function checkDiscovered(

@@ -13,29 +13,40 @@ import {
   locateKeys,
 } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
-import { type DatabaseOptions, isDatabase, getDatabasePrefix } from '../protocol/key-namespace.ts';
+import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
+import {
+  type DatabaseOptions,
+  encodeNamespaceArgument,
+  isDatabase,
+  getDatabasePrefix,
+} from '../protocol/key-namespace.ts';
+import { type Tenant, toStoredChannel } from '../protocol/tenant.ts';
 
-/** The key namespace of a command's database. `keys` is scratch space. */
+/** The namespace of a command's database and tenant. `keys` is scratch space. */
 interface Namespace {
   readonly prefix: string;
+  readonly tenant: Tenant | null;
   readonly options: DatabaseOptions;
   readonly keys: KeyPositions;
   /**
-   * A script to run instead of the command's own, with the prefix as its last argument, or `null` to keep the
+   * A script to run instead of the command's own, with the namespace as its last argument, or `null` to keep the
    * original.
    */
   readonly script: Buffer | null;
 }
 
-/** Adds the database's prefix to the keys and patterns of a command. Returns `null` if no change is needed. */
+/** Adds the prefixes to the keys, channels and patterns of a command. Returns `null` if no change is needed. */
 export function prefixCommand(
   id: number,
   bytes: Buffer,
   frame: CommandFrame,
   namespace: Namespace,
 ): Buffer | null {
-  const { prefix, options, keys, script } = namespace;
+  const { prefix, tenant, options, keys, script } = namespace;
   if (prefix === '' && id !== COMMAND_ID.COPY) return null;
+  if (tenant !== null && COMMAND_FAMILY[id] === FAMILY.CHANNELS) {
+    return prefixChannels(id, getArgViews(frame, bytes), tenant);
+  }
   if (id === COMMAND_ID.SCAN) return prefixScan(bytes, frame, prefix);
   const isPattern = id === COMMAND_ID.KEYS && isArityOk(id, frame.argc);
   if (!isPattern && COMMAND_FAMILY[id] !== FAMILY.KEYS) return null;
@@ -53,7 +64,20 @@ export function prefixCommand(
   for (const index of indexes) args[index] = withPrefix(prefix, args[index]);
   if (script === null) return encodeCommand(args);
   const isReading = commandName(id).endsWith('_ro');
-  return encodeCommand([isReading ? 'EVAL_RO' : 'EVAL', script, ...args.slice(2), prefix]);
+  const last = encodeNamespaceArgument(prefix, tenant);
+  return encodeCommand([isReading ? 'EVAL_RO' : 'EVAL', script, ...args.slice(2), last]);
+}
+
+function prefixChannels(id: number, args: readonly Buffer[], tenant: Tenant): Buffer {
+  const [kind] = SUBSCRIPTIONS.get(id) ?? [];
+  return encodeCommand(
+    args.map((arg, i) => {
+      // Whatever is published gets the channel prefix, so that a tenant cannot forge keyspace notifications.
+      if (kind === undefined) return i === 1 ? withPrefix(tenant.channelPrefix, arg) : arg;
+      if (i === 0) return arg;
+      return Buffer.from(toStoredChannel(tenant, kind, arg.toString('latin1')), 'latin1');
+    }),
+  );
 }
 
 /** Restricts SCAN to the keys of one database. */
@@ -70,10 +94,11 @@ function prefixScan(bytes: Buffer, frame: CommandFrame, prefix: string): Buffer 
 function prefixCopy(
   args: readonly Buffer[],
   database: number | null,
-  { prefix, options }: Namespace,
+  { prefix, tenant, options }: Namespace,
 ): Buffer {
   const [name = '', source, destination, ...rest] = args;
-  const target = database === null ? prefix : getDatabasePrefix(database, options);
+  const target =
+    database === null ? prefix : getDatabasePrefix(database, options) + (tenant?.keyPrefix ?? '');
   const isReplacing = rest.some((arg) => /^replace$/i.test(arg.toString('latin1')));
   return encodeCommand([
     name,

@@ -7,7 +7,7 @@ import {
   resolveSubcommand,
 } from '@undermoon/commands';
 import { FAMILIES } from './command-families.ts';
-import { getReplyTransform, hasDatabases } from './databases.ts';
+import { getReplyTransform, hasNamespace } from './databases.ts';
 import { authorize, reauthorize } from './gate.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { RequestScanner } from '@undermoon/resp';
@@ -28,7 +28,7 @@ export function handleSlowPath(client: Client, scanner: RequestScanner, span: Sp
   // Outside a transaction, internal keys are removed where the replies of the servers are merged.
   const mayListKeys = client.session.transaction !== null && !seesInternalKeys(client);
   const change =
-    hasDatabases(client) || mayListKeys ? getReplyTransform(client, scanner, span) : null;
+    hasNamespace(client) || mayListKeys ? getReplyTransform(client, scanner, span) : null;
   const isSkipped = (client.session.slowPath & SLOW_PATH.SKIP) !== 0;
   if (change === null || isSkipped) return runWithCaching(client, scanner, span);
   return runWithTransform(client, scanner, span, change);

@@ -2,6 +2,7 @@
 import { Buffer } from 'node:buffer';
 import type { AclUser } from '@undermoon/acl';
 import { getAnonymousPrincipal, type Principal, refreshPrincipal } from '../auth/principal.ts';
+import { type Tenant, toClientChannel } from '../protocol/tenant.ts';
 import type { Client } from '../request/proxy-context.ts';
 import type { Subscriptions } from '../session/subscriptions.ts';
 import { reauthorize } from './gate.ts';
@@ -29,7 +30,7 @@ function mayKeepListening(client: Client): boolean {
   const { acl, subscriptions } = session;
   if (subscriptions !== null) {
     if (!session.isAuthenticated) return false;
-    if (acl !== null && !allowsSubscriptions(acl, subscriptions)) return false;
+    if (acl !== null && !allowsSubscriptions(acl, subscriptions, session.tenant)) return false;
   }
   if (client.context.monitor.has(client) && reauthorize(client, ['MONITOR']) !== null) return false;
   if (tracking === null) return true;
@@ -39,9 +40,15 @@ function mayKeepListening(client: Client): boolean {
   return reauthorize(client, command) === null;
 }
 
-function allowsSubscriptions(acl: AclUser, { channel, shard, pattern }: Subscriptions): boolean {
+function allowsSubscriptions(
+  acl: AclUser,
+  { channel, shard, pattern }: Subscriptions,
+  tenant: Tenant | null,
+): boolean {
   const allows = (names: Iterable<string>, isPattern: boolean): boolean =>
-    [...names].every((name) => acl.allowsChannel(Buffer.from(name, 'latin1'), isPattern));
+    [...names].every((name) =>
+      acl.allowsChannel(Buffer.from(toClientChannel(tenant, name), 'latin1'), isPattern),
+    );
   return allows(channel, false) && allows(shard, false) && allows(pattern, true);
 }
 

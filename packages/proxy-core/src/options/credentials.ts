@@ -20,6 +20,7 @@ interface ProtectedModeOptions {
   readonly upstream: object | null;
   readonly protectedMode: boolean;
   readonly allowUnauthenticatedControl: boolean;
+  readonly hasAuthenticate: boolean;
 }
 
 /** @throws if a password is given twice, or its file is unreadable or empty. */
@@ -36,6 +37,28 @@ export function loadSecrets(options: SecretOptions, logger: Logger): ProxySecret
     control: load('controlPassword'),
     backend: load('backendPassword'),
   };
+}
+
+/**
+ * System users bypass `authenticate` and plugins, and without a control password anyone can log in as one. In upstream
+ * mode there are no system users.
+ * @throws ProxyError INVALID_OPTION if one of these options is set without a control password.
+ */
+export function checkControlPassword(
+  input: {
+    readonly authenticate?: unknown;
+    readonly plugins?: readonly unknown[] | undefined;
+    readonly upstream?: unknown;
+  },
+  secrets: ProxySecrets,
+): void {
+  if (secrets.control !== null || (input.upstream ?? null) !== null) return;
+  const hasPlugins = (input.plugins?.length ?? 0) > 0;
+  if (input.authenticate === undefined && !hasPlugins) return;
+  throw new ProxyError(
+    'INVALID_OPTION',
+    `${hasPlugins ? 'plugins' : 'authenticate'}: requires controlPassword, or any client could bypass it by logging in as another proxy`,
+  );
 }
 
 /**
@@ -62,7 +85,7 @@ export function checkProtectedMode(options: ProtectedModeOptions, secrets: Proxy
       'Set control_password (UNDERMOON_CONTROL_PASSWORD), the same as on the coordinators and brokers.',
     );
   }
-  if (options.protectedMode && (client === null || client.matches(''))) {
+  if (options.protectedMode && (client?.matches('') ?? !options.hasAuthenticate)) {
     fixes.push(
       'Set password (UNDERMOON_PASSWORD) for clients, or set protected_mode to false to serve anyone.',
     );

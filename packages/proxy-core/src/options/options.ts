@@ -7,7 +7,17 @@ import { UserTable } from '../auth/user-table.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
 import { ProxyError } from '../errors.ts';
 import { parseDatabaseList, type DatabaseOptions, isDatabase } from '../protocol/key-namespace.ts';
-import { checkProtectedMode, loadSecrets, type ProxySecrets } from './credentials.ts';
+import {
+  checkControlPassword,
+  checkProtectedMode,
+  loadSecrets,
+  type ProxySecrets,
+} from './credentials.ts';
+import {
+  type LoginOptions,
+  type ResolvedLoginOptions,
+  resolveLoginOptions,
+} from './login-options.ts';
 import { checkNestedOptionNames, checkOptionNames } from './option-names.ts';
 import { PROXY_OPTIONS } from './option-table.ts';
 import { resolveUpstream, type Upstream, type UpstreamOption } from './upstream-option.ts';
@@ -83,7 +93,7 @@ interface ApiOnlyOptions {
  * descriptions, defaults and ranges.
  */
 export interface ProxyServerOptions<Data = unknown>
-  extends Partial<InputOptions>, Partial<ApiOnlyOptions> {
+  extends Partial<InputOptions>, Partial<ApiOnlyOptions>, LoginOptions<Data> {
   /**
    * Slow log settings. `slowerThanUs` is the threshold from dispatch to reply in microseconds (default 50000;
    * negative disables the log). `entriesMax` is the log length (default 1024). One in `sampleRate` commands is
@@ -103,6 +113,9 @@ export interface ProxyServerOptions<Data = unknown>
 const OPTION_NAMES = [
   ...Object.values(PROXY_OPTIONS).map(({ option }) => option),
   ...Object.keys({
+    authenticate: 0,
+    authenticateConcurrency: 0,
+    authenticateTimeoutMs: 0,
     backendRetryDelayMs: 0,
     clock: 0,
     limits: 0,
@@ -110,6 +123,7 @@ const OPTION_NAMES = [
     loopHoldTimeoutMs: 0,
     onShutdown: 0,
     pausesWhenBusy: 0,
+    prefixSegments: 0,
     replicationCheckIntervalMs: 0,
     slowLog: 0,
     sockets: 0,
@@ -120,7 +134,8 @@ const OPTION_NAMES = [
 
 /** The options with every default filled in. */
 export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'> &
-  Readonly<ApiOnlyOptions> & {
+  Readonly<ApiOnlyOptions> &
+  ResolvedLoginOptions & {
     /** Without a main port, this is only the name that the proxy gives itself. */
     readonly address: NodeAddress;
     /** False if the `address` option is `null`. */
@@ -155,7 +170,10 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   }
   const logger = input.logger ?? silentLogger;
   const secrets = loadSecrets(table, logger);
-  checkProtectedMode(table, secrets);
+  const clock = input.clock ?? systemClock;
+  const logins = resolveLoginOptions(input, { threads: table.threads, clock, logger });
+  checkControlPassword(input, secrets);
+  checkProtectedMode({ ...table, ...logins }, secrets);
   // The soft limit is only checked for clients that are paused.
   if (outputSoftBytes !== 0) checkInteger('outputSoftBytes', outputSoftBytes, outputPauseBytes);
   const {
@@ -171,6 +189,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   }
   return {
     ...table,
+    ...logins,
     address,
     hasMainPort: input.address !== null,
     backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
@@ -185,7 +204,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     limits: resolveLimits(input.limits ?? {}),
     sockets: input.sockets ?? (table.threads > 1 ? 'raw-handle' : 'shared-buffer'),
     logger,
-    clock: input.clock ?? systemClock,
+    clock,
     onShutdown: input.onShutdown ?? null,
   };
 }

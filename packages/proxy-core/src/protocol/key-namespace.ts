@@ -1,9 +1,11 @@
 import type { Buffer } from 'node:buffer';
 import { type CommandFrame, isScript } from '@undermoon/commands';
 import { RESERVED_KEY_PREFIX, startsWith } from './reserved-names.ts';
+import type { Tenant } from './tenant.ts';
 
 // Clients use only database 0 of the servers. Other databases are emulated as namespaces within it: a prefix is
-// added to the keys of each command and stripped from the keys in its reply.
+// added to the keys of each command and stripped from the keys in its reply. A tenant's prefix follows that of the
+// database.
 
 /** The common prefix of all keys in databases other than 0. */
 export const NAMESPACE_PREFIX: string = `${RESERVED_KEY_PREFIX}db:`;
@@ -31,9 +33,14 @@ export function parseDatabaseList(list: string): readonly number[] {
   return list.trim() === '' ? [] : list.split(',').map((item) => Number(item.trim() || Number.NaN));
 }
 
+/** Returns the last argument of a namespaced script. It always starts with `NAMESPACE_PREFIX`. */
+export function encodeNamespaceArgument(keyPrefix: string, tenant: Tenant | null): string {
+  return tenant === null ? keyPrefix : `${NAMESPACE_PREFIX} ${keyPrefix} ${tenant.channelPrefix}`;
+}
+
 /**
- * Checks whether a command passes a database prefix as the last argument of a script, or before the argument of a
- * guard. That gives a wrapped script access to the database, whether it is called by source or by digest, here or on
+ * Checks whether a command passes a namespace as the last argument of a script, or before the argument of a
+ * guard. That gives a wrapped script access to the namespace, whether it is called by source or by digest, here or on
  * another proxy.
  */
 export function hasNamespaceArgument(id: number, bytes: Buffer, frame: CommandFrame): boolean {

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_ID, COMMAND_NAMES } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
 import { isError } from './replies.ts';
-import { isInNamespace } from './key-namespace.ts';
+import { isInNamespace, NAMESPACE_PREFIX } from './key-namespace.ts';
 import { isReservedKey } from './reserved-names.ts';
 import { splitElements, getBulkPayload } from './split-command.ts';
 
@@ -115,7 +115,9 @@ function stripAllPrefixes(reply: Buffer, prefix: string): Buffer {
 
 function stripErrorPrefix(error: Buffer, prefix: string): Buffer {
   if (prefix === '') return error;
-  return Buffer.from(error.toString('latin1').replaceAll(prefix, ''), 'latin1');
+  // A tenant's prefix could also be part of an ordinary word. Servers quote key names.
+  const quote = prefix.startsWith(NAMESPACE_PREFIX) ? '' : "'";
+  return Buffer.from(error.toString('latin1').replaceAll(quote + prefix, quote), 'latin1');
 }
 
 function mapElements(reply: Buffer, change: (element: Buffer, i: number) => Buffer): Buffer {

@@ -131,6 +131,8 @@ export interface ProxyContext extends Routes {
   /** Parks a client whose next command is for a blocked slot, until the slot is unblocked. */
   readonly park: (client: Waiting) => void;
   readonly forget: (client: Client) => void;
+  /** Closes a client that is receiving data which its current rules do not allow. */
+  readonly refresh: (client: Client) => void;
   readonly admin: AdminCommands;
   readonly dedicated: DedicatedPool;
   readonly directory: ClientDirectory;

@@ -81,7 +81,7 @@ function handleSync(
     case 'kill':
       return clients.kill(request.filter, request.callerId);
     case 'invalidate':
-      return { count: pushInvalidation(clients.find(request.client), request.payload) };
+      return { count: pushInvalidation(clients.find(request.client), request) };
     case 'script-body': {
       const body = scripts.getBody(request.digest);
       // Copy the bytes: a small Buffer is a view of the pool, which would be cloned in full between threads.
@@ -205,8 +205,11 @@ function unblock(
 }
 
 /** Pushes an invalidation message. Returns 1 if the client is on this event loop, otherwise 0. */
-function pushInvalidation(client: Client | undefined, payload: Uint8Array): number {
-  if (client === undefined) return 0;
+function pushInvalidation(
+  client: Client | undefined,
+  { tenant, payload }: Extract<LoopRequest, { kind: 'invalidate' }>,
+): number {
+  if (client === undefined || (client.session.tenant?.keyPrefix ?? null) !== tenant) return 0;
   const { protocol, subscriptions } = client.session;
   const frame = encodeInvalidation(payload, { protocol, isSubscriber: subscriptions !== null });
   if (frame !== null) client.push(frame);

@@ -30,6 +30,7 @@ import type { ClientHandover } from '../request/client-handover.ts';
 import { DedicatedPool } from '../backend/dedicated-pool.ts';
 import { PubsubHub, getPubsubOptions } from '../commands/pubsub/pubsub-hub.ts';
 import { DiscoveredCommands } from '../dispatch/discovered-commands.ts';
+import { closeExpired } from '../commands/local/grant-login.ts';
 import { LoopClients } from '../commands/local/client-directory.ts';
 import { ParkedClients } from './parked-clients.ts';
 import { LoopRequestHandler } from './loop-request-handler.ts';
@@ -401,6 +402,7 @@ export class ServingLoop {
     this.#contexts.standalone.redirects.wake();
     this.#clients.tick(loop.nowMs);
     closeIdle(this.#clients.all(), loop.runningMs, this.#clients.sessionTimeoutMs);
+    closeExpired(this.#clients.all(), this.#options.clock.now());
     const crowdedCount = (CROWDED_RATIO * this.#clients.clientsMax) / this.#options.threads;
     if (this.#clients.count >= crowdedCount) closeUnauthenticated(this.#clients.all(), loop.nowMs);
   }
@@ -451,6 +453,7 @@ function createInitialContext(
     isStandalone: options.activeRedirection,
     clock: options.clock,
     balancer: null,
+    refresh: refreshClient,
     scripts: new ScriptCache(
       {
         bytesMax: options.scriptCacheBytesMax,

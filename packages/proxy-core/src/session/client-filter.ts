@@ -12,6 +12,8 @@ export interface ClientFilter {
   readonly port: PortKind | null;
   readonly type: string | null;
   readonly user: string | null;
+  /** The key prefix of the clients' tenant. */
+  readonly tenant: string | null;
   /** The SKIPME option: excludes the client that sent CLIENT KILL. */
   readonly skipsCaller: boolean;
 }
@@ -26,6 +28,7 @@ export const ALL_CLIENTS: ClientFilter = {
   port: null,
   type: null,
   user: null,
+  tenant: null,
   skipsCaller: false,
 };
 
@@ -65,11 +68,12 @@ export function parseKillFilter(args: readonly string[]): FilterOutcome {
 
 /** Checks whether a client matches every condition of the filter. */
 export function matchesClientFilter(filter: ClientFilter, info: ClientInfo): boolean {
-  const { ids, address, localAddress, port, type, user } = filter;
+  const { ids, address, localAddress, port, type, user, tenant } = filter;
   const { id, subscriptions, principal } = info.session;
   return (
     (type === null || type === (subscriptions === null ? 'normal' : 'pubsub')) &&
     (user === null || user === (principal.user ?? DEFAULT_USER)) &&
+    (tenant === null || tenant === info.session.tenant?.keyPrefix) &&
     (port === null || port === info.session.port) &&
     (ids === null || ids.includes(id)) &&
     (address === null || address === info.address) &&

@@ -33,8 +33,10 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
   const [first = '', ...rest] = args;
   switch (name.toLowerCase()) {
     case 'list': {
-      const filter = parseListFilter(args);
-      return filter.ok ? { kind: 'list', filter: { ...filter.value, port: 'standalone' } } : null;
+      const tenant = first === 'TENANT' ? (rest[0] ?? '') : null;
+      const filter = parseListFilter(tenant === null ? args : args.slice(2));
+      if (!filter.ok) return null;
+      return { kind: 'list', filter: { ...filter.value, tenant, port: 'standalone' } };
     }
     case 'kill': {
       const filter = parseKillFilter(args);
@@ -120,8 +122,10 @@ function formatArguments(query: ClientQuery): readonly string[] {
   }
 }
 
-function formatFilter({ ids, type, user, address, localAddress }: ClientFilter): readonly string[] {
+function formatFilter(filter: ClientFilter): readonly string[] {
+  const { tenant, ids, type, user, address, localAddress } = filter;
   return [
+    ...(tenant === null ? [] : ['TENANT', tenant]),
     ...(ids === null ? [] : ['ID', ...ids.map(String)]),
     ...(type === null ? [] : ['TYPE', type]),
     ...(user === null ? [] : ['USER', user]),

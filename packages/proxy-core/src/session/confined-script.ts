@@ -3,7 +3,9 @@
 // Invariant: the script starts only if the connection is logged in as the mirror that its user tag names. A failed AUTH
 // leaves the previous user, so the script checks this itself. The check is part of its text and holds on every route.
 import type { Buffer } from 'node:buffer';
-import { describeSelector, type Selector, type UserDefinition } from '@undermoon/acl';
+import { compileUser, describeSelector, type Selector, type UserDefinition } from '@undermoon/acl';
+import { commandName } from '@undermoon/commands';
+import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import { RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { MIRROR_PREFIX } from '../protocol/script-user.ts';
 import { buildSandbox, prependCode, skipCode } from './script-sandbox.ts';
@@ -68,8 +70,9 @@ export function skipConfinement(body: Buffer): Buffer | null {
 
 export interface MirrorScope {
   readonly tag: string;
-  /** The key prefix of the emulated database. */
+  /** The key prefix of the emulated database and the tenant. */
   readonly keyPrefix: string;
+  readonly channelPrefix: string;
   /** The commands and categories that the server does not have, and so rejects in a rule. */
   readonly unknownNames?: ReadonlySet<string>;
 }
@@ -84,7 +87,24 @@ export function buildMirrorRules(user: UserDefinition, scope: MirrorScope): read
   ];
 }
 
-function listRules(selector: Selector, { keyPrefix, unknownNames }: MirrorScope): string[] {
+/**
+ * Lists the commands of a tenant's scripts one by one. A category could include commands that only the server knows,
+ * and that reach keys without naming them.
+ */
+export function restrictToTenant(user: UserDefinition): UserDefinition {
+  const nameOnly = { argc: 1, argStart: new Int32Array(2), argEnd: new Int32Array(2) };
+  const restrict = (selector: Selector): Selector => {
+    const acl = compileUser(`~* &* ${describeSelector(selector).commands}`);
+    const commandRules = TENANT_SCRIPT_COMMANDS.filter(
+      (id) => acl.check(id, new Uint8Array(0), nameOnly) === null,
+    ).map((id) => ({ isAllowed: true, name: commandName(id) }));
+    return { ...selector, allCommands: false, commandRules };
+  };
+  return { ...user, root: restrict(user.root), selectors: user.selectors.map(restrict) };
+}
+
+function listRules(selector: Selector, scope: MirrorScope): string[] {
+  const { keyPrefix, channelPrefix, unknownNames } = scope;
   const commandRules = selector.commandRules.filter(({ name }) => unknownNames?.has(name) !== true);
   const { keys, channels, commands } = describeSelector({ ...selector, commandRules });
   const patterns = splitRules(keys).map((rule) => rule.replace('~', `~${keyPrefix}`));
@@ -92,7 +112,7 @@ function listRules(selector: Selector, { keyPrefix, unknownNames }: MirrorScope)
   return [
     ...patterns,
     'resetchannels',
-    ...splitRules(channels),
+    ...splitRules(channels).map((rule) => rule.replace('&', `&${channelPrefix}`)),
     ...splitRules(commands),
     ...DENIED,
   ];

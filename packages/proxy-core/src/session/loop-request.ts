@@ -32,6 +32,8 @@ export type LoopRequest =
   | {
       readonly kind: 'invalidate';
       readonly client: number;
+      /** The key prefix of the sender's tenant. The target may have logged in as another one since it was chosen. */
+      readonly tenant: string | null;
       readonly payload: Uint8Array;
     }
   /** Announces that the script was loaded into all servers. */

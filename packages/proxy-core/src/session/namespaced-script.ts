@@ -57,29 +57,33 @@ function formatKeyPositions(name: string, id: number): string {
 }
 
 /**
- * Lua code that is prepended to scripts in databases other than 0. The last argument, which is hidden from the
- * script, is the key prefix of the database. The script sees and uses key names without the prefix.
+ * Lua code that is prepended to the scripts of tenants and in databases other than 0. The last argument, which is
+ * hidden from the script, has the prefixes (`encodeNamespaceArgument`). The script sees and uses names without them.
+ * What keeps a tenant's script within its namespace is not this code but its mirrored user.
  */
 const NAMESPACE_WRAPPER: Buffer = buildSandbox(`
 local p=A[#A]
 A[#A]=nil
-if not string.find(p,'^${NAMESPACE_PREFIX}{?%d+}?:$') then error('invalid database',0) end
+local keys,channels=string.match(p,'^${NAMESPACE_PREFIX} (%S+) (%S+)$')
+if keys then p=keys elseif not string.find(p,'^${NAMESPACE_PREFIX}{?%d+}?:$') then error('invalid database',0) end
 for i=1,#K do K[i]=string.sub(K[i],#p+1) end
 local all='${KEY_POSITIONS}'
 local function full(c,...)
 if type(c)~='string' then return c,... end
-local n,a,_,at=select('#',...),{...},string.find(all,' '..string.lower(c)..':',1,true)
-if not at then error("'"..c.."' in a script is available in database 0 only",0) end
+local name=string.lower(c)
+local n,a,_,at=select('#',...),{...},string.find(all,' '..name..':',1,true)
+if not at then error("'"..c.."' in a script is "..(keys and 'not available to tenants' or 'available in database 0 only'),0) end
 local first,last,step=string.match(all,'^(%d)(.)(%d)',at+1)
 first=tonumber(first)
 if last=='+' then last=first-1+(tonumber(a[first-1]) or 0) else last=tonumber(last) end
 if last==0 then last=n end
-local function put(i)
+local function put(i,prefix)
 if type(a[i])=='number' then a[i]=string.format('%.17g',a[i]) end
-if type(a[i])=='string' then a[i]=p..a[i] end
+if type(a[i])=='string' then a[i]=prefix..a[i] end
 end
-if first==3 then put(1) end
-if first>0 then for i=first,math.min(last,n),tonumber(step) do put(i) end end
+if channels and (name=='publish' or name=='spublish') then put(1,channels) end
+if first==3 then put(1,p) end
+if first>0 then for i=first,math.min(last,n),tonumber(step) do put(i,p) end end
 return c,unpack(a,1,n)
 end
 return function(...) return R.call(full(...)) end,
@@ -90,7 +94,7 @@ return R.pcall(full(...))
 end,
 function(...) if pcall(full,...) then return R.acl_check_cmd(full(...)) end return R.acl_check_cmd(...) and false end`);
 
-/** Wraps a script for a database other than 0. The result expects the key prefix as its last argument. */
+/** Wraps a script for a tenant or a database other than 0. The result expects the namespace as its last argument. */
 export function buildNamespacedScript(body: Buffer): Buffer {
   return prependCode(NAMESPACE_WRAPPER, body);
 }

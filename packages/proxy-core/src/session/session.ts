@@ -1,4 +1,5 @@
 import type { AclUser } from '@undermoon/acl';
+import { compileRules } from '../auth/grant.ts';
 import {
   type AuthOptions,
   getAnonymousPrincipal,
@@ -11,6 +12,7 @@ import {
 } from '../auth/principal.ts';
 import type { ProxyUser } from '../auth/user-table.ts';
 import type { UserUsage } from '../auth/user-usage.ts';
+import type { Tenant } from '../protocol/tenant.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
@@ -33,8 +35,8 @@ export const SLOW_PATH = {
   READONLY: 64,
   /** CLIENT CACHING was sent for the next command. */
   CACHING: 128,
-  /** A database other than 0 is selected, so keys are prefixed. */
-  DATABASE: 256,
+  /** Keys are prefixed, for a tenant or a database other than 0. */
+  NAMESPACE: 256,
   /** Maintenance notifications are deferred until the next command. */
   NOTIFICATIONS: 512,
 } as const;
@@ -49,7 +51,7 @@ export interface SessionSnapshot {
   readonly isNoTouch: boolean;
   readonly wantsMigrationNotifications: boolean;
   readonly database: number;
-  readonly keyPrefix: string;
+  readonly databasePrefix: string;
   readonly lastCommand: number;
   readonly name: string;
   readonly libraryName: string;
@@ -75,7 +77,18 @@ export class Session {
   /** The selected database. */
   database = 0;
   /** The key prefix of the selected database. See `key-namespace.ts`. */
+  databasePrefix = '';
+  /** The prefix of the database, followed by that of the tenant. */
   keyPrefix = '';
+  /** Set by `logIn`. A tenant always has an `acl`. */
+  tenant: Tenant | null = null;
+  /**
+   * Set if the application has logged the connection in. RESET then returns to this principal, and only `authenticate`
+   * can replace it.
+   */
+  pinned: Principal | null = null;
+  /** Set while `authenticate` verifies a login. */
+  abortLogin: (() => void) | null = null;
   /** The open transaction between MULTI and EXEC. */
   transaction: Transaction | null = null;
   /** `null` if there are no subscriptions. Call `onSubscriptionsChanged` after every change. */
@@ -154,10 +167,17 @@ export class Session {
   /** Sets the principal regardless of connection limits, and applies the current rules of its user. */
   logIn(principal: Principal): void {
     const user = this.#findUser(principal);
-    const isUnknown = user === null && principal.user !== null && !isSystemUser(principal.user);
+    const rules = principal.grant?.rules ?? null;
+    const isUnknown =
+      user === null && rules === null && principal.user !== null && !isSystemUser(principal.user);
     this.#principal = isUnknown ? getAnonymousPrincipal(this.#auth) : principal;
     this.#countIn(user?.usage ?? null, 0);
-    const acl = user === null || user.acl.isUnrestricted ? null : user.acl;
+    const { grant } = this.#principal;
+    this.data = grant?.data;
+    this.tenant = grant?.tenant ?? null;
+    this.select(this.database, this.databasePrefix);
+    const granted = rules === null ? (user?.acl ?? null) : compileRules(rules);
+    const acl = granted?.isUnrestricted === true && this.tenant === null ? null : granted;
     if (this.transaction !== null && acl !== this.acl) this.transaction.hasChangedRules = true;
     this.acl = acl;
     this.limitedUser = user !== null && user.maxCommandsPerSecond > 0 ? user : null;
@@ -169,6 +189,7 @@ export class Session {
   close(): void {
     this.#countIn(null, 0);
     this.#isClosed = true;
+    this.abortLogin?.();
   }
 
   /** At the connection limit the client stays connected, because it may be about to log in as another user. */
@@ -177,8 +198,9 @@ export class Session {
     if (loginError !== null) this.logIn({ ...getAnonymousPrincipal(this.#auth), loginError });
   }
 
-  #findUser({ user }: Principal): ProxyUser | null {
-    return user === null ? null : this.#auth.users.get(user);
+  #findUser({ user, grant }: Principal): ProxyUser | null {
+    const isLabel = grant !== undefined && grant.rules !== null;
+    return user === null || isLabel ? null : this.#auth.users.get(user);
   }
 
   #countIn(usage: UserUsage | null, connectionsMax: number): boolean {
@@ -227,7 +249,7 @@ export class Session {
 
   /** `true` if the client can move to another event loop, because `snapshot` captures its entire state. */
   get isMovable(): boolean {
-    const movable = SLOW_PATH.READONLY | SLOW_PATH.DATABASE;
+    const movable = SLOW_PATH.READONLY | SLOW_PATH.NAMESPACE;
     const isOrdinary = (this.slowPath & ~movable) === 0 && !this.isPeerLink;
     return isOrdinary && !this.isMonitor && this.subscriptions === null;
   }
@@ -235,10 +257,10 @@ export class Session {
   /** Captures the state for a move to another event loop. Complete only if the session is movable. */
   snapshot(): SessionSnapshot {
     const { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch } = this;
-    const { wantsMigrationNotifications, database, keyPrefix, lastCommand } = this;
+    const { wantsMigrationNotifications, database, databasePrefix, lastCommand } = this;
     const { name, libraryName, libraryVersion } = this;
     const modes = { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch };
-    const routing = { wantsMigrationNotifications, database, keyPrefix };
+    const routing = { wantsMigrationNotifications, database, databasePrefix };
     return { ...modes, ...routing, lastCommand, name, libraryName, libraryVersion };
   }
 
@@ -247,15 +269,16 @@ export class Session {
     this.logIn(principal);
     Object.assign(this, state);
     if (state.isReadonly) this.slowPath |= SLOW_PATH.READONLY;
-    this.select(state.database, state.keyPrefix);
+    this.select(state.database, state.databasePrefix);
   }
 
   /** Selects a database and its key prefix. */
-  select(database: number, keyPrefix: string): void {
+  select(database: number, databasePrefix: string): void {
     this.database = database;
-    this.keyPrefix = keyPrefix;
-    if (database === 0) this.slowPath &= ~SLOW_PATH.DATABASE;
-    else this.slowPath |= SLOW_PATH.DATABASE;
+    this.databasePrefix = databasePrefix;
+    this.keyPrefix = databasePrefix + (this.tenant?.keyPrefix ?? '');
+    if (this.keyPrefix === '') this.slowPath &= ~SLOW_PATH.NAMESPACE;
+    else this.slowPath |= SLOW_PATH.NAMESPACE;
   }
 
   /** Restores the state of a new connection, for RESET. The caller must end the subscriptions first. */
@@ -265,9 +288,10 @@ export class Session {
     this.protocol = 2;
     const name = this.#certificateName;
     this.#logInImplicitly(
-      name === undefined
-        ? getInitialPrincipal(this.#auth)
-        : getCertificatePrincipal(this.#auth, name),
+      this.pinned ??
+        (name === undefined
+          ? getInitialPrincipal(this.#auth)
+          : getCertificatePrincipal(this.#auth, name)),
     );
     this.slowPath &= ~SLOW_PATH.SKIP;
     this.isNoEvict = false;

@@ -14,7 +14,7 @@ import type { SharedTable } from '../routing/shared-table.ts';
 /** The proxy options that can be sent to a worker thread. Functions and objects with methods cannot be cloned. */
 export type LoopOptions = Omit<
   ProxyOptions,
-  'secrets' | 'users' | 'logger' | 'clock' | 'onShutdown'
+  'authenticator' | 'secrets' | 'users' | 'logger' | 'clock' | 'onShutdown'
 >;
 
 /** The `workerData` of an event loop thread. */
@@ -30,6 +30,8 @@ export interface LoopBoot {
   readonly permitMemory: Float64Array;
   /** The port that carries `SignalMessage`s. */
   readonly signalPort: MessagePort;
+  /** The port on which logins go to `authenticate`. */
+  readonly loginPort: MessagePort;
   /** Shared memory behind this loop's counters. See `loop-counters.ts`. */
   readonly counters: Float64Array;
   /** Shared memory behind `LoopObserver`. */

@@ -1,6 +1,7 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
 import type { Logger } from '@undermoon/runtime';
 import type { PortKind } from '../routing/connection-label.ts';
+import type { LoginVerifier } from '../session/authenticator.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import { type HandleSender, openHandleChannel } from '../sockets/handle-channel.ts';
 import type {
@@ -15,6 +16,7 @@ import type { ClientHandover } from '../request/client-handover.ts';
 import type { AcceptedConnection, TransportFactory } from '../sockets/transport.ts';
 import type { ClientChange, ClientSnapshot } from '../serving/loop-observer.ts';
 import { checkHandlePassing } from './handle-passing-check.ts';
+import { serveLogins } from './remote-logins.ts';
 import { NO_DEDICATED, NO_PUBSUB } from '../stats/proxy-stats.ts';
 
 // This only catches threads that hang; a thread that fails reports the failure itself. It is generous because
@@ -39,7 +41,8 @@ export interface LoopThreadOptions {
   /** Starts at 1, because the control loop has index 0. */
   readonly index: number;
   readonly file: URL;
-  readonly boot: Omit<LoopBoot, 'connectionsFd' | 'signalPort'>;
+  readonly boot: Omit<LoopBoot, 'connectionsFd' | 'signalPort' | 'loginPort'>;
+  readonly authenticator: LoginVerifier | null;
   /** The transport factory of the event loop that accepts clients. */
   readonly transports: TransportFactory;
   readonly events: LoopThreadEvents;
@@ -63,8 +66,11 @@ export class LoopThread {
 
   private constructor(plan: LoopThreadOptions, sender: HandleSender) {
     const { port1, port2 } = new MessageChannel();
-    const boot: LoopBoot = { ...plan.boot, connectionsFd: sender.receiverFd, signalPort: port2 };
-    const transferList: Transferable[] = [port2];
+    const logins = new MessageChannel();
+    if (plan.authenticator !== null) serveLogins(logins.port1, plan.authenticator);
+    const ports = { signalPort: port2, loginPort: logins.port2 };
+    const boot: LoopBoot = { ...plan.boot, ...ports, connectionsFd: sender.receiverFd };
+    const transferList: Transferable[] = Object.values(ports);
     this.index = plan.index;
     this.#plan = plan;
     this.#sender = sender;

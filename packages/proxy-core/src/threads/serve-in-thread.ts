@@ -19,6 +19,7 @@ import type {
 import { CLIENTS_CLOSED } from '../stats/loop-counters.ts';
 import { LoopRequestQueue } from './loop-request-queue.ts';
 import { RemoteBroadcaster } from './loop-broadcaster.ts';
+import { createRemoteVerifier } from './remote-logins.ts';
 import { RemoteAdmin } from './remote-admin.ts';
 import { LoopObserver, snapshotClient } from '../serving/loop-observer.ts';
 import { ServingLoop } from '../serving/serving-loop.ts';
@@ -36,8 +37,15 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
   const report = (message: MessageFromWorker): void => port.postMessage(message);
   const logger = createForwardingLogger(report);
   const secrets = loadSecrets(boot.options, logger);
+  const closeClient = (id: number): void => {
+    for (const client of threadLoop.serving.clients())
+      if (client.session.id === id) client.endAfterReplies();
+  };
   const options = {
     ...boot.options,
+    authenticator: boot.options.hasAuthenticate
+      ? createRemoteVerifier(boot.loginPort, closeClient)
+      : null,
     clock: systemClock,
     logger,
     secrets,

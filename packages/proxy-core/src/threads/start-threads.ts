@@ -52,7 +52,8 @@ export async function startThreads(
         permitMemory: permits.memory,
         counters: counters.of(loopIndex),
       };
-      return LoopThread.start({ index: loopIndex, file, boot, transports, events, logger });
+      const plan = { index: loopIndex, file, boot, transports, events, logger };
+      return LoopThread.start({ ...plan, authenticator: options.authenticator });
     }),
   );
   const threads = started.filter((thread) => thread !== null);
@@ -88,6 +89,7 @@ export async function terminateThreads(threads: readonly LoopThread[]): Promise<
 
 function toLoopOptions(options: ProxyOptions): LoopOptions {
   const {
+    authenticator: _authenticator,
     secrets: _secrets,
     logger: _logger,
     clock: _clock,

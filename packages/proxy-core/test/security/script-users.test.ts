@@ -250,7 +250,7 @@ describe.each([
 
     test('a client cannot name a user, leave its database or run admin commands', async () => {
       await setUser(proxies, '~* &* +@all -incr', 'bob');
-      const tag = encodeUserTag({ name: 'bob', database: 0 });
+      const tag = encodeUserTag({ name: 'bob', database: 0, rules: null, tenant: null });
       for (const client of [await connect(), await logIn(proxies[0]!.standaloneAddress)]) {
         expect(await send(client, 'EVAL', CALL, '1', `app:${FAR}`, tag, 'ping')).toMatch(/^NOPERM/);
       }

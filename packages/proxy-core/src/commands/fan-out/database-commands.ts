@@ -1,8 +1,13 @@
+import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { isInNamespace, NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
+import {
+  getDatabasePrefix,
+  isInNamespace,
+  NAMESPACE_PREFIX,
+} from '../../protocol/key-namespace.ts';
 import { stripKeyPrefix } from '../../protocol/namespaced-reply.ts';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { isError, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
@@ -33,10 +38,10 @@ export function isDatabaseCommand(id: number): boolean {
   return DATABASE_HANDLERS.has(id);
 }
 
-/** Emulates DBSIZE, FLUSHDB or RANDOMKEY for the selected database by scanning all servers. */
+/** Emulates DBSIZE, FLUSHDB, RANDOMKEY or a tenant's FLUSHALL by scanning all servers. */
 export function runInDatabase(client: Client, id: number, args: readonly Buffer[]): void {
-  const run = DATABASE_HANDLERS.get(id);
-  const isValid = args.length === 1 || /^a?sync$/i.test(String(args[1]));
+  const run = id === COMMAND_ID.FLUSHALL ? flushTenant : DATABASE_HANDLERS.get(id);
+  const isValid = args.length === 1 || (args.length === 2 && /^a?sync$/i.test(String(args[1])));
   if (run === undefined || !isValid) client.reply(REPLY_SYNTAX);
   else replyAsync(client, run(client));
 }
@@ -58,12 +63,34 @@ async function countKeys(client: Client): Promise<Buffer> {
 
 async function flushDatabase(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
-  const isOwn = (key: Buffer): boolean =>
-    isInNamespace(key, keyPrefix) && !TEMPORARY.test(key.toString('latin1'));
-  const error = await scanPages(client, keyPrefix, (keys) =>
-    unlink(client, keys.map(getBulkPayload).filter(isOwn)),
+  return (await deleteKeys(client, keyPrefix, [keyPrefix])) ?? REPLY_OK;
+}
+
+/** Deletes a tenant's keys in all databases. One scan covers those other than 0. */
+async function flushTenant(client: Client): Promise<Buffer> {
+  const { options } = client.context;
+  const { tenant } = client.session;
+  assert(tenant !== null);
+  const { keyPrefix } = tenant;
+  const others = Array.from(
+    { length: options.databases - 1 },
+    (_, i) => getDatabasePrefix(i + 1, options) + keyPrefix,
   );
-  return error ?? REPLY_OK;
+  const error = await deleteKeys(client, keyPrefix, [keyPrefix]);
+  if (error !== null || others.length === 0) return error ?? REPLY_OK;
+  return (await deleteKeys(client, `${NAMESPACE_PREFIX}*:${keyPrefix}`, others)) ?? REPLY_OK;
+}
+
+/** Deletes the keys that start with the glob pattern `head` and have one of the `prefixes`. */
+function deleteKeys(
+  client: Client,
+  head: string,
+  prefixes: readonly string[],
+): Promise<Buffer | null> {
+  const isOwn = (key: Buffer): boolean =>
+    prefixes.some((prefix) => isInNamespace(key, prefix)) &&
+    !TEMPORARY.test(key.toString('latin1'));
+  return scanPages(client, head, (keys) => unlink(client, keys.map(getBulkPayload).filter(isOwn)));
 }
 
 /** Picks one of the first keys found, so only in a small database can every key be returned. */

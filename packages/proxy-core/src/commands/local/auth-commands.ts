@@ -1,4 +1,9 @@
-import { parseRedisInteger } from '@undermoon/commands';
+import {
+  COMMAND_ID,
+  type CommandFrame,
+  formatUnsupportedError,
+  parseRedisInteger,
+} from '@undermoon/commands';
 import { ok, type Outcome, err } from '@undermoon/runtime';
 import { REDIS_VERSION } from '../../stats/info.ts';
 import {
@@ -8,19 +13,23 @@ import {
   REPLY_OK,
   REPLY_SYNTAX,
 } from '../../protocol/replies.ts';
-import { authenticate, USERS_LOADING } from '../../auth/principal.ts';
+import { authenticate, isSystemUser, USERS_LOADING } from '../../auth/principal.ts';
 import { DEFAULT_USER } from '../../auth/user-table.ts';
-import { recordDeniedLogin } from './acl-log.ts';
+import { rejectLogin, switchPrincipal, verifyLogin } from './grant-login.ts';
 import { BAD_CLIENT_NAME, isPrintableToken } from './client-command.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
-import { recordFailedLogin, takeLoginTurn } from '../../request/login-delay.ts';
+import { replyWhenDone } from '../../request/reply-when-done.ts';
+import { takeLoginTurn } from '../../request/login-delay.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const NO_PASSWORD =
   'ERR AUTH <password> called without any password configured for the default user. ' +
   'Are you sure your configuration is correct?';
-const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
+const ALREADY_LOGGED_IN = 'ERR the application has already authenticated this connection';
+const LOGIN_IN_MULTI = errorReply(
+  formatUnsupportedError('AUTH in MULTI', 'the queued commands would run as the previous user'),
+);
 const HELLO_NOAUTH =
   'NOAUTH HELLO must be called with the client already authenticated, otherwise the ' +
   'HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and ' +
@@ -45,12 +54,16 @@ export function auth(client: LocalClient, args: readonly Buffer[]): void {
   const [, first, second] = args;
   const { users } = client.context.options;
   if (first === undefined || args.length > 3) client.reply(REPLY_SYNTAX);
-  else if (second === undefined && users.defaultUser.acl.hasNoPassword) {
+  else if (second === undefined && users.defaultUser.acl.hasNoPassword && !usesGrants(client)) {
     client.reply(errorReply(users.realm === null ? USERS_LOADING : NO_PASSWORD));
   } else {
     const user = second === undefined ? Buffer.from(DEFAULT_USER) : first;
-    const error = logIn(client, args[0], { user, password: second ?? first });
-    client.reply(error === null ? REPLY_OK : errorReply(error));
+    const credentials = { user, password: second ?? first };
+    if (usesGrants(client)) logInWithGrants(client, args[0], credentials, () => REPLY_OK);
+    else {
+      const error = logIn(client, args[0], credentials);
+      client.reply(error === null ? REPLY_OK : errorReply(error));
+    }
   }
 }
 
@@ -63,13 +76,62 @@ export function hello(client: LocalClient, args: readonly Buffer[]): void {
     return;
   }
   const request = parsed.value;
+  if (request.credentials !== null && usesGrants(client)) {
+    logInWithGrants(client, args[0], request.credentials, () => completeHello(client, request));
+    return;
+  }
   const error = request.credentials === null ? null : logIn(client, args[0], request.credentials);
   if (error !== null) client.reply(errorReply(error));
   else if (!session.isAuthenticated)
     client.reply(errorReply(session.principal.loginError ?? HELLO_NOAUTH));
   // Pending replies are still in the old protocol, so wait for them before switching.
-  else if (request.protocol === session.protocol) completeHello(client, request);
-  else client.afterReplies(() => completeHello(client, request));
+  else if (request.protocol === session.protocol) client.reply(completeHello(client, request));
+  else client.afterReplies(() => client.reply(completeHello(client, request)));
+}
+
+/** Returns the error for a command that could change the tenant in the middle of a transaction. */
+export function checkQueuedLogin(
+  client: LocalClient,
+  id: number,
+  frame: CommandFrame,
+): Buffer | null {
+  const mayLogIn = id === COMMAND_ID.AUTH || (id === COMMAND_ID.HELLO && frame.argc >= 5);
+  return mayLogIn && usesGrants(client) ? LOGIN_IN_MULTI : null;
+}
+
+function usesGrants({ context, session }: LocalClient): boolean {
+  return context.options.hasAuthenticate || session.pinned !== null;
+}
+
+/** Tries the proxy's own users first, so that they can log in while the application's identity provider is down. */
+function logInWithGrants(
+  { underlying: client }: LocalClient,
+  command: Buffer | undefined,
+  credentials: Credentials,
+  succeed: () => Buffer,
+): void {
+  const { options } = client.context;
+  const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
+  const hasTurn = takeLoginTurn(client, user);
+  const run = (done: (error: string | null) => void): void => {
+    const { principal: current, pinned } = client.session;
+    const own =
+      hasTurn && pinned === null
+        ? authenticate(options, current, user, credentials.password)
+        : null;
+    const reject = (): void =>
+      done(own === 'loading' ? USERS_LOADING : rejectLogin(client, command, credentials.user));
+    if (own !== null && own !== 'loading') done(switchPrincipal(client, own));
+    else if (!options.hasAuthenticate) done(ALREADY_LOGGED_IN);
+    else if (!hasTurn || isSystemUser(user)) reject();
+    else verifyLogin(client, credentials, done, reject);
+  };
+  // Earlier commands finish as the previous user.
+  client.afterReplies(() =>
+    replyWhenDone(client, (done) => {
+      run((error) => done(error === null ? succeed() : errorReply(error)));
+    }),
+  );
 }
 
 /**
@@ -88,12 +150,10 @@ function logIn(
     : null;
   if (principal === 'loading') return USERS_LOADING;
   if (principal !== null) return session.tryLogIn(principal);
-  recordFailedLogin(client);
-  recordDeniedLogin(client, command, credentials.user);
-  return WRONG_PASSWORD;
+  return rejectLogin(client, command, credentials.user);
 }
 
-function completeHello(client: LocalClient, request: HelloRequest): void {
+function completeHello(client: LocalClient, request: HelloRequest): Buffer {
   const { session } = client;
   if (session.protocol !== request.protocol) {
     (client.tracking ?? client.watching)?.setProtocol(request.protocol);
@@ -101,7 +161,7 @@ function completeHello(client: LocalClient, request: HelloRequest): void {
   session.protocol = request.protocol;
   session.onSubscriptionsChanged();
   if (request.name !== null) session.name = request.name;
-  const reply = encodeClientReply(client, (writer) => {
+  return encodeClientReply(client, (writer) => {
     writer.map(7);
     writer.bulk('server').bulk('redis').bulk('version').bulk(REDIS_VERSION);
     writer.bulk('proto').integer(session.protocol).bulk('id').integer(session.id);
@@ -113,7 +173,6 @@ function completeHello(client: LocalClient, request: HelloRequest): void {
       .bulk('modules')
       .array(0);
   });
-  client.reply(reply);
 }
 
 function parseHello(

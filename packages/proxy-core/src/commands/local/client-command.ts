@@ -139,7 +139,8 @@ function list(client: LocalClient, args: readonly string[]): void {
   if (requested === null) return;
   const { ownPort, addresses } = client.context;
   const localAddress = ownPort === null ? null : getPortAddress(addresses, ownPort);
-  const filter = { ...requested, localAddress, port: getVisiblePort(client) };
+  const tenant = client.session.tenant?.keyPrefix ?? null;
+  const filter = { ...requested, tenant, localAddress, port: getVisiblePort(client) };
   queryClients(client, { kind: 'list', filter }, ({ lines }) => {
     const text = formatClientList(lines, filter.ids);
     return encodeClientReply(client, (writer) => writer.verbatim('txt', text));

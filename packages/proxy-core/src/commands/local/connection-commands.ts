@@ -63,14 +63,19 @@ function unwatch(client: Client): void {
   client.reply(REPLY_OK);
 }
 
+/** Ends WATCH, tracking, subscriptions and MONITOR. Only the reply to the current command may be pending. */
+export function endListening(client: Client): void {
+  endWatch(client, false);
+  endTracking(client);
+  client.context.pubsub.forget(client);
+  client.context.monitor.delete(client);
+  client.flushPushes();
+}
+
 function reset(client: Client): void {
   client.afterReplies(() => {
-    endWatch(client, false);
-    endTracking(client);
+    endListening(client);
     setReadonly(client, false);
-    client.context.pubsub.forget(client);
-    client.context.monitor.delete(client);
-    client.flushPushes();
     client.session.reset();
     client.setReplies('reset');
     client.reply(REPLY_RESET);

@@ -15,6 +15,7 @@ import { setReadonly } from '../../forwarding/readonly-mode.ts';
 import { clusterCommand } from '../fan-out/cluster-slot-commands.ts';
 import { slowLogCommand } from './slow-log-commands.ts';
 import { replconf } from './snapshot-command.ts';
+import { tenantInfo } from './tenant-info.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 type Handler = (client: LocalClient, args: readonly Buffer[]) => void;
@@ -62,6 +63,7 @@ export function handleLocalCommand(
   const isHelp = args.length === 2 && HELPS.has(`${name}|${String(args[1]).toLowerCase()}`);
   const handler = isHelp ? help : HANDLERS.get(name);
   if (handler !== undefined) handler(client, args);
+  else if (name === 'info' && client.session.tenant !== null) tenantInfo(client, args);
   else client.context.admin.handleSync(client, args);
 }
 

@@ -10,6 +10,7 @@ import {
 import { getEventKey, isClusterWide, isKeyspaceChannel, isServedKey } from './pubsub-scope.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
+import { type Tenant, toClientChannel } from '../../protocol/tenant.ts';
 import { isHiddenKey } from '../../request/internal-keys.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
 import { Subscriptions, type TopicKind } from '../../session/subscriptions.ts';
@@ -21,6 +22,7 @@ import { PUBSUB_LINKS_LOST, PUBSUB_MESSAGES_DROPPED } from '../../stats/loop-cou
 import type { Client, PublishRoute, Pubsub } from '../../request/proxy-context.ts';
 import { isReplicatedHere } from '../../request/routes.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
+import { toTenantMessage } from './tenant-message.ts';
 import type { MessageSpan, UpstreamLink } from './upstream-link.ts';
 import { Upstreams, type UpstreamsListener, type UpstreamsOptions } from './upstreams.ts';
 import type { PubsubStats } from '../../stats/proxy-stats.ts';
@@ -156,7 +158,8 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const command = getSubscriptionCommand(kind, false);
     for (const name of all) {
       if (subscribed?.[kind].has(name) === true) this.#end(client, subscribed, kind, name);
-      writeConfirmation(writer, command, name, subscribed?.shownCount(kind) ?? 0);
+      const shown = toClientChannel(session.tenant, name);
+      writeConfirmation(writer, command, shown, subscribed?.shownCount(kind) ?? 0);
     }
     if (all.length === 0) {
       writeConfirmation(writer, command, null, subscribed?.shownCount(kind) ?? 0);
@@ -200,7 +203,9 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
       if (internal !== null && isHiddenKey(client, internal, 0, internal.length)) continue;
-      if (!isForeignEvent || client.context.isStandalone) client.push(frames.encodeFor(client));
+      if (isForeignEvent && !client.context.isStandalone) continue;
+      const frame = frames.viewAs(client.session.tenant)?.encodeFor(client);
+      if (frame !== undefined) client.push(frame);
     }
     if (isPeer) return;
     for (const client of topic.links) client.push(frames.encodeFor(client));
@@ -259,7 +264,12 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     for (const name of names) {
       subscriptions[kind].add(name);
       const count = subscriptions.shownCount(kind);
-      writeConfirmation(writer, getSubscriptionCommand(kind, true), name, count);
+      writeConfirmation(
+        writer,
+        getSubscriptionCommand(kind, true),
+        toClientChannel(session.tenant, name),
+        count,
+      );
     }
     session.onSubscriptionsChanged();
     client.push(writer.take());
@@ -301,7 +311,8 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
       this.#end(client, subscriptions, 'shard', name);
       const writer = new RespWriter(client.session.protocol);
       const command = getSubscriptionCommand('shard', false);
-      writeConfirmation(writer, command, name, subscriptions.shownCount('shard'));
+      const shown = toClientChannel(client.session.tenant, name);
+      writeConfirmation(writer, command, shown, subscriptions.shownCount('shard'));
       this.#updateClientCount(client, subscriptions);
       client.push(writer.take());
     }
@@ -312,10 +323,28 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
 class SharedFrame {
   readonly #frame: Buffer;
   #push: Buffer | null = null;
+  /** By the prefixes of the tenant. */
+  #views: Map<string, SharedFrame | null> | null = null;
 
   constructor(bytes: Buffer, start: number, end: number) {
     this.#frame = Buffer.allocUnsafe(end - start);
     bytes.copy(this.#frame, 0, start, end);
+  }
+
+  /** Returns the message as a tenant sees it, or `null` if it must not see it. */
+  viewAs(tenant: Tenant | null): SharedFrame | null {
+    return tenant === null ? this : this.#getView(tenant);
+  }
+
+  // Cold path: only for tenants.
+  #getView(tenant: Tenant): SharedFrame | null {
+    const views = (this.#views ??= new Map<string, SharedFrame | null>());
+    const id = `${tenant.keyPrefix} ${tenant.channelPrefix}`;
+    if (!views.has(id)) {
+      const frame = toTenantMessage(this.#frame, tenant);
+      views.set(id, frame === null ? null : new SharedFrame(frame, 0, frame.length));
+    }
+    return views.get(id) ?? null;
   }
 
   encodeFor({ session }: Client): Buffer {

@@ -28,6 +28,7 @@ export function pubsubCommand(client: LocalClient, args: readonly Buffer[]): voi
   const [, subcommand = Buffer.alloc(0), ...params] = args;
   const given = String(subcommand);
   const port = client.context.ownPort;
+  const prefix = getChannelPrefix(client);
   switch (given.toLowerCase()) {
     case 'channels':
       return listTopics(client, 'channel', given, params);
@@ -40,7 +41,7 @@ export function pubsubCommand(client: LocalClient, args: readonly Buffer[]): voi
     case 'numpat':
       return queryClients(
         client,
-        { kind: 'topics', of: 'pattern', pattern: null, port },
+        { kind: 'topics', of: 'pattern', pattern: prefix === '' ? null : `${prefix}*`, port },
         ({ topics }) => encodeIntegerReply(topics.length),
       );
     default:
@@ -59,20 +60,22 @@ function listTopics(
     client.reply(errorReply(`ERR ${text}. Try PUBSUB HELP.`));
     return;
   }
-  const pattern = params[0]?.toString('latin1') ?? null;
+  const prefix = getChannelPrefix(client);
+  const glob = params[0]?.toString('latin1') ?? null;
+  const pattern = prefix === '' ? glob : prefix + (glob ?? '*');
   queryClients(
     client,
     { kind: 'topics', of: kind, pattern, port: client.context.ownPort },
     ({ topics }) =>
       encodeClientReply(client, (writer) => {
         writer.array(topics.length);
-        for (const name of topics) writer.bulk(Buffer.from(name, 'latin1'));
+        for (const name of topics) writer.bulk(Buffer.from(name.slice(prefix.length), 'latin1'));
       }),
   );
 }
 
 function countSubscribers(client: LocalClient, kind: TopicKind, params: readonly Buffer[]): void {
-  const names = params.map((channel) => channel.toString('latin1'));
+  const names = params.map((channel) => getChannelPrefix(client) + channel.toString('latin1'));
   queryClients(
     client,
     { kind: 'subscribers', of: kind, names, port: client.context.ownPort },
@@ -82,6 +85,10 @@ function countSubscribers(client: LocalClient, kind: TopicKind, params: readonly
         params.forEach((channel, i) => writer.bulk(channel).integer(counts[i] ?? 0));
       }),
   );
+}
+
+function getChannelPrefix({ session }: LocalClient): string {
+  return session.tenant?.channelPrefix ?? '';
 }
 
 function writeHelp(writer: RespWriter): void {

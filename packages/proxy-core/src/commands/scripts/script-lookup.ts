@@ -25,7 +25,8 @@ export class ScriptLookup implements ScriptFinder {
     const hosts = group === null ? servers : [group];
     // A script that may access keys of other servers or databases is rewritten before it runs, which requires its
     // source.
-    const isTextNeeded = isAnyGuarded(context) || client.session.database > 0;
+    const isTextNeeded =
+      isAnyGuarded(context) || client.session.acl !== null || client.session.database > 0;
     const unresolved = digests.filter(
       (digest) =>
         DIGEST.test(digest) &&

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { stripReplyPrefix } from '../../protocol/namespaced-reply.ts';
 
 /** The prefix of an invalidation push. The payload follows it. */
 const HEAD = Buffer.from('>2\r\n$10\r\ninvalidate\r\n');
@@ -24,6 +25,16 @@ export function encodeAllKeysPayload(protocol: 2 | 3): InvalidationPayload {
 
 export function isAllKeys(payload: InvalidationPayload): boolean {
   return payload[0] !== ARRAY_MARKER;
+}
+
+/** Keeps the keys that have a tenant's prefix, and removes the prefix. Returns `null` if no key is left. */
+export function keepOwnKeys(
+  payload: InvalidationPayload,
+  prefix: string,
+): InvalidationPayload | null {
+  if (prefix === '' || isAllKeys(payload)) return payload;
+  const own = stripReplyPrefix(Buffer.from(payload), 'list', prefix);
+  return own.toString('latin1', 0, 2) === '*0' ? null : own;
 }
 
 /**

@@ -93,7 +93,11 @@ function changeTracking(
     proceed();
     return;
   }
-  const filter = { ...ALL_CLIENTS, ids: [redirect] };
+  const filter = {
+    ...ALL_CLIENTS,
+    ids: [redirect],
+    tenant: client.session.tenant?.keyPrefix ?? null,
+  };
   client.context.loops.query({ kind: 'list', filter }, ({ lines }) => {
     if (lines.length === 0) done(NO_SUCH_TARGET);
     else proceed();

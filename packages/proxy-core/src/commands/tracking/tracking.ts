@@ -4,6 +4,7 @@ import {
   type InvalidationPayload,
   encodeInvalidation,
   isAllKeys,
+  keepOwnKeys,
   parseInvalidation,
   encodeRedirectBroken,
   InvalidationBacklog,
@@ -31,6 +32,8 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   isRedirectBroken = false;
   #isCaching = false;
   readonly #client: Client;
+  /** The prefix of the client's tenant, or an empty string. */
+  readonly #keyPrefix: string;
   #options: TrackingOptions;
   #table: RoutingTable;
   /** The routing table for split commands, or `null` if commands are not split. */
@@ -49,6 +52,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   constructor(client: Client, options: TrackingOptions) {
     const { outputPauseBytes } = client.context.options;
     this.#client = client;
+    this.#keyPrefix = client.session.tenant?.keyPrefix ?? '';
     this.#options = options;
     this.#table = client.context.table;
     this.#splitTable = client.context.splitBy?.table ?? null;
@@ -81,7 +85,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     let worst: TrackingOutcome = 'on';
     if (remaining === 0) done('on');
     for (const { address } of groups) {
-      this.#getServer(address).start(options, (outcome) => {
+      this.#getServer(address).start(this.#getServerOptions(), (outcome) => {
         // An unreachable server is not a failure; it is retried later.
         if (outcome !== 'lost' && worst !== 'full') worst = outcome === 'on' ? worst : outcome;
         if (--remaining === 0) done(worst);
@@ -165,7 +169,8 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   onPush(source: BackendConnection, frame: Buffer): void {
     const payload = parseInvalidation(frame);
     // Other pushes, such as tracking-redir-broken, concern the proxy's own connections and are dropped.
-    if (payload !== null) this.#notify(source, payload);
+    const own = payload === null ? null : keepOwnKeys(payload, this.#keyPrefix);
+    if (own !== null) this.#notify(source, own);
   }
 
   onGap(source: BackendConnection | null): void {
@@ -184,10 +189,15 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     this.#client.destroy();
   }
 
+  #getServerOptions(): TrackingOptions {
+    const prefixes = this.#options.prefixes.map((prefix) => this.#keyPrefix + prefix);
+    return { ...this.#options, prefixes };
+  }
+
   #getServer(address: NodeAddress): TrackedServer {
     const existing = this.#servers.get(address);
     if (existing !== undefined) return existing;
-    const server = new TrackedServer(this.#client, address, this.#options, this);
+    const server = new TrackedServer(this.#client, address, this.#getServerOptions(), this);
     this.#servers.set(address, server);
     return server;
   }
@@ -234,6 +244,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     if (this.#isRedirectInFlight) return;
     this.#isRedirectInFlight = true;
     const { redirect } = this.#options;
+    const tenant = this.#keyPrefix === '' ? null : this.#keyPrefix;
     let remaining = 0;
     const onDelivered = (count: number): void => {
       if (count === 0) this.#markRedirectBroken(redirect);
@@ -245,7 +256,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     if (remaining === 0) this.#isRedirectInFlight = false;
     for (const bytes of payloads) {
       const payload = new Uint8Array(bytes);
-      const request = { kind: 'invalidate', client: redirect, payload } as const;
+      const request = { kind: 'invalidate', client: redirect, tenant, payload } as const;
       this.#client.context.loops.query(request, ({ count }) => onDelivered(count));
     }
   }

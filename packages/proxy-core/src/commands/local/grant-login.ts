@@ -1,0 +1,135 @@
+// Logs clients in with grants, which come from `authenticate` or `ProxyServer.handle`.
+import { isUtf8 } from 'node:buffer';
+import { err, ok, type Outcome } from '@undermoon/runtime';
+import { type Grant, type ParsedGrant, parseGrant } from '../../auth/grant.ts';
+import { createGrantedPrincipal, type Principal, USERS_LOADING } from '../../auth/principal.ts';
+import { ProxyError } from '../../errors.ts';
+import { isSameTenant } from '../../protocol/tenant.ts';
+import { getClientInfo } from '../../request/client-info.ts';
+import { failClient } from '../../request/fail-client.ts';
+import { recordFailedLogin } from '../../request/login-delay.ts';
+import type { Client, LocalClient } from '../../request/proxy-context.ts';
+import { isInCluster } from '../../request/routes.ts';
+import type { LoginResult } from '../../session/authenticator.ts';
+import { recordDeniedLogin } from './acl-log.ts';
+import { endListening } from './connection-commands.ts';
+
+const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
+const NOT_VERIFIED = 'TRYAGAIN the proxy could not verify the login; try again';
+const NOT_IN_CLUSTER =
+  'keyPrefix is not supported on the cluster port, whose clients compute slots from key names; use the standalone port';
+const LOGGED_OUT: Principal = { user: null, permissions: 0 };
+/** How long a connection whose grant has expired may take to receive its pending replies. */
+const EXPIRY_GRACE_MS = 1000;
+
+/**
+ * Logs in a new connection that the application has authenticated itself. RESET returns to this grant, and no password
+ * but one that `authenticate` accepts can replace it. Call it before the connection's input is read.
+ * @throws ProxyError INVALID_OPTION if the grant is invalid or cannot be used now. The caller must close the connection.
+ */
+export function applyGrant(client: Client, grant: Grant): void {
+  const parsed = parseGrant(grant, client.context.options.prefixSegments);
+  const principal = parsed.ok ? admit(client, parsed.value) : parsed;
+  if (!principal.ok) throw new ProxyError('INVALID_OPTION', `grant: ${principal.message}`);
+  const error = switchPrincipal(client, principal.value);
+  if (error !== null) throw new ProxyError('INVALID_OPTION', `grant: ${error}`);
+  client.session.pinned = principal.value;
+}
+
+/**
+ * Passes credentials to `authenticate`, and logs the client in with the grant. No replies may be pending. Unless the
+ * client disconnects, one of the callbacks is called, possibly synchronously.
+ * @param done Receives the error text, or `null` on success.
+ * @param reject Called if the credentials are wrong.
+ */
+export function verifyLogin(
+  client: Client,
+  { user, password }: { readonly user: Buffer; readonly password: Buffer },
+  done: (error: string | null) => void,
+  reject: () => void,
+): void {
+  const { session, context } = client;
+  const { authenticator, unauthenticatedBytesMax } = context.options;
+  const isTooLong = user.length + password.length > unauthenticatedBytesMax;
+  // Decoding would map different invalid sequences to the same string.
+  if (authenticator === null || isTooLong || !isUtf8(user) || !isUtf8(password)) {
+    reject();
+    return;
+  }
+  const finish = (result: LoginResult): void => {
+    const principal = result.ok ? admit(client, result.value) : result;
+    if (principal.ok) {
+      const error = switchPrincipal(client, principal.value);
+      if (error === null && session.pinned !== null) session.pinned = LOGGED_OUT;
+      done(error);
+    } else if (principal.code === 'REJECTED') reject();
+    else if (principal.code === 'LOADING') done(USERS_LOADING);
+    else {
+      // A callback may throw for a forged token, which must not allow guessing at full speed.
+      recordFailedLogin(client);
+      done(principal.code === 'FAILED' ? NOT_VERIFIED : `ERR invalid grant: ${principal.message}`);
+    }
+  };
+  const login = { username: user.toString(), password: password.toString() };
+  session.abortLogin = authenticator.verify(login, getClientInfo(client), (result) => {
+    session.abortLogin = null;
+    try {
+      finish(result);
+    } catch (error) {
+      failClient(client, error);
+    }
+  });
+}
+
+/** Records a login with wrong credentials, and returns the error text. `command` is AUTH or HELLO. */
+export function rejectLogin(
+  client: LocalClient,
+  command: Buffer | undefined,
+  user: Buffer,
+): string {
+  recordFailedLogin(client);
+  recordDeniedLogin(client, command, user);
+  return WRONG_PASSWORD;
+}
+
+/**
+ * Logs in, and leaves nothing of another tenant on the connection. Only the reply to the login may be pending.
+ * @returns The error text, or `null` on success.
+ */
+export function switchPrincipal(client: Client, principal: Principal): string | null {
+  const { session, context } = client;
+  const { tenant } = session;
+  const error = session.tryLogIn(principal);
+  if (error !== null) return error;
+  if (!isSameTenant(tenant, session.tenant)) endListening(client);
+  // A refreshed token may grant less than the one with which the client has subscribed.
+  else if (principal.grant !== undefined) context.refresh(client);
+  return null;
+}
+
+/** Closes the connections whose grants have expired. */
+export function closeExpired(clients: Iterable<Client>, nowMs: number): void {
+  for (const client of clients) {
+    const lateMs = nowMs - (client.session.principal.grant?.expiresAtMs ?? Infinity);
+    if (lateMs < 0) continue;
+    if (client.isAccepting) client.endAfterReplies();
+    else if (!client.isEnding || lateMs > EXPIRY_GRACE_MS) client.destroy();
+  }
+}
+
+/** Checks a valid grant against the port, the time and the current users. */
+function admit(
+  client: Client,
+  grant: ParsedGrant,
+): Outcome<Principal, 'INVALID' | 'REJECTED' | 'LOADING'> {
+  const { clock, options } = client.context;
+  if (grant.tenant !== null && isInCluster(client)) return err('INVALID', NOT_IN_CLUSTER);
+  if (grant.expiresAtMs <= clock.now()) return err('REJECTED', 'expiresAt is in the past');
+  const user = grant.rules === null ? options.users.get(grant.user) : undefined;
+  if (user === null) {
+    const code = options.users.realm === null ? 'LOADING' : 'INVALID';
+    return err(code, `there is no ACL user "${grant.user}"; add rules if the name is only a label`);
+  }
+  if (user?.acl.isEnabled === false) return err('REJECTED', `user "${grant.user}" is disabled`);
+  return ok(createGrantedPrincipal(grant));
+}

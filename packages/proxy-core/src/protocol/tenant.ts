@@ -1,0 +1,63 @@
+// A tenant is a pair of prefixes. Its clients use names without them, and the servers store names with them.
+
+/** The prefixes of a tenant. `findPrefixError` accepts both, so neither is special in a pattern or an ACL rule. */
+export interface Tenant {
+  readonly keyPrefix: string;
+  readonly channelPrefix: string;
+}
+
+const PREFIX_LENGTH_MAX = 128;
+const CHARACTERS = /^[\w.:/@|=+{}-]*$/;
+const AT_MOST_ONE_HASH_TAG = /^[^{}]*(?:\{[^{}]+\}[^{}]*)?$/;
+const RESERVED = /^(?:undermoon|__)/i;
+
+/** The part of a keyspace channel or pattern that precedes the key. */
+const KEYSPACE_HEAD = /^__keyspace@(?:\d+|\*)__:/;
+const KEYEVENT_HEAD = /^__keyevent@\d+__:/;
+
+/**
+ * Validates a prefix. All prefixes end with a colon and have the same number of colons, so none can start with
+ * another, whatever text an application builds them from.
+ * @returns The reason why the prefix is invalid, or `null`.
+ */
+export function findPrefixError(prefix: string, segments: number): string | null {
+  if (prefix.length > PREFIX_LENGTH_MAX) return `is longer than ${PREFIX_LENGTH_MAX} characters`;
+  if (!CHARACTERS.test(prefix)) return 'may contain only ASCII letters, digits and _-.:/@|=+{}';
+  if (!AT_MOST_ONE_HASH_TAG.test(prefix)) return 'may contain braces only as one hash tag';
+  if (RESERVED.test(prefix)) return 'must not start with "undermoon" or "__"';
+  if (!prefix.endsWith(':')) return 'must end with ":"';
+  const found = prefix.split(':').slice(0, -1);
+  if (found.includes('')) return 'has an empty segment';
+  return found.length === segments
+    ? null
+    : `has ${found.length} segments, but the option prefixSegments is ${segments}`;
+}
+
+export function isSameTenant(a: Tenant | null, b: Tenant | null): boolean {
+  return a?.keyPrefix === b?.keyPrefix && a?.channelPrefix === b?.channelPrefix;
+}
+
+/**
+ * Returns the name under which a tenant's subscription is made. Servers choose the channels of keyspace notifications,
+ * so these do not get the channel prefix, and their messages must be filtered by key.
+ */
+export function toStoredChannel(
+  tenant: Tenant,
+  kind: 'channel' | 'pattern' | 'shard',
+  name: string,
+): string {
+  if (kind === 'shard') return tenant.channelPrefix + name;
+  const [head] = KEYSPACE_HEAD.exec(name) ?? [];
+  if (head !== undefined) return head + tenant.keyPrefix + name.slice(head.length);
+  const isEvent = kind === 'pattern' ? name.startsWith('__key') : KEYEVENT_HEAD.test(name);
+  return isEvent ? name : tenant.channelPrefix + name;
+}
+
+/** Reverses `toStoredChannel`. Without a tenant, the name is unchanged. */
+export function toClientChannel(tenant: Tenant | null, stored: string): string {
+  if (tenant === null) return stored;
+  const { keyPrefix, channelPrefix } = tenant;
+  if (stored.startsWith(channelPrefix)) return stored.slice(channelPrefix.length);
+  const [head] = KEYSPACE_HEAD.exec(stored) ?? [];
+  return head === undefined ? stored : head + stored.slice(head.length + keyPrefix.length);
+}
