@@ -820,6 +820,9 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../testkit
+      esbuild:
+        specifier: 'catalog:'
+        version: 0.28.2
       ioredis:
         specifier: 'catalog:'
         version: 6.0.0(supports-color@7.2.0)

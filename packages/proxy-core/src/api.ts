@@ -1,5 +1,4 @@
 import type { EventEmitter } from 'node:events';
-import type { ProxyMeta } from '@undermoon/cluster-meta';
 import type { ClientInfo } from './client-info.ts';
 import type { Duplex } from 'node:stream';
 import type { ProxyMetadata } from './control/set-metadata.ts';
