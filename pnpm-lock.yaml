@@ -531,6 +531,9 @@ importers:
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime
+      '@undermoon/slots':
+        specifier: workspace:*
+        version: link:../slots
       ioredis:
         specifier: 'catalog:'
         version: 6.0.0(supports-color@7.2.0)

@@ -30,6 +30,7 @@ describe('undermoon up', () => {
     expect(filterRunning(pids)).toEqual([]);
     expect(end.stdout).toContain('writing and reading 10000 keys\n');
     expect(end.stdout).toMatch(/Cluster mine is ready \(started in \d+\.\d s\)\.\n/);
+    expect(end.stdout).toContain(`  standalone    redis://127.0.0.1:${PORT + 2601} `);
     expect(end.stdout).toContain(`  proxies       ${PROXIES}\n`);
     expect(end.stdout).toContain(`  redis-cli -c -p ${PORT} set greeting hello\n`);
     expect(end.stdout).not.toContain('spare');

@@ -80,6 +80,7 @@ describe('a running cluster', () => {
         address: at(index),
         pid: ANY_NUMBER,
         replicaAddress: at(1800 + index),
+        standaloneAddress: at(2600 + index),
         host: `host-${index + 1}`,
         redis: [0, 1].map((which) => ({
           address: at(1000 + 2 * index + which),

@@ -55,7 +55,7 @@ const INSTALL_HINT = `no Redis or Valkey server found in PATH. Install one and t
   Fedora           sudo dnf install valkey
   macOS            brew install redis
 
-Or set options.engine to the path of the server binary.`;
+Or set options.engine or UNDERMOON_ENGINE to the path of the server binary.`;
 
 async function probeEngine(file: string): Promise<Engine | null> {
   if (!isExecutable(file)) return null;

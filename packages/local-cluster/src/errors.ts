@@ -1,6 +1,8 @@
 /** The stable `code` of a `LocalClusterError`. */
 export type LocalClusterErrorCode =
   /** An option is unknown or malformed. */
+  | 'INVALID_OPTION'
+  /** The argument of a method is invalid, such as an unknown host. */
   | 'INVALID_ARGUMENT'
   /** Another cluster is running in the directory. */
   | 'DIRECTORY_IN_USE'

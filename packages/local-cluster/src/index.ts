@@ -3,7 +3,7 @@ export type { CredentialFiles } from './credentials.ts';
 export type { Engine } from './engine.ts';
 export { LocalClusterError } from './errors.ts';
 export type { LocalClusterErrorCode } from './errors.ts';
-export type { LocalCluster, WaitOptions } from './local-cluster.ts';
+export type { ClusterSeed, HostSelector, LocalCluster, WaitOptions } from './local-cluster.ts';
 export type {
   LocalProcess,
   LocalProxy,
@@ -15,7 +15,7 @@ export type { ClusterSettings, LocalClusterOptions } from './options.ts';
 export { getProcessStartTime } from './process-identity.ts';
 export { readRunFile } from './run-file.ts';
 export type { RecordedProcess, RunRecord } from './run-file.ts';
-export { startLocalCluster } from './start-local-cluster.ts';
+export { startCluster } from './start-cluster.ts';
 export type { WorkloadReport } from './tour-workload.ts';
 export { runTour } from './tour.ts';
 export type { TourOptions, TourStep } from './tour.ts';

@@ -1,34 +1,49 @@
-import {
-  createClusterAccess,
-  findClusterProblems,
-  Inspector,
-  type AdminOptions,
-  type Snapshot,
-} from '@undermoon/admin';
-import {
-  BrokerClientError,
-  createBrokerClient,
-  type BrokerClient,
-} from '@undermoon/broker-api/client';
+import type { AdminOptions, Snapshot } from '@undermoon/admin';
+import type { BrokerClient } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
-import { readLogTail } from './child.ts';
 import type { CredentialFiles } from './credentials.ts';
 import type { Engine } from './engine.ts';
 import type { LocalProcess, LocalProxy } from './local-process.ts';
 import type { ClientOptions } from './logins.ts';
-import { waitUntilReady } from './readiness.ts';
 
-/** Options of `LocalCluster.waitUntilHealthy`. */
+/** Options of the methods of `LocalCluster` that wait. */
 export interface WaitOptions {
-  /** Default: 60,000. */
-  readonly timeoutMs?: number;
-  readonly signal?: AbortSignal;
+  /** Time limit for the whole call. Default: 60,000. */
+  readonly timeoutMs?: number | undefined;
+  /** Stops waiting. What has been started, such as a migration, continues. */
+  readonly signal?: AbortSignal | undefined;
 }
 
-/** A running cluster. Release it with `stop()` or `await using`. */
+/** The address of a proxy's cluster port. */
+export interface ClusterSeed {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Selects a host: by its index in `LocalCluster.proxies`, by its proxy, or by a key whose master it runs now. */
+export type HostSelector = number | LocalProxy | { readonly key: string };
+
+/**
+ * A running cluster. Release it with `stop()` or `await using`.
+ *
+ * A _host_ is a proxy with its two Redis servers. The _members_ are the hosts that belong to the cluster, as opposed
+ * to spare ones.
+ */
 export interface LocalCluster extends AsyncDisposable {
+  /** The name of the cluster at the broker. */
   readonly name: ClusterName;
+  /**
+   * The running members, for cluster clients: `new Cluster(cluster.seeds)` with ioredis. It follows the changes that
+   * this object's methods make. After other changes, call `getMembers()` to refresh it.
+   */
+  readonly seeds: ClusterSeed[];
+  /**
+   * The URL of one member's standalone port, for clients without cluster support. It includes the password, if any.
+   * If that host is killed or removed, the old URL stops working and this property returns that of another member.
+   * @throws LocalClusterError INVALID_OPTION with `nodes: 0` or `standalonePorts: false`
+   */
+  readonly url: string;
   /** The IP address that all processes listen on. */
   readonly host: string;
   /** `http://host:port`, or `https://host:port` with the `secure` option. */
@@ -43,17 +58,43 @@ export interface LocalCluster extends AsyncDisposable {
   readonly credentialFiles: CredentialFiles | null;
   /** Holds the data and, in `logs/`, one log file per process. */
   readonly directory: string;
+  /** The Redis or Valkey server that is used. */
   readonly engine: Engine;
+  /** The broker process. */
   readonly broker: LocalProcess;
+  /** The coordinator processes. */
   readonly coordinators: readonly LocalProcess[];
-  /** All proxies, including the spare ones. */
+  /** One proxy per host, including spare and killed ones. `scale()` appends those that it starts. */
   readonly proxies: readonly LocalProxy[];
   /** The broker, the coordinators, the proxies and the Redis servers. */
   readonly processes: readonly LocalProcess[];
   /** Asks the broker which proxies belong to the cluster now. Failover and scaling change that. */
   getMembers(): Promise<readonly LocalProxy[]>;
-  /** Returns the addresses of the current members, as cluster clients such as ioredis take them. */
-  getSeeds(): Promise<{ host: string; port: number }[]>;
+  /**
+   * Kills a proxy and its Redis servers with SIGKILL, and resolves when the other hosts serve every slot again.
+   * It first waits for the host's replicas, so writes that were acknowledged before the call survive.
+   *
+   * The promoted masters have no replicas until `restartHost()` is called or a spare host has synced.
+   * @param host Default: a host that runs a master, and if possible not the one behind `url`.
+   * @returns The proxy of the killed host.
+   * @throws LocalClusterError INVALID_ARGUMENT, INTERRUPTED, or NOT_READY on a timeout or if the host has the only
+   * copy of its data
+   */
+  killHost(host?: HostSelector, options?: WaitOptions): Promise<LocalProxy>;
+  /**
+   * Starts a killed host again, on the same ports and with empty Redis servers. It rejoins the cluster, or becomes a
+   * spare if it was replaced. Resolves when the cluster is healthy and every member runs one master again, so
+   * restart several killed hosts concurrently.
+   * @throws LocalClusterError INVALID_ARGUMENT, CHILD_FAILED, NOT_READY or INTERRUPTED
+   */
+  restartHost(host: number | LocalProxy, options?: WaitOptions): Promise<void>;
+  /**
+   * Scales the cluster out or in, and resolves when all slots have migrated and the cluster is healthy. It starts
+   * more hosts if there are too few spare ones, also to replace killed members. Removed hosts keep running as spares.
+   * @param nodes The new number of Redis servers, a multiple of 4.
+   * @throws LocalClusterError INVALID_ARGUMENT, BROKER, CHILD_FAILED, NOT_READY or INTERRUPTED
+   */
+  scale(nodes: number, options?: WaitOptions): Promise<void>;
   /** Queries the broker, every proxy and every Redis server. */
   snapshot(): Promise<Snapshot>;
   /**
@@ -65,84 +106,4 @@ export interface LocalCluster extends AsyncDisposable {
   formatLogTails(): string;
   /** Stops all processes and waits for them to exit. Idempotent. */
   stop(): Promise<void>;
-}
-
-/** The members of a `LocalCluster` that the launcher provides. */
-export type ClusterResources = Pick<
-  LocalCluster,
-  | 'name'
-  | 'host'
-  | 'brokerUrl'
-  | 'adminOptions'
-  | 'clientOptions'
-  | 'credentialFiles'
-  | 'directory'
-  | 'engine'
-  | 'broker'
-  | 'coordinators'
-  | 'proxies'
-> & {
-  /** Aborted when the processes are being stopped. */
-  readonly stopSignal: AbortSignal;
-  /** Stops the processes and frees the directory and the ports. */
-  readonly release: () => Promise<void>;
-};
-
-/** Default time limit for starting a cluster, and for waiting until it is healthy. */
-export const DEFAULT_TIMEOUT_MS = 60_000;
-
-/** Wraps spawned processes in the public interface. */
-export function createLocalCluster(resources: ClusterResources): LocalCluster {
-  const { stopSignal, release, ...members } = resources;
-  const { name, host, brokerUrl, adminOptions, broker, coordinators, proxies } = members;
-  const access = createClusterAccess(adminOptions);
-  const { token } = adminOptions;
-  const brokerClient = createBrokerClient({ brokers: [brokerUrl], token, tls: access.tls });
-  const inspector = new Inspector(brokerClient, access);
-  const programs = [broker, ...coordinators, ...proxies];
-
-  const getMembers = async (): Promise<readonly LocalProxy[]> => {
-    const nodes = (await brokerClient.cluster(name))?.nodes ?? [];
-    return proxies.filter(({ address }) => nodes.some((node) => node.proxyAddress === address));
-  };
-  const findProblems = async (): Promise<readonly string[]> => {
-    try {
-      return findClusterProblems(await inspector.snapshot(), name);
-    } catch (error) {
-      if (!(error instanceof BrokerClientError)) throw error;
-      return [`cannot query the broker: ${error.message}`];
-    }
-  };
-  let stopped: Promise<void> | undefined;
-  const close = async (): Promise<void> => {
-    try {
-      await release();
-    } finally {
-      inspector.close();
-      await brokerClient.close();
-    }
-  };
-  const stop = (): Promise<void> => (stopped ??= close());
-
-  return {
-    ...members,
-    brokerClient,
-    processes: [...programs, ...proxies.flatMap(({ redis }) => redis)],
-    getMembers,
-    getSeeds: async () => (await getMembers()).map(({ port }) => ({ host, port })),
-    snapshot: () => inspector.snapshot(),
-    waitUntilHealthy: ({ timeoutMs = DEFAULT_TIMEOUT_MS, signal = stopSignal } = {}) =>
-      waitUntilReady({
-        check: findProblems,
-        deadline: {
-          at: Date.now() + timeoutMs,
-          limitMs: timeoutMs,
-          signal: AbortSignal.any([signal, stopSignal]),
-        },
-      }),
-    formatLogTails: () =>
-      programs.map((each) => `--- ${each.name}\n${readLogTail(each.logFile)}`).join('\n'),
-    stop,
-    [Symbol.asyncDispose]: stop,
-  };
 }

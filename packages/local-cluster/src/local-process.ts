@@ -55,7 +55,7 @@ export interface LocalProxy extends LocalProcess {
   readonly host: string;
   /** The address under which cluster clients see this proxy as a replica. */
   readonly replicaAddress: string;
-  /** `null` without the `standalonePorts` option. */
+  /** The address for clients without cluster support, or `null` with `standalonePorts: false`. */
   readonly standaloneAddress: string | null;
   /** `null` without the `readyPorts` option. */
   readonly readyAddress: string | null;

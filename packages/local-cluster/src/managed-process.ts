@@ -12,6 +12,7 @@ import type {
   ProcessStartOptions,
   ProgramSettings,
 } from './local-process.ts';
+import { rejectUnknownOptions } from './options.ts';
 import type { PlannedProxy } from './plan.ts';
 import type { BuildSpec } from './process-specs.ts';
 import { waitUntilReady } from './readiness.ts';
@@ -81,7 +82,9 @@ export class ManagedProcess implements LocalProcess {
     this.#child.kill('SIGCONT');
   }
 
-  async start({ settings = {}, keepData = false }: ProcessStartOptions = {}): Promise<void> {
+  async start(options: ProcessStartOptions = {}): Promise<void> {
+    rejectUnknownOptions(options, { settings: true, keepData: true });
+    const { settings = {}, keepData = false } = options;
     if (this.#context.supervisor.signal.aborted) {
       throw new LocalClusterError(
         'INTERRUPTED',

@@ -1,12 +1,13 @@
 import { isIPv4 } from 'node:net';
 
 import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
+import { findUnknownOption } from '@undermoon/runtime';
 
 import type { ProcessExit } from './child.ts';
 import { LocalClusterError } from './errors.ts';
 import type { LocalProcess, ProgramSettings } from './local-process.ts';
 
-/** Settings for all processes of each kind. They override those of the launcher. */
+/** Settings for all processes of each kind. They override those of the preset. */
 export interface ClusterSettings {
   readonly broker?: ProgramSettings;
   readonly coordinator?: ProgramSettings;
@@ -14,7 +15,7 @@ export interface ClusterSettings {
   readonly redis?: ProgramSettings;
 }
 
-/** Options of `startLocalCluster`. */
+/** Options of `startCluster`. */
 export interface LocalClusterOptions {
   /** Cluster name. Default: `demo`. */
   readonly name?: string | undefined;
@@ -22,7 +23,12 @@ export interface LocalClusterOptions {
   readonly nodes?: number | undefined;
   /** Additional proxies, each with two Redis servers, that are registered but unused. Default: 0. */
   readonly spareProxies?: number | undefined;
-  /** Number of coordinators. Default: 2. */
+  /**
+   * `test` tolerates the pauses of a busy CI machine and never moves masters on its own. A failover takes about two
+   * seconds. `production` leaves the programs' own defaults in place. Default: `test`.
+   */
+  readonly preset?: 'test' | 'production' | undefined;
+  /** Number of coordinators. Default: 1, or 2 with the `production` preset. */
   readonly coordinators?: number | undefined;
   /**
    * The IPv4 address of this machine that all processes listen on. Credentials are generated unless it is a loopback
@@ -32,16 +38,17 @@ export interface LocalClusterOptions {
   /** Generates a CA, a certificate and credentials, and requires TLS on every connection. Default: false. */
   readonly secure?: boolean | undefined;
   /**
-   * Port of the first proxy. The other proxies follow it; Redis servers start 1000 ports higher and
-   * replica addresses 1800 higher. Default: free ports.
+   * Port of the first proxy. The other proxies follow it; Redis servers start 1000 ports higher,
+   * replica addresses 1800 and standalone ports 2600. Hosts that `scale()` starts use free ports. Default: free ports.
    */
   readonly port?: number | undefined;
   /** Port of the broker. The coordinators use the next ports. Default: free ports. */
   readonly brokerPort?: number | undefined;
-  /** Opens a standalone port on every proxy, for clients without cluster support. Default: false. */
+  /** Opens a standalone port on every proxy, for clients without cluster support. Default: true. */
   readonly standalonePorts?: boolean | undefined;
   /** Opens a readiness port on every proxy. Default: false. */
   readonly readyPorts?: boolean | undefined;
+  /** Settings of the programs and of Redis. */
   readonly settings?: ClusterSettings | undefined;
   /**
    * Directory for data and logs. It is emptied at the start and kept afterwards.
@@ -68,6 +75,22 @@ export interface LocalClusterOptions {
   readonly onExit?: ((process: LocalProcess, exit: ProcessExit) => void) | undefined;
 }
 
+// The timeouts are longer than in production, so that a starved process is not taken for dead. A killed proxy refuses
+// connections, and is failed over after half of `proxy_down_time`.
+const TEST_COORDINATOR_SETTINGS: ProgramSettings = {
+  tick_interval: 250,
+  proxy_down_time: 4000,
+  redis_down_time: 2000,
+  lease: 2000,
+  balance_roles: false,
+};
+
+/** Returns the caller's settings on top of those of the preset. */
+export function resolveSettings({ preset, settings = {} }: LocalClusterOptions): ClusterSettings {
+  if (preset === 'production') return settings;
+  return { ...settings, coordinator: { ...TEST_COORDINATOR_SETTINGS, ...settings.coordinator } };
+}
+
 /** The validated options that determine which processes run, and on which ports. */
 export interface Topology {
   readonly name: ClusterName;
@@ -85,6 +108,7 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   name: true,
   nodes: true,
   spareProxies: true,
+  preset: true,
   coordinators: true,
   host: true,
   secure: true,
@@ -113,12 +137,16 @@ const PROGRAM_KINDS: Readonly<Record<keyof ClusterSettings, true>> = {
 
 /**
  * Validates the options and fills in the defaults of the topology.
- * @throws LocalClusterError INVALID_ARGUMENT
+ * @throws LocalClusterError INVALID_OPTION
  */
 export function parseTopology(options: LocalClusterOptions): Topology {
-  rejectUnknown('options', options, OPTION_NAMES);
-  rejectUnknown('options.settings', options.settings ?? {}, PROGRAM_KINDS);
-  const { nodes = 4, spareProxies = 0, coordinators = 2, port, brokerPort, timeoutMs } = options;
+  rejectUnknownOptions(options, OPTION_NAMES);
+  rejectUnknownOptions(options.settings ?? {}, PROGRAM_KINDS, 'settings');
+  const { preset = 'test' } = options;
+  if (!['test', 'production'].includes(preset))
+    throw invalid('preset', '"test" or "production"', preset);
+  const coordinators = options.coordinators ?? (preset === 'test' ? 1 : 2);
+  const { nodes = 4, spareProxies = 0, port, brokerPort, timeoutMs } = options;
   const name = parseClusterName(options.name ?? 'demo');
   if (name === null) {
     throw invalid('name', '1 to 31 characters from A-Z a-z 0-9 @ - _', options.name);
@@ -147,15 +175,15 @@ export function parseTopology(options: LocalClusterOptions): Topology {
     host,
     port: port ?? null,
     brokerPort: brokerPort ?? null,
-    standalonePorts: options.standalonePorts ?? false,
+    standalonePorts: options.standalonePorts ?? true,
     readyPorts: options.readyPorts ?? false,
   };
 }
 
-function rejectUnknown(path: string, given: object, allowed: object): void {
-  const name = Object.keys(given).find((key) => !Object.hasOwn(allowed, key));
-  if (name === undefined) return;
-  throw new LocalClusterError('INVALID_ARGUMENT', `${path}.${name}: unknown option`);
+/** @throws LocalClusterError INVALID_OPTION if `given` has a property that `allowed` does not */
+export function rejectUnknownOptions(given: object, allowed: object, path?: string): void {
+  const message = findUnknownOption(given, Object.keys(allowed), path);
+  if (message !== null) throw new LocalClusterError('INVALID_OPTION', message);
 }
 
 function checkIntegers(values: Readonly<Record<string, number | undefined>>, min: number): void {
@@ -167,5 +195,5 @@ function checkIntegers(values: Readonly<Record<string, number | undefined>>, min
 
 function invalid(option: string, expected: string, value: unknown): LocalClusterError {
   const message = `options.${option}: expected ${expected}, got ${JSON.stringify(value)}`;
-  return new LocalClusterError('INVALID_ARGUMENT', message);
+  return new LocalClusterError('INVALID_OPTION', message);
 }

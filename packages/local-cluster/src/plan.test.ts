@@ -5,7 +5,12 @@ import { LocalClusterError } from './errors.ts';
 import { parseTopology, type LocalClusterOptions } from './options.ts';
 import { planCluster, type ClusterPlan } from './plan.ts';
 
-const FIXED: LocalClusterOptions = { spareProxies: 2, port: 7001, brokerPort: 7799 };
+const FIXED: LocalClusterOptions = {
+  preset: 'production',
+  spareProxies: 2,
+  port: 7001,
+  brokerPort: 7799,
+};
 
 async function plan(options: LocalClusterOptions): Promise<ClusterPlan> {
   let next = 1;
@@ -16,8 +21,7 @@ async function getError(options: LocalClusterOptions): Promise<string> {
   try {
     await plan(options);
   } catch (error) {
-    if (error instanceof LocalClusterError && error.code === 'INVALID_ARGUMENT')
-      return error.message;
+    if (error instanceof LocalClusterError && error.code === 'INVALID_OPTION') return error.message;
     throw error;
   }
   return 'no error';
@@ -36,7 +40,7 @@ describe('planCluster', () => {
       name: 'proxy-7002',
       address: '127.0.0.1:7002',
       replicaAddress: '127.0.0.1:8802',
-      standaloneAddress: null,
+      standaloneAddress: '127.0.0.1:9602',
       readyAddress: null,
       host: 'host-2',
       redis: [
@@ -53,8 +57,9 @@ describe('planCluster', () => {
     expect(proxies[0]).toMatchObject({
       address: '127.0.0.1:1',
       replicaAddress: '127.0.0.1:2',
-      readyAddress: '127.0.0.1:3',
-      redis: [{ name: 'redis-4' }, { name: 'redis-5' }],
+      standaloneAddress: '127.0.0.1:3',
+      readyAddress: '127.0.0.1:4',
+      redis: [{ name: 'redis-5' }, { name: 'redis-6' }],
     });
   });
 
@@ -68,8 +73,8 @@ describe('planCluster', () => {
           const proxyCount = 2 * chunks + spareProxies;
           expect(proxies).toHaveLength(proxyCount);
           expect(new Set(proxies.map(({ host }) => host)).size).toBe(proxyCount);
-          expect(new Set(fixedPorts.map(({ port }) => port)).size).toBe(4 * proxyCount + 3);
-          expect(new Set(fixedPorts.map(({ owner }) => owner)).size).toBe(4 * proxyCount + 3);
+          expect(new Set(fixedPorts.map(({ port }) => port)).size).toBe(5 * proxyCount + 3);
+          expect(new Set(fixedPorts.map(({ owner }) => owner)).size).toBe(5 * proxyCount + 3);
         },
       ),
     );
@@ -85,8 +90,9 @@ describe('planCluster', () => {
     ],
     [{ spareProxies: 0.5 }, 'options.spareProxies: expected an integer of at least 0, got 0.5'],
     [{ coordinators: 0 }, 'options.coordinators: expected at least 1'],
-    [{ node: 8 }, 'options.node: unknown option'],
-    [{ settings: { proxies: {} } }, 'options.settings.proxies: unknown option'],
+    [{ node: 8 }, 'unknown option "node", did you mean "nodes"?'],
+    [{ settings: { proxies: {} } }, 'unknown option "settings.proxies"'],
+    [{ preset: 'fast' }, 'options.preset: expected "test" or "production"'],
   ])('rejects %j', async (options, message) => {
     expect(await getError(options as LocalClusterOptions)).toContain(message);
   });
@@ -110,6 +116,6 @@ describe('planCluster', () => {
     expect(await getError({ port: 64_000 })).toBe(
       'proxy-64000 as a replica would listen on port 65800: the highest valid port is 65535',
     );
-    expect((await plan({ port: 63_732 })).fixedPorts.at(-1)?.port).toBe(65_535);
+    expect((await plan({ port: 62_932 })).fixedPorts.at(-1)?.port).toBe(65_535);
   });
 });

@@ -49,28 +49,25 @@ export type ReservePort = (excluded: ReadonlySet<number>) => Promise<number>;
 const REDIS_PORT_OFFSET = 1000;
 /** Leaves room for the Redis servers of 400 proxies. */
 const REPLICA_PORT_OFFSET = 1800;
+const STANDALONE_PORT_OFFSET = 2600;
 const PORT_MAX = 65_535;
 
 /**
  * Assigns an address to every process: a fixed port where the topology has one, otherwise a free one.
- * @throws LocalClusterError INVALID_ARGUMENT if fixed ports overlap or are out of range
+ * @throws LocalClusterError INVALID_OPTION if fixed ports overlap or are out of range
  */
 export async function planCluster(topology: Topology, reserve: ReservePort): Promise<ClusterPlan> {
   const proxyCount = topology.nodes / 2 + topology.spareProxies;
   const proxyPorts = Array.from({ length: proxyCount }, (_, index) =>
-    listProxyPorts(topology.port, index),
+    listProxyPorts(topology, index),
   );
   const controlPorts = listControlPorts(topology, proxyPorts.flat());
   const fixedPorts = [...controlPorts, ...proxyPorts.flat()];
   checkFixedPorts(fixedPorts);
 
   const excluded = new Set(fixedPorts.map(({ port }) => port));
-  const assign = async (fixed?: FixedPort): Promise<NodeAddress> =>
-    toAddress(topology.host, fixed?.port ?? (await reserve(excluded)));
-  const assignNamed = async (kind: string, fixed?: FixedPort): Promise<PlannedProcess> => {
-    const address = await assign(fixed);
-    return { name: `${kind}-${getAddressPort(address)}`, address };
-  };
+  const assign = (fixed?: FixedPort): Promise<NodeAddress> =>
+    assignAddress(topology, () => reserve(excluded), fixed);
 
   const broker = { name: 'broker', address: await assign(controlPorts[0]) };
   const coordinators: PlannedProcess[] = [];
@@ -79,31 +76,57 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
     coordinators.push({ name: `coordinator-${number}`, address });
   }
   const proxies: PlannedProxy[] = [];
-  for (const [proxy, firstRedis, secondRedis, replica] of proxyPorts) {
-    proxies.push({
-      ...(await assignNamed('proxy', proxy)),
-      replicaAddress: await assign(replica),
-      standaloneAddress: topology.standalonePorts ? await assign() : null,
-      readyAddress: topology.readyPorts ? await assign() : null,
-      host: `host-${proxies.length + 1}`,
-      redis: [await assignNamed('redis', firstRedis), await assignNamed('redis', secondRedis)],
-    });
+  for (const ports of proxyPorts) {
+    proxies.push(await planProxy(topology, proxies.length, () => reserve(excluded), ports));
   }
   const { name: cluster, nodes: nodeCount, host } = topology;
   return { cluster, host, nodeCount, broker, coordinators, proxies, fixedPorts };
 }
 
-/** Lists the ports of a proxy, of its two Redis servers and of its replica address, in that order. */
-function listProxyPorts(firstPort: number | null, index: number): FixedPort[] {
+/** Assigns the addresses of the host at `index`: the ports in `fixedPorts` if there are any, otherwise free ones. */
+export async function planProxy(
+  topology: Topology,
+  index: number,
+  reserve: () => Promise<number>,
+  fixedPorts: readonly FixedPort[] = [],
+): Promise<PlannedProxy> {
+  const [proxy, firstRedis, secondRedis, replica, standalone] = fixedPorts;
+  const assign = (fixed?: FixedPort): Promise<NodeAddress> =>
+    assignAddress(topology, reserve, fixed);
+  const assignNamed = async (kind: string, fixed?: FixedPort): Promise<PlannedProcess> => {
+    const address = await assign(fixed);
+    return { name: `${kind}-${getAddressPort(address)}`, address };
+  };
+  return {
+    ...(await assignNamed('proxy', proxy)),
+    replicaAddress: await assign(replica),
+    standaloneAddress: topology.standalonePorts ? await assign(standalone) : null,
+    readyAddress: topology.readyPorts ? await assign() : null,
+    host: `host-${index + 1}`,
+    redis: [await assignNamed('redis', firstRedis), await assignNamed('redis', secondRedis)],
+  };
+}
+
+/** Lists the ports of a proxy, its two Redis servers, its replica address and its standalone port, in that order. */
+function listProxyPorts(
+  { port: firstPort, standalonePorts }: Topology,
+  index: number,
+): FixedPort[] {
   if (firstPort === null) return [];
   const option = 'options.port';
   const port = firstPort + index;
   const redisPort = firstPort + REDIS_PORT_OFFSET + 2 * index;
+  const standalone: FixedPort = {
+    port: port + STANDALONE_PORT_OFFSET,
+    owner: `the standalone port of proxy-${port}`,
+    option,
+  };
   return [
     { port, owner: `proxy-${port}`, option },
     { port: redisPort, owner: `redis-${redisPort}`, option },
     { port: redisPort + 1, owner: `redis-${redisPort + 1}`, option },
     { port: port + REPLICA_PORT_OFFSET, owner: `proxy-${port} as a replica`, option },
+    ...(standalonePorts ? [standalone] : []),
   ];
 }
 
@@ -125,14 +148,14 @@ function checkFixedPorts(ports: readonly FixedPort[]): void {
   for (const entry of ports) {
     if (entry.port > PORT_MAX) {
       throw new LocalClusterError(
-        'INVALID_ARGUMENT',
+        'INVALID_OPTION',
         `${entry.owner} would listen on port ${entry.port}: the highest valid port is ${PORT_MAX}`,
       );
     }
     const other = owners.get(entry.port);
     if (other !== undefined) {
       throw new LocalClusterError(
-        'INVALID_ARGUMENT',
+        'INVALID_OPTION',
         `port ${entry.port} would be used by both ${other.owner} (${other.option}) and ` +
           `${entry.owner} (${entry.option}). Choose different ports`,
       );
@@ -141,7 +164,12 @@ function checkFixedPorts(ports: readonly FixedPort[]): void {
   }
 }
 
-function toAddress(host: string, port: number): NodeAddress {
+async function assignAddress(
+  { host }: Topology,
+  reserve: () => Promise<number>,
+  fixed?: FixedPort,
+): Promise<NodeAddress> {
+  const port = fixed?.port ?? (await reserve());
   const address = parseNodeAddress(`${host}:${port}`);
   if (address === null) throw new RangeError(`${port} is not a port`);
   return address;

@@ -89,7 +89,7 @@ async function findBindProblem(host: string, port: number): Promise<string | nul
     if (code === 'EADDRINUSE') return 'is already in use';
     if (code === 'EADDRNOTAVAIL') {
       const message = `options.host: ${host} is not an address of this machine`;
-      throw new LocalClusterError('INVALID_ARGUMENT', message);
+      throw new LocalClusterError('INVALID_OPTION', message);
     }
     if (code === 'EACCES') return 'cannot be used: permission denied';
     return `cannot be used: ${code}`;

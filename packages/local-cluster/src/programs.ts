@@ -40,6 +40,6 @@ function readBinPath(manifest: string, name: ProgramName): string | null {
 }
 
 function missing(name: ProgramName, reason: string): LocalClusterError {
-  const fix = 'reinstall undermoon, or in a source checkout run: pnpm run build';
+  const fix = 'reinstall your dependencies, or in a source checkout run: pnpm run build';
   return new LocalClusterError('PROGRAM_MISSING', `cannot start ${name}: ${reason}; ${fix}`);
 }

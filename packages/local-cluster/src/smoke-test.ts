@@ -17,7 +17,7 @@ const COMMAND_TIMEOUT_MS = 10_000;
 export async function runSmokeTest(cluster: LocalCluster): Promise<void> {
   // Loaded on demand, because it is slow to load and most callers never need it.
   const ioredis = await import('ioredis');
-  const client = new ioredis.Cluster((await cluster.getSeeds()).slice(0, 1), {
+  const client = new ioredis.Cluster(cluster.seeds.slice(0, 1), {
     lazyConnect: true,
     enableAutoPipelining: true,
     slotsRefreshTimeout: COMMAND_TIMEOUT_MS,

@@ -11,11 +11,12 @@ const GRACE_PERIOD_MS = 4000;
  */
 export class Supervisor {
   readonly #directory: RunDirectory;
-  readonly #watchdog = new Watchdog();
+  readonly #watchdog: Watchdog;
   readonly #children = new Set<Child>();
   readonly #stopping = new AbortController();
 
-  constructor(directory: RunDirectory) {
+  constructor(directory: RunDirectory, isTemporary: boolean) {
+    this.#watchdog = new Watchdog(isTemporary ? directory.path : null);
     this.#directory = directory;
     if (this.#watchdog.pid !== -1) directory.add('watchdog', this.#watchdog.pid);
   }

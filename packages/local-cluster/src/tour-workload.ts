@@ -34,7 +34,7 @@ export class TourWorkload {
 
   static async start(cluster: LocalCluster): Promise<TourWorkload> {
     const ioredis = await import('ioredis');
-    const client = new ioredis.Cluster(await cluster.getSeeds(), {
+    const client = new ioredis.Cluster(cluster.seeds, {
       maxRedirections: ATTEMPTS_MAX,
       retryDelayOnFailover: RETRY_MS,
       retryDelayOnClusterDown: RETRY_MS,

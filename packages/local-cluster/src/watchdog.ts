@@ -15,6 +15,7 @@ while read -r word pid; do
   esac
 done
 [ -z "$pids" ] || kill -KILL $pids
+[ -z "$1" ] || rm -rf -- "$1"
 `;
 
 /** Kills the registered processes when this process exits, even by SIGKILL. */
@@ -22,8 +23,9 @@ export class Watchdog {
   readonly pid: number;
   readonly #shell: ChildProcess;
 
-  constructor() {
-    this.#shell = spawn('/bin/sh', ['-c', SCRIPT], {
+  /** @param temporaryDirectory Removed after the processes were killed. */
+  constructor(temporaryDirectory: string | null) {
+    this.#shell = spawn('/bin/sh', ['-c', SCRIPT, 'watchdog', temporaryDirectory ?? ''], {
       stdio: ['pipe', 'ignore', 'ignore'],
       detached: true,
       env: {},

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 
 import {
   getProcessStartTime,
-  startLocalCluster,
+  startCluster,
   type LocalCluster,
   type LocalProcess,
 } from '../src/index.ts';
@@ -26,10 +26,8 @@ describe('a cluster with passwords', () => {
   let cluster: LocalCluster;
 
   beforeAll(async () => {
-    cluster = await startLocalCluster({
+    cluster = await startCluster({
       spareProxies: 1,
-      coordinators: 1,
-      standalonePorts: true,
       settings: {
         broker: { token: 'a-token-for-the-broker', control_password: CONTROL_PASSWORD },
         coordinator: { broker_token: 'a-token-for-the-broker', control_password: CONTROL_PASSWORD },
@@ -53,6 +51,9 @@ describe('a cluster with passwords', () => {
     expect(await send(cluster.proxies[0]!.standaloneAddress!, 'SET', 'a', '1')).toMatchObject({
       type: 'simple',
     });
+    expect(cluster.url).toBe(
+      `redis://default:${PASSWORD}@${cluster.proxies[0]!.standaloneAddress}`,
+    );
     expect(cluster.formatLogTails()).toContain('--- coordinator-1\n');
   });
 
@@ -98,7 +99,7 @@ describe('a cluster with passwords', () => {
 });
 
 it('restarts the processes of a secure cluster with their credentials', async () => {
-  await using cluster = await startLocalCluster({ secure: true, coordinators: 1 });
+  await using cluster = await startCluster({ secure: true });
   const proxy = cluster.proxies[0]!;
   await Promise.all([cluster.broker, proxy, proxy.redis[1]].map((each) => each.restart()));
   await expect(cluster.waitUntilHealthy()).resolves.toBeUndefined();
@@ -113,12 +114,12 @@ it.each([
   const engine = path.join(directory, 'redis-server');
   const script = `#!/bin/sh\ncat <<'END'\nRedis server v=7.0.0\n${log}\nEND\n`;
   writeFileSync(engine, script, { mode: 0o755 });
-  await expect(startLocalCluster({ secure: true, engine })).rejects.toThrow('built without TLS');
+  await expect(startCluster({ secure: true, engine })).rejects.toThrow('built without TLS');
 });
 
 it('rejects when the start is aborted', async () => {
   const controller = new AbortController();
-  const start = startLocalCluster({
+  const start = startCluster({
     signal: controller.signal,
     onProgress: () => controller.abort(),
   });

@@ -8,7 +8,7 @@ import { openNodeRedis } from './node-redis-client.ts';
 import {
   getProxy,
   killAll,
-  killHost,
+  crashHost,
   pauseAll,
   registerAgain,
   reviveAll,
@@ -110,7 +110,7 @@ async function injectFault(
   const { cluster, drill, random } = context;
   switch (fault) {
     case 'proxy and servers killed':
-      return loseMember(context, killHost);
+      return loseMember(context, crashHost);
     case 'proxy killed':
       return loseMember(context, (proxy) => killAll([proxy]));
     case 'proxy frozen':

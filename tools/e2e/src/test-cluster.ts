@@ -3,7 +3,7 @@ import {
   type LocalClusterOptions,
   type LocalProcess,
   type LocalProxy,
-  startLocalCluster,
+  startCluster,
 } from '@undermoon/local-cluster';
 import { findEngine } from '@undermoon/testkit';
 import { registerProxy } from './broker-http.ts';
@@ -20,8 +20,10 @@ const KEEP_DATA = { keepData: true };
  * leaves the replica out of sync for a moment, so a test's next fault would block the failover at random.
  */
 export async function startTestCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
-  const cluster = await startLocalCluster({
+  const cluster = await startCluster({
+    preset: 'production',
     spareProxies: 2,
+    standalonePorts: false,
     engine: findEngine().path,
     ...options,
     settings: {
@@ -29,19 +31,14 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
       coordinator: { balance_roles: false, ...options.settings?.coordinator },
     },
   });
-  const stop = async (): Promise<void> => {
-    // Faster than a graceful shutdown.
-    await killAll(cluster.processes);
-    await cluster.stop();
-  };
   try {
     await untilHealthy(cluster, START_TIMEOUT_MS);
   } catch (cause) {
     const error = new Error(`${String(cause)}\n${cluster.formatLogTails()}`, { cause });
-    await stop();
+    await cluster.stop();
     throw error;
   }
-  return { ...cluster, stop, [Symbol.asyncDispose]: stop };
+  return cluster;
 }
 
 /** Returns the proxy with this address, or throws. */
@@ -58,8 +55,11 @@ export async function killAll(processes: readonly LocalProcess[]): Promise<numbe
   return killedAt;
 }
 
-/** Kills a proxy together with its Redis servers. Returns the time of the kill. */
-export function killHost(proxy: LocalProxy): Promise<number> {
+/**
+ * Kills a proxy together with its Redis servers, and returns the time of the kill. Unlike `cluster.killHost`, it waits
+ * for neither replication nor the failover, which the caller measures.
+ */
+export function crashHost(proxy: LocalProxy): Promise<number> {
   return killAll([proxy, ...proxy.redis]);
 }
 

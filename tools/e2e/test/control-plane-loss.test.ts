@@ -4,7 +4,7 @@ import { brokerEpoch, brokerMetadata, clusterDocument } from '../src/broker-http
 import { servingAddresses } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { getProxy, killHost, startTestCluster } from '../src/test-cluster.ts';
+import { getProxy, crashHost, startTestCluster } from '../src/test-cluster.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
 
 const running = useCluster(startTestCluster);
@@ -29,7 +29,7 @@ it(
     const losing = async (what: string): Promise<void> => {
       const proxy = await servingProxy();
       const report = await drill.survive({
-        inject: () => killHost(proxy),
+        inject: () => crashHost(proxy),
         leaving: proxy.address,
       });
       console.info(`${what}: ${describeReport(report)}`);

@@ -4,7 +4,7 @@ import { clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
 import { memberAddresses, servingAddresses } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, type FaultReport } from '../src/fault-drill.ts';
 import type { StockClient } from '../src/stock-client.ts';
-import { getProxy, killHost } from '../src/test-cluster.ts';
+import { getProxy, crashHost } from '../src/test-cluster.ts';
 import { printedSeed } from './use-cluster.ts';
 
 /**
@@ -53,7 +53,7 @@ export async function loseThreeOfFour(
     proxy: LocalProxy,
     { hasSpare = true } = {},
   ): Promise<ClusterDocument> {
-    const inject = (): Promise<number> => killHost(proxy);
+    const inject = (): Promise<number> => crashHost(proxy);
     const report = await at.survive({ inject, leaving: proxy.address, hasSpare });
     console.info(`${client.name}: ${proxy.address} killed: ${describeReport(report)}`);
     expect(servingAddresses(report.document)).not.toContain(proxy.address);

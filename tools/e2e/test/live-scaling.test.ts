@@ -1,6 +1,4 @@
-import { until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { requestBroker } from '../src/broker-http.ts';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
@@ -11,16 +9,6 @@ import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
 const running = useCluster(startTestCluster);
 
-async function ask(method: string, path: string): Promise<unknown> {
-  const { status, text, json } = await requestBroker(
-    running().brokerUrl,
-    method,
-    `/clusters/${path}`,
-  );
-  if (status !== 200) throw new Error(`${method} ${path}: ${status} ${text}`);
-  return json;
-}
-
 /** Sends commands one at a time, because node-redis does not follow redirects within a pipeline. */
 function withoutPipelines(client: StockClient): StockClient {
   const sendPipeline: StockClient['sendPipeline'] = async (key, commands) => {
@@ -29,19 +17,6 @@ function withoutPipelines(client: StockClient): StockClient {
     return replies;
   };
   return { ...client, sendPipeline };
-}
-
-/** Scales the cluster to `nodeCount` nodes and waits for the migration to finish. */
-async function scaleTo(nodeCount: number): Promise<void> {
-  await ask('POST', `migrations/auto/demo/${nodeCount}`);
-  await until(
-    'nothing moves any more',
-    async () => {
-      const { migrations } = (await ask('GET', 'migrations/demo')) as { migrations: unknown[] };
-      return migrations.length === 0;
-    },
-    { timeoutMs: 60_000 },
-  );
 }
 
 it('scales out and in under load without client errors', { timeout: 240_000 }, async () => {
@@ -56,11 +31,10 @@ it('scales out and in under load without client errors', { timeout: 240_000 }, a
   );
   for (const workload of workloads) workload.start();
   for (let round = 0; round < 2; round++) {
-    await scaleTo(8);
+    await running().scale(8, { timeoutMs: 120_000 });
     const grown = await untilHealthy(running(), 60_000);
     expect(servingAddresses(grown)).toHaveLength(4);
-    await scaleTo(4);
-    await ask('DELETE', 'free_nodes/demo');
+    await running().scale(4, { timeoutMs: 120_000 });
     expect(servingAddresses(await untilHealthy(running(), 60_000))).toHaveLength(2);
   }
   for (const workload of workloads) {

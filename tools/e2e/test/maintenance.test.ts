@@ -12,13 +12,7 @@ import { openIoredis } from '../src/ioredis-client.ts';
 import { programFile } from '../src/programs.ts';
 import { runTool, type ToolRun } from '../src/run-tool.ts';
 import type { StockClient } from '../src/stock-client.ts';
-import {
-  getProxy,
-  killHost,
-  registerAgain,
-  restartServers,
-  startTestCluster,
-} from '../src/test-cluster.ts';
+import { getProxy, registerAgain, restartServers, startTestCluster } from '../src/test-cluster.ts';
 import { startWriteProbe } from '../src/writers.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
@@ -111,7 +105,7 @@ it('a broker with stale or missing metadata recovers it from the proxies', async
   const { brokerUrl } = cluster;
   const backup = (await requestBroker(brokerUrl, 'GET', '/metadata')).text;
   const [owner = ''] = servingAddresses(await clusterDocument(brokerUrl, 'demo'));
-  await killHost(getProxy(cluster, owner));
+  await cluster.killHost(getProxy(cluster, owner));
   await until(
     'the spare has taken its place',
     async () => !memberAddresses(await clusterDocument(brokerUrl, 'demo')).includes(owner),
@@ -144,10 +138,8 @@ it('status reports a blocked failover and exits with code 3 until the last owner
   const { brokerUrl } = cluster;
   await untilHealthy(cluster, HEALTHY_MS);
   const [first = '', last = ''] = memberAddresses(await clusterDocument(brokerUrl, 'demo'));
-  await killHost(getProxy(cluster, first));
-  const isAlone = async (): Promise<boolean> =>
-    servingAddresses(await clusterDocument(brokerUrl, 'demo')).join() === last;
-  await until('its partner has all slots', isAlone, { timeoutMs: HEALTHY_MS });
+  await cluster.killHost(getProxy(cluster, first));
+  expect(servingAddresses(await clusterDocument(brokerUrl, 'demo'))).toEqual([last]);
   await getProxy(cluster, last).kill();
   const isBlocked = async (): Promise<boolean> =>
     (await requestBroker(brokerUrl, 'GET', '/failovers')).text.includes(`failover ${last} --force`);

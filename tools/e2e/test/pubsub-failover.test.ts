@@ -8,7 +8,7 @@ import { afterEach, expect, it } from 'vitest';
 import { clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
 import { memberAddresses, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { NumberedInbox, NumberedPublisher } from '../src/numbered-messages.ts';
-import { getProxy, killHost, startTestCluster } from '../src/test-cluster.ts';
+import { getProxy, crashHost, startTestCluster } from '../src/test-cluster.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
 const HEAL_MS = 30_000;
@@ -146,7 +146,7 @@ it(
     if (atVictim === undefined) throw new Error('no publisher');
     await Promise.all([news, atVictim, ...atOthers].map((publisher) => publisher.more(100)));
 
-    const killedAt = await killHost(getProxy(running(), victim));
+    const killedAt = await crashHost(getProxy(running(), victim));
     await untilReplaced(victim);
     await untilHealthy(running(), HEAL_MS);
     const back = await Promise.all([news.more(100), atVictim.more(100)]);

@@ -5,7 +5,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { requestBroker, clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
 import { untilHealthy } from '../src/cluster-state.ts';
 import { queryNode, queryFields } from '../src/query-node.ts';
-import { killHost, startTestCluster } from '../src/test-cluster.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 30_000;
@@ -139,17 +139,7 @@ describe('clients that read from replicas', { timeout: 120_000 }, () => {
   it('read no wrong value during a failover, and find the new replicas', async () => {
     const over = new AbortController();
     const results = readers.map((reader) => readUntil(reader, over.signal));
-    const [victim] = running().proxies;
-    expect(victim).toBeDefined();
-    await killHost(victim!);
-    await until(
-      'a spare proxy has taken the place',
-      async () => {
-        const document = await clusterDocument(running().brokerUrl, 'demo');
-        return document.nodes.every((node) => node.proxy_address !== victim!.address);
-      },
-      { timeoutMs: HEALTHY_MS },
-    );
+    await running().killHost(0);
     await untilHealthy(running(), HEALTHY_MS);
     over.abort();
     for (const [index, { right = 0, error = 0, ...wrong }] of (

@@ -1,8 +1,8 @@
-import { deleteUser, getStatus, scaleCluster, setUser } from '@undermoon/admin';
+import { deleteUser, getStatus, setUser } from '@undermoon/admin';
 import { RawClient, slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
-import { killHost, startTestCluster } from '../src/test-cluster.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const WAIT_MS = 60_000;
@@ -69,13 +69,13 @@ it(
     await expectUsersInForce(2);
 
     const [victim] = await cluster.getMembers();
-    await killHost(victim!);
+    await cluster.killHost(victim!);
     await until('a replacement', async () => !(await listMembers()).includes(victim!.address), {
       timeoutMs: WAIT_MS,
     });
     await expectUsersInForce(2);
 
-    await scaleCluster({ broker: cluster.brokerUrl, cluster: 'demo', nodes: 8 });
+    await cluster.scale(8);
     await expectUsersInForce(4);
   },
 );

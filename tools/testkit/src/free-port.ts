@@ -9,8 +9,8 @@ const FIRST_PORT = 10_000;
 const PORT_COUNT = 4000;
 const ATTEMPTS_MAX = 2000;
 
-/** Offsets from `--port` at which `undermoon up` places its proxy ports, Redis ports and replica ports. */
-const CLUSTER_OFFSETS = [0, 1000, 1800] as const;
+/** Offsets from `--port` at which `undermoon up` places its proxy ports, Redis ports, replica ports and standalone ports. */
+const CLUSTER_OFFSETS = [0, 1000, 1800, 2600] as const;
 const CLUSTER_PORTS = 50;
 // Above the cluster bus ports. With more clusters, one cluster's replica ports would overlap another's Redis ports.
 const FIRST_CLUSTER_PORT = 24_000;
@@ -31,7 +31,7 @@ export function freePorts(count: number): Promise<number[]> {
 }
 
 /**
- * Reserves the ports of a local cluster until this process exits: three blocks of 50, at offsets 0, 1000 and 1800.
+ * Reserves the ports of a local cluster until this process exits: four blocks of 50, at offsets 0, 1000, 1800 and 2600.
  * At most 16 clusters can be reserved per machine.
  * @returns The first port.
  */

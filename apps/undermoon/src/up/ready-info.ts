@@ -19,6 +19,8 @@ export interface ReadyInfo {
   readonly proxies: readonly (ReadyProcess & {
     /** The address that clients use for replica reads. */
     readonly replicaAddress: string;
+    /** The address for clients without cluster support. */
+    readonly standaloneAddress: string | null;
     readonly host: string;
     readonly redis: readonly ReadyProcess[];
   })[];
@@ -45,6 +47,7 @@ export function createReadyInfo(
     proxies: cluster.proxies.map((proxy) => ({
       ...describeProcess(proxy),
       replicaAddress: proxy.replicaAddress,
+      standaloneAddress: proxy.standaloneAddress,
       host: proxy.host,
       redis: proxy.redis.map(describeProcess),
     })),
@@ -75,9 +78,14 @@ export function formatReadyMessage(
   const spares = info.proxies
     .map(({ address }) => address)
     .filter((address) => !members.includes(address));
+  const scheme = (info.connect?.caFile ?? null) === null ? 'redis' : 'rediss';
+  // Not the victim's, so that its clients stay connected during the suggested failover.
+  const standalone = info.proxies.find(({ address }) => address === members[1])?.standaloneAddress;
   const lines = [
     `Cluster ${info.cluster} is ready (started in ${(info.startedInMs / 1000).toFixed(1)} s).`,
     '',
+    `  cluster       ${scheme}://${seed} (for cluster clients)`,
+    `  standalone    ${scheme}://${standalone} (for all other clients)`,
     `  proxies       ${members.join(' ')}`,
     ...(spares.length === 0 ? [] : [`  spare         ${spares.join(' ')}`]),
     `  broker        ${info.broker}`,

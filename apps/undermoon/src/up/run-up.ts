@@ -2,7 +2,7 @@ import { watchCluster } from '@undermoon/admin';
 import {
   LocalClusterError,
   runTour,
-  startLocalCluster,
+  startCluster,
   type LocalCluster,
   type LocalClusterOptions,
   type LocalProcess,
@@ -44,8 +44,9 @@ export function runUp({ options, isTour, self }: UpRequest, reporter: Reporter):
   return withStopSignals(async ({ signal, forceSignal }) => {
     let cluster: LocalCluster | undefined;
     try {
-      cluster = await startLocalCluster({
+      cluster = await startCluster({
         ...options,
+        preset: 'production',
         smokeTest: true,
         signal,
         forceSignal,
@@ -68,7 +69,7 @@ export function runUp({ options, isTour, self }: UpRequest, reporter: Reporter):
         /\boptions\.(\w+)/g,
         (match, option: string) => FLAGS[option] ?? match,
       );
-      const code = error.code === 'INVALID_ARGUMENT' ? 'USAGE' : 'FAILED';
+      const code = error.code === 'INVALID_OPTION' ? 'USAGE' : 'FAILED';
       throw new CommandError(code, message, { cause: error });
     } finally {
       await cluster?.stop();

@@ -2,42 +2,46 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
+import { AdminError } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import { isLoopbackHost, TlsContext } from '@undermoon/runtime/node';
 
 import { generateCredentials, type CredentialFiles } from './credentials.ts';
 import { findEngine, type Engine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
-import { createLocalCluster, DEFAULT_TIMEOUT_MS, type LocalCluster } from './local-cluster.ts';
+import type { LocalCluster } from './local-cluster.ts';
 import { readLogins } from './logins.ts';
 import { ManagedProcess, ManagedProxy, type ProcessContext } from './managed-process.ts';
-import { parseTopology, type LocalClusterOptions } from './options.ts';
-import { planCluster, type ClusterPlan } from './plan.ts';
+import { parseTopology, resolveSettings, type LocalClusterOptions } from './options.ts';
+import { planCluster, planProxy, type ClusterPlan, type PlannedProxy } from './plan.ts';
 import { checkFreePorts, PortReservations } from './ports.ts';
 import { createSpecFactory, type SpecFactory } from './process-specs.ts';
 import { claimRunDirectory, type RunDirectory } from './run-directory.ts';
+import { DEFAULT_TIMEOUT_MS, RunningCluster } from './running-cluster.ts';
 import { runSmokeTest, SMOKE_TEST_KEY_COUNT } from './smoke-test.ts';
 import { Supervisor } from './supervisor.ts';
 
 /**
  * Starts a broker, coordinators, proxies and Redis servers as child processes, creates a cluster, and
- * resolves when every slot is served and every replica is in sync. The processes are killed if
- * this process exits, even by SIGKILL.
- * @throws LocalClusterError if the start fails or is aborted. Nothing is left running.
+ * resolves when every slot is served and every replica is in sync. By default, the cluster has two
+ * masters with one replica each, and uses free ports and a temporary directory. The processes are
+ * killed and that directory is removed if this process exits, even by SIGKILL.
+ * @throws LocalClusterError if the start fails or is aborted, with code NO_ENGINE if no Redis or Valkey server is
+ * installed. Nothing is left running.
  */
-export async function startLocalCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
+export async function startCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
   const cleanups: Cleanup[] = [];
   const release = async (): Promise<void> => {
     for (const cleanup of cleanups.splice(0).toReversed()) await cleanup();
   };
-  let cluster: LocalCluster | undefined;
+  let cluster: RunningCluster | undefined;
   try {
-    const { plan, directory, engine, specs, brokerUrl, credentialFiles } = await prepare(
+    const { plan, directory, engine, specs, brokerUrl, credentialFiles, planHost } = await prepare(
       options,
       cleanups,
     );
     const { peerOptions: tls } = new TlsContext({ caFile: credentialFiles?.tls?.caFile });
-    const supervisor = supervise(directory, options.forceSignal, cleanups);
+    const supervisor = supervise(directory, options, cleanups);
     // Until the cluster is ready, the exit of any process fails the start at once.
     const failure = new AbortController();
     let isReady = false;
@@ -50,17 +54,20 @@ export async function startLocalCluster(options: LocalClusterOptions = {}): Prom
     };
     const count = plan.proxies.length;
     options.onProgress?.(`starting ${2 * count} Redis servers, ${count} proxies and the broker`);
-    const { broker, proxies } = spawnServers(plan, specs, context);
+    const broker = new ManagedProcess(context, specs.broker());
+    const proxies = plan.proxies.map((planned) => spawnHost(planned, specs, context));
     const coordinators: ManagedProcess[] = [];
     const signals = [failure.signal, supervisor.signal, options.signal];
-    const servers = [broker, ...proxies.flatMap((proxy) => [proxy, ...proxy.redis])];
     const deadline = Date.now() + context.timeoutMs;
-    await raceSignals(signals, Promise.all(servers.map((each) => each.waitUntilListening())));
+    await raceSignals(
+      signals,
+      Promise.all([broker.waitUntilListening(), waitUntilListening(proxies)]),
+    );
 
     for (const planned of plan.coordinators) {
       coordinators.push(new ManagedProcess(context, specs.coordinator(planned)));
     }
-    cluster = createLocalCluster({
+    cluster = new RunningCluster({
       name: plan.cluster,
       host: plan.host,
       brokerUrl,
@@ -72,6 +79,14 @@ export async function startLocalCluster(options: LocalClusterOptions = {}): Prom
       coordinators,
       proxies,
       stopSignal: supervisor.signal,
+      startHosts: async (hostCount) => {
+        const first = proxies.length;
+        while (proxies.length < first + hostCount) {
+          proxies.push(spawnHost(await planHost(proxies.length), specs, context));
+        }
+        await waitUntilListening(proxies.slice(first));
+        return proxies.slice(first);
+      },
       release,
     });
     await raceSignals(signals, formCluster(cluster, plan, coordinators, options, deadline));
@@ -97,13 +112,16 @@ interface Prepared {
   readonly specs: SpecFactory;
   readonly brokerUrl: string;
   readonly credentialFiles: CredentialFiles | null;
+  /** Plans a further host on free ports. */
+  readonly planHost: (index: number) => Promise<PlannedProxy>;
 }
 
 /** Validates the options and acquires the ports, the directory and the credentials. */
 async function prepare(options: LocalClusterOptions, cleanups: Cleanup[]): Promise<Prepared> {
   // oxlint-disable-next-line node/no-process-env -- the same default as child_process.spawn
-  const { env = process.env, settings = {}, onWarning = () => undefined } = options;
+  const { env = process.env, onWarning = () => undefined } = options;
   const topology = parseTopology(options);
+  const settings = resolveSettings(options);
   const { host } = topology;
   const hasTls = options.secure ?? false;
   const ports = new PortReservations(host);
@@ -125,42 +143,49 @@ async function prepare(options: LocalClusterOptions, cleanups: Cleanup[]): Promi
       : null;
   if (options.signal?.aborted || options.forceSignal?.aborted) throw createAbortError();
   const specs = createSpecFactory({ plan, directory, engine, settings, credentialFiles, env });
-  return { plan, directory, engine, specs, brokerUrl, credentialFiles };
+  const fixed = new Set(plan.fixedPorts.map(({ port }) => port));
+  const planHost: Prepared['planHost'] = (index) =>
+    planProxy(topology, index, () => ports.reserve(fixed));
+  return { plan, directory, engine, specs, brokerUrl, credentialFiles, planHost };
 }
 
 function supervise(
   directory: RunDirectory,
-  forceSignal: AbortSignal | undefined,
+  { forceSignal, directory: keptDirectory }: LocalClusterOptions,
   cleanups: Cleanup[],
 ): Supervisor {
-  const supervisor = new Supervisor(directory);
+  const isTemporary = keptDirectory === undefined;
+  const supervisor = new Supervisor(directory, isTemporary);
   const killAll = (): void => supervisor.killAll();
   forceSignal?.addEventListener('abort', killAll);
   cleanups.push(async () => {
+    // The data is about to be deleted, so a graceful shutdown would only take longer.
+    if (isTemporary) killAll();
     await supervisor.stop();
     forceSignal?.removeEventListener('abort', killAll);
   });
   return supervisor;
 }
 
-function spawnServers(
-  plan: ClusterPlan,
+function spawnHost(
+  planned: PlannedProxy,
   specs: SpecFactory,
   context: ProcessContext,
-): { broker: ManagedProcess; proxies: ManagedProxy[] } {
-  const broker = new ManagedProcess(context, specs.broker());
-  const proxies = plan.proxies.map((planned) => {
-    const redis = [
-      new ManagedProcess(context, specs.redis(planned.redis[0])),
-      new ManagedProcess(context, specs.redis(planned.redis[1])),
-    ] as const;
-    return new ManagedProxy(context, specs.proxy(planned), planned, redis);
-  });
-  return { broker, proxies };
+): ManagedProxy {
+  const redis = [
+    new ManagedProcess(context, specs.redis(planned.redis[0])),
+    new ManagedProcess(context, specs.redis(planned.redis[1])),
+  ] as const;
+  return new ManagedProxy(context, specs.proxy(planned), planned, redis);
+}
+
+async function waitUntilListening(proxies: readonly ManagedProxy[]): Promise<void> {
+  const processes = proxies.flatMap((proxy) => [proxy, ...proxy.redis]);
+  await Promise.all(processes.map((process) => process.waitUntilListening()));
 }
 
 async function formCluster(
-  cluster: LocalCluster,
+  cluster: RunningCluster,
   plan: ClusterPlan,
   coordinators: readonly ManagedProcess[],
   { onProgress, smokeTest = false }: LocalClusterOptions,
@@ -177,16 +202,13 @@ async function formCluster(
   await runSmokeTest(cluster);
 }
 
-async function register({ brokerClient }: LocalCluster, plan: ClusterPlan): Promise<void> {
+async function register(cluster: RunningCluster, plan: ClusterPlan): Promise<void> {
   try {
     // In order, so that the broker builds the cluster from the first proxies.
-    for (const { address, replicaAddress, host, redis } of plan.proxies) {
-      const nodes = [redis[0].address, redis[1].address] as const;
-      await brokerClient.addProxy({ proxyAddress: address, nodes, host, replicaAddress });
-    }
-    if (plan.nodeCount > 0) await brokerClient.createCluster(plan.cluster, plan.nodeCount);
+    await cluster.register(cluster.proxies);
+    if (plan.nodeCount > 0) await cluster.brokerClient.createCluster(plan.cluster, plan.nodeCount);
   } catch (error) {
-    if (!(error instanceof BrokerClientError)) throw error;
+    if (!(error instanceof BrokerClientError || error instanceof AdminError)) throw error;
     const message = `the broker did not create the cluster: ${error.message}`;
     throw new LocalClusterError('BROKER', message, { cause: error });
   }

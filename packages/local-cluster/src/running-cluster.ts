@@ -1,0 +1,335 @@
+import {
+  AdminError,
+  createClusterAccess,
+  findClusterProblems,
+  Inspector,
+  registerProxy,
+  scaleCluster,
+  withProbe,
+  type AdminOptions,
+  type ClusterAccess,
+  type Snapshot,
+} from '@undermoon/admin';
+import {
+  BrokerClientError,
+  createBrokerClient,
+  type BrokerClient,
+} from '@undermoon/broker-api/client';
+import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+
+import { readLogTail } from './child.ts';
+import type { CredentialFiles } from './credentials.ts';
+import type { Engine } from './engine.ts';
+import { LocalClusterError } from './errors.ts';
+import { findFailoverProblems, findKeyOwner, findUnprotectedMasters } from './host-failure.ts';
+import type { ClusterSeed, HostSelector, LocalCluster, WaitOptions } from './local-cluster.ts';
+import type { LocalProcess, LocalProxy } from './local-process.ts';
+import type { ClientOptions } from './logins.ts';
+import { rejectUnknownOptions } from './options.ts';
+import { waitUntilReady, type Deadline } from './readiness.ts';
+
+/** What the launcher provides to a `RunningCluster`. */
+export interface ClusterResources extends Pick<
+  LocalCluster,
+  | 'host'
+  | 'brokerUrl'
+  | 'adminOptions'
+  | 'clientOptions'
+  | 'credentialFiles'
+  | 'directory'
+  | 'engine'
+  | 'broker'
+  | 'coordinators'
+  | 'proxies'
+> {
+  readonly name: ClusterName;
+  /** Aborted when the processes are being stopped. */
+  readonly stopSignal: AbortSignal;
+  /** Starts more proxies with their Redis servers, and appends them to `proxies`. */
+  readonly startHosts: (count: number) => Promise<readonly LocalProxy[]>;
+  /** Stops the processes and frees the directory and the ports. */
+  readonly release: () => Promise<void>;
+}
+
+/** Default time limit for starting a cluster, and for each method that waits. */
+export const DEFAULT_TIMEOUT_MS = 60_000;
+
+/** The implementation of `LocalCluster`. */
+export class RunningCluster implements LocalCluster {
+  readonly name: ClusterName;
+  readonly host: string;
+  readonly brokerUrl: string;
+  readonly brokerClient: BrokerClient;
+  readonly adminOptions: AdminOptions;
+  readonly clientOptions: ClientOptions;
+  readonly credentialFiles: CredentialFiles | null;
+  readonly directory: string;
+  readonly engine: Engine;
+  readonly broker: LocalProcess;
+  readonly coordinators: readonly LocalProcess[];
+  readonly proxies: readonly LocalProxy[];
+  readonly #resources: ClusterResources;
+  readonly #access: ClusterAccess;
+  readonly #inspector: Inspector;
+  /** The members as last reported by the broker, longest-serving first, so that `url` rarely changes. */
+  #members: readonly LocalProxy[] = [];
+  #stopped: Promise<void> | undefined;
+
+  constructor(resources: ClusterResources) {
+    this.#resources = resources;
+    this.name = resources.name;
+    this.host = resources.host;
+    this.brokerUrl = resources.brokerUrl;
+    this.adminOptions = resources.adminOptions;
+    this.clientOptions = resources.clientOptions;
+    this.credentialFiles = resources.credentialFiles;
+    this.directory = resources.directory;
+    this.engine = resources.engine;
+    this.broker = resources.broker;
+    this.coordinators = resources.coordinators;
+    this.proxies = resources.proxies;
+    this.#access = createClusterAccess(this.adminOptions);
+    const { token } = this.adminOptions;
+    this.brokerClient = createBrokerClient({
+      brokers: [this.brokerUrl],
+      token,
+      tls: this.#access.tls,
+    });
+    this.#inspector = new Inspector(this.brokerClient, this.#access);
+  }
+
+  get processes(): readonly LocalProcess[] {
+    return [
+      this.broker,
+      ...this.coordinators,
+      ...this.proxies,
+      ...this.proxies.flatMap(({ redis }) => redis),
+    ];
+  }
+
+  get seeds(): ClusterSeed[] {
+    return this.#members.filter(isRunning).map(({ port }) => ({ host: this.host, port }));
+  }
+
+  get url(): string {
+    const address = (this.#members.find(isRunning) ?? this.#members[0])?.standaloneAddress ?? null;
+    if (address === null) {
+      const message =
+        'the cluster has no URL: it was started with nodes: 0 or standalonePorts: false';
+      throw new LocalClusterError('INVALID_OPTION', message);
+    }
+    const { password, tls } = this.clientOptions;
+    const login = password === undefined ? '' : `default:${encodeURIComponent(password)}@`;
+    return `${tls === undefined ? 'redis' : 'rediss'}://${login}${address}`;
+  }
+
+  async getMembers(): Promise<readonly LocalProxy[]> {
+    const nodes = await this.#fetchNodes();
+    const members = this.proxies.filter((proxy) => nodes.some((node) => isOn(node, proxy)));
+    const staying = this.#members.filter((proxy) => proxy.isRunning && members.includes(proxy));
+    this.#members = [...new Set([...staying, ...members])];
+    return members;
+  }
+
+  snapshot(): Promise<Snapshot> {
+    return this.#inspector.snapshot();
+  }
+
+  async waitUntilHealthy(options?: WaitOptions): Promise<void> {
+    await this.#waitUntilHealthy(this.#createDeadline(options));
+  }
+
+  async killHost(host?: HostSelector, options?: WaitOptions): Promise<LocalProxy> {
+    const deadline = this.#createDeadline(options);
+    const proxy = await this.#selectHost(host);
+    await this.#waitForReplicas(proxy, deadline);
+    await Promise.all([proxy, ...proxy.redis].map((process) => process.kill()));
+    await this.#poll(deadline, async () =>
+      findFailoverProblems(await this.snapshot(), proxy.address, (address) => this.#isUp(address)),
+    );
+    return proxy;
+  }
+
+  async restartHost(host: number | LocalProxy, options?: WaitOptions): Promise<void> {
+    const deadline = this.#createDeadline(options);
+    const proxy = await this.#selectHost(host);
+    await Promise.all([...proxy.redis, proxy].map((process) => process.start()));
+    await this.#poll(deadline, async () => {
+      const status = (await this.snapshot()).proxies.find(
+        ({ address }) => address === proxy.address,
+      );
+      if (status?.isFailed === false && !status.isReported) return [];
+      await this.register([proxy]);
+      return [`proxy ${proxy.address} is marked as failed`];
+    });
+    await this.#waitUntilHealthy(deadline);
+    // The broker rejects this until it has seen that the replicas have caught up.
+    await this.#poll(deadline, () => this.brokerClient.balanceCluster(this.name).then(() => []));
+    await this.#waitUntilHealthy(deadline);
+  }
+
+  async scale(nodes: number, options?: WaitOptions): Promise<void> {
+    const deadline = this.#createDeadline(options);
+    if (!(nodes > 0 && nodes % 4 === 0)) {
+      const message = `cannot scale to ${nodes} nodes: expected a positive multiple of 4`;
+      throw new LocalClusterError('INVALID_ARGUMENT', message);
+    }
+    const usable = (await this.snapshot()).proxies.filter(
+      (proxy) =>
+        this.#isUp(proxy.address) &&
+        (proxy.cluster !== null || !(proxy.isFailed || proxy.isDrained)),
+    );
+    // Killed members are replaced first, so they count as missing.
+    const missing = Math.max(nodes / 2, (await this.getMembers()).length) - usable.length;
+    if (missing > 0) await this.register(await this.#resources.startHosts(missing));
+    await this.#waitUntilHealthy(deadline);
+    await this.#migrate(nodes, deadline);
+    await this.#waitUntilHealthy(deadline);
+  }
+
+  /** Registers proxies with the broker, in order. This also clears their failure marks. */
+  async register(proxies: readonly LocalProxy[]): Promise<void> {
+    for (const { address, replicaAddress, host, redis } of proxies) {
+      const servers = redis.map((server) => server.address);
+      await registerProxy({ ...this.adminOptions, address, replicaAddress, host, redis: servers });
+    }
+  }
+
+  formatLogTails(): string {
+    return [this.broker, ...this.coordinators, ...this.proxies]
+      .map(({ name, logFile }) => `--- ${name}\n${readLogTail(logFile)}`)
+      .join('\n');
+  }
+
+  stop(): Promise<void> {
+    this.#stopped ??= this.#resources.release().finally(() => {
+      this.#inspector.close();
+      return this.brokerClient.close();
+    });
+    return this.#stopped;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #selectHost(host: HostSelector | undefined): Promise<LocalProxy> {
+    let proxy: LocalProxy | undefined;
+    if (typeof host === 'number') proxy = this.proxies[host];
+    else if (host === undefined) {
+      const masters = (await this.#fetchNodes()).filter(({ slots }) => slots.length > 0);
+      proxy = this.#members.findLast((member) => masters.some((node) => isOn(node, member)));
+    } else if (typeof host === 'object' && 'key' in host) {
+      const owner = findKeyOwner(await this.#fetchNodes(), host.key);
+      proxy = this.proxies.find(({ address }) => address === owner?.proxyAddress);
+    } else proxy = this.proxies.find((candidate) => candidate === host);
+    if (proxy !== undefined) return proxy;
+    const expected = `an index from 0 to ${this.proxies.length - 1}, an element of cluster.proxies, or { key }`;
+    throw new LocalClusterError('INVALID_ARGUMENT', `no such host: expected ${expected}`);
+  }
+
+  /** Waits until the masters of `proxy` can be failed over without losing a write that was acknowledged before. */
+  async #waitForReplicas(proxy: LocalProxy, deadline: Deadline): Promise<void> {
+    const offsets = new Map<string, number>();
+    await this.#poll(deadline, async () => {
+      const snapshot = await this.snapshot();
+      const problems = findUnprotectedMasters(snapshot, proxy.address);
+      const hasSpare = snapshot.proxies.some(
+        (each) => each.cluster === null && this.#isUp(each.address),
+      );
+      const own = snapshot.proxies.find(({ address }) => address === proxy.address)?.nodes ?? [];
+      for (const { address, peer, slotCount } of own) {
+        if (slotCount === 0 || peer === null || !this.#isUp(address)) continue;
+        if (!this.#isUp(peer) && !hasSpare) {
+          const message = `cannot kill ${proxy.host}: it has the only copy of its data, because the host of its replicas is down. Call restartHost() first, or start the cluster with spareProxies`;
+          throw new LocalClusterError('NOT_READY', message);
+        }
+        const target = offsets.get(address) ?? (await this.#fetchOffset(address));
+        if (target !== null) offsets.set(address, target);
+        if (target === null || ((await this.#fetchOffset(peer)) ?? -1) < target) {
+          problems.push(`replica ${peer} is behind its master ${address}`);
+        }
+      }
+      return problems;
+    });
+  }
+
+  async #fetchOffset(address: NodeAddress): Promise<number | null> {
+    const info = await withProbe(address, this.#access.servers, (probe) =>
+      probe.queryFields('INFO', 'replication'),
+    );
+    const offset = info?.get('master_repl_offset');
+    return offset === undefined ? null : Number(offset);
+  }
+
+  async #migrate(nodes: number, deadline: Deadline): Promise<void> {
+    const timeout = AbortSignal.timeout(Math.max(0, deadline.at - Date.now()));
+    const signal = AbortSignal.any([deadline.signal, timeout]);
+    await waitUntilReady({
+      deadline,
+      check: async () => {
+        try {
+          await scaleCluster({ ...this.adminOptions, cluster: this.name, nodes, signal });
+          return [];
+        } catch (error) {
+          if (signal.aborted) return [`the slot migration to ${nodes} nodes has not finished`];
+          if (!(error instanceof AdminError || error instanceof BrokerClientError)) throw error;
+          // The new proxies were slow to receive their metadata. Repeating the request resumes it.
+          const cause = error instanceof AdminError ? error.cause : error;
+          if (cause instanceof BrokerClientError && cause.code === 'PROXY_NOT_SYNC')
+            return [error.message];
+          throw new LocalClusterError('BROKER', error.message, { cause: error });
+        }
+      },
+    });
+  }
+
+  #waitUntilHealthy(deadline: Deadline): Promise<void> {
+    return this.#poll(deadline, async () => findClusterProblems(await this.snapshot(), this.name));
+  }
+
+  /** Polls until `check` finds no problem, and refreshes the members. Broker errors count as problems. */
+  #poll(deadline: Deadline, check: () => Promise<readonly string[]>): Promise<void> {
+    return waitUntilReady({
+      deadline,
+      check: async () => {
+        try {
+          const problems = await check();
+          if (problems.length === 0) await this.getMembers();
+          return problems;
+        } catch (error) {
+          if (!(error instanceof BrokerClientError || error instanceof AdminError)) throw error;
+          return [`a request to the broker failed: ${error.message}`];
+        }
+      },
+    });
+  }
+
+  #createDeadline(options: WaitOptions = {}): Deadline {
+    rejectUnknownOptions(options, { timeoutMs: true, signal: true });
+    const { stopSignal } = this.#resources;
+    const { timeoutMs = DEFAULT_TIMEOUT_MS, signal = stopSignal } = options;
+    if (stopSignal.aborted) throw new LocalClusterError('INTERRUPTED', 'the cluster was stopped');
+    return {
+      at: Date.now() + timeoutMs,
+      limitMs: timeoutMs,
+      signal: AbortSignal.any([signal, stopSignal]),
+    };
+  }
+
+  async #fetchNodes(): Promise<readonly NodeMeta[]> {
+    return (await this.brokerClient.cluster(this.name))?.nodes ?? [];
+  }
+
+  #isUp(address: string): boolean {
+    return this.processes.some((process) => process.address === address && process.isRunning);
+  }
+}
+
+function isRunning(process: LocalProcess): boolean {
+  return process.isRunning;
+}
+
+function isOn(node: NodeMeta, proxy: LocalProxy): boolean {
+  return node.proxyAddress === proxy.address;
+}
