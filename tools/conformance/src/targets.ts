@@ -72,6 +72,22 @@ export async function startStandalonePort(options: ProxyServerOptions = {}): Pro
   };
 }
 
+/** Starts a proxy in upstream mode in front of one server. */
+export async function startUpstreamProxy(): Promise<Target> {
+  const redis = await startRedis({ args: DEBUG_ARGS });
+  const upstream = `redis://${redis.address}`;
+  const proxy = createProxyServer({ ...PROXY_OPTIONS, upstream, upstreamScriptUsers: true });
+  await proxy.listen();
+  return {
+    address: proxy.address,
+    redisAddresses: [redis.address],
+    async stop() {
+      proxy.destroy();
+      await redis.stop();
+    },
+  };
+}
+
 /** Sends metadata to a proxy. `slots` starts with the address of its backend. */
 async function sendMetadata(proxyAddress: string, slots: readonly string[]): Promise<void> {
   await using client = await RawClient.connect(proxyAddress);

@@ -1,6 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import type { TlsFiles } from './certificates.ts';
@@ -11,6 +11,7 @@ import { pingRedis } from './ping-redis.ts';
 
 const ATTEMPTS_MAX = 5;
 const READY_LINE = 'Ready to accept connections';
+const SENTINEL_READY_LINE = 'Sentinel ID is';
 const LOG_CHARS_MAX = 64 * 1024;
 
 export interface RedisServerOptions {
@@ -26,6 +27,8 @@ export interface RedisServerOptions {
   /** The master to replicate; its password is `masterauth`. */
   readonly replicaOf?: { readonly host?: string; readonly port: number };
   readonly masterauth?: string;
+  /** Starts a Sentinel with these configuration lines, such as `sentinel monitor main 127.0.0.1 6379 2`. */
+  readonly sentinel?: readonly string[];
   /** Additional command-line arguments, such as `['--appendonly', 'yes']`. */
   readonly args?: readonly string[];
   readonly readyTimeoutMs?: number;
@@ -91,6 +94,7 @@ class RedisProcess implements RedisServer {
     this.address = `127.0.0.1:${port}`;
     this.dataDir = mkdtempSync(path.join(tmpdir(), 'undermoon-redis-'));
     this.unixSocketPath = options.unixSocket ? path.join(this.dataDir, 'redis.sock') : null;
+    if (options.sentinel) writeFileSync(this.#sentinelFile, options.sentinel.join('\n'));
     this.#forgetCleanup = onProcessExit(() => {
       this.#child?.kill('SIGKILL');
       rmSync(this.dataDir, { recursive: true, force: true });
@@ -103,6 +107,10 @@ class RedisProcess implements RedisServer {
 
   get isRunning(): boolean {
     return this.#child !== null;
+  }
+
+  get #sentinelFile(): string {
+    return path.join(this.dataDir, 'sentinel.conf');
   }
 
   async start(): Promise<void> {
@@ -167,7 +175,8 @@ class RedisProcess implements RedisServer {
     if (masterauth !== undefined) settings.push('--masterauth', masterauth);
     if (replicaOf)
       settings.push('--replicaof', `${replicaOf.host ?? '127.0.0.1'} ${replicaOf.port}`);
-    return [...settings, ...args];
+    const mode = this.#options.sentinel ? [this.#sentinelFile, '--sentinel'] : [];
+    return [...mode, ...settings, ...args];
   }
 
   /** Waits for the "ready" log line, then for a reply to PING. */
@@ -195,7 +204,7 @@ class RedisProcess implements RedisServer {
   #readyLine(child: ChildProcess, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const checkLog = (): void => {
-        if (!this.log.includes(READY_LINE)) return;
+        if (!this.log.includes(this.#options.sentinel ? SENTINEL_READY_LINE : READY_LINE)) return;
         child.stdout?.off('data', checkLog);
         resolve();
       };

@@ -57,6 +57,8 @@ export interface BackendEndpoint {
   /** Returns the current credentials, at least one of which must be accepted. Empty if no password is required. */
   readonly logins: () => readonly BackendCredentials[];
   readonly kind: BackendKind;
+  /** Set in upstream mode: the server has other clients too, and may be a replica. */
+  readonly isExternal?: boolean;
   /** The database to select in the handshake. Default: 0. */
   readonly database?: number;
   /** An optional command to send in the handshake of each connection. An error reply to it is ignored. */

@@ -35,7 +35,7 @@ export function executeInfo(state: ControlState, call: ControlCall): void {
 export function writeInfo(
   options: ProxyControlOptions,
   { args, writer, session }: ControlCall,
-  node: Pick<InfoSnapshot, 'nodeId' | 'role' | 'localNodes' | 'topology'>,
+  node: Pick<InfoSnapshot, 'nodeId' | 'role' | 'isSingleServer' | 'localNodes' | 'topology'>,
 ): void {
   const sections = args.slice(1).map((_, i) => decodeArg(args, i + 1) ?? '');
   const info = {

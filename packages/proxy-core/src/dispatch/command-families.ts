@@ -40,6 +40,7 @@ import {
   isRunAtOnce,
   multi,
 } from '../commands/transactions/transaction-commands.ts';
+import { forwardOne } from '../forwarding/forward-run.ts';
 import { deferIfPaused } from '../forwarding/paused-commands.ts';
 import { endAfterReply, startCommandTimer } from '../forwarding/timed-call.ts';
 import {
@@ -153,6 +154,8 @@ function withTiming(handler: Handler): Handler {
 
 function forwardToControl(client: Client, scanner: RequestScanner, span: Span, id: number): void {
   if (commandName(id).endsWith('|help')) handleLocally(client, scanner, span, id);
+  else if (id === COMMAND_ID.ROLE && client.context.table.isSingleServer)
+    forwardOne(client, span, 0);
   else client.context.admin.handle(client, scanner, span);
 }
 

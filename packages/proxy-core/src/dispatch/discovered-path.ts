@@ -28,7 +28,7 @@ import type { Rerun } from '../forwarding/paused-commands.ts';
 import { waitsForSlot } from '../forwarding/waits-for-table.ts';
 import { rejectCommand } from './validate-command.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
-import { checkSameShard } from '../forwarding/shard-slots.ts';
+import { checkSameShard, toRoutingSlot } from '../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../forwarding/moved-reply.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 
@@ -70,9 +70,10 @@ export function runDiscoveredCommand(
 ): Progress {
   const early = validateDiscovered(client, scanner, command);
   if (early !== null) return rejectDiscovered(client, early);
-  const slot = resolveSlot(client, scanner, span, command);
-  if (slot === 'waits') return 'parked';
-  if (typeof slot !== 'number') return rejectDiscovered(client, slot);
+  const resolved = resolveSlot(client, scanner, span, command);
+  if (resolved === 'waits') return 'parked';
+  if (typeof resolved !== 'number') return rejectDiscovered(client, resolved);
+  const slot = toRoutingSlot(client.context, resolved);
   if (waitsForSlot(client, slot)) return 'parked';
   const isWrite = command.flags.has('write');
   const error = checkRouting(client, command, slot, isWrite);

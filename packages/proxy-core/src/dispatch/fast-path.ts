@@ -21,8 +21,10 @@ import { isReservedKey } from '../protocol/reserved-names.ts';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
+import { toRoutingSlot } from '../forwarding/shard-slots.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { hasNamespace, rewriteForNamespace } from './databases.ts';
+import { leavesDatabase } from './validate-command.ts';
 import { authorize, isAllowed } from './gate.ts';
 import { waitsForRate } from './rate-limit.ts';
 import { handleSlowPath, deny } from './slow-path.ts';
@@ -151,10 +153,10 @@ function findLocalTarget(
     if (keyIndex === 1) loop.heads.add(bytes, start, getHeadEnd(scanner), scanner.argc, id);
     return routeKey(client, id, bytes, scanner.argStart[keyIndex]!, scanner.argEnd[keyIndex]!);
   }
-  if (keyIndex === 0 || !isForwarded(id)) return -1;
+  if (keyIndex === 0 || !isForwarded(id) || leavesDatabase(client, id, scanner, bytes)) return -1;
   const { keys } = client.context;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;
-  const slot = findCommonSlot(bytes, scanner, keys);
+  const slot = toRoutingSlot(client.context, findCommonSlot(bytes, scanner, keys));
   const target = slot < 0 ? -1 : slots[slot]!;
   if (target < 0) return target;
   if (!isAllowed(client, scanner, bytes)) return -1;

@@ -33,7 +33,12 @@ import { checkSubscriberMode } from '../commands/pubsub/pubsub-commands.ts';
 import { needsMaster } from '../forwarding/readonly-mode.ts';
 import { guardScript } from '../commands/scripts/guarded-call.ts';
 import { isConfined, isScriptReady } from '../commands/scripts/script-calls.ts';
-import { isForShard, pickShardSlot, getKeySlots } from '../forwarding/shard-slots.ts';
+import {
+  isForShard,
+  pickShardSlot,
+  getKeySlots,
+  toRoutingSlot,
+} from '../forwarding/shard-slots.ts';
 import { startCommandTimer } from '../forwarding/timed-call.ts';
 import { waitsForSlot, waitsForSlots, waitsForTable } from '../forwarding/waits-for-table.ts';
 import { watch } from '../commands/blocking/watch-commands.ts';
@@ -52,7 +57,7 @@ export function runAtServer(
   { rerun }: CommandRunner,
 ): Progress {
   const { context, session } = client;
-  const keyCount = findKeys(id, span.bytes, scanner, context.keys);
+  const keyCount = countKeys(client, scanner, span, id);
   const isQueued = session.transaction !== null;
   const isBlocking = isDedicated(id) || keyCount === BLOCKS;
   const isKeyless = keyCount === SCRIPT_WITHOUT_KEYS;
@@ -79,7 +84,7 @@ export function runAtServer(
     return 'done';
   }
   if (isKeyless && waitsForTable(client)) return 'parked';
-  const commonSlot = findCommonSlot(span.bytes, scanner, context.keys);
+  const commonSlot = toRoutingSlot(context, findCommonSlot(span.bytes, scanner, context.keys));
   const slots =
     commonSlot === SLOTS_DIFFER && isForShard(client, id)
       ? getKeySlots(context, scanner, span.bytes)
@@ -113,6 +118,20 @@ export function runAtServer(
     return send(client, { scanner, span, id, slot }, { isKeyless, isForMaster, isBlocking });
   }
   return 'done';
+}
+
+/** Like `findKeys`, but SORT keeps its patterns if the client may read every key of a single upstream server. */
+function countKeys(
+  { context, session }: Client,
+  scanner: RequestScanner,
+  span: Span,
+  id: number,
+): number {
+  const count = findKeys(id, span.bytes, scanner, context.keys);
+  if (!hasPatterns(count) || !context.table.isSingleServer) return count;
+  const seesAll =
+    session.acl === null && session.keyPrefix === '' && context.options.databases === 1;
+  return seesAll ? context.keys.count : count;
 }
 
 interface RoutedCommand {

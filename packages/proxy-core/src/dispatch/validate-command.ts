@@ -1,4 +1,5 @@
 import {
+  argumentIs,
   copyArgs,
   COMMAND_FLAG,
   COMMAND_ID,
@@ -39,6 +40,22 @@ const DEBUG_DENIED = errorReply(
   'ERR DEBUG command not allowed. The proxy needs enable_debug_command, the Redis servers enable-debug-command: set both and restart them.',
 );
 
+const COPY_WITH_DATABASE = errorReply(
+  formatUnsupportedError('COPY with DB', 'it serves one database of its upstream; omit DB'),
+);
+
+/** Checks for COPY with DB while the upstream's database is not 0. Even `DB 0` would then write to another database. */
+export function leavesDatabase(
+  { context }: Client,
+  id: number,
+  scanner: RequestScanner,
+  bytes: Buffer,
+): boolean {
+  if (id !== COMMAND_ID.COPY || (context.options.upstream?.database ?? 0) === 0) return false;
+  for (let i = 3; i < scanner.argc; i++) if (argumentIs('DB', bytes, scanner, i)) return true;
+  return false;
+}
+
 /** Runs the checks that do not depend on a command's keys. Returns the error reply, or `null` if they pass. */
 export function validateCommand(
   client: Client,
@@ -57,6 +74,7 @@ export function validateCommand(
   if (transaction !== null && hasFlag(id, COMMAND_FLAG.NO_MULTI)) return REPLY_NOT_IN_MULTI;
   if (IN_CLUSTERS_ONLY.has(container) && !isInCluster(client)) return NO_CLUSTER;
   if (id === COMMAND_ID.DEBUG && !client.context.options.enableDebugCommand) return DEBUG_DENIED;
+  if (leavesDatabase(client, id, scanner, bytes)) return COPY_WITH_DATABASE;
   const { context } = client;
   const isForAll = transaction !== null && isFannedOut(id) && context.servers.length > 1;
   if (isForAll && !maySplit(context)) {

@@ -16,6 +16,11 @@ export function isForShard({ context, session }: Client, id: number): boolean {
   return context.isStandalone && id === COMMAND_ID.WATCH;
 }
 
+/** Returns the slot that routes a command with keys in `slot`. A single upstream server takes keys of any slots. */
+export function toRoutingSlot({ table }: Routes, slot: number): number {
+  return slot === SLOTS_DIFFER && table.isSingleServer ? 0 : slot;
+}
+
 /** Returns the slots of the keys in `context.keys`. */
 export function getKeySlots(
   { keys }: ProxyContext,

@@ -501,6 +501,7 @@ function createServerEndpoint(
     // For a server on another host, the Unix socket path would lead to a different server on this host.
     socketPath: loop.arriving?.isForeign(address) === true ? null : options.backendSocketPath,
     logins: () => logins,
+    isExternal: upstream !== null,
     database: upstream?.database ?? 0,
     kind,
     request: null,

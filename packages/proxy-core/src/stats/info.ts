@@ -64,6 +64,8 @@ export interface InfoSnapshot {
    */
   readonly collected: Fields;
   readonly role: ProxyRole;
+  /** Set if the upstream is one server, whose replication state is reported instead of `role`. */
+  readonly isSingleServer?: boolean;
   /** Fields that describe the cluster or the upstream. */
   readonly topology: Fields;
   readonly stats: StatsSource;
@@ -222,7 +224,9 @@ function statsFields({ stats, collected }: InfoSnapshot): Fields {
 }
 
 /** Reports the same role as ROLE. The roles of the local servers are in the "Undermoon" section. */
-function replicationFields({ nodeId, role }: InfoSnapshot): Fields {
+function replicationFields({ nodeId, role, isSingleServer, collected }: InfoSnapshot): Fields {
+  const fromServer = isSingleServer === true ? getSectionFields(collected, 'Replication') : [];
+  if (fromServer.length > 0) return fromServer;
   const isMaster = role.kind === 'master';
   return [
     ['role', isMaster ? 'master' : 'slave'],

@@ -1,35 +1,36 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
-import type { ControlResult, RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { ProxyError } from '../errors.ts';
 import { findServerCredentials } from '../options/upstream-option.ts';
+import type { ControlClientOptions } from '../sockets/connector.ts';
 import type { SourceContext } from './topology-source.ts';
 
 const REPLY_BYTES_MAX = 16 * 2 ** 20;
 
 /** What a server says about itself. */
-export interface ServerIdentity {
+interface ServerIdentity {
   /** `standalone`, `cluster` or `sentinel`. */
   readonly mode: string;
   readonly isMaster: boolean;
 }
 
-export type Failure = Extract<ControlResult, { ok: false }>;
+type Failure = Extract<ControlResult, { ok: false }>;
 
 /** Creates a control connection to an upstream server, by default with the login of the data path. */
 export function createUpstreamClient(
   { upstream, options, servers }: SourceContext,
   address: NodeAddress,
-  credentials: RedisCredentials | null = findServerCredentials(upstream, address) ??
-    servers.credentials,
+  overrides: Pick<ControlClientOptions, 'credentials' | 'onMessage'> = {},
 ): RedisControlClient {
   return servers.createClient({
     address,
-    credentials,
+    credentials: findServerCredentials(upstream, address) ?? servers.credentials,
     clock: options.clock,
     connectTimeoutMs: options.backendConnectTimeoutMs,
     commandTimeoutMs: options.backendTimeoutMs,
     replyBytesMax: REPLY_BYTES_MAX,
+    ...overrides,
   });
 }
 
@@ -51,6 +52,14 @@ export async function fetchIdentity(
   return { ok: true, value: { mode, isMaster: /^role:master/m.test(text) } };
 }
 
+/** Checks that the server has the database. Database 0 needs no command, which some services reject. */
+export async function selectDatabase(
+  client: RedisControlClient,
+  database: number,
+): Promise<ControlResult<unknown>> {
+  return database === 0 ? { ok: true, value: null } : client.call(['SELECT', `${database}`]);
+}
+
 /** Parses a flat array of names and values. Values that are not text become empty. */
 export function parseFields(reply: RespValue): ReadonlyMap<string, string> {
   const texts = listTexts(reply);
@@ -68,8 +77,9 @@ export function describeFailure({ code, message }: Failure): string {
   const cause = message.replace(/, with args beginning with.*/s, '').replace(/[.\s]+$/, '');
   if (code === 'AUTH_REFUSED' || cause.startsWith('NOAUTH')) {
     const text = cause.startsWith('NOAUTH') ? 'authentication required' : cause;
-    return `${text}. Check the login: redis://user:password@host, or backend_username and backend_password.`;
+    return `${text}. Check the login: redis://user:password@host, or for a server also backend_username and backend_password.`;
   }
+  if (cause.startsWith('ERR No such master')) return `${cause}. SENTINEL MASTERS lists the names.`;
   if (code === 'ERROR_REPLY') return `${cause}.`;
   if (/certificate|altnames/i.test(cause)) {
     return `${cause}. Check tls_ca_file and tls_server_name, and tls_cert_file if the server requires a client certificate.`;

@@ -101,6 +101,7 @@ export class UpstreamControl implements ProxyControl {
     writeInfo(this.#options, call, {
       nodeId: this.#runId,
       role: getProxyRole([], call.session),
+      isSingleServer: this.table.isSingleServer,
       localNodes: [],
       topology: [
         ['upstream_kind', kind],

@@ -8,7 +8,9 @@ import {
   createUpstreamClient,
   describeFailure,
   fetchIdentity,
+  selectDatabase,
 } from './server-identity.ts';
+import { SentinelSource } from './sentinel-source.ts';
 import { createShardSource } from './shard-source.ts';
 import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
 
@@ -88,7 +90,7 @@ export class UpstreamWatcher {
 
   async #chooseSource(): Promise<TopologySource> {
     const { upstream, options } = this.#context;
-    if (upstream.kind === 'sentinel') throw createUnavailableError(['Sentinel is not supported']);
+    if (upstream.kind === 'sentinel') return new SentinelSource(this.#context, upstream.name);
     const statuses = await Promise.all(upstream.seeds.map((seed) => this.#inspect(seed)));
     this.#closeClients([]);
     const failed = statuses.filter((status) => 'problem' in status);
@@ -116,7 +118,7 @@ export class UpstreamWatcher {
       const isRejected = identity.code === 'AUTH_REFUSED' || identity.message.startsWith('NOAUTH');
       return { problem: `${url}: ${describeFailure(identity)}`, isRejected };
     }
-    const selected = database === 0 ? identity : await client.call(['SELECT', `${database}`]);
+    const selected = await selectDatabase(client, database);
     if (selected.ok) return { url, mode: identity.value.mode };
     const problem = `${url}/${database}: ${describeFailure(selected)} Check the database in the URL.`;
     return { problem, isRejected: selected.code === 'ERROR_REPLY' };

@@ -39,7 +39,9 @@ export const SYSTEM_TIMERS: Timers = {
 export function openConnection(address: ConnectAddress, options: ConnectOptions): net.Socket {
   const { timeoutMs, onread, clock = SYSTEM_TIMERS } = options;
   const target = { ...parseAddress(address), ...(onread && { onread }) };
-  const socket = options.tls ? tls.connect({ ...options.tls, ...target }) : net.connect(target);
+  const socket = options.tls
+    ? tls.connect({ ...getServerName(target), ...options.tls, ...target })
+    : net.connect(target);
   socket.setNoDelay(true);
   const cancelTimeout = clock.after(timeoutMs, () => {
     const error = new Error(`no connection within ${timeoutMs} ms`);
@@ -51,6 +53,11 @@ export function openConnection(address: ConnectAddress, options: ConnectOptions)
     options.onConnect();
   });
   return socket;
+}
+
+/** Unlike HTTPS clients, `tls.connect` sends no SNI by default. Hosted Redis services route by it. */
+function getServerName(target: Exclude<ConnectAddress, string>): { servername?: string } {
+  return 'host' in target && net.isIP(target.host) === 0 ? { servername: target.host } : {};
 }
 
 function parseAddress(address: ConnectAddress): Exclude<ConnectAddress, string> {

@@ -64,6 +64,8 @@ export interface RedisControlClientOptions {
   readonly clock?: Timers;
   /** Called when an established connection is lost, but not after `destroy`. */
   readonly onDown?: () => void;
+  /** Receives the messages of channels that were subscribed with one `SUBSCRIBE` each. */
+  readonly onMessage?: (channel: string, message: Buffer) => void;
   /** Receives socket errors, such as a rejected certificate, in addition to the commands that fail. */
   readonly onError?: (error: Error) => void;
 }
@@ -204,6 +206,7 @@ export class RedisControlClient {
           if (logins && value.type === 'error' && value.value.startsWith('NOAUTH')) {
             return this.#drop('AUTH_REFUSED', value.value);
           }
+          if (this.#deliverMessage(value)) continue;
           const settle = this.#pending.shift();
           if (settle === undefined) return this.#drop('BAD_REPLY', 'unsolicited reply');
           settle({ ok: true, value });
@@ -216,6 +219,18 @@ export class RedisControlClient {
         this.#drop('BAD_REPLY', `the reply exceeds ${replyBytesMax} bytes`);
       }
     });
+  }
+
+  /** Returns `false` if the value is a reply rather than a Pub/Sub message. */
+  #deliverMessage(value: RespValue): boolean {
+    const { onMessage } = this.#options;
+    if (onMessage === undefined || value.type !== 'array') return false;
+    const [kind, channel, message] = value.items.map((item) =>
+      item.type === 'bulk' ? item.value : undefined,
+    );
+    if (kind?.toString() !== 'message' || !channel || !message) return false;
+    onMessage(channel.toString(), message);
+    return true;
   }
 
   #drop(code: ControlFailure, message: string): void {

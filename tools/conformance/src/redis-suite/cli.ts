@@ -6,6 +6,7 @@ import {
   startClusterRedis,
   startStandalonePort,
   startPlainRedis,
+  startUpstreamProxy,
   type Target,
 } from '../targets.ts';
 import { numberArgument, parseToolArguments, exitWithUsage } from '@undermoon/testkit';
@@ -15,7 +16,7 @@ import { SKIPPED_AT_STANDALONE_PORT, SKIPPED_TAGS, SKIPPED_TESTS } from './skipp
 import { countShared, findMissing, type UnitReport } from './unit-report.ts';
 
 const USAGE =
-  'usage: redis-suite [--port cluster|standalone|databases] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--source DIR] [--json]';
+  'usage: redis-suite [--port cluster|standalone|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--source DIR] [--json]';
 
 /** Every test finishes sooner than this on Redis, even on a busy machine. */
 const REDIS_STALL_SECONDS = 300;
@@ -59,6 +60,12 @@ const PAIRS: Readonly<Record<string, Pair>> = {
     startRedis: startPlainRedis,
     startPort: () => startStandalonePort({ databases: 16 }),
   },
+  upstream: {
+    flags: ['--singledb', ...FLAGS],
+    skipped: Object.keys(SKIPPED_TESTS),
+    startRedis: startPlainRedis,
+    startPort: startUpstreamProxy,
+  },
 };
 
 const { values } = parseToolArguments(USAGE, (args) =>
@@ -97,7 +104,10 @@ const results: PortResult[] = [];
 for (const port of values.port) {
   const pair = PAIRS[port];
   if (pair === undefined)
-    exitWithUsage(USAGE, `--port: expected cluster, standalone or databases, got ${port}`);
+    exitWithUsage(
+      USAGE,
+      `--port: expected cluster, standalone, databases or upstream, got ${port}`,
+    );
   const result: PortResult = { port, redis: 0, passed: 0, missing: [] };
   const left = [...units];
   await Promise.all(

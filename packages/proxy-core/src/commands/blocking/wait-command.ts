@@ -17,6 +17,8 @@ const LINE_END = '\r\n';
 // past all earlier writes.
 const MARK_OFFSET: readonly string[] = ['PUBLISH', `${MARK_CHANNEL_PREFIX}wait`, ''];
 
+const MARK_DENIED = `-NOPERM WAIT requires that the proxy's user on the servers may PUBLISH to ${MARK_OFFSET[1]}`;
+
 /**
  * Runs WAIT or WAITAOF. The client may have written to any server behind the proxy, so the command goes to all of
  * them and the client gets the minimum.
@@ -57,9 +59,13 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     this.#client.deferReply();
     // The callback runs synchronously for a server that is known to be unreachable.
     for (const { connection, address } of this.reservations) {
-      sendTextCommand(connection, MARK_OFFSET);
+      // Without the mark, WAIT would count replicas that lack the client's writes.
+      let markError: string | null = null;
+      sendTextCommand(connection, MARK_OFFSET, (text) => {
+        if (text?.startsWith('-NOPERM') === true) markError = MARK_DENIED;
+      });
       const lost = `-ERR connection to ${address} was lost`;
-      const sink = new ReplyText((text) => this.#onReply(text ?? lost), false);
+      const sink = new ReplyText((text) => this.#onReply(markError ?? text ?? lost), false);
       if (!connection.request(sink, 1, false, command, 0, command.length)) {
         this.#onReply(lossReply(connection, 'unreachable').toString().trimEnd());
       }

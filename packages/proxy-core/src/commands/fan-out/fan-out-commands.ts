@@ -350,10 +350,10 @@ function isServedKey(client: Client, target: number, key: Buffer): boolean {
   return getScannedSlots(client)[slot] === target;
 }
 
-/** Plans one SCAN step. With a single server on a cluster port, cursors pass through unchanged. */
+/** Plans one SCAN step. With a single server on a cluster port or as upstream, cursors pass through unchanged. */
 function planScan(client: Client, args: readonly Buffer[]): Plan | Buffer {
-  const { servers, isStandalone } = client.context;
-  if (servers.length === 1 && !isStandalone) {
+  const { servers, isStandalone, table } = client.context;
+  if (servers.length === 1 && (!isStandalone || table.isSingleServer)) {
     const parts = [{ target: 0, command: encodeCommand(args), keys: [] }];
     return {
       parts,

@@ -31,7 +31,7 @@ const DISTINCT_COUNTS = [
   { name: 'pubsub_patterns', of: 'pattern' },
   { name: 'pubsubshard_channels', of: 'shard' },
 ] as const;
-const NAMES: readonly string[] = [...SERVER_SECTIONS, ...ALL_SECTIONS, DEFAULT];
+const NAMES: readonly string[] = [...SERVER_SECTIONS, 'REPLICATION', ...ALL_SECTIONS, DEFAULT];
 
 /** Handles INFO, merging in the servers' data where the requested sections need it. */
 export function handleInfo(client: Client, scanner: RequestScanner, span: Span): void {
@@ -139,6 +139,8 @@ function isRequested(requested: ReadonlySet<string>, name: string): boolean {
 function buildServerCommand({ context }: Client, requested: ReadonlySet<string>): Buffer | null {
   if (isDefault(requested)) return context.isStandalone ? ALL : DEFAULT_INFO;
   const names = SERVER_SECTIONS.filter((name) => isRequested(requested, name));
+  if (context.table.isSingleServer && isRequested(requested, 'REPLICATION'))
+    names.push('REPLICATION');
   const [only] = names;
   if (only === undefined) return null;
   // Redis before 7.0 accepts only one section.

@@ -78,19 +78,27 @@ function echo(client: LocalClient, args: readonly Buffer[]): void {
 
 function select(client: LocalClient, args: readonly Buffer[]): void {
   const { context, session } = client;
-  const index = parseRedisInteger(args[1] ?? EMPTY);
+  const { upstream, databases } = context.options;
+  const given = parseRedisInteger(args[1] ?? EMPTY);
+  // A client keeps the database in its URL when it switches from the server to the proxy.
+  const index = databases === 1 && given === upstream?.database ? 0 : given;
   const isNonDefault = index !== 0;
   if (Number.isNaN(index)) client.reply(errorReply('ERR value is not an integer or out of range'));
   else if (index < -(2 ** 31) || index >= 2 ** 31) client.reply(errorReply(BEYOND_INT32));
   else if (isNonDefault && !context.isStandalone) {
     client.reply(errorReply('ERR SELECT is not allowed in cluster mode'));
   } else if (isNonDefault && (isInCluster(client) || !isDatabase(index, context.options))) {
-    client.reply(errorReply('ERR DB index is out of range'));
+    const hint = upstream === null || databases > 1 ? '' : formatDatabaseHint(upstream.database);
+    client.reply(errorReply(`ERR DB index is out of range${hint}`));
   } else if (isNonDefault && client.tracking !== null) client.reply(REPLY_NO_TRACKING);
   else {
     session.select(index, getDatabasePrefix(index, context.options));
     client.reply(REPLY_OK);
   }
+}
+
+function formatDatabaseHint(database: number): string {
+  return `: this proxy serves database ${database} of its upstream. Change the database in the upstream URL, or set databases to emulate more inside it`;
 }
 
 /** Replies to TIME from the proxy's clock. */

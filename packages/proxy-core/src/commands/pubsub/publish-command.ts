@@ -13,6 +13,7 @@ import { countReceivers, type ReceiverCount } from './receiver-count.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
 
 const ERROR_MARKER = 0x2d;
+const DIGIT_ZERO = 0x30;
 const CACHED_INTEGER_COUNT = 256;
 const CACHED_INTEGERS: readonly Buffer[] = Array.from(
   { length: CACHED_INTEGER_COUNT },
@@ -114,6 +115,11 @@ class PublishReply implements ReplySink {
   readonly #isSharded: boolean;
   #retained: RetainedCommand | null;
   #isError: boolean | null = null;
+  /**
+   * An upstream server's count, which includes its other subscribers but counts this proxy's only once. The larger of
+   * the two counts is a lower bound.
+   */
+  #serverCount = 0;
   /** The chunks of a peer's reply received so far. */
   #chunks: Buffer[] = [];
 
@@ -144,7 +150,10 @@ class PublishReply implements ReplySink {
       return;
     }
     this.#isError ??= bytes[start] === ERROR_MARKER;
-    const reply = this.#isError ? null : encodeReceiverCount(this.#count);
+    if (source.options.isExternal === true) this.#readServerCount(bytes, start, end);
+    const count =
+      typeof this.#count === 'number' ? Math.max(this.#count, this.#serverCount) : this.#count;
+    const reply = this.#isError ? null : encodeReceiverCount(count);
     if (reply === null) this.#client.onReplyBytes(source, bytes, start, end, completed);
     else if (completed > 0) this.#client.onReplyBytes(source, reply, 0, reply.length, 1);
     if (completed > 0) this.#release();
@@ -155,6 +164,14 @@ class PublishReply implements ReplySink {
     this.#chunks = [];
     if (source.options.kind.redirects) this.#getPeerSink(source).lose(source, loss);
     else this.#client.onReplyLoss(source, count, loss, isCut && this.#isError === true);
+  }
+
+  /** The integer reply may arrive in parts. */
+  #readServerCount(bytes: Buffer, start: number, end: number): void {
+    for (let i = start; i < end; i++) {
+      const digit = (bytes[i] ?? 0) - DIGIT_ZERO;
+      if (digit >= 0 && digit <= 9) this.#serverCount = 10 * this.#serverCount + digit;
+    }
   }
 
   /**

@@ -195,7 +195,9 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const { address } = link.options;
     const isPeer = link.options.kind.speaksUmctl;
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
-    const key = isEvent ? getEventKey(channel, readMessagePayload(bytes, parts, end)) : null;
+    const key = isEvent
+      ? getEventKey(channel, readMessagePayload(bytes, parts, end), link.options.database)
+      : null;
     if (isEvent && !isPeer && (key === null || !isServedKey(key, address, this.#table))) return;
     const internal =
       key?.startsWith(RESERVED_KEY_PREFIX) === true ? Buffer.from(key, 'latin1') : null;

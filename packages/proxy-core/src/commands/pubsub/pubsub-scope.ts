@@ -4,9 +4,6 @@ import { WITNESS_PREFIX } from '../../node/migration/task-record.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 
-const KEYSPACE = '__keyspace@0__:';
-const KEYEVENT = '__keyevent@0__:';
-
 /** The properties of a subscriber that determine which servers it receives messages from. */
 export interface Listener {
   /** True on the standalone port, where the cluster appears as one Redis server. */
@@ -21,9 +18,10 @@ export function isKeyspaceChannel(name: string): boolean {
 }
 
 /** Returns the key of a keyspace notification, or `null` if it is about one of the servers' other databases. */
-export function getEventKey(channel: string, payload: string): string | null {
-  if (channel.startsWith(KEYSPACE)) return channel.slice(KEYSPACE.length);
-  return channel.startsWith(KEYEVENT) ? payload : null;
+export function getEventKey(channel: string, payload: string, database = 0): string | null {
+  const keyspace = `__keyspace@${database}__:`;
+  if (channel.startsWith(keyspace)) return channel.slice(keyspace.length);
+  return channel.startsWith(`__keyevent@${database}__:`) ? payload : null;
 }
 
 /**

@@ -168,11 +168,12 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
 
   onConnect(transport: Transport): void {
     if (this.#transport !== transport) return;
-    const { logins, kind } = this.options;
+    const { logins, kind, isExternal } = this.options;
+    const serverCommand = isExternal === true ? ['PING'] : ROLE_COMMAND;
     const handshake = new BackendHandshake(
       2,
       logins(),
-      kind.speaksUmctl ? LINK_COMMAND : ROLE_COMMAND,
+      kind.speaksUmctl ? LINK_COMMAND : serverCommand,
     );
     this.#lastReadMs = this.#loop.runningMs;
     this.#state = 'handshake';

@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest';
+import { resolveUpstream } from './upstream-option.ts';
+
+test('parses host names, IPv6, encoded logins, TLS and the database', () => {
+  const upstream = 'rediss://us%65r:p%40,s@cache.example/3, rediss://[::1]:7000/3';
+  expect(resolveUpstream({ upstream })).toEqual({
+    kind: 'detect',
+    usesTls: true,
+    database: 3,
+    seeds: [
+      {
+        address: 'cache.example:6379',
+        credentials: { username: 'user', password: 'p@,s' },
+        url: 'rediss://cache.example:6379',
+      },
+      { address: '[::1]:7000', credentials: null, url: 'rediss://[::1]:7000' },
+    ],
+  });
+  expect(resolveUpstream({ upstream: { sentinel: ['redis://s'], name: 'main' } })).toMatchObject({
+    kind: 'sentinel',
+    seeds: [{ address: 's:26379' }],
+  });
+});
+
+test.each<[unknown, string]>([
+  ['host:6379', 'the URL is invalid'],
+  ['redis://:sec/ret@host', 'Percent-encode'],
+  ['redis://:sec#ret@host', 'Percent-encode'],
+  ['redis://:sec%ret@host', 'Write % as %25'],
+  ['redis://secret@host', 'no password'],
+  ['redis://host?password=secret', 'the URL is invalid'],
+  ['redis://:secret@a,redis://a', 'a:6379 is listed twice'],
+  ['redis://a/1,redis://b/2', 'same scheme and database'],
+  [{ shards: [] }, 'expected 1 to'],
+  [{ shard: ['redis://a'] }, 'did you mean'],
+  [{ shards: ['redis://a'], cluster: ['redis://a'] }, 'expected a URL'],
+  [{ sentinel: ['redis://a'] }, 'requires name'],
+])('rejects %j without showing the password', (upstream, text) => {
+  expect(() => resolveUpstream({ upstream })).toThrow(text);
+  expect(() => resolveUpstream({ upstream })).not.toThrow(/sec.?ret/);
+});
+
+test('rejects options of a managed cluster', () => {
+  const options = { upstream: 'redis://a', controlPassword: 'x' };
+  expect(() => resolveUpstream(options)).toThrow('controlPassword: cannot be combined');
+});

@@ -1,0 +1,28 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { expect, test } from 'vitest';
+import { EPOCH_RESET_AFTER_MS, findNewMaster } from './sentinel-decision.ts';
+
+const master = (host: string, epoch: number) => ({ address: `${host}:1` as NodeAddress, epoch });
+const report = (sentinelId: string, host: string, epoch: number) => ({
+  ...master(host, epoch),
+  sentinelId,
+  sentinelCount: 3,
+});
+
+test('one Sentinel with a higher epoch outweighs the others', () => {
+  const reports = [report('x', 'a', 1), report('y', 'b', 2), report('z', 'a', 1)];
+  expect(findNewMaster(null, reports, 0)).toEqual(master('b', 2));
+  expect(findNewMaster(master('a', 1), reports, 0)).toEqual(master('b', 2));
+  expect(findNewMaster(master('b', 2), reports, 0)).toBeNull();
+});
+
+test('a stale minority is ignored for ever, even under two addresses', () => {
+  const reports = [report('x', 'a', 1), report('x', 'a', 1)];
+  expect(findNewMaster(master('b', 2), reports, Infinity)).toBeNull();
+});
+
+test('a majority with a lower epoch wins only after it had time to catch up', () => {
+  const reports = [report('x', 'a', 0), report('y', 'a', 0)];
+  expect(findNewMaster(master('b', 2), reports, EPOCH_RESET_AFTER_MS - 1)).toBeNull();
+  expect(findNewMaster(master('b', 2), reports, EPOCH_RESET_AFTER_MS)).toEqual(master('a', 0));
+});

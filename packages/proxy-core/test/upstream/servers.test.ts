@@ -1,0 +1,200 @@
+// Upstream mode in front of one server, or of shards.
+import { createTestTls, findOpenssl, freePort, RawClient } from '@undermoon/testkit';
+import { expect, test } from 'vitest';
+import { type Send, useClient, useProxy, useRedis } from './helpers.ts';
+
+const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern);
+
+async function listCalledCommands(send: Send): Promise<readonly string[]> {
+  const stats = String(await send('INFO', 'commandstats'));
+  return [...stats.matchAll(/^cmdstat_([^:]+):/gm)].map(([, name]) => name ?? '').toSorted();
+}
+
+test('sends only AUTH, HELLO and PING of its own, and has no admin commands', async () => {
+  const shards = await Promise.all([useRedis(), useRedis()]);
+  const [first, second] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
+  // A managed proxy would copy the library and delete the leftover user.
+  await first('FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() end)");
+  await second('ACL', 'SETUSER', 'undermoon-mirror:0-left:over');
+  await Promise.all([first('CONFIG', 'RESETSTAT'), second('CONFIG', 'RESETSTAT')]);
+  const proxy = await useProxy({
+    upstream: shards.map(({ address }) => `redis://${address}`).join(','),
+    readyAddress: `127.0.0.1:${await freePort()}`,
+  });
+  const send = await useClient(proxy);
+
+  expect(await send('UMCTL', 'GETEPOCH')).toMatch(/^-ERR unknown command 'UMCTL'/);
+  expect(await send('UMFORWARD', '1', 'GET', 'a')).toMatch(/^-ERR unknown command/);
+  expect(await send('AUTH', 'undermoon', '')).toMatch(/^-WRONGPASS/);
+  expect(await send('CLUSTER', 'SLOTS')).toMatch(/cluster support disabled/);
+  expect(await send('REPLICAOF', 'NO', 'ONE')).toMatch(/^-ERR/);
+  expect(await send('GET', 'undermoon:x')).toMatch(/^-NOPERM/);
+  expect(await send('MSET', 'a', '1', 'b', '2')).toBe('OK');
+  expect(await send('ACL', 'SETUSER', 'app', 'on', '>pw', '~a', '+@all')).toBe('OK');
+  expect(await send('AUTH', 'app', 'pw')).toBe('OK');
+  expect(await send('EVAL', 'return 1', '1', 'a')).toMatch(/^-NOPERM .*upstream_script_users/);
+  expect(await send('CLIENT', 'PAUSE', '0')).toBe('OK');
+
+  // Four health checks take longer than the period of any background task of a managed proxy.
+  await expect.poll(() => second('INFO', 'commandstats')).toMatch(/ping:calls=([4-9]|\d\d)/);
+  for (const server of [first, second]) {
+    const called = (await listCalledCommands(server)).filter(
+      (name) => !/^(info|config\|resetstat)$/.test(name),
+    );
+    expect(called).toEqual(['hello', 'mset', 'ping']);
+  }
+});
+
+test('passes cross-slot commands to a single server unchanged', async () => {
+  const redis = await useRedis();
+  const direct = await useClient(redis);
+  const send = await useClient(await useProxy({ upstream: `redis://${redis.address}` }));
+  const script = "return redis.call('rpush', 'undeclared', KEYS[1], KEYS[2])";
+  const commands = [
+    ['MSETNX', 'a', '1', 'b', '2'],
+    ['RENAME', 'a', 'c'],
+    ['EVAL', script, '2', 'b', 'c'],
+    ['BLMOVE', 'undeclared', 'list', 'LEFT', 'LEFT', '0'],
+    ['SORT', 'list', 'BY', 'weight:*', 'GET', '*', 'STORE', 'sorted'],
+    ['SCAN', '0', 'COUNT', '1'],
+  ];
+  await direct('MONITOR');
+  for (const args of commands) {
+    expect(String(await send(...args))).not.toMatch(/^-/);
+    let line = String(await direct.next());
+    while (/ lua\]|"CLIENT"/.test(line)) line = String(await direct.next());
+    expect(line.slice(line.indexOf('] ') + 2)).toBe(args.map((arg) => `"${arg}"`).join(' '));
+  }
+});
+
+test("uses the URL's login and database, with a user that lacks admin commands", async () => {
+  const redis = await useRedis({ requirepass: 'admin', args: ['--notify-keyspace-events', 'K$'] });
+  const direct = await useClient(redis);
+  await direct('AUTH', 'admin');
+  await direct(
+    'ACL',
+    'SETUSER',
+    'app',
+    'on',
+    '>s3c/r@t',
+    '~*',
+    '&*',
+    '+@all',
+    '-@admin',
+    '-@dangerous',
+  );
+  await direct('SELECT', '3');
+  const proxy = await useProxy({
+    upstream: `redis://app:s3c%2Fr%40t@${redis.address}/3`,
+    threads: 2,
+    balanceClients: 'at-once',
+  });
+  const [send, subscriber] = await Promise.all([useClient(proxy), useClient(proxy)]);
+  await subscriber('SUBSCRIBE', '__keyspace@3__:a');
+  await direct('SET', 'a', 'three');
+  expect(await subscriber.next()).toEqual(['message', '__keyspace@3__:a', 'set']);
+  for (const client of [send, await useClient(proxy)]) {
+    expect(await client('GET', 'a')).toBe('three');
+    expect(await client('BLPOP', 'x', 'y', '0.001')).toBeNull();
+  }
+  expect(await send('SELECT', '3')).toBe('OK');
+  expect(await send('GET', 'a')).toBe('three');
+  expect(await send('SELECT', '1')).toMatch(/^-ERR DB index is out of range: .*database 3/);
+  expect(await send('COPY', 'a', 'b', 'DB', '0')).toMatch(/^-ERR .*omit DB/);
+  const shown = String([await send('INFO', 'all'), await send('CONFIG', 'GET', '*')]);
+  expect(shown).toContain('upstream_kind:server');
+  expect(shown).not.toContain('s3c');
+
+  await direct('ACL', 'SETUSER', 'app', '-publish');
+  expect(await send('WAIT', '0', '0')).toMatch(/^-NOPERM WAIT requires/);
+});
+
+test('serves a replica as it is, and reconnects after a restart', async () => {
+  const master = await useRedis();
+  const replica = await useRedis({ replicaOf: master });
+  const readyAddress = `127.0.0.1:${await freePort()}`;
+  const proxy = await useProxy({ upstream: `redis://${replica.address}`, readyAddress });
+  const [send, subscriber, direct] = await Promise.all([
+    useClient(proxy),
+    useClient(proxy),
+    useClient(master),
+  ]);
+  const isReady = (): Promise<boolean> =>
+    RawClient.connect(readyAddress).then(
+      (client) => (client.reset(), true),
+      () => false,
+    );
+  await subscriber('SUBSCRIBE', 'news');
+  await direct('SET', 'a', '1');
+  await expect.poll(isReady).toBe(true);
+  await replica.kill();
+  await expect.poll(isReady).toBe(false);
+  await replica.restart();
+  await expect.poll(isReady).toBe(true);
+
+  await expect.poll(() => send('GET', 'a')).toBe('1');
+  expect(await send('SET', 'a', '2')).toMatch(/^-READONLY/);
+  expect(await send('ROLE')).toContain('slave');
+  expect(await send('INFO', 'replication')).toContain('role:slave');
+  const onReplica = await useClient(replica);
+  await expect.poll(() => onReplica('PUBSUB', 'CHANNELS')).toEqual(['news']);
+  await direct('PUBLISH', 'news', 'hello');
+  expect(await subscriber.next()).toEqual(['message', 'news', 'hello']);
+});
+
+test('two proxies with the same shards agree on keys and channels', async () => {
+  const shards = await Promise.all([useRedis(), useRedis()]);
+  const upstream = { shards: shards.map(({ address }) => `redis://${address}`) };
+  const [one, other] = await Promise.all([useProxy({ upstream }), useProxy({ upstream })]);
+  const [send, subscriber, last] = await Promise.all([
+    useClient(one),
+    useClient(other),
+    useClient(shards[1]),
+  ]);
+  await send('MSET', 'a', '1', 'b', '2');
+  expect(await subscriber('MGET', 'a', 'b')).toEqual(['1', '2']);
+  // The slot of "a" is 15495. Stored data depends on this mapping.
+  expect(await last('KEYS', '*')).toEqual(['a']);
+
+  await subscriber('SUBSCRIBE', 'news');
+  await subscriber('SSUBSCRIBE', 'a');
+  for (const [publisher, command, channel] of [
+    [send, 'PUBLISH', 'news'],
+    [last, 'PUBLISH', 'news'],
+    [send, 'SPUBLISH', 'a'],
+  ] as const) {
+    expect(await publisher(command, channel, command)).toBe(1);
+    expect(await subscriber.next()).toEqual([matching(/message/), channel, command]);
+  }
+});
+
+test('listen names the URL, the cause and the fix', async () => {
+  const redis = await useRedis({ requirepass: 'right' });
+  const closed = `127.0.0.1:${await freePort()}`;
+  const sentinel = await useRedis({ sentinel: [] });
+  for (const [upstream, problem] of [
+    [`redis://:secret@${closed}`, `redis://${closed}: connect ECONNREFUSED`],
+    [`redis://:secret@${redis.address}`, 'WRONGPASS'],
+    [`redis://${redis.address}`, 'authentication required. Check the login'],
+    [`redis://:right@${redis.address}/99`, 'Check the database'],
+    [`redis://${sentinel.address}`, 'upstream_sentinel_name'],
+    [{ sentinel: [`redis://${sentinel.address}`], name: 'typo' }, 'No such master'],
+    [{ cluster: [`redis://:right@${redis.address}`] }, 'cluster mode disabled'],
+  ] as const) {
+    const error: unknown = await useProxy({ upstream }).catch((cause: unknown) => cause);
+    expect(error).toMatchObject({ code: 'UPSTREAM_UNAVAILABLE' });
+    expect(String(error)).toContain(problem);
+    expect(String(error)).not.toMatch(/secret|right/);
+  }
+});
+
+test.skipIf(findOpenssl() === null)('uses TLS for rediss:// while clients do not', async () => {
+  await using tls = await createTestTls();
+  const redis = await useRedis({ tls: tls.options });
+  const upstream = `rediss://${redis.address}`;
+  await expect(useProxy({ upstream })).rejects.toThrow('tls_ca_file');
+  const send = await useClient(
+    await useProxy({ upstream, tls: { ...tls.options, mode: 'disabled' } }),
+  );
+  expect(await send('INCR', 'a')).toBe(1);
+});
