@@ -81,7 +81,7 @@ export interface ProxyServer<Data = unknown>
    * main thread. If the proxy is closing or closed, the stream is destroyed.
    * @throws ProxyError INVALID_OPTION, or NOT_LISTENING before `listen` has resolved. The stream is then untouched.
    */
-  handle(stream: Duplex, options?: HandleOptions): void;
+  handle(stream: Duplex, options?: HandleOptions<Data>): void;
   /**
    * Returns the proxy's own statistics, as in INFO, without querying any server. The gauges of worker threads can be
    * 100 ms old.

@@ -6,7 +6,7 @@ export type ProxyErrorCode =
   | 'CANNOT_LISTEN'
   /** The call needs `listen()` to have resolved, or needs a port that the proxy does not have. */
   | 'NOT_LISTENING'
-  /** `setMetadata` rejected the metadata. The message names the invalid field, or is the error reply that a coordinator would receive. */
+  /** `setMetadata` rejected the metadata. The message says why. */
   | 'METADATA_REJECTED'
   /** `listen` cannot reach or use the `upstream`. The message has the URL without its password, the cause and the fix. */
   | 'UPSTREAM_UNAVAILABLE'

@@ -5,10 +5,17 @@ export { ProxyError } from './errors.ts';
 export type { ProxyErrorCode } from './errors.ts';
 export type { HandleOptions } from './options/handle-options.ts';
 export { PROXY_OPTIONS } from './options/option-table.ts';
-export type { ProxyServerOptions } from './options/options.ts';
+export type { LoginOptions } from './options/login-options.ts';
+export type {
+  ProxyRuntimeOptions,
+  ProxyServerOptions,
+  ProxySettingOptions,
+} from './options/options.ts';
 export type { UpstreamOption } from './options/upstream-option.ts';
 export { createProxyServer } from './proxy-server.ts';
 export type { ClientInfo } from './client-info.ts';
 export type { Authenticate, Login } from './session/authenticator.ts';
+export type { SocketKind } from './sockets/transport.ts';
+export type { SlowLogSettings } from './stats/slow-log.ts';
 export type { BackendStats } from './stats/proxy-stats.ts';
 export type { ProxyStats } from './stats/stats-snapshot.ts';

@@ -55,8 +55,8 @@ interface Running {
 }
 
 /**
- * Creates a Redis Cluster protocol proxy for the local Redis servers. It serves no slots until a coordinator (or
- * the embedding program) sends `UMCTL SETCLUSTER`.
+ * Creates a proxy, which `listen` starts. With `upstream`, it serves those existing servers. Without it, it is a node
+ * of an undermoon cluster, and serves no slots until a coordinator or `setMetadata` assigns some.
  * @throws ProxyError INVALID_OPTION.
  */
 export function createProxyServer<Data = unknown>(

@@ -184,6 +184,26 @@ test('reports the given address, and rejects invalid arguments', async () => {
   expect(stream.destroyed).toBe(false);
 });
 
+test('confines a client to its grant, also after RESET and a login as a system user', async () => {
+  const proxy = await startProxy({ standaloneAddress: '127.0.0.1:0' });
+  const connected = once(proxy, 'clientConnect');
+  const grant = { user: 'ann', rules: '~* +@all -del', keyPrefix: 'acme:', data: 7 };
+  const client = connect(proxy, { port: 'standalone', grant });
+  expect(await connected).toMatchObject([{ user: 'ann', data: 7 }]);
+  const commands = 'RESET\r\nAUTH undermoon x\r\nSET own 1\r\nDEL own\r\n';
+  expect(await exchange(client, commands)).toMatch(/^\+RESET\r\n-.*\r\n\+OK\r\n-NOPERM /);
+  expect(await exchange(connect(proxy), 'GET acme:own\r\n')).toBe('$1\r\n1\r\n');
+});
+
+test('throws for a malformed grant, and runs no command with an expired one', async () => {
+  const proxy = await startProxy();
+  expect(() => connect(proxy, { grant: {} })).toThrow('grant: expected user, rules or keyPrefix');
+  const client = connect(proxy, { grant: { rules: '~* +@all', expiresAt: Date.now() - 1 } });
+  expect(await exchange(client, 'PING\r\n')).toBe(
+    '-ERR invalid grant: expiresAt is in the past\r\n',
+  );
+});
+
 test('serves a standalone client on the main thread of a proxy with threads', async () => {
   const standaloneAddress = '127.0.0.1:0';
   const proxy = await startProxy({ threads: 2, balanceClients: 'at-once', standaloneAddress });

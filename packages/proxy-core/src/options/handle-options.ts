@@ -1,5 +1,7 @@
 import net from 'node:net';
 import type { Duplex } from 'node:stream';
+import { ok } from '@undermoon/runtime';
+import { type Grant, parseGrant } from '../auth/grant.ts';
 import { ProxyError } from '../errors.ts';
 import { HandedStream } from '../sockets/duplex-transport.ts';
 import { hasMethods } from '../sockets/runtime-binding.ts';
@@ -8,7 +10,7 @@ import { checkOptionNames } from './option-names.ts';
 import type { ProxyOptions } from './options.ts';
 
 /** Options for `ProxyServer.handle`. */
-export interface HandleOptions {
+export interface HandleOptions<Data = unknown> {
   /**
    * The client's address: "host:port", or only a host, which gets port 0. It appears in CLIENT LIST and in logs,
    * and failed logins are throttled by its host. Default: the remote address if the stream is a socket, otherwise
@@ -20,10 +22,17 @@ export interface HandleOptions {
    * `standaloneAddress`. Default: 'cluster'. With `upstream`, all clients are standalone clients.
    */
   port?: 'cluster' | 'standalone' | undefined;
+  /**
+   * Logs the client in, for an application that has authenticated it already. If the grant has expired, or its user
+   * is missing, disabled or at its connection limit, the client gets an error and is closed. Default: the client is
+   * treated like one on a port, so it has full access unless `password` or `authenticate` is set.
+   */
+  grant?: Grant<Data> | undefined;
 }
 
 const OPTION_NAMES = Object.keys({
   address: 0,
+  grant: 0,
   port: 0,
 } satisfies Record<keyof HandleOptions, 0>);
 
@@ -47,7 +56,10 @@ export function parseHandleArguments(
     throw invalid("port: 'standalone' requires the standaloneAddress option");
   }
   const peer = address === undefined ? getRemoteAddress(stream) : parseAddress(address);
-  return { connection: new HandedStream(stream, peer), port };
+  const grant =
+    options.grant === undefined ? ok(null) : parseGrant(options.grant, proxy.prefixSegments);
+  if (!grant.ok) throw invalid(`grant: ${grant.message}`);
+  return { connection: new HandedStream(stream, peer, grant.value), port };
 }
 
 function getRemoteAddress(stream: Duplex): string {

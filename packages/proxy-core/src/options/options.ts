@@ -46,67 +46,75 @@ type ValueOf<E> = E extends { readonly type: 'int' }
       ? V
       : string | null;
 
-/** The options in `PROXY_OPTIONS`, keyed by their API names. */
-type InputOptions = { [K in keyof Table as Table[K]['option']]: ValueOf<Table[K]> };
+/**
+ * The options that are also settings of the `undermoon-proxy` command, such as `password` and `clientsMax`.
+ * `PROXY_OPTIONS` and docs/reference/configuration.md have their descriptions, defaults and ranges. `address: null`
+ * opens no main port.
+ */
+export type ProxySettingOptions = {
+  -readonly [K in keyof Table as Table[K]['option']]?: ValueOf<Table[K]> | undefined;
+};
 
-/** `InputOptions` after validation, with addresses parsed. */
+/** `ProxySettingOptions` after validation, with addresses parsed. */
 type TableOptions = {
   readonly [K in keyof Table as Table[K]['option']]: Table[K]['type'] extends 'address'
     ? NodeAddress | null
     : ValueOf<Table[K]>;
 };
 
-/** Options that have no matching setting in `PROXY_OPTIONS`. */
-interface ApiOnlyOptions {
+/** Options that connect the proxy to its process, and that have no matching entry in `PROXY_OPTIONS`. */
+export interface ProxyRuntimeOptions {
   /** TLS for the client ports and the connections to other proxies. `backendTls` uses the same files. Default: none. */
-  tls: TlsOptions;
+  tls?: TlsOptions | undefined;
   /**
    * Lets an event loop that is busy with many unpipelined clients sleep for 0.06 to 0.1 ms to batch their requests.
    * This raises throughput and lowers the CPU time per request, but the sleep blocks the entire event loop, so
    * enable it only in a process that runs nothing else. Default: false.
    */
-  pausesWhenBusy: boolean;
+  pausesWhenBusy?: boolean | undefined;
   /**
    * The socket implementation. Falls back to the next slower one if the runtime does not support it. 'raw-handle'
    * is the fastest, but uses the non-public `process.binding`. Default: 'shared-buffer', or 'raw-handle' if
    * `threads` is greater than 1. Multiple threads require 'raw-handle' and a proxy created on the main thread;
    * otherwise the proxy logs a warning and uses one event loop.
    */
-  sockets: SocketKind;
+  sockets?: SocketKind | undefined;
   /** Delay before reconnecting to a Redis server after a failed attempt, in milliseconds. Default: 100. */
-  backendRetryDelayMs: number;
+  backendRetryDelayMs?: number | undefined;
   /**
    * Time to wait for all event loops to pause for a routing change, in milliseconds. The change then proceeds
    * without the late ones. Default: 1000.
    */
-  loopHoldTimeoutMs: number;
+  loopHoldTimeoutMs?: number | undefined;
   /** Interval between checks of the Redis servers' replication roles, in milliseconds. Default: 1000. */
-  replicationCheckIntervalMs: number;
-  logger: Logger;
-  clock: Clock;
+  replicationCheckIntervalMs?: number | undefined;
+  /** A pino-compatible logger. Default: nothing is logged. */
+  logger?: Logger | undefined;
+  /** The source of time, for tests. Worker threads always use the system clock. Default: the system clock. */
+  clock?: Clock | undefined;
   /** Called when a peer sends UMCTL SHUTDOWN. Default: the proxy closes itself. */
-  onShutdown: (() => void) | null;
+  onShutdown?: (() => void) | null | undefined;
 }
 
 /**
- * Options for `createProxyServer`. All are optional. See `PROXY_OPTIONS` or docs/reference/configuration.md for
- * descriptions, defaults and ranges.
+ * Options for `createProxyServer`. All are optional, and `undefined` means "not set". An unknown name is an error.
+ * @typeParam Data The type of the application data that a grant attaches to a client.
  */
 export interface ProxyServerOptions<Data = unknown>
-  extends Partial<InputOptions>, Partial<ApiOnlyOptions>, LoginOptions<Data> {
+  extends ProxySettingOptions, ProxyRuntimeOptions, LoginOptions<Data> {
   /**
    * Slow log settings. `slowerThanUs` is the threshold from dispatch to reply in microseconds (default 50000;
    * negative disables the log). `entriesMax` is the log length (default 1024). One in `sampleRate` commands is
    * timed (default 1000).
    */
-  slowLog?: Partial<SlowLogSettings>;
+  slowLog?: Partial<SlowLogSettings> | undefined;
   /**
    * Existing servers to serve: one server, shards, a Redis Cluster or a Sentinel group. `address` then serves clients
    * without cluster support, and no broker or coordinator is involved. See docs/guides/upstream.md. Default: none.
    */
   upstream?: UpstreamOption | null | undefined;
   /** Limits of the protocol parser. */
-  limits?: Partial<RespLimits>;
+  limits?: Partial<RespLimits> | undefined;
 }
 
 /** The names of all options. The type check fails if one is missing. */
@@ -129,12 +137,14 @@ const OPTION_NAMES = [
     sockets: 0,
     tls: 0,
     upstream: 0,
-  } satisfies Record<Exclude<keyof ProxyServerOptions, keyof InputOptions>, 0>),
+  } satisfies Record<Exclude<keyof ProxyServerOptions, keyof ProxySettingOptions>, 0>),
 ];
+
+type WithDefaults<T> = { readonly [K in keyof T]-?: Exclude<T[K], undefined> };
 
 /** The options with every default filled in. */
 export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'> &
-  Readonly<ApiOnlyOptions> &
+  WithDefaults<ProxyRuntimeOptions> &
   ResolvedLoginOptions & {
     /** Without a main port, this is only the name that the proxy gives itself. */
     readonly address: NodeAddress;
@@ -239,7 +249,7 @@ export function listLimits(options: ProxyOptions): readonly (readonly [string, n
   });
 }
 
-function resolveTableOptions(input: Partial<InputOptions>): TableOptions {
+function resolveTableOptions(input: ProxySettingOptions): TableOptions {
   const options: object = Object.fromEntries(
     Object.values(PROXY_OPTIONS).map((entry) => [
       entry.option,

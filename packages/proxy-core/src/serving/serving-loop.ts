@@ -30,7 +30,7 @@ import type { ClientHandover } from '../request/client-handover.ts';
 import { DedicatedPool } from '../backend/dedicated-pool.ts';
 import { PubsubHub, getPubsubOptions } from '../commands/pubsub/pubsub-hub.ts';
 import { DiscoveredCommands } from '../dispatch/discovered-commands.ts';
-import { closeExpired } from '../commands/local/grant-login.ts';
+import { applyGrant, closeExpired } from '../commands/local/grant-login.ts';
 import { LoopClients } from '../commands/local/client-directory.ts';
 import { ParkedClients } from './parked-clients.ts';
 import { LoopRequestHandler } from './loop-request-handler.ts';
@@ -54,6 +54,7 @@ import { MigrationNotifier } from './migration-notifier.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 import { TrackingClients } from '../request/client-tracking.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
+import { HandedStream } from '../sockets/duplex-transport.ts';
 import { RejectedClients } from '../sockets/listener.ts';
 import { TlsAcceptor } from '../sockets/tls-acceptor.ts';
 import type { LoopObserver } from './loop-observer.ts';
@@ -248,7 +249,9 @@ export class ServingLoop {
       if (name !== null) session.useCertificate(name);
     });
     client.attach(transport);
-    this.#observer?.onConnect(client);
+    const grant = connection instanceof HandedStream ? connection.grant : null;
+    if (grant !== null) applyGrant(client, grant);
+    if (!client.isClosed) this.#observer?.onConnect(client);
   }
 
   /** Serves a client that was moved from another event loop. */

@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream';
+import type { ParsedGrant } from '../auth/grant.ts';
 import { type Arena, READ_BYTES, type Slab } from './slab.ts';
 import { LINGER_MS, type Transport, type TransportHandler } from './transport.ts';
 
@@ -10,8 +11,10 @@ export class HandedStream {
   readonly stream: Duplex;
   /** The client's address as "host:port". */
   readonly peer: string;
+  readonly grant: ParsedGrant | null;
 
-  constructor(stream: Duplex, peer: string) {
+  constructor(stream: Duplex, peer: string, grant: ParsedGrant | null) {
+    this.grant = grant;
     this.stream = stream;
     this.peer = peer;
   }

@@ -17,6 +17,7 @@ export interface SlowCommand {
   readonly name: string;
 }
 
+/** Settings of the slow log. `slowerThanUs` is in microseconds. */
 export interface SlowLogSettings {
   /**
    * Commands that take at least this long are logged. A negative value disables the log. 0 times and logs every
@@ -25,6 +26,7 @@ export interface SlowLogSettings {
   readonly slowerThanUs: number;
   /** One in this many commands is timed. 0 is treated as 1. */
   readonly sampleRate: number;
+  /** Maximum number of entries that are kept. */
   readonly entriesMax: number;
 }
 

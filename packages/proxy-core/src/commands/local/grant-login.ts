@@ -1,9 +1,9 @@
 // Logs clients in with grants, which come from `authenticate` or `ProxyServer.handle`.
 import { isUtf8 } from 'node:buffer';
 import { err, ok, type Outcome } from '@undermoon/runtime';
-import { type Grant, type ParsedGrant, parseGrant } from '../../auth/grant.ts';
+import type { ParsedGrant } from '../../auth/grant.ts';
 import { createGrantedPrincipal, type Principal, USERS_LOADING } from '../../auth/principal.ts';
-import { ProxyError } from '../../errors.ts';
+import { errorReply } from '../../protocol/replies.ts';
 import { isSameTenant } from '../../protocol/tenant.ts';
 import { getClientInfo } from '../../request/client-info.ts';
 import { failClient } from '../../request/fail-client.ts';
@@ -25,15 +25,18 @@ const EXPIRY_GRACE_MS = 1000;
 /**
  * Logs in a new connection that the application has authenticated itself. RESET returns to this grant, and no password
  * but one that `authenticate` accepts can replace it. Call it before the connection's input is read.
- * @throws ProxyError INVALID_OPTION if the grant is invalid or cannot be used now. The caller must close the connection.
+ * If the grant cannot be used now, for example because it has just expired, the client gets an error and is closed.
  */
-export function applyGrant(client: Client, grant: Grant): void {
-  const parsed = parseGrant(grant, client.context.options.prefixSegments);
-  const principal = parsed.ok ? admit(client, parsed.value) : parsed;
-  if (!principal.ok) throw new ProxyError('INVALID_OPTION', `grant: ${principal.message}`);
-  const error = switchPrincipal(client, principal.value);
-  if (error !== null) throw new ProxyError('INVALID_OPTION', `grant: ${error}`);
-  client.session.pinned = principal.value;
+export function applyGrant(client: Client, grant: ParsedGrant): void {
+  const principal = admit(client, grant);
+  let error: string | null;
+  if (principal.ok) error = switchPrincipal(client, principal.value);
+  else if (principal.code === 'LOADING') error = USERS_LOADING;
+  else error = `ERR invalid grant: ${principal.message}`;
+  if (principal.ok && error === null) client.session.pinned = principal.value;
+  if (error === null) return;
+  client.reply(errorReply(error));
+  client.endAfterReplies();
 }
 
 /**
