@@ -110,7 +110,7 @@ export const PROXY_SETTINGS: typeof PROXY_OPTIONS & typeof TLS_SETTINGS & typeof
 /** The definition of the `undermoon-proxy` command. */
 export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
   name: 'undermoon-proxy',
-  summary: 'Serves one or two local Redis servers as part of a Redis Cluster.',
+  summary: 'Serves local Redis servers as part of a cluster, or existing servers as one.',
   fileName: 'proxy.toml',
   settings: PROXY_SETTINGS,
   obsolete: [
@@ -123,11 +123,13 @@ export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
     'backend_batch_max_time',
   ],
   examples: [
+    'undermoon-proxy --address 127.0.0.1:6380 --upstream redis://127.0.0.1:6379',
     'undermoon-proxy --address 127.0.0.1:6001 --standalone-address 127.0.0.1:6380',
     'undermoon-proxy proxy.toml',
   ],
   commonSettings: {
     address: 'Address to listen on.',
+    upstream: 'URLs of existing servers to serve without a broker.',
     standalone_address: 'Additional address for clients without cluster support.',
     announce_address: 'Address at which clients and other proxies reach this proxy.',
     password_file: 'File with the password that clients must send.',

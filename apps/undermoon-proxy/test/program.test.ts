@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-import { ProgramGroup, takePort } from '@undermoon/testkit';
+import { ProgramGroup, startRedis, takePort } from '@undermoon/testkit';
 import { afterEach, describe, expect, it } from 'vitest';
 
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
@@ -28,6 +28,24 @@ async function ask(readyLine: string, command: string): Promise<string> {
 }
 
 describe('undermoon-proxy', () => {
+  it('serves an upstream, and never prints its password', async () => {
+    await using redis = await startRedis({ requirepass: 'hunter2' });
+    const upstream = `redis://:hunter2@${redis.address}`;
+    const program = programs.start([
+      '--address',
+      '127.0.0.1:0',
+      '--upstream',
+      upstream,
+      '--log-level',
+      'debug',
+    ]);
+    expect(await ask(await program.firstLine, 'INCR a')).toMatch(/^:/);
+    program.kill('SIGTERM');
+    const { code, stdout, stderr } = await program.ended;
+    expect(code).toBe(0);
+    expect(stdout + stderr).not.toMatch(/hunter2|coordinator/);
+  });
+
   it('serves clients once ready, and exits with code 0 on SIGTERM', async () => {
     const program = programs.start(['--address', '127.0.0.1:0', '--log-level', 'info']);
     const line = await program.firstLine;

@@ -30,7 +30,7 @@ export async function handleAclChange(state: UserState, args: readonly Buffer[])
     case 'save':
       return state.users.info.cluster === null ? NOT_STORED : REPLY_OK;
     default:
-      return NOTHING_TO_LOAD;
+      return state.users.info.cluster === null ? NOT_STORED : NOTHING_TO_LOAD;
   }
 }
 

@@ -6,7 +6,8 @@ import { ProxyError } from '../errors.ts';
 /**
  * Existing Redis or Valkey servers to serve, without a broker. Each is given as
  * `redis://[[user]:password@]host[:port][/database]`, or `rediss://` for TLS. Percent-encode special characters in the
- * user name and password. A URL without a password uses `backendUsername` and `backendPassword`.
+ * user name and password. A URL without a login uses that of the first URL, or else
+ * `backendUsername` and `backendPassword`.
  *
  * A string is one URL, or several separated by commas. They are cluster seeds if the servers have cluster mode
  * enabled, and shards otherwise.
@@ -86,13 +87,15 @@ export function resolveUpstream(input: { readonly upstream?: unknown }): Upstrea
   return parseUpstream(input.upstream);
 }
 
-/** Returns the login in the URL of a server, or `null`. Discovered cluster nodes get that of the first URL. */
+/** Returns the login in the URL of a server, or else in the first URL, or `null`. */
 export function findServerCredentials(
   { kind, seeds }: Upstream,
   address?: NodeAddress,
 ): RedisCredentials | null {
   if (kind === 'sentinel') return null;
-  return (seeds.find((seed) => seed.address === address) ?? seeds[0])?.credentials ?? null;
+  return (
+    seeds.find((seed) => seed.address === address)?.credentials ?? seeds[0]?.credentials ?? null
+  );
 }
 
 function parseUpstream(value: unknown): Upstream {

@@ -118,7 +118,7 @@ export class SentinelLink {
           this.failover = { from: replaced, sinceMs: clock.monotonicMs() };
       } else if (replaced === null && isCurrent) this.failover = null;
     } else {
-      this.problem = describeFailure(fetched);
+      this.problem = describeFailure(fetched, 'redis://user:password@sentinel');
       if (this.report !== null) {
         const fields = { sentinel: this.#options.address, problem: this.problem };
         logger.warn(fields, 'lost contact with Sentinel');

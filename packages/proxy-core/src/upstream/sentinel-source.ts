@@ -155,7 +155,7 @@ export class SentinelSource implements TopologySource {
 
   async #findProblem({ client }: Candidate): Promise<string | null> {
     const identity = await fetchIdentity(client);
-    if (!identity.ok) return describeFailure(identity);
+    if (!identity.ok) return describeFailure(identity, 'backend_username and backend_password');
     if (!identity.value.isMaster) return 'it is a replica. Retry when the failover has finished.';
     const selected = await selectDatabase(client, this.#context.upstream.database);
     return selected.ok ? null : describeFailure(selected);

@@ -71,13 +71,19 @@ export function listTexts(reply: RespValue): readonly string[] {
   return reply.type === 'array' ? reply.items.map((item) => getReplyText(item) ?? '') : [];
 }
 
-/** Formats the cause of a failure and its likely fix. */
-export function describeFailure({ code, message }: Failure): string {
+/**
+ * Formats the cause of a failure and its likely fix.
+ * @param login Where the login for this connection is configured.
+ */
+export function describeFailure(
+  { code, message }: Failure,
+  login = 'redis://user:password@host, or backend_username and backend_password',
+): string {
   // A server without AUTH repeats the arguments in its error.
   const cause = message.replace(/, with args beginning with.*/s, '').replace(/[.\s]+$/, '');
   if (code === 'AUTH_REFUSED' || cause.startsWith('NOAUTH')) {
     const text = cause.startsWith('NOAUTH') ? 'authentication required' : cause;
-    return `${text}. Check the login: redis://user:password@host, or for a server also backend_username and backend_password.`;
+    return `${text}. Check the login: ${login}.`;
   }
   if (cause.startsWith('ERR No such master')) return `${cause}. SENTINEL MASTERS lists the names.`;
   if (code === 'ERROR_REPLY') return `${cause}.`;

@@ -58,9 +58,9 @@ export class UpstreamControl implements ProxyControl {
     this.#users.stop();
   }
 
-  begin(args: readonly Buffer[], session: ControlSession, callback: ReplyCallback): Buffer | null {
+  begin(args: readonly Buffer[], session: ControlSession, onReply: ReplyCallback): Buffer | null {
     if (decodeArg(args, 0)?.toUpperCase() === 'ACL') {
-      void handleAclChange({ options: this.#options, users: this.#users }, args).then(callback);
+      void handleAclChange({ options: this.#options, users: this.#users }, args).then(onReply);
       return null;
     }
     const writer = new RespWriter(session.protocol);
