@@ -7,6 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { type AclUser, hashPassword, parseDefinition, type UserDefinition } from '@undermoon/acl';
 import { encodeCommand } from '@undermoon/resp';
+import type { Clock } from '@undermoon/runtime';
 import { compileRules } from '../auth/grant.ts';
 import type { UserTable } from '../auth/user-table.ts';
 import { type DatabaseOptions, getDatabasePrefix } from '../protocol/key-namespace.ts';
@@ -25,12 +26,21 @@ import { ReplyText, sendTextCommand } from './reply-text.ts';
 const CLEANUP_DELAY_MS = 1000;
 /** Errors that say nothing about the server's support for users. Clients get them as they are. */
 const TRANSIENT = /^-(?:BUSY|LOADING|MASTERDOWN) /;
-const LOOP_INDEX = new RegExp(`^${MIRROR_PREFIX}(\\d+)-`);
+/** A name has the index of the event loop, a random id of its process, the time of creation and a serial number. */
+const MIRROR_NAME = new RegExp(`^${MIRROR_PREFIX}(\\d+)-(?:(\\w+)-(\\d+)-)?`);
+/** Maximum number of mirrors of an event loop. There is one for each tenant that runs scripts. */
+const MIRRORS_MAX = 1000;
+/** A mirror is dropped after this time, and created again if it is still needed. */
+const LIFETIME_MS = 10 * 60_000;
+/** Another proxy's mirror of this age was left behind. The margin allows for clocks that differ. */
+const ABANDONED_MS = 60 * 60_000;
 
 /** The user on the servers for one version of a user's permissions in one database. */
 interface Mirror extends MirrorScope {
   readonly name: string;
   readonly password: string;
+  /** On the monotonic clock. */
+  readonly createdMs: number;
   readonly user: UserDefinition;
   readonly rules: readonly string[];
   /** The rules are part of the tag, so they never change. */
@@ -44,6 +54,7 @@ type Outcome = Buffer | null;
 
 interface MirrorOptions extends DatabaseOptions {
   readonly users: UserTable;
+  readonly clock: Clock;
   readonly upstream: object | null;
   readonly upstreamScriptUsers: boolean;
 }
@@ -57,13 +68,16 @@ export class MirroredUsers {
   readonly #options: MirrorOptions;
   readonly #loopIndex: number;
   readonly #loopCount: number;
-  /** By user tag. */
+  readonly #owner = randomBytes(6).toString('hex');
+  #serialNumber = 0;
+  /** By user tag, oldest first. */
   readonly #mirrors = new Map<string, Mirror>();
   /** The outcome for each client that has waited, until its command is dispatched again. */
   readonly #outcomes = new WeakMap<object, Outcome>();
   #needsCleanup = false;
-  /** The next cleanup, and the mirrors that were current when it was scheduled. */
-  #cleanup: { readonly atMs: number; readonly kept: readonly string[] } | null = null;
+  /** The next cleanup, and the mirrors that have been current since it was scheduled. */
+  #cleanup: { readonly atMs: number; readonly kept: string[] } | null = null;
+
 
   constructor(
     options: MirrorOptions,
@@ -151,6 +165,7 @@ export class MirroredUsers {
    * @param getServers Returns a control connection to each of the proxy's own servers.
    */
   tick(nowMs: number, getServers: () => readonly BackendConnection[]): void {
+    this.#evict();
     if (this.#cleanup === null && this.#needsCleanup) {
       this.#needsCleanup = false;
       this.#cleanup = { atMs: nowMs + CLEANUP_DELAY_MS, kept: this.#listCurrent() };
@@ -161,11 +176,29 @@ export class MirroredUsers {
     for (const server of getServers()) this.#deleteStale(server, kept);
   }
 
+  /** Drops the oldest mirrors if there are too many, or their lifetime is over. */
+  #evict(): void {
+    const oldestMs = this.#options.clock.monotonicMs() - LIFETIME_MS;
+    for (const { tag, name, createdMs } of this.#mirrors.values()) {
+      if (this.#mirrors.size <= MIRRORS_MAX && createdMs > oldestMs) return;
+      this.#mirrors.delete(tag);
+      this.#cleanup?.kept.push(name);
+      this.#needsCleanup = true;
+    }
+  }
+
+  /** The name has no quotes, because CONFIG REWRITE would write a file that the server cannot read. */
+  #createName(userName: string): string {
+    const seconds = Math.floor(this.#options.clock.now() / 1000);
+    const id = [this.#loopIndex, this.#owner, seconds, this.#serialNumber++].join('-');
+    return `${MIRROR_PREFIX}${id}:${userName.replaceAll(/["']/g, '_')}`;
+  }
+
   /** Returns the mirror with the current permissions of a tag's user, or `null` if there is no such user. */
   #find(tag: string): Mirror | null {
-    const parsed = parseUserTag(tag);
     const existing = this.#mirrors.get(tag);
     if (existing?.isGranted === true) return existing;
+    const parsed = parseUserTag(tag);
     const granted = parsed?.rules ?? null;
     const acl =
       granted === null ? this.#options.users.get(parsed?.name ?? '')?.acl : compileRules(granted);
@@ -184,7 +217,8 @@ export class MirroredUsers {
         ? Object.assign(existing, { acl })
         : {
             ...scope,
-            name: createMirrorName(this.#loopIndex, parsed.name),
+            name: this.#createName(parsed.name),
+            createdMs: this.#options.clock.monotonicMs(),
             password: randomBytes(16).toString('hex'),
             user,
             isGranted: granted !== null,
@@ -229,7 +263,7 @@ export class MirroredUsers {
       const known = buildMirrorRules(mirror.user, { ...mirror, unknownNames });
       if (isLost || !this.#create(connection, mirror, known, callback)) callback(null);
     };
-    const probe = `${MIRROR_PREFIX}${this.#loopIndex}-probe:`;
+    const probe = this.#createName('probe');
     for (const name of pending) {
       const isSent = sendOnce(
         connection,
@@ -246,30 +280,31 @@ export class MirroredUsers {
     if (pending.size === 0) finish();
   }
 
-  /** Each event loop is responsible for the mirrors with its index, even if an earlier process had more loops. */
   #deleteStale(server: BackendConnection, kept: readonly string[]): void {
     sendTextCommand(server, ['ACL', 'USERS'], (reply) => {
       const current = new Set([...kept, ...this.#listCurrent()]);
       const lines = Buffer.from(reply ?? '', 'latin1')
         .toString()
         .split('\r\n');
-      const stale = lines.filter((name) => {
-        const index = Number(LOOP_INDEX.exec(name)?.[1]);
-        return index % this.#loopCount === this.#loopIndex && !current.has(name);
-      });
+      const stale = lines.filter((name) => !current.has(name) && this.#mayDelete(name));
       if (stale.length > 0) sendTextCommand(server, ['ACL', 'DELUSER', ...stale]);
     });
+  }
+
+  /**
+   * On the proxy's own servers, each event loop is responsible for the mirrors with its index, even if an earlier
+   * process had more loops. Upstream servers also have the mirrors of other running proxies.
+   */
+  #mayDelete(name: string): boolean {
+    const [, index, owner, seconds] = MIRROR_NAME.exec(name) ?? [];
+    const { upstream, clock } = this.#options;
+    if (upstream === null) return Number(index) % this.#loopCount === this.#loopIndex;
+    return owner === this.#owner || Number(seconds) * 1000 < clock.now() - ABANDONED_MS;
   }
 
   #listCurrent(): readonly string[] {
     return [...this.#mirrors.keys()].flatMap((tag) => this.#find(tag)?.name ?? []);
   }
-}
-
-/** The name has no quotes, because CONFIG REWRITE would write a file that the server cannot read. */
-function createMirrorName(loopIndex: number, userName: string): string {
-  const id = `${loopIndex}-${randomBytes(6).toString('hex')}`;
-  return `${MIRROR_PREFIX}${id}:${userName.replaceAll(/["']/g, '_')}`;
 }
 
 /** Upstream servers belong to someone else, so changing their users needs consent. */

@@ -13,12 +13,14 @@ import { reauthorize } from './gate.ts';
  */
 export function refreshClient(client: Client, before: Principal = client.session.principal): void {
   const { session, context } = client;
-  const { acl } = session;
+  const { acl, tenant } = session;
   const principal = refreshPrincipal(context.options, before);
   session.logIn(principal ?? getAnonymousPrincipal(context.options));
   const isUnchanged = principal !== null && principal.user === before.user && session.acl === acl;
   // Even an unchanged user is checked, because the client may have started to listen as another one.
   if (!mayKeepListening(client)) client.destroy();
+  // A command that waits for earlier replies must not run without the prefix.
+  else if (tenant !== null && session.tenant === null) client.destroy();
   // The client may be waiting for the reply to the command that deleted its own user.
   else if (principal === null) client.endAfterReplies();
   else if (!isUnchanged) revokeBlocked(client);

@@ -1,14 +1,14 @@
 // `authenticate` is a function, so it stays on the main thread. Other event loops send their logins there.
 import type { MessagePort } from 'node:worker_threads';
 import type { Credentials, LoginResult, LoginVerifier } from '../session/authenticator.ts';
-import type { ClientInfo } from '../client-info.ts';
+import { type ClientSnapshot, snapshotClient } from '../serving/loop-observer.ts';
 
 // A client has at most one login in flight, so its id identifies the login.
 type ToMain =
   | {
       readonly kind: 'verify';
       readonly login: Credentials;
-      readonly client: Omit<ClientInfo, 'close'>;
+      readonly client: ClientSnapshot;
     }
   | { readonly kind: 'abort'; readonly id: number };
 
@@ -59,9 +59,10 @@ export function createRemoteVerifier(
     callback?.(message.result);
   });
   return {
-    verify(login, { id, address, user, name, database, data }, callback) {
+    verify(login, client, callback) {
+      const { id } = client;
       callbacks.set(id, callback);
-      send({ kind: 'verify', login, client: { id, address, user, name, database, data } });
+      send({ kind: 'verify', login, client: snapshotClient(client) });
       return () => {
         callbacks.delete(id);
         send({ kind: 'abort', id });

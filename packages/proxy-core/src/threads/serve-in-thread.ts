@@ -37,10 +37,8 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
   const report = (message: MessageFromWorker): void => port.postMessage(message);
   const logger = createForwardingLogger(report);
   const secrets = loadSecrets(boot.options, logger);
-  const closeClient = (id: number): void => {
-    for (const client of threadLoop.serving.clients())
-      if (client.session.id === id) client.endAfterReplies();
-  };
+  const closeClient = (client: number): void =>
+    broadcaster.query({ kind: 'end', client }, () => undefined);
   const options = {
     ...boot.options,
     authenticator: boot.options.hasAuthenticate

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 import type { ParsedGrant } from '../../auth/grant.ts';
 import { createGrantedPrincipal, type Principal, USERS_LOADING } from '../../auth/principal.ts';
+import type { ClientInfo } from '../../client-info.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import { isSameTenant } from '../../protocol/tenant.ts';
 import { getClientInfo } from '../../request/client-info.ts';
@@ -74,7 +75,7 @@ export function verifyLogin(
     }
   };
   const login = { username: user.toString(), password: password.toString() };
-  session.abortLogin = authenticator.verify(login, getClientInfo(client), (result) => {
+  session.abortLogin = authenticator.verify(login, describeClient(client), (result) => {
     session.abortLogin = null;
     try {
       finish(result);
@@ -118,6 +119,15 @@ export function closeExpired(clients: Iterable<Client>, nowMs: number): void {
     if (client.isAccepting) client.endAfterReplies();
     else if (!client.isEnding || lateMs > EXPIRY_GRACE_MS) client.destroy();
   }
+}
+
+/** With several threads, the client may have moved to another one by the time that the application closes it. */
+function describeClient(client: Client): ClientInfo {
+  const { loops, options } = client.context;
+  if (options.threads === 1) return getClientInfo(client);
+  const { id, address, user, name, database, data } = getClientInfo(client);
+  const close = (): void => loops.query({ kind: 'end', client: id }, () => undefined);
+  return { id, address, user, name, database, data, close };
 }
 
 /** Checks a valid grant against the port, the time and the current users. */

@@ -1,0 +1,156 @@
+// Runs every command of the command table as a tenant, directly and from a script, with arguments that are generated
+// from the server's COMMAND DOCS. Nothing outside the tenant's prefix may be read, changed or listed.
+import { COMMAND_FLAG, COMMAND_NAMES, hasFlag, takesKeys } from '@undermoon/commands';
+import { decodeReply, encodeCommand, type Reply } from '@undermoon/resp';
+import { RawClient, startRedis } from '@undermoon/testkit';
+import { expect, onTestFinished, test } from 'vitest';
+import { createProxyServer } from '../../src/index.ts';
+import { connect, encodeLogin, grantFromPassword, pipeline, send } from './tenant-fixture.ts';
+
+const KEYS = ['string', 'list', 'set', 'zset', 'hash', 'stream'];
+const SECRET = 'confidential';
+const CALL = ['EVAL', 'return redis.pcall(unpack(ARGV))', '0'];
+/** Values that make commands succeed where "1" would not, by argument name. */
+const VALUES: Readonly<Record<string, string>> = {
+  channel: 'channel',
+  cursor: '0',
+  id: '0-1',
+  script: 'return redis.call("TYPE", KEYS[1])',
+  timeout: '0.001',
+};
+
+function createKeys(prefix: string, value: string): string[][] {
+  return [
+    ['DEL', ...KEYS.map((key) => prefix + key)],
+    ['SET', `${prefix}string`, value],
+    ['RPUSH', `${prefix}list`, value, '1', '2', '3', '4', '5', '6', '7', '8'],
+    ['SADD', `${prefix}set`, value, '1'],
+    ['ZADD', `${prefix}zset`, '1', value, ...'2 1 3 2 4 3 5 4 6 5 7 6'.split(' ')],
+    ['HSET', `${prefix}hash`, '1', value],
+    ['XADD', `${prefix}stream`, '1-1', '1', value],
+    ['XGROUP', 'CREATE', `${prefix}stream`, '1', '0'],
+  ];
+}
+
+function getField(map: Reply | undefined, name: string): Reply | undefined {
+  const entries = map instanceof Map ? [...map] : [];
+  return entries.find(([key]) => toText(key) === name)?.[1];
+}
+
+function toText(reply: Reply | undefined): string {
+  return reply instanceof Uint8Array || typeof reply === 'string'
+    ? Buffer.from(reply).toString()
+    : JSON.stringify(reply ?? '');
+}
+
+/** Lists the ways to write an argument. */
+function expandArgument(argument: Reply, key: string): string[][] {
+  const read = (name: string): string => toText(getField(argument, name));
+  const parts = getField(argument, 'arguments');
+  const token = getField(argument, 'token') === undefined ? [] : [read('token')];
+  const forms: Readonly<Record<string, () => string[][]>> = {
+    'pure-token': () => [[]],
+    key: () => [[key]],
+    pattern: () => [['*']],
+    block: () => expandArguments(parts, key),
+    oneof: () => (Array.isArray(parts) ? parts.flatMap((part) => expandArgument(part, key)) : []),
+  };
+  const values = forms[read('type')]?.() ?? [[VALUES[read('name').toLowerCase()] ?? '1']];
+  return values.map((value) => [...token, ...value]);
+}
+
+/** Lists the required arguments alone, and with each option and each alternative. */
+function expandArguments(list: Reply | undefined, key: string): string[][] {
+  const choices = (Array.isArray(list) ? list : []).map((argument) => {
+    const flags = getField(argument, 'flags');
+    const isOptional = flags instanceof Set && [...flags].some((f) => toText(f).includes('optional'));
+    return [...(isOptional ? [[]] : []), ...expandArgument(argument, key)];
+  });
+  const first = choices.map(([form = []]) => form);
+  const others = choices.flatMap((forms, i) => forms.slice(1).map((form) => first.with(i, form)));
+  return [first, ...others].map((forms) => forms.flat());
+}
+
+/** Sends commands on a new connection of the tenant, and returns all that it receives. */
+async function runAsTenant(address: string, commands: readonly string[][]): Promise<string> {
+  const client = await RawClient.connect(address);
+  const all = [encodeLogin({ keyPrefix: 'a:' }), ...commands, ['QUIT']];
+  await client.send(Buffer.concat(all.map((args) => encodeCommand(args))));
+  await client.closed;
+  return client.receivedBytes.toString('latin1');
+}
+
+test('no command lets a tenant read, change or list what is not its own', async () => {
+  const redis = await startRedis();
+  onTestFinished(() => redis.stop());
+  const server = await connect(redis.address);
+  // The server logs every access of the proxy to a key outside the prefix, even one that leaves no trace in a reply.
+  await pipeline(
+    server,
+    'HELLO 3',
+    'ACL SETUSER proxy on >pw ~a:* ~undermoon:* &* +@all',
+    'CONFIG SET hz 500',
+    ...['', 'b:', 'ab:'].flatMap((prefix) => createKeys(prefix, SECRET)),
+    `MSET ${SECRET} 1 b:${SECRET} 1 1 ${SECRET}`,
+  );
+  server.forgetReceived();
+  await server.command('COMMAND', 'DOCS');
+  const docs = decodeReply(server.receivedBytes);
+  await using proxy = await createProxyServer({
+    address: '127.0.0.1:0',
+    upstream: `redis://proxy:pw@${redis.address}`,
+    upstreamScriptUsers: true,
+    authenticate: grantFromPassword,
+  }).listen();
+  const other = await connect(proxy.address, { user: SECRET, rules: '&* +@all', keyPrefix: 'b:' });
+  await pipeline(other, `CLIENT SETNAME ${SECRET}`, `SUBSCRIBE ${SECRET}`, `SSUBSCRIBE ${SECRET}`);
+  await pipeline(other, 'PSUBSCRIBE *');
+  const dumpOthers = () =>
+    send(
+      server,
+      'EVAL',
+      `local all = {}
+      for _, key in ipairs(redis.call('KEYS', '*')) do
+        if key:sub(1, 2) ~= 'a:' then
+          all[#all + 1] = key .. redis.sha1hex(redis.call('DUMP', key)) .. redis.call('PTTL', key)
+        end
+      end
+      table.sort(all)
+      return all`,
+      '0',
+    );
+  const before = await dumpOthers();
+
+  for (const [id, name] of COMMAND_NAMES.entries()) {
+    const [container = '', subcommand] = name.split('|');
+    const entry = getField(docs, container);
+    const doc = subcommand === undefined ? entry : getField(getField(entry, 'subcommands'), name);
+    const commands = (takesKeys(id) ? KEYS : ['string']).flatMap((key) =>
+      expandArguments(getField(doc, 'arguments'), key).map((args) => [...name.split('|'), ...args]),
+    );
+    const inScripts = commands.filter((args, i) => i === 0 || args.length === commands[0]?.length);
+    const received = await runAsTenant(proxy.address, [
+      ...createKeys('', 'own'),
+      ...inScripts.map((args) => [...CALL, ...args]),
+      ...createKeys('', 'own'),
+      ...commands,
+    ]);
+    expect(received, name).not.toContain(SECRET);
+    expect(await dumpOthers(), name).toBe(before);
+    if (hasFlag(id, COMMAND_FLAG.ADMIN) && name !== 'client|list') {
+      const direct = await runAsTenant(proxy.address, commands.slice(0, 1));
+      expect(direct, name).toMatch(/^\+OK\r\n-(?:NOPERM|ERR unknown|ERR wrong number)/);
+    }
+  }
+
+  expect(await send(other, 'PING')).toBe('[pong ]');
+  server.forgetReceived();
+  await server.command('ACL', 'LOG', '128');
+  expect(server.receivedBytes.toString()).not.toMatch(/reason\r\n\$\d+\r\n(?:key|channel)/);
+  // The arguments were good enough for the commands to run.
+  const stats = await send(server, 'INFO', 'commandstats');
+  const succeeded = [...stats.matchAll(/cmdstat_(\S+?):calls=(\d+).*failed_calls=(\d+)/g)].filter(
+    ([, , calls, failed]) => Number(calls) > Number(failed),
+  );
+  expect(succeeded.length).toBeGreaterThan(175);
+}, 120_000);
