@@ -25,6 +25,7 @@ import {
 const A = { keyPrefix: 'a:' };
 const WRONGPASS: unknown = expect.stringMatching(/^WRONGPASS/);
 const NOAUTH: unknown = expect.stringMatching(/^NOAUTH/);
+const HOUR_MS = 3_600_000;
 let redis: RedisServer;
 
 beforeAll(async () => {
@@ -194,17 +195,16 @@ test('delays the logins of an address whose tokens were rejected', async () => {
 
 test('closes idle, blocked and subscribed clients at expiry, unless they logged in again', async () => {
   const nowMs = Date.now();
-  vi.useFakeTimers({ toFake: ['Date'], now: nowMs });
-  onTestFinished(() => void vi.useRealTimers());
   const { address } = await start();
-  const grant = { ...A, expiresAt: nowMs + 1000 };
+  const grant = { ...A, expiresAt: nowMs + HOUR_MS };
   const logIn = () => connect(address, grant);
   const [idle, blocked, subscribed, renewed] = await Promise.all([logIn(), logIn(), logIn(), logIn()]);
   await blocked.send(encodeCommand(['BLPOP', 'none', '0']));
   await pipeline(subscribed, 'SUBSCRIBE c');
-  await pipeline(renewed, 'HELLO 3', 'SUBSCRIBE c', encodeLogin({ ...A, expiresAt: nowMs + 9000 }));
+  await pipeline(renewed, 'HELLO 3', 'SUBSCRIBE c', encodeLogin({ ...A, expiresAt: nowMs + 2 * HOUR_MS }));
   await expect.poll(() => send(idle, 'CLIENT', 'LIST'), { timeout: 20_000 }).toContain('flags=b');
-  vi.setSystemTime(nowMs + 1000);
+  const now = vi.spyOn(Date, 'now').mockReturnValue(nowMs + HOUR_MS);
+  onTestFinished(() => now.mockRestore());
   await Promise.all([idle.closed, blocked.closed, subscribed.closed]);
   await pipeline(await connect(address, A), 'PUBLISH c 1');
   expect(await receive(renewed)).toBe('[message c 1]');

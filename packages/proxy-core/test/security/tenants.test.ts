@@ -1,7 +1,7 @@
 // What tenants can do, in front of one server and on the standalone port of a cluster.
 import { hash } from 'node:crypto';
 import { systemClock } from '@undermoon/runtime/node';
-import { isLongTier, type RedisServer, startRedis } from '@undermoon/testkit';
+import { type RedisServer, startRedis } from '@undermoon/testkit';
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
@@ -308,7 +308,7 @@ describe('mirrored users on an upstream server', () => {
     expect(await send(a, 'EVAL', 'return 1', '0')).toBe('1');
   });
 
-  test.runIf(isLongTier())('are limited to 1,000', async () => {
+  test('are limited to 1,000', async () => {
     await using proxy = await startUpstreamProxy(redis);
     const commands = Array.from({ length: 1010 }, (_, i) => [
       encodeLogin({ keyPrefix: `${i}:`, rules: '+eval' }),

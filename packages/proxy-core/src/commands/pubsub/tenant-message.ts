@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { getBulkPayload, splitElements } from '../../protocol/split-command.ts';
 import { type Tenant, toClientChannel } from '../../protocol/tenant.ts';
-import { getEventKey } from './pubsub-scope.ts';
+import { isKeyspaceChannel } from './pubsub-scope.ts';
 
 /**
  * Removes a tenant's prefixes from a RESP2 message frame.
@@ -14,9 +14,11 @@ export function toTenantMessage(frame: Buffer, tenant: Tenant): Buffer | null {
   const names = elements.map((name) => name.toString('latin1'));
   const channel = names.at(-1) ?? '';
   if (!channel.startsWith(tenant.channelPrefix)) {
-    const key = getEventKey(channel, payload.toString('latin1'));
-    if (key?.startsWith(tenant.keyPrefix) !== true) return null;
-    if (channel.startsWith('__keyevent')) payload = payload.subarray(tenant.keyPrefix.length);
+    // The hub has already dropped the events of the servers' other databases.
+    const isKeyInPayload = channel.startsWith('__keyevent');
+    const key = isKeyInPayload ? payload.toString('latin1') : channel.slice(channel.indexOf(':') + 1);
+    if (!isKeyspaceChannel(channel) || !key.startsWith(tenant.keyPrefix)) return null;
+    if (isKeyInPayload) payload = payload.subarray(tenant.keyPrefix.length);
   }
   const shown = names.map((name) => Buffer.from(toClientChannel(tenant, name), 'latin1'));
   return encodeCommand([type, ...shown, payload]);
