@@ -78,7 +78,6 @@ export class MirroredUsers {
   /** The next cleanup, and the mirrors that have been current since it was scheduled. */
   #cleanup: { readonly atMs: number; readonly kept: string[] } | null = null;
 
-
   constructor(
     options: MirrorOptions,
     { loopIndex, loopCount }: { readonly loopIndex: number; readonly loopCount: number },
@@ -302,7 +301,7 @@ export class MirroredUsers {
     return owner === this.#owner || Number(seconds) * 1000 < clock.now() - ABANDONED_MS;
   }
 
-  #listCurrent(): readonly string[] {
+  #listCurrent(): string[] {
     return [...this.#mirrors.keys()].flatMap((tag) => this.#find(tag)?.name ?? []);
   }
 }

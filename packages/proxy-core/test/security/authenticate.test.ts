@@ -198,10 +198,20 @@ test('closes idle, blocked and subscribed clients at expiry, unless they logged 
   const { address } = await start();
   const grant = { ...A, expiresAt: nowMs + HOUR_MS };
   const logIn = () => connect(address, grant);
-  const [idle, blocked, subscribed, renewed] = await Promise.all([logIn(), logIn(), logIn(), logIn()]);
+  const [idle, blocked, subscribed, renewed] = await Promise.all([
+    logIn(),
+    logIn(),
+    logIn(),
+    logIn(),
+  ]);
   await blocked.send(encodeCommand(['BLPOP', 'none', '0']));
   await pipeline(subscribed, 'SUBSCRIBE c');
-  await pipeline(renewed, 'HELLO 3', 'SUBSCRIBE c', encodeLogin({ ...A, expiresAt: nowMs + 2 * HOUR_MS }));
+  await pipeline(
+    renewed,
+    'HELLO 3',
+    'SUBSCRIBE c',
+    encodeLogin({ ...A, expiresAt: nowMs + 2 * HOUR_MS }),
+  );
   await expect.poll(() => send(idle, 'CLIENT', 'LIST'), { timeout: 20_000 }).toContain('flags=b');
   const now = vi.spyOn(Date, 'now').mockReturnValue(nowMs + HOUR_MS);
   onTestFinished(() => now.mockRestore());

@@ -63,7 +63,8 @@ function expandArgument(argument: Reply, key: string): string[][] {
 function expandArguments(list: Reply | undefined, key: string): string[][] {
   const choices = (Array.isArray(list) ? list : []).map((argument) => {
     const flags = getField(argument, 'flags');
-    const isOptional = flags instanceof Set && [...flags].some((f) => toText(f).includes('optional'));
+    const isOptional =
+      flags instanceof Set && [...flags].some((f) => toText(f).includes('optional'));
     return [...(isOptional ? [[]] : []), ...expandArgument(argument, key)];
   });
   const first = choices.map(([form = []]) => form);

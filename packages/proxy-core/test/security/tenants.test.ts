@@ -137,7 +137,13 @@ describe.each([
     expect(digest).toBe(hash('sha1', script));
     for (const key of ['{a}', '{b}']) {
       expect(await send(a, 'EVALSHA', digest, '1', key, 'v')).toBe(`[${key} 1]`);
-      const replies = await pipeline(a, 'MULTI', ['EVAL', script, '1', key, 'w'], `GET ${key}`, 'EXEC');
+      const replies = await pipeline(
+        a,
+        'MULTI',
+        ['EVAL', script, '1', key, 'w'],
+        `GET ${key}`,
+        'EXEC',
+      );
       expect(replies.at(-1)).toBe(`[[${key} 1] w]`);
     }
     expect(await listStoredKeys()).toEqual(['a:{a}', 'a:{b}']);
@@ -253,7 +259,12 @@ describe.each([
     const [host = '', port] = (deployment.addresses[0] ?? '').split(':');
     // The hash tag keeps the keys that BullMQ's scripts do not declare on one server.
     const password = JSON.stringify({ keyPrefix: '{a}:' });
-    const connection = new Redis({ host, port: Number(port), password, maxRetriesPerRequest: null });
+    const connection = new Redis({
+      host,
+      port: Number(port),
+      password,
+      maxRetriesPerRequest: null,
+    });
     const queue = new Queue('jobs', { connection });
     const events = new QueueEvents('jobs', { connection, lastEventId: '0' });
     const worker = new Worker<number, number>('jobs', (job) => Promise.resolve(job.data * 2), {

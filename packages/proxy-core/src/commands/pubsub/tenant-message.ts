@@ -16,7 +16,9 @@ export function toTenantMessage(frame: Buffer, tenant: Tenant): Buffer | null {
   if (!channel.startsWith(tenant.channelPrefix)) {
     // The hub has already dropped the events of the servers' other databases.
     const isKeyInPayload = channel.startsWith('__keyevent');
-    const key = isKeyInPayload ? payload.toString('latin1') : channel.slice(channel.indexOf(':') + 1);
+    const key = isKeyInPayload
+      ? payload.toString('latin1')
+      : channel.slice(channel.indexOf(':') + 1);
     if (!isKeyspaceChannel(channel) || !key.startsWith(tenant.keyPrefix)) return null;
     if (isKeyInPayload) payload = payload.subarray(tenant.keyPrefix.length);
   }
