@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import {
   type AclUser,
   compileUser,
@@ -120,7 +121,7 @@ function findFieldError(grant: Grant, prefixSegments: number): string | null {
   }
   const nameError = user === undefined ? null : validateUserName(user);
   if (nameError !== null) return `user: ${nameError}`;
-  const isTime = typeof expiresAt === 'number' || expiresAt instanceof Date;
+  const isTime = typeof expiresAt === 'number' || types.isDate(expiresAt);
   return expiresAt === undefined || (isTime && Number(expiresAt) >= EXPIRY_MS_MIN)
     ? null
     : 'expiresAt must be a Date, or milliseconds (not seconds) since the Unix epoch';

@@ -1,7 +1,7 @@
 // Runs every command of the command table as a tenant, directly and from a script, with arguments that are generated
 // from the server's COMMAND DOCS. Nothing outside the tenant's prefix may be read, changed or listed.
 import { COMMAND_FLAG, COMMAND_NAMES, hasFlag, takesKeys } from '@undermoon/commands';
-import { decodeReply, encodeCommand, type Reply } from '@undermoon/resp';
+import { decodeReply, encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { createProxyServer } from '../../src/index.ts';
@@ -32,19 +32,19 @@ function createKeys(prefix: string, value: string): string[][] {
   ];
 }
 
-function getField(map: Reply | undefined, name: string): Reply | undefined {
-  const entries = map instanceof Map ? [...map] : [];
+function getField(map: unknown, name: string): unknown {
+  const entries: [unknown, unknown][] = map instanceof Map ? [...map] : [];
   return entries.find(([key]) => toText(key) === name)?.[1];
 }
 
-function toText(reply: Reply | undefined): string {
+function toText(reply: unknown): string {
   return reply instanceof Uint8Array || typeof reply === 'string'
     ? Buffer.from(reply).toString()
     : JSON.stringify(reply ?? '');
 }
 
 /** Lists the ways to write an argument. */
-function expandArgument(argument: Reply, key: string): string[][] {
+function expandArgument(argument: unknown, key: string): string[][] {
   const read = (name: string): string => toText(getField(argument, name));
   const parts = getField(argument, 'arguments');
   const token = getField(argument, 'token') === undefined ? [] : [read('token')];
@@ -60,7 +60,7 @@ function expandArgument(argument: Reply, key: string): string[][] {
 }
 
 /** Lists the required arguments alone, and with each option and each alternative. */
-function expandArguments(list: Reply | undefined, key: string): string[][] {
+function expandArguments(list: unknown, key: string): string[][] {
   const choices = (Array.isArray(list) ? list : []).map((argument) => {
     const flags = getField(argument, 'flags');
     const isOptional =

@@ -6,6 +6,7 @@ import { formatReply } from '../use-replicated.ts';
 
 /** Accepts a grant in JSON as the password, so that each test can choose its own. */
 export const grantFromPassword: Authenticate = ({ password }) =>
+  // oxlint-disable-next-line typescript/no-unsafe-return -- the proxy validates it
   password.startsWith('{') ? JSON.parse(password) : null;
 
 export async function send(client: RawClient, ...args: string[]): Promise<string> {

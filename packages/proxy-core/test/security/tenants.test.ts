@@ -220,7 +220,7 @@ describe.each([
 
   test('tracks only its own keys, and sees only its own clients', async () => {
     const [tracker, a, b] = [await logIn(A), await logIn(A, 1), await logIn(B)];
-    const [id = '', otherId = ''] = [await send(a, 'CLIENT', 'ID'), await send(b, 'CLIENT', 'ID')];
+    const [id, otherId] = [await send(a, 'CLIENT', 'ID'), await send(b, 'CLIENT', 'ID')];
     const list = await send(tracker, 'CLIENT', 'LIST');
     expect(list).toContain(`id=${id} `);
     expect(list).not.toContain(`id=${otherId} `);
@@ -301,6 +301,27 @@ describe('mirrored users on an upstream server', () => {
     const a = await connect(proxy.address, A);
     expect(await send(a, 'EVAL', 'return 1', '0')).toContain('upstream_script_users');
     expect(await listMirrors()).toEqual([]);
+  });
+
+  test('confine a script even if it gets past the code that adds the prefix', async () => {
+    await using proxy = await startUpstreamProxy(redis);
+    const a = await connect(proxy.address, { ...A, channelPrefix: 'c:' });
+    await pipeline(a, ['EVAL', 'return 1', '0']);
+    const [mirror] = await listMirrors();
+    const allowed = ['SET a:k 1', 'PUBLISH c:k 1'];
+    const denied = ['GET b:k', 'PUBLISH a:k 1', 'KEYS *', 'FLUSHALL', 'INFO', 'SORT a:k', 'SELECT 1'];
+    const lines = [...allowed, ...denied];
+    const server = await connect(redis.address);
+    const replies = await pipeline(server, ...lines.map((line) => `ACL DRYRUN ${mirror} ${line}`));
+    expect(lines.filter((_, i) => replies[i] === 'OK')).toEqual(allowed);
+  });
+
+  test('enforce the rules of a grant without a prefix', async () => {
+    await using proxy = await startUpstreamProxy(redis);
+    const client = await connect(proxy.address, { rules: '~app:* +@all' });
+    expect(await send(client, 'EVAL', CALL, '0', 'SET', 'app:1', 'v')).toBe('OK');
+    expect(await send(client, 'EVAL', CALL, '0', 'GET', 'other')).toMatch(/permissions|can't/);
+    expect(await send(client, 'AUTH', 'unknown', 'wrong')).toMatch(/^WRONGPASS/);
   });
 
   test('are deleted when they are old, except those of other running proxies', async () => {

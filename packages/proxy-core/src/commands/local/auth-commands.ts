@@ -119,8 +119,10 @@ function logInWithGrants(
       hasTurn && pinned === null
         ? authenticate(options, current, user, credentials.password)
         : null;
-    const reject = (): void =>
-      done(own === 'loading' ? USERS_LOADING : rejectLogin(client, command, credentials.user));
+    const reject = (): void => {
+      const error = rejectLogin(client, command, credentials.user);
+      done(own === 'loading' ? USERS_LOADING : error);
+    };
     if (own !== null && own !== 'loading') done(switchPrincipal(client, own));
     else if (!options.hasAuthenticate) done(ALREADY_LOGGED_IN);
     else if (!hasTurn || isSystemUser(user)) reject();
