@@ -1,4 +1,3 @@
-import { types } from 'node:util';
 import {
   type AclUser,
   compileUser,
@@ -121,7 +120,7 @@ function findFieldError(grant: Grant, prefixSegments: number): string | null {
   }
   const nameError = user === undefined ? null : validateUserName(user);
   if (nameError !== null) return `user: ${nameError}`;
-  const isTime = typeof expiresAt === 'number' || types.isDate(expiresAt);
+  const isTime = typeof expiresAt === 'number' || typeof expiresAt === 'object';
   return expiresAt === undefined || (isTime && Number(expiresAt) >= EXPIRY_MS_MIN)
     ? null
     : 'expiresAt must be a Date, or milliseconds (not seconds) since the Unix epoch';

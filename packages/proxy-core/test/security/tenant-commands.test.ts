@@ -90,7 +90,7 @@ test('no command lets a tenant read, change or list what is not its own', async 
     server,
     'HELLO 3',
     'ACL SETUSER proxy on >pw ~a:* ~undermoon:* &* +@all',
-    'CONFIG SET hz 500',
+    'CONFIG SET hz 500 acllog-max-len 10000',
     ...['', 'b:', 'ab:'].flatMap((prefix) => createKeys(prefix, SECRET)),
     `MSET ${SECRET} 1 b:${SECRET} 1 1 ${SECRET}`,
   );
@@ -146,7 +146,7 @@ test('no command lets a tenant read, change or list what is not its own', async 
 
   expect(await send(other, 'PING')).toBe('[pong ]');
   server.forgetReceived();
-  await server.command('ACL', 'LOG', '128');
+  await server.command('ACL', 'LOG', '10000');
   expect(server.receivedBytes.toString()).not.toMatch(/reason\r\n\$\d+\r\n(?:key|channel)/);
   // The arguments were good enough for the commands to run.
   const stats = await send(server, 'INFO', 'commandstats');

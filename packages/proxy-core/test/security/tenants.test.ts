@@ -309,7 +309,15 @@ describe('mirrored users on an upstream server', () => {
     await pipeline(a, ['EVAL', 'return 1', '0']);
     const [mirror] = await listMirrors();
     const allowed = ['SET a:k 1', 'PUBLISH c:k 1'];
-    const denied = ['GET b:k', 'PUBLISH a:k 1', 'KEYS *', 'FLUSHALL', 'INFO', 'SORT a:k', 'SELECT 1'];
+    const denied = [
+      'GET b:k',
+      'PUBLISH a:k 1',
+      'KEYS *',
+      'FLUSHALL',
+      'INFO',
+      'SORT a:k',
+      'SELECT 1',
+    ];
     const lines = [...allowed, ...denied];
     const server = await connect(redis.address);
     const replies = await pipeline(server, ...lines.map((line) => `ACL DRYRUN ${mirror} ${line}`));
