@@ -302,6 +302,10 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     if (this.#upstream === null) control.onTableChange((table) => functions.onTable(table));
     control.onTableChange((table) => hub.onTable(table));
     control.start();
+    if (this.#upstream !== null) {
+      loops.useFirstTable(control.table);
+      hub.onTable(control.table);
+    }
     this.#ports.begin();
     readyPort?.start();
   }

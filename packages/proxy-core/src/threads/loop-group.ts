@@ -74,6 +74,11 @@ export class LoopGroup {
     else this.#barrier.change(table);
   }
 
+  /** Sets the first routing table, before any client is accepted, so that no client sees a loop without servers. */
+  useFirstTable(table: RoutingTable): void {
+    this.#barrier.begin(table);
+  }
+
   /**
    * Replaces the ACL users, and resolves when every event loop has them. Every loop gets them before its next chunk of
    * input, and before any routing table that is set after this call.

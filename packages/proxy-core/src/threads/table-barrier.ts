@@ -47,6 +47,11 @@ export class TableBarrier {
     this.#dispatch({ kind: 'change', target: table, loops });
   }
 
+  /** Installs a table without a hold. No client may have been accepted yet. */
+  begin(table: RoutingTable): void {
+    this.#commit(table);
+  }
+
   onBlocked(loop: number, generation: number): void {
     this.#dispatch({ kind: 'held', loop, generation });
   }

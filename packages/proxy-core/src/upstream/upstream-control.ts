@@ -47,11 +47,15 @@ export class UpstreamControl implements ProxyControl {
     this.#listeners.push(listener);
   }
 
+  /** Builds the first table. Listeners get only the later ones. */
   start(): void {
     // Without users in the metadata, ACL changes apply to this proxy only.
     this.#users.onMetadata({ clusterName: UPSTREAM_NAME, epoch: EPOCH_ZERO });
-    this.#watcher.onChange = () => this.#publish();
-    this.#publish();
+    this.#updateTable();
+    this.#watcher.onChange = () => {
+      this.#updateTable();
+      for (const listener of this.#listeners) listener(this.table);
+    };
   }
 
   destroy(): void {
@@ -91,9 +95,8 @@ export class UpstreamControl implements ProxyControl {
     }
   }
 
-  #publish(): void {
+  #updateTable(): void {
     this.table = buildUpstreamTable(this.#watcher.topology, nextEpoch(this.table.epoch));
-    for (const listener of this.#listeners) listener(this.table);
   }
 
   #writeInfo(call: ControlCall): void {
