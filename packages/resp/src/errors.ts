@@ -10,11 +10,13 @@ export type RespErrorCode =
   | 'TOO_MANY_ELEMENTS'
   | 'TOO_DEEP'
   | 'INPUT_NOT_DRAINED'
-  | 'NOT_ONE_REPLY';
+  | 'NOT_ONE_REPLY'
+  | 'INVALID_REQUEST'
+  | 'COMMAND_TOO_LONG';
 
 /**
  * The peer violated the protocol or exceeded a limit; see `code`. Close the connection, because the start of the
- * next reply can no longer be found.
+ * next message can no longer be found.
  */
 export class RespProtocolError extends Error {
   readonly code: RespErrorCode;

@@ -28,3 +28,5 @@ export { RespWriter } from './writer.ts';
 export { encodeCommand } from './encode-command.ts';
 export { decodeReply, encodeReply } from './reply.ts';
 export type { Reply, SimpleString } from './reply.ts';
+export { readCommands } from './read-commands.ts';
+export type { Command, CommandLimits } from './read-commands.ts';

@@ -54,7 +54,7 @@ export function resolveLimits(
   };
 }
 
-function validateLimit(field: keyof RespLimits, value: number): number {
+export function validateLimit(field: string, value: number): number {
   if (Number.isInteger(value) && value >= 1 && value <= LENGTH_CEILING) return value;
   throw new RangeError(`${field} must be an integer from 1 to ${LENGTH_CEILING}, not ${value}`);
 }

@@ -29,7 +29,7 @@ it('adds a missing error code and prevents reply injection', () => {
 });
 
 it.each([[undefined], [{ a: 1 }], [[() => 1]]])('rejects %o', (value) => {
-  expect(() => Reflect.apply(encodeReply, null, [value])).toThrow(/^Cannot encode a value/);
+  expect(() => void Reflect.apply(encodeReply, null, [value])).toThrow(/^Cannot encode a value/);
 });
 
 it.each(['', '*2\r\n:1\r\n', ':1\r\n:2\r\n'])('does not decode %j as one reply', (text) => {

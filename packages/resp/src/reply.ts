@@ -1,4 +1,3 @@
-import { types } from 'node:util';
 import { RespProtocolError } from './errors.ts';
 import { PASS_THROUGH_LIMITS } from './limits.ts';
 import { scanReply } from './reply-scanner.ts';
@@ -72,7 +71,7 @@ export function decodeReply(bytes: Uint8Array): Reply {
 
 function writeReply(writer: RespWriter, reply: unknown): void {
   if (reply === null) writer.null();
-  else if (typeof reply === 'string' || types.isUint8Array(reply)) writer.bulk(reply);
+  else if (typeof reply === 'string' || reply instanceof Uint8Array) writer.bulk(reply);
   else if (typeof reply === 'boolean') writer.boolean(reply);
   else if (typeof reply === 'number') {
     if (Number.isSafeInteger(reply)) writer.integer(reply);
@@ -83,13 +82,13 @@ function writeReply(writer: RespWriter, reply: unknown): void {
   } else if (Array.isArray(reply)) {
     writer.array(reply.length);
     for (const item of reply) writeReply(writer, item);
-  } else if (types.isSet(reply)) {
+  } else if (reply instanceof Set) {
     writer.set(reply.size);
     for (const item of reply) writeReply(writer, item);
-  } else if (types.isMap(reply)) {
+  } else if (reply instanceof Map) {
     writer.map(reply.size);
     for (const entry of reply) for (const item of entry) writeReply(writer, item);
-  } else if (reply instanceof Error || types.isNativeError(reply)) {
+  } else if (reply instanceof Error) {
     writer.error(ERROR_CODE.test(reply.message) ? reply.message : `ERR ${reply.message}`);
   } else if (typeof reply === 'object' && 'simple' in reply && typeof reply.simple === 'string') {
     writer.simple(reply.simple);

@@ -47,10 +47,12 @@ export class RespWriter {
     return typeof value === 'number' ? this.#number(':', value) : this.#line(':', String(value));
   }
 
+  /** Writes a bulk string. Text is encoded as UTF-8. */
   bulk(value: string | Uint8Array): this {
     return this.#payload('$', '', value);
   }
 
+  /** Writes the null that Redis sends for a missing value. */
   null(): this {
     return this.#line(this.protocol === 3 ? '_' : '$', this.protocol === 3 ? '' : '-1');
   }
@@ -60,27 +62,33 @@ export class RespWriter {
     return this.#line(this.protocol === 3 ? '_' : '*', this.protocol === 3 ? '' : '-1');
   }
 
+  /** Starts an array of `length` elements. */
   array(length: number): this {
     return this.#header('*', length);
   }
 
+  /** Starts a map. Write each key, followed by its value. */
   map(pairs: number): this {
     return this.protocol === 3 ? this.#header('%', pairs) : this.#header('*', 2 * pairs);
   }
 
+  /** Starts a set of `length` elements. */
   set(length: number): this {
     return this.#header(this.protocol === 3 ? '~' : '*', length);
   }
 
+  /** Starts an out-of-band message of `length` elements, such as a Pub/Sub message. */
   push(length: number): this {
     return this.#header(this.protocol === 3 ? '>' : '*', length);
   }
 
+  /** Writes a floating-point number, which may be infinite or NaN. */
   double(value: number): this {
     const text = formatDouble(value);
     return this.protocol === 3 ? this.#line(',', text) : this.bulk(text);
   }
 
+  /** Writes a boolean. */
   boolean(value: boolean): this {
     if (this.protocol === 3) return this.#line('#', value ? 't' : 'f');
     return this.#line(':', value ? '1' : '0');
@@ -94,6 +102,7 @@ export class RespWriter {
     return this.protocol === 3 ? this.#payload('=', `${format}:`, text) : this.bulk(text);
   }
 
+  /** Writes an integer of any size. */
   bignumber(value: bigint): this {
     return this.protocol === 3 ? this.#line('(', String(value)) : this.bulk(String(value));
   }

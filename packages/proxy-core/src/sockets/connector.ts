@@ -55,9 +55,26 @@ export class Connector {
 
   /** Creates a client for the control plane. */
   createClient(options: ControlClientOptions): RedisControlClient {
-    const { tls, credentials, logins } = this.#options;
-    const onError = (error: Error): void => this.#report(options.address, error);
-    return new RedisControlClient({ credentials, logins, ...options, tls, onError });
+    // Callers pass larger context objects, whose other fields the client would reject.
+    const { address, connectTimeoutMs, commandTimeoutMs, slow, clock, onDown } = options;
+    const { isAuthOptional, replyBytesMax, pendingMax, onMessage } = options;
+    const { credentials, logins } = { ...this.#options, ...options };
+    return new RedisControlClient({
+      address,
+      connectTimeoutMs,
+      commandTimeoutMs,
+      slow,
+      clock,
+      onDown,
+      isAuthOptional,
+      replyBytesMax,
+      pendingMax,
+      onMessage,
+      credentials,
+      logins,
+      tls: this.#options.tls,
+      onError: (error) => this.#report(address, error),
+    } satisfies RedisControlClientOptions & Record<keyof RedisControlClientOptions, unknown>);
   }
 
   /** Describes a server to a slot transfer, which opens its own connections and reports their errors. */

@@ -7,8 +7,9 @@ export type ConnectAddress =
   | { readonly host: string; readonly port: number }
   | { readonly path: string };
 
-/** A replacement for `setTimeout`, such as a virtual clock. `after` returns a function that cancels the timer. */
+/** A replacement for `setTimeout`, such as a virtual clock. */
 export interface Timers {
+  /** Calls `callback` once after the delay, unless the returned function is called first. */
   after(delayMs: number, callback: () => void): () => void;
 }
 

@@ -3,6 +3,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { encodeCommand } from '../encode-command.ts';
 import { RespProtocolError } from '../errors.ts';
 import type { RespValue } from '../resp-value.ts';
+import { rejectUnknownOptions } from '../unknown-options.ts';
 import { ValueDecoder } from '../value-decoder.ts';
 import { openConnection, SYSTEM_TIMERS, type Timers } from './open-connection.ts';
 
@@ -46,7 +47,7 @@ export interface RedisControlClientOptions {
   readonly tls?: ConnectionOptions | null | undefined;
   readonly credentials?: RedisCredentials | null | undefined;
   /** Keeps the connection when `AUTH` fails, for servers that may not require a password. Default: false. */
-  readonly isAuthOptional?: boolean;
+  readonly isAuthOptional?: boolean | undefined;
   /**
    * Replaces `credentials` where passwords rotate. All logins are tried, and failures are tolerated. A `NOAUTH` reply
    * closes the connection with `AUTH_REFUSED`, so that the next call logs in again.
@@ -56,21 +57,42 @@ export interface RedisControlClientOptions {
   /** Time limit for each reply. `Infinity` leaves it to the caller. */
   readonly commandTimeoutMs: number;
   /** Reports a late reply before it times out, since the server may only be busy. */
-  readonly slow?: { readonly afterMs: number; readonly onSlow: () => void };
+  readonly slow?:
+    | {
+        readonly afterMs: number;
+        /** Called once for each command that has had no reply for `afterMs`. */
+        readonly onSlow: () => void;
+      }
+    | undefined;
   /** Maximum size of one reply. Default: 1 GiB. */
-  readonly replyBytesMax?: number;
+  readonly replyBytesMax?: number | undefined;
   /** Maximum number of commands in flight. Default: 64. */
-  readonly pendingMax?: number;
-  readonly clock?: Timers;
+  readonly pendingMax?: number | undefined;
+  readonly clock?: Timers | undefined;
   /** Called when an established connection is lost, but not after `destroy`. */
-  readonly onDown?: () => void;
+  readonly onDown?: (() => void) | undefined;
   /** Receives the messages of channels that were subscribed with one `SUBSCRIBE` each. */
-  readonly onMessage?: (channel: string, message: Buffer) => void;
+  readonly onMessage?: ((channel: string, message: Buffer) => void) | undefined;
   /** Receives socket errors, such as a rejected certificate, in addition to the commands that fail. */
   readonly onError?: (error: Error) => void;
 }
 
-type Args = readonly (string | Uint8Array)[];
+const OPTION_NAMES = {
+  address: 0,
+  tls: 0,
+  credentials: 0,
+  isAuthOptional: 0,
+  logins: 0,
+  connectTimeoutMs: 0,
+  commandTimeoutMs: 0,
+  slow: 0,
+  replyBytesMax: 0,
+  pendingMax: 0,
+  clock: 0,
+  onDown: 0,
+  onMessage: 0,
+  onError: 0,
+} satisfies Record<keyof RedisControlClientOptions, 0>;
 
 const CONNECTED: ControlResult<null> = { ok: true, value: null };
 
@@ -87,7 +109,9 @@ export class RedisControlClient {
   #opening: Promise<ControlResult<null>> | null = null;
   readonly #pending: ((result: ControlResult) => void)[] = [];
 
+  /** Throws a RangeError for an unknown option. It connects on first use. */
   constructor(options: RedisControlClientOptions) {
+    rejectUnknownOptions(options, OPTION_NAMES);
     this.#options = options;
   }
 
@@ -108,7 +132,7 @@ export class RedisControlClient {
   }
 
   /** Connects if necessary and sends a command. An error reply fails with `ERROR_REPLY`. */
-  async call(args: Args): Promise<ControlResult> {
+  async call(args: readonly (string | Uint8Array)[]): Promise<ControlResult> {
     const result = await this.callRaw(args);
     return result.ok && result.value.type === 'error'
       ? fail('ERROR_REPLY', result.value.value)
@@ -116,13 +140,13 @@ export class RedisControlClient {
   }
 
   /** Like `call`, but returns an error reply as a value, for callers that relay it or only check liveness. */
-  async callRaw(args: Args): Promise<ControlResult> {
+  async callRaw(args: readonly (string | Uint8Array)[]): Promise<ControlResult> {
     const opened = await this.connect();
     return opened.ok ? this.request(args) : opened;
   }
 
   /** Like `callRaw`, but never connects, for sequences of commands that must reach the same server process. */
-  request(args: Args): Promise<ControlResult> {
+  request(args: readonly (string | Uint8Array)[]): Promise<ControlResult> {
     const { clock = SYSTEM_TIMERS, commandTimeoutMs, slow, pendingMax = 64 } = this.#options;
     return new Promise((resolve) => {
       if (!this.#isConnected) return resolve(fail('NOT_CONNECTED', 'not connected'));
@@ -146,6 +170,11 @@ export class RedisControlClient {
   destroy(): void {
     this.#isDestroyed = true;
     this.#close('CONNECTION_LOST', 'the client was closed');
+  }
+
+  /** Calls `destroy`. */
+  [Symbol.dispose](): void {
+    this.destroy();
   }
 
   async #connect(): Promise<ControlResult<null>> {

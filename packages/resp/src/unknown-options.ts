@@ -1,0 +1,8 @@
+/** Throws a RangeError that lists the valid names if an option is misspelled. `undefined` counts as not set. */
+export function rejectUnknownOptions(options: object, known: object): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || Object.hasOwn(known, name)) continue;
+    const message = `unknown option ${JSON.stringify(name)}, expected one of ${Object.keys(known).join(', ')}`;
+    throw Object.assign(new RangeError(message), { code: 'INVALID_OPTION' });
+  }
+}
