@@ -15,14 +15,22 @@ const ID = Buffer.from('0000000000000001');
 const pending = all(ID, time(1_700_000_000_000), len(3));
 
 /** Encodes a stream with two nodes and two groups. Version 2 adds counters, and version 3 adds timestamps. */
-function stream(version: 1 | 2 | 3 | 4): Buffer {
+function stream(version: 1 | 2 | 3 | 4 | 5): Buffer {
   const more = version === 1 ? [] : [1, 0, 2 ** 33, 7, 500].map(len);
   const offset = version === 1 ? [] : [len(70)];
   const active = version < 3 ? [] : [time(-1)];
   const consumer = (name: string, ...ids: readonly Buffer[]): Buffer =>
     all(str(name), time(1_700_000_000_000), ...active, each(...ids));
   const group = (name: string, ...consumers: readonly Buffer[]): Buffer =>
-    all(str(name), len(2n ** 63n), len(5), ...offset, each(pending, pending), each(...consumers));
+    all(
+      str(name),
+      len(2n ** 63n),
+      len(5),
+      ...offset,
+      each(pending, pending),
+      each(...consumers),
+      ...(version === 5 ? [each(ID, ID)] : []),
+    );
   const producer = all(
     str('producer'),
     each(all(str('one'), len(5), len(6)), all(str(''), len(0), len(1))),
@@ -35,7 +43,7 @@ function stream(version: 1 | 2 | 3 | 4): Buffer {
     len(0),
     ...more,
     each(group('first', consumer('a', ID, ID), consumer('b')), group('second')),
-    ...(version === 4 ? idempotence : []),
+    ...(version >= 4 ? idempotence : []),
   );
 }
 
@@ -50,6 +58,13 @@ const moduleFields = [
   len(0),
 ];
 const module = all(moduleId, ...moduleFields);
+
+const elements = [
+  all(len(0), len(0), str('a longer string')),
+  all(len(1), len(1), time(-5)),
+  all(len(70), len(2), double(3.5)),
+  all(len(2n ** 64n - 2n), len(3), str('short')),
+];
 
 export const VALUE_CASES: readonly ValueCase[] = [
   { name: 'string', type: 0, kind: 'string', value: str('value'), since: 6 },
@@ -72,6 +87,15 @@ export const VALUE_CASES: readonly ValueCase[] = [
   },
   { name: 'hash', type: 4, kind: 'hash', value: pairs, since: 6 },
   { name: 'sorted set', type: 5, kind: 'zset', value: each(all(str('m'), double(1.5))), since: 8 },
+  { name: 'stream of version 5', type: 27, kind: 'stream', value: stream(5), since: 14 },
+  { name: 'array', type: 28, kind: 'array', value: all(len(4), len(0), ...elements), since: 14 },
+  {
+    name: 'array with an insert position',
+    type: 28,
+    kind: 'array',
+    value: all(len(4), len(1), len(70_000), ...elements),
+    since: 14,
+  },
   { name: 'module', type: 7, kind: 'module', value: module, since: 8 },
   { name: 'hash as zipmap', type: 9, kind: 'hash', value: str('zipmap'), since: 6 },
   { name: 'list as ziplist', type: 10, kind: 'list', value: str('ziplist'), since: 6 },

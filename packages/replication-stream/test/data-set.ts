@@ -48,8 +48,26 @@ export async function fillServer(client: RawClient): Promise<void> {
     ['SET', 'other database', 'yes'],
     ['SELECT', '0'],
   ]);
-  const [known] = getItems(await send(client, 'COMMAND', 'INFO', 'HPEXPIRE'));
-  if (known?.type !== 'null') await run(client, expiringFields());
+  if (await hasCommand(client, 'HPEXPIRE')) await run(client, expiringFields());
+  if (await hasCommand(client, 'ARSET')) await run(client, redis88Values());
+}
+
+export async function hasCommand(client: RawClient, name: string): Promise<boolean> {
+  const [info] = getItems(await send(client, 'COMMAND', 'INFO', name));
+  return info?.type !== 'null';
+}
+
+/** Arrays, vector sets, and streams with released entries and idempotent producers. */
+function redis88Values(): Arg[][] {
+  return [
+    ['ARSET', 'array:mixed', '0', 'short', '-5', '3.5', 'long '.repeat(20), '', noise(100)],
+    ['ARSET', 'array:sparse', '18446744073709551614', 'last'],
+    ['ARINSERT', 'array:inserted', ...numbers(5000, (i) => [`element ${i}`])],
+    ['ARRING', 'array:ring', '3', '1', '2', '3', '4'],
+    ['VADD', 'vectors', 'VALUES', '2', '0.5', '1.5', 'point'],
+    ['XNACK', 'stream:groups', 'first', 'FAIL', 'IDS', '2', '1-1', '7-1'],
+    ['XADD', 'stream:idempotent', 'IDMP', 'producer', 'message', '*', 'field', 'value'],
+  ];
 }
 
 function getItems(reply: RespValue): readonly RespValue[] {

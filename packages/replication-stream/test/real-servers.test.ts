@@ -1,5 +1,6 @@
 import {
   findEngine,
+  findRedis8,
   findValkey,
   RawClient,
   startRedis,
@@ -8,7 +9,7 @@ import {
 import type { RespValue } from '@undermoon/resp';
 import { describe, expect, it } from 'vitest';
 import { DumpFooter, openReplicationStream, type RdbEntry } from '../src/index.ts';
-import { send, fillServer, run } from './data-set.ts';
+import { send, fillServer, hasCommand, run } from './data-set.ts';
 
 interface Copied {
   readonly database: number;
@@ -63,7 +64,7 @@ async function readSnapshot(port: number): Promise<Snapshot> {
   return { keys, libraries, fields, sizes };
 }
 
-const engines = { Redis: findEngine().path, 'Valkey 9': findValkey() };
+const engines = { Redis: findEngine().path, 'Redis 8': findRedis8(), 'Valkey 9': findValkey() };
 const cases = Object.entries(engines).flatMap(([name, engine]) => [
   { name, engine, isDiskless: true },
   { name, engine, isDiskless: false },
@@ -91,7 +92,7 @@ describe.each(cases)('$name, diskless: $isDiskless', ({ engine, isDiskless }) =>
     for (const library of libraries) await send(to, 'FUNCTION', 'LOAD', library);
     expect(await send(to, 'FCALL', 'answer', '0')).toMatchObject({ value: 42 });
 
-    for (const { database, key, expiresAt, payload } of keys) {
+    for (const { database, key, kind, expiresAt, payload } of keys) {
       for (const client of [from, to]) await send(client, 'SELECT', `${database}`);
       const expiry = `${Math.max(expiresAt, 0)}`;
       await send(to, 'RESTORE', key, expiry, payload, 'ABSTTL');
@@ -100,14 +101,18 @@ describe.each(cases)('$name, diskless: $isDiskless', ({ engine, isDiskless }) =>
       const [expired, expiredThere] = await both('PEXPIRETIME');
       expect(expired).toMatchObject({ value: expiresAt });
       expect(expiredThere).toEqual(expired);
-      const [digest, digestThere] = await both('DEBUG', 'DIGEST-VALUE');
+      // The digest of a sparse array visits every index.
+      const [digest, digestThere] = await (kind === 'array'
+        ? both('ARCOUNT')
+        : both('DEBUG', 'DIGEST-VALUE'));
       expect(digestThere).toEqual(digest);
       const [dump] = await both('DUMP');
       const own = dump?.type === 'bulk' ? dump.value : Buffer.alloc(0);
       expect(payload.subarray(0, -10).equals(own.subarray(0, -10)), key.toString()).toBe(true);
     }
     const kinds = new Set(keys.map(({ kind }) => kind));
-    expect(kinds).toEqual(new Set(['string', 'list', 'set', 'zset', 'hash', 'stream']));
+    const newer = (await hasCommand(from, 'ARSET')) ? ['array', 'module'] : [];
+    expect(kinds).toEqual(new Set(['string', 'list', 'set', 'zset', 'hash', 'stream', ...newer]));
     const inParts = keys.filter(({ parts }) => parts > 1).map(({ key }) => key.toString());
     expect(inParts.toSorted()).toEqual(['list:plain', 'set:large', 'string:large']);
   });

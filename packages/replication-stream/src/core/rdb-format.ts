@@ -1,5 +1,5 @@
 /** The data type of a key, as reported by TYPE. */
-export type ValueKind = 'string' | 'list' | 'set' | 'zset' | 'hash' | 'stream' | 'module';
+export type ValueKind = 'string' | 'list' | 'set' | 'zset' | 'hash' | 'stream' | 'array' | 'module';
 
 /** Instructions for skipping over an encoded value. Some are followed by one operand. */
 export const STEP = {
@@ -19,6 +19,10 @@ export const STEP = {
   legacyDouble: 6,
   /** Module data: a sequence of typed fields, ended by a terminator. */
   moduleFields: 7,
+  /** Like `each`, but the count is followed by the optional insert position of a Redis array. */
+  eachInArray: 8,
+  /** An element of a Redis array: a type tag, and a string or an 8-byte number. */
+  arrayValue: 9,
 } as const;
 
 /** Describes one RDB value type. */
@@ -35,6 +39,7 @@ const TIME = 8;
 const STREAM_ID = 16;
 
 // In a shape, a nested list is preceded by its repeat count, and a number is a fixed field of that many bytes.
+// A nested list that contains an `arrayValue` is preceded by the header of an array instead.
 const PAIRS: Shape = ['string', 'string'];
 const FIELDS_WITH_TTL: Shape = ['length', 'string', 'string'];
 
@@ -68,6 +73,8 @@ const REDIS: typeof COMMON = [
   [24, 'hash', 12, [TIME, FIELDS_WITH_TTL]],
   [25, 'hash', 12, [TIME, 'string']],
   [26, 'stream', 13, streamShape(4)],
+  [27, 'stream', 14, streamShape(5)],
+  [28, 'array', 14, [['length', 'arrayValue']]],
 ];
 
 const VALKEY: typeof COMMON = [[22, 'hash', 80, [['string', 'string', TIME]]]];
@@ -118,16 +125,17 @@ function itemSteps(): (Int32Array | undefined)[] {
   return table;
 }
 
-function streamShape(version: 1 | 2 | 3 | 4): readonly Shape[] {
+function streamShape(version: 1 | 2 | 3 | 4 | 5): readonly Shape[] {
   const counts: Shape[] = Array.from({ length: version === 1 ? 3 : 8 }, () => 'length');
   const seenAndActive = version <= 2 ? TIME : 2 * TIME;
   const consumers: Shape = ['string', seenAndActive, [STREAM_ID]];
   const pending: Shape = [STREAM_ID + TIME, 'length'];
   const lastId: Shape[] = ['length', 'length', ...(version === 1 ? [] : ['length' as const])];
-  const groups: Shape = ['string', ...lastId, pending, consumers];
+  const nacked: Shape[] = version >= 5 ? [[STREAM_ID]] : [];
+  const groups: Shape = ['string', ...lastId, pending, consumers, ...nacked];
   const producers: Shape = ['string', ['string', 'length', 'length']];
   const idempotence: Shape[] = ['length', 'length', producers, 'length', 'length'];
-  return [PAIRS, ...counts, groups, ...(version === 4 ? idempotence : [])];
+  return [PAIRS, ...counts, groups, ...(version >= 4 ? idempotence : [])];
 }
 
 function buildTypeTable(rows: typeof COMMON): (RdbType | undefined)[] {
@@ -150,7 +158,7 @@ function append(steps: number[], shape: readonly Shape[]): void {
     } else if (typeof part === 'string') {
       steps.push(STEP[part]);
     } else {
-      const body = steps.push(STEP.each, 0);
+      const body = steps.push(part.includes('arrayValue') ? STEP.eachInArray : STEP.each, 0);
       append(steps, part);
       steps[body - 1] = steps.push(STEP.again, body);
     }

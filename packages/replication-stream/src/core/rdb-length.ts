@@ -27,7 +27,7 @@ export function readLength(bytes: Uint8Array, at: number, end: number): number {
   if (first < 0x80) return ((first & 0x3f) << 8) | bytes[at + 1]!;
   if (first === LENGTH_32) return readUint32(bytes, at + 1);
   if (first !== LENGTH_64) return INVALID;
-  // Values above 2^53 lose precision. Only stream counters get that large, and they are just skipped.
+  // Values above 2^53 lose precision. Only stream counters and array indexes get that large, and they are just skipped.
   return readUint32(bytes, at + 1) * 2 ** 32 + readUint32(bytes, at + 5);
 }
 

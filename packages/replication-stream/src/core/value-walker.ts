@@ -1,7 +1,8 @@
 import { INCOMPLETE, lengthBytes, readLength, stringEnd, TOO_LONG, INVALID } from './rdb-length.ts';
 import { STEP } from './rdb-format.ts';
 
-const { string, length, fixed, each, again, legacyDouble, moduleFields } = STEP;
+const { string, length, fixed, each, again, legacyDouble, moduleFields, eachInArray, arrayValue } =
+  STEP;
 
 /** Exceeds the loop nesting depth of every type. Index 0 means outside any loop. */
 const LOOPS_MAX = 8;
@@ -16,6 +17,12 @@ const FIELD_UNSIGNED = 2;
 const FIELD_FLOAT = 3;
 const FIELD_DOUBLE = 4;
 const FIELD_STRING = 5;
+
+// Type tags of array elements.
+const ELEMENT_STRING = 0;
+const ELEMENT_INTEGER = 1;
+const ELEMENT_DOUBLE = 2;
+const ELEMENT_SHORT_STRING = 3;
 
 /**
  * Finds the end of an encoded value without decoding it. It can resume at any split in the input and never needs
@@ -77,18 +84,20 @@ export class ValueWalker {
           next = at < end ? at + steps[step + 1]! : INCOMPLETE;
           following = step + 2;
           break;
-        case each: {
+        case each:
+        case eachInArray: {
           const count = readLength(bytes, at, end);
-          next = count < 0 ? count : at + lengthBytes(bytes[at]!);
+          next = (steps[step] === each ? skipLength : skipArrayHeader)(bytes, at, end);
           following = count > 0 ? step + 2 : steps[step + 1]!;
-          if (count > 0) {
+          if (next >= 0 && count > 0) {
             loops[loop++] = left;
             left = count;
           }
           break;
         }
         case legacyDouble:
-          next = skipLegacyDouble(bytes, at, end);
+        case arrayValue:
+          next = (steps[step] === arrayValue ? skipArrayValue : skipLegacyDouble)(bytes, at, end);
           break;
         case moduleFields:
           next = skipModuleField(bytes, at, end);
@@ -98,7 +107,6 @@ export class ValueWalker {
           // STEP.done: the end of the value.
           if (at <= end) return at;
           next = INCOMPLETE;
-          break;
       }
       if (next - at > stringBytesMax) next = TOO_LONG;
       if (next < 0) {
@@ -122,6 +130,23 @@ function skipLength(bytes: Uint8Array, at: number, end: number): number {
 function skipLegacyDouble(bytes: Uint8Array, at: number, end: number): number {
   if (at >= end) return INCOMPLETE;
   return at + 1 + (bytes[at]! < SPECIAL_DOUBLE_MIN ? bytes[at]! : 0);
+}
+
+/** Skips the element count, a flag and, if the flag is 1, the insert position. */
+function skipArrayHeader(bytes: Uint8Array, from: number, end: number): number {
+  const at = skipLength(bytes, from, end);
+  if (at < 0) return at;
+  if (at >= end) return INCOMPLETE;
+  if (bytes[at] === 0) return at + 1;
+  return bytes[at] === 1 ? skipLength(bytes, at + 1, end) : INVALID;
+}
+
+function skipArrayValue(bytes: Uint8Array, at: number, end: number): number {
+  if (at >= end) return INCOMPLETE;
+  const tag = bytes[at];
+  if (tag === ELEMENT_INTEGER || tag === ELEMENT_DOUBLE) return at + 9;
+  const isString = tag === ELEMENT_STRING || tag === ELEMENT_SHORT_STRING;
+  return isString ? stringEnd(bytes, at + 1, end) : INVALID;
 }
 
 function skipModuleField(bytes: Uint8Array, at: number, end: number): number {
