@@ -1,3 +1,17 @@
+export { readChanges } from './shell/read-changes.ts';
+export type { ChangeFeed } from './shell/read-changes.ts';
+export type { ChangeFeedOptions } from './change-options.ts';
+export type {
+  Change,
+  ChangePosition,
+  DisconnectedChange,
+  FunctionChange,
+  KeyChange,
+  ReadyChange,
+  SnapshotChange,
+  WriteChange,
+  WriteCommand,
+} from './change.ts';
 export { openReplicationStream } from './shell/replication-stream.ts';
 export type { ReplicationStream } from './shell/replication-stream.ts';
 export type { ReplicationStreamOptions } from './options.ts';

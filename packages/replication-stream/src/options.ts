@@ -1,4 +1,6 @@
 import type { ConnectionOptions } from 'node:tls';
+import { findUnknownOption } from '@undermoon/runtime';
+import { invalidOption } from './core/errors.ts';
 import type { ReplicationPosition } from './core/handshake.ts';
 import type {
   ReplicationHandlers,
@@ -70,8 +72,42 @@ const MIB = 1024 * 1024;
 /** The maximum size of a single buffer. */
 const BUFFER_BYTES_MAX = 2 ** 31 - 1;
 
-/** Applies defaults. Throws a `RangeError` that names the invalid option. */
+const OPTION_NAMES = {
+  host: 0,
+  port: 0,
+  path: 0,
+  tls: 0,
+  username: 0,
+  password: 0,
+  from: 0,
+  acceptSnapshot: 0,
+  acknowledge: 0,
+  listeningPort: 0,
+  announcedHost: 0,
+  announcedVersion: 0,
+  limits: 0,
+  connectTimeoutMs: 0,
+  startTimeoutMs: 0,
+  idleTimeoutMs: 0,
+  heartbeatMs: 0,
+  onStart: 0,
+  onField: 0,
+  onDatabase: 0,
+  onFunction: 0,
+  onEntry: 0,
+  onPart: 0,
+  onSnapshotEnd: 0,
+  onCommand: 0,
+} satisfies Record<keyof ReplicationStreamOptions, 0>;
+
+export function rejectUnknownOptions(options: object, known: object, path?: string): void {
+  const message = findUnknownOption(options, Object.keys(known), path);
+  if (message !== null) throw invalidOption(message);
+}
+
+/** Applies defaults. Throws INVALID_OPTION with the name of the invalid option. */
 export function resolveOptions(options: ReplicationStreamOptions): ResolvedOptions {
+  rejectUnknownOptions(options, OPTION_NAMES);
   const { host = '127.0.0.1', port = 6379, path, limits = {}, from = 'snapshot' } = options;
   const resolved: ResolvedOptions = {
     ...options,
@@ -96,8 +132,9 @@ export function resolveOptions(options: ReplicationStreamOptions): ResolvedOptio
     idleTimeoutMs: options.idleTimeoutMs ?? 60_000,
     heartbeatMs: options.heartbeatMs ?? 1000,
   };
+  rejectUnknownOptions(limits, resolved.limits, 'limits');
   if (resolved.username !== undefined && resolved.password === undefined) {
-    throw new RangeError('username needs a password');
+    throw invalidOption('username needs a password');
   }
   const { connectTimeoutMs, startTimeoutMs, idleTimeoutMs, heartbeatMs } = resolved;
   checkNumbers({ connectTimeoutMs, startTimeoutMs, idleTimeoutMs, heartbeatMs }, 2 ** 31 - 1);
@@ -110,6 +147,6 @@ export function resolveOptions(options: ReplicationStreamOptions): ResolvedOptio
 function checkNumbers(numbers: Readonly<Record<string, number>>, max: number): void {
   for (const [name, value] of Object.entries(numbers)) {
     if (Number.isInteger(value) && value >= 1 && value <= max) continue;
-    throw new RangeError(`${name} must be an integer from 1 to ${max}, not ${value}`);
+    throw invalidOption(`${name} must be an integer from 1 to ${max}, not ${value}`);
   }
 }

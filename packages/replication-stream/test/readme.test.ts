@@ -9,7 +9,22 @@ afterEach(() => {
   vi.unstubAllEnvs();
 });
 
-it('runs the example of the README', async () => {
+it('runs the change feed of the README', async () => {
+  await using server = await startRedis();
+  await using client = await RawClient.connect(server);
+  await send(client, 'SET', 'user:1', 'Grace');
+  vi.stubEnv('REDIS_URL', `redis://${server.address}`);
+  const lines: string[] = [];
+  vi.spyOn(console, 'log').mockImplementation((line: string) => {
+    lines.push(line);
+    if (line === 'string user:1') void send(client, 'SET', 'user:2', 'Ada');
+    if (line === 'SET user:2 Ada') process.emit('SIGINT');
+  });
+  await runReadmeExample(path.dirname(import.meta.dirname));
+  expect(lines).toEqual(['full resync', 'string user:1', 'SET user:2 Ada']);
+});
+
+it('runs the low-level example of the README', async () => {
   await using server = await startRedis();
   await using client = await RawClient.connect(server);
   await send(client, 'SET', 'user:1', 'Grace');
@@ -20,7 +35,7 @@ it('runs the example of the README', async () => {
     if (line === 'string user:1') void send(client, 'SET', 'user:2', 'Ada');
     if (line.endsWith('SET user:2 Ada')) process.emit('SIGINT');
   });
-  await runReadmeExample(path.dirname(import.meta.dirname));
+  await runReadmeExample(path.dirname(import.meta.dirname), 1);
   expect(lines).toEqual([
     'string user:1',
     expect.stringMatching(/^\d+: SET user:2 Ada$/),

@@ -6,7 +6,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
-import { type InstalledFolder, installTarballs, startRedis } from '@undermoon/testkit';
+import { type InstalledFolder, installTarballs, RawClient, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 
 const run = promisify(execFile);
@@ -75,21 +75,27 @@ it('examples of all READMEs compile and run with the packed libraries', async ()
 
   await using redis = await startRedis();
   await using destination = await startRedis();
+  await using client = await RawClient.connect(redis);
+  await client.command('SET', 'existing', '1');
   const env = {
     ...process.env,
     REDIS_ADDRESS: redis.address,
+    REDIS_URL: `redis://${redis.address}`,
     REDIS_PORT: redis.address.split(':')[1],
     SOURCE: redis.address,
     DESTINATION: destination.address,
   };
   // The example of @undermoon/admin scales a running cluster. The tests of @undermoon/local-cluster run it.
   for (const example of examples.filter((name) => !name.startsWith('admin-'))) {
-    await run(process.execPath, [path.join('out', `${example}.js`)], {
-      cwd: directory,
-      env,
-      // These examples run until they are interrupted.
-      ...(example.startsWith('replication-stream') && { timeout: 5000, killSignal: 'SIGINT' }),
-    });
+    const file = path.join('out', `${example}.js`);
+    // The server of @undermoon/resp never exits. The tests of that package run it.
+    if (example === 'resp-0') continue;
+    const running = run(process.execPath, [file], { cwd: directory, env });
+    // These examples print the existing keys, and then run until they are interrupted.
+    if (example.startsWith('replication-stream')) {
+      running.child.stdout?.once('data', () => running.child.kill('SIGINT'));
+    }
+    await running;
   }
 }, 240_000);
 

@@ -3,6 +3,7 @@
  *
  * | code                 | meaning                                                                        |
  * | -------------------- | ------------------------------------------------------------------------------ |
+ * | `INVALID_OPTION`     | an option or URL is unknown or invalid                                         |
  * | `CONNECTION_FAILED`  | the server could not be reached                                                |
  * | `CONNECTION_LOST`    | the connection closed unexpectedly                                             |
  * | `TIMED_OUT`          | the server did not respond in time                                             |
@@ -22,6 +23,7 @@
  * | `CLOSED`             | `close` or `destroy(reason)` was called; `cause` is that reason                |
  */
 export type ReplicationErrorCode =
+  | 'INVALID_OPTION'
   | 'CONNECTION_FAILED'
   | 'CONNECTION_LOST'
   | 'TIMED_OUT'
@@ -53,4 +55,29 @@ export class ReplicationError extends Error {
 
 export function corruptSnapshot(reason: string): ReplicationError {
   return new ReplicationError('CORRUPT_SNAPSHOT', `the snapshot is corrupt: ${reason}`);
+}
+
+export function invalidOption(message: string): ReplicationError {
+  return new ReplicationError('INVALID_OPTION', message);
+}
+
+const TRANSIENT_CODES = new Set<ReplicationErrorCode>([
+  'CONNECTION_FAILED',
+  'CONNECTION_LOST',
+  'TIMED_OUT',
+  'BUSY',
+  'LOADING',
+  'NO_MASTER_LINK',
+  'MISCONF',
+]);
+/** Node.js error codes for a rejected certificate, or for a server without TLS. */
+const TLS_MISMATCH = /CERT|UNABLE_TO_VERIFY|UNKNOWN_CA|WRONG_VERSION/;
+/** Transient errors that Redis sends with the generic code ERR. */
+const TRANSIENT_REPLY = /max number of clients|BGSAVE failed/;
+
+/** Checks whether another attempt with the same options can succeed. */
+export function isTransient({ code, message, cause }: ReplicationError): boolean {
+  if (cause instanceof Error && 'code' in cause && TLS_MISMATCH.test(String(cause.code)))
+    return false;
+  return TRANSIENT_CODES.has(code) || (code === 'REFUSED' && TRANSIENT_REPLY.test(message));
 }

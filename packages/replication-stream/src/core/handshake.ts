@@ -26,6 +26,8 @@ export interface HandshakeOptions {
   readonly announcedHost: string | undefined;
   readonly announcedVersion: string;
   readonly from: 'snapshot' | 'now' | ReplicationPosition;
+  /** Requests a snapshot without keys and functions. Servers before Redis 7 send them anyway. */
+  readonly omitsData?: boolean;
 }
 
 interface Request {
@@ -50,6 +52,7 @@ export function buildHandshake(options: HandshakeOptions): readonly Request[] {
   if (announcedHost !== undefined) replconf('ip-address', announcedHost);
   replconf('capa', 'eof', 'capa', 'psync2');
   replconf('version', announcedVersion);
+  if (options.omitsData === true) replconf('rdb-filter-only', '');
   if (from === 'now') requests.push({ args: ['INFO', 'replication'], mayFail: false });
   return requests;
 }
@@ -126,7 +129,7 @@ export function parseErrorReply(reply: string): ReplicationError {
   return new ReplicationError(code, `the server replied ${quoted(reply)}`);
 }
 
-function isReplicationId(text: string): boolean {
+export function isReplicationId(text: string): boolean {
   return /^[0-9a-zA-Z]{40}$/.test(text);
 }
 

@@ -93,26 +93,28 @@ export class RdbEntry {
     return footer + FOOTER_BYTES;
   }
 
-  /** Sets the RDB type and the fields derived from it. */
+  /** Sets the RDB type and the fields derived from it. @internal */
   setType(type: number, { kind, since }: RdbType): void {
     this.type = type;
     this.typeSince = since;
     this.kind = kind;
   }
 
+  /** @internal */
   setKey(key: RdbString): void {
     this.keyBytes = key.bytes;
     this.keyStart = key.start;
     this.keyEnd = key.end;
   }
 
-  /** Copies the key, so that it stays valid when the input buffer is reused. */
+  /** Copies the key, so that it stays valid when the input buffer is reused. @internal */
   keepKey(): void {
     this.keyBytes = this.key();
     this.keyStart = 0;
     this.keyEnd = this.keyBytes.length;
   }
 
+  /** @internal */
   setValue(bytes: Buffer, start: number, end: number): void {
     this.valueBytes = bytes;
     this.valueStart = start;
@@ -127,6 +129,7 @@ export class RdbEntry {
 export class DumpFooter {
   readonly #sum = new Crc64();
 
+  /** Adds a part to the checksum. The first part of a value resets it. */
   update(entry: RdbEntry): void {
     if (entry.isFirst) {
       this.#sum.reset();

@@ -7,7 +7,7 @@ import { ReplicationError, type ReplicationErrorCode } from '../core/errors.ts';
 import { resolveOptions, type ReplicationStreamOptions, type ResolvedOptions } from '../options.ts';
 
 /** A connection on which this process acts as a replica of a Redis or Valkey server. */
-export interface ReplicationStream {
+export interface ReplicationStream extends AsyncDisposable {
   /** Resolves once the server accepts PSYNC. Rejects with a `ReplicationError` if the stream ends first. */
   readonly started: Promise<ReplicationStart>;
   /**
@@ -19,6 +19,7 @@ export interface ReplicationStream {
   readonly offset: number;
   /** Stops reading and calling handlers until `resume`. Data that has not been read is buffered by the server. */
   pause(): void;
+  /** Continues after `pause`. */
   resume(): void;
   /** Acknowledges everything up to `offset`. The acknowledged offset never decreases. */
   acknowledge(offset: number): void;
@@ -30,13 +31,13 @@ export interface ReplicationStream {
 
 /**
  * Connects to a Redis or Valkey server as a replica and passes its data to the handlers in `options`. Throws
- * `RangeError` for invalid options. Later errors end the stream and are reported through `ended`.
+ * a `ReplicationError` with the code INVALID_OPTION for invalid options. Later errors end the stream and are reported through `ended`.
  */
 export function openReplicationStream(options: ReplicationStreamOptions): ReplicationStream {
   return new Connection(resolveOptions(options));
 }
 
-class Connection implements ReplicationStream {
+export class Connection implements ReplicationStream {
   readonly started: Promise<ReplicationStart>;
   readonly ended: Promise<ReplicationError>;
   readonly #options: ResolvedOptions;
@@ -101,6 +102,10 @@ class Connection implements ReplicationStream {
   async close(): Promise<void> {
     this.#end('CLOSED', 'the stream was closed');
     await this.ended;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   destroy(reason?: Error): void {
