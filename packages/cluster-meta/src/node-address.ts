@@ -12,13 +12,13 @@ export function parseNodeAddress(value: unknown): NodeAddress | null {
 }
 
 /** Returns the host, without the brackets of an IPv6 address. */
-export function getAddressHost(address: NodeAddress): string {
+export function getAddressHost(address: string): string {
   const host = address.slice(0, address.lastIndexOf(':'));
   return host.startsWith('[') ? host.slice(1, -1) : host;
 }
 
 /** Returns the port number. */
-export function getAddressPort(address: NodeAddress): number {
+export function getAddressPort(address: string): number {
   return Number(address.slice(address.lastIndexOf(':') + 1));
 }
 

@@ -53,6 +53,7 @@ export class KeyPositions {
   indexes: Int32Array = new Int32Array(16);
   count = 0;
 
+  /** Appends the argument index of a key. */
   add(index: number): void {
     if (this.count === this.indexes.length) {
       const larger = new Int32Array(this.count * 2);

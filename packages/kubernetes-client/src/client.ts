@@ -1,3 +1,4 @@
+import { rejectUnknownOptions } from '@undermoon/runtime';
 import { Agent, request } from 'undici';
 import type { KubernetesConnection } from './connection.ts';
 import { KubernetesError } from './errors.ts';
@@ -47,7 +48,7 @@ export interface WatchOptions extends ListOptions {
 }
 
 /** A minimal Kubernetes API client. Failed requests reject with `KubernetesError`. */
-export interface KubernetesClient {
+export interface KubernetesClient extends AsyncDisposable {
   /** Returns the object, or `null` if it does not exist. */
   get(kind: Kind, name: string, namespace?: string): Promise<KubernetesObject | null>;
   /** Lists all matching objects, following pagination. */
@@ -68,15 +69,24 @@ export interface KubernetesClient {
   remove(kind: Kind, name: string, namespace?: string, options?: RemoveOptions): Promise<void>;
   /** Yields the changes after `resourceVersion`, then an `ended` event. Aborting the signal stops it without one. */
   watch(kind: Kind, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
+  /** Closes all connections. */
   close(): Promise<void>;
 }
 
-/** Creates a client that connects on first use. `timeoutMs` applies to each request and defaults to 10,000. */
+/**
+ * Creates a client that connects on first use. `timeoutMs` applies to each request and defaults to 10,000.
+ * @throws RangeError with the code `INVALID_OPTION` for an unknown option.
+ */
 export function createKubernetesClient(
   connection: KubernetesConnection,
-  { timeoutMs = 10_000 }: { readonly timeoutMs?: number } = {},
+  options: { readonly timeoutMs?: number } = {},
 ): KubernetesClient {
-  return new Client(connection, timeoutMs);
+  rejectUnknownOptions(connection, { server: 0, token: 0, ca: 0 } satisfies Record<
+    keyof KubernetesConnection,
+    0
+  >);
+  rejectUnknownOptions(options, { timeoutMs: 0 });
+  return new Client(connection, options.timeoutMs ?? 10_000);
 }
 
 interface Call {
@@ -101,6 +111,10 @@ class Client implements KubernetesClient {
       bodyTimeout: 0,
       headersTimeout: timeoutMs,
     });
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async get(kind: Kind, name: string, namespace?: string): Promise<KubernetesObject | null> {

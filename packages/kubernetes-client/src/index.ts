@@ -10,5 +10,5 @@ export type {
   WatchOptions,
 } from './client.ts';
 export { KINDS } from './kinds.ts';
-export type { Kind } from './kinds.ts';
+export type { Kind, KindName } from './kinds.ts';
 export type { KubernetesObject, ObjectMeta, OwnerReference, WatchEvent } from './objects.ts';

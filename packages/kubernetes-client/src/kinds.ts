@@ -13,7 +13,8 @@ const kind = (apiVersion: string, name: string, plural: string): Kind => ({
   plural,
 });
 
-type KindName =
+/** The keys of `KINDS`. */
+export type KindName =
   | 'configMap'
   | 'customResourceDefinition'
   | 'deployment'

@@ -12,3 +12,4 @@ export type { SlotTransfer, SlotTransferOptions } from './slot-transfer.ts';
 export { MARK_CHANNEL_PREFIX } from './source-tail.ts';
 export { NOOP_WRITE } from './stream-effect.ts';
 export { sweepSlots } from './sweep-slots.ts';
+export type { SlotSweep, SweepErrorCode, SweepOptions } from './sweep-slots.ts';

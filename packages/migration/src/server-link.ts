@@ -1,7 +1,6 @@
 import { Buffer } from 'node:buffer';
 import type net from 'node:net';
 import type tls from 'node:tls';
-import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, INCOMPLETE, ReplyStream, scanReply } from '@undermoon/resp';
 import { openConnection, type RedisCredentials } from '@undermoon/resp/node';
 import { ok, err, type Clock, type Outcome } from '@undermoon/runtime';
@@ -16,7 +15,8 @@ import { readErrorText, ReplyError } from './reply-reader.ts';
 
 /** Address and credentials of a source or destination server. */
 export interface TransferEndpoint {
-  readonly address: NodeAddress;
+  /** `host:port`, with an IPv6 host in brackets. */
+  readonly address: string;
   /** Path of a Unix socket to connect to instead of `address`. */
   readonly socketPath?: string | null;
   /** Enables TLS with these `tls.connect` options. Use `{}` for a publicly trusted certificate. */
@@ -197,7 +197,7 @@ export class ServerLink {
     return this.#pending.length - this.#firstPending;
   }
 
-  get address(): NodeAddress {
+  get address(): string {
     return this.#options.server.address;
   }
 

@@ -49,7 +49,7 @@ export class SharedSource {
     return [...this.#links].reduce((sum, link) => sum + link.sentCount, this.#sentOverClosed);
   }
 
-  /** Adds a transfer until its `link` closes. `runId` is the `run_id` of the connected server. */
+  /** Adds a transfer until its `link` closes. `runId` is the `run_id` of the connected server. @internal */
   join(link: ServerLink, runId: string, options: TailOptions): SourceShare {
     // Offsets and cursors are not valid across a server restart.
     if (this.#openGroup?.runId !== runId) this.#startGroup();

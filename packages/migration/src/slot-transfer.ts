@@ -1,4 +1,14 @@
-import { ok, err, type Clock, type Logger, type Outcome } from '@undermoon/runtime';
+import { randomUUID } from 'node:crypto';
+import {
+  ok,
+  err,
+  rejectUnknownOptions,
+  silentLogger,
+  type Clock,
+  type Logger,
+  type Outcome,
+} from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { TransferAttempt, type AttemptEnd } from './transfer-attempt.ts';
 import {
@@ -11,6 +21,7 @@ import {
 import type { TransferEndpoint } from './server-link.ts';
 import { SharedSource } from './shared-source.ts';
 import { sweepSlots, type SlotSweep } from './sweep-slots.ts';
+import { validateEndpoint } from './validate-endpoint.ts';
 
 /** Options of `startSlotTransfer`. */
 export interface SlotTransferOptions {
@@ -19,10 +30,12 @@ export interface SlotTransferOptions {
   readonly shared?: SharedSource;
   readonly destination: TransferEndpoint;
   readonly slots: SlotRanges;
-  /** Suffix of the client names: `um-copy-<taskId>` on the destination and `um-read-<taskId>` on the source. */
-  readonly taskId: string;
-  readonly clock: Clock;
-  readonly logger: Logger;
+  /** Suffix of the client names: `um-copy-<taskId>` on the destination and `um-read-<taskId>` on the source. Default: a UUID. */
+  readonly taskId?: string;
+  /** Default: the system clock. */
+  readonly clock?: Clock;
+  /** Default: no logging. */
+  readonly logger?: Logger;
   /** If set, `finish` also waits for a replica of the destination to acknowledge all writes. Default: `false`. */
   readonly waitForReplica?: boolean;
   /** Set this if the destination is known to have no keys in these slots. Default: `false` (they are deleted first). */
@@ -41,7 +54,7 @@ export interface SlotTransferOptions {
 }
 
 /** A transfer of slots between two Redis servers that stays in sync while clients keep writing to the source. */
-export interface SlotTransfer {
+export interface SlotTransfer extends AsyncDisposable {
   readonly progress: TransferProgress;
   /** Resolves when every key has been copied and the remaining lag fits in a short pause, or with an error result. */
   readonly ready: Promise<Outcome<void, TransferErrorCode>>;
@@ -55,19 +68,46 @@ export interface SlotTransfer {
   pause(): void;
   /** Continues after `pause`, or after `finish` if the cut-over was abandoned. */
   resume(): void;
+  /** Replaces the speed settings, with immediate effect. */
   setSpeed(speed: TransferSpeed): void;
   /** Stops the transfer. Nothing is written to the destination after the promise resolves. */
   stop(): Promise<void>;
 }
 
-/** Starts a transfer. If it fails or is stopped, the keys copied so far remain on the destination. */
+const OPTION_NAMES = {
+  source: 0,
+  shared: 0,
+  destination: 0,
+  slots: 0,
+  taskId: 0,
+  clock: 0,
+  logger: 0,
+  waitForReplica: 0,
+  isDestinationSwept: 0,
+  isAllowed: 0,
+  detectSwapDb: 0,
+  limits: 0,
+} satisfies Record<keyof SlotTransferOptions, 0>;
+
+type ResolvedOptions = SlotTransferOptions &
+  Required<Pick<SlotTransferOptions, 'taskId' | 'clock' | 'logger'>>;
+
+/**
+ * Starts a transfer. If it fails or is stopped, the keys copied so far remain on the destination.
+ * @throws RangeError with the code `INVALID_OPTION` for an unknown option or a malformed address.
+ */
 export function startSlotTransfer(options: SlotTransferOptions): SlotTransfer {
-  return new Transfer(options);
+  rejectUnknownOptions(options, OPTION_NAMES);
+  rejectUnknownOptions(options.limits ?? {}, DEFAULT_TRANSFER_LIMITS, 'limits');
+  validateEndpoint(options.source, 'source');
+  validateEndpoint(options.destination, 'destination');
+  const { taskId = randomUUID(), clock = systemClock, logger = silentLogger } = options;
+  return new Transfer({ ...options, taskId, clock, logger });
 }
 
 class Transfer implements SlotTransfer {
   readonly ready: Promise<Outcome<void, TransferErrorCode>>;
-  readonly #options: SlotTransferOptions;
+  readonly #options: ResolvedOptions;
   readonly #limits: TransferLimits;
   readonly #isMoving: (slot: number) => boolean;
   readonly #running: Promise<void>;
@@ -82,7 +122,7 @@ class Transfer implements SlotTransfer {
   #speed: TransferSpeed = {};
   #end: AttemptEnd | null = null;
 
-  constructor(options: SlotTransferOptions) {
+  constructor(options: ResolvedOptions) {
     this.#options = options;
     this.#limits = { ...DEFAULT_TRANSFER_LIMITS, ...options.limits };
     const moving = new Uint8Array(SLOT_COUNT);
@@ -151,6 +191,10 @@ class Transfer implements SlotTransfer {
     this.#sweep?.stop();
     await this.#attempt?.halt();
     await this.#running;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 
   async #run(): Promise<void> {

@@ -1,14 +1,18 @@
 import { Buffer } from 'node:buffer';
-import { ok, err, type Clock, type Outcome } from '@undermoon/runtime';
+import { ok, err, rejectUnknownOptions, type Clock, type Outcome } from '@undermoon/runtime';
 import { ScannedKeys } from './scanned-keys.ts';
 import type { KeyFrames } from './key-frames.ts';
 import { DEFAULT_TRANSFER_LIMITS } from './transfer-types.ts';
 import { ServerLink, type TransferEndpoint } from './server-link.ts';
+import { validateEndpoint } from './validate-endpoint.ts';
 
+/** Why a sweep ended early: the server is unreachable, it rejected a command, or `stop` was called. */
 export type SweepErrorCode = 'LOST' | 'REFUSED' | 'STOPPED';
 
+/** Options of `sweepSlots`. */
 export interface SweepOptions {
   readonly server: TransferEndpoint;
+  /** Selects the slots whose keys are deleted. */
   readonly isSwept: (slot: number) => boolean;
   /** The name of the connection in CLIENT LIST. */
   readonly name: string;
@@ -17,7 +21,8 @@ export interface SweepOptions {
   readonly busyShare?: number;
 }
 
-export interface SlotSweep {
+/** A running deletion of the keys in some slots. */
+export interface SlotSweep extends AsyncDisposable {
   /** Resolves with the number of deleted keys once all keys that existed at the start are gone. */
   readonly done: Promise<Outcome<number, SweepErrorCode>>;
   readonly progress: { readonly keysListed: number; readonly keysDeleted: number };
@@ -25,12 +30,21 @@ export interface SlotSweep {
   stop(): void;
 }
 
+const OPTION_NAMES = {
+  server: 0,
+  isSwept: 0,
+  name: 0,
+  clock: 0,
+  busyShare: 0,
+} satisfies Record<keyof SweepOptions, 0>;
 const KEYS_MAX = 200;
 /** A page takes a few milliseconds. Any time beyond that was spent queuing and does not count toward `busyShare`. */
 const PAGE_MS_MAX = 5;
 
 /** Deletes all keys in the selected slots. The slots must not receive writes in the meantime. */
 export function sweepSlots(options: SweepOptions): SlotSweep {
+  rejectUnknownOptions(options, OPTION_NAMES);
+  validateEndpoint(options.server, 'server');
   return new Sweep(options);
 }
 
@@ -69,6 +83,11 @@ class Sweep implements SlotSweep {
 
   stop(): void {
     this.#isStopped = true;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.stop();
+    await this.done;
   }
 
   async #run(): Promise<Outcome<number, SweepErrorCode>> {

@@ -1,5 +1,3 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
-
 /**
  * The reason a transfer failed or timed out. The accompanying message quotes the server's error, if any.
  *
@@ -48,7 +46,7 @@ export interface TransferProgress {
    */
   readonly follows: 'writes' | 'keys';
   /** The server whose reply is overdue and for how long, or `null` if both are responsive. */
-  readonly unresponsive: { readonly address: NodeAddress; readonly ms: number } | null;
+  readonly unresponsive: { readonly address: string; readonly ms: number } | null;
 }
 
 /** Speed settings of a transfer, in bytes per second. */

@@ -1,6 +1,6 @@
 export type { CancelTimer, Clock, Millis } from './clock.ts';
 export { silentLogger } from './logger.ts';
-export type { LogFields, Logger } from './logger.ts';
+export type { LogFields, Logger, ReservedLogKey } from './logger.ts';
 export { ok, err } from './outcome.ts';
 export type { Outcome } from './outcome.ts';
 export type { Random } from './random.ts';
@@ -10,4 +10,4 @@ export type { Variants } from './variants.ts';
 export { LoginThrottle } from './login-throttle.ts';
 export type { TlsMode, TlsOptions } from './tls-options.ts';
 export { explainTlsError } from './tls-errors.ts';
-export { findNearest, findUnknownOption, suggestion } from './nearest.ts';
+export { findNearest, findUnknownOption, rejectUnknownOptions, suggestion } from './nearest.ts';

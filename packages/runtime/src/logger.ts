@@ -1,14 +1,18 @@
 /** Keys that the commands write on every log line. A field of the same name would be a duplicate JSON key. */
-type ReservedLogKey = 'level' | 'time' | 'pid' | 'hostname' | 'program' | 'msg';
+export type ReservedLogKey = 'level' | 'time' | 'pid' | 'hostname' | 'program' | 'msg';
 
 /** Structured fields of a log message. They must never contain secrets or user data. */
 export type LogFields = Readonly<Record<string, unknown> & Partial<Record<ReservedLogKey, never>>>;
 
 /** A structured logger, compatible with pino. Messages are constant strings; variable data goes into the fields. */
 export interface Logger {
+  /** Logs details for troubleshooting. */
   debug(fields: LogFields, message: string): void;
+  /** Logs a normal event. */
   info(fields: LogFields, message: string): void;
+  /** Logs a problem that may need attention. */
   warn(fields: LogFields, message: string): void;
+  /** Logs a failure. */
   error(fields: LogFields, message: string): void;
 }
 

@@ -41,3 +41,12 @@ export function findUnknownOption(
   }
   return null;
 }
+
+/**
+ * Throws the message of {@link findUnknownOption} as a RangeError with the code `INVALID_OPTION`.
+ * @param known An object whose keys are the valid option names.
+ */
+export function rejectUnknownOptions(options: object, known: object, path?: string): void {
+  const message = findUnknownOption(options, Object.keys(known), path);
+  if (message !== null) throw Object.assign(new RangeError(message), { code: 'INVALID_OPTION' });
+}

@@ -2,8 +2,9 @@ import type { EnumSetting, IntSetting, Program, SettingDefinition } from './defi
 
 const LOG_LEVELS = ['error', 'warn', 'info', 'debug'] as const;
 
-interface LogLevelSetting extends EnumSetting {
-  readonly values: typeof LOG_LEVELS;
+/** The definition of `log_level`. */
+export interface LogLevelSetting extends EnumSetting {
+  readonly values: readonly ['error', 'warn', 'info', 'debug'];
 }
 
 /** Settings that all programs share. */

@@ -60,6 +60,7 @@ export interface EnumSetting extends SettingCommon {
   /** A fallback environment variable, used if `UNDERMOON_<KEY>` is unset. It is ignored if `parse` returns `null`. */
   readonly alias?: {
     readonly variable: string;
+    /** Converts the variable's text to one of `values`. */
     readonly parse: (text: string) => string | null;
   };
 }
@@ -101,7 +102,8 @@ export interface Program<D extends SettingDefinitions = SettingDefinitions> {
 /** A value of any setting. */
 export type SettingValue = string | number | boolean | readonly string[] | null;
 
-type NullOf<D> = D extends { readonly default: null } ? null : never;
+/** Adds `null` to the values of a setting whose default is `null`. */
+export type NullOf<D> = D extends { readonly default: null } ? null : never;
 
 /** The type of the value of one setting. */
 export type ValueOf<D extends SettingDefinition> = D extends { readonly type: 'int' }

@@ -1,10 +1,12 @@
 export { COMMON_SETTINGS } from './common-settings.ts';
+export type { LogLevelSetting } from './common-settings.ts';
 export type {
   AddressSetting,
   BoolSetting,
   EnumSetting,
   IntSetting,
   ListSetting,
+  NullOf,
   Program,
   SettingDefinition,
   SettingDefinitions,

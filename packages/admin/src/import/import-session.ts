@@ -94,9 +94,13 @@ export class ImportSession {
       const shared = new SharedSource(() => shares.length);
       return shares.map(({ node, slots }) => {
         const copy = startSlotTransfer({
-          source: server,
+          source: { address: server.address, credentials: server.credentials, tls: server.tls },
           shared,
-          destination: { address: node.address, ...target.access },
+          destination: {
+            address: node.address,
+            credentials: target.access.credentials,
+            tls: target.access.tls,
+          },
           slots,
           taskId,
           clock: systemClock,

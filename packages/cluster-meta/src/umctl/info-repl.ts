@@ -50,10 +50,10 @@ export interface BackendStatus {
   readonly isUnresponsive: boolean;
 }
 
-const SERVING_MODES = ['lease', 'solo', 'waiting', 'replica', 'unmanaged'] as const;
+const SERVING_MODES: readonly ServingMode[] = ['lease', 'solo', 'waiting', 'replica', 'unmanaged'];
 
 /** See `BackendStatus.mode`. */
-export type ServingMode = (typeof SERVING_MODES)[number];
+export type ServingMode = 'lease' | 'solo' | 'waiting' | 'replica' | 'unmanaged';
 
 /** A server's replication ID and offset. `older` is its previous ID and the offset at which that ended. */
 export interface ReplicationHistory {

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { type Logger, silentLogger } from '../logger.ts';
+import { rejectUnknownOptions } from '../nearest.ts';
 import { invalidOption } from './invalid-option.ts';
 import { ReloadingFiles } from './reloading-files.ts';
 
@@ -16,6 +17,7 @@ export class Secret {
 
   /** Throws if the file is unreadable or empty. If that happens on a reload, it is logged and the secret is kept. */
   constructor(source: SecretSource, logger: Logger = silentLogger) {
+    if (typeof source !== 'string') rejectUnknownOptions(source, { file: 0 });
     this.#lines =
       typeof source === 'string'
         ? { value: [source] }

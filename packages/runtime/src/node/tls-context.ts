@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { isIP, Socket } from 'node:net';
 import tls from 'node:tls';
 import { type Logger, silentLogger } from '../logger.ts';
+import { rejectUnknownOptions } from '../nearest.ts';
 import type { TlsMode, TlsOptions } from '../tls-options.ts';
 import { invalidOption } from './invalid-option.ts';
 import { ReloadingFiles } from './reloading-files.ts';
@@ -13,6 +14,15 @@ export const TLS_HANDSHAKE_BYTE = 0x16;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 const MODES: readonly TlsMode[] = ['disabled', 'allow', 'prefer', 'require'];
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+const OPTION_NAMES = {
+  mode: 0,
+  certFile: 0,
+  keyFile: 0,
+  caFile: 0,
+  ca: 0,
+  serverName: 0,
+  authClients: 0,
+} satisfies Record<keyof TlsOptions, 0>;
 
 interface Certificates {
   readonly secureContext: tls.SecureContext;
@@ -38,6 +48,7 @@ export class TlsContext {
 
   /** Throws if the options are inconsistent or a file is invalid. The message names the setting. */
   constructor(options: TlsOptions = {}, logger: Logger = silentLogger) {
+    rejectUnknownOptions(options, OPTION_NAMES, 'tls');
     validateOptions(options);
     const { certFile, caFile, serverName } = options;
     const hasFiles = (certFile ?? caFile ?? options.ca) !== undefined;

@@ -5,8 +5,11 @@ import type { RunSwitches } from '../flags.ts';
 export interface RunnableServer {
   /** The configured address, or the bound address once `listen` has resolved. */
   readonly address: string;
+  /** Resolves once the server accepts connections. */
   listen(): Promise<unknown>;
+  /** Shuts down gracefully, waiting at most `drainTimeoutMs` for work in flight. */
   close(options?: { readonly drainTimeoutMs?: number }): Promise<void>;
+  /** Closes all connections immediately. */
   destroy(reason?: Error): void;
 }
 

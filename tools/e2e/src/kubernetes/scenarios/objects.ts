@@ -387,6 +387,7 @@ function endingAfterWrite(kubernetes: KubernetesClient, ended: AbortController):
     list: (kind, options) => kubernetes.list(kind, options),
     watch: (kind, options) => kubernetes.watch(kind, options),
     close: () => kubernetes.close(),
+    [Symbol.asyncDispose]: () => kubernetes.close(),
     create: (kind, object) => once(kind, () => kubernetes.create(kind, object)),
     replace: (kind, object) => once(kind, () => kubernetes.replace(kind, object)),
     apply: (kind, object, options) => once(kind, () => kubernetes.apply(kind, object, options)),
