@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig, type DefaultTheme, type MarkdownRenderer } from 'vitepress';
@@ -18,6 +18,16 @@ function readSidebar(): DefaultTheme.SidebarItem[] {
       link: `/${page}`,
     })),
   }));
+}
+
+/** Lists the pages that `pnpm docs:api` has generated. */
+function readApiSidebar(): DefaultTheme.SidebarItem {
+  const pages = readdirSync(path.join(DOCS_DIR, 'api'))
+    .filter((file) => file !== 'index.md')
+    .map((file) => path.basename(file, '.md'))
+    .toSorted();
+  const items = pages.map((page) => ({ text: page.replaceAll('.', '/'), link: `/api/${page}` }));
+  return { text: 'API reference', link: '/api/', collapsed: true, items };
 }
 
 /**
@@ -65,15 +75,19 @@ export default defineConfig({
     attrs: { disable: true },
     config: (md) => md.use(linkSourceFiles).use(escapePlaceholders),
   },
+  transformPageData({ relativePath, frontmatter }) {
+    if (relativePath.startsWith('api/')) frontmatter['editLink'] = false;
+  },
   themeConfig: {
     nav: [
       { text: 'Getting started', link: '/getting-started' },
       { text: 'Guides', link: '/guides/docker', activeMatch: '/guides/' },
       { text: 'Operations', link: '/operations/deployment', activeMatch: '/operations/' },
       { text: 'Reference', link: '/reference/configuration', activeMatch: '/reference/' },
+      { text: 'API', link: '/api/', activeMatch: '/api/' },
       { text: 'Internals', link: '/architecture' },
     ],
-    sidebar: readSidebar(),
+    sidebar: [...readSidebar(), readApiSidebar()],
     outline: [2, 3],
     search: { provider: 'local' },
     socialLinks: [{ icon: 'github', link: REPOSITORY_URL }],

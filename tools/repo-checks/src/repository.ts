@@ -11,7 +11,7 @@ const SKIPPED = new Set([
   '.undermoon',
 ]);
 
-/** The repository's files, excluding installed and built ones. */
+/** The repository's files, excluding installed, built and generated ones. */
 export interface Repository {
   /** Sorted POSIX paths relative to the root. */
   readonly files: readonly string[];
@@ -24,6 +24,7 @@ export function openRepository(root: string): Repository {
     for (const entry of readdirSync(path.join(root, directory), { withFileTypes: true })) {
       if (SKIPPED.has(entry.name)) continue;
       const relative = directory === '' ? entry.name : `${directory}/${entry.name}`;
+      if (relative === 'docs/api') continue;
       if (entry.isDirectory()) visit(relative);
       else if (entry.isFile()) files.push(relative);
     }

@@ -1,0 +1,72 @@
+// Generates docs/api from the doc comments, one page per entry point of each package. Fails if an export has no
+// comment, if a public signature uses a type that is not exported, or if a {@link} is dead.
+import { readdirSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+import { Application } from 'typedoc';
+
+const root = path.join(import.meta.dirname, '../../..');
+
+/** The import specifier of each public entry point, by source file. @type {Map<string, string>} */
+const entryPoints = new Map();
+/** @type {string[]} */
+const packageNames = [];
+for (const folder of readdirSync(path.join(root, 'packages'))) {
+  const directory = path.join(root, 'packages', folder);
+  const { name, exports } = JSON.parse(readFileSync(path.join(directory, 'package.json'), 'utf8'));
+  if (!/admin|broker|failover|local-cluster|operator|proxy/.test(name)) packageNames.push(name);
+  for (const [subpath, target] of Object.entries(exports)) {
+    // Subpaths without declarations exist only for the tools of this repository.
+    if (target.types === undefined) continue;
+    entryPoints.set(path.join(directory, target['@undermoon/source']), name + subpath.slice(1));
+  }
+}
+
+/** @type {import('typedoc').TypeDocOptions & import('typedoc-plugin-markdown').PluginOptions} */
+const options = {
+  name: 'API reference',
+  entryPoints: [...entryPoints.keys()],
+  tsconfig: path.join(root, 'tsconfig.api.json'),
+  out: path.join(root, 'docs/api'),
+  plugin: ['typedoc-plugin-markdown'],
+  router: 'module',
+  readme: 'none',
+  entryFileName: 'index',
+  flattenOutputFiles: true,
+  logLevel: 'Warn',
+  // `pnpm typecheck` does this faster.
+  skipErrorChecking: true,
+  disableSources: true,
+  excludeExternals: true,
+  excludeInternal: true,
+  hideBreadcrumbs: true,
+  hidePageHeader: true,
+  useCodeBlocks: true,
+  parametersFormat: 'table',
+  interfacePropertiesFormat: 'table',
+  classPropertiesFormat: 'table',
+  typeAliasPropertiesFormat: 'table',
+  typeDeclarationFormat: 'table',
+  tableColumnSettings: { hideInherited: true, hideOverrides: true, hideModifiers: true },
+  groupOrder: ['Functions', 'Classes', 'Interfaces', 'Type Aliases', '*'],
+  validation: { notExported: true, notDocumented: true, invalidLink: true },
+  requiredToBeDocumented: ['Function', 'Class', 'Interface', 'TypeAlias', 'Variable'],
+  packagesRequiringDocumentation: packageNames,
+};
+
+const app = await Application.bootstrapWithPlugins(options);
+app.converter.on('createDeclaration', (context, reflection) => {
+  if (!reflection.parent?.isProject()) return;
+  const file = context.getSymbolFromReflection(reflection)?.declarations?.[0]?.getSourceFile();
+  reflection.name = entryPoints.get(path.resolve(file?.fileName ?? '')) ?? reflection.name;
+});
+const project = await app.convert();
+if (project !== undefined) {
+  // TypeDoc reports missing exports only for the project's own package, so each package takes that role once.
+  for (const packageName of packageNames) {
+    project.packageName = packageName;
+    app.validate(project);
+    app.options.setValue('validation', { notDocumented: false, invalidLink: false });
+  }
+  await app.generateOutputs(project);
+}
+if (project === undefined || app.logger.hasErrors() || app.logger.hasWarnings()) process.exit(1);
