@@ -54,7 +54,7 @@ function linkSourceFiles(md: MarkdownRenderer): void {
 function escapePlaceholders(md: MarkdownRenderer): void {
   md.renderer.rules['html_inline'] = (tokens, index) => {
     const html = tokens[index]?.content ?? '';
-    return /^<(!--|br\b)/.test(html) ? html : md.utils.escapeHtml(html);
+    return /^<(!--|br\b|a id=|\/a>)/.test(html) ? html : md.utils.escapeHtml(html);
   };
 }
 
