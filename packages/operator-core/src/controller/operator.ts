@@ -7,7 +7,7 @@ import {
   KubernetesError,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { rejectUnknownOptions, type Clock, type Logger } from '@undermoon/runtime';
 import { buildCrd } from '../core/crd.ts';
 import { getOwnerLabels } from '../core/names.ts';
 import { UNDERMOON } from '../core/resource.ts';
@@ -33,7 +33,7 @@ export interface OperatorOptions {
 }
 
 /** An operator instance. `listen()` starts the health server and joins leader election. */
-export interface Operator {
+export interface Operator extends AsyncDisposable {
   readonly address: string;
   listen(): Promise<void>;
   close(): Promise<void>;
@@ -56,8 +56,15 @@ const WATCHED_KINDS: readonly Kind[] = [
   KINDS.networkPolicy,
 ];
 
-/** Creates an operator. It sends no requests until `listen()` is called. */
+const OPTION_NAMES = {
+ address: 0, kubernetes: 0, release: 0, namespace: 0, leaseNamespace: 0, identity: 0, clock: 0, logger: 0 } satisfies Record<keyof OperatorOptions, 0>;
+
+/**
+ * Creates an operator. It sends no requests until `listen()` is called.
+ * @throws RangeError with the code `INVALID_OPTION` for an unknown option.
+ */
 export function createOperator(options: OperatorOptions): Operator {
+  rejectUnknownOptions(options, OPTION_NAMES);
   return new OperatorServer(options);
 }
 
@@ -101,6 +108,10 @@ class OperatorServer implements Operator {
     this.#server.close();
     this.#server.closeAllConnections();
     await this.#running;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   destroy(): void {
