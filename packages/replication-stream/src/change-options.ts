@@ -1,4 +1,4 @@
-import type { ChangePosition } from './change.ts';
+import type { ChangePosition } from './core/change.ts';
 import { invalidOption } from './core/errors.ts';
 import { isReplicationId } from './core/handshake.ts';
 import {

@@ -11,7 +11,7 @@ export type {
   SnapshotChange,
   WriteChange,
   WriteCommand,
-} from './change.ts';
+} from './core/change.ts';
 export { openReplicationStream } from './shell/replication-stream.ts';
 export type { ReplicationStream } from './shell/replication-stream.ts';
 export type { ReplicationStreamOptions } from './options.ts';

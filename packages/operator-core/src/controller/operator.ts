@@ -57,7 +57,15 @@ const WATCHED_KINDS: readonly Kind[] = [
 ];
 
 const OPTION_NAMES = {
- address: 0, kubernetes: 0, release: 0, namespace: 0, leaseNamespace: 0, identity: 0, clock: 0, logger: 0 } satisfies Record<keyof OperatorOptions, 0>;
+  address: 0,
+  kubernetes: 0,
+  release: 0,
+  namespace: 0,
+  leaseNamespace: 0,
+  identity: 0,
+  clock: 0,
+  logger: 0,
+} satisfies Record<keyof OperatorOptions, 0>;
 
 /**
  * Creates an operator. It sends no requests until `listen()` is called.

@@ -1,4 +1,4 @@
-import type { Change, ChangePosition, WriteCommand } from '../change.ts';
+import type { Change, ChangePosition, WriteCommand } from './change.ts';
 import { ReplicationError } from './errors.ts';
 import type { RdbEntry } from './rdb-entry.ts';
 import type { ReplicatedCommand } from './replicated-command.ts';

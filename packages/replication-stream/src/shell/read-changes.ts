@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseFeedSettings, type ChangeFeedOptions, type FeedSettings } from '../change-options.ts';
-import type { Change } from '../change.ts';
+import type { Change } from '../core/change.ts';
 import { ChangeCollector } from '../core/change-collector.ts';
 import { isTransient, type ReplicationError } from '../core/errors.ts';
 import type { ResolvedOptions } from '../options.ts';

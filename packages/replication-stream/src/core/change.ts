@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
-import type { ReplicationError } from './core/errors.ts';
-import type { ValueKind } from './core/rdb-format.ts';
+import type { ReplicationError } from './errors.ts';
+import type { ValueKind } from './rdb-format.ts';
 
 /** A point between two changes. Store it as JSON, and pass it as `from` to continue there. */
 export interface ChangePosition {
