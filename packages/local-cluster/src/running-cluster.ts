@@ -202,15 +202,20 @@ export class RunningCluster implements LocalCluster {
   }
 
   stop(): Promise<void> {
-    this.#stopped ??= this.#resources.release().finally(() => {
-      this.#inspector.close();
-      return this.brokerClient.close();
-    });
-    return this.#stopped;
+    return (this.#stopped ??= this.#close());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  async #close(): Promise<void> {
+    try {
+      await this.#resources.release();
+    } finally {
+      this.#inspector.close();
+      await this.brokerClient.close();
+    }
   }
 
   async #selectHost(host: HostSelector | undefined): Promise<LocalProxy> {

@@ -36,10 +36,8 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
   };
   let cluster: RunningCluster | undefined;
   try {
-    const { plan, directory, engine, specs, brokerUrl, credentialFiles, planHost } = await prepare(
-      options,
-      cleanups,
-    );
+    const prepared = await prepare(options, cleanups);
+    const { plan, directory, engine, specs, brokerUrl, credentialFiles } = prepared;
     const { peerOptions: tls } = new TlsContext({ caFile: credentialFiles?.tls?.caFile });
     const supervisor = supervise(directory, options, cleanups);
     // Until the cluster is ready, the exit of any process fails the start at once.
@@ -79,14 +77,7 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
       coordinators,
       proxies,
       stopSignal: supervisor.signal,
-      startHosts: async (hostCount) => {
-        const first = proxies.length;
-        while (proxies.length < first + hostCount) {
-          proxies.push(spawnHost(await planHost(proxies.length), specs, context));
-        }
-        await waitUntilListening(proxies.slice(first));
-        return proxies.slice(first);
-      },
+      startHosts: (hostCount) => startHosts(hostCount, proxies, prepared, context),
       release,
     });
     await raceSignals(signals, formCluster(cluster, plan, coordinators, options, deadline));
@@ -177,6 +168,22 @@ function spawnHost(
     new ManagedProcess(context, specs.redis(planned.redis[1])),
   ] as const;
   return new ManagedProxy(context, specs.proxy(planned), planned, redis);
+}
+
+/** Starts `count` more hosts, appends them to `proxies`, and returns them once they listen. */
+async function startHosts(
+  count: number,
+  proxies: ManagedProxy[],
+  { specs, planHost }: Prepared,
+  context: ProcessContext,
+): Promise<ManagedProxy[]> {
+  const first = proxies.length;
+  while (proxies.length < first + count) {
+    proxies.push(spawnHost(await planHost(proxies.length), specs, context));
+  }
+  const started = proxies.slice(first);
+  await waitUntilListening(started);
+  return started;
 }
 
 async function waitUntilListening(proxies: readonly ManagedProxy[]): Promise<void> {

@@ -1,3 +1,4 @@
+import { until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
@@ -19,6 +20,16 @@ function withoutPipelines(client: StockClient): StockClient {
   return { ...client, sendPipeline };
 }
 
+/** Unlike `scale`, this removes the servers before they have deleted their keys, so they rejoin with stale data. */
+async function scaleInWithoutCleanup(): Promise<void> {
+  const { brokerClient: broker, name } = running();
+  await broker.scaleCluster(name, 4);
+  const isDone = async (): Promise<boolean> =>
+    (await broker.migrations(name)).migrations.length === 0;
+  await until('the migration has finished', isDone, { timeoutMs: 60_000 });
+  await broker.deleteFreeNodes(name);
+}
+
 it('scales out and in under load without client errors', { timeout: 240_000 }, async () => {
   const nodes = startNodes(running()).slice(0, 2);
   const clients = await Promise.all([
@@ -34,7 +45,7 @@ it('scales out and in under load without client errors', { timeout: 240_000 }, a
     await running().scale(8, { timeoutMs: 120_000 });
     const grown = await untilHealthy(running(), 60_000);
     expect(servingAddresses(grown)).toHaveLength(4);
-    await running().scale(4, { timeoutMs: 120_000 });
+    await scaleInWithoutCleanup();
     expect(servingAddresses(await untilHealthy(running(), 60_000))).toHaveLength(2);
   }
   for (const workload of workloads) {

@@ -69,7 +69,7 @@ it(
     await expectUsersInForce(2);
 
     const [victim] = await cluster.getMembers();
-    await cluster.killHost(victim!);
+    await cluster.killHost(victim);
     await until('a replacement', async () => !(await listMembers()).includes(victim!.address), {
       timeoutMs: WAIT_MS,
     });
