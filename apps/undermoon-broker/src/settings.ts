@@ -1,3 +1,4 @@
+import { parseBrokerAddress } from '@undermoon/broker-core';
 import { secretFileSetting, TLS_SETTINGS, type Program } from '@undermoon/settings';
 
 const OWN_SETTINGS = {
@@ -12,6 +13,7 @@ const OWN_SETTINGS = {
     type: 'list',
     group: 'Addresses',
     default: [],
+    parseUrl: parseBrokerAddress,
     doc: 'Addresses of standby brokers that the metadata is replicated to.',
   },
   sync_meta_interval: {

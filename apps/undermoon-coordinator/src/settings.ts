@@ -1,3 +1,4 @@
+import { parseBrokerAddress } from '@undermoon/failover';
 import { secretFileSetting, TLS_SETTINGS, type Program } from '@undermoon/settings';
 
 const OWN_SETTINGS = {
@@ -12,8 +13,8 @@ const OWN_SETTINGS = {
     type: 'list',
     group: 'Addresses',
     default: ['127.0.0.1:7799'],
-    isSchemeAllowed: true,
-    doc: 'Broker addresses, in order of preference. An address follows `tls_mode` unless it starts with `https://` or `http://`. If empty, the coordinator waits for `CONFIG SET brokers`.',
+    parseUrl: parseBrokerAddress,
+    doc: 'Broker addresses, in order of preference. Each is a URL, which may have a path, or `host:port`, which follows `tls_mode`. If empty, the coordinator waits for `CONFIG SET brokers`.',
   },
   reporter_id: {
     type: 'string',

@@ -49,12 +49,12 @@ it.each([
   [
     ['status', '--broker', 'ftp://x'],
     {},
-    'undermoon: --broker: expected http://host:port or https://host:port, got "ftp://x"\n',
+    'undermoon: --broker: expected host:port or http[s]://host[:port][/path], got "ftp://x"\n',
   ],
   [
     ['status'],
     { UNDERMOON_BROKER: 'nowhere' },
-    'undermoon: UNDERMOON_BROKER: expected http://host:port or https://host:port, got "nowhere"\n',
+    'undermoon: UNDERMOON_BROKER: expected host:port or http[s]://host[:port][/path], got "nowhere"\n',
   ],
 ] as const)('rejects %j with exit code 2', async (argv, env, text) => {
   const end = await run(argv, env);

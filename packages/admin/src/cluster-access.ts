@@ -1,4 +1,4 @@
-import type { TlsOptions } from '@undermoon/runtime';
+import { findUnknownOption, type TlsOptions } from '@undermoon/runtime';
 import { TlsContext } from '@undermoon/runtime/node';
 
 import { AdminError } from './errors.ts';
@@ -28,9 +28,19 @@ export interface ClusterAccess {
   readonly servers: NodeAccess;
 }
 
-/** @throws AdminError INVALID_ARGUMENT if a certificate file is unusable */
+const LOGIN_NAMES = Object.keys({ username: 0, password: 0 } satisfies Record<keyof Credentials, 0>);
+
+/**
+ * Loads the certificates.
+ * @throws AdminError INVALID_OPTION for an unknown name in `credentials` or `tls`, or INVALID_ARGUMENT if a certificate file is unusable
+ */
 export function createClusterAccess(options: AccessOptions = {}): ClusterAccess {
   const { proxies = null, servers = null } = options.credentials ?? {};
+  const unknown =
+    findUnknownOption(options.credentials ?? {}, ['proxies', 'servers'], 'credentials') ??
+    findUnknownOption(proxies ?? {}, LOGIN_NAMES, 'credentials.proxies') ??
+    findUnknownOption(servers ?? {}, LOGIN_NAMES, 'credentials.servers');
+  if (unknown !== null) throw new AdminError('INVALID_OPTION', unknown);
   const tls = loadCertificates(options.tls);
   return {
     tls,
@@ -44,6 +54,7 @@ function loadCertificates(options: TlsOptions | undefined): TlsContext {
     return new TlsContext(options);
   } catch (cause) {
     if (!(cause instanceof Error)) throw cause;
+    if (cause.message.startsWith('unknown option')) throw new AdminError('INVALID_OPTION', cause.message);
     throw new AdminError('INVALID_ARGUMENT', `tls: ${cause.message}`, { cause });
   }
 }

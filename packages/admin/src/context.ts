@@ -1,9 +1,13 @@
 import {
+  BROKER_ADDRESS_FORMS,
   BrokerClientError,
   createBrokerClient,
   isBrokerUnavailable,
+  parseBrokerAddress,
+  redactUrl,
   type BrokerClient,
   type BrokerClientOptions,
+  type BrokerTransportOptions,
 } from '@undermoon/broker-api/client';
 import {
   parseClusterName,
@@ -11,6 +15,7 @@ import {
   type ClusterName,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
+import { findUnknownOption } from '@undermoon/runtime';
 import type { SecretSource } from '@undermoon/runtime/node';
 
 import { ABORTED, throwIfAborted, unlessAborted } from './abort.ts';
@@ -18,13 +23,13 @@ import { createClusterAccess, type AccessOptions, type ClusterAccess } from './c
 import { AdminError } from './errors.ts';
 
 /** Options that every operation accepts. */
-export interface AdminOptions extends AccessOptions {
+export interface AdminOptions extends AccessOptions, BrokerTransportOptions {
   /**
-   * The broker's URL, such as `http://127.0.0.1:7799`, or a client, which is left open. For replicated brokers,
-   * separate their URLs with commas.
+   * The broker's URL, such as `http://127.0.0.1:7799` or `https://example.com/redis`, or a client, which is left
+   * open. For replicated brokers, separate their URLs with commas.
    */
   readonly broker: string | BrokerClient;
-  /** A broker token. Only used if `broker` is a URL. */
+  /** A broker token. Like `headers` and `dispatcher`, it is only used if `broker` is a URL. */
   readonly token?: SecretSource | null | undefined;
   /**
    * Aborts the operation with the code `INTERRUPTED`. A change that the broker has already
@@ -55,6 +60,8 @@ export interface Context {
 const COMMON_OPTIONS: readonly string[] = [
   'broker',
   'token',
+  'headers',
+  'dispatcher',
   'credentials',
   'tls',
   'backendTls',
@@ -71,12 +78,12 @@ export async function runOperation<Options extends AdminOptions, Result>(
   operation: (context: Context) => Promise<Result>,
 ): Promise<Result> {
   checkOptionNames(options, [...COMMON_OPTIONS, ...ownOptions]);
-  const { signal = new AbortController().signal, token = null } = options;
+  const { signal = new AbortController().signal, token = null, headers, dispatcher } = options;
   const access = createClusterAccess(options);
   throwIfAborted(signal);
   const broker =
     typeof options.broker === 'string'
-      ? await connectToBrokers(parseBrokerUrls(options.broker), { token, tls: access.tls })
+      ? await connectToBrokers(parseBrokerUrls(options.broker), { token, tls: access.tls, headers, dispatcher })
       : options.broker;
   try {
     return await operation({ broker, access, signal });
@@ -96,10 +103,10 @@ export function runAbortable<Options extends AdminOptions, Result>(
   );
 }
 
-/** @throws AdminError INVALID_ARGUMENT if `options` has a key that is not in `names` */
+/** @throws AdminError INVALID_OPTION if `options` has a key that is not in `names` */
 export function checkOptionNames(options: object, names: readonly string[]): void {
-  const unknown = Object.keys(options).find((name) => !names.includes(name));
-  if (unknown !== undefined) throw new AdminError('INVALID_ARGUMENT', `${unknown}: unknown option`);
+  const unknown = findUnknownOption(options, names);
+  if (unknown !== null) throw new AdminError('INVALID_OPTION', unknown);
 }
 
 /**
@@ -109,19 +116,14 @@ export function checkOptionNames(options: object, names: readonly string[]): voi
  */
 export function parseBrokerUrls(urls: string, label = 'broker'): string[] {
   return urls.split(',').map((text) => {
-    const url = text.trim().replace(/\/$/, '');
-    if (!url.includes('@') && parseNodeAddress(url.replace(/^https?:\/\//, '')) !== null)
-      return url;
-    throw invalidArgument(label, 'http://host:port or https://host:port', redactUrl(text));
+    const url = parseBrokerAddress(text.trim());
+    if (url !== null) return url;
+    throw invalidArgument(label, BROKER_ADDRESS_FORMS, redactUrl(text));
   });
 }
 
-/** Hides the credentials in a URL, which may be malformed. */
-export function redactUrl(url: string): string {
-  return url.replace(/^(\w+:\/\/)?.*@/s, '$1(redacted)@');
-}
-
-type BrokerLogin = Pick<BrokerClientOptions, 'token' | 'tls'>;
+/** The credentials and transport of a broker client. */
+export type BrokerLogin = Pick<BrokerClientOptions, 'token' | 'tls' | 'headers' | 'dispatcher'>;
 
 const BROKER_PROBE_TIMEOUT_MS = 1000;
 

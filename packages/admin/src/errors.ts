@@ -1,6 +1,8 @@
 /** The stable `code` of an `AdminError`. */
 export type AdminErrorCode =
-  /** An option is missing, unknown or malformed. */
+  /** An option is unknown. The message suggests the nearest name. */
+  | 'INVALID_OPTION'
+  /** An option is missing or malformed. */
   | 'INVALID_ARGUMENT'
   /** The request conflicts with the state of the cluster. The message says how. */
   | 'REFUSED'

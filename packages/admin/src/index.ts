@@ -19,7 +19,7 @@ export type { SetUserOptions, UserChangeResult, UserOptions } from './clusters/u
 export { createClusterAccess } from './cluster-access.ts';
 export type { AccessOptions, ClusterAccess, ClusterCredentials } from './cluster-access.ts';
 export { connectToBrokers, parseBrokerUrls, toAddress, toClusterName } from './context.ts';
-export type { AdminOptions, ClusterOptions, ProxyOptions } from './context.ts';
+export type { AdminOptions, BrokerLogin, ClusterOptions, ProxyOptions } from './context.ts';
 export { AdminError } from './errors.ts';
 export type { AdminErrorCode } from './errors.ts';
 export { importData } from './import/import-data.ts';

@@ -66,6 +66,7 @@ export const BROKER_STATUS = {
   OVERLOADED: 503,
   SHUTTING_DOWN: 503,
   NOT_READY: 503,
+  NOT_RUNNING: 503,
 } as const;
 
 /** A value of the `error` field in an error response. */

@@ -18,6 +18,7 @@ export {
   routePath,
 } from './routes.ts';
 export type { BrokerMethod, BrokerRoute, BrokerRouteName, RouteAccess } from './routes.ts';
+export { BROKER_ADDRESS_FORMS, parseBrokerAddress } from './payloads/broker-address.ts';
 export { brokerConfigSchema, brokerConfigToJson } from './payloads/broker-config.ts';
 export type { BrokerConfig } from './payloads/broker-config.ts';
 export { brokersToJson } from './payloads/brokers.ts';

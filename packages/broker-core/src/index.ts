@@ -1,3 +1,4 @@
+export { parseBrokerAddress } from '@undermoon/broker-api';
 export type {
   Chunk,
   ChunkPart,

@@ -221,7 +221,7 @@ describe('several brokers', () => {
     client.setBrokers([broker.address]);
     expect(client.brokers).toEqual([broker.address]);
     expect(await client.epoch()).toBe(0);
-    expect(() => client.setBrokers(['nonsense'])).toThrow(RangeError);
+    expect(() => client.setBrokers(['nonsense'])).toThrow(/^brokers: expected/);
     expect(await client.epoch()).toBe(0);
   });
 

@@ -1,3 +1,5 @@
+export { parseBrokerAddress } from '@undermoon/broker-api/client';
+export type { BrokerHeaders, BrokerTransportOptions } from '@undermoon/broker-api/client';
 export { createCoordinator } from './shell/coordinator.ts';
 export type { Coordinator } from './shell/coordinator.ts';
 export type { CoordinatorOptions } from './options.ts';

@@ -1,7 +1,8 @@
+import type { BrokerTransportOptions } from '@undermoon/broker-api/client';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
 import type { Clock, Logger, Random, TlsOptions } from '@undermoon/runtime';
-import { silentLogger } from '@undermoon/runtime';
+import { findUnknownOption, silentLogger } from '@undermoon/runtime';
 import type { SecretSource } from '@undermoon/runtime/node';
 import {
   isLoopbackHost,
@@ -16,12 +17,12 @@ import { DEFAULT_SETTINGS } from './core/settings.ts';
 import { FailoverError } from './errors.ts';
 
 /** Options of a coordinator. Settings that exist in undermoon 0.6.2 have the same defaults. */
-export interface CoordinatorOptions {
+export interface CoordinatorOptions extends BrokerTransportOptions {
   /** Listen address of the admin port, `host:port`. Port 0 picks a free port. Default `127.0.0.1:6699`. */
   readonly address?: string;
   /**
-   * Brokers, the preferred one first. `host:port` follows the mode of `tls` unless it starts with `https://` or
-   * `http://`. May be empty until `CONFIG SET brokers`. Default `127.0.0.1:7799`.
+   * Brokers, the preferred one first. Each is a URL such as `https://example.com/redis`, or `host:port`, which follows
+   * the mode of `tls`. May be empty until `CONFIG SET brokers`. Default `127.0.0.1:7799`.
    */
   readonly brokers?: readonly string[];
   /** Name in failure reports; every coordinator needs its own. Default: the address. */
@@ -88,15 +89,18 @@ export interface CoordinatorOptions {
   readonly sessionIdleMs?: number;
   /** The version reported by HELLO and INFO. Default `unknown`. */
   readonly version?: string;
+  /** Default: no logging. */
   readonly logger?: Logger;
+  /** Replaces the system clock and timers, for tests. */
   readonly clock?: Clock;
+  /** Replaces the source of jitter, for tests. */
   readonly random?: Random;
   /** Called for each notice, in addition to its log line. Must not throw. */
   readonly onEvent?: (notice: CoordinatorNotice) => void;
 }
 
 /** Options with every default filled in. */
-export interface ResolvedOptions {
+export interface ResolvedOptions extends BrokerTransportOptions {
   readonly address: NodeAddress;
   readonly brokers: readonly string[];
   readonly reporterId: string | null;
@@ -116,22 +120,25 @@ export interface ResolvedOptions {
   readonly onEvent: (notice: CoordinatorNotice) => void;
 }
 
+const OPTION_NAMES = Object.keys({ address: 0, brokers: 0, reporterId: 0, proxyTimeoutMs: 0, brokerTimeoutMs: 0, brokerToken: 0, controlPassword: 0, allowUnauthenticatedControl: 0, tls: 0, enableCompression: 0, disableFailover: 0, autoRecoverEpochs: 0, watchBroker: 0, tickMs: 0, proxyDownMs: 0, massFailureRatio: 0, massFailureMin: 0, redisDownMs: 0, leaseMs: 0, returnAfterMs: 0, balanceRoles: 0, pushesMax: 0, sessionsMax: 0, sessionIdleMs: 0, version: 0, logger: 0, clock: 0, random: 0, onEvent: 0, headers: 0, dispatcher: 0 } satisfies Record<keyof CoordinatorOptions, 0>);
+
 const REPORTER_ID = /^[A-Za-z0-9._:@[\]-]{1,128}$/;
 
 /** Validates options and applies defaults. Throws INVALID_OPTION with the name of the invalid option. */
 export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
+  const unknown = findUnknownOption(options, OPTION_NAMES);
+  if (unknown !== null) throw new FailoverError('INVALID_OPTION', unknown);
   const address = parseNodeAddress(options.address ?? '127.0.0.1:6699');
   if (address === null) throw invalid('address', options.address, 'host:port');
-  const brokers = options.brokers ?? ['127.0.0.1:7799'];
-  const wrong = brokers.find((broker) => !isBrokerAddress(broker));
-  if (wrong !== undefined) throw invalid('brokers', wrong, 'host:port');
   const reporterId = options.reporterId ?? null;
   if (reporterId !== null && !REPORTER_ID.test(reporterId)) {
     throw invalid('reporterId', reporterId, '1 to 128 letters, digits or . _ : @ [ ] -');
   }
   return {
     address,
-    brokers,
+    brokers: options.brokers ?? ['127.0.0.1:7799'],
+    headers: options.headers,
+    dispatcher: options.dispatcher,
     reporterId,
     proxyTimeoutMs: requirePositiveInteger('proxyTimeoutMs', options.proxyTimeoutMs ?? 2000),
     brokerTimeoutMs: requirePositiveInteger('brokerTimeoutMs', options.brokerTimeoutMs ?? 3000),
@@ -146,11 +153,6 @@ export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
     random: options.random ?? systemRandom,
     onEvent: options.onEvent ?? (() => undefined),
   };
-}
-
-/** Checks for `host:port`, optionally preceded by `http://` or `https://`. */
-export function isBrokerAddress(text: string): boolean {
-  return parseNodeAddress(text.replace(/^https?:\/\//, '')) !== null;
 }
 
 function resolveSecurity(

@@ -61,8 +61,9 @@ export function describeType(definition: SettingDefinition): TypeDescription {
       return { expected, documented: 'host:port', value: 'host:port' };
     }
     case 'list': {
-      const expected = 'addresses host:port, as an array or separated by commas';
-      return { expected, documented: 'list of host:port', value: 'host:port,…' };
+      const entry = definition.parseUrl === undefined ? 'host:port' : 'host:port or URL';
+      const expected = `addresses ${entry}, as an array or separated by commas`;
+      return { expected, documented: `list of ${entry}`, value: 'host:port,…' };
     }
     case 'enum': {
       const { values } = definition;
@@ -138,15 +139,16 @@ function isAddress(text: string, portMin: number): boolean {
   return text.length <= 300 && port >= portMin && port <= 65_535;
 }
 
-function coerceList({ isSchemeAllowed }: ListSetting, raw: unknown): readonly string[] | undefined {
+function coerceList({ parseUrl }: ListSetting, raw: unknown): readonly string[] | undefined {
   const parts: unknown = typeof raw === 'string' ? splitCommas(raw) : raw;
   if (!Array.isArray(parts)) return undefined;
   const addresses: string[] = [];
   for (const part of parts as readonly unknown[]) {
     if (typeof part !== 'string') return undefined;
-    const bare = isSchemeAllowed === true ? part.trim().replace(/^https?:\/\//, '') : part.trim();
-    if (!isAddress(bare, 1)) return undefined;
-    addresses.push(part.trim());
+    const text = part.trim();
+    const address = parseUrl?.(text) ?? (isAddress(text, 1) ? text : null);
+    if (address === null) return undefined;
+    addresses.push(address);
   }
   return addresses;
 }

@@ -48,8 +48,8 @@ export interface AddressSetting extends SettingCommon {
 export interface ListSetting extends SettingCommon {
   readonly type: 'list';
   readonly default: readonly string[];
-  /** Allows `http://` or `https://` before each address. */
-  readonly isSchemeAllowed?: boolean;
+  /** Also allows URLs. Returns the normal form of an entry, or `null` if it is malformed. */
+  readonly parseUrl?: (text: string) => string | null;
 }
 
 /** A setting with a fixed set of values, matched case-insensitively. */

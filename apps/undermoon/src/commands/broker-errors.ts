@@ -34,6 +34,7 @@ const EXPLANATIONS: Readonly<Partial<Record<BrokerClientError['code'], string>>>
   TOKEN_NOT_FOUND: 'token not found. Run "undermoon token list" to see all tokens',
   TLS_REQUIRED:
     'it accepts only TLS. Use an https:// URL, and pass its CA with --tls-ca-file or UNDERMOON_TLS_CA_FILE',
+  NOT_RUNNING: 'the broker is not running',
   SHUTTING_DOWN: 'the broker is shutting down',
   OVERLOADED: 'the broker is overloaded. Try again later',
 };

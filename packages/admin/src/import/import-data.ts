@@ -35,7 +35,7 @@ export type ImportEvent =
 export interface ImportOptions extends ClusterOptions {
   /**
    * `redis://[user:password@]host:port` or `rediss://…` for a server or any node of a Redis Cluster;
-   * `http[s]://[:password@]broker:port/cluster` for an undermoon cluster. With `https`, the options `tls` and
+   * `http[s]://[:password@]broker:port[/path]/cluster` for an undermoon cluster. With `https`, the options `tls` and
    * `backendTls` apply to that cluster too.
    */
   readonly source: string;

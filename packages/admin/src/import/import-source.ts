@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
 
-import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
+import { BrokerClientError, createBrokerClient, parseBrokerAddress, redactUrl } from '@undermoon/broker-api/client';
 import {
   parseClusterName,
   parseNodeAddress,
@@ -11,7 +11,6 @@ import {
 import { normalizeRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 
 import type { ClusterAccess } from '../cluster-access.ts';
-import { redactUrl } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 import type { Credentials } from '../node-probe.ts';
@@ -44,7 +43,7 @@ interface SourceLogin {
 const PORT = 6379;
 const ALL_SLOTS: SlotRanges = [[0, SLOT_COUNT - 1]];
 const FORMS =
-  'redis://[user:password@]host:port, rediss:// for TLS, or http[s]://[:password@]broker:port/cluster';
+  'redis://[user:password@]host:port, rediss:// for TLS, or http[s]://[:password@]broker:port[/path]/cluster';
 
 /**
  * Parses a source URL.
@@ -79,8 +78,10 @@ function createServerSource(url: URL, login: SourceLogin): ImportSource | null {
 /** Creates the source for an undermoon cluster (including 0.6). The URL's password is that of its Redis servers. */
 function createClusterSource(url: URL, login: SourceLogin): ImportSource | null {
   const isTls = url.protocol === 'https:';
-  const broker = parseNodeAddress(`${url.hostname}:${url.port || (isTls ? 443 : 80)}`);
-  const cluster = parseClusterName(url.pathname.slice(1));
+  const slash = url.pathname.lastIndexOf('/');
+  const path = url.pathname.slice(0, slash);
+  const broker = parseBrokerAddress(`${url.hostname}:${url.port || (isTls ? 443 : 80)}${path}`);
+  const cluster = parseClusterName(url.pathname.slice(slash + 1));
   if (broker === null || cluster === null) return null;
   if (url.username !== '') {
     const message = 'source: a URL must not contain a token. Set UNDERMOON_SOURCE_TOKEN';

@@ -20,7 +20,7 @@ import type { ProxyReplies } from '../payloads/proxy-replies.ts';
 import type { ClusterMemory } from '../payloads/cluster-memory.ts';
 import type { ResourceCheck } from '../payloads/resource-check.ts';
 import type { ClusterPlan } from '../payloads/scale.ts';
-import type { TokenGrant, TokenInfo } from '../payloads/tokens.ts';
+import type { TokenInfo, TokenRole } from '../payloads/tokens.ts';
 import type { WatchChanges, WatchCursor } from '../payloads/watch.ts';
 import type { FailoversPayload } from '../payloads/failovers.ts';
 import type { UserList, UserPayload, UserStatus, UserUpdate } from '../payloads/users.ts';
@@ -30,16 +30,18 @@ import type { ClusterChange } from './cluster-change.ts';
  * Client for the broker's HTTP API. Methods reject with `BrokerClientError`, or with `RangeError` if a parameter
  * cannot be used in a URL path.
  */
-export interface BrokerClient extends BrokerCalls, ClusterCalls, UserCalls, ProxyCalls, TokenCalls {
+export interface BrokerClient extends BrokerCalls, ClusterCalls, UserCalls, ProxyCalls, TokenCalls, AsyncDisposable {
+  /** The addresses of the brokers, in order of preference. */
   readonly brokers: readonly string[];
-  /** Takes effect with the next request. Throws a `RangeError` for a malformed entry. */
+  /** Takes effect with the next request. Throws INVALID_OPTION for a malformed entry. */
   setBrokers(brokers: readonly string[]): void;
-  /** Closes all connections and rejects requests in flight. Idempotent. */
+  /** Rejects requests in flight and closes all connections, except those of a `dispatcher`. Idempotent. */
   close(): Promise<void>;
 }
 
 /** Requests that concern the broker and its entire metadata. */
 export interface BrokerCalls {
+  /** Returns the version of undermoon whose API the broker implements. */
   version(): Promise<string>;
   /** Resolves to `true` if a broker passes its health check, and to `false` otherwise. */
   health(): Promise<boolean>;
@@ -55,6 +57,7 @@ export interface BrokerCalls {
    * no TLS or do not respond within a second are omitted.
    */
   certificateExpiries(): Promise<ReadonlyMap<string, number>>;
+  /** Returns the global epoch, which increases with every change of the metadata. */
   epoch(): Promise<Epoch>;
   /** Returns the complete metadata dump as unvalidated JSON. */
   metadata(): Promise<unknown>;
@@ -67,7 +70,7 @@ export interface BrokerCalls {
    * shards, the broker then runs `recoverEpochs`, unless `isStandby` marks the call as a push to a standby broker.
    */
   restoreMetadata(dump: unknown, options?: RestoreOptions): Promise<void>;
-  setEpoch(epoch: Epoch): Promise<void>;
+  setEpoch(epoch: number): Promise<void>;
   /**
    * Recovers a broker with stale metadata: adopts the newer roles from its proxies and raises its epoch above
    * theirs. Rejects with ROLES_DIFFER and changes nothing if they cannot be reconciled. With `isForced`, the
@@ -89,7 +92,7 @@ export interface TokenCalls {
   /** Lists the tokens, sorted by name. The configured bootstrap token is not among them. */
   tokens(): Promise<readonly TokenInfo[]>;
   /** Creates a token and returns its secret, which cannot be retrieved later. Rejects with TOKEN_EXISTS. */
-  createToken(name: string, grant: TokenGrant): Promise<string>;
+  createToken(name: string, grant: NewToken): Promise<string>;
   /** Rejects with TOKEN_NOT_FOUND. */
   revokeToken(name: string): Promise<void>;
 }
@@ -98,57 +101,57 @@ export interface TokenCalls {
 export interface ClusterCalls {
   /** Lists all cluster names, following pagination. Rejects if any page fails. */
   clusterNames(): Promise<ClusterName[]>;
-  cluster(name: ClusterName): Promise<ClusterMeta | null>;
-  clusterInfo(name: ClusterName): Promise<ClusterInfo>;
+  cluster(name: string): Promise<ClusterMeta | null>;
+  clusterInfo(name: string): Promise<ClusterInfo>;
   /** Returns the memory usage of the cluster's masters, or `null` if any of them does not report it. */
-  clusterMemory(name: ClusterName): Promise<ClusterMemory | null>;
-  createCluster(name: ClusterName, nodeNumber: number): Promise<void>;
-  deleteCluster(name: ClusterName): Promise<void>;
-  changeClusterConfig(name: ClusterName, changes: ConfigChanges): Promise<void>;
+  clusterMemory(name: string): Promise<ClusterMemory | null>;
+  createCluster(name: string, nodeNumber: number): Promise<void>;
+  deleteCluster(name: string): Promise<void>;
+  changeClusterConfig(name: string, changes: ConfigChanges): Promise<void>;
   /** Restores one master per chunk half. With `isForced`, it does so even if replicas are not in sync. */
-  balanceCluster(name: ClusterName, options?: ForceOptions): Promise<void>;
+  balanceCluster(name: string, options?: ForceOptions): Promise<void>;
   /** Adds nodes without slots and returns them. Not idempotent. */
-  addNodes(name: ClusterName, nodeNumber: number): Promise<readonly NodeMeta[]>;
+  addNodes(name: string, nodeNumber: number): Promise<readonly NodeMeta[]>;
   /** Adds nodes without slots until the cluster has `nodeNumber` nodes, and returns the new ones. */
-  addNodesUpTo(name: ClusterName, nodeNumber: number): Promise<readonly NodeMeta[]>;
+  addNodesUpTo(name: string, nodeNumber: number): Promise<readonly NodeMeta[]>;
   /** Removes the nodes without slots from the cluster. */
-  deleteFreeNodes(name: ClusterName): Promise<void>;
+  deleteFreeNodes(name: string): Promise<void>;
   /** Plans slot migrations to the nodes that have no slots. */
-  expandCluster(name: ClusterName): Promise<void>;
+  expandCluster(name: string): Promise<void>;
   /** Plans slot migrations that leave all slots on the first `nodeNumber` nodes. */
-  shrinkCluster(name: ClusterName, nodeNumber: number): Promise<void>;
+  shrinkCluster(name: string, nodeNumber: number): Promise<void>;
   /**
    * Scales a cluster in one request. To scale out, it adds nodes, waits for their proxies to receive the metadata
    * and plans migrations; to scale in, it plans migrations that empty the surplus nodes. The timeout is extended by
    * 35 seconds. Retry on PROXY_NOT_SYNC.
    */
-  scaleCluster(name: ClusterName, nodeNumber: number): Promise<void>;
+  scaleCluster(name: string, nodeNumber: number): Promise<void>;
   /** Plans slot migrations that give every master its share of the slots. */
-  rebalanceCluster(name: ClusterName): Promise<void>;
+  rebalanceCluster(name: string): Promise<void>;
   /**
    * Returns the plan for a change without applying it. Rejects with ROUTE_NOT_FOUND before sending the change to a
    * 0.6.2 broker, which would ignore `dry_run` and apply it.
    */
   previewChange(change: ClusterChange): Promise<ClusterPlan>;
   /** Lists the queued and running migrations of a cluster. */
-  migrations(name: ClusterName): Promise<ClusterMigrations>;
+  migrations(name: string): Promise<ClusterMigrations>;
   /** Pauses running migrations and keeps queued ones from starting. */
-  pauseMigrations(name: ClusterName): Promise<void>;
-  resumeMigrations(name: ClusterName): Promise<void>;
+  pauseMigrations(name: string): Promise<void>;
+  resumeMigrations(name: string): Promise<void>;
   /**
    * Cancels queued migrations, and running ones whose source confirms that it will not hand over the slots. Rejects
    * with MIGRATION_RUNNING if none can be cancelled.
    */
-  cancelMigrations(name: ClusterName): Promise<void>;
+  cancelMigrations(name: string): Promise<void>;
   /** Commits a finished migration. Rejects with MIGRATION_TASK_NOT_FOUND if it is already committed. */
   commitMigration(task: MigrationTask): Promise<void>;
 }
 
 /** Requests that manage the ACL users of clusters. All but `userStatus` need the admin role. */
 export interface UserCalls {
-  users(name: ClusterName): Promise<UserList>;
+  users(name: string): Promise<UserList>;
   /** Rejects with USER_NOT_FOUND, also for a `default` user that has never been set. */
-  user(name: ClusterName, user: string): Promise<UserPayload>;
+  user(name: string, user: string): Promise<UserPayload>;
   /**
    * Creates or changes a user. An update that changes nothing keeps the version. Proxies get the change shortly
    * afterwards; see `userStatus`.
@@ -157,13 +160,13 @@ export interface UserCalls {
    * starts from `on ~* &* +@all` and replaces the proxies' `password`, so it rejects with DEFAULT_PASSWORD_UNKNOWN
    * unless it has one of the rules `reset`, `resetpass`, `nopass` and `off`.
    */
-  setUser(name: ClusterName, user: string, update: UserUpdate): Promise<UserPayload>;
+  setUser(name: string, user: string, update: UserUpdate): Promise<UserPayload>;
   /** Rejects with USER_NOT_FOUND. Deleting `default` returns it to the proxies' `password` and all permissions. */
-  deleteUser(name: ClusterName, user: string): Promise<{ readonly version: number }>;
+  deleteUser(name: string, user: string): Promise<{ readonly version: number }>;
   /** Has the broker query each proxy of the cluster for the version of its users. */
-  userStatus(name: ClusterName): Promise<UserStatus>;
+  userStatus(name: string): Promise<UserStatus>;
   /** Relays the request in a proxy's heartbeat. Returns the cluster if this or another change has superseded it. */
-  relayUserRequest(address: NodeAddress, request: UserRequest): Promise<ClusterName | null>;
+  relayUserRequest(address: string, request: UserRequest): Promise<ClusterName | null>;
 }
 
 /** Requests that manage proxies and their failures. */
@@ -172,28 +175,28 @@ export interface ProxyCalls {
    * Has the broker send status commands to a registered proxy. Returns `null` if the proxy does not respond or rejects
    * the broker's login.
    */
-  proxyStatus(address: NodeAddress): Promise<ProxyReplies | null>;
+  proxyStatus(address: string): Promise<ProxyReplies | null>;
   /** Lists all proxy addresses, following pagination. Rejects if any page fails. */
   proxyAddresses(): Promise<NodeAddress[]>;
-  proxy(address: NodeAddress): Promise<ProxyMeta | null>;
+  proxy(address: string): Promise<ProxyMeta | null>;
   /** Registers a proxy. If it is already registered, clears its failure state and rejects with ALREADY_EXISTED. */
-  addProxy(request: AddProxyRequest): Promise<void>;
-  removeProxy(address: NodeAddress): Promise<void>;
+  addProxy(proxy: NewProxy): Promise<void>;
+  removeProxy(address: string): Promise<void>;
   /**
    * Moves all masters of a proxy to its partner and assigns it none until `undrainProxy`. Rejects without changes
    * with PROXY_NOT_SYNC if a replica is not in sync, or NO_AVAILABLE_RESOURCE if the partner is unavailable.
    */
-  drainProxy(address: NodeAddress): Promise<void>;
-  undrainProxy(address: NodeAddress): Promise<void>;
+  drainProxy(address: string): Promise<void>;
+  undrainProxy(address: string): Promise<void>;
   /** Lists drained proxies. A 0.6 broker responds with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND. */
   drainedProxies(): Promise<NodeAddress[]>;
   failedProxies(): Promise<NodeAddress[]>;
   /** Lists the proxies whose failure reports have reached the quorum. */
   failures(): Promise<NodeAddress[]>;
   /** Reports that a proxy or one of its Redis servers is down. */
-  reportFailure(address: NodeAddress, reporterId: string): Promise<void>;
+  reportFailure(address: string, reporterId: string): Promise<void>;
   /** Withdraws a failure report. Older brokers respond with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED. */
-  withdrawReport(address: NodeAddress, reporterId: string): Promise<void>;
+  withdrawReport(address: string, reporterId: string): Promise<void>;
   /** Lists the hosts whose failure could not currently be tolerated. */
   checkResources(): Promise<ResourceCheck>;
   /**
@@ -203,7 +206,7 @@ export interface ProxyCalls {
    * Rejects with FAILOVER_BLOCKED if a replica may lack writes; the other shard is still failed over.
    * NO_AVAILABLE_RESOURCE means that the proxy has no masters any more and only its replacement is pending.
    */
-  failover(address: NodeAddress, options?: FailoverOptions): Promise<ProxyMeta | null>;
+  failover(address: string, options?: FailoverOptions): Promise<ProxyMeta | null>;
   /**
    * Relays shrink and expand requests from masters, and returns the clusters that changed. Outdated requests are
    * ignored. A 0.6 broker responds with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED.
@@ -216,6 +219,21 @@ export interface ProxyCalls {
   failovers(): Promise<FailoversPayload>;
 }
 
+/** A proxy to register. All addresses are `host:port`. */
+export interface NewProxy extends Omit<AddProxyRequest, 'nodes' | 'replicaAddress'> {
+  /** The proxy's two Redis servers. */
+  readonly nodes: readonly [string, string];
+  /** The address of the proxy's replica port, if it has one. */
+  readonly replicaAddress?: string | undefined;
+}
+
+/** The rights of a token to create. */
+export interface NewToken {
+  readonly role: TokenRole;
+  /** The clusters that the token is limited to. By default there is no limit. */
+  readonly clusters?: readonly string[] | null | undefined;
+}
+
 /** Set `isForced` to skip the safety checks and accept possible data loss. */
 export interface ForceOptions {
   readonly isForced?: boolean;
@@ -224,7 +242,7 @@ export interface ForceOptions {
 /** Options for `BrokerClient.failover`. */
 export interface FailoverOptions extends ForceOptions {
   /** Fails over only the shard of this Redis master, and keeps the proxy in service. A 0.6 broker ignores it. */
-  readonly node?: NodeAddress;
+  readonly node?: string;
 }
 
 /** Options for `BrokerClient.watch`. `waitMs` defaults to 10,000; 0 returns immediately. */

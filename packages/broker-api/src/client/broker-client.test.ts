@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import { parseNodeAddress } from '@undermoon/cluster-meta';
-import { afterEach, describe, expect, test } from 'vitest';
+import { Agent } from 'undici';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { BrokerClient } from './broker-calls.ts';
 import { createBrokerClient } from './broker-client.ts';
 import type { BrokerClientOptions } from './options.ts';
@@ -59,7 +59,7 @@ function createClient(
   return client;
 }
 
-const ADDRESS = parseNodeAddress('10.0.0.1:6001')!;
+const ADDRESS = '10.0.0.1:6001';
 
 describe('malformed responses', () => {
   test.each<[string, Buffer | string, string]>([
@@ -75,6 +75,7 @@ describe('malformed responses', () => {
     ['an error without a code', http(500, 'oops'), 'BAD_RESPONSE'],
     ['an error with an unknown code', http(500, '{"error":"NEW"}'), 'BAD_RESPONSE'],
     ['an error of a broker', http(409, '{"error":"RETRY"}'), 'RETRY'],
+    ['a gateway without a backend', http(502, 'Bad Gateway'), 'BROKER_UNREACHABLE'],
     ['a 404 in plain text', http(404, ''), 'ROUTE_NOT_FOUND'],
     ['a 405 in plain text', http(405, 'HTTP method not allowed'), 'METHOD_NOT_ALLOWED'],
     ['a 400 in plain text', http(400, 'Request body deserialize error'), 'INVALID_REQUEST'],
@@ -181,19 +182,49 @@ describe('broker failover', () => {
   });
 });
 
+describe('a custom dispatcher', () => {
+  test('sends requests under the path of the URL, and stays open', async () => {
+    const broker = await startScriptedBroker(http(200, '7'));
+    const dispatcher = new Agent();
+    onTestFinished(() => dispatcher.destroy());
+    const client = createClient([`http://${broker.at}/redis/`], { dispatcher, timeoutMs: 10_000 });
+    expect(await client.epoch()).toBe(7);
+    expect(broker.requests).toEqual(['GET /redis/api/v3/epoch HTTP/1.1']);
+    await client.close();
+    await expect(client.epoch()).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
+    expect([dispatcher.closed, dispatcher.destroyed]).toEqual([false, false]);
+  });
+
+  test('cannot delay a timeout or close() by never connecting', async () => {
+    const dispatcher = new Agent({ connect: () => undefined });
+    const hurried = createClient(['a:1'], { dispatcher, timeoutMs: 1 });
+    await expect(hurried.epoch()).rejects.toMatchObject({ code: 'BROKER_TIMEOUT' });
+    const client = createClient(['a:1'], { dispatcher, timeoutMs: 600_000 });
+    const closed = expect(client.epoch()).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
+    await client.close();
+    await closed;
+  });
+});
+
 describe('options', () => {
   test.each<[Partial<BrokerClientOptions>, string]>([
-    [{ brokers: ['nonsense'] }, 'brokers: "nonsense" is not "host:port"'],
-    [{ brokers: ['a:0'] }, 'brokers: "a:0" is not "host:port"'],
-    [{ brokers: ['a:70000'] }, 'brokers: "a:70000" is not "host:port"'],
-    [{ brokers: ['a/b:1'] }, 'brokers: "a/b:1" is not "host:port"'],
+    ...['nonsense', 'a:0', 'a:70000', 'a/b:1', 'ftp://a:1', 'http://a/b?c', 'http://a/../b'].map(
+      (broker): [Partial<BrokerClientOptions>, string] => [
+        { brokers: [broker] },
+        `brokers: expected host:port or http[s]://host[:port][/path], got "${broker}"`,
+      ],
+    ),
+    [{ brokers: ['https://me:secret@a'] }, 'got "https://(redacted)@a"'],
+    [{ timeout: 1 } as object, 'unknown option "timeout", did you mean "timeoutMs"?'],
+    [{ tls: { caFil: 'a' } } as object, 'unknown option "tls.caFil", did you mean "tls.caFile"?'],
+    [{ headers: new Headers() } as object, 'headers: expected a plain object'],
     [{ brokers: [], timeoutMs: 0 }, 'timeoutMs: expected a positive integer, got 0'],
     [
       { brokers: [], responseBytesMax: 1.5 },
       'responseBytesMax: expected a positive integer, got 1.5',
     ],
   ])('%j', (options, message) => {
-    expect(() => createBrokerClient({ brokers: [], ...options })).toThrow(new RangeError(message));
+    expect(() => createBrokerClient({ brokers: [], ...options })).toThrow(expect.objectContaining({ code: 'INVALID_OPTION', message: expect.stringContaining(message) }));
   });
 });
 

@@ -42,7 +42,7 @@ import { BrokerClientError } from './errors.ts';
 import { BrokerExchange, type ExchangeResponse } from './exchange.ts';
 import { resolveClientOptions, type BrokerClientOptions } from './options.ts';
 
-/** Creates a broker client. It connects on first use. Throws `RangeError` for invalid options. */
+/** Creates a broker client. It connects on first use. Throws INVALID_OPTION naming the invalid option. */
 export function createBrokerClient(options: BrokerClientOptions): BrokerClient {
   const resolved = resolveClientOptions(options);
   const exchange = new BrokerExchange(resolved);
@@ -54,6 +54,7 @@ export function createBrokerClient(options: BrokerClientOptions): BrokerClient {
     },
     setBrokers: (brokers) => list.replace(brokers),
     close: () => exchange.close(),
+    [Symbol.asyncDispose]: () => exchange.close(),
     certificateExpiries: () => fetchCertificateExpiries(exchange, list.brokers),
     ...brokerCalls(requests),
     ...tokenCalls(requests),

@@ -60,12 +60,13 @@ export class BrokerList {
   }
 }
 
-/** Checks whether a request failed because the broker is unreachable, or cannot reach its shared storage. */
+/** Checks whether a request failed because the broker is unreachable, is not running, or cannot reach its shared storage. */
 export function isBrokerUnavailable({ code }: BrokerClientError): boolean {
   return (
     code === 'BROKER_UNREACHABLE' ||
     code === 'BROKER_TIMEOUT' ||
     code === 'BROKER_TLS_FAILED' ||
+    code === 'NOT_RUNNING' ||
     code === 'EXTERNAL' ||
     code === 'EXTERNAL_TIMEOUT'
   );
@@ -81,7 +82,7 @@ const NEVER_CONNECTED: ReadonlySet<string> = new Set([
 ]);
 
 function mayHaveArrived(error: BrokerClientError): boolean {
-  if (error.code === 'BROKER_TLS_FAILED') return false;
+  if (error.code === 'BROKER_TLS_FAILED' || error.code === 'NOT_RUNNING') return false;
   const cause = error.cause;
   if (typeof cause !== 'object' || cause === null || !('code' in cause)) return true;
   return !(typeof cause.code === 'string' && NEVER_CONNECTED.has(cause.code));

@@ -1,21 +1,20 @@
-import type { ClusterName } from '@undermoon/cluster-meta';
 import { addNodesToJson, addNodesUpToToJson } from '../payloads/scale.ts';
 
 /** A change to a cluster's nodes or slots, for `BrokerClient.previewChange`. */
 export type ClusterChange =
   | {
       readonly kind: 'addNodes' | 'addNodesUpTo';
-      readonly name: ClusterName;
+      readonly name: string;
       readonly nodeNumber: number;
     }
   | {
       readonly kind: 'shrinkCluster' | 'scaleCluster';
-      readonly name: ClusterName;
+      readonly name: string;
       readonly nodeNumber: number;
     }
   | {
       readonly kind: 'deleteFreeNodes' | 'expandCluster' | 'rebalanceCluster';
-      readonly name: ClusterName;
+      readonly name: string;
     };
 
 interface ChangeInput {

@@ -6,13 +6,15 @@ import type { BrokerErrorCode } from '../codes.ts';
  * - `BROKER_TIMEOUT`: no complete response arrived in time.
  * - `BROKER_TLS_FAILED`: the TLS handshake failed. `explanation` has the cause and the fix.
  * - `BAD_RESPONSE`: the response does not match the API contract.
+ * - `INVALID_OPTION`: an option is unknown or invalid. The message names it.
  */
 export type BrokerClientErrorCode =
   | BrokerErrorCode
   | 'BROKER_UNREACHABLE'
   | 'BROKER_TIMEOUT'
   | 'BROKER_TLS_FAILED'
-  | 'BAD_RESPONSE';
+  | 'BAD_RESPONSE'
+  | 'INVALID_OPTION';
 
 /** Optional details of a `BrokerClientError`. */
 export interface BrokerClientErrorDetail {
@@ -26,7 +28,7 @@ export interface BrokerClientErrorDetail {
   readonly cause?: unknown;
 }
 
-/** A failed broker request. */
+/** A failed broker request, or an invalid option of the client. */
 export class BrokerClientError extends Error {
   readonly code: BrokerClientErrorCode;
   /** The HTTP status, or `null` if there was no response. */
@@ -41,7 +43,7 @@ export class BrokerClientError extends Error {
   readonly explanation: string | null;
   /** For ROLES_DIFFER, one sentence per conflict. */
   readonly differences: readonly string[];
-  /** The last broker tried, as `host:port`. */
+  /** The address of the last broker tried. */
   readonly broker: string | null;
 
   constructor(code: BrokerClientErrorCode, message: string, detail: BrokerClientErrorDetail = {}) {

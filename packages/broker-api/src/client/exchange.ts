@@ -1,15 +1,15 @@
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
 import { explainTlsError } from '@undermoon/runtime';
-import { Agent, errors, request } from 'undici';
-import { isBrokerErrorCode, type BrokerErrorCode } from '../codes.ts';
+import { Agent, errors, type Dispatcher } from 'undici';
+import { isBrokerErrorCode } from '../codes.ts';
 import { errorBodySchema } from '../payloads/error-body.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { formatMassFailure } from '../payloads/failovers.ts';
 import { MASS_FAILURE_HEADER, REPORTER_HEADER, type BrokerMethod } from '../routes.ts';
 import { createConnector, toBrokerUrl } from './connector.ts';
-import { BrokerClientError } from './errors.ts';
-import type { ResolvedClientOptions } from './options.ts';
+import { BrokerClientError, type BrokerClientErrorCode } from './errors.ts';
+import type { BrokerHeaders, ResolvedClientOptions } from './options.ts';
 
 const gunzipAsync = promisify(gunzip);
 
@@ -32,20 +32,28 @@ export interface ExchangeResponse {
   readonly text: string;
 }
 
+interface RawResponse {
+  readonly status: number;
+  readonly encoding: string;
+  readonly bytes: Buffer;
+}
+
 /** Sends HTTP requests to brokers over pooled connections and maps failures to `BrokerClientError`. */
 export class BrokerExchange {
-  readonly #agent: Agent;
+  readonly #dispatcher: Dispatcher;
   readonly #options: ResolvedClientOptions;
+  readonly #inFlight = new Set<AbortController>();
+  #isClosed = false;
 
   constructor(options: ResolvedClientOptions) {
     this.#options = options;
-    this.#agent = new Agent({
-      connect: createConnector(options.tls, options.timeoutMs),
-      connections: options.connectionsMax,
-      headersTimeout: options.timeoutMs,
-      bodyTimeout: options.timeoutMs,
-      maxResponseSize: options.responseBytesMax,
-    });
+    this.#dispatcher =
+      options.dispatcher ??
+      new Agent({
+        connect: createConnector(options.tls, options.timeoutMs),
+        connections: options.connectionsMax,
+        bodyTimeout: options.timeoutMs,
+      });
   }
 
   /**
@@ -53,44 +61,77 @@ export class BrokerExchange {
    * BROKER_UNREACHABLE, BROKER_TIMEOUT or BAD_RESPONSE.
    */
   async send(broker: string, exchange: ExchangeRequest): Promise<ExchangeResponse> {
-    let status: number;
-    let bytes: Buffer;
-    let encoding: string;
-    const { reporterId, token, tls } = this.#options;
-    const massFailure = this.#options.massFailure();
     const limitMs = this.#options.timeoutMs + (exchange.waitMs ?? 0);
-    const limit = AbortSignal.timeout(limitMs);
+    const controller = new AbortController();
+    const abort = (): void => controller.abort(exchange.signal?.reason);
+    const expire = (): void => controller.abort(new DOMException('timed out', 'TimeoutError'));
+    const timer = setTimeout(expire, limitMs).unref();
+    exchange.signal?.addEventListener('abort', abort);
+    if (exchange.signal?.aborted === true) abort();
+    if (this.#isClosed) controller.abort(new errors.ClientDestroyedError());
+    this.#inFlight.add(controller);
+    let response: RawResponse;
     try {
-      const response = await request(`${toBrokerUrl(broker, tls)}${exchange.path}`, {
-        method: exchange.method,
-        dispatcher: this.#agent,
-        headersTimeout: limitMs,
-        signal: exchange.signal === undefined ? limit : AbortSignal.any([limit, exchange.signal]),
-        headers: {
-          'accept-encoding': this.#options.acceptGzip ? 'gzip' : 'identity',
-          ...(token === null ? {} : { authorization: `Bearer ${token.current}` }),
-          ...(reporterId === null ? {} : { [REPORTER_HEADER]: reporterId() }),
-          ...(massFailure === null
-            ? {}
-            : { [MASS_FAILURE_HEADER]: formatMassFailure(massFailure) }),
-          ...(exchange.body === undefined ? {} : { 'content-type': 'application/json' }),
-        },
-        body: exchange.body === undefined ? null : JSON.stringify(exchange.body),
-      });
-      status = response.statusCode;
-      encoding = String(response.headers['content-encoding'] ?? 'identity').toLowerCase();
-      bytes = Buffer.from(await response.body.arrayBuffer());
+      response = await this.#request(broker, exchange, limitMs, controller.signal);
     } catch (error) {
       throw connectionError(broker, exchange, error);
+    } finally {
+      clearTimeout(timer);
+      exchange.signal?.removeEventListener('abort', abort);
+      this.#inFlight.delete(controller);
     }
+    const { status, encoding, bytes } = response;
     const text = await this.#decode(broker, encoding, bytes);
     if (status < 200 || status > 299) throw responseError(broker, exchange, status, text);
     return { broker, status, text };
   }
 
-  /** Closes all connections and rejects requests in flight. */
+  /** Rejects requests in flight, and closes the connections unless they belong to the caller's dispatcher. */
   async close(): Promise<void> {
-    await this.#agent.destroy();
+    this.#isClosed = true;
+    for (const controller of this.#inFlight) controller.abort(new errors.ClientDestroyedError());
+    if (this.#options.dispatcher === null) await this.#dispatcher.destroy();
+  }
+
+  async #request(broker: string, exchange: ExchangeRequest, limitMs: number, signal: AbortSignal): Promise<RawResponse> {
+    const { tls, dispatcher, responseBytesMax } = this.#options;
+    signal.throwIfAborted();
+    const custom = await unlessAborted(Promise.resolve(this.#options.headers()), signal);
+    const { origin, pathname, search } = new URL(`${toBrokerUrl(broker, tls)}${exchange.path}`);
+    const pending = this.#dispatcher.request({
+      origin,
+      path: `${pathname}${search}`,
+      method: exchange.method,
+      headersTimeout: limitMs,
+      signal,
+      headers: this.#buildHeaders(exchange, custom),
+      body: exchange.body === undefined ? null : JSON.stringify(exchange.body),
+    });
+    // undici ignores the signal while it connects. The own agent has a connect timeout, whose error also proves that
+    // the request was not sent.
+    const { statusCode, headers, body } = await (dispatcher === null ? pending : unlessAborted(pending, signal));
+    const chunks: Buffer[] = [];
+    let length = 0;
+    for await (const chunk of body as AsyncIterable<Buffer>) {
+      length += chunk.length;
+      if (length > responseBytesMax) throw new errors.ResponseExceededMaxSizeError();
+      chunks.push(chunk);
+    }
+    const encoding = String(headers['content-encoding'] ?? 'identity').toLowerCase();
+    return { status: statusCode, encoding, bytes: Buffer.concat(chunks) };
+  }
+
+  #buildHeaders({ body }: ExchangeRequest, custom: BrokerHeaders): Record<string, string> {
+    const { reporterId, token, acceptGzip } = this.#options;
+    const massFailure = this.#options.massFailure();
+    return {
+      ...Object.fromEntries(Object.entries(custom).map(([name, value]) => [name.toLowerCase(), value])),
+      'accept-encoding': acceptGzip ? 'gzip' : 'identity',
+      ...(token === null ? {} : { authorization: `Bearer ${token.current}` }),
+      ...(reporterId === null ? {} : { [REPORTER_HEADER]: reporterId() }),
+      ...(massFailure === null ? {} : { [MASS_FAILURE_HEADER]: formatMassFailure(massFailure) }),
+      ...(body === undefined ? {} : { 'content-type': 'application/json' }),
+    };
   }
 
   async #decode(broker: string, encoding: string, bytes: Buffer): Promise<string> {
@@ -118,6 +159,14 @@ export class BrokerExchange {
       );
     }
   }
+}
+
+function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- the caller chose the reason
+    signal.addEventListener('abort', () => reject(signal.reason));
+    promise.then(resolve, reject);
+  });
 }
 
 const TIMEOUT_CODES: ReadonlySet<string> = new Set([
@@ -172,12 +221,17 @@ function responseError(
   return new BrokerClientError(code, `${context} ${code}${message ? `: ${message}` : ''}`, detail);
 }
 
-// undermoon 0.6.2 sends these statuses with a plain-text body and no error code.
-const CODE_BY_STATUS: Readonly<Record<number, BrokerErrorCode>> = {
+// undermoon 0.6.2, and gateways in front of a broker, send these statuses without an error code.
+const CODE_BY_STATUS: Readonly<Record<number, BrokerClientErrorCode>> = {
+  401: 'UNAUTHORIZED',
+  403: 'FORBIDDEN',
   404: 'ROUTE_NOT_FOUND',
   405: 'METHOD_NOT_ALLOWED',
   413: 'BODY_TOO_LARGE',
   415: 'UNSUPPORTED_MEDIA_TYPE',
+  502: 'BROKER_UNREACHABLE',
+  503: 'BROKER_UNREACHABLE',
+  504: 'BROKER_TIMEOUT',
 };
 
 function fallbackError(broker: string, context: string, status: number): BrokerClientError {

@@ -1,5 +1,6 @@
 export { createBrokerClient } from './broker-client.ts';
-export type { BrokerClient, WatchOptions } from './broker-calls.ts';
+export { BROKER_ADDRESS_FORMS, parseBrokerAddress, redactUrl } from '../payloads/broker-address.ts';
+export type { BrokerCalls, BrokerClient, ClusterCalls, FailoverOptions, ForceOptions, NewProxy, NewToken, ProxyCalls, TokenCalls, UserCalls, WatchOptions } from './broker-calls.ts';
 export type { ClusterChange } from './cluster-change.ts';
 export { isBrokerUnavailable } from './broker-list.ts';
 export type { RunningBroker } from '../payloads/brokers.ts';
@@ -16,7 +17,7 @@ export type {
 } from '../payloads/users.ts';
 export { BrokerClientError } from './errors.ts';
 export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
-export type { BrokerClientOptions } from './options.ts';
+export type { BrokerClientOptions, BrokerHeaders, BrokerTransportOptions } from './options.ts';
 export { parseTokenName, TOKEN_NAME_RULE, TOKEN_ROLES } from '../payloads/tokens.ts';
 export type { TokenGrant, TokenInfo, TokenRole } from '../payloads/tokens.ts';
 export { createConnector, toBrokerUrl } from './connector.ts';

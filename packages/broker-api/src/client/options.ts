@@ -1,12 +1,32 @@
-import type { TlsOptions } from '@undermoon/runtime';
+import { findUnknownOption, type TlsOptions } from '@undermoon/runtime';
 import { Secret, TlsContext, type SecretSource } from '@undermoon/runtime/node';
+import type { Dispatcher } from 'undici';
+import { BROKER_ADDRESS_FORMS, parseBrokerAddress, redactUrl } from '../payloads/broker-address.ts';
 import type { MassFailure } from '../payloads/failovers.ts';
+import { BrokerClientError } from './errors.ts';
+
+/** HTTP headers by name. */
+export type BrokerHeaders = Readonly<Record<string, string>>;
+
+/** Options for reaching a broker behind a gateway or inside another application. */
+export interface BrokerTransportOptions {
+  /**
+   * Headers for every request, or a function that returns them for each request. `token` replaces an `Authorization`
+   * header. If the function throws, the request fails with BROKER_UNREACHABLE.
+   */
+  readonly headers?: BrokerHeaders | (() => BrokerHeaders | Promise<BrokerHeaders>) | undefined;
+  /**
+   * An undici dispatcher that sends the requests, such as a `ProxyAgent`. It uses its own certificates and connection
+   * limits. The caller closes it.
+   */
+  readonly dispatcher?: Dispatcher | undefined;
+}
 
 /** Options for `createBrokerClient`. */
-export interface BrokerClientOptions {
+export interface BrokerClientOptions extends BrokerTransportOptions {
   /**
-   * Broker addresses in order of preference, as `https://host:port`, `http://host:port`, or `host:port`, which follows
-   * the mode of `tls`. May be empty until `setBrokers` is called.
+   * Broker addresses in order of preference, as a URL such as `https://example.com/redis`, or as `host:port`, which
+   * follows the mode of `tls`. May be empty until `setBrokers` is called.
    */
   readonly brokers: readonly string[];
   /** Timeout for connecting and receiving a complete response. Defaults to 5,000. */
@@ -38,11 +58,21 @@ export interface ResolvedClientOptions {
   readonly tls: TlsContext;
   readonly reporterId: (() => string) | null;
   readonly massFailure: () => MassFailure | null;
+  readonly headers: () => BrokerHeaders | Promise<BrokerHeaders>;
+  readonly dispatcher: Dispatcher | null;
 }
 
-/** Applies defaults. Throws a `RangeError` that names the invalid option, or an `Error` for an unusable file. */
+const OPTION_NAMES = Object.keys({ brokers: 0, timeoutMs: 0, acceptGzip: 0, responseBytesMax: 0, connectionsMax: 0, token: 0, tls: 0, reporterId: 0, massFailure: 0, headers: 0, dispatcher: 0 } satisfies Record<keyof BrokerClientOptions, 0>);
+
+/** Applies defaults. Throws INVALID_OPTION naming the invalid option. */
 export function resolveClientOptions(options: BrokerClientOptions): ResolvedClientOptions {
-  const { token = null, tls } = options;
+  const unknown = findUnknownOption(options, OPTION_NAMES);
+  if (unknown !== null) throw invalidOption(unknown);
+  const { headers = {}, dispatcher = null } = options;
+  if (dispatcher !== null && typeof dispatcher.request !== 'function') {
+    throw invalidOption('dispatcher: expected an undici Dispatcher, such as an Agent');
+  }
+  if (typeof headers !== 'function') checkHeaders(headers);
   return {
     brokers: checkBrokers(options.brokers),
     timeoutMs: requirePositive('timeoutMs', options.timeoutMs ?? 5000),
@@ -52,26 +82,50 @@ export function resolveClientOptions(options: BrokerClientOptions): ResolvedClie
       options.responseBytesMax ?? 256 * 1024 * 1024,
     ),
     connectionsMax: requirePositive('connectionsMax', options.connectionsMax ?? 16),
-    token: token === null || token instanceof Secret ? token : new Secret(token),
-    tls: tls instanceof TlsContext ? tls : new TlsContext(tls),
+    ...loadCredentials(options),
+    headers: typeof headers === 'function' ? headers : () => headers,
+    dispatcher,
     reporterId: options.reporterId ?? null,
     massFailure: options.massFailure ?? (() => null),
   };
 }
 
-/** Returns a copy of the list. Throws a `RangeError` naming an entry that is not `[http[s]://]host:port`. */
+/** Returns the addresses in their normal form. Throws INVALID_OPTION naming a malformed one. */
 export function checkBrokers(brokers: readonly string[]): readonly string[] {
-  for (const broker of brokers) {
-    const port = Number(broker.slice(broker.lastIndexOf(':') + 1));
-    const isAddress = /^(https?:\/\/)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):\d{1,5}$/.test(broker);
-    if (!isAddress || port < 1 || port > 65_535) {
-      throw new RangeError(`brokers: ${JSON.stringify(broker)} is not "host:port"`);
-    }
+  if (typeof brokers !== 'object') throw invalidOption('brokers: expected an array of addresses');
+  return brokers.map((broker) => {
+    const address = parseBrokerAddress(broker);
+    if (address !== null) return address;
+    const shown = JSON.stringify(redactUrl(broker));
+    throw invalidOption(`brokers: expected ${BROKER_ADDRESS_FORMS}, got ${shown}`);
+  });
+}
+
+function loadCredentials({ token = null, tls }: BrokerClientOptions): Pick<ResolvedClientOptions, 'token' | 'tls'> {
+  try {
+    return {
+      token: token === null || token instanceof Secret ? token : new Secret(token),
+      tls: tls instanceof TlsContext ? tls : new TlsContext(tls),
+    };
+  } catch (cause) {
+    if (!(cause instanceof Error)) throw cause;
+    throw new BrokerClientError('INVALID_OPTION', cause.message, { cause });
   }
-  return [...brokers];
+}
+
+// A `Headers` or `Map` object has no properties, so its entries would be dropped silently.
+function checkHeaders(headers: BrokerHeaders): void {
+  if (Symbol.iterator in headers) throw invalidOption('headers: expected a plain object');
+  for (const [name, value] of Object.entries(headers)) {
+    if (typeof value !== 'string') throw invalidOption(`headers.${name}: expected a string`);
+  }
+}
+
+function invalidOption(message: string): BrokerClientError {
+  return new BrokerClientError('INVALID_OPTION', message);
 }
 
 function requirePositive(name: string, value: number): number {
   if (Number.isInteger(value) && value > 0) return value;
-  throw new RangeError(`${name}: expected a positive integer, got ${value}`);
+  throw invalidOption(`${name}: expected a positive integer, got ${value}`);
 }

@@ -1,16 +1,15 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import { nodeAddressSchema } from './primitives.ts';
+import { brokerAddressSchema } from './broker-address.ts';
 import { wireObject } from './wire-names.ts';
 
 /** The broker's runtime configuration: the standby brokers that receive its metadata. */
 export interface BrokerConfig {
-  readonly replicaAddresses: readonly NodeAddress[];
+  readonly replicaAddresses: readonly string[];
 }
 
 /** Parses `{"replica_addresses": [...]}` with at most 64 addresses. */
 export const brokerConfigSchema: z.ZodType<BrokerConfig> = wireObject({
-  replica_addresses: z.array(nodeAddressSchema).max(64),
+  replica_addresses: z.array(brokerAddressSchema).max(64),
 });
 
 /** Converts a `BrokerConfig` to its JSON form. */

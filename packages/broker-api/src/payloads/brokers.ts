@@ -1,12 +1,11 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import { nodeAddressSchema } from './primitives.ts';
+import { brokerAddressSchema } from './broker-address.ts';
 import { toWire, wireObject } from './wire-names.ts';
 
 /** A running broker. */
 export interface RunningBroker {
   /** Its `advertise_address`, or its listen address if that is not set. */
-  readonly address: NodeAddress;
+  readonly address: string;
   /** It applies all changes. A broker that does not share its storage is always the leader. */
   readonly isLeader: boolean;
 }
@@ -19,7 +18,7 @@ export interface BrokersPayload {
 
 /** Parses `{"brokers": [{"address": "10.0.0.1:7799", "is_leader": true}]}`. */
 export const brokersSchema: z.ZodType<BrokersPayload> = z.object({
-  brokers: z.array(wireObject({ address: nodeAddressSchema, is_leader: z.boolean() })).nullable(),
+  brokers: z.array(wireObject({ address: brokerAddressSchema, is_leader: z.boolean() })).nullable(),
 });
 
 /** Converts a `BrokersPayload` to its JSON form. */

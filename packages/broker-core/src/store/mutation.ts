@@ -1,5 +1,5 @@
 import type { BlockedReasonCode } from '@undermoon/broker-api';
-import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import type { Epoch } from '@undermoon/cluster-meta';
 import type { StoreCommand, StoreEvent } from '../core/state/command.ts';
 import type { BrokerFailureCode } from '../errors.ts';
 
@@ -14,7 +14,7 @@ export interface Origin {
 /** An audited operation: a store command, or a change to one broker's runtime configuration. */
 export type AuditedCommand =
   | StoreCommand
-  | { readonly kind: 'set-config'; readonly replicaAddresses: readonly NodeAddress[] };
+  | { readonly kind: 'set-config'; readonly replicaAddresses: readonly string[] };
 
 /** A mutation that was applied or rejected. */
 export interface Mutation {

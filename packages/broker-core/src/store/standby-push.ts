@@ -1,6 +1,5 @@
 import { metaStoreToJson } from '@undermoon/broker-api';
 import { createBrokerClient } from '@undermoon/broker-api/client';
-import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import type { Secret, TlsContext } from '@undermoon/runtime/node';
 import type { StoreState } from '../core/state/model.ts';
@@ -24,12 +23,12 @@ export interface ReplicatorOptions {
  * interval.
  */
 export class Replicator {
-  replicas: readonly NodeAddress[];
+  replicas: readonly string[];
   readonly #options: ReplicatorOptions;
   #cancelTimer: CancelTimer = () => undefined;
   #isStopped = false;
 
-  constructor(replicas: readonly NodeAddress[], options: ReplicatorOptions) {
+  constructor(replicas: readonly string[], options: ReplicatorOptions) {
     this.replicas = replicas;
     this.#options = options;
   }
@@ -53,8 +52,9 @@ export class Replicator {
     await Promise.all(this.replicas.map((replica) => this.#push(replica, dump)));
   }
 
-  async #push(replica: NodeAddress, dump: unknown): Promise<void> {
-    const client = createBrokerClient({ ...this.#options, brokers: [replica] });
+  async #push(replica: string, dump: unknown): Promise<void> {
+    const { timeoutMs, token, tls } = this.#options;
+    const client = createBrokerClient({ brokers: [replica], timeoutMs, token, tls });
     try {
       await client.restoreMetadata(dump, { isStandby: true });
     } catch (error) {

@@ -190,7 +190,7 @@ describe('commands', () => {
     expect(await client.ask('CONFIG', 'SET', 'brokers', 'a:1,b:2')).toEqual(simple('OK'));
     expect(brokers).toEqual(['a:1', 'b:2']);
     expect(await client.ask('CONFIG', 'SET', 'brokers', 'a:1, b:2')).toEqual(
-      error('Invalid CONFIG SET value for brokers: " b:2" is not host:port'),
+      error('Invalid CONFIG SET value for brokers: " b:2" is not host:port or a URL'),
     );
     expect(await client.ask('CONFIG', 'SET', 'brokers', '[bad]:1')).toMatchObject({
       type: 'error',

@@ -1,12 +1,12 @@
 // The coordinator's admin commands, with the reply texts of undermoon 0.6.2. `CONFIG GET` returns one bulk string
 // instead of an array as in Redis, because the Kubernetes operator expects that.
 
+import { parseBrokerAddress } from '@undermoon/broker-api/client';
 import { isUtf8 } from 'node:buffer';
 import type { RespWriter } from '@undermoon/resp';
 import type { Millis } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
 import type { CoordinatorStatus, BlockedProxy } from '../core/status.ts';
-import { isBrokerAddress } from '../options.ts';
 
 /** The coordinator state that the commands read and change. */
 export interface AdminContext {
@@ -145,9 +145,9 @@ function handleConfig(args: readonly string[], context: AdminContext, reply: Res
 
 function setBrokers(value: string, context: AdminContext, reply: RespWriter): void {
   const brokers = value === '' ? [] : value.split(',');
-  const wrong = brokers.find((broker) => !isBrokerAddress(broker));
+  const wrong = brokers.find((broker) => parseBrokerAddress(broker) === null);
   if (wrong !== undefined) {
-    reply.error(`Invalid CONFIG SET value for brokers: "${wrong}" is not host:port`);
+    reply.error(`Invalid CONFIG SET value for brokers: "${wrong}" is not host:port or a URL`);
     return;
   }
   if (brokers.length > BROKERS_MAX) {

@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { createBrokerClient } from '@undermoon/broker-api/client';
+import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { getStatus } from '../core/status.ts';
 import type { CoordinatorStatus } from '../core/status.ts';
@@ -13,9 +13,9 @@ import { ProxyGateway } from './proxy-gateway.ts';
 import { Runner } from './runner.ts';
 
 /** A coordinator. It has no persistent state, and any number of them can run concurrently. */
-export interface Coordinator {
+export interface Coordinator extends AsyncDisposable {
   /** Opens the admin port and starts monitoring. Rejects with LISTEN_FAILED, or CLOSED after `close`. */
-  listen(): Promise<void>;
+  listen(): Promise<this>;
   /**
    * Stops starting new work, waits up to `drainTimeoutMs` (default 1000) for work in flight, then closes
    * everything.
@@ -25,10 +25,15 @@ export interface Coordinator {
   destroy(reason?: Error): void;
   /** `host:port` of the admin port. After `listen`, it has the bound port. */
   readonly address: string;
+  /** The admin port as a `redis://` URL, or `rediss://` if it uses TLS. */
+  readonly url: string;
+  /** This coordinator's name in failure reports. */
   readonly reporterId: string;
+  /** The addresses of the brokers, in order of preference. */
   readonly brokers: readonly string[];
-  /** Replaces the list of brokers, as `CONFIG SET brokers` does. Throws a RangeError for a bad entry. */
+  /** Replaces the list of brokers, as `CONFIG SET brokers` does. Throws INVALID_OPTION for a bad entry. */
   setBrokers(brokers: readonly string[]): void;
+  /** Returns what the coordinator currently knows about the broker and the proxies. */
   status(): CoordinatorStatus;
 }
 
@@ -44,7 +49,16 @@ const PROBE_TIMEOUT_FRACTION = 0.75;
 const REQUEST_BYTES_MAX = 64 * 1024;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 const BROKERS_ARE_FIXED =
-  'brokers: a coordinator with a broker token sends it only to its configured brokers; change broker_address and restart it';
+  'brokers: a coordinator with a broker token or other credentials sends them only to its configured brokers; change broker_address and restart it';
+
+function withOwnErrors<T>(configureClient: () => T): T {
+  try {
+    return configureClient();
+  } catch (error) {
+    if (!(error instanceof BrokerClientError)) throw error;
+    throw new FailoverError('INVALID_OPTION', error.message, error);
+  }
+}
 
 class CoordinatorServer implements Coordinator {
   readonly #options: ResolvedOptions;
@@ -62,15 +76,17 @@ class CoordinatorServer implements Coordinator {
     this.#address = options.address;
     this.#startedAt = options.clock.monotonicMs();
     const { clock, proxyTimeoutMs, brokerTimeoutMs, enableCompression } = options;
-    this.#client = createBrokerClient({
+    this.#client = withOwnErrors(() => createBrokerClient({
       brokers: options.brokers,
       timeoutMs: brokerTimeoutMs,
       token: options.brokerToken,
       tls: options.tls,
+      headers: options.headers,
+      dispatcher: options.dispatcher,
       acceptGzip: enableCompression,
       reporterId: () => this.reporterId,
       massFailure: () => this.#runner.state.detector.circuitBreaker,
-    });
+    }));
     this.#proxies = new ProxyGateway({
       clock,
       timeoutMs: proxyTimeoutMs,
@@ -94,6 +110,10 @@ class CoordinatorServer implements Coordinator {
     return this.#address;
   }
 
+  get url(): string {
+    return `${this.#options.tls.peerOptions === null ? 'redis' : 'rediss'}://${this.#address}`;
+  }
+
   get reporterId(): string {
     return this.#options.reporterId ?? this.#address;
   }
@@ -103,7 +123,7 @@ class CoordinatorServer implements Coordinator {
   }
 
   setBrokers(brokers: readonly string[]): void {
-    this.#client.setBrokers(brokers);
+    withOwnErrors(() => this.#client.setBrokers(brokers));
     this.#options.logger.info({ brokers }, 'broker list changed');
     this.#runner.dispatch({ kind: 'brokers-changed' });
   }
@@ -112,7 +132,7 @@ class CoordinatorServer implements Coordinator {
     return getStatus(this.#runner.state);
   }
 
-  async listen(): Promise<void> {
+  async listen(): Promise<this> {
     if (this.#phase !== 'new') {
       throw new FailoverError('CLOSED', 'listen may be called once, before close');
     }
@@ -127,6 +147,11 @@ class CoordinatorServer implements Coordinator {
     }
     logger.info({ address: this.#address, brokers: this.brokers }, 'coordinator listening');
     this.#runner.start();
+    return this;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async close(options: { readonly drainTimeoutMs?: number } = {}): Promise<void> {
@@ -197,8 +222,9 @@ class CoordinatorServer implements Coordinator {
         password: this.#options.controlPassword ?? this.#options.brokerToken,
         brokers: () => this.brokers,
         setBrokers: (brokers) => {
-          // Every proxy knows the control password, which must not be enough to have the token sent elsewhere.
-          if (this.#options.brokerToken !== null) throw new RangeError(BROKERS_ARE_FIXED);
+          // Every proxy knows the control password, which must not be enough to have credentials sent elsewhere.
+          const { brokerToken, headers, dispatcher } = this.#options;
+          if ((brokerToken ?? headers ?? dispatcher) !== undefined) throw new RangeError(BROKERS_ARE_FIXED);
           this.setBrokers(brokers);
         },
         reporterId: () => this.reporterId,

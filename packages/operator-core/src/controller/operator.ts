@@ -34,9 +34,15 @@ export interface OperatorOptions {
 
 /** An operator instance. `listen()` starts the health server and joins leader election. */
 export interface Operator extends AsyncDisposable {
+  /** `host:port` of the health server. After `listen()` it has the bound port. */
   readonly address: string;
-  listen(): Promise<void>;
+  /** The `http://` URL of the health server. */
+  readonly url: string;
+  /** Rejects with the system's error if the port is unavailable. */
+  listen(): Promise<this>;
+  /** Stops reconciling, and resolves once the work in flight has ended. */
   close(): Promise<void>;
+  /** Like `close()`, but does not wait. */
   destroy(): void;
 }
 
@@ -97,7 +103,11 @@ class OperatorServer implements Operator {
     return `${bound.family === 'IPv6' ? `[${bound.address}]` : bound.address}:${bound.port}`;
   }
 
-  async listen(): Promise<void> {
+  get url(): string {
+    return `http://${this.address}`;
+  }
+
+  async listen(): Promise<this> {
     const { address, leaseNamespace, ...rest } = this.#options;
     const colon = address.lastIndexOf(':');
     const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
@@ -109,6 +119,7 @@ class OperatorServer implements Operator {
       name: 'undermoon-operator',
     });
     this.#running = leadership.run(this.#stopped.signal, (signal) => this.#lead(signal));
+    return this;
   }
 
   async close(): Promise<void> {
