@@ -13,7 +13,7 @@ const OWN_SETTINGS = {
     type: 'list',
     group: 'Addresses',
     default: [],
-    parseUrl: parseBrokerAddress,
+    parseUrl: (text: string): string | null => parseBrokerAddress(text),
     doc: 'Addresses of standby brokers that the metadata is replicated to.',
   },
   sync_meta_interval: {

@@ -50,6 +50,7 @@ export {
 export type {
   Chunk,
   ChunkPart,
+  MetaSnapshot,
   MetaStore,
   ReportedFailure,
   RolePosition,

@@ -1,4 +1,7 @@
-import { openApiDocument, type MetaStore } from '@undermoon/broker-api';
+import { EventEmitter } from 'node:events';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { openApiDocument, type MetaSnapshot } from '@undermoon/broker-api';
+import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
 import type { FastifyInstance } from 'fastify';
 import type { ApplyContext } from './core/state/command.ts';
 import { emptyStore, type StoreState } from './core/state/model.ts';
@@ -10,9 +13,12 @@ import { DocumentCache } from './store/document-cache.ts';
 import { JsonDocument } from './store/document.ts';
 import { createHttpServer } from './http/http-server.ts';
 import { Forwarding } from './http/forward-to-leader.ts';
+import { createInProcessClient } from './http/in-process-client.ts';
+import { Mount } from './http/mount.ts';
+import { emitEvents, type BrokerEvents } from './store/broker-events.ts';
 import { BrokerMetrics } from './store/metrics.ts';
 import type { Mutation } from './store/mutation.ts';
-import { isShared, type MetaStorage } from './persistence/meta-storage.ts';
+import { isShared } from './persistence/meta-storage.ts';
 import { ReporterRegistry } from './store/reporter-registry.ts';
 import { Replicator } from './store/standby-push.ts';
 import { RoleRecovery } from './store/role-recovery.ts';
@@ -20,28 +26,44 @@ import { ScaleJobs } from './store/scale-jobs.ts';
 import { StoreRunner } from './store/store-runner.ts';
 import { WatchHub } from './store/watch-hub.ts';
 
-/** A metadata broker: the store and its HTTP server. */
-export interface Broker {
-  /** The listen address as `host:port`. After `listen()` it has the bound port. */
+/** A metadata broker. It serves its HTTP API on its own port after `listen()`, or through `handler` after `start()`. */
+export interface Broker extends EventEmitter<BrokerEvents>, AsyncDisposable {
+  /** The address for `listen()`, as `host:port`. After `listen()` it has the bound port. */
   readonly address: string;
+  /** `address` as a URL for clients, including `basePath`. It does not apply to a broker that is only mounted. */
+  readonly url: string;
   /**
-   * Loads the stored state and starts serving. Can be called only once. Rejects with STORE_DAMAGED, STORE_LOCKED,
-   * STORE_UNREADABLE or LISTEN_FAILED, and leaves nothing open in that case.
+   * A request listener for node:http, Express and other frameworks, to be mounted under `basePath`. It responds to
+   * every request that it gets: with 503 NOT_RUNNING before startup and after `close()`, and with 403 FORBIDDEN if the
+   * broker has neither `token` nor `authorize`.
    */
-  listen(): Promise<void>;
+  readonly handler: (request: IncomingMessage, response: ServerResponse) => void;
+  /**
+   * Calls the API in this process, with the role `admin`. It needs no port and no closing. With etcd
+   * storage, the broker needs a `token` to forward its changes to the leader, unless the leader admits any caller.
+   */
+  readonly client: BrokerClient;
+  /**
+   * Loads the stored state and starts serving through `handler` and `client`, without opening a port. Call either
+   * this or `listen()`, once. Rejects with STORE_DAMAGED, STORE_LOCKED, STORE_UNREADABLE or INVALID_OPTION, and leaves
+   * nothing open in that case.
+   */
+  start(): Promise<this>;
+  /** Like `start()`, but also listens on `address`. It can also reject with LISTEN_FAILED. */
+  listen(): Promise<this>;
   /**
    * Shuts down gracefully. `/readyz` fails immediately, and new requests are rejected after `shutdownDelayMs`.
-   * Requests in flight may finish before the storage is closed. Remaining connections are destroyed after a total
-   * of `drainTimeoutMs` (default 10,000). Idempotent.
+   * Requests in flight may finish before the storage is closed. Their connections are destroyed after a total of
+   * `drainTimeoutMs` (default 10,000). The server that `handler` is mounted in stays open. Idempotent.
    */
   close(options?: { readonly drainTimeoutMs?: number }): Promise<void>;
   /** Destroys all connections and rejects queued mutations. Resolves once the storage is closed. Idempotent. */
   destroy(reason?: Error): Promise<void>;
-  /** Returns an immutable snapshot of the current state. Throws NOT_RUNNING before `listen()`. */
-  state(): MetaStore;
+  /** Returns an immutable snapshot of the current state. Throws NOT_RUNNING before startup. */
+  state(): MetaSnapshot;
 }
 
-/** Creates a broker. Nothing is opened until `listen()`. Throws INVALID_OPTION naming the invalid option. */
+/** Creates a broker. Nothing is opened until `start()` or `listen()`. Throws INVALID_OPTION naming the invalid option. */
 export function createBroker(options: BrokerOptions = {}): Broker {
   return new HttpBroker(resolveOptions(options));
 }
@@ -58,8 +80,12 @@ interface Components {
 
 const DRAIN_TIMEOUT_MS = 10_000;
 
-class HttpBroker implements Broker {
+class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
+  readonly handler: Broker['handler'] = (request, response) => this.#mount.handle(request, response);
   readonly #options: ResolvedBrokerOptions;
+  readonly #mount: Mount;
+  #client: BrokerClient | null = null;
+  #hasPort = false;
   #isStarted = false;
   #running: Components | null = null;
   #stopping: Promise<void> | null = null;
@@ -68,7 +94,9 @@ class HttpBroker implements Broker {
   #port: number;
 
   constructor(options: ResolvedBrokerOptions) {
+    super();
     this.#options = options;
+    this.#mount = new Mount(options.basePath);
     this.#port = options.port;
   }
 
@@ -77,43 +105,91 @@ class HttpBroker implements Broker {
     return `${host.includes(':') ? `[${host}]` : host}:${this.#port}`;
   }
 
-  get #advertisedAddress(): string {
-    return this.#options.advertiseAddress ?? this.address;
+  get url(): string {
+    return toBrokerUrl(`${this.address}${this.#options.basePath}`, this.#options.tls);
   }
 
-  state(): MetaStore {
+  get client(): BrokerClient {
+    this.#client ??= createInProcessClient(this.handler, this.#options);
+    return this.#client;
+  }
+
+  get #advertisedUrl(): string | null {
+    const { advertiseUrl, basePath } = this.#options;
+    return advertiseUrl ?? (this.#hasPort ? `http://${this.address}${basePath}` : null);
+  }
+
+  state(): MetaSnapshot {
     if (this.#running === null) throw new BrokerError('NOT_RUNNING', 'the broker is not running');
     return this.#running.runner.state;
   }
 
-  async listen(): Promise<void> {
+  start(): Promise<this> {
+    return this.#start(false);
+  }
+
+  listen(): Promise<this> {
+    return this.#start(true);
+  }
+
+  async #start(hasPort: boolean): Promise<this> {
     if (this.#isStarted) throw new BrokerError('NOT_RUNNING', 'a broker can only be started once');
     this.#isStarted = true;
-    const { storage, logger, port, tls } = this.#options;
-    // For `localhost`, Fastify opens a server per address, and only the first would apply the TLS mode.
-    const isAmbiguous = tls.mode !== 'disabled' && this.#options.host === 'localhost';
-    const host = isAmbiguous ? '127.0.0.1' : this.#options.host;
+    this.#hasPort = hasPort;
+    const { storage, logger, registry } = this.#options;
+    this.#checkReachable();
     const running = await this.#build();
-    // Check for stale metadata before listening, or proxies could receive outdated roles.
-    if (running.runner.isWriter) await running.recovery.start();
     try {
-      await running.app.listen({ host, port });
+      running.metrics.start(registry);
+      // Check for stale metadata before serving, or proxies could receive outdated roles.
+      if (running.runner.isWriter) await running.recovery.start();
+      await (hasPort ? this.#bind(running.app) : running.app.ready());
+      if (this.#stopping !== null) {
+        throw new BrokerError('NOT_RUNNING', 'the broker was stopped during startup');
+      }
+    } catch (error) {
+      await this.#stop(running);
+      throw error;
+    }
+    this.#running = running;
+    this.#mount.open(running.app);
+    running.replicator.start();
+    if (isShared(storage)) storage.announce(this.#advertisedUrl ?? '');
+    const epoch = running.runner.state.globalEpoch;
+    logger.info(hasPort ? { address: this.address, epoch } : { epoch }, 'broker ready');
+    return this;
+  }
+
+  #checkReachable(): void {
+    const { storage, tls } = this.#options;
+    if (isShared(storage) && !storage.ignoresPushes && this.#advertisedUrl === null) {
+      const message = 'advertiseAddress: required, because other brokers need the URL at which this one is mounted';
+      throw new BrokerError('INVALID_OPTION', message);
+    }
+    try {
+      if (this.#hasPort) tls.checkCanAccept();
     } catch (cause) {
-      await stop(running, storage);
+      if (!(cause instanceof Error)) throw cause;
+      throw new BrokerError('INVALID_OPTION', cause.message, { cause });
+    }
+  }
+
+  async #bind(app: FastifyInstance): Promise<void> {
+    const { host, port, tls } = this.#options;
+    // For `localhost`, Fastify opens a server per address, and only the first would apply the TLS mode.
+    const isAmbiguous = tls.mode !== 'disabled' && host === 'localhost';
+    try {
+      await app.listen({ host: isAmbiguous ? '127.0.0.1' : host, port });
+    } catch (cause) {
       const message = `cannot listen on ${this.address}: ${getErrorCode(cause)}`;
       throw new BrokerError('LISTEN_FAILED', message, { cause });
     }
-    if (this.#stopping !== null) {
-      await stop(running, storage);
-      throw new BrokerError('NOT_RUNNING', 'the broker was stopped during startup');
-    }
-    const address = running.app.server.address();
+    const address = app.server.address();
     if (address !== null && typeof address === 'object') this.#port = address.port;
-    this.#running = running;
-    running.replicator.start();
-    running.metrics.start();
-    if (isShared(storage)) storage.announce(`http://${this.#advertisedAddress}`);
-    logger.info({ address: this.address, epoch: running.runner.state.globalEpoch }, 'broker ready');
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   close(options: { readonly drainTimeoutMs?: number } = {}): Promise<void> {
@@ -124,7 +200,7 @@ class HttpBroker implements Broker {
   async destroy(reason: Error = new Error('the broker was destroyed')): Promise<void> {
     this.#isDestroyed = true;
     this.#endDelay();
-    this.#running?.app.server.closeAllConnections();
+    this.#destroyConnections();
     await this.#running?.runner.abort(reason);
     // Nothing is in flight any more, so a close() that is already running finishes immediately.
     await this.close({ drainTimeoutMs: 0 });
@@ -134,17 +210,32 @@ class HttpBroker implements Broker {
     const running = this.#running;
     this.#isStarted = true;
     if (running === null) {
-      // Abort a listen() that is still waiting for the storage.
+      await this.#mount.close();
+      // Abort a startup that is still waiting for the storage.
       if (isShared(this.#options.storage)) await this.#options.storage.close();
       return;
     }
-    const { app } = running;
-    const cancelForceClose = this.#options.clock.after(drainTimeoutMs, () => {
-      app.server.closeAllConnections();
-    });
+    const cancelForceClose = this.#options.clock.after(drainTimeoutMs, () => this.#destroyConnections());
     await this.#awaitShutdownDelay(Math.min(this.#options.shutdownDelayMs, drainTimeoutMs));
-    await stop(running, this.#options.storage);
+    await this.#stop(running);
     cancelForceClose();
+  }
+
+  #destroyConnections(): void {
+    this.#running?.app.server.closeAllConnections();
+    this.#mount.destroyConnections();
+  }
+
+  async #stop(running: Components): Promise<void> {
+    const { app, runner, replicator, metrics, audit, forwarding, recovery } = running;
+    replicator.stop();
+    recovery.stop();
+    await Promise.all([this.#mount.close(), app.close()]);
+    await runner.drain();
+    metrics.stop();
+    await forwarding?.close();
+    await audit.close();
+    await this.#options.storage.close();
   }
 
   // Keep serving while `/readyz` fails, so that load balancers have time to remove this broker.
@@ -212,6 +303,7 @@ class HttpBroker implements Broker {
     const onMutation = (mutation: Mutation): void => {
       metrics.observeMutation(mutation);
       audit.add(mutation);
+      emitEvents(this, mutation, logger);
     };
     const runner: StoreRunner = new StoreRunner({
       initial,
@@ -233,7 +325,8 @@ class HttpBroker implements Broker {
       fetchEpoch: options.fetchEpoch,
       syncTimeoutMs: options.scaleSyncTimeoutMs,
     });
-    const apiDocument = new JsonDocument(openApiDocument());
+    const servers = [{ url: options.basePath || '/' }];
+    const apiDocument = new JsonDocument({ ...openApiDocument(), servers });
     const context = {
       options,
       runner,
@@ -247,7 +340,7 @@ class HttpBroker implements Broker {
       apiDocument,
       applyContext,
       onMutation,
-      getAdvertisedAddress: () => this.#advertisedAddress,
+      getAdvertisedUrl: () => this.#advertisedUrl,
       isStopping: () => this.#stopping !== null,
     };
     const app: FastifyInstance = createHttpServer(context, hub);
@@ -301,18 +394,6 @@ function createApplyContext(
     migrationLimit: options.migrationLimit,
     hostMigrationLimit: options.hostMigrationLimit,
   };
-}
-
-async function stop(running: Components, storage: MetaStorage): Promise<void> {
-  const { app, runner, replicator, metrics, audit, forwarding, recovery } = running;
-  replicator.stop();
-  recovery.stop();
-  await app.close();
-  await runner.drain();
-  metrics.stop();
-  await forwarding?.close();
-  await audit.close();
-  await storage.close();
 }
 
 function countConnections(app: FastifyInstance): Promise<number> {

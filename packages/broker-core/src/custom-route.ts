@@ -3,11 +3,11 @@ import {
   API_PREFIX,
   BROKER_ROUTES,
   type BrokerMethod,
-  type MetaStore,
+  type MetaSnapshot,
   type RouteAccess,
 } from '@undermoon/broker-api';
 import type { StoreCommand, StoreOutcome } from './core/state/command.ts';
-import { BrokerError } from './errors.ts';
+import { BrokerError, checkOptionNames } from './errors.ts';
 
 /** A request to a custom route. */
 export interface CustomRequest {
@@ -32,7 +32,7 @@ export interface CustomResponse {
 /** The broker operations available to a custom route. */
 export interface CustomRouteBroker {
   /** Returns an immutable snapshot of the current state. */
-  readonly state: () => MetaStore;
+  readonly state: () => MetaSnapshot;
   /**
    * Applies a mutation, which is persisted, audited and published to watchers like any other. Fails with the error
    * codes of the HTTP API, including RETRY if the storage is shared and another broker is the leader.
@@ -59,7 +59,9 @@ export interface CustomRoute {
 /** Validates the route paths. Throws INVALID_OPTION naming the invalid route. */
 export function checkCustomRoutes(routes: readonly CustomRoute[]): readonly CustomRoute[] {
   const taken = new Set(Object.values(BROKER_ROUTES).map(({ method, path }) => key(method, path)));
-  for (const [index, { method, path }] of routes.entries()) {
+  for (const [index, route] of routes.entries()) {
+    checkOptionNames(route, { method: 0, path: 0, role: 0, hasBody: 0, handle: 0 }, `routes[${index}]`);
+    const { method, path } = route;
     const problem = validatePath(path) ?? (taken.has(key(method, path)) ? 'is taken' : null);
     if (problem !== null) {
       throw new BrokerError('INVALID_OPTION', `routes[${index}]: ${method} ${path} ${problem}`);

@@ -1,4 +1,5 @@
 import type { BrokerErrorCode } from '@undermoon/broker-api';
+import { findUnknownOption } from '@undermoon/runtime';
 
 /**
  * An error code of the HTTP API, or one of these:
@@ -8,7 +9,6 @@ import type { BrokerErrorCode } from '@undermoon/broker-api';
  * - `STORE_LOCKED`: another broker is using the same file.
  * - `STORE_UNREADABLE`: the store cannot be opened.
  * - `AUDIT_UNREADABLE`: the audit file cannot be opened.
- * - `NOT_RUNNING`: the broker has not been started, or has been stopped.
  */
 export type BrokerFailureCode =
   | BrokerErrorCode
@@ -17,8 +17,7 @@ export type BrokerFailureCode =
   | 'STORE_DAMAGED'
   | 'STORE_LOCKED'
   | 'STORE_UNREADABLE'
-  | 'AUDIT_UNREADABLE'
-  | 'NOT_RUNNING';
+  | 'AUDIT_UNREADABLE';
 
 /** An error from the broker or its storage, identified by a stable `code`. */
 export class BrokerError extends Error {
@@ -36,6 +35,12 @@ export class BrokerError extends Error {
     this.code = code;
     this.field = detail.field ?? null;
   }
+}
+
+/** Throws INVALID_OPTION if `options` has a property that `known` lacks. `path` names a nested option. */
+export function checkOptionNames<T extends object>(options: T, known: Record<keyof T, 0>, path?: string): void {
+  const unknown = findUnknownOption(options, Object.keys(known), path);
+  if (unknown !== null) throw new BrokerError('INVALID_OPTION', unknown);
 }
 
 /** Returns the `code` of a system error, such as `ENOENT`, or an empty string. */

@@ -2,6 +2,7 @@ export { parseBrokerAddress } from '@undermoon/broker-api';
 export type {
   Chunk,
   ChunkPart,
+  MetaSnapshot,
   MetaStore,
   RolePosition,
   StoredCluster,
@@ -45,6 +46,13 @@ export type { ReportedRoles, ReportedServer } from './core/state/reported-roles.
 export type { FetchMemory } from './proxies/fetch-memory.ts';
 export type { FetchRoles } from './proxies/fetch-roles.ts';
 export type { FetchStatus } from './proxies/fetch-status.ts';
+export type { FetchUsersInfo } from './proxies/fetch-users.ts';
+export type { RelayStatus } from './proxies/relay-status.ts';
+export type { Authorize, AuthorizeContext, BrokerCaller } from './authorize.ts';
+export type { SecurityOptions } from './security-options.ts';
+export type { BrokerEvent, BrokerEvents, ClusterChangedEvent, FailoverBlockedEvent, FailoverEvent, MigrationFinishedEvent, MigrationStartedEvent, ProxyChangedEvent, ReplicaChangedEvent, BrokerShardEvent } from './store/broker-events.ts';
+export { createJsonStorage } from './json-storage.ts';
+export type { JsonStore } from './json-storage.ts';
 export { createBroker } from './broker.ts';
 export type { Broker } from './broker.ts';
 export type {

@@ -1,3 +1,5 @@
+import { BROKER_ADDRESS_FORMS, parseBrokerAddress } from '@undermoon/broker-api';
+import { redactUrl } from '@undermoon/broker-api/client';
 import {
   DEFAULT_CLUSTER_CONFIG,
   parseNodeAddress,
@@ -9,8 +11,10 @@ import {
 } from '@undermoon/cluster-meta';
 import { silentLogger, type Clock, type Logger } from '@undermoon/runtime';
 import { systemClock, type TlsContext } from '@undermoon/runtime/node';
+import type { Registry } from 'prom-client';
 import { checkCustomRoutes, type CustomRoute } from './custom-route.ts';
-import { BrokerError } from './errors.ts';
+import { BrokerError, checkOptionNames } from './errors.ts';
+import { OPTION_NAMES } from './option-names.ts';
 import { AuditFile } from './persistence/audit-file.ts';
 import { fetchRoles, type FetchRoles } from './proxies/fetch-roles.ts';
 import { fetchMemory, type FetchMemory } from './proxies/fetch-memory.ts';
@@ -36,8 +40,17 @@ export type RequestCancel = (task: MigrationTask) => Promise<CancelResult>;
 
 /** Options for `createBroker`. Where undermoon 0.6.2 has the same setting, its name and default are kept. */
 export interface BrokerOptions extends SecurityOptions {
-  /** Listen address as `host:port`. Port 0 picks a free port. Defaults to `127.0.0.1:7799`. */
+  /** The address for `listen()`, as `host:port`. Port 0 picks a free port. Defaults to `127.0.0.1:7799`. */
   readonly address?: string;
+  /** The path under which `handler` is mounted, such as `/redis`. It is removed from each request's URL. Defaults to none. */
+  readonly basePath?: string;
+  /** Time after which a request is denied if `authorize` has not finished. Defaults to 5000. */
+  readonly authorizeTimeoutMs?: number;
+  /**
+   * A prom-client registry that also gets the `undermoon_broker_*` metrics while the broker runs. Each broker needs
+   * its own. The global registry is used only if you pass it.
+   */
+  readonly registry?: Registry | null;
   /** Time after which a failure report expires unless it is repeated, in seconds. Defaults to 60. */
   readonly failureTtl?: number;
   /**
@@ -57,8 +70,9 @@ export interface BrokerOptions extends SecurityOptions {
   /** Time to keep retrying a shared storage at startup. Defaults to 30,000. */
   readonly storageStartTimeoutMs?: number;
   /**
-   * Address at which other brokers of a shared storage reach this one, as `host:port`. Defaults to `address`, and
-   * is required if that is a wildcard address.
+   * Address at which other brokers of a shared storage reach this one: `host:port`, to which `basePath` is added, or
+   * a URL. `http://` becomes `https://` in the TLS modes `prefer` and `require`. Defaults to `address`. With etcd, it
+   * is required if that is a wildcard address, and for `start()`.
    */
   readonly advertiseAddress?: string;
   /**
@@ -70,7 +84,7 @@ export interface BrokerOptions extends SecurityOptions {
   readonly forwardTimeoutMs?: number;
   /** Maximum time to wait for the leader's response to a forwarded request. Defaults to 60,000. */
   readonly forwardResponseTimeoutMs?: number;
-  /** Addresses of the standby brokers that the state is pushed to. Defaults to none. */
+  /** Addresses or URLs of the standby brokers that the state is pushed to. Defaults to none. */
   readonly replicaAddresses?: readonly string[];
   /** Interval between pushes to standby brokers, in seconds. Defaults to 0, which disables them. */
   readonly syncMetaInterval?: number;
@@ -168,7 +182,9 @@ export interface BrokerOptions extends SecurityOptions {
   /** Additional HTTP routes supplied by the embedding application. */
   readonly routes?: readonly CustomRoute[];
 
+  /** Defaults to no logging. */
   readonly logger?: Logger;
+  /** Replaces the system clock and timers, for tests. */
   readonly clock?: Clock;
 }
 
@@ -190,8 +206,8 @@ export interface ResolvedBrokerOptions
   readonly port: number;
   readonly storage: MetaStorage;
   /** `null` advertises the listen address. */
-  readonly advertiseAddress: NodeAddress | null;
-  readonly replicaAddresses: readonly NodeAddress[];
+  readonly advertiseUrl: string | null;
+  readonly replicaAddresses: readonly string[];
   readonly clusterConfig: ClusterConfig;
   readonly auditFile: AuditFile | null;
 }
@@ -202,6 +218,7 @@ const AUDIT_BUFFER_BYTES = 8 * MIB;
 
 /** Applies defaults. Throws INVALID_OPTION naming the invalid option. */
 export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
+  checkOptionNames(options, OPTION_NAMES);
   const address = toAddress('address', options.address ?? '127.0.0.1:7799');
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
@@ -211,6 +228,9 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
   return {
     host,
     port: Number(address.slice(colon + 1)),
+    basePath: toBasePath(options),
+    authorizeTimeoutMs: requireInteger('authorizeTimeoutMs', options.authorizeTimeoutMs ?? 5000, 1),
+    registry: options.registry ?? null,
     failureTtl: requireInteger('failureTtl', options.failureTtl ?? 60, 1),
     failureQuorum:
       (options.failureQuorum ?? null) === null
@@ -221,7 +241,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     ...security,
     ...toStorage(options, address, security.tls),
     replicaAddresses: (options.replicaAddresses ?? []).map((replica, index) =>
-      toAddress(`replicaAddresses[${index}]`, replica),
+      toBrokerAddress(`replicaAddresses[${index}]`, replica),
     ),
     syncMetaInterval: requireInteger('syncMetaInterval', options.syncMetaInterval ?? 0, 0),
     syncMetaTimeoutMs: requireInteger('syncMetaTimeoutMs', options.syncMetaTimeoutMs ?? 10_000, 1),
@@ -283,7 +303,7 @@ function toClusterConfig(options: BrokerOptions): ClusterConfig {
 
 type ResolvedStorage = Pick<
   ResolvedBrokerOptions,
-  'storage' | 'advertiseAddress' | 'readAgeMsMax' | 'forwardTimeoutMs' | 'forwardResponseTimeoutMs'
+  'storage' | 'advertiseUrl' | 'readAgeMsMax' | 'forwardTimeoutMs' | 'forwardResponseTimeoutMs'
 >;
 
 const ALL_INTERFACES = /^(0\.0\.0\.0|\[::\]):/;
@@ -315,7 +335,7 @@ function toStorage(options: BrokerOptions, address: NodeAddress, tls: TlsContext
   }
   return {
     storage,
-    advertiseAddress: advertised === undefined ? null : toAddress('advertiseAddress', advertised),
+    advertiseUrl: advertised === undefined ? null : toAdvertiseUrl(advertised, options),
     readAgeMsMax: requireInteger('readAgeMsMax', options.readAgeMsMax ?? 0, 0),
     forwardTimeoutMs: requireInteger('forwardTimeoutMs', options.forwardTimeoutMs ?? 5000, 1),
     forwardResponseTimeoutMs: requireInteger(
@@ -334,6 +354,27 @@ function toAuditFile(options: BrokerOptions): AuditFile | null {
   const { auditFile: path = isFile ? `${storage.path}.audit` : null } = options;
   if (path === null) return null;
   return new AuditFile({ path, bytesMax, filesMax, bufferBytesMax: AUDIT_BUFFER_BYTES, logger });
+}
+
+function toBasePath({ basePath = '' }: BrokerOptions): string {
+  const origin = 'http://host';
+  const url = /^(\/|$)/.test(basePath) ? parseBrokerAddress(`${origin}${basePath}`) : null;
+  if (url !== null) return url.slice(origin.length);
+  const message = `basePath: expected a path such as "/redis", got ${JSON.stringify(basePath)}`;
+  throw new BrokerError('INVALID_OPTION', message);
+}
+
+function toAdvertiseUrl(value: string, options: BrokerOptions): string {
+  const address = toBrokerAddress('advertiseAddress', value);
+  if (address.includes('://')) return address;
+  return `http://${address}${address.includes('/') ? '' : toBasePath(options)}`;
+}
+
+function toBrokerAddress(name: string, value: string): string {
+  const address = parseBrokerAddress(value);
+  if (address !== null) return address;
+  const message = `${name}: expected ${BROKER_ADDRESS_FORMS}, got ${JSON.stringify(redactUrl(value))}`;
+  throw new BrokerError('INVALID_OPTION', message);
 }
 
 function toAddress(name: string, value: string): NodeAddress {

@@ -1,14 +1,21 @@
 import type { Logger, TlsOptions } from '@undermoon/runtime';
 import { isLoopbackHost, Secret, TlsContext, type SecretSource } from '@undermoon/runtime/node';
+import type { Authorize } from './authorize.ts';
 import { BrokerError } from './errors.ts';
 
 /** The credentials and certificates of a broker. Files are reloaded when they change. */
 export interface SecurityOptions {
   /**
    * The bootstrap token, which has the role `admin`. With it, every request but the health checks and the API page
-   * needs a token. All brokers of a deployment need the same one. It is required unless `address` is on loopback.
+   * needs a token. All brokers of a deployment need the same one. Without `token` or `authorize`, `address` must be on
+   * loopback and `handler` rejects requests.
    */
   readonly token?: SecretSource | null | undefined;
+  /**
+   * Identifies callers by the application's own means, such as a session cookie. It is called for every request that
+   * needs a role and has no broker token, and again with each heartbeat of an event stream.
+   */
+  readonly authorize?: Authorize | undefined;
   /** The `controlPassword` of the proxies, if they have one. */
   readonly controlPassword?: SecretSource | null | undefined;
   /**
@@ -23,6 +30,7 @@ export interface SecurityOptions {
 /** `SecurityOptions` with their files loaded. */
 export interface ResolvedSecurityOptions {
   readonly token: Secret | null;
+  readonly authorize: Authorize | null;
   readonly controlPassword: Secret | null;
   readonly allowUnauthenticatedControl: boolean;
   readonly tls: TlsContext;
@@ -30,13 +38,17 @@ export interface ResolvedSecurityOptions {
 
 /** Loads the files and applies protected mode. Throws INVALID_OPTION with the fix in its message. */
 export function resolveSecurityOptions(
-  options: SecurityOptions,
+  options: SecurityOptions & { readonly address?: string },
   host: string,
   logger: Logger,
 ): ResolvedSecurityOptions {
   const { token = null, controlPassword = null, allowUnauthenticatedControl = false } = options;
+  const { authorize = null } = options;
+  if (authorize !== null && typeof authorize !== 'function') {
+    throw new BrokerError('INVALID_OPTION', 'authorize: expected a function');
+  }
   if (token === '') throw new BrokerError('INVALID_OPTION', 'token: must not be empty');
-  if (token === null && !allowUnauthenticatedControl && !isLoopbackHost(host)) {
+  if (token === null && authorize === null && !allowUnauthenticatedControl && !isLoopbackHost(host)) {
     throw new BrokerError(
       'INVALID_OPTION',
       `refusing to listen on ${host} without a token, because anyone who can connect could delete or take over every cluster. ` +
@@ -52,10 +64,11 @@ export function resolveSecurityOptions(
   }
   try {
     const tls = new TlsContext(options.tls, logger);
-    tls.checkCanAccept();
+    if (options.address !== undefined) tls.checkCanAccept();
     return {
       token: token === null ? null : new Secret(token, logger),
       controlPassword: controlPassword === null ? null : new Secret(controlPassword, logger),
+      authorize,
       allowUnauthenticatedControl,
       tls,
     };

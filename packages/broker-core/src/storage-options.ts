@@ -2,7 +2,7 @@ import { createSecureContext } from 'node:tls';
 import { loadInClusterConnection, type KubernetesConnection } from '@undermoon/kubernetes-client';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
-import { BrokerError } from './errors.ts';
+import { BrokerError, checkOptionNames } from './errors.ts';
 import { etcdStorage } from './persistence/etcd/etcd-storage.ts';
 import { fileStorage } from './persistence/file/file-storage.ts';
 import { documentStorage } from './persistence/document-storage.ts';
@@ -102,6 +102,7 @@ const MIB = 1024 * 1024;
 /** Creates a storage without opening it. Throws INVALID_OPTION naming the invalid option. */
 export function createStorage(choice: StorageChoice, context: StorageContext): MetaStorage {
   if (choice === 'memory') return memoryStorage();
+  checkStorageChoice(choice);
   if (!('kind' in choice)) return choice;
   switch (choice.kind) {
     case 'file':
@@ -150,6 +151,34 @@ export function createStorage(choice: StorageChoice, context: StorageContext): M
           1,
         ),
       });
+  }
+}
+
+function checkStorageChoice(choice: Exclude<StorageChoice, 'memory'>): void {
+  const invalid = new BrokerError(
+    'INVALID_OPTION',
+    'storage: expected "memory", an object whose kind is file, http, kubernetes or etcd, or one with load, save and close methods',
+  );
+  if (typeof choice !== 'object') throw invalid;
+  if (!('kind' in choice)) {
+    if ((['load', 'save', 'close'] as const).some((name) => typeof choice[name] !== 'function')) throw invalid;
+    return;
+  }
+  switch (choice.kind) {
+    case 'file':
+      return checkOptionNames(choice, { kind: 0, path: 0, logBytesMax: 0 }, 'storage');
+    case 'http':
+      return checkOptionNames(choice, { kind: 0, address: 0, isTls: 0, name: 0, password: 0, refreshInterval: 0, timeoutMs: 0 }, 'storage');
+    case 'kubernetes':
+      return checkOptionNames(choice, { kind: 0, name: 0, namespace: 0, connection: 0, refreshInterval: 0, timeoutMs: 0 }, 'storage');
+    case 'etcd': {
+      const { credentials, tls = {} } = choice;
+      if (credentials !== undefined) checkOptionNames(credentials, { username: 0, password: 0 }, 'storage.credentials');
+      checkOptionNames(tls, { ca: 0, cert: 0, key: 0 }, 'storage.tls');
+      return checkOptionNames(choice, { kind: 0, endpoints: 0, credentials: 0, tls: 0, prefix: 0, leaseTtlSeconds: 0, timeoutMs: 0, requestBytesMax: 0 }, 'storage');
+    }
+    default:
+      throw invalid;
   }
 }
 

@@ -62,8 +62,13 @@ export function findIndirectWarnings({ proxies }: Snapshot): RedundancyWarning[]
   return [{ code: 'SERVERS_NOT_QUERIED', message }];
 }
 
+function getBrokerHost(address: string): string {
+  const url = new URL(address.includes('://') ? address : `http://${address}`);
+  return url.hostname.replace(/^\[|\]$/g, '');
+}
+
 function findBrokerWarnings(brokers: readonly RunningBroker[]): RedundancyWarning[] {
-  const [host, ...otherHosts] = new Set(brokers.map(({ address }) => getAddressHost(address)));
+  const [host, ...otherHosts] = new Set(brokers.map(({ address }) => getBrokerHost(address)));
   if (host === undefined || otherHosts.length > 0) return [];
   const risk = 'failover is unavailable and a master that loses its replica stops serving';
   if (brokers.length === 1) {

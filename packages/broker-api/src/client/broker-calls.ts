@@ -13,7 +13,7 @@ import type { BrokerConfig } from '../payloads/broker-config.ts';
 import type { RunningBroker } from '../payloads/brokers.ts';
 import type { ClusterInfo, ConfigChanges } from '../payloads/cluster.ts';
 import type { EpochRecovery } from '../payloads/epoch.ts';
-import type { MetaStore, RestoreOptions } from '../payloads/meta-store.ts';
+import type { MetaSnapshot, RestoreOptions } from '../payloads/meta-store.ts';
 import type { ClusterMigrations } from '../payloads/migration.ts';
 import type { AddProxyRequest } from '../payloads/proxy.ts';
 import type { ProxyReplies } from '../payloads/proxy-replies.ts';
@@ -62,9 +62,9 @@ export interface BrokerCalls {
   /** Returns the complete metadata dump as unvalidated JSON. */
   metadata(): Promise<unknown>;
   /** Returns the complete metadata, parsed. Like `metadata`, it needs an `admin` token. */
-  store(): Promise<MetaStore>;
+  store(): Promise<MetaSnapshot>;
   /** Like `store`, but any token may call it: the result has no secrets, and only the token's clusters. */
-  topology(): Promise<MetaStore>;
+  topology(): Promise<MetaSnapshot>;
   /**
    * Replaces the broker's state, except for its tokens, with a dump. No replica counts as in sync afterwards. If the dump has tracked
    * shards, the broker then runs `recoverEpochs`, unless `isStandby` marks the call as a push to a standby broker.

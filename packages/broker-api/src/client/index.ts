@@ -5,7 +5,7 @@ export type { ClusterChange } from './cluster-change.ts';
 export { isBrokerUnavailable } from './broker-list.ts';
 export type { RunningBroker } from '../payloads/brokers.ts';
 export { fitsInMemory } from '../payloads/cluster-memory.ts';
-export type { MetaStore, StoredProxy } from '../payloads/meta-store.ts';
+export type { MetaSnapshot, MetaStore, StoredProxy } from '../payloads/meta-store.ts';
 export type { ResourceCheck } from '../payloads/resource-check.ts';
 export type { SuspendedReporter, MassFailure, BlockedFailover } from '../payloads/failovers.ts';
 export type {

@@ -12,7 +12,7 @@ export interface RunningBroker {
 
 /** Response of `GET /brokers`. */
 export interface BrokersPayload {
-  /** Sorted by address, or `null` if the storage (HTTP or Kubernetes) does not track the brokers that share it. */
+  /** Sorted by address, or `null` if the storage (HTTP or Kubernetes) does not track the brokers that share it, or if a mounted broker has no advertised address. */
   readonly brokers: readonly RunningBroker[] | null;
 }
 

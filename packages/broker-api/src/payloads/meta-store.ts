@@ -407,3 +407,10 @@ function sortedObject<K extends string, V>(
   const entries = [...map].toSorted(([left], [right]) => (left < right ? -1 : 1));
   return Object.fromEntries(entries.map(([key, value]) => [key, toJson(value)]));
 }
+
+/** A `MetaStore` whose clusters and proxies can also be looked up by plain strings. */
+export type MetaSnapshot = MetaStore & {
+  readonly clusters: ReadonlyMap<string, StoredCluster>;
+  readonly proxies: ReadonlyMap<string, StoredProxy>;
+  readonly failedProxies: ReadonlySet<string>;
+};

@@ -9,8 +9,12 @@ import { LoginThrottle } from '@undermoon/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
-import { authorize, hasStoredToken, type AccessRequest, type Caller } from './access-policy.ts';
+import { authorize, hasBrokerToken, hasStoredToken, isAuthenticating, type AccessRequest, type Caller } from './access-policy.ts';
 import type { ConnectionLimit } from './connection-limit.ts';
+import { identifyCaller } from './identify-caller.ts';
+import { isInProcess } from './in-process-client.ts';
+import { isMounted } from './mount.ts';
+import { getPeerAddress } from './request-origin.ts';
 import type { ServerContext } from './route-definition.ts';
 
 declare module 'fastify' {
@@ -22,6 +26,9 @@ declare module 'fastify' {
 /** Any valid token may learn that a route does not exist. */
 const UNKNOWN_ROUTE: RouteAccess = { role: 'read', scope: 'filtered' };
 
+/** The results of the application's `authorize` callback. */
+const identities = new WeakMap<FastifyRequest, Caller | null>();
+
 /** Authorizes every request to the server before its body is read. */
 export function addAccessHook(
   app: FastifyInstance,
@@ -32,6 +39,7 @@ export function addAccessHook(
   app.addHook('onRequest', async (request, reply) => {
     try {
       await refreshTokens(context, request);
+      await identify(context, request);
       const { role, clusters } = getCaller(context, request);
       // Only such a caller can be a coordinator.
       if (role !== 'admin' || clusters !== null) return;
@@ -54,7 +62,8 @@ export function addAccessHook(
  * the request was in progress. Throws UNAUTHORIZED or FORBIDDEN.
  */
 export function getCaller({ options, runner }: ServerContext, request: FastifyRequest): Caller {
-  const { method, headers } = request;
+  const { method, headers, raw } = request;
+  const entry = getEntry(request);
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the router produces both objects for every request
   const { params, query } = request as Pick<AccessRequest, 'params' | 'query'>;
   return authorize(options, runner.state, {
@@ -63,7 +72,23 @@ export function getCaller({ options, runner }: ServerContext, request: FastifyRe
     params,
     query,
     route: getAccess(request),
+    entry,
+    // A Unix socket has no address, and no browser can reach it directly.
+    host: entry === 'listener' ? options.host : (raw.socket.localAddress ?? '').replace(/^::ffff:/, ''),
+    identity: identities.get(request) ?? null,
   });
+}
+
+/** Runs the application's `authorize` callback if the request needs it, and keeps the result for `getCaller`. */
+export async function identify({ options }: ServerContext, request: FastifyRequest): Promise<void> {
+  if (options.authorize === null || getAccess(request).role === 'public') return;
+  if (getEntry(request) === 'in-process' || hasBrokerToken(options, request.headers)) return;
+  identities.set(request, await identifyCaller(options.authorize, request.raw, options));
+}
+
+function getEntry({ raw }: FastifyRequest): AccessRequest['entry'] {
+  if (isInProcess(raw.socket)) return 'in-process';
+  return isMounted(raw) ? 'handler' : 'listener';
 }
 
 function getAccess({ routeOptions: { url, config } }: FastifyRequest): RouteAccess {
@@ -73,9 +98,9 @@ function getAccess({ routeOptions: { url, config } }: FastifyRequest): RouteAcce
 
 // Another broker may just have created or revoked the token.
 async function refreshTokens({ options }: ServerContext, request: FastifyRequest): Promise<void> {
-  const { storage, readAgeMsMax, token } = options;
+  const { storage, readAgeMsMax } = options;
   const { role } = getAccess(request);
-  if (token === null || role === 'public' || !isShared(storage)) return;
+  if (!isAuthenticating(options) || role === 'public' || !isShared(storage)) return;
   if (!hasStoredToken(request.headers)) return;
   try {
     await storage.refresh(readAgeMsMax);
@@ -97,10 +122,11 @@ function trackReporter({ reporters }: ServerContext, { headers }: FastifyRequest
 // Only rejections are delayed, so an attacker cannot slow down valid callers that share its address.
 async function delayFailedLogin(
   { options: { clock, logger } }: ServerContext,
-  { headers, ip }: FastifyRequest,
+  request: FastifyRequest,
   throttle: LoginThrottle,
 ): Promise<void> {
-  if (headers.authorization === undefined) return;
+  if (request.headers.authorization === undefined) return;
+  const ip = getPeerAddress(request);
   const wasDelayed = throttle.getDelayMs(ip) > 0;
   const delayMs = throttle.recordFailure(ip);
   if (delayMs === 0) return;

@@ -10,6 +10,7 @@ import {
 } from '@undermoon/broker-api';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { isLoopbackHost, type Secret } from '@undermoon/runtime/node';
+import type { Authorize } from '../authorize.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { BrokerError } from '../errors.ts';
 
@@ -20,9 +21,8 @@ export interface Caller extends TokenGrant {
 }
 
 export interface AccessOptions {
-  /** The host that the broker listens on. */
-  readonly host: string;
   readonly token: Secret | null;
+  readonly authorize: Authorize | null;
   readonly allowUnauthenticatedControl: boolean;
 }
 
@@ -32,9 +32,16 @@ export interface AccessRequest {
   readonly params: Readonly<Record<string, string>>;
   readonly query: object;
   readonly route: RouteAccess;
+  /** How the request arrived: on the broker's port, through `broker.handler`, or from `broker.client`. */
+  readonly entry: 'listener' | 'handler' | 'in-process';
+  /** The local host of the listener, or of the connection to the application's server. */
+  readonly host: string;
+  /** The caller that the application's `authorize` callback identified, if any. */
+  readonly identity: Caller | null;
 }
 
 const BOOTSTRAP: Caller = { actor: 'bootstrap', role: 'admin', clusters: null };
+const APPLICATION: Caller = { actor: 'application', role: 'admin', clusters: null };
 /** On a broker without a token, nothing distinguishes an administrator from other callers. */
 const ANONYMOUS_ADMIN: Caller = { actor: 'anonymous', role: 'admin', clusters: null };
 const ANONYMOUS: Caller = { actor: 'anonymous', role: 'read', clusters: null };
@@ -67,23 +74,28 @@ export function authorize(
   request: AccessRequest,
 ): Caller {
   const { headers, route } = request;
-  if (options.token === null) return admitAnonymous(options, request, ANONYMOUS_ADMIN);
+  if (request.entry === 'in-process') return APPLICATION;
+  if (!isAuthenticating(options)) return admitWithoutAuthentication(options, request);
   if (route.role === 'public') return ANONYMOUS;
-  if (headers.authorization === undefined) {
+  if (headers.authorization === undefined && request.identity === null) {
     // A coordinator never forces a failover, which can lose data.
     const isLegacy = LEGACY_COORDINATOR_ROUTES.has(route) && !('force' in request.query);
-    if (options.allowUnauthenticatedControl && isLegacy) {
-      return admitAnonymous(options, request, ANONYMOUS);
-    }
-    throw new BrokerError(
-      'UNAUTHORIZED',
-      'this broker requires a token; send the header "Authorization: Bearer <token>"',
-    );
+    if (options.allowUnauthenticatedControl && isLegacy) return admitAnonymous(request, ANONYMOUS);
   }
-  const caller = authenticate(options.token, state, readBearerToken(headers));
+  const caller = authenticate(options, state, request);
   checkRole(caller, route);
   checkScope(caller, state, request);
   return caller;
+}
+
+/** Checks whether the broker tells callers apart. Otherwise, every caller that it admits is an administrator. */
+export function isAuthenticating(options: AccessOptions): boolean {
+  return options.token !== null || options.authorize !== null;
+}
+
+/** Checks whether a request has the bootstrap token, or claims to have a stored one. */
+export function hasBrokerToken({ token }: AccessOptions, headers: IncomingHttpHeaders): boolean {
+  return hasStoredToken(headers) || isBootstrap(token, readBearerToken(headers));
 }
 
 /** Checks whether a request claims to have a token from the broker's state, as opposed to its configuration. */
@@ -125,8 +137,31 @@ export function getVisibleState(caller: Caller, state: StoreState): StoreState {
   };
 }
 
-function authenticate(bootstrap: Secret, { tokens }: StoreState, secret: string): Caller {
-  if (secret !== '' && bootstrap.matches(secret)) return BOOTSTRAP;
+function authenticate(options: AccessOptions, state: StoreState, request: AccessRequest): Caller {
+  const { headers, identity } = request;
+  if (identity !== null) {
+    // A browser adds cookies and basic authentication to the requests of any site, but never a bearer token.
+    if (readBearerToken(headers) === '') checkOrigin(request);
+    return identity;
+  }
+  if (options.authorize !== null && !hasBrokerToken(options, headers)) {
+    throw new BrokerError('UNAUTHORIZED', 'the credentials are missing or invalid');
+  }
+  if (headers.authorization === undefined) {
+    throw new BrokerError(
+      'UNAUTHORIZED',
+      'this broker requires a token; send the header "Authorization: Bearer <token>"',
+    );
+  }
+  return findTokenCaller(options.token, state, readBearerToken(headers));
+}
+
+function isBootstrap(bootstrap: Secret | null, secret: string): boolean {
+  return bootstrap !== null && secret !== '' && bootstrap.matches(secret);
+}
+
+function findTokenCaller(bootstrap: Secret | null, { tokens }: StoreState, secret: string): Caller {
+  if (isBootstrap(bootstrap, secret)) return BOOTSTRAP;
   // The time that this comparison takes can reveal only a prefix of a hash, which is of no use.
   const hash = hashToken(secret);
   for (const { name, role, clusters, hash: stored } of tokens.values()) {
@@ -159,9 +194,22 @@ function checkScope(caller: Caller, state: StoreState, { route, params }: Access
   );
 }
 
+// Protected mode. The broker's own port is on loopback. It cannot tell who reaches the application's server, because a
+// reverse proxy on the same host makes every caller look local.
+function admitWithoutAuthentication(options: AccessOptions, request: AccessRequest): Caller {
+  if (request.entry === 'listener' || options.allowUnauthenticatedControl) {
+    return admitAnonymous(request, ANONYMOUS_ADMIN);
+  }
+  if (request.route.role === 'public') return ANONYMOUS;
+  throw new BrokerError(
+    'FORBIDDEN',
+    'broker.handler serves no API requests without authentication; pass token or authorize to createBroker',
+  );
+}
+
 // A web page can send requests to any address that its browser reaches, but it has no token.
-function admitAnonymous({ host }: AccessOptions, request: AccessRequest, caller: Caller): Caller {
-  const { method, headers } = request;
+function admitAnonymous(request: AccessRequest, caller: Caller): Caller {
+  const { host, headers } = request;
   // DNS rebinding gives a web page a name of its own for a loopback address, and with it the same origin.
   if (isLoopbackHost(host) && !LOCAL_HOST_HEADER.test(headers.host ?? 'localhost')) {
     throw new BrokerError(
@@ -169,7 +217,12 @@ function admitAnonymous({ host }: AccessOptions, request: AccessRequest, caller:
       'without a token, a broker on a loopback address accepts only localhost or an IP address as Host',
     );
   }
-  if (SAFE_METHODS.has(method) || !isCrossOrigin(headers)) return caller;
+  checkOrigin(request);
+  return caller;
+}
+
+function checkOrigin({ method, headers }: AccessRequest): void {
+  if (SAFE_METHODS.has(method) || !isCrossOrigin(headers)) return;
   throw new BrokerError(
     'FORBIDDEN',
     'without a token, cross-origin requests cannot change anything',

@@ -12,8 +12,14 @@ const MATCHED_BY_PREFIX = [
   BROKER_ROUTES.epoch.path,
 ];
 
-/** Returns the URL used for routing, without the trailing segments that undermoon 0.6.2 ignores. */
-export function routedUrl({ method, url = '' }: IncomingMessage): string {
+/** Checks whether the path of a URL is `basePath` or below it. */
+export function isUnder(url: string, basePath: string): boolean {
+  return `${stripQuery(url)}/`.startsWith(`${basePath}/`);
+}
+
+/** Returns the URL used for routing, without `basePath` and the trailing segments that undermoon 0.6.2 ignores. */
+export function routedUrl({ method, url: full = '' }: IncomingMessage, basePath: string): string {
+  const url = isUnder(full, basePath) ? full.slice(basePath.length).replace(/^\/?/, '/') : full;
   if (method !== 'GET') return url;
   const path = stripQuery(url);
   const matched = MATCHED_BY_PREFIX.find((prefix) => path.startsWith(`${prefix}/`));

@@ -12,8 +12,9 @@ import { explainTlsError, type Clock, type Logger } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { Agent, request as sendRequest } from 'undici';
+import type { Authorize } from '../authorize.ts';
 import { BrokerError, getErrorCode } from '../errors.ts';
-import { FORWARDED_HEADER } from './request-origin.ts';
+import { FORWARDED_HEADER, getPeerAddress } from './request-origin.ts';
 import type { SharedStorage, Writer } from '../persistence/meta-storage.ts';
 
 /** Options for `Forwarding`. */
@@ -26,6 +27,7 @@ export interface ForwardingOptions {
   /** Maximum time to wait for the leader's response. */
   readonly forwardResponseTimeoutMs: number;
   readonly responseBytesMax: number;
+  readonly authorize: Authorize | null;
   readonly tls: TlsContext;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -47,6 +49,12 @@ const FORWARDED_REQUEST_HEADERS = [
   REPORTER_HEADER,
   MASS_FAILURE_HEADER,
 ];
+/**
+ * Headers that describe the client's connection or body encoding. They include its origin: this broker has checked
+ * that against `Host`, which differs at the leader.
+ */
+const CONNECTION_HEADER =
+  /^(host|connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|expect|content-length|content-encoding|origin|sec-fetch-.*|:.*)$/;
 const FORWARDED_RESPONSE_HEADERS = [
   'content-type',
   'content-encoding',
@@ -149,12 +157,18 @@ export class Forwarding {
       const message = 'the leader did not respond; the change may or may not have been applied';
       throw new BrokerError('EXTERNAL_TIMEOUT', message, { cause });
     }
-    if (response.status === 409) {
+    if (response.status === 409 || response.status === 503) {
       const errorBody = parsePayloadText(errorBodySchema, response.body.toString());
-      if (errorBody.ok && errorBody.value.error === 'RETRY') return false;
+      if (errorBody.ok && NOT_APPLIED.has(errorBody.value.error)) return false;
     }
     reply.code(response.status).headers(response.headers).send(response.body);
     return true;
+  }
+
+  // The leader calls `authorize` again, and any header may hold the caller's credentials.
+  #listForwardedHeaders({ headers }: FastifyRequest): readonly string[] {
+    if (this.#options.authorize === null) return FORWARDED_REQUEST_HEADERS;
+    return Object.keys(headers).filter((name) => !CONNECTION_HEADER.test(name));
   }
 
   // Aborts when the leader changes: the old leader can no longer write and may never respond.
@@ -175,10 +189,10 @@ export class Forwarding {
         dispatcher: this.#agent,
         signal: AbortSignal.any([replaced.signal, AbortSignal.timeout(forwardResponseTimeoutMs)]),
         headers: {
-          ...pickHeaders(request.headers, FORWARDED_REQUEST_HEADERS),
+          ...pickHeaders(request.headers, this.#listForwardedHeaders(request)),
           // The leader's audit log should record the original client, not this broker.
           'x-request-id': request.id,
-          [FORWARDED_HEADER]: request.ip,
+          [FORWARDED_HEADER]: getPeerAddress(request),
         },
         body: Buffer.isBuffer(request.body) ? request.body : null,
       });
@@ -196,6 +210,8 @@ interface ForwardedResponse {
   readonly headers: Record<string, string>;
   readonly body: Buffer;
 }
+
+const NOT_APPLIED: ReadonlySet<string> = new Set(['RETRY', 'NOT_RUNNING']);
 
 const NEVER_CONNECTED: ReadonlySet<string> = new Set([
   'ECONNREFUSED',

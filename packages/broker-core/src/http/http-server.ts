@@ -3,13 +3,14 @@ import type { Logger } from '@undermoon/runtime';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { CustomRoute } from '../custom-route.ts';
 import { BrokerError } from '../errors.ts';
-import { addAccessHook, getCaller } from './access-hook.ts';
+import { addAccessHook, getCaller, identify } from './access-hook.ts';
 import { redactTokens } from './access-policy.ts';
 import { addApiPage } from './api-page.ts';
 import { handleUnknownRoute, stripQuery, routedUrl } from './api-paths.ts';
 import { ConnectionLimit } from './connection-limit.ts';
 import { handleClientError, toApiError, sendError } from './http-errors.ts';
 import { HIDDEN_CONFLICTS, ROUTES } from './http-routes.ts';
+import { addBodyReplay } from './mount.ts';
 import { getOrigin, getRequestId } from './request-origin.ts';
 import type { ServerContext, RouteDefinition } from './route-definition.ts';
 import { sendReply } from './send-reply.ts';
@@ -32,7 +33,7 @@ export function createHttpServer(context: ServerContext, hub: WatchHub): Fastify
       // Interval at which Node.js checks for requests that have timed out.
       connectionsCheckingInterval: Math.min(Math.ceil(options.requestTimeoutMs / 4), 5000),
     },
-    rewriteUrl: routedUrl,
+    rewriteUrl: (request) => routedUrl(request, options.basePath),
     genReqId: getRequestId,
     routerOptions: { ignoreTrailingSlash: true, maxParamLength: URL_PARAMETER_LENGTH_MAX },
     clientErrorHandler: handleClientError,
@@ -45,6 +46,7 @@ export function createHttpServer(context: ServerContext, hub: WatchHub): Fastify
   acceptTls(app, options.tls);
   observeRequests(app, context);
   addAccessHook(app, context, new ConnectionLimit(app.server, options.connectionsMax));
+  addBodyReplay(app);
   // Keep bodies as buffers. Routes that accept one check its content type and decode it themselves.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, next) => next(null, body));
@@ -53,6 +55,7 @@ export function createHttpServer(context: ServerContext, hub: WatchHub): Fastify
   addWatchRoute(app, {
     hub,
     authorize: (request) => void getCaller(context, request),
+    identify: (request) => identify(context, request),
     clock: options.clock,
     heartbeatMs: options.watchHeartbeatMs,
     waitMsMax: options.watchWaitMsMax,

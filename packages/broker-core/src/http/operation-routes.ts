@@ -1,5 +1,4 @@
-import { auditEntryToJson, auditQuerySchema, brokersToJson } from '@undermoon/broker-api';
-import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { auditEntryToJson, auditQuerySchema, brokersToJson, parseBrokerAddress } from '@undermoon/broker-api';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
 import {
@@ -52,15 +51,15 @@ function notReady(message: string): RouteReply {
   return { ok: false, code: 'NOT_READY', message };
 }
 
-async function listBrokers({ options, getAdvertisedAddress }: RouteContext): Promise<RouteReply> {
+async function listBrokers({ options, getAdvertisedUrl }: RouteContext): Promise<RouteReply> {
   const { storage } = options;
-  const self = `http://${getAdvertisedAddress()}`;
+  const self = getAdvertisedUrl();
   const urls = isShared(storage) ? await storage.listBrokers?.() : [];
-  if (urls === undefined) return json(brokersToJson({ brokers: null }));
+  if (urls === undefined || self === null) return json(brokersToJson({ brokers: null }));
   const writer = isShared(storage) ? storage.writer : null;
   // A broker that has just started may not have registered itself yet.
   const brokers = [...new Set([self, ...urls])].toSorted().flatMap((url) => {
-    const address = parseNodeAddress(url.replace('http://', ''));
+    const address = parseBrokerAddress(url.replace(/^http:\/\/(?=[^/]+:\d+$)/, ''));
     const isLeader =
       writer?.kind === 'other' ? url === writer.url : url === self && writer?.kind !== 'none';
     return address === null ? [] : [{ address, isLeader }];

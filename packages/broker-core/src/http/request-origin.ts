@@ -32,5 +32,10 @@ export function getOrigin(request: FastifyRequest, actor: string): Origin {
 function getRemoteAddress(request: FastifyRequest): string {
   const from = request.headers[FORWARDED_HEADER];
   const isAddress = typeof from === 'string' && /^[\w.:%]{2,64}$/.test(from);
-  return isAddress ? `${from} through ${request.ip}` : request.ip;
+  return isAddress ? `${from} through ${getPeerAddress(request)}` : getPeerAddress(request);
+}
+
+/** Returns the IP address of a request's connection, or `local` for a Unix socket and for `broker.client`. */
+export function getPeerAddress({ raw }: FastifyRequest): string {
+  return raw.socket.remoteAddress ?? 'local';
 }

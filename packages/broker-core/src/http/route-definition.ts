@@ -34,8 +34,8 @@ export interface ServerContext {
   readonly audit: AuditLog;
   /** The rendered OpenAPI document. */
   readonly apiDocument: JsonDocument;
-  /** Returns the `host:port` at which other brokers reach this one. */
-  readonly getAdvertisedAddress: () => string;
+  /** Returns the URL at which other brokers reach this one, or `null` if it is mounted and advertises none. */
+  readonly getAdvertisedUrl: () => string | null;
   /** Returns true once shutdown has started. */
   readonly isStopping: () => boolean;
   /** Records a mutation that did not go through the runner. */

@@ -7,7 +7,7 @@ import {
 } from '@undermoon/broker-api';
 import { compareText } from '../core/state/model.ts';
 import { BrokerError } from '../errors.ts';
-import { generateToken } from './access-policy.ts';
+import { generateToken, isAuthenticating } from './access-policy.ts';
 import {
   json,
   mutate,
@@ -33,7 +33,7 @@ function listTokens({ runner }: RouteContext): RouteReply {
 async function createToken(context: RouteContext, call: RouteCall): Promise<RouteReply> {
   const name = parseTokenNameParam(call);
   const grant = parseBody(call, tokenGrantSchema);
-  if (context.options.token === null) {
+  if (!isAuthenticating(context.options)) {
     const message =
       'this broker does not authenticate requests, so a token would restrict nothing; set token_file on the broker first';
     throw new BrokerError('INVALID_REQUEST', message);

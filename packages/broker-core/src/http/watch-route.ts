@@ -19,6 +19,8 @@ export interface WatchRouteOptions {
   readonly hub: WatchHub;
   /** Throws a `BrokerError` if the request's token is no longer valid. */
   readonly authorize: (request: FastifyRequest) => void;
+  /** Runs the application's `authorize` callback again, for later calls of `authorize`. */
+  readonly identify: (request: FastifyRequest) => Promise<void>;
   readonly clock: Clock;
   readonly heartbeatMs: number;
   readonly waitMsMax: number;
@@ -36,8 +38,8 @@ export function addWatchRoute(app: FastifyInstance, options: WatchRouteOptions):
     (request, reply) => {
       const query = parsePayload(watchQuerySchema, request.query);
       if (!query.ok) return sendError(reply, { ...query, code: 'INVALID_QUERY' });
-      // A watch can be idle for longer than the normal connection timeout.
-      request.raw.socket.setTimeout(0);
+      // The client may have left during authorization, and nothing would then end its watch.
+      if (request.raw.socket.destroyed) return reply.send();
       return acceptsEvents(request)
         ? streamEvents(request, reply, options, query.value)
         : longPoll(request, reply, options, query.value);
@@ -55,6 +57,9 @@ async function longPoll(
 ): Promise<FastifyReply> {
   const { hub, waitMsMax } = options;
   const gone = new AbortController();
+  // A watch can be idle for longer than the normal connection timeout.
+  const { timeout = 0 } = request.raw.socket;
+  request.raw.socket.setTimeout(0);
   request.raw.socket.once('close', onGone);
   const stopChecking = hub.onTokenChange(() => {
     if (isRevoked(request, options)) gone.abort();
@@ -63,7 +68,7 @@ async function longPoll(
     .next(since, Math.min(waitMs ?? WAIT_MS, waitMsMax), gone.signal)
     .finally(stopChecking);
   request.raw.socket.off('close', onGone);
-  request.raw.socket.setTimeout(request.server.server.timeout);
+  request.raw.socket.setTimeout(timeout);
   options.authorize(request);
   reply.header('cache-control', 'no-store').type('application/json');
   return reply.send(Buffer.from(JSON.stringify(watchChangesToJson(changes))));
@@ -81,6 +86,7 @@ function streamEvents(
   query: WatchQuery,
 ): FastifyReply {
   const response = reply.raw;
+  request.raw.socket.setTimeout(0);
   const cursor = parseLastEventId(request.headers['last-event-id']) ?? query.since;
   let cancelHeartbeat = (): void => undefined;
   // Buffer the initial events until the response headers have been written.
@@ -117,8 +123,9 @@ function streamEvents(
 
   function scheduleHeartbeat(): void {
     cancelHeartbeat = options.clock.after(options.heartbeatMs, () => {
-      // A token can also be removed from the token file, which causes no event.
+      // A session can end, or a token can be removed from the token file. Neither causes an event.
       endIfRevoked();
+      options.identify(request).then(endIfRevoked, () => response.end());
       write(response, ':\n\n', options.bufferBytesMax);
       scheduleHeartbeat();
     });

@@ -4,6 +4,7 @@ import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
 import type { StoreEvent } from '../core/state/command.ts';
 import { countMigrations, countProxies, countShards } from '../core/state/counts.ts';
 import type { StoreState } from '../core/state/model.ts';
+import { BrokerError } from '../errors.ts';
 import type { Mutation } from './mutation.ts';
 
 /** Callbacks that provide gauge values at scrape time. */
@@ -38,6 +39,7 @@ export class BrokerMetrics {
   readonly #mutations: Counter<'command' | 'outcome'>;
   readonly #shardChanges: Counter<'change'>;
   readonly #delay: IntervalHistogram;
+  #unregister = (): void => undefined;
 
   constructor(sources: MetricSources) {
     const registers = [this.#registry];
@@ -73,13 +75,34 @@ export class BrokerMetrics {
     this.#addProcessGauges();
   }
 
-  /** Starts monitoring event loop delay. */
-  start(): void {
+  /**
+   * Starts monitoring event loop delay, and adds the broker's metrics to the application's registry. That gets no
+   * process metrics, which would collide with prom-client's defaults. Throws INVALID_OPTION if a name is taken.
+   */
+  start(registry: Registry | null): void {
+    if (registry !== null) this.#register(registry);
     this.#delay.enable();
   }
 
   stop(): void {
     this.#delay.disable();
+    this.#unregister();
+  }
+
+  #register(registry: Registry): void {
+    const names = this.#registry.getMetricsAsArray().map(({ name }) => name).filter((name) => name.startsWith(PREFIX));
+    const taken = names.find((name) => registry.getSingleMetric(name) !== undefined);
+    if (taken !== undefined) {
+      const message = `registry: it already has the metric ${taken}; give each broker its own registry`;
+      throw new BrokerError('INVALID_OPTION', message);
+    }
+    for (const name of names) {
+      const metric = this.#registry.getSingleMetric(name);
+      if (metric !== undefined) registry.registerMetric(metric);
+    }
+    this.#unregister = () => {
+      for (const name of names) registry.removeSingleMetric(name);
+    };
   }
 
   get contentType(): string {

@@ -1,6 +1,7 @@
 import type { BlockedReasonCode } from '@undermoon/broker-api';
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { StoreCommand, StoreEvent } from '../core/state/command.ts';
+import type { StoreState } from '../core/state/model.ts';
 import type { BrokerFailureCode } from '../errors.ts';
 
 /** The caller of a mutation. Everything except the actor and the socket address is supplied by the client and cannot be trusted. */
@@ -27,6 +28,8 @@ export interface Mutation {
   readonly outcome: 'ok' | BrokerFailureCode;
   /** The events of the mutation, if it was applied. */
   readonly events?: readonly StoreEvent[];
+  /** The state after the mutation, if it was applied. */
+  readonly state?: StoreState | undefined;
   /** Set only for FAILOVER_BLOCKED. */
   readonly reason?: BlockedReasonCode | undefined;
 }

@@ -170,7 +170,8 @@ export class StoreRunner {
       const outcome = lost?.code ?? getOutcomeCode(step);
       const reason = step.outcome.ok ? undefined : step.outcome.reason;
       const events = lost === null ? step.events : [];
-      this.#reportMutation(pending, { epochBefore, epochAfter, outcome, reason, events });
+      const state = lost === null ? step.state : undefined;
+      this.#reportMutation(pending, { epochBefore, epochAfter, outcome, reason, events, state });
       epochBefore = epochAfter;
       if (lost !== null) {
         pending.reject(lost);

@@ -44,7 +44,7 @@ const SELF: Writer = { kind: 'self' };
 
 const leaderSchema: z.ZodType<{ readonly id: string; readonly url: string }> = z.object({
   id: z.string(),
-  url: z.string().regex(/^https?:\/\/[^/]+$/),
+  url: z.string().regex(/^https?:\/\/\S+$/),
 });
 
 /** Tracks the current leader and campaigns when there is none. */

@@ -1,0 +1,128 @@
+import { Registry } from 'prom-client';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { createBroker, createJsonStorage, type Broker, type BrokerEvents, type BrokerOptions } from '../src/index.ts';
+import { addProxies, startBroker } from './http-fixture.ts';
+
+async function start(options: BrokerOptions = {}): Promise<Broker> {
+  const broker = createBroker({ fetchRoles: async () => null, ...options });
+  onTestFinished(() => broker.close());
+  return broker.start();
+}
+
+function record(broker: Broker, ...names: (keyof BrokerEvents)[]): unknown[] {
+  const events: unknown[] = [];
+  for (const name of names) broker.on(name, (event: object) => events.push({ name, ...event }));
+  return events;
+}
+
+describe('events', () => {
+  test('describe a failover of each shard, and the replacement of the proxy', async () => {
+    const { broker, client } = await startBroker();
+    await addProxies(client, 2);
+    await client.createCluster('demo', 4);
+    await client.addProxy({ proxyAddress: 'spare:1', nodes: ['spare:2', 'spare:3'] });
+    const events = record(broker, 'failover', 'proxyChanged');
+    await client.failover('10.0.0.1:6001');
+    const common = { epoch: broker.state().globalEpoch, actor: 'anonymous', proxy: '10.0.0.1:6001' };
+    expect(events).toContainEqual({ name: 'proxyChanged', ...common, change: 'replaced', replacement: 'spare:1' });
+    expect(events[0]).toEqual({ name: 'failover', ...common, cluster: 'demo', master: '10.0.0.1:7001', newMaster: '10.0.0.2:7002', isForced: false });
+  });
+
+  test('report a blocked failover once, however often it is retried', async () => {
+    const broker = await start({ fetchStatus: async () => null });
+    await addProxies(broker.client, 2);
+    await broker.client.createCluster('demo', 4);
+    await broker.client.reportFailure('10.0.0.1:6001', 'coordinator');
+    const events = record(broker, 'failover', 'failoverBlocked');
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await expect(broker.client.failover('10.0.0.1:6001')).rejects.toThrow('FAILOVER_BLOCKED');
+    }
+    expect(events).toMatchObject([{ name: 'failoverBlocked', master: '10.0.0.1:7001', reason: 'PARTNER_DOWN' }]);
+  });
+
+  test('mark the start and the end of all migrations of a cluster', async () => {
+    const broker = await start();
+    const { client } = broker;
+    await addProxies(client, 4);
+    const events = record(broker, 'clusterChanged', 'migrationStarted', 'migrationFinished');
+    await client.createCluster('demo', 4);
+    await client.addNodes('demo', 4);
+    await client.expandCluster('demo');
+    for (let task = 0; task < 2; task++) {
+      const cluster = await client.cluster('demo');
+      const slots = cluster!.nodes.flatMap((node) => node.slots).find(({ tag }) => tag.kind === 'migrating');
+      await client.commitMigration({ clusterName: cluster!.name, slots } as never);
+    }
+    expect(events).toMatchObject([
+      { name: 'clusterChanged', cluster: 'demo', change: 'created', actor: 'application' },
+      { name: 'clusterChanged', change: 'nodes-added' },
+      { name: 'migrationStarted', taskCount: 2 },
+      { name: 'migrationFinished', isCancelled: false, epoch: broker.state().globalEpoch },
+    ]);
+  });
+
+  test('are emitted only after a successful save, whatever other listeners do', async () => {
+    const steps: string[] = [];
+    const save = (): void => {
+      if (steps.push('save') === 1) throw new Error('disk full');
+    };
+    const broker = await start({ storage: createJsonStorage({ load: () => null, save }) });
+    broker.on('proxyChanged', () => JSON.parse('{') as unknown);
+    // oxlint-disable-next-line typescript/no-misused-promises -- the rejection is the subject of the test
+    broker.on('proxyChanged', () => Promise.reject(new Error('webhook failed')));
+    broker.once('proxyChanged', () => steps.push('event'));
+    await expect(addProxies(broker.client, 1)).rejects.toThrow('PERSISTENCE_IO_ERROR');
+    await addProxies(broker.client, 2);
+    expect(steps).toEqual(['save', 'save', 'event', 'save']);
+  });
+});
+
+test('each broker adds its metrics to its own registry while it runs', async () => {
+  const [registry, other] = [new Registry(), new Registry()];
+  const broker = await start({ registry });
+  await start({ registry: other });
+  await expect(start({ registry })).rejects.toThrow('give each broker its own registry');
+  await addProxies(broker.client, 1);
+  expect(await registry.metrics()).toContain('undermoon_broker_epoch 1\n');
+  expect(await registry.metrics()).not.toContain('process_cpu');
+  expect(await other.metrics()).toContain('undermoon_broker_epoch 0\n');
+  await broker[Symbol.asyncDispose]();
+  expect(registry.getMetricsAsArray()).toEqual([]);
+});
+
+test('the in-process client can watch, and fails once the broker is closed', async () => {
+  const broker = await start({ authorize: () => null });
+  const poll = broker.client.watch(await broker.client.watch(null), { waitMs: 60_000 });
+  await addProxies(broker.client, 1);
+  expect((await poll).proxies).toEqual(['10.0.0.1:6001']);
+  await broker.close();
+  await expect(broker.client.epoch()).rejects.toMatchObject({ code: 'NOT_RUNNING' });
+});
+
+test.each<[string, () => unknown, string]>([
+  ['throws', () => Promise.reject(new Error('locked')), 'STORE_UNREADABLE'],
+  ['returns nothing', () => undefined, 'STORE_UNREADABLE'],
+  ['returns truncated JSON', () => '{"version"', 'STORE_DAMAGED'],
+  ['returns other JSON', () => '{}', 'STORE_DAMAGED'],
+])('does not start if the load function of a JSON storage %s', async (_name, load, code) => {
+  let closeCount = 0;
+  const storage = createJsonStorage({ load: load as () => null, save: () => undefined, close: () => closeCount++ });
+  await expect(start({ storage })).rejects.toMatchObject({ code });
+  expect(closeCount).toBe(1);
+});
+
+test.each<[object, string]>([
+  [{ tokn: 'x' }, 'unknown option "tokn", did you mean "token"?'],
+  [{ token: { fille: 'x' } }, 'did you mean "file"?'],
+  [{ tls: { certfile: 'x' } }, 'did you mean "tls.certFile"?'],
+  [{ storage: { kind: 'file', pat: 'x' } }, 'did you mean "storage.path"?'],
+  [{ storage: { kind: 'etcd', endpoints: [], tls: { crt: 'x' } } }, 'did you mean "storage.tls.cert"?'],
+  [{ storage: { kind: 'sqlite' } }, 'storage: expected'],
+  [{ storage: { path: 'x' } }, 'storage: expected'],
+  [{ routes: [{ method: 'GET', path: '/a', rol: 'read' }] }, 'did you mean "routes[0].role"?'],
+  [{ basePath: 'redis' }, 'basePath: expected a path'],
+])('rejects the options %j', (options, message) => {
+  expect(() => createBroker(options)).toThrow(
+    expect.objectContaining({ code: 'INVALID_OPTION', message: expect.stringContaining(message) }),
+  );
+});
