@@ -4,7 +4,15 @@ import { toSecretSource, toTlsOptions, type SettingValues } from '@undermoon/set
 import type { COORDINATOR_SETTINGS } from './settings.ts';
 
 /** Options that the program supplies itself or leaves at their defaults. */
-type Unset = 'reporterId' | 'version' | 'logger' | 'clock' | 'random' | 'onEvent' | 'headers' | 'dispatcher';
+type Unset =
+  | 'reporterId'
+  | 'version'
+  | 'logger'
+  | 'clock'
+  | 'random'
+  | 'onEvent'
+  | 'headers'
+  | 'dispatcher';
 
 /**
  * Converts the command's settings to options for `createCoordinator`. The return type makes an unmapped option a

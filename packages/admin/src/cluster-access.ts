@@ -28,7 +28,10 @@ export interface ClusterAccess {
   readonly servers: NodeAccess;
 }
 
-const LOGIN_NAMES = Object.keys({ username: 0, password: 0 } satisfies Record<keyof Credentials, 0>);
+const LOGIN_NAMES = Object.keys({ username: 0, password: 0 } satisfies Record<
+  keyof Credentials,
+  0
+>);
 
 /**
  * Loads the certificates.
@@ -54,7 +57,8 @@ function loadCertificates(options: TlsOptions | undefined): TlsContext {
     return new TlsContext(options);
   } catch (cause) {
     if (!(cause instanceof Error)) throw cause;
-    if (cause.message.startsWith('unknown option')) throw new AdminError('INVALID_OPTION', cause.message);
+    if (cause.message.startsWith('unknown option'))
+      throw new AdminError('INVALID_OPTION', cause.message);
     throw new AdminError('INVALID_ARGUMENT', `tls: ${cause.message}`, { cause });
   }
 }

@@ -6,7 +6,10 @@ import { scaleCluster, type ScaleOptions } from './clusters/scale-cluster.ts';
 const OPTIONS: ScaleOptions = { broker: 'http://127.0.0.1:1', cluster: 'demo', nodes: 8 };
 
 it.each([
-  [{ broker: 'nowhere' }, 'broker: expected host:port or http[s]://host[:port][/path], got "nowhere"'],
+  [
+    { broker: 'nowhere' },
+    'broker: expected host:port or http[s]://host[:port][/path], got "nowhere"',
+  ],
   [{ cluster: 'a b' }, 'cluster: expected 1 to 31 characters from A-Z a-z 0-9 @ - _, got "a b"'],
   [{ nodes: 0.5 }, 'nodes: expected a positive integer, got 0.5'],
 ])('rejects the options %j', async (change, message) => {
@@ -19,9 +22,15 @@ it.each([
 it.each([
   [{ node: 8 }, 'unknown option "node", did you mean "nodes"?'],
   [{ tls: { caFil: 'a' } }, 'unknown option "tls.caFil", did you mean "tls.caFile"?'],
-  [{ credentials: { server: {} } }, 'unknown option "credentials.server", did you mean "credentials.servers"?'],
+  [
+    { credentials: { server: {} } },
+    'unknown option "credentials.server", did you mean "credentials.servers"?',
+  ],
 ])('suggests a name for the unknown option in %j', async (change: object, message) => {
-  await expect(scaleCluster({ ...OPTIONS, ...change })).rejects.toMatchObject({ code: 'INVALID_OPTION', message });
+  await expect(scaleCluster({ ...OPTIONS, ...change })).rejects.toMatchObject({
+    code: 'INVALID_OPTION',
+    message,
+  });
 });
 
 it('does nothing if the signal is already aborted', async () => {

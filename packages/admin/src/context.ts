@@ -83,7 +83,12 @@ export async function runOperation<Options extends AdminOptions, Result>(
   throwIfAborted(signal);
   const broker =
     typeof options.broker === 'string'
-      ? await connectToBrokers(parseBrokerUrls(options.broker), { token, tls: access.tls, headers, dispatcher })
+      ? await connectToBrokers(parseBrokerUrls(options.broker), {
+          token,
+          tls: access.tls,
+          headers,
+          dispatcher,
+        })
       : options.broker;
   try {
     return await operation({ broker, access, signal });

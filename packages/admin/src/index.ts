@@ -83,3 +83,5 @@ export type { SurveyedProxy, SurveyedServer, SurveyOptions } from './status/surv
 export { watchCluster } from './status/watch-cluster.ts';
 export type { WatchClusterOptions } from './status/watch-cluster.ts';
 export type { CertificateStatus, CertificateWarning } from './status/certificates.ts';
+export type { ClusterEvents } from './status/cluster-events.ts';
+export type { NodeProbe } from './node-probe.ts';

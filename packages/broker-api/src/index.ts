@@ -150,3 +150,6 @@ export type {
 } from './payloads/users.ts';
 export { STATUS_COMMANDS } from './payloads/proxy-replies.ts';
 export type { ProxyReplies, RelayedReply } from './payloads/proxy-replies.ts';
+export type { BrokersPayload } from './payloads/brokers.ts';
+export type { RestoreOptions } from './payloads/meta-store.ts';
+export type { JsonShape } from './payloads/parse-payload.ts';

@@ -81,7 +81,8 @@ interface Components {
 const DRAIN_TIMEOUT_MS = 10_000;
 
 class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
-  readonly handler: Broker['handler'] = (request, response) => this.#mount.handle(request, response);
+  readonly handler: Broker['handler'] = (request, response) =>
+    this.#mount.handle(request, response);
   readonly #options: ResolvedBrokerOptions;
   readonly #mount: Mount;
   #client: BrokerClient | null = null;
@@ -163,7 +164,8 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   #checkReachable(): void {
     const { storage, tls } = this.#options;
     if (isShared(storage) && !storage.ignoresPushes && this.#advertisedUrl === null) {
-      const message = 'advertiseAddress: required, because other brokers need the URL at which this one is mounted';
+      const message =
+        'advertiseAddress: required, because other brokers need the URL at which this one is mounted';
       throw new BrokerError('INVALID_OPTION', message);
     }
     try {
@@ -215,7 +217,9 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       if (isShared(this.#options.storage)) await this.#options.storage.close();
       return;
     }
-    const cancelForceClose = this.#options.clock.after(drainTimeoutMs, () => this.#destroyConnections());
+    const cancelForceClose = this.#options.clock.after(drainTimeoutMs, () =>
+      this.#destroyConnections(),
+    );
     await this.#awaitShutdownDelay(Math.min(this.#options.shutdownDelayMs, drainTimeoutMs));
     await this.#stop(running);
     cancelForceClose();

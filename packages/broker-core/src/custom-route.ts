@@ -60,7 +60,11 @@ export interface CustomRoute {
 export function checkCustomRoutes(routes: readonly CustomRoute[]): readonly CustomRoute[] {
   const taken = new Set(Object.values(BROKER_ROUTES).map(({ method, path }) => key(method, path)));
   for (const [index, route] of routes.entries()) {
-    checkOptionNames(route, { method: 0, path: 0, role: 0, hasBody: 0, handle: 0 }, `routes[${index}]`);
+    checkOptionNames(
+      route,
+      { method: 0, path: 0, role: 0, hasBody: 0, handle: 0 },
+      `routes[${index}]`,
+    );
     const { method, path } = route;
     const problem = validatePath(path) ?? (taken.has(key(method, path)) ? 'is taken' : null);
     if (problem !== null) {

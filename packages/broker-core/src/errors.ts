@@ -38,7 +38,11 @@ export class BrokerError extends Error {
 }
 
 /** Throws INVALID_OPTION if `options` has a property that `known` lacks. `path` names a nested option. */
-export function checkOptionNames<T extends object>(options: T, known: Record<keyof T, 0>, path?: string): void {
+export function checkOptionNames<T extends object>(
+  options: T,
+  known: Record<keyof T, 0>,
+  path?: string,
+): void {
   const unknown = findUnknownOption(options, Object.keys(known), path);
   if (unknown !== null) throw new BrokerError('INVALID_OPTION', unknown);
 }

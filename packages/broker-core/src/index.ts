@@ -14,8 +14,12 @@ export type {
 export { apply, APPLY_VERSION } from './core/operations/apply.ts';
 export type {
   ApplyContext,
+  PromotionInput,
+  ShardEvent,
   StoreCommand,
+  StoreCommands,
   StoreEvent,
+  StoreEvents,
   StoreOutcome,
   StoreError,
   StoreStep,
@@ -42,7 +46,7 @@ export type { RequestCancel, BrokerOptions, FetchEpoch } from './options.ts';
 export type { CancelResult } from './proxies/request-cancel.ts';
 export { toBackendStatus } from './core/state/proxy-status.ts';
 export type { BackendStatus, ProxyStatus } from './core/state/proxy-status.ts';
-export type { ReportedRoles, ReportedServer } from './core/state/reported-roles.ts';
+export type { ReportedRoles, ReportedServer, RoleReport } from './core/state/reported-roles.ts';
 export type { FetchMemory } from './proxies/fetch-memory.ts';
 export type { FetchRoles } from './proxies/fetch-roles.ts';
 export type { FetchStatus } from './proxies/fetch-status.ts';
@@ -50,7 +54,18 @@ export type { FetchUsersInfo } from './proxies/fetch-users.ts';
 export type { RelayStatus } from './proxies/relay-status.ts';
 export type { Authorize, AuthorizeContext, BrokerCaller } from './authorize.ts';
 export type { SecurityOptions } from './security-options.ts';
-export type { BrokerEvent, BrokerEvents, ClusterChangedEvent, FailoverBlockedEvent, FailoverEvent, MigrationFinishedEvent, MigrationStartedEvent, ProxyChangedEvent, ReplicaChangedEvent, BrokerShardEvent } from './store/broker-events.ts';
+export type {
+  BrokerEvent,
+  BrokerEvents,
+  ClusterChangedEvent,
+  FailoverBlockedEvent,
+  FailoverEvent,
+  MigrationFinishedEvent,
+  MigrationStartedEvent,
+  ProxyChangedEvent,
+  ReplicaChangedEvent,
+  BrokerShardEvent,
+} from './store/broker-events.ts';
 export { createJsonStorage } from './json-storage.ts';
 export type { JsonStore } from './json-storage.ts';
 export { createBroker } from './broker.ts';

@@ -48,7 +48,12 @@ export function resolveSecurityOptions(
     throw new BrokerError('INVALID_OPTION', 'authorize: expected a function');
   }
   if (token === '') throw new BrokerError('INVALID_OPTION', 'token: must not be empty');
-  if (token === null && authorize === null && !allowUnauthenticatedControl && !isLoopbackHost(host)) {
+  if (
+    token === null &&
+    authorize === null &&
+    !allowUnauthenticatedControl &&
+    !isLoopbackHost(host)
+  ) {
     throw new BrokerError(
       'INVALID_OPTION',
       `refusing to listen on ${host} without a token, because anyone who can connect could delete or take over every cluster. ` +

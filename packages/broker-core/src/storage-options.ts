@@ -161,21 +161,44 @@ function checkStorageChoice(choice: Exclude<StorageChoice, 'memory'>): void {
   );
   if (typeof choice !== 'object') throw invalid;
   if (!('kind' in choice)) {
-    if ((['load', 'save', 'close'] as const).some((name) => typeof choice[name] !== 'function')) throw invalid;
+    if ((['load', 'save', 'close'] as const).some((name) => typeof choice[name] !== 'function'))
+      throw invalid;
     return;
   }
   switch (choice.kind) {
     case 'file':
       return checkOptionNames(choice, { kind: 0, path: 0, logBytesMax: 0 }, 'storage');
     case 'http':
-      return checkOptionNames(choice, { kind: 0, address: 0, isTls: 0, name: 0, password: 0, refreshInterval: 0, timeoutMs: 0 }, 'storage');
+      return checkOptionNames(
+        choice,
+        { kind: 0, address: 0, isTls: 0, name: 0, password: 0, refreshInterval: 0, timeoutMs: 0 },
+        'storage',
+      );
     case 'kubernetes':
-      return checkOptionNames(choice, { kind: 0, name: 0, namespace: 0, connection: 0, refreshInterval: 0, timeoutMs: 0 }, 'storage');
+      return checkOptionNames(
+        choice,
+        { kind: 0, name: 0, namespace: 0, connection: 0, refreshInterval: 0, timeoutMs: 0 },
+        'storage',
+      );
     case 'etcd': {
       const { credentials, tls = {} } = choice;
-      if (credentials !== undefined) checkOptionNames(credentials, { username: 0, password: 0 }, 'storage.credentials');
+      if (credentials !== undefined)
+        checkOptionNames(credentials, { username: 0, password: 0 }, 'storage.credentials');
       checkOptionNames(tls, { ca: 0, cert: 0, key: 0 }, 'storage.tls');
-      return checkOptionNames(choice, { kind: 0, endpoints: 0, credentials: 0, tls: 0, prefix: 0, leaseTtlSeconds: 0, timeoutMs: 0, requestBytesMax: 0 }, 'storage');
+      return checkOptionNames(
+        choice,
+        {
+          kind: 0,
+          endpoints: 0,
+          credentials: 0,
+          tls: 0,
+          prefix: 0,
+          leaseTtlSeconds: 0,
+          timeoutMs: 0,
+          requestBytesMax: 0,
+        },
+        'storage',
+      );
     }
     default:
       throw invalid;

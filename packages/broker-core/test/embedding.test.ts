@@ -1,6 +1,12 @@
 import { Registry } from 'prom-client';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { createBroker, createJsonStorage, type Broker, type BrokerEvents, type BrokerOptions } from '../src/index.ts';
+import {
+  createBroker,
+  createJsonStorage,
+  type Broker,
+  type BrokerEvents,
+  type BrokerOptions,
+} from '../src/index.ts';
 import { addProxies, startBroker } from './http-fixture.ts';
 
 async function start(options: BrokerOptions = {}): Promise<Broker> {
@@ -23,9 +29,25 @@ describe('events', () => {
     await client.addProxy({ proxyAddress: 'spare:1', nodes: ['spare:2', 'spare:3'] });
     const events = record(broker, 'failover', 'proxyChanged');
     await client.failover('10.0.0.1:6001');
-    const common = { epoch: broker.state().globalEpoch, actor: 'anonymous', proxy: '10.0.0.1:6001' };
-    expect(events).toContainEqual({ name: 'proxyChanged', ...common, change: 'replaced', replacement: 'spare:1' });
-    expect(events[0]).toEqual({ name: 'failover', ...common, cluster: 'demo', master: '10.0.0.1:7001', newMaster: '10.0.0.2:7002', isForced: false });
+    const common = {
+      epoch: broker.state().globalEpoch,
+      actor: 'anonymous',
+      proxy: '10.0.0.1:6001',
+    };
+    expect(events).toContainEqual({
+      name: 'proxyChanged',
+      ...common,
+      change: 'replaced',
+      replacement: 'spare:1',
+    });
+    expect(events[0]).toEqual({
+      name: 'failover',
+      ...common,
+      cluster: 'demo',
+      master: '10.0.0.1:7001',
+      newMaster: '10.0.0.2:7002',
+      isForced: false,
+    });
   });
 
   test('report a blocked failover once, however often it is retried', async () => {
@@ -37,7 +59,9 @@ describe('events', () => {
     for (let attempt = 0; attempt < 2; attempt++) {
       await expect(broker.client.failover('10.0.0.1:6001')).rejects.toThrow('FAILOVER_BLOCKED');
     }
-    expect(events).toMatchObject([{ name: 'failoverBlocked', master: '10.0.0.1:7001', reason: 'PARTNER_DOWN' }]);
+    expect(events).toMatchObject([
+      { name: 'failoverBlocked', master: '10.0.0.1:7001', reason: 'PARTNER_DOWN' },
+    ]);
   });
 
   test('mark the start and the end of all migrations of a cluster', async () => {
@@ -50,7 +74,9 @@ describe('events', () => {
     await client.expandCluster('demo');
     for (let task = 0; task < 2; task++) {
       const cluster = await client.cluster('demo');
-      const slots = cluster!.nodes.flatMap((node) => node.slots).find(({ tag }) => tag.kind === 'migrating');
+      const slots = cluster!.nodes
+        .flatMap((node) => node.slots)
+        .find(({ tag }) => tag.kind === 'migrating');
       await client.commitMigration({ clusterName: cluster!.name, slots } as never);
     }
     expect(events).toMatchObject([
@@ -106,7 +132,11 @@ test.each<[string, () => unknown, string]>([
   ['returns other JSON', () => '{}', 'STORE_DAMAGED'],
 ])('does not start if the load function of a JSON storage %s', async (_name, load, code) => {
   let closeCount = 0;
-  const storage = createJsonStorage({ load: load as () => null, save: () => undefined, close: () => closeCount++ });
+  const storage = createJsonStorage({
+    load: load as () => null,
+    save: () => undefined,
+    close: () => closeCount++,
+  });
   await expect(start({ storage })).rejects.toMatchObject({ code });
   expect(closeCount).toBe(1);
 });
@@ -116,13 +146,19 @@ test.each<[object, string]>([
   [{ token: { fille: 'x' } }, 'did you mean "file"?'],
   [{ tls: { certfile: 'x' } }, 'did you mean "tls.certFile"?'],
   [{ storage: { kind: 'file', pat: 'x' } }, 'did you mean "storage.path"?'],
-  [{ storage: { kind: 'etcd', endpoints: [], tls: { crt: 'x' } } }, 'did you mean "storage.tls.cert"?'],
+  [
+    { storage: { kind: 'etcd', endpoints: [], tls: { crt: 'x' } } },
+    'did you mean "storage.tls.cert"?',
+  ],
   [{ storage: { kind: 'sqlite' } }, 'storage: expected'],
   [{ storage: { path: 'x' } }, 'storage: expected'],
   [{ routes: [{ method: 'GET', path: '/a', rol: 'read' }] }, 'did you mean "routes[0].role"?'],
   [{ basePath: 'redis' }, 'basePath: expected a path'],
 ])('rejects the options %j', (options, message) => {
   expect(() => createBroker(options)).toThrow(
-    expect.objectContaining({ code: 'INVALID_OPTION', message: expect.stringContaining(message) }),
+    expect.objectContaining({
+      code: 'INVALID_OPTION',
+      message: expect.stringContaining(message) as unknown,
+    }),
   );
 });

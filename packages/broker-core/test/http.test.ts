@@ -152,7 +152,7 @@ describe('responses', () => {
     clock.pass(60);
     expect((await ask('GET', '/api/v3/failures')).json).toEqual({ addresses: [] });
     // That request has already triggered the pending replacement.
-    expect((await client.cluster('demo' as never))?.nodes[0]?.proxyAddress).toBe('10.0.0.3:6001');
+    expect((await client.cluster('demo'))?.nodes[0]?.proxyAddress).toBe('10.0.0.3:6001');
   });
 });
 
@@ -168,8 +168,8 @@ describe('balancing', () => {
       },
     });
     await addProxies(client, 3);
-    await client.createCluster('demo' as never, 4);
-    await client.failover('10.0.0.1:6001' as never);
+    await client.createCluster('demo', 4);
+    await client.failover('10.0.0.1:6001');
     asked.length = 0;
     const path = '/api/v3/clusters/balance/demo';
     const refused = await ask('PUT', path);
@@ -181,7 +181,7 @@ describe('balancing', () => {
     isLinked = true;
     expect((await ask('PUT', path)).status).toBe(200);
     expect(await client.epoch()).toBe(epoch + 1);
-    await client.failover('10.0.0.2:6001' as never).catch(() => undefined);
+    await client.failover('10.0.0.2:6001').catch(() => undefined);
     isLinked = false;
     expect((await ask('PUT', `${path}?force=true`)).status).toBe(200);
   });
@@ -298,7 +298,7 @@ describe('ETags', () => {
       expect([again.status, again.text, again.headers.get('etag')]).toEqual([304, '', tag]);
     }
     expect((await ask('GET', path, undefined, { 'if-none-match': '"x"' })).text).toBe(first.text);
-    await client.setEpoch(50 as never);
+    await client.setEpoch(50);
     const later = await ask('GET', path, undefined, { 'if-none-match': tag });
     expect(later.status).toBe(path.includes('9.9.9.9') || path.includes('null') ? 304 : 200);
   });
@@ -595,7 +595,7 @@ describe('concurrent mutations', () => {
     await addProxies(client, 40);
     const names = Array.from({ length: 10 }, (_, i) => `c${i}`);
     const results = await Promise.allSettled(
-      [...names, ...names].map((name) => client.createCluster(name as never, 4)),
+      [...names, ...names].map((name) => client.createCluster(name, 4)),
     );
     const failed = results.filter((result) => result.status === 'rejected');
     expect(failed.length).toBe(10);
@@ -610,7 +610,7 @@ describe('concurrent mutations', () => {
     await Promise.all(
       Array.from({ length: 30 }, async (_, i) => {
         const proxyAddress = `10.1.0.${i}:6001`;
-        await client.addProxy({ proxyAddress, nodes: ['a:1', 'a:2'] as never });
+        await client.addProxy({ proxyAddress, nodes: ['a:1', 'a:2'] });
         expect(await client.proxyAddresses()).toContain(proxyAddress);
       }),
     );

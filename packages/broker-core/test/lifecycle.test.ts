@@ -344,7 +344,7 @@ describe('standby brokers', () => {
     const standby = await startBroker();
     const master = await startBroker({ syncMetaInterval: 1 });
     await addProxies(master.client, 2);
-    await master.client.setConfig({ replicaAddresses: [standby.broker.address as never] });
+    await master.client.setConfig({ replicaAddresses: [standby.broker.address] });
     await expect.poll(() => standby.client.proxyAddresses()).toHaveLength(2);
     assert.deepEqual(await standby.client.metadata(), await master.client.metadata());
   });
@@ -369,7 +369,7 @@ describe('standby brokers', () => {
       await addProxies(master.client, 1);
       await expect.poll(() => standby.client.proxyAddresses()).toHaveLength(1);
       // The push after the one that hung.
-      await master.client.removeProxy('10.0.0.1:6001' as never);
+      await master.client.removeProxy('10.0.0.1:6001');
       await expect.poll(() => standby.client.proxyAddresses()).toEqual([]);
       expect(accepted.size).toBeGreaterThan(0);
       expect(warnings[0]).toMatchObject({

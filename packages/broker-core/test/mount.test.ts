@@ -2,7 +2,11 @@
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { createBrokerClient, type BrokerClient, type BrokerClientOptions } from '@undermoon/broker-api/client';
+import {
+  createBrokerClient,
+  type BrokerClient,
+  type BrokerClientOptions,
+} from '@undermoon/broker-api/client';
 import { findEtcd, startEtcd } from '@undermoon/testkit';
 import express from 'express';
 import { fastify } from 'fastify';
@@ -40,7 +44,11 @@ function connect(url: string, options: Partial<BrokerClientOptions> = { token })
 }
 
 /** Unlike `fetch`, this can set `Host` and `Sec-Fetch-Site`. */
-async function getStatus(method: string, url: string, headers: Record<string, string> = {}): Promise<number> {
+async function getStatus(
+  method: string,
+  url: string,
+  headers: Record<string, string> = {},
+): Promise<number> {
   const { statusCode, body } = await request(url, { method, headers, reset: true });
   await body.dump();
   return statusCode;
@@ -115,7 +123,9 @@ describe.each(Object.entries(HOSTS))('in %s', (_name, createHost) => {
     await broker.start();
     for (const page of [`${url}/api/v3/docs`, `${url}/api/v3/docs/`]) {
       const html = await (await fetch(page, { redirect: 'error' })).text();
-      const links = [...html.matchAll(/(?:src|href)="(.+?)"/g)].map(([, link = '']) => new URL(link, page).href);
+      const links = [...html.matchAll(/(?:src|href)="(.+?)"/g)].map(
+        ([, link = '']) => new URL(link, page).href,
+      );
       expect(links).toContain(`${url}/api/v3/docs/start.js`);
       for (const link of links) expect(await getStatus('HEAD', link)).toBe(200);
     }
@@ -135,7 +145,9 @@ test.each([
 
 test('explains a body that the application has consumed', async () => {
   const broker = await create({ token }).start();
-  const origin = await serve(createServer((req, res) => req.resume().on('end', () => broker.handler(req, res))));
+  const origin = await serve(
+    createServer((req, res) => req.resume().on('end', () => broker.handler(req, res))),
+  );
   const client = connect(`${origin}/redis`);
   expect(await client.epoch()).toBe(0);
   await expect(addProxies(client, 1)).rejects.toThrow('call it before any body parser');
@@ -153,20 +165,16 @@ test.each([
   [0, 'rejected'],
 ])('close() gives a request in flight %i ms, so it is %s', async (drainTimeoutMs, status) => {
   let closed: Promise<void> | undefined;
-  let release = (): void => undefined;
-  const { broker, url } = await mount({
+  const { broker, url }: { broker: Broker; url: string } = await mount({
     authorize: async () => {
       closed = broker.close({ drainTimeoutMs });
-      await new Promise<void>((resolve) => {
-        release = resolve;
-        if (drainTimeoutMs > 0) setTimeout(resolve, 20);
-      });
+      // Stay in flight until the broker rejects new requests, or for as long as it waits.
+      await (drainTimeoutMs > 0 ? getStatus('GET', `${url}/healthz`) : closed);
       return { name: 'ann', role: 'admin' };
     },
   });
   expect(await Promise.allSettled([addProxies(connect(url, {}), 1)])).toMatchObject([{ status }]);
   await closed;
-  release();
 });
 
 describe('protected mode', () => {
@@ -224,7 +232,9 @@ describe('authorize', () => {
     ['misspells clusters', () => ({ name: 'ann', role: 'admin', cluster: 'demo' })],
   ])('denies the request if it %s', async (_name, callback) => {
     const { url } = await mount({ authorize: callback as Authorize, authorizeTimeoutMs: 10 });
-    await expect(connect(url, {}).epoch()).rejects.toThrow('401 UNAUTHORIZED: the authorize callback failed');
+    await expect(connect(url, {}).epoch()).rejects.toThrow(
+      '401 UNAUTHORIZED: the authorize callback failed',
+    );
     expect(await getStatus('GET', `${url}/healthz`)).toBe(200);
   });
 
@@ -248,33 +258,41 @@ test('pushes its state to a mounted standby broker', async () => {
   await vi.waitFor(() => expect(standby.broker.state().proxies.size).toBe(1), SLOW);
 });
 
-test.skipIf(findEtcd() === null)('a follower forwards changes and their credentials to a mounted leader', async () => {
-  const etcd = await startEtcd(1);
-  onTestFinished(() => etcd[Symbol.asyncDispose]());
-  // The lease outlasts any stall, so the leader does not change.
-  const storage = { kind: 'etcd', endpoints: etcd.endpoints, leaseTtlSeconds: 60, timeoutMs: 20_000 } as const;
-  await expect(create({ token, storage }).start()).rejects.toThrow('advertiseAddress: required');
-  const app = express().use(express.json());
-  const origin = await serve(createServer(app));
-  const join = async (basePath: string): Promise<Broker> => {
-    const advertiseAddress = `${origin}${basePath}`;
-    const broker = create({ token, authorize, storage, basePath, advertiseAddress });
-    app.use(basePath, broker.handler);
-    await broker.start();
-    await vi.waitFor(async () => expect(await broker.client.unreadiness()).toBeNull(), SLOW);
-    return broker;
-  };
-  const leader = await join('/a');
-  const follower = await join('/b');
-  const events: string[] = [];
-  leader.on('proxyChanged', () => events.push('leader'));
-  follower.on('proxyChanged', () => events.push('follower'));
-  await addProxies(connect(`${origin}/b`, { headers: { cookie: 'ann', origin } }), 1);
-  await follower.client.removeProxy('10.0.0.1:6001');
-  expect(await readActors(`${origin}/a`)).toEqual(['bootstrap', 'user:ann']);
-  expect(events).toEqual(['leader', 'leader']);
-  expect(await follower.client.runningBrokers()).toEqual([
-    { address: `${origin}/a`, isLeader: true },
-    { address: `${origin}/b`, isLeader: false },
-  ]);
-});
+test.skipIf(findEtcd() === null)(
+  'a follower forwards changes and their credentials to a mounted leader',
+  async () => {
+    const etcd = await startEtcd(1);
+    onTestFinished(() => etcd[Symbol.asyncDispose]());
+    // The lease outlasts any stall, so the leader does not change.
+    const storage = {
+      kind: 'etcd',
+      endpoints: etcd.endpoints,
+      leaseTtlSeconds: 60,
+      timeoutMs: 20_000,
+    } as const;
+    await expect(create({ token, storage }).start()).rejects.toThrow('advertiseAddress: required');
+    const app = express().use(express.json());
+    const origin = await serve(createServer(app));
+    const join = async (basePath: string): Promise<Broker> => {
+      const advertiseAddress = `${origin}${basePath}`;
+      const broker = create({ token, authorize, storage, basePath, advertiseAddress });
+      app.use(basePath, broker.handler);
+      await broker.start();
+      await vi.waitFor(async () => expect(await broker.client.unreadiness()).toBeNull(), SLOW);
+      return broker;
+    };
+    const leader = await join('/a');
+    const follower = await join('/b');
+    const events: string[] = [];
+    leader.on('proxyChanged', () => events.push('leader'));
+    follower.on('proxyChanged', () => events.push('follower'));
+    await addProxies(connect(`${origin}/b`, { headers: { cookie: 'ann', origin } }), 1);
+    await follower.client.removeProxy('10.0.0.1:6001');
+    expect(await readActors(`${origin}/a`)).toEqual(['bootstrap', 'user:ann']);
+    expect(events).toEqual(['leader', 'leader']);
+    expect(await follower.client.runningBrokers()).toEqual([
+      { address: `${origin}/a`, isLeader: true },
+      { address: `${origin}/b`, isLeader: false },
+    ]);
+  },
+);

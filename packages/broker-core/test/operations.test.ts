@@ -47,7 +47,7 @@ describe('metrics', () => {
     await ask('POST', '/api/v3/failures/10.0.1.1:6001/r1');
     await ask('GET', '/api/v3/proxies/meta/10.0.1.1:6001');
     await ask('GET', '/api/v3/nothing');
-    await expect(client.deleteCluster('none' as never)).rejects.toThrow();
+    await expect(client.deleteCluster('none')).rejects.toThrow();
     const metrics = await metricsOf(running);
     const expected: Record<string, number> = {
       undermoon_broker_epoch: 8,
@@ -326,7 +326,7 @@ describe('the audit log', () => {
     const auditFile = join(directory, 'audit.log');
     const options = { auditFile, auditFileBytesMax: 1000, auditFilesMax: 3 };
     const first = await startBroker(options);
-    for (let n = 0; n < 20; n++) await first.client.setEpoch((100 + n) as never);
+    for (let n = 0; n < 20; n++) await first.client.setEpoch(100 + n);
     await first.broker.close();
     const names = (await readdir(directory)).toSorted();
     expect(names).toEqual(['audit.log', 'audit.log.1', 'audit.log.2']);

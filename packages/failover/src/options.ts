@@ -120,7 +120,39 @@ export interface ResolvedOptions extends BrokerTransportOptions {
   readonly onEvent: (notice: CoordinatorNotice) => void;
 }
 
-const OPTION_NAMES = Object.keys({ address: 0, brokers: 0, reporterId: 0, proxyTimeoutMs: 0, brokerTimeoutMs: 0, brokerToken: 0, controlPassword: 0, allowUnauthenticatedControl: 0, tls: 0, enableCompression: 0, disableFailover: 0, autoRecoverEpochs: 0, watchBroker: 0, tickMs: 0, proxyDownMs: 0, massFailureRatio: 0, massFailureMin: 0, redisDownMs: 0, leaseMs: 0, returnAfterMs: 0, balanceRoles: 0, pushesMax: 0, sessionsMax: 0, sessionIdleMs: 0, version: 0, logger: 0, clock: 0, random: 0, onEvent: 0, headers: 0, dispatcher: 0 } satisfies Record<keyof CoordinatorOptions, 0>);
+const OPTION_NAMES = Object.keys({
+  address: 0,
+  brokers: 0,
+  reporterId: 0,
+  proxyTimeoutMs: 0,
+  brokerTimeoutMs: 0,
+  brokerToken: 0,
+  controlPassword: 0,
+  allowUnauthenticatedControl: 0,
+  tls: 0,
+  enableCompression: 0,
+  disableFailover: 0,
+  autoRecoverEpochs: 0,
+  watchBroker: 0,
+  tickMs: 0,
+  proxyDownMs: 0,
+  massFailureRatio: 0,
+  massFailureMin: 0,
+  redisDownMs: 0,
+  leaseMs: 0,
+  returnAfterMs: 0,
+  balanceRoles: 0,
+  pushesMax: 0,
+  sessionsMax: 0,
+  sessionIdleMs: 0,
+  version: 0,
+  logger: 0,
+  clock: 0,
+  random: 0,
+  onEvent: 0,
+  headers: 0,
+  dispatcher: 0,
+} satisfies Record<keyof CoordinatorOptions, 0>);
 
 const REPORTER_ID = /^[A-Za-z0-9._:@[\]-]{1,128}$/;
 

@@ -1,9 +1,11 @@
 export { createOperator } from './controller/operator.ts';
 export type { Operator, OperatorOptions } from './controller/operator.ts';
 export { buildCrd, buildValuesSchema } from './core/crd.ts';
+export type { Schema } from './core/crd.ts';
 export { planSteps, computeStorageReplicas } from './core/plan/steps.ts';
 export type { ReconcileStep } from './core/plan/steps.ts';
 export type {
+  AvailableNode,
   ObservedClaim,
   ObservedPod,
   ObservedWorkload,

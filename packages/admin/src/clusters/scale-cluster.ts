@@ -19,6 +19,7 @@ import { CHUNK_NODES, freeNodes, hasFreeChunk } from './free-nodes.ts';
 
 /** Options of `removeFreeNodes`. */
 export interface ScalingOptions extends ClusterOptions {
+  /** Called as the slot migrations make progress. */
   readonly onProgress?: ((event: ScalingEvent) => void) | undefined;
 }
 

@@ -32,6 +32,7 @@ export interface UpgradeOptions extends ClusterOptions {
   readonly skip?: readonly string[] | undefined;
   /** Time limit for each wait. Default: 600,000. */
   readonly timeoutMs?: number | undefined;
+  /** Called for each step of the upgrade. */
   readonly onProgress?: ((event: UpgradeEvent) => void) | undefined;
 }
 

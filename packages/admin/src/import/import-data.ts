@@ -53,6 +53,7 @@ export interface ImportOptions extends ClusterOptions {
   readonly bytesPerSecond?: number | undefined;
   /** Stops waiting for the last writes or for the rollback, after `signal` was aborted. */
   readonly forceSignal?: AbortSignal | undefined;
+  /** Called as the import makes progress. */
   readonly onProgress?: ((event: ImportEvent) => void) | undefined;
 }
 

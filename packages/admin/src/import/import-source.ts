@@ -1,6 +1,11 @@
 import { isIP } from 'node:net';
 
-import { BrokerClientError, createBrokerClient, parseBrokerAddress, redactUrl } from '@undermoon/broker-api/client';
+import {
+  BrokerClientError,
+  createBrokerClient,
+  parseBrokerAddress,
+  redactUrl,
+} from '@undermoon/broker-api/client';
 import {
   parseClusterName,
   parseNodeAddress,

@@ -11,7 +11,8 @@ import {
 /** A change that `watchCluster` observed. */
 export type ClusterEvent = Variants<ClusterEvents, 'event'>;
 
-interface ClusterEvents {
+/** The fields of each `ClusterEvent`, by its name. */
+export interface ClusterEvents {
   'broker-unreachable': { reason: string };
   'broker-reachable': object;
   /** The cluster was deleted, or one with the same name was created. */

@@ -74,6 +74,7 @@ export class Inspector {
     return { epoch, unreadiness, clusters: clusters.toSorted(byText), proxies, ...failovers };
   }
 
+  /** Closes all connections to proxies and Redis servers. */
   close(): void {
     for (const probe of this.#probes.values()) probe.close();
     this.#probes.clear();

@@ -11,6 +11,7 @@ import type { Snapshot } from './snapshot.ts';
 export interface WatchClusterOptions extends ClusterOptions {
   /** Ends the watch. */
   readonly signal: AbortSignal;
+  /** Called for each change of the cluster. */
   readonly onEvent: (event: ClusterEvent) => void;
   /** Called after every poll, with `null` if the broker could not be queried. */
   readonly onSnapshot?: ((snapshot: Snapshot | null) => void) | undefined;

@@ -30,7 +30,8 @@ import type { ClusterChange } from './cluster-change.ts';
  * Client for the broker's HTTP API. Methods reject with `BrokerClientError`, or with `RangeError` if a parameter
  * cannot be used in a URL path.
  */
-export interface BrokerClient extends BrokerCalls, ClusterCalls, UserCalls, ProxyCalls, TokenCalls, AsyncDisposable {
+export interface BrokerClient
+  extends BrokerCalls, ClusterCalls, UserCalls, ProxyCalls, TokenCalls, AsyncDisposable {
   /** The addresses of the brokers, in order of preference. */
   readonly brokers: readonly string[];
   /** Takes effect with the next request. Throws INVALID_OPTION for a malformed entry. */
@@ -70,6 +71,7 @@ export interface BrokerCalls {
    * shards, the broker then runs `recoverEpochs`, unless `isStandby` marks the call as a push to a standby broker.
    */
   restoreMetadata(dump: unknown, options?: RestoreOptions): Promise<void>;
+  /** Raises the global epoch. Rejects with EPOCH_SMALLER_THAN_CURRENT. */
   setEpoch(epoch: number): Promise<void>;
   /**
    * Recovers a broker with stale metadata: adopts the newer roles from its proxies and raises its epoch above
@@ -77,7 +79,9 @@ export interface BrokerCalls {
    * broker's own version wins those conflicts.
    */
   recoverEpochs(options?: ForceOptions): Promise<EpochRecovery>;
+  /** Returns the broker's runtime configuration. */
   config(): Promise<BrokerConfig>;
+  /** Replaces the broker's runtime configuration until it restarts. */
   setConfig(config: BrokerConfig): Promise<void>;
   /**
    * Waits up to `waitMs` for changes after `since`. Pass `null` to get an initial cursor immediately.
@@ -101,12 +105,17 @@ export interface TokenCalls {
 export interface ClusterCalls {
   /** Lists all cluster names, following pagination. Rejects if any page fails. */
   clusterNames(): Promise<ClusterName[]>;
+  /** Returns a cluster's nodes and slots, or `null` if it does not exist. */
   cluster(name: string): Promise<ClusterMeta | null>;
+  /** Returns a summary of a cluster. Rejects with CLUSTER_NOT_FOUND. */
   clusterInfo(name: string): Promise<ClusterInfo>;
   /** Returns the memory usage of the cluster's masters, or `null` if any of them does not report it. */
   clusterMemory(name: string): Promise<ClusterMemory | null>;
+  /** Creates a cluster from free proxies. `nodeNumber` counts masters and replicas, and is a multiple of 4. */
   createCluster(name: string, nodeNumber: number): Promise<void>;
+  /** Deletes a cluster and frees its proxies. Rejects with CLUSTER_NOT_FOUND. */
   deleteCluster(name: string): Promise<void>;
+  /** Sets configuration values of a cluster. Rejects with INVALID_CONFIG. */
   changeClusterConfig(name: string, changes: ConfigChanges): Promise<void>;
   /** Restores one master per chunk half. With `isForced`, it does so even if replicas are not in sync. */
   balanceCluster(name: string, options?: ForceOptions): Promise<void>;
@@ -137,6 +146,7 @@ export interface ClusterCalls {
   migrations(name: string): Promise<ClusterMigrations>;
   /** Pauses running migrations and keeps queued ones from starting. */
   pauseMigrations(name: string): Promise<void>;
+  /** Reverses `pauseMigrations`. */
   resumeMigrations(name: string): Promise<void>;
   /**
    * Cancels queued migrations, and running ones whose source confirms that it will not hand over the slots. Rejects
@@ -149,6 +159,7 @@ export interface ClusterCalls {
 
 /** Requests that manage the ACL users of clusters. All but `userStatus` need the admin role. */
 export interface UserCalls {
+  /** Lists a cluster's users. */
   users(name: string): Promise<UserList>;
   /** Rejects with USER_NOT_FOUND, also for a `default` user that has never been set. */
   user(name: string, user: string): Promise<UserPayload>;
@@ -178,18 +189,22 @@ export interface ProxyCalls {
   proxyStatus(address: string): Promise<ProxyReplies | null>;
   /** Lists all proxy addresses, following pagination. Rejects if any page fails. */
   proxyAddresses(): Promise<NodeAddress[]>;
+  /** Returns the metadata for a proxy, or `null` if it is not registered. */
   proxy(address: string): Promise<ProxyMeta | null>;
   /** Registers a proxy. If it is already registered, clears its failure state and rejects with ALREADY_EXISTED. */
   addProxy(proxy: NewProxy): Promise<void>;
+  /** Unregisters a proxy. Rejects with IN_USE if it belongs to a cluster. */
   removeProxy(address: string): Promise<void>;
   /**
    * Moves all masters of a proxy to its partner and assigns it none until `undrainProxy`. Rejects without changes
    * with PROXY_NOT_SYNC if a replica is not in sync, or NO_AVAILABLE_RESOURCE if the partner is unavailable.
    */
   drainProxy(address: string): Promise<void>;
+  /** Lets a drained proxy host masters again. */
   undrainProxy(address: string): Promise<void>;
   /** Lists drained proxies. A 0.6 broker responds with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND. */
   drainedProxies(): Promise<NodeAddress[]>;
+  /** Lists the proxies that have been taken out of service. */
   failedProxies(): Promise<NodeAddress[]>;
   /** Lists the proxies whose failure reports have reached the quorum. */
   failures(): Promise<NodeAddress[]>;

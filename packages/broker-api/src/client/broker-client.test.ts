@@ -224,7 +224,12 @@ describe('options', () => {
       'responseBytesMax: expected a positive integer, got 1.5',
     ],
   ])('%j', (options, message) => {
-    expect(() => createBrokerClient({ brokers: [], ...options })).toThrow(expect.objectContaining({ code: 'INVALID_OPTION', message: expect.stringContaining(message) }));
+    expect(() => createBrokerClient({ brokers: [], ...options })).toThrow(
+      expect.objectContaining({
+        code: 'INVALID_OPTION',
+        message: expect.stringContaining(message) as unknown,
+      }),
+    );
   });
 });
 

@@ -93,7 +93,12 @@ export class BrokerExchange {
     if (this.#options.dispatcher === null) await this.#dispatcher.destroy();
   }
 
-  async #request(broker: string, exchange: ExchangeRequest, limitMs: number, signal: AbortSignal): Promise<RawResponse> {
+  async #request(
+    broker: string,
+    exchange: ExchangeRequest,
+    limitMs: number,
+    signal: AbortSignal,
+  ): Promise<RawResponse> {
     const { tls, dispatcher, responseBytesMax } = this.#options;
     signal.throwIfAborted();
     const custom = await unlessAborted(Promise.resolve(this.#options.headers()), signal);
@@ -109,7 +114,9 @@ export class BrokerExchange {
     });
     // undici ignores the signal while it connects. The own agent has a connect timeout, whose error also proves that
     // the request was not sent.
-    const { statusCode, headers, body } = await (dispatcher === null ? pending : unlessAborted(pending, signal));
+    const { statusCode, headers, body } = await (dispatcher === null
+      ? pending
+      : unlessAborted(pending, signal));
     const chunks: Buffer[] = [];
     let length = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
@@ -125,7 +132,9 @@ export class BrokerExchange {
     const { reporterId, token, acceptGzip } = this.#options;
     const massFailure = this.#options.massFailure();
     return {
-      ...Object.fromEntries(Object.entries(custom).map(([name, value]) => [name.toLowerCase(), value])),
+      ...Object.fromEntries(
+        Object.entries(custom).map(([name, value]) => [name.toLowerCase(), value]),
+      ),
       'accept-encoding': acceptGzip ? 'gzip' : 'identity',
       ...(token === null ? {} : { authorization: `Bearer ${token.current}` }),
       ...(reporterId === null ? {} : { [REPORTER_HEADER]: reporterId() }),

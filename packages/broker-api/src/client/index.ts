@@ -1,6 +1,18 @@
 export { createBrokerClient } from './broker-client.ts';
 export { BROKER_ADDRESS_FORMS, parseBrokerAddress, redactUrl } from '../payloads/broker-address.ts';
-export type { BrokerCalls, BrokerClient, ClusterCalls, FailoverOptions, ForceOptions, NewProxy, NewToken, ProxyCalls, TokenCalls, UserCalls, WatchOptions } from './broker-calls.ts';
+export type {
+  BrokerCalls,
+  BrokerClient,
+  ClusterCalls,
+  FailoverOptions,
+  ForceOptions,
+  NewProxy,
+  NewToken,
+  ProxyCalls,
+  TokenCalls,
+  UserCalls,
+  WatchOptions,
+} from './broker-calls.ts';
 export type { ClusterChange } from './cluster-change.ts';
 export { isBrokerUnavailable } from './broker-list.ts';
 export type { RunningBroker } from '../payloads/brokers.ts';

@@ -62,7 +62,19 @@ export interface ResolvedClientOptions {
   readonly dispatcher: Dispatcher | null;
 }
 
-const OPTION_NAMES = Object.keys({ brokers: 0, timeoutMs: 0, acceptGzip: 0, responseBytesMax: 0, connectionsMax: 0, token: 0, tls: 0, reporterId: 0, massFailure: 0, headers: 0, dispatcher: 0 } satisfies Record<keyof BrokerClientOptions, 0>);
+const OPTION_NAMES = Object.keys({
+  brokers: 0,
+  timeoutMs: 0,
+  acceptGzip: 0,
+  responseBytesMax: 0,
+  connectionsMax: 0,
+  token: 0,
+  tls: 0,
+  reporterId: 0,
+  massFailure: 0,
+  headers: 0,
+  dispatcher: 0,
+} satisfies Record<keyof BrokerClientOptions, 0>);
 
 /** Applies defaults. Throws INVALID_OPTION naming the invalid option. */
 export function resolveClientOptions(options: BrokerClientOptions): ResolvedClientOptions {
@@ -101,7 +113,10 @@ export function checkBrokers(brokers: readonly string[]): readonly string[] {
   });
 }
 
-function loadCredentials({ token = null, tls }: BrokerClientOptions): Pick<ResolvedClientOptions, 'token' | 'tls'> {
+function loadCredentials({
+  token = null,
+  tls,
+}: BrokerClientOptions): Pick<ResolvedClientOptions, 'token' | 'tls'> {
   try {
     return {
       token: token === null || token instanceof Secret ? token : new Secret(token),

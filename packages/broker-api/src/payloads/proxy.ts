@@ -77,7 +77,12 @@ export function proxyPayloadToJson(payload: ProxyPayload): unknown {
 }
 
 /** Converts an `AddProxyRequest` to its JSON form. */
-export function addProxyToJson(request: Omit<AddProxyRequest, 'nodes' | 'replicaAddress'> & { readonly nodes: readonly string[]; readonly replicaAddress?: string | undefined }): unknown {
+export function addProxyToJson(
+  request: Omit<AddProxyRequest, 'nodes' | 'replicaAddress'> & {
+    readonly nodes: readonly string[];
+    readonly replicaAddress?: string | undefined;
+  },
+): unknown {
   return {
     proxy_address: request.proxyAddress,
     nodes: request.nodes,

@@ -9,7 +9,14 @@ import { LoginThrottle } from '@undermoon/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
-import { authorize, hasBrokerToken, hasStoredToken, isAuthenticating, type AccessRequest, type Caller } from './access-policy.ts';
+import {
+  authorize,
+  hasBrokerToken,
+  hasStoredToken,
+  isAuthenticating,
+  type AccessRequest,
+  type Caller,
+} from './access-policy.ts';
 import type { ConnectionLimit } from './connection-limit.ts';
 import { identifyCaller } from './identify-caller.ts';
 import { isInProcess } from './in-process-client.ts';
@@ -74,7 +81,8 @@ export function getCaller({ options, runner }: ServerContext, request: FastifyRe
     route: getAccess(request),
     entry,
     // A Unix socket has no address, and no browser can reach it directly.
-    host: entry === 'listener' ? options.host : (raw.socket.localAddress ?? '').replace(/^::ffff:/, ''),
+    host:
+      entry === 'listener' ? options.host : (raw.socket.localAddress ?? '').replace(/^::ffff:/, ''),
     identity: identities.get(request) ?? null,
   });
 }

@@ -16,7 +16,10 @@ export function isInProcess(socket: Duplex): boolean {
  * Creates a client that speaks HTTP over in-memory streams, so that it takes the same path as every other caller. Its
  * connections do not keep the process alive.
  */
-export function createInProcessClient(handler: RequestListener, options: ResolvedBrokerOptions): BrokerClient {
+export function createInProcessClient(
+  handler: RequestListener,
+  options: ResolvedBrokerOptions,
+): BrokerClient {
   const server = createServer(handler);
   const dispatcher = new Agent({
     bodyTimeout: 0,

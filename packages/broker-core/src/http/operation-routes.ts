@@ -1,4 +1,9 @@
-import { auditEntryToJson, auditQuerySchema, brokersToJson, parseBrokerAddress } from '@undermoon/broker-api';
+import {
+  auditEntryToJson,
+  auditQuerySchema,
+  brokersToJson,
+  parseBrokerAddress,
+} from '@undermoon/broker-api';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
 import {

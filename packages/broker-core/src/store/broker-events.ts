@@ -108,7 +108,9 @@ export interface BrokerEvents {
   proxyChanged: [event: ProxyChangedEvent];
 }
 
-type NamedEvent = { [Name in keyof BrokerEvents]: [Name, ...BrokerEvents[Name]] }[keyof BrokerEvents];
+type NamedEvent = {
+  [Name in keyof BrokerEvents]: [Name, ...BrokerEvents[Name]];
+}[keyof BrokerEvents];
 type ByKind<T> = Readonly<Partial<Record<StoreEvent['kind'], T>>>;
 
 const CLUSTER_CHANGES: ByKind<ClusterChangedEvent['change']> = {
@@ -136,7 +138,11 @@ const PROXY_CHANGES: ByKind<ProxyChangedEvent['change']> = {
 };
 
 /** Emits the events of a mutation. A listener that throws or rejects affects neither the broker nor other listeners. */
-export function emitEvents(emitter: EventEmitter<BrokerEvents>, mutation: Mutation, logger: Logger): void {
+export function emitEvents(
+  emitter: EventEmitter<BrokerEvents>,
+  mutation: Mutation,
+  logger: Logger,
+): void {
   for (const storeEvent of mutation.events ?? []) {
     const named = toBrokerEvent(storeEvent, mutation);
     if (named === null) continue;
@@ -156,11 +162,17 @@ function toBrokerEvent(event: StoreEvent, mutation: Mutation): NamedEvent | null
       const { command } = mutation;
       if (command.kind !== 'failover') return null;
       const { name: cluster, address: proxy, master, replica: newMaster } = event;
-      return ['failover', { ...base, cluster, proxy, master, newMaster, isForced: command.isForced }];
+      return [
+        'failover',
+        { ...base, cluster, proxy, master, newMaster, isForced: command.isForced },
+      ];
     }
     case 'failover-blocked': {
       const { name: cluster, address: proxy, node: master, reason, message, loss, command } = event;
-      return ['failoverBlocked', { ...base, cluster, proxy, master, reason, message, loss, command }];
+      return [
+        'failoverBlocked',
+        { ...base, cluster, proxy, master, reason, message, loss, command },
+      ];
     }
     case 'replica-in-sync':
     case 'replica-out-of-sync': {

@@ -90,7 +90,10 @@ export class BrokerMetrics {
   }
 
   #register(registry: Registry): void {
-    const names = this.#registry.getMetricsAsArray().map(({ name }) => name).filter((name) => name.startsWith(PREFIX));
+    const names = this.#registry
+      .getMetricsAsArray()
+      .map(({ name }) => name)
+      .filter((name) => name.startsWith(PREFIX));
     const taken = names.find((name) => registry.getSingleMetric(name) !== undefined);
     if (taken !== undefined) {
       const message = `registry: it already has the metric ${taken}; give each broker its own registry`;

@@ -5,7 +5,7 @@ import type { Variants } from '@undermoon/runtime';
  * An event for operators. Each produces one log line and one call of the `onEvent` option. `code` fields contain
  * error codes of this package, the broker API or the operating system.
  */
-export type CoordinatorNotice = Variants<Notices>;
+export type CoordinatorNotice = Variants<CoordinatorNotices>;
 
 interface Shard {
   clusterName: ClusterName;
@@ -13,8 +13,8 @@ interface Shard {
   replica: NodeAddress;
 }
 
-/** In every notice, `address` is a proxy and `node` is one of its Redis servers. */
-interface Notices {
+/** The fields of each notice, by its kind. `address` is a proxy and `node` is one of its Redis servers. */
+export interface CoordinatorNotices {
   /** The broker has accepted this coordinator's report that the proxy or one of its servers is down. */
   'failure-reported': { address: NodeAddress };
   'report-failed': { address: NodeAddress; code: string };

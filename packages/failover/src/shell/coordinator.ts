@@ -76,17 +76,19 @@ class CoordinatorServer implements Coordinator {
     this.#address = options.address;
     this.#startedAt = options.clock.monotonicMs();
     const { clock, proxyTimeoutMs, brokerTimeoutMs, enableCompression } = options;
-    this.#client = withOwnErrors(() => createBrokerClient({
-      brokers: options.brokers,
-      timeoutMs: brokerTimeoutMs,
-      token: options.brokerToken,
-      tls: options.tls,
-      headers: options.headers,
-      dispatcher: options.dispatcher,
-      acceptGzip: enableCompression,
-      reporterId: () => this.reporterId,
-      massFailure: () => this.#runner.state.detector.circuitBreaker,
-    }));
+    this.#client = withOwnErrors(() =>
+      createBrokerClient({
+        brokers: options.brokers,
+        timeoutMs: brokerTimeoutMs,
+        token: options.brokerToken,
+        tls: options.tls,
+        headers: options.headers,
+        dispatcher: options.dispatcher,
+        acceptGzip: enableCompression,
+        reporterId: () => this.reporterId,
+        massFailure: () => this.#runner.state.detector.circuitBreaker,
+      }),
+    );
     this.#proxies = new ProxyGateway({
       clock,
       timeoutMs: proxyTimeoutMs,
@@ -224,7 +226,8 @@ class CoordinatorServer implements Coordinator {
         setBrokers: (brokers) => {
           // Every proxy knows the control password, which must not be enough to have credentials sent elsewhere.
           const { brokerToken, headers, dispatcher } = this.#options;
-          if ((brokerToken ?? headers ?? dispatcher) !== undefined) throw new RangeError(BROKERS_ARE_FIXED);
+          if ((brokerToken ?? headers ?? dispatcher) !== undefined)
+            throw new RangeError(BROKERS_ARE_FIXED);
           this.setBrokers(brokers);
         },
         reporterId: () => this.reporterId,

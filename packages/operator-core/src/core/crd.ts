@@ -1,7 +1,8 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { UNDERMOON } from './resource.ts';
 
-type Schema = Readonly<Record<string, unknown>>;
+/** An OpenAPI schema object. */
+export type Schema = Readonly<Record<string, unknown>>;
 
 const CHUNKS_MAX = 256;
 

@@ -21,9 +21,10 @@ import type { RoleReport } from './reported-roles.ts';
 import type { StoreState } from './model.ts';
 
 /** A mutation of the store. */
-export type StoreCommand = Variants<Commands>;
+export type StoreCommand = Variants<StoreCommands>;
 
-interface Commands {
+/** The fields of each `StoreCommand`, by its kind. */
+export interface StoreCommands {
   'add-proxy': {
     address: NodeAddress;
     nodeAddresses: readonly [NodeAddress, NodeAddress];
@@ -89,7 +90,8 @@ interface Commands {
   'revoke-token': { tokenName: string };
 }
 
-interface PromotionInput {
+/** The inputs of a command that promotes replicas. */
+export interface PromotionInput {
   /** The status of the replicas' proxies, fetched for this command. */
   statuses: readonly ProxyStatus[];
   /** True if an administrator accepts data loss. */
@@ -113,9 +115,10 @@ export interface ApplyContext {
 }
 
 /** An event produced by a mutation, for logging. */
-export type StoreEvent = Variants<Events>;
+export type StoreEvent = Variants<StoreEvents>;
 
-interface Events {
+/** The fields of each `StoreEvent`, by its kind. */
+export interface StoreEvents {
   'proxy-added': { address: NodeAddress };
   'proxy-labelled': { address: NodeAddress };
   'replica-address-changed': { address: NodeAddress };
@@ -152,7 +155,7 @@ interface Events {
 }
 
 /** Identifies a shard by its roles before the event. `address` is the master's proxy. */
-interface ShardEvent {
+export interface ShardEvent {
   name: ClusterName;
   address: NodeAddress;
   master: NodeAddress;
