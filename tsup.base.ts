@@ -13,7 +13,10 @@ const shared: Options = {
 const compilerOptions = { noCheck: true, noResolve: true, noLib: true, lib: undefined, types: [] };
 
 /** Builds a library as ES modules with type declarations for `dtsEntry`, by default for every entry. */
-export const lib = (options: Options = {}, dtsEntry?: string[]): ReturnType<typeof defineConfig> =>
+export const lib = (
+  options: Options = {},
+  dtsEntry?: string[] | Record<string, string>,
+): ReturnType<typeof defineConfig> =>
   defineConfig({
     ...shared,
     entry: ['src/index.ts'],

@@ -1,4 +1,6 @@
 import { lib } from '../../tsup.base.ts';
 
-// The second file is what the threads of a proxy start with.
-export default lib({ entry: ['src/index.ts', 'src/loop-worker.ts'] }, ['src/index.ts']);
+const entry = { index: 'src/index.ts', plugins: 'src/plugins/stock/index.ts' };
+
+// Worker threads start with loop-worker.js.
+export default lib({ entry: { ...entry, 'loop-worker': 'src/loop-worker.ts' } }, entry);

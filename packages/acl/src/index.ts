@@ -1,4 +1,5 @@
 export type { DiscoveredCommandInfo } from './command-access.ts';
+export { isCategory, isDiscoverableCommand } from './command-names.ts';
 export { describeFlags, describeSelector, formatDefinition } from './definition.ts';
 export type { CommandRule, Selector, SelectorDescription, UserDefinition } from './definition.ts';
 export { formatDenial } from './denial.ts';

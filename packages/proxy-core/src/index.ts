@@ -12,6 +12,17 @@ export type {
   ProxySettingOptions,
 } from './options/options.ts';
 export type { UpstreamOption } from './options/upstream-option.ts';
+export type {
+  Command,
+  CommandArgument,
+  CommandContext,
+  CommandResult,
+  CommandTrace,
+  CustomCommand,
+  ProxyPlugin,
+  ReplyResult,
+} from './plugins/api/plugin.ts';
+export type { Reply } from '@undermoon/resp';
 export { createProxyServer } from './proxy-server.ts';
 export type { ClientInfo } from './client-info.ts';
 export type { Authenticate, Login } from './session/authenticator.ts';

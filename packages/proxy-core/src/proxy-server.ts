@@ -32,6 +32,8 @@ import { LoopBroadcaster } from './threads/loop-broadcaster.ts';
 import type { LoopThread } from './threads/loop-thread.ts';
 import { applyOpenFileLimit } from './control/open-files.ts';
 import type { ServerPermits } from './event-loop/server-permits.ts';
+import { loadPlugins } from './plugins/load-plugins.ts';
+import type { Plugin } from './plugins/parse-plugin.ts';
 import { Ports } from './sockets/ports.ts';
 import { ReadyPort } from './sockets/ready-port.ts';
 import { createNetwork, type Network } from './serving/network.ts';
@@ -77,6 +79,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   #connectionsReceived = 0;
   #connectionsRejected = 0;
   #running: Running | null = null;
+  #plugins: readonly Plugin[] = [];
   #upstream: UpstreamWatcher | null = null;
   #nextSessionId = 1;
   /**
@@ -140,6 +143,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     let extra: WorkerLoops | null = null;
     try {
       await this.#startUpstream();
+      this.#plugins = await loadPlugins(this.#options.plugins);
       dataLoop.transports = await chooseTransports(sockets, dataLoop.arena);
       extra = await this.#startThreads(dataLoop.transports);
       await this.#ports.listen(dataLoop.transports);
@@ -270,6 +274,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       loop: dataLoop,
       network: this.#network,
       admin: new LocalAdmin(control),
+      plugins: this.#plugins,
       loops: threads.length === 0 ? null : broadcaster,
       counters: counters.of(0),
       logger,

@@ -58,6 +58,8 @@ export function checkDiscoveredRules(
   const count = findDiscoveredKeys(command, bytes, frame, discoveredKeys);
   const keys = count === KEYS_UNKNOWN ? null : discoveredKeys;
   const denial = acl.checkDiscovered(command, keys, bytes, frame);
+  // A custom command reaches data only through the gate.
+  if (command.isCustom === true) return denial;
   // A command such as FT.SEARCH finds its keys itself. Its module would check them against the proxy's own user.
   if (denial !== null || count !== 0 || acl.readsKeyPrefix(ALL_KEYS)) return denial;
   return { reason: 'key', command: command.name, index: 0 };

@@ -3,6 +3,8 @@ import type { Session } from '../session/session.ts';
 import { PIPELINED_REPLIES } from '../event-loop/balance-policy.ts';
 import { ClientReplies } from './client-replies.ts';
 import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
+import { endPluginCalls } from '../dispatch/plugin-path.ts';
+import type { PluginCall } from '../plugins/plugin-call.ts';
 import { QueryBuffer } from './query-buffer.ts';
 import {
   CLIENT_READS,
@@ -33,6 +35,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   activeMs: number;
   blocked: Blocking | null = null;
   watching: Watching | null = null;
+  pluginCall: PluginCall | null = null;
   isPaused = false;
   hasLeft = false;
   #queryBuffer: QueryBuffer | null = null;
@@ -229,6 +232,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.tracking?.end();
     this.blocked?.cancel();
     this.watching?.cancel();
+    endPluginCalls(this);
     this.context.forget(this);
   }
 

@@ -1,6 +1,7 @@
 import { SLOW_PATH, type Session } from '../session/session.ts';
 import { LargeReply, type LargeReplyTarget } from '../event-loop/large-replies.ts';
 import { CLIENTS_OVER_OUTPUT, NET_OUTPUT_BYTES } from '../stats/loop-counters.ts';
+import type { ReplyTap } from '../plugins/reply-tap.ts';
 import type { ProxyContext } from '../request/proxy-context.ts';
 import { ChangedReply } from './changed-reply.ts';
 import type { Backpressure } from '../backend/backpressure.ts';
@@ -17,6 +18,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   context: ProxyContext;
   readonly session: Session;
   isClosed = false;
+  tap: ReplyTap | null = null;
   protected transport: Transport | null = null;
   protected isReading = true;
   /** The large reply that is currently being written in parts. */
@@ -53,6 +55,10 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   get isBacklogged(): boolean {
     return this.transport !== null && this.transport.queuedBytes > 0;
+  }
+
+  get dropsReplies(): boolean {
+    return (this.#muted & ~MUTED.CHANGED) !== 0;
   }
 
   /** True while replies are dropped or intercepted for transformation. */
@@ -106,12 +112,22 @@ export abstract class ClientSending implements LargeReplyTarget {
   }
 
   send(bytes: Uint8Array, slab: Slab | null): boolean {
-    if (this.#muted === 0) return this.transmit(bytes, slab);
+    if (this.#muted === 0) return this.#sendReplies(bytes, slab);
     const reply = this.#changed?.add(bytes) ?? null;
     if (reply !== null) {
       this.endChange();
-      this.transmit(reply, null);
+      this.#sendReplies(reply, null);
     }
+    return true;
+  }
+
+  #sendReplies(bytes: Uint8Array, slab: Slab | null): boolean {
+    const { tap } = this;
+    if (tap === null) return this.transmit(bytes, slab);
+    const output = tap.filter(bytes);
+    if (tap.isIdle) this.tap = null;
+    if (output === bytes) return this.transmit(bytes, slab);
+    if (output.length > 0) this.transmit(output, null);
     return true;
   }
 

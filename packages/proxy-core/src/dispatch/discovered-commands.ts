@@ -28,6 +28,8 @@ const LIST = encodeCommand(['COMMAND', 'LIST']);
 export class DiscoveredCommands implements ServerCommands {
   readonly #max: number;
   readonly #logger: Logger;
+  /** The commands of plugins, which are always known. */
+  readonly #custom: readonly DiscoveredCommand[];
   readonly #known = new Map<string, DiscoveredCommand>();
   /** Names that no server knows, with the expiry time of each entry. */
   readonly #unknown = new Map<string, number>();
@@ -37,9 +39,11 @@ export class DiscoveredCommands implements ServerCommands {
   #isComplete = false;
   #hasLoggedFull = false;
 
-  constructor(max: number, logger: Logger) {
+  constructor(max: number, logger: Logger, custom: readonly DiscoveredCommand[]) {
     this.#max = max;
     this.#logger = logger;
+    this.#custom = custom;
+    this.#clear();
   }
 
   get byName(): DiscoveredByName {
@@ -111,7 +115,7 @@ export class DiscoveredCommands implements ServerCommands {
 
   #store(name: string, command: DiscoveredCommand | null, nowMs: number): void {
     this.#lists.fill(null);
-    if (command !== null && this.#known.size < this.#max) {
+    if (command !== null && this.#known.size - this.#custom.length < this.#max) {
       this.#unknown.delete(name);
       this.#known.set(name, withCommandName(command, name));
       return;
@@ -156,6 +160,7 @@ export class DiscoveredCommands implements ServerCommands {
 
   #clear(): void {
     this.#known.clear();
+    for (const command of this.#custom) this.#known.set(command.name, command);
     this.#unknown.clear();
     this.#lists.fill(null);
     this.#isComplete = false;

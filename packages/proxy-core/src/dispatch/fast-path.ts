@@ -26,6 +26,7 @@ import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { hasNamespace, rewriteForNamespace } from './databases.ts';
 import { leavesDatabase } from './validate-command.ts';
 import { authorize, isAllowed } from './gate.ts';
+import { passesPlugins, runWithPlugins, usesPlugins } from './plugin-path.ts';
 import { waitsForRate } from './rate-limit.ts';
 import { handleSlowPath, deny } from './slow-path.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
@@ -51,6 +52,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   /** True if the last command was matched by its cached head. The other paths set `session.lastCommand` themselves. */
   let isByHead = false;
   let isBatchable = canBatch(client);
+  let isHooked = usesPlugins(client);
   let isAccepting = client.isAccepting;
   while (pos < length && isAccepting) {
     let target = -1;
@@ -69,6 +71,14 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     }
     if (session.limitedUser !== null && waitsForRate(client, isByHead ? null : scanner, bytes))
       break;
+    if (isHooked && target >= 0) {
+      const id = isByHead ? heads.id : session.lastCommand;
+      if (!passesPlugins(client, id, { bytes, start: pos, end }, target, runCount === 0)) {
+        scanner.scan(bytes, pos, length);
+        isByHead = false;
+        target = -1;
+      }
+    }
     if (isBatchable && target >= 0 && target === runTarget) {
       runCount++;
       pos = end;
@@ -91,6 +101,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     if (line !== null) monitor.show(client, line);
     pos = end;
     isBatchable = canBatch(client);
+    isHooked = usesPlugins(client);
     isAccepting = client.isAccepting;
   }
   if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount);
@@ -179,14 +190,18 @@ function dispatchSlow(client: Client, scanner: RequestScanner, span: Span): bool
   const { counters } = client.context;
   counters[COMMANDS_PROCESSED]!++;
   const denial = authorize(client, scanner, span.bytes);
-  if (denial !== null) {
-    deny(client, scanner, span, denial);
-    return true;
-  }
+  let isDone = true;
+  if (usesPlugins(client)) isDone = runWithPlugins(client, scanner, span, denial, execute);
+  else if (denial === null) isDone = execute(client, scanner, span);
+  else deny(client, scanner, span, denial);
+  if (!isDone) counters[COMMANDS_PROCESSED]!--;
+  return isDone;
+}
+
+/** Prefixes and routes an authorized command. Returns `false` if the client was parked. */
+function execute(client: Client, scanner: RequestScanner, span: Span): boolean {
   const rewritten = hasNamespace(client) ? rewriteForNamespace(client, scanner, span) : span;
-  if (rewritten !== null && handleSlowPath(client, scanner, rewritten) !== 'parked') return true;
-  counters[COMMANDS_PROCESSED]!--;
-  return false;
+  return rewritten !== null && handleSlowPath(client, scanner, rewritten) !== 'parked';
 }
 
 /** Re-encodes an inline command as a RESP array, which all later stages expect, and dispatches it. */

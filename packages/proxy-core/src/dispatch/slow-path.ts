@@ -34,13 +34,19 @@ export function handleSlowPath(client: Client, scanner: RequestScanner, span: Sp
   return runWithTransform(client, scanner, span, change);
 }
 
-/** Replies with an authorization error. */
-export function deny(client: Client, scanner: RequestScanner, span: Span, denial: Buffer): void {
+/** Replies to a command that is not executed, by default with an error. */
+export function deny(
+  client: Client,
+  scanner: RequestScanner,
+  span: Span,
+  denial: Buffer,
+  reply: typeof rejectCommand = rejectCommand,
+): void {
   const { session } = client;
   const isSkipped = (session.slowPath & SLOW_PATH.SKIP) !== 0;
   session.lastCommand = resolveCommand(span.bytes, scanner);
   if (isSkipped) client.beginSkip();
-  rejectCommand(client, session.lastCommand, denial);
+  reply(client, session.lastCommand, denial);
   if (isSkipped) endSkipAfterReplies(client);
   if ((session.slowPath & SLOW_PATH.CACHING) !== 0) endCaching(client);
   // The client gets another chance when it reconnects.

@@ -32,6 +32,7 @@ export function forwardRun(
  */
 export function forwardOne(client: Client, { bytes, start, end }: Span, target: number): void {
   const { watching, tracking, context } = client;
+  client.tap?.noteServer(context.groups[target]!.address);
   const isWatched = watching !== null && watching.address === context.groups[target]!.address;
   // With key tracking, all of the client's commands use that connection anyway.
   if (isWatched && tracking === null) {

@@ -6,6 +6,8 @@ import { systemClock } from '@undermoon/runtime/node';
 import { UserTable } from '../auth/user-table.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
 import { ProxyError } from '../errors.ts';
+import type { ProxyPlugin } from '../plugins/api/plugin.ts';
+import { type PluginSource, resolvePluginOption } from '../plugins/load-plugins.ts';
 import { parseDatabaseList, type DatabaseOptions, isDatabase } from '../protocol/key-namespace.ts';
 import {
   checkControlPassword,
@@ -115,6 +117,12 @@ export interface ProxyServerOptions<Data = unknown>
   upstream?: UpstreamOption | null | undefined;
   /** Limits of the protocol parser. */
   limits?: Partial<RespLimits> | undefined;
+  /**
+   * Plugins, in the order in which their hooks run. A string or URL names a module whose default export is a plugin or
+   * an array of plugins; paths and package names are resolved from the working directory. With more than one thread,
+   * all must be modules, and each thread imports its own copy. Default: none.
+   */
+  plugins?: readonly (ProxyPlugin<Data> | string | URL)[] | undefined;
 }
 
 /** The names of all options. The type check fails if one is missing. */
@@ -131,6 +139,7 @@ const OPTION_NAMES = [
     loopHoldTimeoutMs: 0,
     onShutdown: 0,
     pausesWhenBusy: 0,
+    plugins: 0,
     prefixSegments: 0,
     replicationCheckIntervalMs: 0,
     slowLog: 0,
@@ -159,6 +168,7 @@ export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'>
     readonly upstream: Upstream | null;
     readonly slowLog: SlowLogSettings;
     readonly limits: RespLimits;
+    readonly plugins: readonly PluginSource[];
   };
 
 /**
@@ -208,6 +218,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     replicationCheckIntervalMs,
     tls: input.tls ?? {},
     pausesWhenBusy: input.pausesWhenBusy ?? false,
+    plugins: resolvePluginOption(input.plugins, table.threads),
     users: new UserTable(secrets.client),
     secrets,
     slowLog: resolveSlowLog(input.slowLog ?? {}),

@@ -51,6 +51,8 @@ export interface DiscoveredCommand {
   /** `null` if the key specifications are incomplete, in which case the server has to locate the keys. */
   readonly specs: readonly DiscoveredKeySpec[] | null;
   readonly subcommands: ReadonlyMap<string, DiscoveredCommand>;
+  /** True if a plugin executes the command, rather than a server. */
+  readonly isCustom?: boolean;
 }
 
 export type DiscoveredByName = ReadonlyMap<string, DiscoveredCommand>;

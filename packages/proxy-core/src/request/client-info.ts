@@ -1,4 +1,5 @@
 import type { ClientInfo } from '../client-info.ts';
+import { isTapRunning } from '../plugins/reply-tap.ts';
 import type { Client } from './proxy-context.ts';
 
 const infos = new WeakMap<Client, ClientInfo>();
@@ -38,6 +39,10 @@ class LiveClientInfo implements ClientInfo {
   }
 
   close(): void {
-    this.#client.endAfterReplies();
+    const client = this.#client;
+    // Hooks run in the middle of a command or of a write, which must finish first.
+    if (client.pluginCall !== null) client.pluginCall.closesClient = true;
+    else if (isTapRunning()) queueMicrotask(() => client.endAfterReplies());
+    else client.endAfterReplies();
   }
 }

@@ -8,6 +8,9 @@ import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { Redirection } from '../routing/read-redirection.ts';
 import type { DiscoveredByName, DiscoveredCommand } from '../protocol/discovered-command.ts';
+import type { PluginCall } from '../plugins/plugin-call.ts';
+import type { PluginHost } from '../plugins/plugin-host.ts';
+import type { ReplyTap } from '../plugins/reply-tap.ts';
 import type { ScriptCache } from '../session/script-cache.ts';
 import type { Session } from '../session/session.ts';
 import type { TopicKind } from '../session/subscriptions.ts';
@@ -145,6 +148,7 @@ export interface ProxyContext extends Routes {
   readonly mirrors: MirroredUsers;
   readonly redirects: RedirectedCommands;
   readonly discovered: ServerCommands;
+  readonly plugins: PluginHost;
   /** Number of running scans for the keys of a slot. */
   readonly slotScans: { count: number };
   readonly monitor: Monitoring;
@@ -365,6 +369,12 @@ export interface Client extends LocalClient, Waiting, ReplySink {
   blocked: Blocking | null;
   watching: Watching | null;
   tracking: ClientTracking | null;
+  /** The progress of the current command through the plugins, until it has been executed. */
+  pluginCall: PluginCall | null;
+  /** Set while plugins or diagnostics channels wait for replies. */
+  tap: ReplyTap | null;
+  /** True while CLIENT REPLY drops the output. */
+  readonly dropsReplies: boolean;
   /** Sizes of the unprocessed input and of the unsent output. */
   readonly inputBytes: number;
   readonly outputBytes: number;

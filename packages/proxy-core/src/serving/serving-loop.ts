@@ -12,6 +12,8 @@ import { findBlockedSlots, type SlotMarks } from '../routing/blocked-slots.ts';
 import { BACKEND_KINDS, type BackendKind } from '../routing/backend-kind.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import { EMPTY_TABLE, getOwnServers, type RoutingTable } from '../routing/routing-table.ts';
+import type { Plugin } from '../plugins/parse-plugin.ts';
+import { PluginHost } from '../plugins/plugin-host.ts';
 import { ScriptCache } from '../session/script-cache.ts';
 import { Session } from '../session/session.ts';
 import { SlowLog } from '../stats/slow-log.ts';
@@ -67,6 +69,7 @@ export interface ServingLoopParts {
   readonly loop: DataLoop;
   readonly network: Network;
   readonly admin: AdminCommands;
+  readonly plugins?: readonly Plugin[];
   /** `null` if this is the only event loop. */
   readonly loops: AllLoops | null;
   readonly counters: Float64Array;
@@ -449,6 +452,8 @@ function createInitialContext(
   >,
 ): Omit<ProxyContext, 'getContext'> {
   const { options } = parts;
+  const { plugins = [] } = parts;
+  const customCommands = plugins.flatMap(({ commands }) => commands.map(({ info }) => info));
   const numbers = { next: parts.loopIndex, step: parts.loopCount };
   return {
     ...parts,
@@ -477,7 +482,8 @@ function createInitialContext(
     monitor: new CommandMonitor(parts.loop),
     keys: new KeyPositions(),
     tracking: new TrackingClients(),
-    discovered: new DiscoveredCommands(options.discoveredCommandsMax, parts.logger),
+    discovered: new DiscoveredCommands(options.discoveredCommandsMax, parts.logger, customCommands),
+    plugins: new PluginHost(plugins, options),
     slotScans: { count: 0 },
     table: EMPTY_TABLE,
     slots: EMPTY_TABLE.slots,

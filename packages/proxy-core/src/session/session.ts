@@ -39,6 +39,8 @@ export const SLOW_PATH = {
   NAMESPACE: 256,
   /** Maintenance notifications are deferred until the next command. */
   NOTIFICATIONS: 512,
+  /** The next command has already been through some plugin hooks. */
+  PLUGIN: 1024,
 } as const;
 
 /** The session state that is transferred when a client moves to another event loop. */

@@ -18,9 +18,11 @@ export interface QueuedLocal {
   readonly index: number;
   /** The command name and its arguments. */
   readonly args: readonly Buffer[];
-  /** The error to return at EXEC, or `null` if the command is executed. */
-  readonly error: Buffer | null;
+  readonly reply: QueuedReply;
 }
+
+/** The reply to return at EXEC, a function that produces it, or `null` to execute the built-in command. */
+export type QueuedReply = Buffer | (() => Promise<Buffer>) | null;
 
 /** A queued command that is forwarded to a server. */
 export interface QueuedForwarded {
@@ -211,12 +213,12 @@ export class Transaction {
    * Queues a command that the proxy executes itself. `args` is retained, not copied. Returns `false` if a limit
    * would be exceeded.
    */
-  queueLocal(args: readonly Buffer[], error: Buffer | null): boolean {
+  queueLocal(args: readonly Buffer[], reply: QueuedReply): boolean {
     if (this.isAborted) return true;
-    const size = getSize(args);
+    const size = getSize(args) + (Buffer.isBuffer(reply) ? reply.length : 0);
     if (!this.#hasCapacity(size)) return false;
     this.#localBytes += size;
-    this.locals.push({ index: this.count, args, error });
+    this.locals.push({ index: this.count, args, reply });
     this.count++;
     return true;
   }

@@ -27,6 +27,8 @@ import type { AcceptedConnection } from '../sockets/transport.ts';
 import { echoProbe } from './handle-passing-check.ts';
 import { warmUp, warmUpSwap } from '../serving/warm-up.ts';
 import { loadSecrets } from '../options/credentials.ts';
+import { loadPlugins } from '../plugins/load-plugins.ts';
+import type { Plugin } from '../plugins/parse-plugin.ts';
 import { fromSharedTable } from '../routing/shared-table.ts';
 import { createNetwork } from '../serving/network.ts';
 
@@ -58,11 +60,12 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
     report({ kind: 'start-failed', reason: 'raw socket handles are not available' });
     return;
   }
+  const plugins = await loadPlugins(options.plugins);
   const admin = new RemoteAdmin(port);
   const broadcaster = new RemoteBroadcaster((requestId, request) => {
     report({ kind: 'broadcast', requestId, request });
   });
-  const threadLoop = new ThreadLoop(boot, { options, loop, admin, broadcaster, report });
+  const threadLoop = new ThreadLoop(boot, { options, loop, admin, broadcaster, plugins, report });
   boot.signalPort.on('message', (message: SignalMessage) => threadLoop.onSignalMessage(message));
   port.on('message', (message: MessageToWorker) => {
     if (message.kind === 'admin-reply') admin.onReply(message.requestId, message.bytes);
@@ -106,6 +109,7 @@ class ThreadLoop {
       readonly options: ProxyOptions;
       readonly loop: DataLoop;
       readonly admin: RemoteAdmin;
+      readonly plugins: readonly Plugin[];
       readonly broadcaster: RemoteBroadcaster;
       readonly report: (message: MessageFromWorker) => void;
     },
@@ -120,6 +124,7 @@ class ThreadLoop {
       loop,
       network: createNetwork(options),
       admin,
+      plugins: parts.plugins,
       loops: broadcaster,
       signal: this.#signal,
       counters: boot.counters,

@@ -258,13 +258,16 @@ export async function composeReply(
 ): Promise<Buffer> {
   const localReplies: Buffer[] = [];
   let bytesLeft = replyBytesMax(client.context);
-  for (const { args, error: rejection } of transaction.locals) {
+  for (const { args, reply: given } of transaction.locals) {
     const name = String(args[0]).toLowerCase();
     const run = (inner: LocalClient): void => {
       if (!handleUnsubscribe(client, inner, name, args)) handleLocalCommand(inner, name, args);
     };
-    const error = rejection ?? (bytesLeft < 0 ? REPLY_TOO_LARGE : reauthorize(client, args));
-    const localReply = error ?? (await captureReply(client, run));
+    let localReply: Buffer;
+    if (Buffer.isBuffer(given)) localReply = given;
+    else if (bytesLeft < 0) localReply = REPLY_TOO_LARGE;
+    else if (given !== null) localReply = await given();
+    else localReply = reauthorize(client, args) ?? (await captureReply(client, run));
     localReplies.push(localReply);
     bytesLeft -= localReply.length;
   }

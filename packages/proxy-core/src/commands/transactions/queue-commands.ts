@@ -14,6 +14,7 @@ import { encodeForServers } from '../fan-out/fan-out-commands.ts';
 import { recordQueuedScripts } from '../scripts/script-calls.ts';
 import { errorReply, REPLY_QUEUED } from '../../protocol/replies.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
+import type { QueuedReply } from '../../session/transaction.ts';
 import { getTransactionLimits } from './transaction-commands.ts';
 import { SUBSCRIPTIONS } from '../pubsub/pubsub-commands.ts';
 import { mayWrite } from '../../forwarding/paused-commands.ts';
@@ -77,9 +78,9 @@ function findExecError(id: number): Buffer | null {
   return id === COMMAND_ID.MONITOR ? NO_MONITOR : null;
 }
 
-/** Queues a command that the proxy runs itself. If `error` is set, EXEC returns it instead of running the command. */
-export function queueLocal(client: Client, args: readonly Buffer[], error: Buffer | null): void {
-  replyQueued(client, client.session.transaction?.queueLocal(args, error) === true);
+/** Queues a command that the proxy runs itself. If `reply` is set, EXEC returns it instead of running the command. */
+export function queueLocal(client: Client, args: readonly Buffer[], reply: QueuedReply): void {
+  replyQueued(client, client.session.transaction?.queueLocal(args, reply) === true);
 }
 
 function replyQueued(client: Client, isQueued: boolean): void {

@@ -1,0 +1,472 @@
+// Takes a command that has passed the gate through the plugins and the diagnostics channels.
+//
+// Invariant: hooks run once per command. A command that has to wait stays in the client's input and is dispatched again.
+// Until it is done, `client.pluginCall` keeps its progress and `SLOW_PATH.PLUGIN` keeps it off the fast path. Everything
+// that happens later, such as CLIENT PAUSE, redirections and resending, is below this layer.
+import {
+  COMMAND_FAMILY,
+  COMMAND_FLAG,
+  COMMAND_ID,
+  copyArgs,
+  FAMILY,
+  hasFlag,
+  isArityOk,
+  lookupCommand,
+  readLowerCaseArg,
+  resolveCommand,
+  resolveSubcommand,
+  UNKNOWN_SUBCOMMAND,
+} from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
+import { isSystemUser } from '../auth/principal.ts';
+import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
+import { queueLocal } from '../commands/transactions/queue-commands.ts';
+import { abandon } from '../commands/transactions/transaction-commands.ts';
+import { isUnservedName } from '../forwarding/discovered-lookup.ts';
+import { waitsForTable } from '../forwarding/waits-for-table.ts';
+import { type CommandType, LazyCommand } from '../plugins/command.ts';
+import { CustomRun, type NestedCall } from '../plugins/custom-run.ts';
+import { PluginCall } from '../plugins/plugin-call.ts';
+import { isTracing } from '../plugins/plugin-host.ts';
+import {
+  type ExpectedReply,
+  type ReplyObserver,
+  ReplyTap,
+  TransactionStep,
+} from '../plugins/reply-tap.ts';
+import { isDiscoveredArityOk } from '../protocol/discovered-command.ts';
+import { arityReply, errorReply } from '../protocol/replies.ts';
+import { createReplyBudget, tooLargeReply } from '../request/buffering-sink.ts';
+import { getClientInfo } from '../request/client-info.ts';
+import type { Client, Span } from '../request/proxy-context.ts';
+import { SLOW_PATH } from '../session/session.ts';
+import { lookupDiscoveredCommand } from './discovered-path.ts';
+import { authorize, reauthorize } from './gate.ts';
+import { deny } from './slow-path.ts';
+import { validateCommand } from './validate-command.ts';
+
+const NO_UMFORWARD = errorReply('NOPERM with plugins, only other proxies may send UMFORWARD');
+const NO_QUEUED_UNSUBSCRIBE = errorReply(
+  'ERR unsubscribing in MULTI is not available with plugins that read replies; send it before MULTI or after EXEC',
+);
+const CLOSING = errorReply('ERR the command was not run because the connection is closing');
+const TOO_LARGE = errorReply('ERR the command that a plugin created exceeds the protocol limits');
+const NOT_CALLABLE = errorReply('ERR call() supports only data commands that do not block');
+const CALL_IN_MULTI = 'ERR this command is not available in a transaction';
+const CALL_WITHOUT_REPLIES = 'ERR this command is not available while replies are turned off';
+/** The name of an unknown command is cut off at this length. */
+const NAME_LENGTH_MAX = 128;
+
+const TRANSACTION_ENDS: ReadonlySet<number> = new Set([
+  COMMAND_ID.DISCARD,
+  COMMAND_ID.EXEC,
+  COMMAND_ID.RESET,
+]);
+
+/** Prefixes and routes an authorized command. Returns `false` if the client was parked. */
+type Execute = (client: Client, scanner: RequestScanner, span: Span) => boolean;
+
+/** Checks whether the client's commands must go through this module. */
+export function usesPlugins(client: Client): boolean {
+  return (
+    client.context.plugins.hasPlugins ||
+    client.tap !== null ||
+    client.pluginCall !== null ||
+    isTracing()
+  );
+}
+
+/**
+ * Runs the hooks for a command on the fast path.
+ * @param target The index of its server.
+ * @param isFirst False if earlier commands of this batch have not been forwarded yet.
+ * @returns `false` if the slow path must take over, which continues with any hooks that are left.
+ */
+export function passesPlugins(
+  client: Client,
+  id: number,
+  { bytes, start, end }: Span,
+  target: number,
+  isFirst: boolean,
+): boolean {
+  if (hasFlag(id, COMMAND_FLAG.HAS_SUBCOMMANDS)) return false;
+  const type = client.context.plugins.getType(id);
+  const isTraced = isTracing();
+  if ((type.plugins.length === 0 && !isTraced) || isSystemUser(client.session.principal.user)) {
+    client.tap?.expect(null);
+    return true;
+  }
+  const isObserved = isTraced || type.hasReplyHook;
+  if (isObserved && client.tap === null) {
+    if (!isFirst || client.pendingReplies > 0 || client.dropsReplies) return false;
+  }
+  const call = beginCall(client, type, new LazyCommand(type, bytes, start, end, false), isTraced);
+  if (!call.isUnchanged) {
+    client.session.slowPath |= SLOW_PATH.PLUGIN;
+    return false;
+  }
+  client.pluginCall = null;
+  if (isObserved) {
+    call.noteServer(client.context.groups[target]?.address);
+    attachTap(client).expect(call);
+  } else client.tap?.expect(null);
+  return true;
+}
+
+/**
+ * Runs a command on the slow path.
+ * @param denial The gate's error for the command as the client sent it.
+ * @returns `false` if the client must wait and the command will be dispatched again.
+ */
+export function runWithPlugins(
+  client: Client,
+  scanner: RequestScanner,
+  span: Span,
+  denial: Buffer | null,
+  execute: Execute,
+): boolean {
+  if (denial === null && client.pluginCall === null && !begin(client, scanner, span)) return false;
+  const call = client.pluginCall;
+  if (call === null) {
+    const error = denial ?? checkRoute(client, scanner, span.bytes);
+    return send(client, { scanner, span, observer: null, error, execute });
+  }
+  // The user's rules may have changed while the command was waiting.
+  if (denial !== null) call.decision = { kind: 'error', bytes: denial };
+  if (!resume(client, scanner, span, call, execute)) return false;
+  client.pluginCall = null;
+  client.session.slowPath &= ~SLOW_PATH.PLUGIN;
+  if (call.closesClient) client.endAfterReplies();
+  return true;
+}
+
+/** Ends the calls of a client that has disconnected. */
+export function endPluginCalls(client: Client): void {
+  const { tap, pluginCall } = client;
+  client.tap = null;
+  client.pluginCall = null;
+  tap?.end('connection closed');
+  pluginCall?.end('connection closed');
+}
+
+/** Starts a call if the command concerns a plugin or a channel. Returns `false` if the client was parked. */
+function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
+  const found = findType(client, scanner, span.bytes);
+  if (found === 'waits') return false;
+  if (found === null) return true;
+  const isSystem = isSystemUser(client.session.principal.user);
+  const type = isSystem ? { ...found, plugins: [] } : found;
+  // UMCTL carries the credentials of a cluster's users.
+  const isTraced = !isSystem && type.id !== COMMAND_ID.UMCTL && isTracing();
+  if (type.plugins.length > 0 || isTraced || type.info?.isCustom === true) {
+    client.session.slowPath |= SLOW_PATH.PLUGIN;
+    beginCall(client, type, createCommand(client, type, span), isTraced);
+  }
+  return true;
+}
+
+function beginCall(
+  client: Client,
+  type: CommandType,
+  command: LazyCommand,
+  isTraced: boolean,
+): PluginCall {
+  const { context, session } = client;
+  const info = getClientInfo(client);
+  const call = new PluginCall(context.plugins, type, command, info, session.protocol);
+  client.pluginCall = call;
+  if (isTraced) call.startTrace();
+  call.advance();
+  return call;
+}
+
+function createCommand({ session }: Client, type: CommandType, span: Span): LazyCommand {
+  return new LazyCommand(type, span.bytes, span.start, span.end, session.transaction !== null);
+}
+
+/** Returns `null` for a command that is bound to be rejected, and 'waits' if the client was parked for a lookup. */
+function findType(
+  client: Client,
+  scanner: RequestScanner,
+  bytes: Buffer,
+): CommandType | null | 'waits' {
+  const { plugins } = client.context;
+  const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
+  const id = resolveSubcommand(container, bytes, scanner);
+  if (id >= 0) {
+    const isValid = isArityOk(id, scanner.argc) && checkRoute(client, scanner, bytes) === null;
+    return isValid ? plugins.getType(id) : null;
+  }
+  const info = lookupDiscoveredCommand(client, scanner, bytes, container);
+  if (info === 'waits') return info;
+  if (info !== null) {
+    return isDiscoveredArityOk(info, scanner.argc) ? plugins.createType(info.name, id, info) : null;
+  }
+  if (isUnservedName(client, scanner, bytes, container) && waitsForTable(client)) return 'waits';
+  const words = id === UNKNOWN_SUBCOMMAND ? [0, 1] : [0];
+  const name = words.map((index) => readLowerCaseArg(bytes, scanner, index)).join('|');
+  return plugins.createType(name.slice(0, NAME_LENGTH_MAX), id, null);
+}
+
+/** Returns the error for a command that would get past a hook, or for a custom command with a wrong arity. */
+function checkRoute(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null {
+  const { context, session } = client;
+  const { plugins } = context;
+  const id = resolveCommand(bytes, scanner);
+  if (id < 0) {
+    const info = plugins.commands.get(readLowerCaseArg(bytes, scanner, 0))?.info;
+    const isValid = info === undefined || isDiscoveredArityOk(info, scanner.argc);
+    return isValid ? null : arityReply(info.name);
+  }
+  if (!plugins.hasHooks || isSystemUser(session.principal.user)) return null;
+  if (id === COMMAND_ID.UMFORWARD) return NO_UMFORWARD;
+  // Its confirmations are extra elements in the reply to EXEC, which would shift the later replies past their hooks.
+  const isQueuedUnsubscribe = session.transaction !== null && SUBSCRIPTIONS.get(id)?.[1] === false;
+  return isQueuedUnsubscribe && plugins.hasReplyHooks ? NO_QUEUED_UNSUBSCRIBE : null;
+}
+
+/** Takes a call as far as it can go. Returns `false` if the client must wait. */
+function resume(
+  client: Client,
+  scanner: RequestScanner,
+  original: Span,
+  call: PluginCall,
+  execute: Execute,
+): boolean {
+  const span = runHooks(client, scanner, original, call);
+  if (span === null || client.isClosed) return false;
+  let error = call.decision?.kind === 'error' ? call.decision.bytes : null;
+  if (call.decision === null) error = checkResult(client, scanner, span, call);
+  let run = call.decision === null ? execute : replyWith(call.decision.bytes);
+  if (call.decision === null && error === null && call.type.info?.isCustom === true) {
+    const next = runCustom(client, scanner, call, execute);
+    if (next === null) return false;
+    run = next;
+    scanner.scan(span.bytes, span.start, span.end);
+  }
+  const observer = call.isObserved ? call : null;
+  const isDone = send(client, { scanner, span, observer, error, execute: run });
+  if (isDone && observer === null) call.end();
+  return isDone;
+}
+
+/** Returns the command that the hooks leave, with the scanner positioned on it, or `null` if the client was parked. */
+function runHooks(
+  client: Client,
+  scanner: RequestScanner,
+  original: Span,
+  call: PluginCall,
+): Span | null {
+  for (;;) {
+    call.advance();
+    if (call.isWaiting && call.decision === null) {
+      waitFor(client, call);
+      return null;
+    }
+    const { rewritten } = call;
+    const span = rewritten === null || call.decision !== null ? original : toSpan(rewritten);
+    if (scanner.scan(span.bytes, span.start, span.end) < 0) {
+      call.decision = { kind: 'error', bytes: TOO_LARGE };
+      continue;
+    }
+    if (!call.needsType || call.decision !== null) return span;
+    const found = findType(client, scanner, span.bytes);
+    if (found === 'waits') return null;
+    // A command that is bound to be rejected skips the remaining plugins.
+    const type = found ?? { ...call.type, info: null, plugins: [] };
+    call.continueAs(type, createCommand(client, type, span));
+  }
+}
+
+/** Checks the command that the hooks have let continue. */
+function checkResult(
+  client: Client,
+  scanner: RequestScanner,
+  { bytes }: Span,
+  { type, rewritten, closesClient, custom }: PluginCall,
+): Buffer | null {
+  if (closesClient && custom === null) return CLOSING;
+  if (rewritten !== null) {
+    const error = authorize(client, scanner, bytes) ?? checkRoute(client, scanner, bytes);
+    if (error !== null) return error;
+  }
+  if (type.info?.isCustom === true && client.session.isSubscriberOnly) {
+    return errorReply(`ERR Can't execute '${type.name}' in subscriber mode`);
+  }
+  if (type.id >= 0 || type.info !== null) return null;
+  // The hooks saw an unknown command without categories, so it must not run even if a server knows it by now.
+  const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
+  return validateCommand(client, scanner, bytes, container, resolveCommand(bytes, scanner));
+}
+
+/** Parks the client until the call makes progress. */
+function waitFor(client: Client, call: PluginCall): void {
+  client.park();
+  call.wake = () => {
+    call.wake = null;
+    client.unpark();
+    client.context.loop.output.flush();
+  };
+}
+
+/** Runs a custom command. Returns the step that sends or queues its reply, or `null` if the client must wait. */
+function runCustom(
+  client: Client,
+  scanner: RequestScanner,
+  call: PluginCall,
+  execute: Execute,
+): Execute | null {
+  if (client.session.transaction !== null) return queueCustom(call);
+  const callError = hasReplies(client) ? null : CALL_WITHOUT_REPLIES;
+  const run = (call.custom ??= startCustom(client, call, callError, () => call.wake?.()));
+  for (let nested = run.calls[0]; nested !== undefined; nested = run.calls[0]) {
+    if (!sendNested(client, scanner, nested, execute)) return null;
+    run.calls.shift();
+    if (!client.isAccepting) return null;
+  }
+  if (run.reply !== null) return replyWith(run.reply);
+  waitFor(client, call);
+  return null;
+}
+
+function startCustom(
+  { context }: Client,
+  { type, command, client, protocol }: PluginCall,
+  callError: string | null,
+  onProgress: () => void,
+): CustomRun {
+  const definition = context.plugins.commands.get(type.name);
+  if (definition === undefined) throw new Error(`no plugin has the command ${type.name}`);
+  const options = { command, client, protocol, callError, onProgress };
+  return new CustomRun(context.plugins, definition, options);
+}
+
+function queueCustom(call: PluginCall): Execute {
+  return (client, scanner, { bytes }) => {
+    const args = copyArgs(scanner, bytes);
+    const run = (): Promise<Buffer> =>
+      new Promise((resolve) => {
+        // A queued AUTH may have changed the user.
+        const denial = reauthorize(client, args);
+        if (denial !== null) return resolve(denial);
+        const custom = startCustom(client, call, CALL_IN_MULTI, () => {
+          if (custom.reply !== null) resolve(custom.reply);
+        });
+      });
+    queueLocal(client, args, run);
+    return true;
+  };
+}
+
+function sendNested(
+  client: Client,
+  scanner: RequestScanner,
+  nested: NestedCall,
+  execute: Execute,
+): boolean {
+  const span = toSpan(nested.request);
+  const isValid = scanner.scan(span.bytes, span.start, span.end) >= 0;
+  const id = isValid ? resolveCommand(span.bytes, scanner) : -1;
+  if (!isValid || !isCallable(id)) {
+    nested.end(getErrorText(isValid ? NOT_CALLABLE : TOO_LARGE));
+    return true;
+  }
+  const error = authorize(client, scanner, span.bytes);
+  return send(client, { scanner, span, observer: nested, error, execute });
+}
+
+/** Checks that a command has one reply and leaves the connection as it is. */
+function isCallable(id: number): boolean {
+  if (id < 0 || id === COMMAND_ID.PUBLISH || id === COMMAND_ID.SPUBLISH) return true;
+  if (id === COMMAND_ID.WATCH || hasFlag(id, COMMAND_FLAG.BLOCKING)) return false;
+  return COMMAND_FAMILY[id] === FAMILY.KEYS || COMMAND_FAMILY[id] === FAMILY.ALL_SERVERS;
+}
+
+/** Returns the step that answers a command without executing it. */
+function replyWith(reply: Buffer): Execute {
+  return (client, scanner, span) => {
+    const id = resolveCommand(span.bytes, scanner);
+    const isOpen = client.session.transaction !== null;
+    if (isOpen && !TRANSACTION_ENDS.has(id))
+      queueLocal(client, copyArgs(scanner, span.bytes), reply);
+    else {
+      deny(client, scanner, span, reply, () => {
+        if (isOpen) abandon(client);
+        client.reply(reply);
+      });
+    }
+    return true;
+  };
+}
+
+interface Request {
+  readonly scanner: RequestScanner;
+  readonly span: Span;
+  readonly observer: ReplyObserver | null;
+  /** If set, the command is rejected with this error instead of being executed. */
+  readonly error: Buffer | null;
+  readonly execute: Execute;
+}
+
+/** Executes or rejects a command, and accounts for its reply in the tap. Returns `false` if the client must wait. */
+function send(client: Client, { scanner, span, observer, error, execute }: Request): boolean {
+  const id = resolveCommand(span.bytes, scanner);
+  const isCountable = hasReplies(client) && (error !== null || hasOneReply(client, id));
+  const needsTap = isCountable && (observer !== null || client.tap !== null);
+  // A tap starts and stops only between replies.
+  if (needsTap !== (client.tap !== null)) {
+    if (client.pendingReplies > 0) {
+      client.park();
+      client.afterReplies(() => client.unpark());
+      return false;
+    }
+    client.context.loop.output.flush();
+  }
+  const tap = needsTap ? attachTap(client) : null;
+  tap?.expect(getExpectedReply(client, id, observer));
+  if (error !== null) deny(client, scanner, span, error);
+  else if (!execute(client, scanner, span)) {
+    tap?.cancelLast();
+    if (tap?.isIdle === true) client.tap = null;
+    return false;
+  }
+  if (tap === null) observer?.end(error === null ? undefined : getErrorText(error));
+  return true;
+}
+
+function hasReplies(client: Client): boolean {
+  return !client.dropsReplies && (client.session.slowPath & SLOW_PATH.SKIP) === 0;
+}
+
+function hasOneReply({ session }: Client, id: number): boolean {
+  const isIrregular =
+    SUBSCRIPTIONS.has(id) || id === COMMAND_ID.CLIENT_REPLY || id === COMMAND_ID.SYNC;
+  return !isIrregular || session.transaction !== null;
+}
+
+function getExpectedReply(
+  { session: { transaction } }: Client,
+  id: number,
+  observer: ReplyObserver | null,
+): ExpectedReply {
+  if (transaction === null) return observer;
+  if (TRANSACTION_ENDS.has(id)) return new TransactionStep(observer, 'end');
+  const position = transaction.isAborted ? 'discarded' : transaction.count;
+  return observer === null ? null : new TransactionStep(observer, position);
+}
+
+function attachTap(client: Client): ReplyTap {
+  if (client.tap !== null) return client.tap;
+  const { context } = client;
+  context.loop.output.flush();
+  const createTooLargeReply = (): Buffer => tooLargeReply(context, 'the reply is');
+  return (client.tap = new ReplyTap(createReplyBudget(context), createTooLargeReply));
+}
+
+function toSpan(bytes: Buffer): Span {
+  return { bytes, start: 0, end: bytes.length };
+}
+
+function getErrorText(error: Buffer): string {
+  return error.toString().slice(1, -2);
+}

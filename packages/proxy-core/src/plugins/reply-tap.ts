@@ -1,0 +1,199 @@
+import assert from 'node:assert/strict';
+import { Buffer } from 'node:buffer';
+import { ReplyStream, scanReply } from '@undermoon/resp';
+import { BufferedReply, type ReplyBudget } from '../protocol/buffered-reply.ts';
+import { REPLY_QUEUED } from '../protocol/replies.ts';
+
+const ARRAY_MARKER = 0x2a;
+const ERROR_MARKER = 0x2d;
+const PUSH_MARKER = 0x3e;
+const LINE_END = 0x0a;
+/** The list of expected replies is compacted once this many leading entries have been consumed. */
+const COMPACT_THRESHOLD = 1024;
+const DISCARDED = 'transaction discarded';
+
+/** Waits for the reply to one command. Exactly one of `onReply` and `end` is called. */
+export interface ReplyObserver {
+  /** False if the observer needs only errors, so that other replies are streamed without being buffered. */
+  readonly needsBytes: boolean;
+  /**
+   * @param reply The complete reply, or `null` if it has been streamed.
+   * @returns What to send in its place.
+   */
+  onReply(reply: Buffer | null): Buffer | null;
+  /** Called if the reply will not be seen, with the reason if the command failed. */
+  end(error?: string): void;
+  noteServer?(address: string): void;
+}
+
+/** A command that was sent after MULTI. */
+export class TransactionStep {
+  readonly observer: ReplyObserver | null;
+  /** The position in the reply to EXEC if the command gets queued, 'discarded' if EXEC is bound to fail, or 'end'. */
+  readonly position: number | 'discarded' | 'end';
+
+  constructor(observer: ReplyObserver | null, position: TransactionStep['position']) {
+    this.observer = observer;
+    this.position = position;
+  }
+}
+
+/** `null` stands for a reply that is only counted. */
+export type ExpectedReply = ReplyObserver | TransactionStep | null;
+
+let runningCount = 0;
+
+/** Checks whether an observer is running, in the middle of a write to a client. */
+export function isTapRunning(): boolean {
+  return runningCount > 0;
+}
+
+/**
+ * Matches a client's output to its commands by counting replies. It reads the final output, so it works however a
+ * command was executed, and pipelining is kept.
+ *
+ * Invariant: a tap is attached while no reply is pending, and until it is idle again, every command gets an entry and
+ * exactly one reply.
+ */
+export class ReplyTap {
+  readonly #buffered: BufferedReply;
+  readonly #createTooLargeReply: () => Buffer;
+  readonly #stream = new ReplyStream();
+  #expected: ExpectedReply[] = [];
+  #first = 0;
+  /** The observers of queued commands, by their position in the reply to EXEC. */
+  #queued: Map<number, ReplyObserver> | null = null;
+  #isPush = false;
+  #isBuffering = false;
+
+  constructor(budget: ReplyBudget, createTooLargeReply: () => Buffer) {
+    this.#buffered = new BufferedReply(budget);
+    this.#createTooLargeReply = createTooLargeReply;
+  }
+
+  get isIdle(): boolean {
+    return this.#first === this.#expected.length && this.#queued === null && !this.#stream.isActive;
+  }
+
+  expect(reply: ExpectedReply): void {
+    this.#expected.push(reply);
+  }
+
+  /** Undoes the last `expect`, because the command will be dispatched again. */
+  cancelLast(): void {
+    this.#expected.pop();
+  }
+
+  /** Records the server of the last command. */
+  noteServer(address: string): void {
+    const last = this.#expected.at(-1);
+    if (!(last instanceof TransactionStep)) last?.noteServer?.(address);
+  }
+
+  /** Returns the output to write: `output` itself if nothing was buffered or replaced. */
+  filter(output: Uint8Array): Uint8Array {
+    const bytes = Buffer.isBuffer(output)
+      ? output
+      : Buffer.from(output.buffer, output.byteOffset, output.length);
+    const parts: Buffer[] = [];
+    let copied = 0;
+    for (let pos = 0; pos < bytes.length;) {
+      const isStart = !this.#stream.isActive;
+      if (isStart) this.#begin(bytes[pos]);
+      const start = pos;
+      pos = this.#stream.feed(bytes, pos, bytes.length);
+      assert(pos >= 0, 'malformed output');
+      const isComplete = !this.#stream.isActive;
+      if (!this.#isBuffering) {
+        if (isComplete && !this.#isPush) this.#complete(null);
+        continue;
+      }
+      const whole = isStart && isComplete ? bytes.subarray(start, pos) : null;
+      if (whole === null) this.#buffered.add(bytes, start, pos);
+      const reply = isComplete ? this.#complete(whole ?? this.#takeBuffered()) : null;
+      if (whole !== null && reply === whole) continue;
+      parts.push(bytes.subarray(copied, start));
+      if (reply !== null) parts.push(reply);
+      copied = pos;
+    }
+    return parts.length === 0 ? output : Buffer.concat([...parts, bytes.subarray(copied)]);
+  }
+
+  /** Ends all observers, which will get no reply. */
+  end(reason: string): void {
+    this.#buffered.discard();
+    this.#endQueued(reason);
+    for (const reply of this.#expected.splice(this.#first)) getObserver(reply)?.end(reason);
+  }
+
+  #begin(marker: number | undefined): void {
+    const reply = this.#expected[this.#first] ?? null;
+    this.#isPush = marker === PUSH_MARKER;
+    this.#isBuffering =
+      !this.#isPush && reply !== null && (marker === ERROR_MARKER || this.#needsBytes(reply));
+  }
+
+  #needsBytes(reply: ReplyObserver | TransactionStep): boolean {
+    if (!(reply instanceof TransactionStep)) return reply.needsBytes;
+    return reply.position !== 'end' || this.#queued !== null || reply.observer?.needsBytes === true;
+  }
+
+  #takeBuffered(): Buffer {
+    const reply = this.#buffered.toBuffer() ?? this.#createTooLargeReply();
+    this.#buffered.discard();
+    return reply;
+  }
+
+  #complete(bytes: Buffer | null): Buffer | null {
+    const reply = this.#expected[this.#first];
+    if (reply === undefined) return bytes;
+    if (++this.#first > COMPACT_THRESHOLD && 2 * this.#first > this.#expected.length) {
+      this.#expected = this.#expected.slice(this.#first);
+      this.#first = 0;
+    }
+    if (reply === null) return bytes;
+    runningCount++;
+    try {
+      return reply instanceof TransactionStep ? this.#step(reply, bytes) : reply.onReply(bytes);
+    } finally {
+      runningCount--;
+    }
+  }
+
+  #step({ observer, position }: TransactionStep, reply: Buffer | null): Buffer | null {
+    let bytes = reply;
+    if (position === 'end') {
+      if (bytes?.[0] === ARRAY_MARKER) bytes = this.#filterExecReply(bytes);
+      this.#endQueued(bytes?.[0] === ERROR_MARKER ? bytes.toString().slice(1, -2) : DISCARDED);
+    } else if (observer !== null && bytes?.equals(REPLY_QUEUED) === true) {
+      if (position === 'discarded') observer.end(DISCARDED);
+      else (this.#queued ??= new Map()).set(position, observer);
+      return bytes;
+    }
+    return observer === null ? bytes : observer.onReply(bytes);
+  }
+
+  #filterExecReply(reply: Buffer): Buffer {
+    const queued = this.#queued;
+    if (queued === null) return reply;
+    let pos = reply.indexOf(LINE_END) + 1;
+    const parts = [reply.subarray(0, pos)];
+    for (let position = 0; pos < reply.length; position++) {
+      const element = reply.subarray(pos, scanReply(reply, pos, reply.length));
+      parts.push(queued.get(position)?.onReply(element) ?? element);
+      queued.delete(position);
+      pos += element.length;
+    }
+    return Buffer.concat(parts);
+  }
+
+  #endQueued(reason: string): void {
+    const queued = this.#queued;
+    this.#queued = null;
+    for (const observer of queued?.values() ?? []) observer.end(reason);
+  }
+}
+
+function getObserver(reply: ExpectedReply): ReplyObserver | null {
+  return reply instanceof TransactionStep ? reply.observer : reply;
+}

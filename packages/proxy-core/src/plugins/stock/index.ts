@@ -1,0 +1,6 @@
+export { denyCommands } from './deny-commands.ts';
+export type { DenyCommandsOptions } from './deny-commands.ts';
+export { rateLimit } from './rate-limit.ts';
+export type { RateLimitOptions } from './rate-limit.ts';
+export { readOnly } from './read-only.ts';
+export type { ReadOnlyOptions } from './read-only.ts';
