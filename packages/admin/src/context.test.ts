@@ -1,4 +1,8 @@
-import { expect, it } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+
+import { expect, it, onTestFinished } from 'vitest';
 
 import { scaleCluster, type ScaleOptions } from './clusters/scale-cluster.ts';
 
@@ -37,4 +41,17 @@ it('does nothing if the signal is already aborted', async () => {
   await expect(scaleCluster({ ...OPTIONS, signal: AbortSignal.abort() })).rejects.toMatchObject({
     code: 'INTERRUPTED',
   });
+});
+
+it('sends its headers to the path of the broker URL', async () => {
+  const server = createServer((request, response) => {
+    const message = `${request.url} ${request.headers.cookie}`;
+    response.writeHead(403).end(JSON.stringify({ error: 'FORBIDDEN', message }));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  const broker = `http://127.0.0.1:${(server.address() as AddressInfo).port}/redis/`;
+  await expect(scaleCluster({ ...OPTIONS, broker, headers: { cookie: 'ann' } })).rejects.toThrow(
+    /FORBIDDEN: \/redis\/api\/v3\/\S+ ann/,
+  );
 });

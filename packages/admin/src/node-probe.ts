@@ -96,6 +96,7 @@ export class NodeProbe {
     return text === null ? null : parseFields(text);
   }
 
+  /** Closes the connection. */
   close(): void {
     this.#client?.destroy();
     this.#client = null;

@@ -113,7 +113,14 @@ describe.skipIf(findEtcd() === null)(
 
     test('store 2,000 proxies and keep small changes small', async () => {
       const etcd = await createEtcd();
-      const leader = await start(etcd);
+      // The restore blocks the event loop, for longer than the default lease on a busy machine.
+      const storage = {
+        kind: 'etcd',
+        endpoints: etcd.endpoints,
+        leaseTtlSeconds: 60,
+        timeoutMs: 20_000,
+      } as const;
+      const leader = await start(etcd, { storage });
       await leader.client.restoreMetadata(largeDump(2000));
       const follower = await start(etcd);
       expect(await follower.client.proxyAddresses()).toHaveLength(2000);

@@ -136,6 +136,10 @@ describe('a long poll', () => {
     expect(now).toMatchObject({ epoch: 20, isResync: true });
     // Restore different content with the same epoch.
     const blind = client.watch({ epoch: now.epoch, stream: null });
+    // Without a stream ID, a watch that arrives after the restore cannot notice it.
+    await expect
+      .poll(async () => (await ask('GET', '/metrics')).text, { timeout: 10_000 })
+      .toContain('undermoon_broker_watchers 1\n');
     const sameEpoch = { ...EXPANDING_DUMP, global_epoch: 20, clusters: {}, all_proxies: {} };
     expect((await ask('PUT', '/api/v3/metadata', sameEpoch)).status).toBe(200);
     const reset = await blind;

@@ -3,7 +3,7 @@ export type { BrokerHeaders, BrokerTransportOptions } from '@undermoon/broker-ap
 export { createCoordinator } from './shell/coordinator.ts';
 export type { Coordinator } from './shell/coordinator.ts';
 export type { CoordinatorOptions } from './options.ts';
-export type { CoordinatorNotice, CoordinatorNotices } from './core/notice.ts';
+export type { CoordinatorNotice, CoordinatorNotices, ShardNotice } from './core/notice.ts';
 export type { BlockedProxy, CoordinatorStatus } from './core/status.ts';
 export { FailoverError } from './errors.ts';
 export type { FailoverErrorCode } from './errors.ts';

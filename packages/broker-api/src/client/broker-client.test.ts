@@ -200,9 +200,8 @@ describe('a custom dispatcher', () => {
     const hurried = createClient(['a:1'], { dispatcher, timeoutMs: 1 });
     await expect(hurried.epoch()).rejects.toMatchObject({ code: 'BROKER_TIMEOUT' });
     const client = createClient(['a:1'], { dispatcher, timeoutMs: 600_000 });
-    const closed = expect(client.epoch()).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
-    await client.close();
-    await closed;
+    const results = await Promise.allSettled([client.epoch(), client.close()]);
+    expect(results[0]).toMatchObject({ reason: { code: 'BROKER_UNREACHABLE' } });
   });
 });
 

@@ -7,7 +7,8 @@ import type { Variants } from '@undermoon/runtime';
  */
 export type CoordinatorNotice = Variants<CoordinatorNotices>;
 
-interface Shard {
+/** The fields of a notice about a master and its replica. */
+export interface ShardNotice {
   clusterName: ClusterName;
   master: NodeAddress;
   replica: NodeAddress;
@@ -27,8 +28,8 @@ export interface CoordinatorNotices {
   };
   'server-recovered': { address: NodeAddress; node: NodeAddress };
   /** The master continues without its replica, and cannot be failed over until that is back in sync. */
-  'replica-out-of-sync': Shard;
-  'replica-in-sync': Shard;
+  'replica-out-of-sync': ShardNotice;
+  'replica-in-sync': ShardNotice;
   /** The broker did not accept the masters' shrink and expand requests. Emitted once per code. */
   'relay-failed': { code: string };
   /** The broker did not accept a change to ACL users that was made at this proxy. Emitted once per code. */
