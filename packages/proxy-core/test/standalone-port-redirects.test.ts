@@ -227,22 +227,17 @@ test('replies with an error rather than MOVED when the proxies never agree', asy
   expect(replyToString(await client.command('EXISTS', low[0] ?? ''))).toBe('0');
 });
 
-test('fails a redirected command that was too large to keep for a retry', async () => {
+test('follows redirects for commands that exceed redirect_bytes_max', async () => {
   await closeAll();
   await open({ redirectBytesMax: 1000 });
   await moving.makeFirstStale();
-  expect(replyToString(await client.command('SET', key, 'v'.repeat(2000)))).toMatch(
-    /^TRYAGAIN .*redirect_bytes_max/,
-  );
-  expect(replyToString(await client.command('SET', key, 'v'))).toBe('OK');
-  expect(replyToString(await client.command('SPUBLISH', key, 'v'.repeat(2000)))).toMatch(
-    /^TRYAGAIN /,
-  );
-  // A retained command is released when its reply arrives.
-  for (let i = 0; i < 50; i++) {
-    expect(replyToString(await client.command('SPUBLISH', key, 'v'.repeat(200)))).toBe('0');
-  }
-  for (let i = 0; i < 100; i++) expect(replyToString(await client.command('GET', key))).toBe('v');
+  const large = 'v'.repeat(2000);
+  const replies = await Promise.all([
+    client.command('SET', key, large),
+    client.command('SPUBLISH', key, large),
+    client.command('STRLEN', key),
+  ]);
+  expect(replies.map(replyToString)).toEqual(['OK', '0', '2000']);
 });
 
 test('tolerates a client that disconnects while its command is being redirected', async () => {

@@ -33,8 +33,8 @@ export interface ReplySink
   readonly isPart?: boolean;
   /** Discards a partially received reply after the connection was lost. */
   discardPartialReply?(): void;
-  /** Discards the sink's record of the last command, which is about to be resent, possibly with another sink. */
-  discardLastCommand?(): void;
+  /** True if the sink only relays replies to its client, so that a resent command may get another sink. */
+  readonly isReplaceable?: boolean;
   /**
    * Called after a connection loss for a command that was not executed or is read-only.
    * @returns `true` if the sender reroutes the command itself. The client's reply stays pending.
@@ -80,6 +80,8 @@ export interface BackendOptions extends BackendEndpoint {
   readonly waitMs: number;
   /** Maximum bytes of in-flight commands to retain, so that reads can be resent after a connection loss. */
   readonly resendBytesMax: number;
+  /** Reading from clients pauses while more than this many bytes are retained in case of a redirect. */
+  readonly redirectBytesMax: number;
   /** Enforces the server's permit, or `null` for other proxies and for the proxy's own commands. */
   readonly gate: ConnectionGate | null;
   /** True for a dedicated connection. Its in-flight commands are never resent on a new connection. */
@@ -154,6 +156,11 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     return this.#state;
   }
 
+  /** True if a connection attempt has failed, or the connection has broken, and the server has not replied since. */
+  get isFailing(): boolean {
+    return this.#outage.isActive && this.#outage.failures > 0;
+  }
+
   /** Number of replies still expected from the server. */
   get pending(): number {
     return this.#demux.queue.total;
@@ -186,9 +193,20 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     return this.#demux.isCut;
   }
 
+  /** True if the bytes delivered last are an error reply or part of one. An error is always delivered on its own. */
+  get isError(): boolean {
+    return this.#demux.isError;
+  }
+
+  /** Returns a copy of the command whose reply is being delivered. Only for backends that redirect. */
+  copyRepliedCommand(): Buffer {
+    return this.#output.copyReplied(this.#demux.queue.total);
+  }
+
   /** True if reading from this backend's clients should pause (backpressure). */
   get isFull(): boolean {
-    const { queuedBytesMax, pendingMax } = this.options;
+    const { queuedBytesMax, pendingMax, redirectBytesMax, kind } = this.options;
+    if (kind.redirects && this.#output.retainedBytes > redirectBytesMax) return true;
     const queued = this.#transport === null ? 0 : this.#transport.queuedBytes;
     const kept = this.#waiting.bytes + this.#output.waitingBytes;
     return kept + queued > queuedBytesMax || this.#demux.queue.total > pendingMax;

@@ -6,11 +6,17 @@ import { KeyGate } from './key-gate.ts';
 import { SentLog } from './sent-log.ts';
 import { type Arena, SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 import type { Transport } from '../sockets/transport.ts';
+import type { BackendKind } from '../routing/backend-kind.ts';
+import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+
+/** The proxy's rewritten commands may exceed the limits for clients. */
+const SCANNER = new RequestScanner(PASS_THROUGH_LIMITS);
 
 /** The part of `BackendConnection` that the output needs. */
 interface Connection extends TurnFlush {
   readonly options: {
     readonly address: NodeAddress;
+    readonly kind: BackendKind;
     readonly gate: object | null;
     readonly waitMs: number;
     readonly resendBytesMax: number;
@@ -46,11 +52,23 @@ export class BackendOutput {
   #heldBytes = 0;
 
   constructor(loop: DataLoop, connection: Connection) {
-    const { waitMs, resendBytesMax } = connection.options;
+    const { kind, waitMs, resendBytesMax } = connection.options;
     this.#loop = loop;
     this.#connection = connection;
     this.#arena = loop.arena;
-    this.#sent = new SentLog(loop.arena, waitMs === 0 ? 0 : resendBytesMax);
+    const bytesMax = waitMs === 0 ? 0 : resendBytesMax;
+    // Any command may be redirected, so none is dropped. Backpressure limits their size instead.
+    this.#sent = new SentLog(loop.arena, kind.redirects ? Infinity : bytesMax);
+  }
+
+  /** Size of the commands in flight that are retained. */
+  get retainedBytes(): number {
+    return this.#sent.bytes;
+  }
+
+  /** Returns a copy of the command before the last `pending`. It must not have been settled yet. */
+  copyReplied(pending: number): Buffer {
+    return this.#sent.copyCommand(this.#commandCount + this.gatedCount - pending, SCANNER);
   }
 
   /** Number of commands waiting for their keys. */

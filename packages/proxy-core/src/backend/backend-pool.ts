@@ -173,6 +173,13 @@ export class BackendPool {
     return late;
   }
 
+  /** Checks whether any server is unreachable or was unresponsive at the last tick. */
+  hasFailingServer(): boolean {
+    return this.groups().some(
+      (group) => group.isUnresponsive || group.connections().some(({ isFailing }) => isFailing),
+    );
+  }
+
   groups(): readonly BackendGroup[] {
     return [...this.#groups.values()];
   }

@@ -6,7 +6,6 @@
 // replica therefore needs no reconciliation. If AUTH fails anyway, the script refuses to run (`confined-script.ts`).
 import { randomBytes } from 'node:crypto';
 import { type AclUser, hashPassword, parseDefinition, type UserDefinition } from '@undermoon/acl';
-import { encodeCommand } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import { compileRules } from '../auth/grant.ts';
 import type { UserTable } from '../auth/user-table.ts';
@@ -18,9 +17,8 @@ import {
   type MirrorScope,
   restrictToTenant,
 } from '../session/confined-script.ts';
-import type { BackendConnection, ReplySink } from './backend-connection.ts';
-import { type CommandOwner, toFailedReply } from './lost-replies.ts';
-import { ReplyText, sendTextCommand } from './reply-text.ts';
+import type { BackendConnection } from './backend-connection.ts';
+import { sendOnce, sendTextCommand } from './reply-text.ts';
 
 /** Deleting a user closes its connections, so an outdated mirror is kept until the scripts in flight have run. */
 const CLEANUP_DELAY_MS = 1000;
@@ -335,25 +333,4 @@ function logInAgain(connection: BackendConnection, isMirror: () => boolean): voi
     logger.warn({ address, reason: reply }, 'failed to log in to the server again after a script');
     queueMicrotask(() => connection.abort('lost'));
   });
-}
-
-/** Fails commands instead of resending them. */
-const NEVER_RESENT: CommandOwner<BackendConnection, ReplySink> = {
-  resendLost(_source, units, failed) {
-    failed.push(...units.map(toFailedReply));
-  },
-};
-
-/**
- * Sends a command that is meaningful only on the current socket.
- * @returns `false`, without calling `callback`, if the server is unreachable.
- */
-function sendOnce(
-  connection: BackendConnection,
-  args: readonly string[],
-  callback: (reply: string | null) => void,
-): boolean {
-  const command = encodeCommand(args);
-  const sink = new ReplyText(callback, true, NEVER_RESENT);
-  return connection.request(sink, 1, false, command, 0, command.length);
 }

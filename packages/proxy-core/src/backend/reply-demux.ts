@@ -2,6 +2,8 @@ import { MALFORMED, ReplyStream, scanReply } from '@undermoon/resp';
 import { PUSH_MARKER, type PushFrames } from './push-frames.ts';
 import { RunQueue } from './run-queue.ts';
 
+const ERROR_MARKER = 0x2d;
+
 /** Receives reply bytes, which are valid only during the call. */
 export interface ReplyReceiver<Source> {
   /** `bytes[start, end)` completes `completed` replies and may end with the beginning of the next. */
@@ -13,6 +15,8 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   readonly queue: RunQueue<Receiver> = new RunQueue<Receiver>();
   /** Receives push frames. If `null`, a push is a protocol error. */
   pushes: PushFrames | null = null;
+  /** True if the bytes delivered last are an error reply or part of one. An error is always delivered on its own. */
+  isError = false;
   readonly #stream = new ReplyStream();
 
   /** True while a reply is partially delivered. */
@@ -49,6 +53,8 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       let left = queue.headCount();
       let completed = 0;
       let isValid = true;
+      if (!stream.isActive) this.isError = buffer[pos] === ERROR_MARKER;
+      if (this.isError) left = 1;
       if (stream.isActive) {
         const next = stream.feed(buffer, pos, length);
         if (next === MALFORMED) return false;
@@ -59,7 +65,9 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
         }
       }
       while (left > 0 && pos < length) {
-        if (buffer[pos] === PUSH_MARKER) {
+        const marker = buffer[pos];
+        if (marker === ERROR_MARKER && pos > start) break;
+        if (marker === PUSH_MARKER) {
           // Shared connections never enable tracking, so a push is an error there. It must not be counted as a
           // reply.
           isValid = pushes !== null;

@@ -1,6 +1,6 @@
 import { encodeCommand } from '@undermoon/resp';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
-import type { BackendLoss } from './lost-replies.ts';
+import { type BackendLoss, type CommandOwner, toFailedReply } from './lost-replies.ts';
 
 const TEXT_BYTES_MAX = 4_194_304;
 
@@ -60,4 +60,31 @@ export class ReplyText implements ReplySink {
   onReplyLoss(_source: BackendConnection, _count: number, loss: BackendLoss): void {
     this.#onText(null, loss);
   }
+}
+
+/** Fails commands instead of resending them. */
+const NEVER_RESENT: CommandOwner<BackendConnection, ReplySink> = {
+  resendLost(_source, units, failed) {
+    failed.push(...units.map(toFailedReply));
+  },
+};
+
+/**
+ * Sends a command that is meaningful only on the current socket.
+ * @returns `false`, without calling `callback`, if the server is unreachable.
+ */
+export function sendOnce(
+  connection: BackendConnection,
+  args: readonly string[],
+  callback: (reply: string | null) => void,
+): boolean {
+  const command = encodeCommand(args);
+  const sink = new ReplyText(callback, true, NEVER_RESENT);
+  return connection.request(sink, 1, false, command, 0, command.length);
+}
+
+/** Lets the next command on this connection use a slot that its Redis Cluster node is importing. */
+export function sendAsking(connection: BackendConnection): void {
+  // Resent on its own, it would apply to the command of another client.
+  sendOnce(connection, ['ASKING'], ignore);
 }

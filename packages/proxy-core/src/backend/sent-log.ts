@@ -1,3 +1,4 @@
+import type { RequestScanner } from '@undermoon/resp';
 import type { CommandBatch, RetainedCommands } from './resend-rules.ts';
 import type { Arena, Slab } from '../sockets/slab.ts';
 
@@ -29,10 +30,18 @@ export class SentLog {
   #bytes = 0;
   /** Sequence number of the command preceding the oldest batch. */
   #start = 0;
+  /** The command that `copyCommand` found last: its sequence number, and its end within its batch. */
+  #found = -1;
+  #foundEnd = 0;
 
   constructor(arena: Arena, bytesMax: number) {
     this.#arena = arena;
     this.#bytesMax = bytesMax;
+  }
+
+  /** Size of the retained commands. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   /** Retains a slab that has been written completely. `end` is the sequence number of its last command. */
@@ -84,10 +93,36 @@ export class SentLog {
     return { batches, repliedCount: replied - this.#start };
   }
 
+  // Cold path: once per redirect.
+  /** Returns a copy of a retained command. Consecutive commands are found without scanning their batch again. */
+  copyCommand(sequenceNumber: number, scanner: RequestScanner): Buffer {
+    let before = this.#start;
+    for (let i = 0; i < this.#count && sequenceNumber > before; i++) {
+      const index = (this.#head + i) & this.#mask;
+      if (this.#ends[index]! < sequenceNumber) {
+        before = this.#ends[index]!;
+        continue;
+      }
+      const bytes = this.#copies[index] ?? this.#slabs[index]!.view();
+      const canResume = this.#found > before && this.#found < sequenceNumber;
+      let start = 0;
+      let end = canResume ? this.#foundEnd : 0;
+      for (let number = canResume ? this.#found : before; number < sequenceNumber; number++) {
+        start = end;
+        end = scanner.scan(bytes, start, bytes.length);
+      }
+      this.#found = sequenceNumber;
+      this.#foundEnd = end;
+      return Buffer.from(bytes.subarray(start, end));
+    }
+    throw new RangeError(`command ${sequenceNumber} was not retained`);
+  }
+
   /** Releases everything and restarts the sequence numbers at 0. */
   clear(): void {
     while (this.#count > 0) this.#drop();
     this.#start = 0;
+    this.#found = -1;
   }
 
   #push(slab: Slab | null, copy: Buffer | null, end: number, lostAtMs: number): void {

@@ -5,7 +5,7 @@ import { findScriptSource } from '../commands/scripts/script-source.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import { forwardOver } from '../forwarding/forward-over.ts';
+import { forwardScript } from '../peers/script-envelope.ts';
 import { sendAsUser } from '../forwarding/send-as-user.ts';
 import { connectionFor } from '../forwarding/server-connection.ts';
 import { errorReply } from '../protocol/replies.ts';
@@ -45,8 +45,7 @@ export function sendConfinedScript(client: Client, original: ScriptCall, slot: n
     return 'done';
   }
   const connection = connectionFor(client, group);
-  const forward = (): boolean =>
-    forwardOver(client, connection, sent.bytes, sent.start, sent.end, 1);
+  const forward = (): boolean => forwardScript(client, connection, sent);
   if (!sendAsUser(client, connection, tag, forward))
     client.reply(lossReply(connection, 'unreachable'));
   return 'done';

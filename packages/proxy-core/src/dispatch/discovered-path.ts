@@ -31,6 +31,7 @@ import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovere
 import { checkSameShard, toRoutingSlot } from '../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../forwarding/moved-reply.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
+import { waitsForKeyOrder } from '../forwarding/command-order.ts';
 
 const NO_ID = -1;
 const NO_KEY = 'it names no key, so it cannot be routed; send it directly to the Redis server';
@@ -74,7 +75,7 @@ export function runDiscoveredCommand(
   if (resolved === 'waits') return 'parked';
   if (typeof resolved !== 'number') return rejectDiscovered(client, resolved);
   const slot = toRoutingSlot(client.context, resolved);
-  if (waitsForSlot(client, slot)) return 'parked';
+  if (waitsForSlot(client, slot) || waitsForKeyOrder(client, scanner, span.bytes, slot)) return 'parked';
   const isWrite = command.flags.has('write');
   const error = checkRouting(client, command, slot, isWrite);
   if (error !== null) return rejectDiscovered(client, error);

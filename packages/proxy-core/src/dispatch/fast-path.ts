@@ -2,6 +2,7 @@ import {
   findKeys,
   isArityOk,
   isForwarded,
+  isScript,
   lookupCommand,
   singleKeyIndex,
   findCommonSlot,
@@ -33,6 +34,7 @@ import type { Client, Span } from '../request/proxy-context.ts';
 import { delayLogin } from '../request/login-delay.ts';
 import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
 import { canForwardScript } from '../commands/scripts/script-calls.ts';
+import { needsOrderChecks } from '../forwarding/command-order.ts';
 
 /**
  * Parses the commands in `bytes[start, length)` and routes each one. Consecutive commands for the same server are
@@ -167,6 +169,7 @@ function findLocalTarget(
   if (keyIndex === 0 || !isForwarded(id) || leavesDatabase(client, id, scanner, bytes)) return -1;
   const { keys } = client.context;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;
+  if ((keys.count > 1 || isScript(id)) && needsOrderChecks(client.context.table)) return -1;
   const slot = toRoutingSlot(client.context, findCommonSlot(bytes, scanner, keys));
   const target = slot < 0 ? -1 : slots[slot]!;
   if (target < 0) return target;

@@ -6,6 +6,7 @@ import {
   hasPatterns,
   isDedicated,
   isOptionError,
+  isScript,
   keyErrorText,
   SCRIPT_WITHOUT_KEYS,
   SLOT_NONE,
@@ -47,6 +48,9 @@ import { sendConfinedScript } from './confine-script.ts';
 import { rejectCommand } from './validate-command.ts';
 import { checkServerAcceptsWrites } from './write-probe.ts';
 import { queueForwarded, queueLocal } from '../commands/transactions/queue-commands.ts';
+import { needsOrderChecks, waitsForEarlierCommands, waitsForKeyOrder } from '../forwarding/command-order.ts';
+import { lossReply } from '../backend/loss-reply.ts';
+import { forwardScript } from '../peers/script-envelope.ts';
 
 /** Routes a command by its keys, and forwards, queues or redirects it. */
 export function runAtServer(
@@ -67,6 +71,7 @@ export function runAtServer(
     return 'done';
   }
   if (hasPatterns(keyCount) && context.isStandalone && !isQueued && context.compression === null) {
+    if (waitsForEarlierCommands(client)) return 'parked';
     if (deferIfPaused(client, id, span, rerun)) return 'paused';
     sortAcross(client, id, copyArgs(scanner, span.bytes));
     return 'done';
@@ -91,6 +96,7 @@ export function runAtServer(
       : null;
   const slot = slots === null ? commonSlot : pickShardSlot(client, id, slots);
   if (waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id)) return 'parked';
+  if (waitsForKeyOrder(client, scanner, span.bytes, commonSlot)) return 'parked';
   if (slot === SLOTS_DIFFER && !isQueued && subscriberError === null) {
     const outcome = runSplit(client, { scanner, span, id }, rerun);
     if (outcome !== 'unsplit') return outcome;
@@ -163,7 +169,10 @@ function send(
     if (usesStringValues(id)) session.transaction.noteValues(null, false);
     queueForwarded(client, id, sent, slot);
   } else if (isBlocking) runBlocking(client, span, slot, isForMaster);
-  else forwardOne(client, sent, target);
+  else if (isScript(id) && needsOrderChecks(context.table)) {
+    const backend = connectionFor(client, context.groups[target]!);
+    if (!forwardScript(client, backend, sent)) client.reply(lossReply(backend, 'unreachable'));
+  } else forwardOne(client, sent, target);
   return 'done';
 }
 

@@ -113,9 +113,8 @@ function forwardToPeer(client: Client, group: BackendGroup | undefined, command:
   const { redirects } = client.context;
   if (group === undefined) return;
   const backend = client.getBackend(group);
-  const replies = redirects.getSink(client, backend);
+  const replies = redirects.getSink(client, backend).createVerbatimSink();
   if (backend.request(replies, 1, false, command, 0, command.length)) {
-    replies.passOn(1);
     client.expectReplies(backend, 1);
   } else client.reply(lossReply(backend, 'unreachable'));
 }

@@ -13,7 +13,6 @@ export function forwardOver(
   if (!backend.options.kind.redirects) return client.forward(backend, count, bytes, start, end);
   const replies = client.context.redirects.getSink(client, backend);
   if (!backend.request(replies, count, false, bytes, start, end)) return false;
-  replies.keep(bytes, start, end, count);
   client.expectReplies(backend, count);
   return true;
 }

@@ -50,8 +50,6 @@ export function resendLost(
 ): void {
   const router = new Router(resender.underlying.context.options.limits);
   const targets: ReplyTarget[] = [];
-  // Sinks that stay on their connection will record the commands again, so clear their old records first.
-  for (const { sink } of units) sink.discardLastCommand?.();
   for (const unit of units) {
     if (unit.sink.replan?.() === true) continue;
     const target = resendUnit(resender, source, unit, router);
@@ -93,20 +91,18 @@ function resendUnit(
   return lossReply(connection, toFailedReply(unit).loss);
 }
 
-/** Resends commands on a connection. Commands for another proxy are also retained, in case it redirects them. */
+/** Resends commands on a connection. If its backend redirects, their replies go to a sink that follows. */
 function resendOver(
   resender: Resender,
   connection: BackendConnection,
   unit: LostUnit<ReplySink>,
 ): boolean {
   const { underlying } = resender;
-  const { sink, bytes, count } = unit;
-  if (sink !== resender && sink.discardLastCommand === undefined) return connection.resend(unit);
+  const { sink } = unit;
+  if (sink !== resender && sink.isReplaceable !== true) return connection.resend(unit);
   if (!connection.options.kind.redirects) return connection.resend({ ...unit, sink: resender });
   const replies = underlying.context.redirects.getSink(underlying, connection);
-  if (!connection.resend({ ...unit, sink: replies })) return false;
-  replies.keep(bytes, 0, bytes.length, count);
-  return true;
+  return connection.resend({ ...unit, sink: replies });
 }
 
 /** Returns the group for `target`. A keyless command stays on its original server. */

@@ -6,6 +6,7 @@ import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import { SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { Client, ProxyContext } from '../request/proxy-context.ts';
 import type { Routes } from '../request/routes.ts';
+import { getServerKind } from '../routing/backend-kind.ts';
 
 /**
  * Checks whether a command's keys may span any slots of one server, which the standalone port allows for
@@ -48,12 +49,13 @@ export function pickShardSlot(
   return isRejected || isSplit || areTogether(context, slots) ? first : SLOTS_DIFFER;
 }
 
-/** Checks whether a single server or proxy has all of these slots. */
+/** Checks whether a single server or proxy can use all of these slots in one transaction. */
 export function areTogether({ table }: Routes, slots: Iterable<number>): boolean {
-  let target: number | undefined;
+  const { isSingleSlot } = getServerKind(table);
+  let first: number | undefined;
   for (const slot of slots) {
-    target ??= table.slots[slot];
-    if (table.slots[slot] !== target) return false;
+    first ??= slot;
+    if (isSingleSlot ? slot !== first : table.slots[slot] !== table.slots[first]) return false;
   }
   return true;
 }
@@ -88,7 +90,7 @@ export function checkSameShard(client: Client, id: number, slot: number): Buffer
   const target = slots[slot] ?? SLOT_UNCOVERED;
   const queued = session.transaction?.slot ?? SLOT_NONE;
   const canBeSplit = session.transaction?.canBeSplit === true;
-  const isElsewhere = !canBeSplit && queued !== SLOT_NONE && slots[queued] !== target;
+  const isElsewhere = !canBeSplit && queued !== SLOT_NONE && !areTogether(context, [queued, slot]);
   const isWatching = watching !== null && !watching.isBroken;
   const isUnwatched =
     !canBeSplit && isWatching && context.groups[target]?.address !== watching.address;

@@ -18,8 +18,8 @@ export function forwardSampled(
 ): void {
   const { slowLog, counters, secondScanner } = client.context;
   const backend = client.getBackend(group);
-  // Commands for another proxy may be redirected, and are timed where they run.
-  if (backend.options.kind.redirects) {
+  // Commands for another proxy are timed where they run.
+  if (backend.options.kind.speaksUmctl) {
     if (!forwardOver(client, backend, bytes, start, end, count))
       replyUnreachable(client, backend, count);
     return;
@@ -33,7 +33,7 @@ export function forwardSampled(
     if (untimed < left) {
       for (let i = 0; i < untimed; i++) next = secondScanner.scan(bytes, next, end);
     }
-    if (untimed > 0 && !client.forward(backend, untimed, bytes, pos, next)) break;
+    if (untimed > 0 && !forwardOver(client, backend, bytes, pos, next, untimed)) break;
     pos = next;
     number += untimed;
     left -= untimed;
@@ -105,6 +105,8 @@ export function startFanOutTimer(client: Client, command: Buffer | null): TimedC
 export class TimedCall implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
   readonly unitSize = 1;
+  /** A resent command is not timed, since it may go to another proxy. */
+  readonly isReplaceable = true;
   readonly #client: Client;
   readonly #args: readonly Uint8Array[] | null;
   readonly #atMs: number;
@@ -129,17 +131,14 @@ export class TimedCall implements ReplySink {
     completed: number,
   ): void {
     if (this.#firstReplyUs < 0) this.#firstReplyUs = this.#elapsedUs();
-    this.#client.onReplyBytes(source, bytes, start, end, completed);
+    this.#getSink(source).onReplyBytes(source, bytes, start, end, completed);
     if (completed > 0) this.end();
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
-    this.#client.onReplyLoss(source, count, loss, isCut);
+    this.#getSink(source).onReplyLoss(source, count, loss, isCut);
     this.end();
   }
-
-  /** A resent command is not timed, since it may go to another proxy. */
-  discardLastCommand(): void {}
 
   end(): void {
     const { session, peer, context } = this.#client;
@@ -155,6 +154,12 @@ export class TimedCall implements ReplySink {
       peer,
       name: session.name,
     });
+  }
+
+  #getSink(source: BackendConnection): ReplySink {
+    const client = this.#client;
+    const { redirects } = client.context;
+    return source.options.kind.redirects ? redirects.getSink(client, source) : client;
   }
 
   #elapsedUs(): number {

@@ -1,6 +1,7 @@
 import { COMMAND_FAMILY, COMMAND_ID, FAMILY, isFannedOut } from '@undermoon/commands';
 import type { Client } from '../request/proxy-context.ts';
 import { isAnySlotBlocked } from './shard-slots.ts';
+import { waitsForEarlierCommands } from './command-order.ts';
 
 // Slots stay blocked until the next routing table arrives, which resumes the parked clients.
 
@@ -26,7 +27,7 @@ export function waitsForTable(client: Client): boolean {
 
 /** Like `waitsForTable`, but only for commands that can go to all servers. */
 export function waitsForServers(client: Client, id: number): boolean {
-  return isServerWide(id) && waitsForTable(client);
+  return isServerWide(id) && (waitsForTable(client) || waitsForEarlierCommands(client));
 }
 
 function isServerWide(id: number): boolean {

@@ -579,7 +579,7 @@ export const PROXY_OPTIONS = {
     default: 5000,
     min: 0,
     unit: 'milliseconds',
-    doc: 'Maximum time that the proxy follows redirections for a forwarded command while other proxies have newer or older metadata.',
+    doc: 'Maximum time that the proxy follows redirections for a forwarded command while other proxies have newer or older metadata. In front of a Redis Cluster, it also limits the retries after TRYAGAIN, CLUSTERDOWN and LOADING.',
   },
   redirect_bytes_max: {
     option: 'redirectBytesMax',
@@ -589,7 +589,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Maximum total size, per event loop, of the forwarded commands kept until their reply arrives, in case they are redirected.',
+    doc: 'Size of the commands in flight on one connection to another proxy or a Redis Cluster node above which the proxy stops reading from their clients. The commands are kept in case they are redirected.',
   },
   latency_monitor_threshold: {
     option: 'latencyMonitorThresholdMs',

@@ -3,6 +3,7 @@ import {
   isScriptCall,
   locateKeys,
   lookupCommand,
+  resolveCommand,
   resolveSubcommand,
   SLOT_NONE,
   findCommonSlot,
@@ -21,7 +22,7 @@ import type { BackendLoss } from '../backend/lost-replies.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { BufferingSink, replyBytesMax, tooLargeReply } from '../request/buffering-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import type { Client, RetryBudget, Redirected, ProxyContext } from '../request/proxy-context.ts';
+import type { Client, RetryBudget, Redirected, RedirectedRequest, ProxyContext } from '../request/proxy-context.ts';
 import { RetriedCommand, type ReplyCallback } from './retried-command.ts';
 import { ensureScriptLoaded } from '../forwarding/script-loading.ts';
 import {
@@ -34,13 +35,23 @@ import { getDiscoveredSlot } from '../forwarding/discovered-lookup.ts';
 import { guardLate } from '../forwarding/late-guard.ts';
 import { sendAsUser } from '../forwarding/send-as-user.ts';
 import { findUserTag } from '../protocol/script-user.ts';
+import { sendAsking } from '../backend/reply-text.ts';
+import { ENVELOPE_SIZE, unwrapScriptReply, wrapScript } from './script-envelope.ts';
 
-const ERROR_MARKER = 0x2d;
-
-/** A command that another proxy redirected instead of executing it. */
-export interface RedirectedRequest {
-  readonly command: Buffer;
-  readonly redirection: Redirection;
+/**
+ * Checks whether an error that looks like a redirect could also be the result of the command. See
+ * `script-envelope.ts`.
+ */
+export function isAmbiguousError(
+  context: ProxyContext,
+  source: BackendConnection,
+  command: Buffer,
+): boolean {
+  if (!source.options.kind.redirectsPerCommand) return false;
+  const { secondScanner } = context;
+  secondScanner.scan(command, 0, command.length);
+  const id = resolveCommand(command, secondScanner);
+  return id >= 0 && isScript(id);
 }
 
 /**
@@ -74,6 +85,7 @@ export function sendToSlotOwner(client: Client, command: Buffer, onReply: ReplyC
 class FollowedCommand extends BufferingSink implements Redirected {
   readonly isPart = true;
   readonly slots: readonly [number];
+  unitSize = 1;
   readonly retryBudget: RetryBudget;
   readonly #command: Buffer;
   readonly #onReply: ReplyCallback;
@@ -88,7 +100,7 @@ class FollowedCommand extends BufferingSink implements Redirected {
     this.#onReply = onReply;
   }
 
-  retry(group: BackendGroup): void {
+  retry(group: BackendGroup, isAsking = false): void {
     const { client } = this;
     const backend = client.getBackend(group);
     const id = this.#scan();
@@ -103,11 +115,16 @@ class FollowedCommand extends BufferingSink implements Redirected {
     if (form === null) return;
     this.#codec = form.codec;
     const { bytes, start, end } = form.span;
-    const command =
-      id >= 0 && isScript(id)
-        ? guardLate(client.context, backend, bytes)
-        : bytes.subarray(start, end);
-    const send = (): boolean => backend.request(this, 1, false, command, 0, command.length);
+    const runsScript = id >= 0 && isScript(id);
+    const plain = runsScript ? guardLate(client.context, backend, bytes) : bytes.subarray(start, end);
+    const isWrapped = runsScript && backend.options.kind.redirectsPerCommand;
+    const command = isWrapped ? wrapScript(plain) : plain;
+    this.unitSize = isWrapped ? ENVELOPE_SIZE : 1;
+    this.awaitedCount = this.unitSize;
+    const send = (): boolean => {
+      if (isAsking) sendAsking(backend);
+      return backend.request(this, this.unitSize, false, command, 0, command.length);
+    };
     if (sendAsUser(client, backend, tag, send)) return;
     this.#onReply(lossReply(backend, 'unreachable'), false);
   }
@@ -124,10 +141,13 @@ class FollowedCommand extends BufferingSink implements Redirected {
     const { client } = this;
     const { redirects } = client.context;
     const isPeer = source.options.kind.speaksUmctl;
-    const reply = this.buffered.toBuffer();
+    const replies = this.buffered.toBuffer();
     this.buffered.discard();
     if (client.isClosed) return;
-    const redirection = reply?.[0] === ERROR_MARKER ? parseRedirection(reply) : null;
+    const { reply, redirection } =
+      replies !== null && this.unitSize === ENVELOPE_SIZE
+        ? unwrapScriptReply(source, replies)
+        : { reply: replies, redirection: replies && parseRedirection(replies, source.options.kind) };
     if (redirection !== null) redirects.follow(this, source.options, redirection);
     else if (reply === null) {
       this.#onReply(tooLargeReply(client.context, 'the reply to a redirected command is'), false);
@@ -166,7 +186,7 @@ const NO_CODEC_YET = errorReply(
 );
 
 /** Returns the slot of a command's keys, or a negative value if it has no keys or only a server can locate them. */
-function findCommandSlot(context: ProxyContext, command: Buffer): number {
+export function findCommandSlot(context: ProxyContext, command: Buffer): number {
   const { keys, loop } = context;
   const { scanner } = loop;
   scanner.scan(command, 0, command.length);

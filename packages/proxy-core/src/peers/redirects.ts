@@ -4,7 +4,7 @@ import type { BackendConnection } from '../backend/backend-connection.ts';
 import { PeerReplies } from './followed-replies.ts';
 import type {
   Client,
-  RetainingSink,
+  FollowingSink,
   RetryBudget,
   ProxyContext,
   RedirectedCommands,
@@ -14,6 +14,7 @@ import type {
 import { areTogether, isAnySlotBlocked } from '../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../forwarding/moved-reply.ts';
 import { getBackendKind } from '../routing/backend-kind.ts';
+import { refreshTopology } from '../request/refresh-topology.ts';
 
 /** Maximum number of redirects to follow in a row. After that, the command waits for the routing tables to converge. */
 const HOPS_MAX = 3;
@@ -24,12 +25,11 @@ const HOPS_MAX = 3;
  * command is retried after the next routing table change or timer tick.
  */
 export class Redirects implements RedirectedCommands {
-  keptBytes = 0;
   readonly #replies = new WeakMap<Client, PeerReplies>();
   #waiting: Redirected[] = [];
   #repeated: Repeated[] = [];
 
-  getSink(client: Client, backend: BackendConnection): RetainingSink {
+  getSink(client: Client, backend: BackendConnection): FollowingSink {
     let replies = this.#replies.get(client);
     if (replies === undefined) this.#replies.set(client, (replies = new PeerReplies(client)));
     return replies.of(backend);
@@ -42,16 +42,19 @@ export class Redirects implements RedirectedCommands {
   follow(redirected: Redirected, source: { readonly address: string }, to: Redirection): void {
     const { client, retryBudget } = redirected;
     const { groups, table } = getForwardingContext(client);
+    retryBudget.cause = to.cause;
     const group = groups.find(
       ({ address }, i) =>
         getBackendKind(table, i).redirects &&
         address !== source.address &&
         isRedirectionTo(to, address, client.context.options.clientHost),
     );
+    // ASK to a known node says nothing new about the topology.
+    if (group === undefined || to.isAsk !== true) refreshTopology(client.context);
     if (group === undefined || retryBudget.hops >= HOPS_MAX) this.#waiting.push(redirected);
     else {
       retryBudget.hops++;
-      redirected.retry(group);
+      redirected.retry(group, to.isAsk === true);
     }
   }
 
@@ -77,7 +80,10 @@ export class Redirects implements RedirectedCommands {
     const group = groups[slots[slot] ?? -1];
     if (loop.runningMs >= retryBudget.untilMs) {
       const time = `within ${options.redirectTimeoutMs} ms (redirect_timeout_ms)`;
-      redirected.reject(errorReply(`CLUSTERDOWN no proxy served slot ${slot} ${time}`));
+      const { cause } = retryBudget;
+      const text =
+        cause === undefined ? `proxy served slot ${slot} ${time}` : `node served slot ${slot} ${time}: ${cause}`;
+      redirected.reject(errorReply(`CLUSTERDOWN no ${text}`));
     } else if (isAnySlotBlocked(context, redirected.slots)) this.#waiting.push(redirected);
     else if (redirected.splitAgain?.(context) === true) return;
     else if (!areTogether(context, redirected.slots)) {

@@ -16,8 +16,8 @@ export interface RetryCallbacks {
 }
 
 /**
- * A keyless command for another proxy that has just restarted and has no metadata yet. The command was not
- * executed, so it is retried until that proxy is ready.
+ * A keyless command for another proxy that has no metadata yet, or for a Redis Cluster node that is loading. The
+ * command was not executed, so it is retried until that backend is ready.
  */
 export class RetriedCommand extends BufferingSink implements Repeated {
   readonly isPart = true;
@@ -49,11 +49,9 @@ export class RetriedCommand extends BufferingSink implements Repeated {
   giveUp(): void {
     const { redirectTimeoutMs } = this.client.context.options;
     const time = `within ${redirectTimeoutMs} ms (redirect_timeout_ms)`;
-    const { address } = this.#source.options;
-    this.#callbacks.onReply(
-      errorReply(`CLUSTERDOWN proxy ${address} had no backend available ${time}`),
-      false,
-    );
+    const { address, kind } = this.#source.options;
+    const text = kind.speaksUmctl ? `proxy ${address} had no backend available` : `node ${address} was not ready`;
+    this.#callbacks.onReply(errorReply(`CLUSTERDOWN ${text} ${time}`), false);
   }
 
   protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
@@ -66,7 +64,7 @@ export class RetriedCommand extends BufferingSink implements Repeated {
     const reply = this.buffered.toBuffer();
     this.buffered.discard();
     if (client.isClosed) return;
-    const redirection = reply === null ? null : parseRedirection(reply);
+    const redirection = reply === null ? null : parseRedirection(reply, this.#source.options.kind);
     if (reply === null) {
       this.#callbacks.onReply(tooLargeReply(client.context, 'the reply is'), false);
     } else if (redirection === null) this.#callbacks.onReply(reply, true);

@@ -9,6 +9,8 @@ export abstract class BufferingSink implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
   readonly client: Client;
   protected readonly buffered: BufferedReply;
+  /** Number of replies to buffer before `onComplete`. A sink that sends several commands sets it each time. */
+  protected awaitedCount = 1;
 
   /** @param budget Pass one budget to several sinks to make them share the limit. */
   constructor(client: Client, budget: ReplyBudget = createReplyBudget(client.context)) {
@@ -30,7 +32,10 @@ export abstract class BufferingSink implements ReplySink {
     completed: number,
   ): void {
     this.buffered.add(bytes, start, end);
-    if (completed > 0) this.onComplete(source);
+    this.awaitedCount -= completed;
+    if (this.awaitedCount > 0) return;
+    this.awaitedCount = 1;
+    this.onComplete(source);
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss): void {

@@ -186,8 +186,11 @@ export interface Redirected {
   /** The slots of its keys. Only a transaction can have more than one. */
   readonly slots: Iterable<number>;
   readonly retryBudget: RetryBudget;
-  /** Retries on the given server, which may be the same one. */
-  retry(group: BackendGroup): void;
+  /**
+   * Retries on the given server, which may be the same one.
+   * @param isAsking Set after ASK. The command must then directly follow ASKING.
+   */
+  retry(group: BackendGroup, isAsking?: boolean): void;
   /** Splits the command among the servers in `routes` and sends the parts. Returns `false` if no split is needed. */
   splitAgain?(routes: Routes): boolean;
   /** Fails the command with the given error reply. */
@@ -208,17 +211,17 @@ export interface RetryBudget {
   /** Deadline on the monotonic clock. */
   readonly untilMs: number;
   hops: number;
+  /** The last error of a Redis Cluster node. */
+  cause?: string | undefined;
 }
 
-/** Follows redirections from other proxies. */
+/** Follows redirections from other proxies and Redis Cluster nodes. */
 export interface RedirectedCommands {
-  /** Total size of the commands retained until their replies arrive. */
-  keptBytes: number;
-  /** Returns the sink for another proxy's replies to a client. */
-  getSink(client: Client, backend: BackendConnection): RetainingSink;
+  /** Returns the sink for a client's replies from a backend that redirects. */
+  getSink(client: Client, backend: BackendConnection): FollowingSink;
   /** Creates the budget for a command's first redirection. */
   createRetryBudget(client: Client): RetryBudget;
-  /** Follows a redirection that came from the proxy `source`. */
+  /** Follows a redirection that came from `source`. */
   follow(redirected: Redirected, source: { readonly address: string }, to: Redirection): void;
   /** Retries the command according to this proxy's routing table. */
   again(redirected: Redirected): void;
@@ -231,23 +234,26 @@ export interface RedirectedCommands {
 /** Transforms a backend's reply into the client's. `isFromPeer` is true if another proxy sent it. */
 export type FinishReply = (reply: Buffer, isFromPeer: boolean) => Buffer;
 
-/** A sink that retains commands until their replies arrive, so that it can follow redirections. */
-export interface RetainingSink extends ReplySink {
-  /** Retains the `count` commands in `bytes[start, end)`, which have just been sent. */
-  keep(bytes: Buffer, start: number, end: number, count: number): void;
-  /** Records commands whose redirections are returned to the client instead of being followed. */
-  passOn(count: number): void;
+/** A command that a backend redirected instead of executing it. */
+export interface RedirectedRequest {
+  readonly command: Buffer;
+  readonly redirection: Redirection;
+}
+
+/** A sink that follows redirections and delivers the replies in order. */
+export interface FollowingSink extends ReplySink {
+  /** Creates a sink for commands whose redirections are returned to the client instead of being followed. */
+  createVerbatimSink(): ReplySink;
   /**
-   * Accepts a complete reply that another sink received from `source`, and delivers it in order. A redirection is
-   * followed if the command is provided.
+   * Accepts a complete reply that another sink received from `source`, and delivers it in order.
+   * @param request The command to follow if the reply is a redirection, or else `null`.
    */
   take(
     source: BackendConnection,
-    completed: { readonly reply: Buffer; readonly command: Buffer | null },
-    finish: FinishReply,
+    reply: Buffer,
+    request: RedirectedRequest | null,
+    finish?: FinishReply,
   ): void;
-  /** Reports that the reply another sink was waiting for is lost. */
-  lose(source: BackendConnection, loss: BackendLoss): void;
 }
 
 /** PUBLISH and SUBSCRIBE for the clients of one event loop. */
@@ -339,6 +345,10 @@ export interface Watching {
   readonly connection: BackendConnection;
   /** True if EXEC must fail regardless of the server's reply. */
   readonly isBroken: boolean;
+  /** The slots of the watched keys. */
+  readonly slots: ReadonlySet<number>;
+  /** True if the keys are watched on a Redis Cluster node that is still importing their slot. */
+  readonly isAsking: boolean;
   setProtocol(protocol: 2 | 3): void;
   /** Releases the connection. `isClean` means that it has no watched keys left. */
   end(isClean: boolean): void;

@@ -1,17 +1,24 @@
 import type { Buffer } from 'node:buffer';
 import { getAddressHost, type NodeAddress, getAddressPort } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { errorReply, REPLY_SLOT_DOWN } from '../protocol/replies.ts';
+import { errorReply, isError, REPLY_SLOT_DOWN } from '../protocol/replies.ts';
+import type { BackendKind } from './backend-kind.ts';
 
-/** The reply of a proxy that does not serve a slot. The command was not executed. */
+/** The reply of a proxy or Redis Cluster node that does not serve a key now. The command was not executed. */
 export interface Redirection {
   /** `null` if the reply names no slot, in which case the slot of the command's keys applies. */
   readonly slot: number | null;
   /**
-   * The owner's address as written in the reply (IPv6 hosts have no brackets), or `null` if that proxy knows no
+   * The owner's address as written in the reply (IPv6 hosts have no brackets), or `null` if the reply names no
    * owner.
    */
   readonly target: string | null;
+  /** Set for ASK: the target accepts only this command, and only directly after ASKING. */
+  readonly isAsk?: boolean;
+  /** Set if the node rejects commands for a while, whatever their keys. */
+  readonly isOutage?: boolean;
+  /** The error of a Redis Cluster node, without its marker and line end. */
+  readonly cause?: string;
 }
 
 const MOVED = '-MOVED ';
@@ -20,13 +27,33 @@ const NO_OWNER: Redirection = { slot: null, target: null };
 // A restarted proxy replies with these until it has metadata. The second one comes from undermoon 0.6.
 const NOT_SERVED: readonly Buffer[] = [REPLY_SLOT_DOWN, errorReply('ERR_CLUSTER_NOT_FOUND')];
 
-/** Parses an error reply. Returns `null` if it is not a redirect. */
-export function parseRedirection(reply: Buffer): Redirection | null {
+const NODE_REDIRECT = /^-((MOVED|ASK) (\d{1,5}) (\S{1,300}))\r\n$/;
+// A master that becomes a replica ends its blocking commands with UNBLOCKED.
+const NODE_REJECTION = /^-((?:(CLUSTERDOWN|LOADING|MASTERDOWN)|TRYAGAIN|UNBLOCKED force) .*)\r\n$/;
+
+/**
+ * Parses a reply. Returns `null` if it is not a redirect.
+ * @param kind The kind of backend that sent it. Defaults to a proxy.
+ */
+export function parseRedirection(reply: Buffer, kind?: BackendKind): Redirection | null {
+  if (kind?.redirectsPerCommand === true) return parseNodeRedirection(reply);
   if (NOT_SERVED.some((error) => error.equals(reply))) return NO_OWNER;
   // Most errors are not redirects, so rule them out before decoding the reply.
   for (let i = 0; i < MOVED.length; i++) if (reply[i] !== MOVED.charCodeAt(i)) return null;
   const [, slot = '', target = ''] = MOVED_LINE.exec(reply.toString('latin1')) ?? [];
   return target === '' || Number(slot) >= SLOT_COUNT ? null : { slot: Number(slot), target };
+}
+
+function parseNodeRedirection(reply: Buffer): Redirection | null {
+  if (!isError(reply)) return null;
+  const text = reply.toString('latin1');
+  const [, cause = '', code, slot, target] = NODE_REDIRECT.exec(text) ?? [];
+  if (target !== undefined && Number(slot) < SLOT_COUNT) {
+    return { slot: Number(slot), target, isAsk: code === 'ASK', cause };
+  }
+  const [, rejection, outage] = NODE_REJECTION.exec(text) ?? [];
+  if (rejection === undefined) return null;
+  return { ...NO_OWNER, isOutage: outage !== undefined, cause: rejection };
 }
 
 /** Checks whether a redirect points to this address, either directly or through `clientHost`. */
@@ -36,5 +63,7 @@ export function isRedirectionTo(
   clientHost: string | null = null,
 ): boolean {
   const port = getAddressPort(address);
+  // A Redis Cluster node may leave out the host, or write "?" if it does not know it.
+  if (target === `:${port}` || target === `?:${port}`) return true;
   return target === `${getAddressHost(address)}:${port}` || target === `${clientHost}:${port}`;
 }

@@ -39,6 +39,8 @@ import { LoopRequestHandler } from './loop-request-handler.ts';
 import { LoopCompression } from './loop-compression.ts';
 import { CLIENTS_ACTIVE, CLIENTS_CLOSED, CLIENTS_OVER_OUTPUT } from '../stats/loop-counters.ts';
 import { PortContexts } from './port-contexts.ts';
+import { drainBeforeTable } from '../forwarding/command-order.ts';
+import { refreshTopology } from '../request/refresh-topology.ts';
 import { LoadWatch } from '../event-loop/load-watch.ts';
 import type {
   AdminCommands,
@@ -191,6 +193,7 @@ export class ServingLoop {
       retryDelayMs: options.backendRetryDelayMs,
       waitMs: options.backendWaitMs,
       resendBytesMax: options.backendResendBytesMax,
+      redirectBytesMax: options.redirectBytesMax,
       queuedBytesMax: options.backendQueuedBytesMax,
       readerWaitMs: options.outputWaitMs,
       pendingMax: options.backendPendingMax,
@@ -285,6 +288,7 @@ export class ServingLoop {
         ? null
         : new ArrivingKeys(table.shared, (args, callback) => admin.execute(args, callback));
     this.#gates.useTable(table);
+    drainBeforeTable(table, this.#clients.all());
     this.#migrationNotifier.prepare(table, loop.nowMs);
     const startMs = clock.monotonicMs();
     const retain = (addresses: readonly NodeAddress[]) => this.#pool.retain(addresses);
@@ -400,6 +404,7 @@ export class ServingLoop {
     this.#acceptor.tick();
     this.#gates.tick();
     this.#dedicated.tick(this.#pool.tick());
+    if (this.#pool.hasFailingServer()) refreshTopology(this.#contexts.standalone);
     this.#contexts.standalone.tracking.tick();
     this.#pubsub.tick();
     mirrors.tick(loop.nowMs, () => getOwnServers(owners).map((address) => this.control(address)));

@@ -22,7 +22,7 @@ const DENIED = ['-@admin', '-select', '-swapdb', '-move', '-migrate'];
  * What the proxy sends as the mirror. The gate has already checked the client's own command and keys. Scripts can call
  * none of these but COMMAND GETKEYS, which the slot guard needs.
  */
-const REQUIRED = '(~* resetchannels +eval +eval_ro +multi +exec +command|getkeys)';
+const REQUIRED = '(~* resetchannels +eval +eval_ro +multi +exec +asking +command|getkeys)';
 
 /**
  * A mirror is recognized by its permission to MOVE a single key, which is named after the user tag. Any other mirror

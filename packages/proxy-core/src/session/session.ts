@@ -41,6 +41,8 @@ export const SLOW_PATH = {
   NOTIFICATIONS: 512,
   /** The next command has already been through some plugin hooks. */
   PLUGIN: 1024,
+  /** Multi-key commands may be in flight to a Redis Cluster node. See `command-order.ts`. */
+  KEY_ORDER: 65_536,
 } as const;
 
 /** The session state that is transferred when a client moves to another event loop. */
@@ -251,7 +253,7 @@ export class Session {
 
   /** `true` if the client can move to another event loop, because `snapshot` captures its entire state. */
   get isMovable(): boolean {
-    const movable = SLOW_PATH.READONLY | SLOW_PATH.NAMESPACE;
+    const movable = SLOW_PATH.READONLY | SLOW_PATH.NAMESPACE | SLOW_PATH.KEY_ORDER;
     const isOrdinary = (this.slowPath & ~movable) === 0 && !this.isPeerLink;
     return isOrdinary && !this.isMonitor && this.subscriptions === null;
   }

@@ -1,24 +1,22 @@
 import { type Epoch, parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { createPeerTarget, EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import type { Topology } from './topology-source.ts';
 
 /** A table without a cluster name would mean that the proxy is waiting for a coordinator. */
 export const UPSTREAM_NAME: ClusterName | null = parseClusterName('upstream');
 
-/** Builds the routing table for a topology. Cluster nodes are peers, because they redirect. */
+/** Builds the routing table for a topology. */
 export function buildUpstreamTable(topology: Topology, epoch: Epoch): RoutingTable {
   const { kind, masters, heldSlots = [] } = topology;
   const isCluster = kind === 'cluster';
   const slots = EMPTY_TABLE.slots.slice();
   for (const [index, master] of masters.entries()) {
-    const value = isCluster ? -2 - index : index;
-    for (const [start, end] of master.slots) slots.fill(value, start, end + 1);
+    for (const [start, end] of master.slots) slots.fill(index, start, end + 1);
   }
   const held = new Uint8Array(SLOT_COUNT);
   for (const [start, end] of heldSlots) held.fill(1, start, end + 1);
-  const addresses = masters.map(({ address }) => address);
-  const localNodes = isCluster ? [] : addresses;
+  const localNodes = masters.map(({ address }) => address);
   return {
     ...EMPTY_TABLE,
     epoch,
@@ -26,8 +24,8 @@ export function buildUpstreamTable(topology: Topology, epoch: Epoch): RoutingTab
     slots,
     localNodes,
     peerStart: localNodes.length,
-    peers: isCluster ? addresses.map(createPeerTarget) : [],
+    serverKind: isCluster ? 'clusterNode' : 'server',
     handoverSlots: heldSlots.length === 0 ? null : held,
-    isSingleServer: localNodes.length === 1,
+    isSingleServer: !isCluster && localNodes.length === 1,
   };
 }

@@ -3,6 +3,7 @@ import type { RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import type { UpstreamSeed } from '../options/upstream-option.ts';
+import { ClusterSource } from './cluster-source.ts';
 import {
   createUnavailableError,
   createUpstreamClient,
@@ -106,7 +107,7 @@ export class UpstreamWatcher {
       throw createUnavailableError([`${other.url}: ${describeWrongMode(other.mode)}`]);
     }
     for (const { problem } of failed) options.logger.warn({ problem }, 'upstream is unreachable');
-    if (isCluster) throw createUnavailableError(['Redis Cluster is not supported']);
+    if (isCluster) return new ClusterSource(this.#context);
     return createShardSource(upstream.seeds.map(({ address }) => address));
   }
 

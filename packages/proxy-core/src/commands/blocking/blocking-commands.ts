@@ -27,8 +27,11 @@ import type {
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { waitForReplicas } from './wait-command.ts';
 import { waitsForSlot, waitsForTable } from '../../forwarding/waits-for-table.ts';
+import { sendAsking } from '../../backend/reply-text.ts';
 
 const ERROR_MARKER = 0x2d;
+/** A command whose redirect takes longer than this to arrive was accepted, and has been blocked in the meantime. */
+const BLOCKED_AFTER_MS = 500;
 
 /**
  * Runs a blocking command on a dedicated connection. The client's later commands wait until it has been answered.
@@ -103,6 +106,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   /** The connection on which the client expects the reply. Retries may use other connections. */
   #replyConnection: BackendConnection | null = null;
   #retryBudget: RetryBudget | null = null;
+  #retriedAtMs = 0;
 
   constructor(client: Client, command: Buffer, slot: number, needsMaster: boolean) {
     this.client = client;
@@ -162,6 +166,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   onTableChange(): void {
     const { context } = this.client;
     if (this.#reservation === null || this.#redirection !== null) return;
+    const { address, connection } = this.#reservation;
+    // A Redis Cluster node redirects its blocked clients itself, and may not allow CLIENT UNBLOCK.
+    const isListed = context.table.localNodes.includes(address);
+    if (isListed && connection.options.kind.redirectsPerCommand && connection.state === 'ready') return;
     if ((context.table.handoverSlots?.[this.slot] ?? 0) !== 0) {
       this.#isSuspended = true;
       // Restart the retry deadline: time spent blocked before this handover does not count against it.
@@ -222,12 +230,14 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.reject(reportsLoss ? lossReply(source, loss) : this.#redirection);
   }
 
-  retry(group: BackendGroup): void {
+  retry(group: BackendGroup, isAsking = false): void {
     if (this.#failure !== null) return this.reject(this.#failure);
     const command = this.#command;
     this.#reservation = reserveConnection(this.client, group, this);
-    if (this.#reservation === null) this.reject(REPLY_NO_CONNECTION);
-    else if (!this.#reservation.connection.request(this, 1, false, command, 0, command.length)) {
+    if (this.#reservation === null) return this.reject(REPLY_NO_CONNECTION);
+    this.#retriedAtMs = this.client.context.loop.runningMs;
+    if (isAsking) sendAsking(this.#reservation.connection);
+    if (!this.#reservation.connection.request(this, 1, false, command, 0, command.length)) {
       this.reject(lossReply(this.#reservation.connection, 'unreachable'));
     }
   }
@@ -244,10 +254,11 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
    */
   #handleError(source: BackendConnection): void {
     if (this.#failure !== null) return this.reject(this.#failure);
-    const { isStandalone, redirects } = this.client.context;
+    const { isStandalone, redirects, loop } = this.client.context;
     const error = Buffer.concat(this.#error);
     const localRedirect = this.#redirection;
-    const peerRedirect = source.options.kind.redirects ? parseRedirection(error) : null;
+    const { kind } = source.options;
+    const peerRedirect = kind.redirects ? parseRedirection(error, kind) : null;
     if (
       !this.#isSuspended &&
       (!isStandalone || (localRedirect === null && peerRedirect === null))
@@ -261,6 +272,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#isSuspended = false;
     if (this.#reservation !== null) returnConnection(this.client, this.#reservation, this);
     this.#reservation = null;
+    // Time spent blocked since the last retry does not count against the deadline.
+    if (loop.runningMs - this.#retriedAtMs >= BLOCKED_AFTER_MS) this.#retryBudget = null;
     if (peerRedirect === null) redirects.again(this);
     else redirects.follow(this, source.options, peerRedirect);
   }

@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { parseRedirection } from '../../routing/read-redirection.ts';
+import { isRedirectionTo, parseRedirection } from '../../routing/read-redirection.ts';
 import {
   errorReply,
   REPLY_CROSSSLOT,
@@ -22,9 +22,11 @@ import {
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
 import type { Client, Span, Watching } from '../../request/proxy-context.ts';
-import { sendTextCommand } from '../../backend/reply-text.ts';
+import { sendAsking, sendTextCommand } from '../../backend/reply-text.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
+import { getServerKind } from '../../routing/backend-kind.ts';
 
 const WATCH_IN_MULTI = errorReply('ERR WATCH inside MULTI is not allowed');
 
@@ -60,7 +62,8 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
   const { context, session } = client;
   const [slot = 0] = slots;
   // The routing table may have changed while earlier replies were pending.
-  const error = areTogether(context, slots)
+  const isSingleSlot = getServerKind(context.table).isSingleSlot && client.watching?.isBroken === false;
+  const error = areTogether(context, isSingleSlot ? [...slots, ...(client.watching?.slots ?? [])] : slots)
     ? checkSlotServed(context, slot, false)
     : REPLY_CROSS_SHARD_TRANSACTION;
   const group = context.groups[context.table.slots[slot] ?? 0];
@@ -70,7 +73,7 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
   }
   const existing = client.watching;
   if (existing?.isBroken === true) client.reply(REPLY_OK);
-  else if (existing instanceof Watch && existing.address === group.address)
+  else if (existing instanceof Watch && (existing.address === group.address || existing.isAsking))
     existing.add(keys, slots);
   else if (existing !== null) {
     client.reply(context.isStandalone ? REPLY_CROSS_SHARD_TRANSACTION : REPLY_CROSSSLOT);
@@ -90,7 +93,8 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
 class Watch implements Watching, DedicatedConnectionHolder {
   readonly isBlocking = false;
   readonly #client: Client;
-  readonly #slots = new Set<number>();
+  readonly slots = new Set<number>();
+  isAsking = false;
   #reservation: DedicatedConnection | null = null;
   #isOutdated = false;
 
@@ -122,9 +126,15 @@ class Watch implements Watching, DedicatedConnectionHolder {
   }
 
   add(keys: readonly Buffer[], slots: ReadonlySet<number>): void {
-    for (const slot of slots) this.#slots.add(slot);
+    const isFirst = this.slots.size === 0;
+    for (const slot of slots) this.slots.add(slot);
     const { connection } = this;
-    if (connection.options.kind.redirects)
+    if (connection.options.kind.redirectsPerCommand) {
+      this.#client.expectReplies(connection);
+      // The client's next commands need to know which node watches the keys.
+      this.#client.afterReplies(() => undefined);
+      this.#addAtNode(connection, keys, isFirst);
+    } else if (connection.options.kind.redirects)
       this.#addAtPeer(connection, slots.size > 1 ? groupKeysBySlot(keys) : [keys]);
     else {
       const command = encodeCommand(['WATCH', ...keys]);
@@ -148,6 +158,44 @@ class Watch implements Watching, DedicatedConnectionHolder {
     for (const part of parts) sendTextCommand(connection, ['WATCH', ...part], onReply, false);
   }
 
+  /**
+   * Watches keys on a Redis Cluster node.
+   * @param source The connection on which the client expects the reply.
+   * @param mayMove Follows ASK, which is possible only while no other key is watched.
+   */
+  #addAtNode(source: BackendConnection, keys: readonly Buffer[], mayMove: boolean): void {
+    const { connection } = this;
+    const { context } = this.#client;
+    const onReply = (text: string | null): void => {
+      const to = parseRedirection(Buffer.from(`${text}\r\n`, 'latin1'), connection.options.kind);
+      const group = context.groups.find(
+        ({ address }) => to?.isAsk === true && address !== connection.options.address && isRedirectionTo(to, address),
+      );
+      if (mayMove && group !== undefined && this.#moveTo(group)) {
+        this.#addAtNode(source, keys, false);
+        return;
+      }
+      this.#isOutdated ||= to !== null;
+      this.#onPeerReply(source, to === null ? text : '+OK');
+    };
+    // The key may not have migrated yet, and then the importing node does not see its changes.
+    if (this.isAsking && source === connection) this.#isOutdated = true;
+    else if (this.isAsking) sendAsking(connection);
+    sendTextCommand(connection, ['WATCH', ...keys], onReply, false);
+  }
+
+  #moveTo(group: BackendGroup): boolean {
+    const former = this.#reservation;
+    // A tracking client lends its connections to one holder at a time.
+    if (former === null || this.#client.tracking !== null) return false;
+    const reservation = reserveConnection(this.#client, group, this);
+    if (reservation === null) return false;
+    returnConnection(this.#client, former, this);
+    this.#reservation = reservation;
+    this.isAsking = true;
+    return true;
+  }
+
   setProtocol(protocol: 2 | 3): void {
     if (this.#reservation === null) return;
     this.#reservation.protocol = protocol;
@@ -168,7 +216,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
 
   onTableChange(): void {
     const { table, groups } = this.#client.context;
-    for (const slot of this.#slots) {
+    for (const slot of this.slots) {
       const group = groups[table.slots[slot] ?? -1];
       if (group?.address !== this.address) this.#isOutdated = true;
     }

@@ -4,7 +4,7 @@ import { parseRedirection } from '../../routing/read-redirection.ts';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { followCommand, sendToSlotOwner } from '../../peers/followed-command.ts';
+import { followCommand, isAmbiguousError, sendToSlotOwner } from '../../peers/followed-command.ts';
 import { BufferingSink, createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
@@ -65,13 +65,14 @@ export class FanOutCall {
     }
   }
 
-  /** Handles the reply to one part, following redirects from other proxies. */
+  /** Handles the reply to one part, following redirects. */
   onPartReply(index: number, source: BackendConnection, reply: Buffer): void {
     const part = this.#parts[index];
     const isFollowed = source.options.kind.redirects && part?.isPassedOn !== true;
-    const redirection = isFollowed ? parseRedirection(reply) : null;
-    if (redirection === null || part === undefined) this.settle(index, reply);
-    else {
+    const redirection = isFollowed ? parseRedirection(reply, source.options.kind) : null;
+    if (redirection === null || part === undefined || isAmbiguousError(this.client.context, source, part.command)) {
+      this.settle(index, reply);
+    } else {
       followCommand(
         this.client.underlying,
         source,

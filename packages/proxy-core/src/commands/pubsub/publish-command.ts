@@ -4,13 +4,11 @@ import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { BackendLoss, CommandOwner } from '../../backend/lost-replies.ts';
-import { NOT_KEPT } from '../../peers/followed-replies.ts';
-import type { Client, RetainingSink, Span } from '../../request/proxy-context.ts';
+import type { Client, FollowingSink, Span } from '../../request/proxy-context.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { countReceivers, type ReceiverCount } from './receiver-count.ts';
-import { getBackendKind } from '../../routing/backend-kind.ts';
 
 const ERROR_MARKER = 0x2d;
 const DIGIT_ZERO = 0x30;
@@ -45,10 +43,8 @@ export function publishSharded(client: Client, span: Span, channel: Buffer, slot
     client.reply(REPLY_SLOT_DOWN);
     return;
   }
-  const { redirects } = getBackendKind(context.owners, target);
-  const retained = redirects ? RetainedCommand.create(client, span) : null;
   const count = countReceivers(client, { channel, isSharded: true });
-  send(client, group, span, new PublishReply(client, count, true, retained));
+  send(client, group, span, new PublishReply(client, count, true));
 }
 
 /** Publishes a message on behalf of a proxy that has no servers of its own. */
@@ -80,29 +76,6 @@ function send(client: Client, group: BackendGroup, span: Span, reply: PublishRep
   else client.reply(lossReply(backend, 'unreachable'));
 }
 
-/** A copy of a command, retained in case the reply is a redirect. */
-class RetainedCommand {
-  readonly bytes: Buffer;
-  readonly #client: Client;
-
-  /** Returns `null` if the copy would exceed the memory budget for redirects. */
-  static create(client: Client, { bytes, start, end }: Span): RetainedCommand | null {
-    const { redirects, options } = client.context;
-    if (redirects.keptBytes + end - start > options.redirectBytesMax) return null;
-    return new RetainedCommand(client, Buffer.from(bytes.subarray(start, end)));
-  }
-
-  private constructor(client: Client, bytes: Buffer) {
-    this.#client = client;
-    this.bytes = bytes;
-    client.context.redirects.keptBytes += bytes.length;
-  }
-
-  release(): void {
-    this.#client.context.redirects.keptBytes -= this.bytes.length;
-  }
-}
-
 /**
  * Handles the reply to PUBLISH or SPUBLISH. The server counts subscribed proxies, so its count is replaced with the
  * number of subscribed clients.
@@ -113,7 +86,6 @@ class PublishReply implements ReplySink {
   readonly #client: Client;
   readonly #count: ReceiverCount;
   readonly #isSharded: boolean;
-  #retained: RetainedCommand | null;
   #isError: boolean | null = null;
   /**
    * An upstream server's count, which includes its other subscribers but counts this proxy's only once. The larger of
@@ -123,18 +95,11 @@ class PublishReply implements ReplySink {
   /** The chunks of a peer's reply received so far. */
   #chunks: Buffer[] = [];
 
-  /** @param retained The command to resend if another proxy redirects it. Only used on the standalone port. */
-  constructor(
-    client: Client,
-    count: ReceiverCount,
-    isSharded = false,
-    retained: RetainedCommand | null = null,
-  ) {
+  constructor(client: Client, count: ReceiverCount, isSharded = false) {
     this.owner = client.owner;
     this.#client = client;
     this.#count = count;
     this.#isSharded = isSharded;
-    this.#retained = retained;
   }
 
   onReplyBytes(
@@ -156,13 +121,11 @@ class PublishReply implements ReplySink {
     const reply = this.#isError ? null : encodeReceiverCount(count);
     if (reply === null) this.#client.onReplyBytes(source, bytes, start, end, completed);
     else if (completed > 0) this.#client.onReplyBytes(source, reply, 0, reply.length, 1);
-    if (completed > 0) this.#release();
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
-    this.#release();
     this.#chunks = [];
-    if (source.options.kind.redirects) this.#getPeerSink(source).lose(source, loss);
+    if (source.options.kind.redirects) this.#getPeerSink(source).onReplyLoss(source, 1, loss, false);
     else this.#client.onReplyLoss(source, count, loss, isCut && this.#isError === true);
   }
 
@@ -180,16 +143,16 @@ class PublishReply implements ReplySink {
    */
   #handlePeerReply(source: BackendConnection): void {
     const reply = Buffer.concat(this.#chunks);
-    const command = this.#retained?.bytes ?? null;
     this.#chunks = [];
-    this.#release();
-    this.#getPeerSink(source).take(source, { reply, command }, (last, isFromPeer) =>
+    const redirection = this.#isSharded ? parseRedirection(reply, source.options.kind) : null;
+    const request = redirection && { command: source.copyRepliedCommand(), redirection };
+    this.#getPeerSink(source).take(source, reply, request, (last, isFromPeer) =>
       this.#buildClientReply(last, isFromPeer),
     );
   }
 
   #buildClientReply(reply: Buffer, isFromPeer: boolean): Buffer {
-    if (reply[0] === ERROR_MARKER) return this.#isSharded && isMoved(reply) ? NOT_KEPT : reply;
+    if (reply[0] === ERROR_MARKER) return reply;
     if (typeof this.#count !== 'number' || !isInCluster(this.#client)) {
       return encodeReceiverCount(this.#count);
     }
@@ -198,17 +161,7 @@ class PublishReply implements ReplySink {
     return encodeIntegerReply(this.#count + (Number.isNaN(added) ? 0 : added));
   }
 
-  #getPeerSink(source: BackendConnection): RetainingSink {
+  #getPeerSink(source: BackendConnection): FollowingSink {
     return this.#client.context.redirects.getSink(this.#client, source);
   }
-
-  #release(): void {
-    this.#retained?.release();
-    this.#retained = null;
-  }
-}
-
-function isMoved(reply: Buffer): boolean {
-  const redirection = parseRedirection(reply);
-  return redirection !== null && redirection.target !== null;
 }

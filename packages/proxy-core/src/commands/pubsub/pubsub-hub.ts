@@ -65,6 +65,7 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
   #groups: readonly BackendGroup[] = [];
   /** Index of the local server on which messages are published. */
   #publishIndex = 0;
+  #busSource: UpstreamLink | null = null;
 
   constructor(loop: DataLoop, options: PubsubHubOptions, counters: Float64Array) {
     this.#options = options;
@@ -198,7 +199,11 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const key = isEvent
       ? getEventKey(channel, readMessagePayload(bytes, parts, end), link.options.database)
       : null;
-    if (isEvent && !isPeer && (key === null || !isServedKey(key, address, this.#table))) return;
+    const { sharesMessages } = link.options.kind;
+    if (sharesMessages && !isEvent && kind !== 'shard' && !this.#isBusSource(link)) return;
+    // During a migration, a Redis Cluster node executes commands for slots that it does not own yet.
+    const isServed = key !== null && (sharesMessages || isServedKey(key, address, this.#table));
+    if (isEvent && !isPeer && !isServed) return;
     const internal =
       key?.startsWith(RESERVED_KEY_PREFIX) === true ? Buffer.from(key, 'latin1') : null;
     const frames = new SharedFrame(bytes, start, end);
@@ -228,6 +233,15 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
   #closeSubscribers(): void {
     const topics = [...this.book.all('channel'), ...this.book.all('pattern')];
     for (const client of new Set(topics.flatMap(({ members }) => [...members]))) client.destroy();
+  }
+
+  /**
+   * Checks whether published messages are taken from this link. Every node of a Redis Cluster delivers all of them, so
+   * only one link counts, until it fails. The others are already subscribed and take over without a gap.
+   */
+  #isBusSource(link: UpstreamLink): boolean {
+    if (this.#busSource?.isReady !== true) this.#busSource = link;
+    return this.#busSource === link;
   }
 
   #count(counter: number): void {

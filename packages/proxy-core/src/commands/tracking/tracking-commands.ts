@@ -10,8 +10,12 @@ import type { Client, LocalClient } from '../../request/proxy-context.ts';
 import type { TrackingOutcome } from './tracked-server.ts';
 import { Tracking } from './tracking.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
+import { getServerKind } from '../../routing/backend-kind.ts';
 
 const NO_SUCH_TARGET = errorReply('ERR The client ID you want redirect to does not exist');
+const NO_OPT_IN = errorReply(
+  'ERR CLIENT TRACKING OPTIN is not available in front of a Redis Cluster, because a redirected read would not be tracked; use the default mode, OPTOUT or BCAST',
+);
 const WHILE_WATCHING = errorReply(
   'ERR CLIENT TRACKING is not available between WATCH and EXEC, send it before WATCH',
 );
@@ -87,6 +91,7 @@ function changeTracking(
     else if (client.isClosed) done(REPLY_OK);
     else if (outcome.value === null) turnOff(client, done);
     else if (client.session.database > 0) done(REPLY_NO_TRACKING);
+    else if (outcome.value.isOptIn && getServerKind(client.context.table).redirectsPerCommand) done(NO_OPT_IN);
     else turnOn(client, outcome.value, done);
   };
   if (redirect === null) {

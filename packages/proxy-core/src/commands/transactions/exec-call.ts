@@ -17,6 +17,7 @@ import { replyBytesMax } from '../../request/buffering-sink.ts';
 import { startExecTimer, type TimedCall } from '../../forwarding/timed-call.ts';
 import { recordDenial } from '../local/acl-log.ts';
 import { handleLocalCommand } from '../local/local-commands.ts';
+import type { BackendKind } from '../../routing/backend-kind.ts';
 
 const ARRAY_MARKER = 0x2a;
 const ERROR_MARKER = 0x2d;
@@ -162,7 +163,7 @@ export class ExecCall implements ReplySink {
   #deliver(source: BackendConnection): void {
     const reply = Buffer.concat(this.#buffered);
     if (reply[0] !== ARRAY_MARKER || reply[1] === ERROR_MARKER) {
-      const redirection = this.#findRedirection(reply);
+      const redirection = this.#findRedirection(source, reply);
       if (redirection !== null) this.#owner?.onRedirected(source, redirection);
       else if (this.#form === 'packed') this.#forward(source, translatePackedError(source, reply));
       else this.#forward(source, this.#toClientError(reply));
@@ -185,9 +186,10 @@ export class ExecCall implements ReplySink {
   }
 
   /** Finds a redirect in the reply to EXEC, or in the error that aborted the transaction. */
-  #findRedirection(reply: Buffer): Redirection | null {
-    if (this.#owner === null) return null;
-    return parseRedirection(reply) ?? this.#errorRedirection();
+  #findRedirection({ options }: BackendConnection, reply: Buffer): Redirection | null {
+    // If MULTI itself was rejected, some of the commands may have run.
+    if (this.#owner === null || (this.#errorLine === 0 && options.kind.redirectsPerCommand)) return null;
+    return parseRedirection(reply, options.kind) ?? this.#errorRedirection(options.kind);
   }
 
   #toClientError(reply: Buffer): Buffer {
@@ -199,8 +201,8 @@ export class ExecCall implements ReplySink {
   }
 
   /** Parses the error of a queued command as a redirect. */
-  #errorRedirection(): Redirection | null {
-    return parseRedirection(Buffer.from(`-${this.#error}`, 'latin1'));
+  #errorRedirection(kind?: BackendKind): Redirection | null {
+    return parseRedirection(Buffer.from(`-${this.#error}`, 'latin1'), kind);
   }
 }
 

@@ -11,6 +11,7 @@ import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
+import { sendAsking } from '../../backend/reply-text.ts';
 
 const MULTI = encodeCommand(['MULTI']);
 /** The reply to EXEC if compression was enabled or disabled after values were queued. */
@@ -27,7 +28,8 @@ export function sendTransaction(
   backend: BackendConnection,
 ): boolean {
   const owner = backend.options.kind.redirects ? new PeerExec(client, transaction, backend) : null;
-  if (!send(client, transaction, { group, backend, owner })) return false;
+  const isAsking = client.watching?.isAsking === true;
+  if (!send(client, transaction, { group, backend, owner, isAsking })) return false;
   client.expectReplies(backend);
   return true;
 }
@@ -36,6 +38,7 @@ interface Route {
   readonly group: BackendGroup;
   readonly backend: BackendConnection;
   readonly owner: ExecOwner | null;
+  readonly isAsking: boolean;
 }
 
 /**
@@ -56,7 +59,7 @@ function send(client: Client, transaction: Transaction, route: Route): boolean {
 function writeCommands(
   client: Client,
   transaction: Transaction,
-  { backend, owner }: Route,
+  { backend, owner, isAsking }: Route,
 ): boolean {
   client.tracking?.announceCaching(backend);
   if (isPacked(transaction, backend)) {
@@ -68,6 +71,8 @@ function writeCommands(
     );
   }
   const call = new ExecCall(client, transaction, 'multi', owner);
+  // ASKING lasts until the end of a transaction that follows it.
+  if (isAsking) sendAsking(backend);
   // If the connection accepts MULTI it accepts the rest, because all are written synchronously.
   if (!request(backend, call, 1, MULTI)) return false;
   if (transaction.forwardedCount > 0) {
@@ -89,7 +94,7 @@ function request(
 }
 
 /**
- * A transaction forwarded to another proxy, which runs either all of it or, if it redirects any command, none of
+ * A transaction forwarded to a backend that redirects, which runs either all of it or, if it redirects any command, none of
  * it.
  */
 class PeerExec implements Redirected, ExecOwner {
@@ -124,7 +129,7 @@ class PeerExec implements Redirected, ExecOwner {
     else this.reject(encodeClientReply(client, (writer) => writer.nullArray()));
   }
 
-  retry(group: BackendGroup): void {
+  retry(group: BackendGroup, isAsking = false): void {
     const backend = this.client.getBackend(group);
     const { compression, slot } = this.#transaction;
     const isStored =
@@ -132,7 +137,7 @@ class PeerExec implements Redirected, ExecOwner {
       getCompression(this.client.context, slot) !== null;
     // The values were queued for a peer, uncompressed, but this local server stores compressed values.
     if (isStored && compression !== undefined) this.reject(REPLY_OTHER_COMPRESSION);
-    else if (!send(this.client, this.#transaction, { group, backend, owner: this })) {
+    else if (!send(this.client, this.#transaction, { group, backend, owner: this, isAsking })) {
       this.reject(lossReply(backend, 'unreachable'));
     }
   }

@@ -92,6 +92,21 @@ export function groupBySlot(
   return [...groupCommands(commands, ({ slots }) => findRoot(slots[0] ?? defaultSlot)).values()];
 }
 
+/**
+ * Divides the commands for a server that accepts one slot per transaction. A command for all servers stands alone,
+ * between the commands before and after it.
+ */
+export function groupForSingleSlot(
+  commands: readonly ShardCommand[],
+): readonly (readonly ShardCommand[])[] {
+  const runs: ShardCommand[][] = [[]];
+  for (const command of commands) {
+    if (command.pinnedTo === null) runs.at(-1)?.push(command);
+    else runs.push([command], []);
+  }
+  return runs.flatMap((run) => groupBySlot(run, run.flatMap(({ slots }) => slots)[0] ?? 0));
+}
+
 function groupCommands(
   commands: readonly ShardCommand[],
   getKey: (command: ShardCommand) => number,

@@ -31,10 +31,12 @@ import {
   findFirstSlot,
   groupByServer,
   groupBySlot,
+  groupForSingleSlot,
   type ShardCommand,
   splitMultiSlotCommands,
 } from './shard-commands.ts';
-import { getBackendKind } from '../../routing/backend-kind.ts';
+import { getBackendKind, getServerKind } from '../../routing/backend-kind.ts';
+import { sendAsking } from '../../backend/reply-text.ts';
 
 const MULTI = encodeCommand(['MULTI']);
 const EXEC = encodeCommand(['EXEC']);
@@ -66,6 +68,12 @@ export function canSplit(client: Client, transaction: Transaction): boolean {
  */
 export function execSplit(client: Client, transaction: Transaction): void {
   new SplitExec(client, transaction).start();
+}
+
+/** The commands that the server with the index `target` runs in one transaction. */
+interface Share {
+  readonly target: number;
+  readonly commands: readonly ShardCommand[];
 }
 
 class SplitExec {
@@ -104,16 +112,20 @@ class SplitExec {
     client.tracking?.hold();
     client.deferReply();
     const { watching } = client;
+    const { isSingleSlot } = getServerKind(client.context.table);
+    const shares = [...byTarget].flatMap(([target, all]) =>
+      (isSingleSlot ? groupForSingleSlot(all) : [all]).map((commands) => ({ target, commands })),
+    );
     // All commands may have been answered without a server, for example SCAN with an invalid cursor.
-    if (watching === null && byTarget.size === 0) void this.#finish();
-    else if (watching === null) this.#sendTo(byTarget);
-    else this.#sendWatched(watching, byTarget);
+    if (watching === null && shares.length === 0) void this.#finish();
+    else if (watching === null) this.#sendTo(shares);
+    else this.#sendWatched(watching, shares);
   }
 
-  #sendTo(byTarget: ReadonlyMap<number, readonly ShardCommand[]>): void {
+  #sendTo(shares: readonly Share[]): void {
     const { groups } = this.client.context;
-    const parts = this.#addParts([...byTarget.values()]);
-    [...byTarget.keys()].forEach((target, i) => parts[i]?.sendTo(groups[target]));
+    const parts = this.#addParts(shares.map(({ commands }) => commands));
+    shares.forEach(({ target }, i) => parts[i]?.sendTo(groups[target]));
   }
 
   #addParts(lists: readonly (readonly ShardCommand[])[]): readonly ServerPart[] {
@@ -126,18 +138,25 @@ class SplitExec {
    * Runs EXEC on the server with the watched keys first, even if it has no commands. The other parts are sent only
    * if that succeeds.
    */
-  #sendWatched(watching: Watching, byTarget: Map<number, ShardCommand[]>): void {
-    const { groups } = this.client.context;
+  #sendWatched(watching: Watching, shares: readonly Share[]): void {
+    const { context } = this.client;
+    const { groups } = context;
     const target = groups.findIndex(({ address }) => address === watching.address);
-    const part = new ServerPart(this, byTarget.get(target) ?? []);
+    const watched = shares.find(
+      (share) =>
+        share.target === target &&
+        (!getServerKind(context.table).isSingleSlot ||
+          share.commands.some(({ slots }) => slots.some((slot) => watching.slots.has(slot)))),
+    );
+    const others = shares.filter((share) => share !== watched).map(({ commands }) => commands);
+    const part = new ServerPart(this, watched?.commands ?? []);
     const group = groups[target];
-    byTarget.delete(target);
     this.#remaining = 1;
     this.#sentCount = 1;
     this.#afterWatched = () => {
       // The routing table may have changed in the meantime, and slots may be blocked for a handover.
       const { redirects } = this.client.context;
-      for (const other of this.#addParts([...byTarget.values()])) redirects.again(other);
+      for (const other of this.#addParts(others)) redirects.again(other);
     };
     if (group === undefined) part.reject(CROSS_SHARD_ABORT);
     else part.sendOver(group, watching.connection);
@@ -265,7 +284,6 @@ class ServerPart extends BufferingSink implements Redirected {
   unitSize = 1;
   readonly #exec: SplitExec;
   readonly #shardCommands: readonly ShardCommand[];
-  #awaited = 0;
   #group: BackendGroup | null = null;
   #isPacked = false;
   #isWatched = false;
@@ -278,10 +296,10 @@ class ServerPart extends BufferingSink implements Redirected {
     this.retryBudget = exec.client.context.redirects.createRetryBudget(exec.client);
   }
 
-  retry(group: BackendGroup): void {
+  retry(group: BackendGroup, isAsking = false): void {
     // The slot has migrated away from the server that watched the keys.
     if (this.#isWatched) this.#exec.abort();
-    else this.#send(group, this.client.getBackend(group));
+    else this.#send(group, this.client.getBackend(group), isAsking);
   }
 
   sendTo(group: BackendGroup | undefined): void {
@@ -316,13 +334,13 @@ class ServerPart extends BufferingSink implements Redirected {
     this.#send(group, backend);
   }
 
-  #send(group: BackendGroup, backend: BackendConnection): void {
+  #send(group: BackendGroup, backend: BackendConnection, isAsking = false): void {
     const { client } = this;
     const commands = this.#shardCommands.map(({ command }) => command);
     this.#group = group;
     this.#isPacked = backend.options.kind.speaksUmctl && commands.length > 0;
-    this.#awaited = this.#isPacked ? 1 : commands.length + 2;
-    this.unitSize = this.#awaited;
+    this.awaitedCount = this.#isPacked ? 1 : commands.length + 2;
+    this.unitSize = this.awaitedCount;
     const queued = this.#isPacked
       ? packCommands(commands)
       : Buffer.concat([MULTI, ...commands, EXEC]);
@@ -332,7 +350,8 @@ class ServerPart extends BufferingSink implements Redirected {
       ensureScriptLoaded(client, group, backend, digest);
     const write = (): boolean => {
       client.tracking?.announceCaching(backend);
-      return backend.request(this, this.#awaited, false, bytes, 0, bytes.length);
+      if (isAsking) sendAsking(backend);
+      return backend.request(this, this.unitSize, false, bytes, 0, bytes.length);
     };
     if (!client.context.mirrors.runAs(backend, this.#exec.transaction.userTag, write, true)) {
       this.reject(lossReply(backend, 'unreachable'));
@@ -358,29 +377,17 @@ class ServerPart extends BufferingSink implements Redirected {
     this.reject(lossReply(source, loss));
   }
 
-  override onReplyBytes(
-    source: BackendConnection,
-    bytes: Buffer,
-    start: number,
-    end: number,
-    completed: number,
-  ): void {
-    this.buffered.add(bytes, start, end);
-    this.#awaited -= completed;
-    if (this.#awaited === 0) this.onComplete(source);
-  }
-
   protected onComplete(source: BackendConnection): void {
     const replies = this.buffered.toBuffer();
     this.buffered.discard();
     if (replies === null) {
       this.reject(tooLargeReply(this.client.context, 'executed, but the replies are'));
     } else if (this.#isPacked) this.#handlePeerReply(source, replies);
-    else this.#handleServerReplies(replies);
+    else this.#handleServerReplies(source, replies);
   }
 
   /** Parses the replies to MULTI, to the queued commands and to EXEC. */
-  #handleServerReplies(replies: Buffer): void {
+  #handleServerReplies(source: BackendConnection, replies: Buffer): void {
     let pos = 0;
     let error: Buffer | null = null;
     for (let i = 0; i <= this.#shardCommands.length; i++) {
@@ -393,7 +400,12 @@ class ServerPart extends BufferingSink implements Redirected {
     else if (reply[0] === NULL_MARKER) this.#exec.abort();
     else if (error !== null && isError(replies))
       this.reject(createMultiRejectedReply(error.toString('utf8', 1)));
-    else this.reject(error === null ? reply : execAbortReply(error));
+    else {
+      const { kind } = source.options;
+      const redirection = kind.redirects ? parseRedirection(error ?? reply, kind) : null;
+      if (redirection === null) this.reject(error === null ? reply : execAbortReply(error));
+      else if (!this.client.isClosed) this.#follow(source, redirection);
+    }
   }
 
   #handlePeerReply(source: BackendConnection, reply: Buffer): void {

@@ -204,17 +204,20 @@ function getAbortReply({ context }: Client, { error }: Transaction): Buffer {
 function execWatched(client: Client, transaction: Transaction, watching: Watching): void {
   const group = getTargetGroup(client, transaction);
   const isElsewhere =
-    transaction.forwardedCount > 0 && group !== undefined && group.address !== watching.address;
+    !watching.isAsking && transaction.forwardedCount > 0 && group !== undefined && group.address !== watching.address;
   const isSplit = isCrossShard(client, transaction) || (isElsewhere && transaction.canBeSplit);
-  if (isSplit && !watching.isBroken) {
+  // The routing table does not show the importing node, so only a transaction for the watched slot can run there.
+  const isBroken =
+    watching.isBroken ||
+    (watching.isAsking && (isSplit || [...transaction.slots].some((slot) => !watching.slots.has(slot))));
+  if (isSplit && !isBroken) {
     runSplitExec(client, transaction);
     return;
   }
-  if (isElsewhere || watching.isBroken) {
+  if (isElsewhere || isBroken) {
     // A server cannot check keys that are watched on another server.
-    const isChanged = watching.isBroken;
     client.reply(
-      isChanged ? encodeClientReply(client, (writer) => writer.nullArray()) : REPLY_CROSSSLOT,
+      isBroken ? encodeClientReply(client, (writer) => writer.nullArray()) : REPLY_CROSSSLOT,
     );
     client.afterReplies(() => endWatch(client, false));
     return;
@@ -254,7 +257,10 @@ function sendOrReject(
   transaction: Transaction,
   backend: BackendConnection,
 ): boolean {
-  const group = getTargetGroup(client, transaction);
+  const group =
+    client.watching?.isAsking === true
+      ? client.context.groups.find(({ address }) => address === backend.options.address)
+      : getTargetGroup(client, transaction);
   cacheTransactionScripts(client, transaction);
   if (transaction.isFlushingScripts) flushEverywhere(client.context);
   const isSent = group !== undefined && sendTransaction(client, transaction, group, backend);

@@ -1,0 +1,87 @@
+// A Redis Cluster node may turn one command away and execute the next. These rules hold a client's command back while
+// it could overtake an earlier one that way. `peers/ordered-retries.ts` keeps the order among the retries.
+import type { RequestScanner } from '@undermoon/resp';
+import type { Client } from '../request/proxy-context.ts';
+import { getServerKind } from '../routing/backend-kind.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
+import { SLOW_PATH } from '../session/session.ts';
+
+/** A pipeline that never drains is made to after this many keys, which also returns it to the fast path. */
+const CHECKED_KEYS_MAX = 4096;
+
+interface MultiKeyCommands {
+  /** Maps each key of a multi-key command in flight to all keys of that command. */
+  readonly byKey: Map<string, readonly string[]>;
+  checkedCount: number;
+}
+
+/** Valid only while the client has `SLOW_PATH.KEY_ORDER`. */
+const inFlight = new WeakMap<Client, MultiKeyCommands>();
+
+/** Checks whether the servers may execute a client's commands out of order. */
+export function needsOrderChecks(table: RoutingTable): boolean {
+  return getServerKind(table).redirectsPerCommand;
+}
+
+/** Parks the client and returns `true` if its command spans slots or servers and earlier ones are in flight. */
+export function waitsForEarlierCommands(client: Client): boolean {
+  const { context, session } = client;
+  if (!needsOrderChecks(context.table) || session.transaction !== null) return false;
+  if (client.pendingReplies === 0) return false;
+  client.park();
+  client.afterReplies(() => client.unpark());
+  return true;
+}
+
+/**
+ * Parks the client and returns `true` if the command with the keys in `context.keys` has to wait for earlier ones.
+ *
+ * While a slot migrates, a command whose keys are not all on one node gets TRYAGAIN, but one for only some of those
+ * keys succeeds. So a command that shares a key with a multi-key command in flight waits, unless it has the same keys.
+ * @param slot The slot of the keys, or a negative number if there is not exactly one.
+ */
+export function waitsForKeyOrder(
+  client: Client,
+  { argStart, argEnd }: RequestScanner,
+  bytes: Buffer,
+  slot: number,
+): boolean {
+  const { context, session } = client;
+  if (!needsOrderChecks(context.table) || session.transaction !== null) return false;
+  if (client.pendingReplies === 0) session.slowPath &= ~SLOW_PATH.KEY_ORDER;
+  const { count, indexes } = context.keys;
+  if (slot < 0 || count <= 0) return waitsForEarlierCommands(client);
+  const earlier = (session.slowPath & SLOW_PATH.KEY_ORDER) === 0 ? undefined : inFlight.get(client);
+  if (earlier === undefined && count === 1) return false;
+  const commands = earlier ?? { byKey: new Map<string, readonly string[]>(), checkedCount: 0 };
+  const keys = Array.from(indexes.subarray(0, count), (index) =>
+    bytes.toString('latin1', argStart[index], argEnd[index]),
+  );
+  if (commands.checkedCount >= CHECKED_KEYS_MAX || overlaps(commands, keys)) {
+    return waitsForEarlierCommands(client);
+  }
+  commands.checkedCount += count;
+  if (count > 1) for (const key of keys) commands.byKey.set(key, keys);
+  inFlight.set(client, commands);
+  session.slowPath |= SLOW_PATH.KEY_ORDER;
+  return false;
+}
+
+function overlaps({ byKey }: MultiKeyCommands, keys: readonly string[]): boolean {
+  const other = byKey.get(keys[0] ?? '');
+  if (other === undefined) return keys.some((key) => byKey.has(key));
+  return other.length !== keys.length || other.some((key, i) => key !== keys[i]);
+}
+
+/**
+ * Makes clients wait for their commands in flight before they use a new routing table. A command that the former
+ * owner of a slot is about to redirect would otherwise be overtaken by one sent directly to the new owner.
+ */
+export function drainBeforeTable(table: RoutingTable, clients: Iterable<Client>): void {
+  if (!needsOrderChecks(table)) return;
+  for (const client of clients) {
+    if (client.pendingReplies > 0 && client.blocked === null) client.afterReplies(doNothing);
+  }
+}
+
+function doNothing(): void {}

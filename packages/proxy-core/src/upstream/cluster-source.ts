@@ -1,0 +1,166 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import type { RedisControlClient } from '@undermoon/resp/node';
+import type { CancelTimer } from '@undermoon/runtime';
+import { applyView, type Claims, hasSlots, listContested } from './cluster-owners.ts';
+import { type ClusterNode, type ClusterView, parseClusterView } from './cluster-view.ts';
+import {
+  createUnavailableError,
+  createUpstreamClient,
+  describeFailure,
+} from './server-identity.ts';
+import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
+
+const POLL_INTERVAL_MS = 1000;
+/** Minimum time between two checks, however many redirects arrive. */
+const DEBOUNCE_MS = 50;
+/** Unreachable nodes get their turn again after at most this many checks. */
+const RETRY_AFTER_CHECKS = 30;
+const NO_SLOTS =
+  'no slots are assigned. Create the cluster first, for example with redis-cli --cluster create.';
+
+/** Follows the topology of a Redis Cluster. Each check starts at another node. */
+export class ClusterSource implements TopologySource {
+  readonly #context: SourceContext;
+  readonly #clients = new Map<NodeAddress, RedisControlClient>();
+  /** The nodes whose last query failed. They are queried last. */
+  readonly #unreachable = new Set<NodeAddress>();
+  #masters: readonly ClusterNode[] = [];
+  /** The last view that was used. Its nodes take the place of seeds that have left the cluster. */
+  #view: ClusterView = [];
+  #onTopology: (topology: Topology) => void = () => undefined;
+  #turn = 0;
+  #cancelTimer: CancelTimer | null = null;
+  #isChecking = true;
+  #isRequested = false;
+  #isFailing = false;
+  #isStopped = false;
+
+  constructor(context: SourceContext) {
+    this.#context = context;
+  }
+
+  async start(onTopology: (topology: Topology) => void): Promise<void> {
+    this.#onTopology = onTopology;
+    const problems = await this.#check();
+    if (problems !== null) throw createUnavailableError(problems);
+    this.#schedule();
+  }
+
+  refresh(): void {
+    if (this.#isRequested) return;
+    this.#isRequested = true;
+    if (!this.#isChecking) this.#schedule();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTimer?.();
+    this.#closeClients(new Set());
+  }
+
+  #schedule(): void {
+    this.#cancelTimer?.();
+    this.#isChecking = false;
+    if (this.#isStopped) return;
+    const delayMs = this.#isRequested ? DEBOUNCE_MS : POLL_INTERVAL_MS;
+    this.#cancelTimer = this.#context.options.clock.after(delayMs, () => void this.#poll());
+  }
+
+  async #poll(): Promise<void> {
+    this.#isChecking = true;
+    this.#isRequested = false;
+    const problems = await this.#check();
+    if (problems !== null && !this.#isFailing && !this.#isStopped) {
+      const fields = { problems: problems.slice(0, 3) };
+      this.#context.options.logger.warn(fields, 'cannot refresh the Redis Cluster topology');
+    }
+    this.#isFailing = problems !== null;
+    this.#schedule();
+  }
+
+  /** Updates the topology. Returns one problem per node if none of them has a usable view, or else `null`. */
+  async #check(): Promise<readonly string[] | null> {
+    const { seeds, usesTls } = this.#context.upstream;
+    const knownIds = new Set([...this.#view, ...this.#masters].map(({ id }) => id));
+    const problems: string[] = [];
+    let replacement: ClusterView | null = null;
+    for (const address of this.#listCandidates()) {
+      const view = await this.#fetchView(address);
+      const owners = typeof view === 'string' ? [] : view.filter(hasSlots);
+      if (typeof view === 'string' || owners.length === 0) {
+        const problem = typeof view === 'string' ? view : NO_SLOTS;
+        problems.push(`${usesTls ? 'rediss' : 'redis'}://${address}: ${problem}`);
+      } else if (knownIds.size === 0 || owners.some(({ id }) => knownIds.has(id))) {
+        this.#use(view, applyView(this.#masters, view, await this.#fetchClaims(view)));
+        return null;
+      } else if (seeds.some((seed) => seed.address === address)) replacement ??= view;
+    }
+    // An address may have been reused by another cluster, so that is believed only of a seed, as after a restart.
+    if (replacement === null) return problems;
+    this.#use(replacement, applyView([], replacement, new Map()));
+    return null;
+  }
+
+  #listCandidates(): readonly NodeAddress[] {
+    const known = [...this.#view, ...this.#masters];
+    const working = this.#view
+      .filter(({ address, isFailing }) => !isFailing && !this.#unreachable.has(address))
+      .map(({ address }) => address);
+    const first = this.#turn++ % Math.max(1, working.length);
+    const others = [...this.#context.upstream.seeds, ...known].map(({ address }) => address);
+    return [...new Set([...working.slice(first), ...working.slice(0, first), ...others])];
+  }
+
+  /** Queries the masters whose slots `view` would change, except those that it flags as failing. */
+  async #fetchClaims(view: ClusterView): Promise<Claims> {
+    const claims = new Map<NodeAddress, ClusterNode>();
+    const contested = this.#masters.length === 0 ? [] : listContested(this.#masters, view);
+    const queries = contested.map(async (address) => {
+      const node = view.find((each) => each.address === address);
+      if (node?.isFailing === true) return;
+      const own = node?.isSelf === true ? view : await this.#fetchView(address);
+      const self = typeof own === 'string' ? undefined : own.find(({ isSelf }) => isSelf);
+      if (self !== undefined) claims.set(address, self);
+    });
+    await Promise.all(queries);
+    return claims;
+  }
+
+  /** Returns a node's view, or why it could not be fetched. */
+  async #fetchView(address: NodeAddress): Promise<ClusterView | string> {
+    if (this.#isStopped) return 'the proxy was closed';
+    const client = this.#clients.get(address) ?? createUpstreamClient(this.#context, address);
+    this.#clients.set(address, client);
+    const [nodes, slots] = await Promise.all([
+      client.call(['CLUSTER', 'NODES']),
+      client.call(['CLUSTER', 'SLOTS']),
+    ]);
+    this.#unreachable.add(address);
+    if (!nodes.ok) return describeFailure(nodes);
+    if (!slots.ok) return describeFailure(slots);
+    this.#unreachable.delete(address);
+    return parseClusterView(getReplyText(nodes.value) ?? '', slots.value, address);
+  }
+
+  #use(view: ClusterView, masters: readonly ClusterNode[]): void {
+    if (this.#isStopped) return;
+    this.#view = view;
+    this.#masters = masters;
+    if (this.#turn % RETRY_AFTER_CHECKS === 0) this.#unreachable.clear();
+    this.#closeClients(new Set([...view, ...masters].map(({ address }) => address)));
+    this.#onTopology({
+      kind: 'cluster',
+      masters: masters.map(({ address, slots }) => ({ address, slots })),
+    });
+  }
+
+  #closeClients(kept: ReadonlySet<NodeAddress>): void {
+    for (const [address, client] of this.#clients) {
+      if (kept.has(address)) continue;
+      client.destroy();
+      this.#clients.delete(address);
+      this.#unreachable.delete(address);
+    }
+  }
+}

@@ -1,0 +1,258 @@
+import { freePort, keySlot, type RawClient, startRedis, until } from '@undermoon/testkit';
+import { describe, expect, test, vi } from 'vitest';
+import {
+  call,
+  callNode,
+  countErrors,
+  NODE_ARGS,
+  PATIENT,
+  pipeline,
+  toPlain,
+  untilRejected,
+  useRedisCluster,
+} from './redis-cluster-fixture.ts';
+
+vi.setConfig({ testTimeout: 60_000 });
+const fixture = useRedisCluster({ hasReplicas: false });
+const INCR_SCRIPT = "return redis.call('incr', KEYS[1])";
+
+/** Returns keys in four slots, of which the first two are on the same node. */
+function createKeys(): [string, string, string, string] {
+  return [fixture.createTag(0), fixture.createTag(0), fixture.createTag(1), fixture.createTag(2)];
+}
+
+async function readPush(client: RawClient) {
+  return toPlain(await client.reply());
+}
+
+describe('a stable cluster', () => {
+  test('splits commands by slot and sends others to all masters', async () => {
+    const client = await fixture.connect();
+    const [a, b, c, d] = createKeys();
+    const replies = await pipeline(client, [
+      'FLUSHALL',
+      `MSET ${a} 1 ${b} 2 ${c} 3 ${d} 4`,
+      `MGET ${d} ${b} ${a} ${c}`,
+      'DBSIZE',
+      `DEL ${a} ${b}`,
+      `SADD ${a} x y`,
+      `SADD ${b} y z`,
+      `SINTER ${a} ${b}`,
+      `RENAME ${a} ${b}`,
+      `EXISTS ${a} ${b} ${c}`,
+    ]);
+    expect(replies).toEqual(['OK', 'OK', ['4', '2', '1', '3'], 4, 2, 2, 2, ['y'], 'OK', 2]);
+    const scanned = [];
+    let cursor = '0';
+    do {
+      const [next, keys] = [await call(client, 'SCAN', cursor, 'COUNT', 1)].flat();
+      cursor = String(next);
+      scanned.push(keys);
+    } while (cursor !== '0');
+    expect(new Set(scanned.flat())).toEqual(new Set([b, c, d]));
+    expect(await call(client, 'KEYS', '*')).toHaveLength(3);
+    expect(await call(client, 'INFO', 'keyspace')).toContain('db0:keys=3');
+    expect(await call(client, 'CONFIG', 'SET', 'maxmemory-policy', 'volatile-lru')).toBe('OK');
+    expect(await callNode(fixture.node(2), 'CONFIG', 'GET', 'maxmemory-policy')).toContain('volatile-lru');
+  });
+
+  test('loads scripts and functions on all masters', async () => {
+    const client = await fixture.connect();
+    const digest = String(await call(client, 'SCRIPT', 'LOAD', INCR_SCRIPT));
+    const library = "#!lua name=l\nredis.register_function('f', function(k) return redis.call('incr', k[1]) end)";
+    expect(await call(client, 'FUNCTION', 'LOAD', library)).toBe('l');
+    for (const key of createKeys()) {
+      expect(await pipeline(client, [`EVALSHA ${digest} 1 ${key}`, `FCALL f 1 ${key}`])).toEqual([1, 2]);
+    }
+    expect(await pipeline(client, ['SCRIPT FLUSH', `SCRIPT EXISTS ${digest}`])).toEqual(['OK', [0]]);
+    expect(await call(client, 'EVALSHA', digest, 1, 'k')).toMatch(/^-NOSCRIPT /);
+  });
+
+  test('runs a script once even if its error looks like a redirect', async () => {
+    const client = await fixture.connect();
+    const key = fixture.createTag(0);
+    const target = `${keySlot(key)} ${fixture.node(1).address}`;
+    const errors = [`MOVED ${target}`, `ASK ${target}`, 'TRYAGAIN x', 'CLUSTERDOWN x', 'LOADING x'];
+    const script = "redis.call('incr', KEYS[1]) return {err=ARGV[1]}";
+    const calls = errors.map((error) => ['EVAL', script, '1', key, error]);
+    const expected = errors.map((error) => `-${error}`);
+    expect(await pipeline(client, calls)).toEqual(expected);
+    expect(await pipeline(client, [`WATCH ${key}`, ...calls, 'UNWATCH'])).toEqual(['OK', ...expected, 'OK']);
+    expect(await call(client, 'GET', key)).toBe('10');
+    expect(await call(client, 'EVAL', "return {err='LOADING x'}", 0)).toBe('-LOADING x');
+  });
+
+  test('runs a transaction slot by slot', async () => {
+    const proxy = await fixture.startProxy();
+    const [client, other] = [await fixture.connect(proxy), await fixture.connect(proxy)];
+    const [a, b, c] = createKeys();
+    const body = ['MULTI', `MSET ${a} 1 ${b} 2 ${c} 3`, `INCR ${b}`, `INCR ${a}`, 'EXEC'];
+    expect((await pipeline(client, body)).at(-1)).toEqual(['OK', 3, 2]);
+    expect((await pipeline(client, [`WATCH ${b}`, ...body])).at(-1)).toEqual(['OK', 3, 2]);
+    await call(client, 'WATCH', b);
+    await call(other, 'SET', b, 'changed');
+    expect((await pipeline(client, [...body, `GET ${b}`])).slice(-2)).toEqual([null, 'changed']);
+    const flush = ['MULTI', `SET ${a} 1`, 'FLUSHALL', `SET ${b} 1`, 'EXEC', `MGET ${a} ${b}`];
+    expect((await pipeline(client, flush)).at(-1)).toEqual([null, '1']);
+    expect(await call(client, 'WATCH', a, b)).toMatch(/^-CROSSSLOT /);
+  });
+
+  test('rejects a transaction across slots without split_transactions', async () => {
+    const client = await fixture.connect(await fixture.startProxy({ splitTransactions: false }));
+    const [a, b] = createKeys();
+    const replies = await pipeline(client, ['MULTI', `SET ${a} 1`, `SET ${b} 1`, 'EXEC', `GET ${a}`]);
+    expect(replies.slice(2)).toEqual([expect.stringMatching(/^-CROSSSLOT /), expect.stringMatching(/^-EXECABORT /), null]);
+  });
+
+  test('delivers each message once, and the keyspace events of all nodes', async () => {
+    const proxy = await fixture.startProxy();
+    const [subscriber, client] = [await fixture.connect(proxy), await fixture.connect(proxy)];
+    await pipeline(subscriber, ['SUBSCRIBE news', 'SUBSCRIBE __keyevent@0__:set']);
+    expect(await call(client, 'PUBLISH', 'news', 'proxy')).toBe(1);
+    expect(await readPush(subscriber)).toEqual(['message', 'news', 'proxy']);
+    for (const index of [0, 1, 2]) {
+      await callNode(fixture.node(index), 'PUBLISH', 'news', index);
+      expect(await readPush(subscriber)).toEqual(['message', 'news', `${index}`]);
+      const key = fixture.createTag(index);
+      await call(client, 'SET', key, 'v');
+      expect(await readPush(subscriber)).toEqual(['message', '__keyevent@0__:set', key]);
+    }
+  });
+
+  test('supports RESP3 and client tracking, except OPTIN', async () => {
+    const client = await fixture.connect();
+    const key = fixture.createTag(2);
+    await client.command('HELLO', '3');
+    expect(await call(client, 'CLIENT', 'TRACKING', 'ON', 'OPTIN')).toMatch(/^-ERR .* Redis Cluster/);
+    expect(await pipeline(client, ['CLIENT TRACKING ON', `GET ${key}`])).toEqual(['OK', null]);
+    await callNode(fixture.node(2), 'SET', key, 'v');
+    expect(await readPush(client)).toEqual(['invalidate', [key]]);
+  });
+});
+
+describe('a migrating slot', () => {
+  test('follows ASK for commands, scripts, transactions and blocking commands', async () => {
+    const proxy = await fixture.startProxy();
+    const [client, other] = [await fixture.connect(proxy), await fixture.connect(proxy)];
+    const [tag, , elsewhere] = createKeys();
+    const script = `${INCR_SCRIPT} -- known to the source only`;
+    await call(client, 'EVAL', script, 1, tag);
+    const digest = await callNode(fixture.node(0), 'SCRIPT', 'LOAD', script);
+    const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(2));
+    await migration.moveKeys(tag);
+    const replies = await pipeline(client, [
+      `INCR ${tag}`,
+      `EVALSHA ${digest} 1 ${tag}`,
+      `MGET ${elsewhere} ${tag}`,
+      ...['MULTI', `INCR ${tag}`, 'EXEC'],
+      ...['MULTI', `INCR ${elsewhere}`, `INCR ${tag}`, 'EXEC'],
+      ...[`WATCH ${tag}`, `GET ${tag}`, 'MULTI', `INCR ${tag}`, 'EXEC'],
+    ]);
+    const results = replies.filter((reply) => reply !== 'OK' && reply !== 'QUEUED');
+    expect(results).toEqual([2, 3, [null, '3'], [4], [1, 5], '5', [6]]);
+    await call(client, 'WATCH', tag);
+    await call(other, 'INCR', tag);
+    expect((await pipeline(client, ['MULTI', `INCR ${tag}`, 'EXEC'])).at(-1)).toBeNull();
+    const popped = await untilRejected(fixture.node(0), 'ASK', () => call(client, 'BLPOP', `${tag}l`, 0));
+    await call(other, 'RPUSH', `${tag}l`, 'job');
+    expect(await popped.result).toEqual([`${tag}l`, 'job']);
+    await migration.finish();
+    expect(await call(client, 'GET', tag)).toBe('7');
+  });
+
+  test('retries TRYAGAIN before the later commands for the same keys', async () => {
+    const proxy = await fixture.startProxy();
+    const [client, other] = [await fixture.connect(proxy), await fixture.connect(proxy)];
+    const tag = fixture.createTag(0);
+    const [a, b] = [`${tag}a`, `${tag}b`];
+    await call(client, 'MSET', a, 0, b, 0, `${a}2`, 0, `${b}2`, 0);
+    const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));
+    await migration.moveKeys(a, `${a}2`);
+    const transaction = await untilRejected(fixture.node(1), 'TRYAGAIN', () =>
+      pipeline(other, ['MULTI', `INCR ${a}2`, `INCR ${b}2`, 'EXEC']),
+    );
+    const commands = await untilRejected(fixture.node(0), 'TRYAGAIN', () =>
+      pipeline(client, [`MSET ${a} 1 ${b} 1`, `INCR ${b}`, `INCR ${a}`, `MGET ${a} ${b}`]),
+    );
+    await migration.finish();
+    expect(await commands.result).toEqual(['OK', 2, 2, ['2', '2']]);
+    expect((await transaction.result).at(-1)).toEqual([1, 1]);
+  });
+
+  test('reports the cause after redirect_timeout_ms', async () => {
+    const client = await fixture.connect(await fixture.startProxy({ redirectTimeoutMs: 0 }));
+    const tag = fixture.createTag(0);
+    await call(client, 'SET', tag, 'v');
+    const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));
+    const reply = await call(client, 'MGET', tag, `${tag}missing`);
+    expect(reply).toMatch(/^-CLUSTERDOWN no node served slot \d+ within 0 ms .*: TRYAGAIN /);
+    await migration.finish();
+  });
+
+  test('moves blocked clients and shard channels with the slot', async () => {
+    const proxy = await fixture.startProxy();
+    const [blocked, subscriber] = [await fixture.connect(proxy), await fixture.connect(proxy)];
+    const client = await fixture.connect(proxy);
+    const tag = fixture.createTag(1);
+    await call(subscriber, 'SSUBSCRIBE', tag);
+    const popped = call(blocked, 'BLPOP', tag, 0);
+    const isBlocked = async () => (await callNode(fixture.node(1), 'INFO', 'clients')).includes('blocked_clients:1');
+    await until('the client is blocked', isBlocked, PATIENT);
+    await (await fixture.beginMigration(tag, fixture.node(1), fixture.node(0))).finish();
+    await call(client, 'RPUSH', tag, 'job');
+    expect(await popped).toEqual([tag, 'job']);
+    const hasMoved = async () => (await callNode(fixture.node(0), 'PUBSUB', 'SHARDNUMSUB', tag)) === `${tag},1`;
+    await until('the subscription has moved', hasMoved, PATIENT);
+    expect(await call(client, 'SPUBLISH', tag, 'hello')).toBe(1);
+    expect(await readPush(subscriber)).toEqual(['smessage', tag, 'hello']);
+  });
+
+  test('confines the scripts of a restricted user on the target too', async () => {
+    const tag = fixture.createTag(2);
+    const [strict, mirroring] = [await fixture.connect(), await fixture.connect(await fixture.startProxy({ upstreamScriptUsers: true }))];
+    for (const client of [strict, mirroring]) {
+      await pipeline(client, [`ACL SETUSER app on >pw ~${tag}mine +@all`, 'AUTH app pw']);
+    }
+    const script = ['EVAL', "return redis.call('incr', ARGV[1])", '1', `${tag}mine`];
+    expect(await call(strict, ...script, `${tag}mine`)).toMatch(/^-NOPERM .*upstream_script_users/);
+    const migration = await fixture.beginMigration(tag, fixture.node(2), fixture.node(1));
+    expect(await call(mirroring, ...script, `${tag}mine`)).toBe(1);
+    expect(await call(mirroring, ...script, `${tag}other`)).toMatch(/^-.*(permission|ACL|can't access)/);
+    await migration.finish();
+  });
+});
+
+describe('a changing cluster', () => {
+  test('retries CLUSTERDOWN in order', async () => {
+    const client = await fixture.connect();
+    const [key, spare] = createKeys();
+    const node = fixture.node(0);
+    await callNode(node, 'CLUSTER', 'DELSLOTS', keySlot(spare));
+    const isDown = async () => (await callNode(node, 'CLUSTER', 'INFO')).includes('cluster_state:fail');
+    await until('the cluster is down', isDown, PATIENT);
+    const before = await countErrors(node, 'CLUSTERDOWN');
+    const replies = pipeline(client, Array.from({ length: 20 }, () => `INCR ${key}`));
+    const isRetried = async () => (await countErrors(node, 'CLUSTERDOWN')) > before + 20;
+    await until('the first command is retried', isRetried, PATIENT);
+    await callNode(node, 'CLUSTER', 'ADDSLOTS', keySlot(spare));
+    expect(await replies).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
+  });
+
+  test('follows ASK to a node that joined after the proxy started', async () => {
+    const client = await fixture.connect();
+    const busPort = await freePort();
+    const args = ['--cluster-enabled', 'yes', '--cluster-port', `${busPort}`, ...NODE_ARGS];
+    await using joined = await startRedis({ args });
+    const source = fixture.node(0);
+    for (const node of fixture.cluster.nodes) await callNode(node, 'CLUSTER', 'MEET', joined.host, joined.port, busPort);
+    const tag = fixture.createTag(0);
+    const isUp = async () => (await callNode(joined, 'CLUSTER', 'INFO')).includes('cluster_state:ok');
+    await until('the new node knows all slots', isUp, PATIENT);
+    const begin = () => fixture.beginMigration(tag, source, joined);
+    const migration = await until('the nodes know each other', begin, PATIENT);
+    expect(await call(client, 'INCR', tag)).toBe(1);
+    await migration.finish();
+    expect(await call(client, 'INCR', tag)).toBe(2);
+    expect(await callNode(joined, 'GET', tag)).toBe('2');
+  });
+});
