@@ -67,6 +67,7 @@ const RANDOMIZED_TESTS = [
   'packages/migration/test/slot-transfer.test.ts',
   'packages/proxy-core/test/threads/standalone-swap.test.ts',
   'packages/proxy-core/test/tls/hostile-clients.test.ts',
+  'packages/proxy-core/test/upstream/redis-cluster-load.test.ts',
   'tools/e2e/test/live-scaling-faults.test.ts',
 ];
 

@@ -9,6 +9,7 @@ import { runScaling } from './scaling/run-scaling.ts';
 import { runAcl } from './run-acl.ts';
 import { runCompare } from './run-compare.ts';
 import { runProxy } from './run-proxy.ts';
+import { runUpstream } from './run-upstream.ts';
 import { runTls } from './tls/run-tls.ts';
 
 const USAGE_ERROR = 2;
@@ -25,6 +26,8 @@ async function main(argv: readonly string[]): Promise<number> {
         return await runProxy(command);
       case 'acl':
         return await runAcl(command);
+      case 'upstream':
+        return await runUpstream(command);
       case 'tls':
         return await runTls(command);
       case 'compare':

@@ -26,6 +26,12 @@ export type BenchCommand =
       readonly rounds: number;
     }
   | {
+      readonly kind: 'upstream';
+      readonly isJson: boolean;
+      readonly isBuilt: boolean;
+      readonly rounds: number;
+    }
+  | {
       readonly kind: 'tls';
       readonly isJson: boolean;
       readonly isQuick: boolean;
@@ -92,6 +98,10 @@ pnpm bench proxy --acl [--json] [--rounds N] [--no-build]
   Compares users with full rights and with 100 key patterns against clients without a login.
   Exit codes as above. Fewer than 5 rounds are always inconclusive.
 
+pnpm bench proxy --upstream [--json] [--rounds N] [--no-build]
+  Compares the proxy in front of a Redis Cluster with nutcracker in front of three standalone servers. Takes about
+  2 minutes. Exits with 1 if the proxy needs more CPU per request.
+
 pnpm bench proxy --tls [--json] [--quick] [--rounds N] [--no-build]
   Compares the proxy's TLS with stunnel and with the TLS port of Redis. Takes about 3 minutes.
   Exits with 1 if a goal is missed.
@@ -150,6 +160,7 @@ const OPTIONS = {
   clusters: { type: 'string' },
   overload: { type: 'string' },
   'control-plane-down': { type: 'string' },
+  upstream: { type: 'boolean', default: false },
   acl: { type: 'boolean', default: false },
   tls: { type: 'boolean', default: false },
   where: { type: 'boolean', default: false },
@@ -179,6 +190,9 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   if (rest.length > 0) throw new Error(`unexpected arguments: ${rest.join(' ')}\n\n${USAGE}`);
   if (kind === 'proxy') {
     const rounds = parseRounds(values.rounds, values.quick);
+    if (values.upstream) {
+      return { kind: 'upstream', isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
+    }
     if (values.tls) return { kind: 'tls', ...shared, rounds };
     if (values.acl) return { kind: 'acl', isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
     return { kind, ...shared, rounds, isWritten: values.write };

@@ -87,7 +87,7 @@ export async function startNutcracker(plan: ProxyPlan): Promise<ProxyInstance> {
   });
 }
 
-async function startProxy(
+export async function startProxy(
   port: number,
   start: (folder: string) => Promise<MeasuredProcess>,
 ): Promise<ProxyInstance> {

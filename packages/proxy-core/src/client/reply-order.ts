@@ -7,6 +7,10 @@ export interface DueOutput {
 /** Overhead charged for each buffered chunk, so that many small chunks also reach the limit. */
 const CHUNK_OVERHEAD_BYTES = 64;
 
+/** Short replies share blocks of this size, because allocating memory for each costs more than forwarding it. */
+const BLOCK_BYTES = 2048;
+const SHORT_REPLY_BYTES_MAX = 128;
+
 interface Segment<Source> {
   /** The sender of the replies, or `null` for the proxy's own replies, which are complete from the start. */
   readonly source: Source | null;
@@ -41,6 +45,8 @@ export class ReplyOrder<Source> {
   #segments: Segment<Source>[] = [];
   #first = 0;
   readonly #chains = new Map<Source, Chain<Source>>();
+  #block: Buffer | null = null;
+  #blockLength = 0;
 
   get isEmpty(): boolean {
     return this.#first === this.#segments.length;
@@ -102,7 +108,7 @@ export class ReplyOrder<Source> {
     const segment = chain.open!;
     if (segment === this.#segments[this.#first]) output.onDue(chunk.bytes, chunk.start, chunk.end);
     else {
-      segment.early.push(copyBytes(chunk.bytes, chunk.start, chunk.end));
+      segment.early.push(this.#copy(chunk.bytes, chunk.start, chunk.end));
       this.bufferedBytes += chunk.end - chunk.start + CHUNK_OVERHEAD_BYTES;
     }
     segment.isCut = chunk.isCut;
@@ -188,6 +194,20 @@ export class ReplyOrder<Source> {
       chain.last = segment;
       chain.open ??= segment;
     }
+  }
+
+  #copy(bytes: Uint8Array, start: number, end: number): Uint8Array {
+    if (end - start > SHORT_REPLY_BYTES_MAX) return copyBytes(bytes, start, end);
+    if (this.#block === null || this.#blockLength + end - start > BLOCK_BYTES) {
+      this.#block = Buffer.allocUnsafe(BLOCK_BYTES);
+      this.#blockLength = 0;
+    }
+    const block = this.#block;
+    const from = this.#blockLength;
+    let at = from;
+    for (let i = start; i < end; i++) block[at++] = bytes[i]!;
+    this.#blockLength = at;
+    return block.subarray(from, at);
   }
 
   #openChain(source: Source): Chain<Source> {

@@ -75,7 +75,8 @@ export function runDiscoveredCommand(
   if (resolved === 'waits') return 'parked';
   if (typeof resolved !== 'number') return rejectDiscovered(client, resolved);
   const slot = toRoutingSlot(client.context, resolved);
-  if (waitsForSlot(client, slot) || waitsForKeyOrder(client, scanner, span.bytes, slot)) return 'parked';
+  if (waitsForSlot(client, slot) || waitsForKeyOrder(client, scanner, span.bytes, slot))
+    return 'parked';
   const isWrite = command.flags.has('write');
   const error = checkRouting(client, command, slot, isWrite);
   if (error !== null) return rejectDiscovered(client, error);

@@ -48,7 +48,11 @@ import { sendConfinedScript } from './confine-script.ts';
 import { rejectCommand } from './validate-command.ts';
 import { checkServerAcceptsWrites } from './write-probe.ts';
 import { queueForwarded, queueLocal } from '../commands/transactions/queue-commands.ts';
-import { needsOrderChecks, waitsForEarlierCommands, waitsForKeyOrder } from '../forwarding/command-order.ts';
+import {
+  needsOrderChecks,
+  waitsForEarlierCommands,
+  waitsForKeyOrder,
+} from '../forwarding/command-order.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { forwardScript } from '../peers/script-envelope.ts';
 

@@ -29,7 +29,7 @@ export function guardLate(
   const { address, kind } = connection.options;
   // A Redis Cluster node is never in a routing table with proxies, so its scripts are guarded already.
   if (kind.confinesScripts || kind.redirectsPerCommand) return commands;
-  if ( context.options.secrets.control === null) return commands;
+  if (context.options.secrets.control === null) return commands;
   const target = context.groups.findIndex((group) => group.address === address);
   const own = target < 0 ? '' : (ownSlots(context, target) ?? '');
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);

@@ -22,7 +22,13 @@ import type { BackendLoss } from '../backend/lost-replies.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { BufferingSink, replyBytesMax, tooLargeReply } from '../request/buffering-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import type { Client, RetryBudget, Redirected, RedirectedRequest, ProxyContext } from '../request/proxy-context.ts';
+import type {
+  Client,
+  RetryBudget,
+  Redirected,
+  RedirectedRequest,
+  ProxyContext,
+} from '../request/proxy-context.ts';
 import { RetriedCommand, type ReplyCallback } from './retried-command.ts';
 import { ensureScriptLoaded } from '../forwarding/script-loading.ts';
 import {
@@ -116,7 +122,9 @@ class FollowedCommand extends BufferingSink implements Redirected {
     this.#codec = form.codec;
     const { bytes, start, end } = form.span;
     const runsScript = id >= 0 && isScript(id);
-    const plain = runsScript ? guardLate(client.context, backend, bytes) : bytes.subarray(start, end);
+    const plain = runsScript
+      ? guardLate(client.context, backend, bytes)
+      : bytes.subarray(start, end);
     const isWrapped = runsScript && backend.options.kind.redirectsPerCommand;
     const command = isWrapped ? wrapScript(plain) : plain;
     this.unitSize = isWrapped ? ENVELOPE_SIZE : 1;
@@ -147,7 +155,10 @@ class FollowedCommand extends BufferingSink implements Redirected {
     const { reply, redirection } =
       replies !== null && this.unitSize === ENVELOPE_SIZE
         ? unwrapScriptReply(source, replies)
-        : { reply: replies, redirection: replies && parseRedirection(replies, source.options.kind) };
+        : {
+            reply: replies,
+            redirection: replies && parseRedirection(replies, source.options.kind),
+          };
     if (redirection !== null) redirects.follow(this, source.options, redirection);
     else if (reply === null) {
       this.#onReply(tooLargeReply(client.context, 'the reply to a redirected command is'), false);

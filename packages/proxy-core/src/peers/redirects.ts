@@ -82,7 +82,9 @@ export class Redirects implements RedirectedCommands {
       const time = `within ${options.redirectTimeoutMs} ms (redirect_timeout_ms)`;
       const { cause } = retryBudget;
       const text =
-        cause === undefined ? `proxy served slot ${slot} ${time}` : `node served slot ${slot} ${time}: ${cause}`;
+        cause === undefined
+          ? `proxy served slot ${slot} ${time}`
+          : `node served slot ${slot} ${time}: ${cause}`;
       redirected.reject(errorReply(`CLUSTERDOWN no ${text}`));
     } else if (isAnySlotBlocked(context, redirected.slots)) this.#waiting.push(redirected);
     else if (redirected.splitAgain?.(context) === true) return;

@@ -50,7 +50,9 @@ export class RetriedCommand extends BufferingSink implements Repeated {
     const { redirectTimeoutMs } = this.client.context.options;
     const time = `within ${redirectTimeoutMs} ms (redirect_timeout_ms)`;
     const { address, kind } = this.#source.options;
-    const text = kind.speaksUmctl ? `proxy ${address} had no backend available` : `node ${address} was not ready`;
+    const text = kind.speaksUmctl
+      ? `proxy ${address} had no backend available`
+      : `node ${address} was not ready`;
     this.#callbacks.onReply(errorReply(`CLUSTERDOWN ${text} ${time}`), false);
   }
 

@@ -2,7 +2,13 @@
 // changes hands when its new owner claims it, and its old owner has given it up or has been outranked. A stale view
 // cannot meet these conditions, so the routing table does not flap.
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { equalRanges, intersectRanges, type SlotRanges, subtractRanges, unionRanges } from '@undermoon/slots';
+import {
+  equalRanges,
+  intersectRanges,
+  type SlotRanges,
+  subtractRanges,
+  unionRanges,
+} from '@undermoon/slots';
 import type { ClusterNode, ClusterView } from './cluster-view.ts';
 
 /** What each master says about itself. A master that did not reply is missing. */

@@ -91,7 +91,10 @@ function parseEndpoints(slots: RespValue): ReadonlyMap<string, Endpoint> {
   for (const node of getItems(slots).flatMap((range) => getItems(range).slice(2))) {
     const [host, port, id] = getItems(node);
     if (host === undefined || port?.type !== 'integer' || id === undefined) continue;
-    endpoints.set(getReplyText(id) ?? '', { host: getReplyText(host) ?? '', port: Number(port.value) });
+    endpoints.set(getReplyText(id) ?? '', {
+      host: getReplyText(host) ?? '',
+      port: Number(port.value),
+    });
   }
   return endpoints;
 }

@@ -36,17 +36,25 @@ export async function pipeline(
   client: RawClient,
   commands: readonly (string | readonly string[])[],
 ): Promise<Plain[]> {
-  const encoded = commands.map((each) => encodeCommand(typeof each === 'string' ? each.split(' ') : each));
+  const encoded = commands.map((each) =>
+    encodeCommand(typeof each === 'string' ? each.split(' ') : each),
+  );
   await client.send(Buffer.concat(encoded));
   return (await client.replies(commands.length)).map(toPlain);
 }
 
-export async function call(client: RawClient, ...args: readonly (string | number)[]): Promise<Plain> {
+export async function call(
+  client: RawClient,
+  ...args: readonly (string | number)[]
+): Promise<Plain> {
   return toPlain(await client.command(...args.map(String)));
 }
 
 /** Sends a command directly to a node. */
-export async function callNode(node: RedisServer, ...args: readonly (string | number)[]): Promise<string> {
+export async function callNode(
+  node: RedisServer,
+  ...args: readonly (string | number)[]
+): Promise<string> {
   await using client = await RawClient.connect(node.address);
   const reply = await call(client, ...args);
   if (String(reply).startsWith('-')) throw new Error(`${args.join(' ')} failed: ${String(reply)}`);
@@ -121,7 +129,14 @@ export class ClusterFixture {
   async beginMigration(tag: string, from: RedisServer, to: RedisServer): Promise<SlotMigration> {
     const slot = keySlot(tag);
     const toId = await callNode(to, 'CLUSTER', 'MYID');
-    await callNode(to, 'CLUSTER', 'SETSLOT', slot, 'IMPORTING', await callNode(from, 'CLUSTER', 'MYID'));
+    await callNode(
+      to,
+      'CLUSTER',
+      'SETSLOT',
+      slot,
+      'IMPORTING',
+      await callNode(from, 'CLUSTER', 'MYID'),
+    );
     await callNode(from, 'CLUSTER', 'SETSLOT', slot, 'MIGRATING', toId);
     const moveKeys = async (...keys: readonly string[]): Promise<void> => {
       await callNode(from, 'MIGRATE', to.host, to.port, '', 0, 30_000, 'KEYS', ...keys);
@@ -132,7 +147,8 @@ export class ClusterFixture {
       // Without the highest epoch, the source could take the slot back through gossip.
       const epoch = /cluster_my_epoch:(\d+)/.exec(await callNode(from, 'CLUSTER', 'INFO'))?.[1];
       const knowsEpoch = async (): Promise<boolean> =>
-        Number(/cluster_current_epoch:(\d+)/.exec(await callNode(to, 'CLUSTER', 'INFO'))?.[1]) >= Number(epoch);
+        Number(/cluster_current_epoch:(\d+)/.exec(await callNode(to, 'CLUSTER', 'INFO'))?.[1]) >=
+        Number(epoch);
       await until('the target knows the epoch of the source', knowsEpoch, PATIENT);
       for (const node of [to, from]) await callNode(node, 'CLUSTER', 'SETSLOT', slot, 'NODE', toId);
     };
@@ -141,7 +157,11 @@ export class ClusterFixture {
 }
 
 /** Starts a Redis Cluster of three masters for the tests of one file. */
-export function useRedisCluster({ hasReplicas }: { readonly hasReplicas: boolean }): ClusterFixture {
+export function useRedisCluster({
+  hasReplicas,
+}: {
+  readonly hasReplicas: boolean;
+}): ClusterFixture {
   const fixture = new ClusterFixture();
   beforeAll(async () => {
     const slots = [

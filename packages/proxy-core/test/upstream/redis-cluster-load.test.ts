@@ -12,7 +12,16 @@ import {
 } from '@undermoon/testkit';
 import { expect, test, vi } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
-import { call, callNode, countErrors, PATIENT, type Plain, pipeline, toPlain, useRedisCluster } from './redis-cluster-fixture.ts';
+import {
+  call,
+  callNode,
+  countErrors,
+  PATIENT,
+  type Plain,
+  pipeline,
+  toPlain,
+  useRedisCluster,
+} from './redis-cluster-fixture.ts';
 
 vi.setConfig({ testTimeout: sizeForTier({ full: 90_000, long: 600_000 }) });
 const fixture = useRedisCluster({ hasReplicas: true });
@@ -50,12 +59,23 @@ function startCounting(client: RawClient, keys: readonly string[]): () => Promis
       commands.push(`INCR ${key}`, `INCR ${key}`);
       if (batch % 3 === 0) commands.push(`INCR ${key}`);
       else if (batch % 3 === 1) commands.push(['EVAL', SCRIPT, '2', key, `${key}:other`]);
-      else commands.push('MULTI', `INCR ${key}:other`, `INCRBY ${key} 0`, 'DISCARD', 'MULTI', `INCR ${key}`, 'EXEC');
+      else
+        commands.push(
+          'MULTI',
+          `INCR ${key}:other`,
+          `INCRBY ${key} 0`,
+          'DISCARD',
+          'MULTI',
+          `INCR ${key}`,
+          'EXEC',
+        );
       commands.push(`INCR ${key}`);
       expected.push(count + 1, count + 2, count + 3, count + 4);
     }
     const replies = await pipeline(client, commands);
-    expect(replies.flat().filter((reply) => reply !== 'OK' && reply !== 'QUEUED')).toEqual(expected);
+    expect(replies.flat().filter((reply) => reply !== 'OK' && reply !== 'QUEUED')).toEqual(
+      expected,
+    );
   };
   const running = (async () => {
     // Two batches are in flight, so that the pipeline never drains by itself.
@@ -76,38 +96,65 @@ function startCounting(client: RawClient, keys: readonly string[]): () => Promis
 }
 
 async function waitUntilMaster(node: RedisServer): Promise<void> {
-  await until('the replica is promoted', async () => (await callNode(node, 'ROLE')).startsWith('master'), PATIENT);
+  await until(
+    'the replica is promoted',
+    async () => (await callNode(node, 'ROLE')).startsWith('master'),
+    PATIENT,
+  );
 }
 
-test.skipIf(cli === null)('redis-cli --cluster reshard causes no error and keeps the order', async () => {
-  const proxy = await fixture.startProxy({ threads: 2 });
-  const tags = slotTags();
-  const clients = [await fixture.connect(proxy), await fixture.connect(proxy)];
-  const stops = clients.map((client, index) =>
-    startCounting(client, tags.slice(0, RESHARDED_SLOTS).map((tag) => `{${tag}}reshard${index}`)),
-  );
-  await using writer = await startWriter(proxy, 'reshard');
-  const [from = '', to = ''] = await Promise.all([0, 2].map((i) => callNode(fixture.node(i), 'CLUSTER', 'MYID')));
-  const args = ['--cluster-from', from, '--cluster-to', to, '--cluster-slots', `${RESHARDED_SLOTS}`];
-  const reshard = ['--cluster', 'reshard', fixture.node(0).address, ...args, '--cluster-yes'];
-  await promisify(execFile)(cli ?? '', reshard, { maxBuffer: 2 ** 26 });
-  await writer.waitForWrites(performance.now(), PATIENT.timeoutMs, 10);
-  await Promise.all(stops.map((stop) => stop()));
-  await writer.verify();
-  expect(writer.getErrors()).toEqual([]);
-  expect(await callNode(fixture.node(2), 'CLUSTER', 'COUNTKEYSINSLOT', 0)).not.toBe('0');
-});
+test.skipIf(cli === null)(
+  'redis-cli --cluster reshard causes no error and keeps the order',
+  async () => {
+    const proxy = await fixture.startProxy({ threads: 2 });
+    const tags = slotTags();
+    const clients = [await fixture.connect(proxy), await fixture.connect(proxy)];
+    const stops = clients.map((client, index) =>
+      startCounting(
+        client,
+        tags.slice(0, RESHARDED_SLOTS).map((tag) => `{${tag}}reshard${index}`),
+      ),
+    );
+    await using writer = await startWriter(proxy, 'reshard');
+    const [from = '', to = ''] = await Promise.all(
+      [0, 2].map((i) => callNode(fixture.node(i), 'CLUSTER', 'MYID')),
+    );
+    const args = [
+      '--cluster-from',
+      from,
+      '--cluster-to',
+      to,
+      '--cluster-slots',
+      `${RESHARDED_SLOTS}`,
+    ];
+    const reshard = ['--cluster', 'reshard', fixture.node(0).address, ...args, '--cluster-yes'];
+    await promisify(execFile)(cli ?? '', reshard, { maxBuffer: 2 ** 26 });
+    await writer.waitForWrites(performance.now(), PATIENT.timeoutMs, 10);
+    await Promise.all(stops.map((stop) => stop()));
+    await writer.verify();
+    expect(writer.getErrors()).toEqual([]);
+    expect(await callNode(fixture.node(2), 'CLUSTER', 'COUNTKEYSINSLOT', 0)).not.toBe('0');
+  },
+);
 
 test('CLUSTER FAILOVER causes no error and keeps blocked clients and subscribers', async () => {
   const proxy = await fixture.startProxy();
-  const [blocked, subscriber, client] = [await fixture.connect(proxy), await fixture.connect(proxy), await fixture.connect(proxy)];
+  const [blocked, subscriber, client] = [
+    await fixture.connect(proxy),
+    await fixture.connect(proxy),
+    await fixture.connect(proxy),
+  ];
   const [master, replica] = [fixture.node(1), fixture.node(4)];
   const list = fixture.createTag(1);
   await call(subscriber, 'SUBSCRIBE', 'news');
   const popped = call(blocked, 'BLPOP', list, 0);
-  const isBlocked = async () => (await callNode(master, 'INFO', 'clients')).includes('blocked_clients:1');
+  const isBlocked = async () =>
+    (await callNode(master, 'INFO', 'clients')).includes('blocked_clients:1');
   await until('the client is blocked', isBlocked, PATIENT);
-  const stop = startCounting(await fixture.connect(proxy), [1, 1, 1, 2, 0].map((i) => fixture.createTag(i)));
+  const stop = startCounting(
+    await fixture.connect(proxy),
+    [1, 1, 1, 2, 0].map((i) => fixture.createTag(i)),
+  );
   await using writer = await startWriter(proxy, 'failover');
   // A manual failover is abandoned if it does not finish within five seconds.
   const failOver = async (): Promise<boolean> => {

@@ -53,18 +53,26 @@ describe('a stable cluster', () => {
     expect(await call(client, 'KEYS', '*')).toHaveLength(3);
     expect(await call(client, 'INFO', 'keyspace')).toContain('db0:keys=3');
     expect(await call(client, 'CONFIG', 'SET', 'maxmemory-policy', 'volatile-lru')).toBe('OK');
-    expect(await callNode(fixture.node(2), 'CONFIG', 'GET', 'maxmemory-policy')).toContain('volatile-lru');
+    expect(await callNode(fixture.node(2), 'CONFIG', 'GET', 'maxmemory-policy')).toContain(
+      'volatile-lru',
+    );
   });
 
   test('loads scripts and functions on all masters', async () => {
     const client = await fixture.connect();
     const digest = String(await call(client, 'SCRIPT', 'LOAD', INCR_SCRIPT));
-    const library = "#!lua name=l\nredis.register_function('f', function(k) return redis.call('incr', k[1]) end)";
+    const library =
+      "#!lua name=l\nredis.register_function('f', function(k) return redis.call('incr', k[1]) end)";
     expect(await call(client, 'FUNCTION', 'LOAD', library)).toBe('l');
     for (const key of createKeys()) {
-      expect(await pipeline(client, [`EVALSHA ${digest} 1 ${key}`, `FCALL f 1 ${key}`])).toEqual([1, 2]);
+      expect(await pipeline(client, [`EVALSHA ${digest} 1 ${key}`, `FCALL f 1 ${key}`])).toEqual([
+        1, 2,
+      ]);
     }
-    expect(await pipeline(client, ['SCRIPT FLUSH', `SCRIPT EXISTS ${digest}`])).toEqual(['OK', [0]]);
+    expect(await pipeline(client, ['SCRIPT FLUSH', `SCRIPT EXISTS ${digest}`])).toEqual([
+      'OK',
+      [0],
+    ]);
     expect(await call(client, 'EVALSHA', digest, 1, 'k')).toMatch(/^-NOSCRIPT /);
   });
 
@@ -77,7 +85,11 @@ describe('a stable cluster', () => {
     const calls = errors.map((error) => ['EVAL', script, '1', key, error]);
     const expected = errors.map((error) => `-${error}`);
     expect(await pipeline(client, calls)).toEqual(expected);
-    expect(await pipeline(client, [`WATCH ${key}`, ...calls, 'UNWATCH'])).toEqual(['OK', ...expected, 'OK']);
+    expect(await pipeline(client, [`WATCH ${key}`, ...calls, 'UNWATCH'])).toEqual([
+      'OK',
+      ...expected,
+      'OK',
+    ]);
     expect(await call(client, 'GET', key)).toBe('10');
     expect(await call(client, 'EVAL', "return {err='LOADING x'}", 0)).toBe('-LOADING x');
   });
@@ -100,8 +112,18 @@ describe('a stable cluster', () => {
   test('rejects a transaction across slots without split_transactions', async () => {
     const client = await fixture.connect(await fixture.startProxy({ splitTransactions: false }));
     const [a, b] = createKeys();
-    const replies = await pipeline(client, ['MULTI', `SET ${a} 1`, `SET ${b} 1`, 'EXEC', `GET ${a}`]);
-    expect(replies.slice(2)).toEqual([expect.stringMatching(/^-CROSSSLOT /), expect.stringMatching(/^-EXECABORT /), null]);
+    const replies = await pipeline(client, [
+      'MULTI',
+      `SET ${a} 1`,
+      `SET ${b} 1`,
+      'EXEC',
+      `GET ${a}`,
+    ]);
+    expect(replies.slice(2)).toEqual([
+      expect.stringMatching(/^-CROSSSLOT /),
+      expect.stringMatching(/^-EXECABORT /),
+      null,
+    ]);
   });
 
   test('delivers each message once, and the keyspace events of all nodes', async () => {
@@ -123,7 +145,9 @@ describe('a stable cluster', () => {
     const client = await fixture.connect();
     const key = fixture.createTag(2);
     await client.command('HELLO', '3');
-    expect(await call(client, 'CLIENT', 'TRACKING', 'ON', 'OPTIN')).toMatch(/^-ERR .* Redis Cluster/);
+    expect(await call(client, 'CLIENT', 'TRACKING', 'ON', 'OPTIN')).toMatch(
+      /^-ERR .* Redis Cluster/,
+    );
     expect(await pipeline(client, ['CLIENT TRACKING ON', `GET ${key}`])).toEqual(['OK', null]);
     await callNode(fixture.node(2), 'SET', key, 'v');
     expect(await readPush(client)).toEqual(['invalidate', [key]]);
@@ -153,7 +177,9 @@ describe('a migrating slot', () => {
     await call(client, 'WATCH', tag);
     await call(other, 'INCR', tag);
     expect((await pipeline(client, ['MULTI', `INCR ${tag}`, 'EXEC'])).at(-1)).toBeNull();
-    const popped = await untilRejected(fixture.node(0), 'ASK', () => call(client, 'BLPOP', `${tag}l`, 0));
+    const popped = await untilRejected(fixture.node(0), 'ASK', () =>
+      call(client, 'BLPOP', `${tag}l`, 0),
+    );
     await call(other, 'RPUSH', `${tag}l`, 'job');
     expect(await popped.result).toEqual([`${tag}l`, 'job']);
     await migration.finish();
@@ -196,12 +222,14 @@ describe('a migrating slot', () => {
     const tag = fixture.createTag(1);
     await call(subscriber, 'SSUBSCRIBE', tag);
     const popped = call(blocked, 'BLPOP', tag, 0);
-    const isBlocked = async () => (await callNode(fixture.node(1), 'INFO', 'clients')).includes('blocked_clients:1');
+    const isBlocked = async () =>
+      (await callNode(fixture.node(1), 'INFO', 'clients')).includes('blocked_clients:1');
     await until('the client is blocked', isBlocked, PATIENT);
     await (await fixture.beginMigration(tag, fixture.node(1), fixture.node(0))).finish();
     await call(client, 'RPUSH', tag, 'job');
     expect(await popped).toEqual([tag, 'job']);
-    const hasMoved = async () => (await callNode(fixture.node(0), 'PUBSUB', 'SHARDNUMSUB', tag)) === `${tag},1`;
+    const hasMoved = async () =>
+      (await callNode(fixture.node(0), 'PUBSUB', 'SHARDNUMSUB', tag)) === `${tag},1`;
     await until('the subscription has moved', hasMoved, PATIENT);
     expect(await call(client, 'SPUBLISH', tag, 'hello')).toBe(1);
     expect(await readPush(subscriber)).toEqual(['smessage', tag, 'hello']);
@@ -209,7 +237,10 @@ describe('a migrating slot', () => {
 
   test('confines the scripts of a restricted user on the target too', async () => {
     const tag = fixture.createTag(2);
-    const [strict, mirroring] = [await fixture.connect(), await fixture.connect(await fixture.startProxy({ upstreamScriptUsers: true }))];
+    const [strict, mirroring] = [
+      await fixture.connect(),
+      await fixture.connect(await fixture.startProxy({ upstreamScriptUsers: true })),
+    ];
     for (const client of [strict, mirroring]) {
       await pipeline(client, [`ACL SETUSER app on >pw ~${tag}mine +@all`, 'AUTH app pw']);
     }
@@ -217,7 +248,9 @@ describe('a migrating slot', () => {
     expect(await call(strict, ...script, `${tag}mine`)).toMatch(/^-NOPERM .*upstream_script_users/);
     const migration = await fixture.beginMigration(tag, fixture.node(2), fixture.node(1));
     expect(await call(mirroring, ...script, `${tag}mine`)).toBe(1);
-    expect(await call(mirroring, ...script, `${tag}other`)).toMatch(/^-.*(permission|ACL|can't access)/);
+    expect(await call(mirroring, ...script, `${tag}other`)).toMatch(
+      /^-.*(permission|ACL|can't access)/,
+    );
     await migration.finish();
   });
 });
@@ -228,10 +261,14 @@ describe('a changing cluster', () => {
     const [key, spare] = createKeys();
     const node = fixture.node(0);
     await callNode(node, 'CLUSTER', 'DELSLOTS', keySlot(spare));
-    const isDown = async () => (await callNode(node, 'CLUSTER', 'INFO')).includes('cluster_state:fail');
+    const isDown = async () =>
+      (await callNode(node, 'CLUSTER', 'INFO')).includes('cluster_state:fail');
     await until('the cluster is down', isDown, PATIENT);
     const before = await countErrors(node, 'CLUSTERDOWN');
-    const replies = pipeline(client, Array.from({ length: 20 }, () => `INCR ${key}`));
+    const replies = pipeline(
+      client,
+      Array.from({ length: 20 }, () => `INCR ${key}`),
+    );
     const isRetried = async () => (await countErrors(node, 'CLUSTERDOWN')) > before + 20;
     await until('the first command is retried', isRetried, PATIENT);
     await callNode(node, 'CLUSTER', 'ADDSLOTS', keySlot(spare));
@@ -244,9 +281,11 @@ describe('a changing cluster', () => {
     const args = ['--cluster-enabled', 'yes', '--cluster-port', `${busPort}`, ...NODE_ARGS];
     await using joined = await startRedis({ args });
     const source = fixture.node(0);
-    for (const node of fixture.cluster.nodes) await callNode(node, 'CLUSTER', 'MEET', joined.host, joined.port, busPort);
+    for (const node of fixture.cluster.nodes)
+      await callNode(node, 'CLUSTER', 'MEET', joined.host, joined.port, busPort);
     const tag = fixture.createTag(0);
-    const isUp = async () => (await callNode(joined, 'CLUSTER', 'INFO')).includes('cluster_state:ok');
+    const isUp = async () =>
+      (await callNode(joined, 'CLUSTER', 'INFO')).includes('cluster_state:ok');
     await until('the new node knows all slots', isUp, PATIENT);
     const begin = () => fixture.beginMigration(tag, source, joined);
     const migration = await until('the nodes know each other', begin, PATIENT);

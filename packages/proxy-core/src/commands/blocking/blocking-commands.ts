@@ -169,7 +169,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     const { address, connection } = this.#reservation;
     // A Redis Cluster node redirects its blocked clients itself, and may not allow CLIENT UNBLOCK.
     const isListed = context.table.localNodes.includes(address);
-    if (isListed && connection.options.kind.redirectsPerCommand && connection.state === 'ready') return;
+    if (isListed && connection.options.kind.redirectsPerCommand && connection.state === 'ready')
+      return;
     if ((context.table.handoverSlots?.[this.slot] ?? 0) !== 0) {
       this.#isSuspended = true;
       // Restart the retry deadline: time spent blocked before this handover does not count against it.

@@ -62,8 +62,12 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
   const { context, session } = client;
   const [slot = 0] = slots;
   // The routing table may have changed while earlier replies were pending.
-  const isSingleSlot = getServerKind(context.table).isSingleSlot && client.watching?.isBroken === false;
-  const error = areTogether(context, isSingleSlot ? [...slots, ...(client.watching?.slots ?? [])] : slots)
+  const isSingleSlot =
+    getServerKind(context.table).isSingleSlot && client.watching?.isBroken === false;
+  const error = areTogether(
+    context,
+    isSingleSlot ? [...slots, ...(client.watching?.slots ?? [])] : slots,
+  )
     ? checkSlotServed(context, slot, false)
     : REPLY_CROSS_SHARD_TRANSACTION;
   const group = context.groups[context.table.slots[slot] ?? 0];
@@ -169,7 +173,10 @@ class Watch implements Watching, DedicatedConnectionHolder {
     const onReply = (text: string | null): void => {
       const to = parseRedirection(Buffer.from(`${text}\r\n`, 'latin1'), connection.options.kind);
       const group = context.groups.find(
-        ({ address }) => to?.isAsk === true && address !== connection.options.address && isRedirectionTo(to, address),
+        ({ address }) =>
+          to?.isAsk === true &&
+          address !== connection.options.address &&
+          isRedirectionTo(to, address),
       );
       if (mayMove && group !== undefined && this.#moveTo(group)) {
         this.#addAtNode(source, keys, false);

@@ -70,7 +70,11 @@ export class FanOutCall {
     const part = this.#parts[index];
     const isFollowed = source.options.kind.redirects && part?.isPassedOn !== true;
     const redirection = isFollowed ? parseRedirection(reply, source.options.kind) : null;
-    if (redirection === null || part === undefined || isAmbiguousError(this.client.context, source, part.command)) {
+    if (
+      redirection === null ||
+      part === undefined ||
+      isAmbiguousError(this.client.context, source, part.command)
+    ) {
       this.settle(index, reply);
     } else {
       followCommand(

@@ -125,7 +125,8 @@ class PublishReply implements ReplySink {
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     this.#chunks = [];
-    if (source.options.kind.redirects) this.#getPeerSink(source).onReplyLoss(source, 1, loss, false);
+    if (source.options.kind.redirects)
+      this.#getPeerSink(source).onReplyLoss(source, 1, loss, false);
     else this.#client.onReplyLoss(source, count, loss, isCut && this.#isError === true);
   }
 

@@ -91,7 +91,8 @@ function changeTracking(
     else if (client.isClosed) done(REPLY_OK);
     else if (outcome.value === null) turnOff(client, done);
     else if (client.session.database > 0) done(REPLY_NO_TRACKING);
-    else if (outcome.value.isOptIn && getServerKind(client.context.table).redirectsPerCommand) done(NO_OPT_IN);
+    else if (outcome.value.isOptIn && getServerKind(client.context.table).redirectsPerCommand)
+      done(NO_OPT_IN);
     else turnOn(client, outcome.value, done);
   };
   if (redirect === null) {

@@ -188,7 +188,8 @@ export class ExecCall implements ReplySink {
   /** Finds a redirect in the reply to EXEC, or in the error that aborted the transaction. */
   #findRedirection({ options }: BackendConnection, reply: Buffer): Redirection | null {
     // If MULTI itself was rejected, some of the commands may have run.
-    if (this.#owner === null || (this.#errorLine === 0 && options.kind.redirectsPerCommand)) return null;
+    if (this.#owner === null || (this.#errorLine === 0 && options.kind.redirectsPerCommand))
+      return null;
     return parseRedirection(reply, options.kind) ?? this.#errorRedirection(options.kind);
   }
 

@@ -204,12 +204,16 @@ function getAbortReply({ context }: Client, { error }: Transaction): Buffer {
 function execWatched(client: Client, transaction: Transaction, watching: Watching): void {
   const group = getTargetGroup(client, transaction);
   const isElsewhere =
-    !watching.isAsking && transaction.forwardedCount > 0 && group !== undefined && group.address !== watching.address;
+    !watching.isAsking &&
+    transaction.forwardedCount > 0 &&
+    group !== undefined &&
+    group.address !== watching.address;
   const isSplit = isCrossShard(client, transaction) || (isElsewhere && transaction.canBeSplit);
   // The routing table does not show the importing node, so only a transaction for the watched slot can run there.
   const isBroken =
     watching.isBroken ||
-    (watching.isAsking && (isSplit || [...transaction.slots].some((slot) => !watching.slots.has(slot))));
+    (watching.isAsking &&
+      (isSplit || [...transaction.slots].some((slot) => !watching.slots.has(slot))));
   if (isSplit && !isBroken) {
     runSplitExec(client, transaction);
     return;
