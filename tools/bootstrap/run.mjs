@@ -1,11 +1,11 @@
 #!/usr/bin/env node
-// Runs `npm start`, the test tiers and `npm run image` on a machine that has only Node.js and npm. Fetches pnpm (and, for
+// Runs `npm start`, the test tiers, `image` and `tarballs` on a machine with only Node.js and npm. Fetches pnpm (and, for
 // UNDERMOON_NODE=24.21.0, that Node.js) from the npm registry into .tools/, installs from the lockfile, makes
 // sure that there is a Redis server, and then builds and runs. Later runs reuse these downloads.
 //
 // Uses only Node.js built-ins, because it runs before anything is installed.
 import { execFile, spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -160,6 +160,17 @@ function image(env) {
   process.exitCode = run('node', [...flags, 'tools/e2e/src/image/cli.ts'], env);
 }
 
+/** Packs the published packages, so that another project can install them. @param {NodeJS.ProcessEnv} env */
+function packTarballs(env) {
+  note('building');
+  runQuietly('pnpm', ['run', 'build'], env, 'the build failed');
+  const output = path.join(root, '.release/npm');
+  rmSync(output, { recursive: true, force: true });
+  const filters = ['--filter=./packages/*', '--filter=./apps/*'];
+  runQuietly('pnpm', [...filters, 'pack', '--pack-destination', output], env, 'packing failed');
+  note(`in your project, run: npm install ${output}/*.tgz`);
+}
+
 /** @returns {NodeJS.ProcessEnv} */
 function prepare() {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
@@ -201,6 +212,7 @@ function prepareWithRedis() {
 const [script, ...rest] = process.argv.slice(2);
 if (script === 'start') start(prepareWithRedis(), rest);
 else if (script === 'image') image(prepare());
+else if (script === 'tarballs') packTarballs(prepare());
 else if (script === 'test') {
   const env = prepareWithRedis();
   buildCommands(env);
@@ -212,4 +224,4 @@ else if (script === 'test') {
   note('building');
   runQuietly('pnpm', ['run', 'build'], env, 'the build failed');
   await runSteps(steps, env, script === 'test:full' ? STATIC_CHECKS : []);
-} else fail('usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|image');
+} else fail('usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|image|tarballs');
