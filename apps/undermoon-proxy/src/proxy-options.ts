@@ -13,6 +13,7 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
   return {
     ...Object.fromEntries(options),
     upstream: toUpstream(values),
+    plugins: values.plugin,
     tls: toTlsOptions(values),
     slowLog: {
       slowerThanUs: values.slowlog_log_slower_than,

@@ -23,6 +23,13 @@ const OWN_SETTINGS = {
     isEmptyAllowed: false,
     doc: 'Name of a master that Sentinel monitors. `upstream` then lists Sentinels, and `backend_username` and `backend_password` are the login for the servers.',
   },
+  plugin: {
+    type: 'list',
+    item: 'module',
+    group: 'Plugins',
+    default: [],
+    doc: 'Plugin modules to load, in order: paths such as `./audit.js`, or package names. Both are resolved from the working directory. The flag can be repeated.',
+  },
   backend_batch_strategy: {
     type: 'enum',
     group: 'Redis servers',

@@ -1,12 +1,12 @@
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-import { ProgramGroup, startRedis, takePort } from '@undermoon/testkit';
-import { afterEach, describe, expect, it } from 'vitest';
+import { ProgramGroup, startProgram, startRedis, takePort } from '@undermoon/testkit';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
 
@@ -44,6 +44,24 @@ describe('undermoon-proxy', () => {
     const { code, stdout, stderr } = await program.ended;
     expect(code).toBe(0);
     expect(stdout + stderr).not.toMatch(/hunter2|coordinator/);
+  });
+
+  it('loads plugins from files and from packages in the working directory', async () => {
+    await using redis = await startRedis();
+    const folder = await mkdtemp(path.join(tmpdir(), 'undermoon-plugins-'));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    const files = {
+      'first.mjs': "export default { name: 'a', onCommand: () => ({ rewrite: ['a.b'] }) };",
+      'node_modules/second/package.json': '{ "exports": { "import": "./main.mjs" } }',
+      'node_modules/second/main.mjs':
+        "export default [{ name: 'b', commands: { 'a.b': { arity: 1, run: () => 42 } } }];",
+    };
+    await mkdir(path.join(folder, 'node_modules/second'), { recursive: true });
+    for (const [name, text] of Object.entries(files)) await writeFile(path.join(folder, name), text);
+    const plugins = ['--plugin', './first.mjs', '--plugin', 'second'];
+    const args = ['--address', '127.0.0.1:0', '--upstream', `redis://${redis.address}`, ...plugins];
+    await using program = startProgram(CLI, args, { cwd: folder });
+    expect(await ask(await program.firstLine, 'PING')).toBe(':42\r\n');
   });
 
   it('serves clients once ready, and exits with code 0 on SIGTERM', async () => {

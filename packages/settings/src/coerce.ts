@@ -61,6 +61,11 @@ export function describeType(definition: SettingDefinition): TypeDescription {
       return { expected, documented: 'host:port', value: 'host:port' };
     }
     case 'list': {
+      const { item } = definition;
+      if (item !== undefined) {
+        const expected = `${item} names, as an array or separated by commas`;
+        return { expected, documented: `list of ${item} names`, value: item };
+      }
       const entry = definition.parseUrl === undefined ? 'host:port' : 'host:port or URL';
       const expected = `addresses ${entry}, as an array or separated by commas`;
       return { expected, documented: `list of ${entry}`, value: 'host:port,…' };
@@ -139,14 +144,15 @@ function isAddress(text: string, portMin: number): boolean {
   return text.length <= 300 && port >= portMin && port <= 65_535;
 }
 
-function coerceList({ parseUrl }: ListSetting, raw: unknown): readonly string[] | undefined {
+function coerceList({ parseUrl, item }: ListSetting, raw: unknown): readonly string[] | undefined {
   const parts: unknown = typeof raw === 'string' ? splitCommas(raw) : raw;
   if (!Array.isArray(parts)) return undefined;
   const addresses: string[] = [];
   for (const part of parts as readonly unknown[]) {
     if (typeof part !== 'string') return undefined;
     const text = part.trim();
-    const address = parseUrl?.(text) ?? (isAddress(text, 1) ? text : null);
+    const isValid = item === undefined ? isAddress(text, 1) : text !== '';
+    const address = parseUrl?.(text) ?? (isValid ? text : null);
     if (address === null) return undefined;
     addresses.push(address);
   }

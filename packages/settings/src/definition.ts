@@ -50,6 +50,8 @@ export interface ListSetting extends SettingCommon {
   readonly default: readonly string[];
   /** Also allows URLs. Returns the normal form of an entry, or `null` if it is malformed. */
   readonly parseUrl?: (text: string) => string | null;
+  /** Makes it a list of any non-empty strings, which help and errors call by this word. Its flag can be repeated. */
+  readonly item?: string;
 }
 
 /** A setting with a fixed set of values, matched case-insensitively. */

@@ -154,7 +154,13 @@ class CommandLineReader {
   }
 
   #put(key: string, value: string): void {
-    if (this.#values.has(key)) {
+    const before = this.#values.get(key);
+    const definition = this.#settings.get(key);
+    if (before !== undefined && definition?.type === 'list' && definition.item !== undefined) {
+      this.#values.set(key, `${before},${value}`);
+      return;
+    }
+    if (before !== undefined) {
       const text = `${toFlagName(key)} was specified more than once`;
       throw new SettingsError({ code: 'REPEATED_FLAG', text });
     }

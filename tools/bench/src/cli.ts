@@ -6,8 +6,8 @@ import { runFailover } from './failover/run-failover.ts';
 import { runGuard } from './guard/run-guard.ts';
 import { runMigration } from './migration/run-migration.ts';
 import { runScaling } from './scaling/run-scaling.ts';
-import { runAcl } from './run-acl.ts';
 import { runCompare } from './run-compare.ts';
+import { runOverhead } from './run-overhead.ts';
 import { runProxy } from './run-proxy.ts';
 import { runUpstream } from './run-upstream.ts';
 import { runTls } from './tls/run-tls.ts';
@@ -24,8 +24,8 @@ async function main(argv: readonly string[]): Promise<number> {
     switch (command.kind) {
       case 'proxy':
         return await runProxy(command);
-      case 'acl':
-        return await runAcl(command);
+      case 'overhead':
+        return await runOverhead(command);
       case 'upstream':
         return await runUpstream(command);
       case 'tls':

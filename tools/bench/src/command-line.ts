@@ -20,7 +20,8 @@ export type BenchCommand =
       readonly only: readonly string[];
     }
   | {
-      readonly kind: 'acl';
+      readonly kind: 'overhead';
+      readonly feature: 'acl' | 'plugins';
       readonly isJson: boolean;
       readonly isBuilt: boolean;
       readonly rounds: number;
@@ -98,6 +99,9 @@ pnpm bench proxy --acl [--json] [--rounds N] [--no-build]
   Compares users with full rights and with 100 key patterns against clients without a login.
   Exit codes as above. Fewer than 5 rounds are always inconclusive.
 
+pnpm bench proxy --plugins [--json] [--rounds N] [--no-build]
+  Compares empty hooks, and a hook for other commands, against a proxy without plugins. Exit codes as above.
+
 pnpm bench proxy --upstream [--json] [--rounds N] [--no-build]
   Compares the proxy in front of a Redis Cluster with nutcracker in front of three standalone servers. Takes about
   2 minutes. Exits with 1 if the proxy needs more CPU per request.
@@ -162,6 +166,7 @@ const OPTIONS = {
   'control-plane-down': { type: 'string' },
   upstream: { type: 'boolean', default: false },
   acl: { type: 'boolean', default: false },
+  plugins: { type: 'boolean', default: false },
   tls: { type: 'boolean', default: false },
   where: { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false },
@@ -194,7 +199,10 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
       return { kind: 'upstream', isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
     }
     if (values.tls) return { kind: 'tls', ...shared, rounds };
-    if (values.acl) return { kind: 'acl', isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
+    if (values.acl || values.plugins) {
+      const feature = values.acl ? 'acl' : 'plugins';
+      return { kind: 'overhead', feature, isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
+    }
     return { kind, ...shared, rounds, isWritten: values.write };
   }
   if (kind === 'compare') {

@@ -39,6 +39,8 @@ export interface ProxyPlan {
   readonly threads?: number;
   /** Use the standalone port instead of the cluster port. Default: false. */
   readonly isStandalone?: boolean;
+  /** Serve the servers as an upstream instead of as a cluster. Default: false. */
+  readonly isUpstream?: boolean;
   /** Node.js flags for undermoon-proxy. Default: none. */
   readonly nodeFlags?: readonly string[];
   /** Additional arguments for undermoon-proxy. Default: none. */
@@ -59,6 +61,8 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
     // Pass these flags only when needed, because older builds may not support them.
     if (isStandalone) args.push('--standalone-address', `127.0.0.1:${port}`);
     if (threads > 1) args.push('--thread-number', `${threads}`);
+    const urls = plan.redisPorts.map((redisPort) => `redis://127.0.0.1:${redisPort}`);
+    if (plan.isUpstream === true) args.push('--upstream', urls.join(','));
     args.push(...(plan.args ?? []));
     const server = startProcess({
       command: process.execPath,
@@ -67,6 +71,7 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
       cwd: folder,
       hasChannel,
     });
+    if (plan.isUpstream === true) return server;
     const metadataArgs = encodeSetCluster(buildMetadata(plan.redisPorts), { compress: false });
     await waitForReply(clusterPort, server, ['UMCTL', 'SETCLUSTER', ...metadataArgs]);
     return server;

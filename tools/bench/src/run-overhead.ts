@@ -1,4 +1,7 @@
-// Measures what ACL users cost. Each kind of client has its own proxy, so that the JIT sees only that kind.
+// Measures what ACL users and plugins cost. Each subject has its own proxy, so that the JIT sees only that subject.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
 import type { BenchCommand } from './command-line.ts';
 import { flood } from './load.ts';
 import { assignCores, describeMachine } from './machine.ts';
@@ -14,21 +17,54 @@ import { median, medianInterval } from './statistics.ts';
 
 interface Subject {
   readonly title: string;
-  /** The key patterns of the user, or `null` for clients that do not log in. */
-  readonly patterns: readonly string[] | null;
-  /** The goal: the largest share by which the CPU time per request may exceed that without a login. */
-  readonly costMax: number;
+  /** The key patterns of the user that the clients log in as. Default: no login. */
+  readonly patterns?: readonly string[];
+  /** The source of a plugin module to load. */
+  readonly plugin?: string;
+  /** How much the CPU time per request may exceed that of the first subject: a share, or microseconds. */
+  readonly goal?: { readonly max: number; readonly unit: 'share' | 'us' };
+}
+
+interface Comparison {
+  readonly title: string;
+  readonly isUpstream: boolean;
+  readonly subjects: readonly Subject[];
 }
 
 /** The other patterns share their first bytes with the keys, and the matching one comes last. */
 const PATTERNS = [...Array.from({ length: 99 }, (_, i) => `~v6${i}x:*`), '~v64:*'];
+/** Two processes of the same build differ by about this much. */
+const NOT_MEASURABLE = { max: 0.02, unit: 'share' } as const;
 
-const SUBJECTS: readonly Subject[] = [
-  { title: 'no login', patterns: null, costMax: 0 },
-  // "Nothing measurable": two processes of the same build differ by about this much.
-  { title: 'full rights', patterns: ['~*'], costMax: 0.02 },
-  { title: '100 key patterns', patterns: PATTERNS, costMax: 0.08 },
-];
+const COMPARISONS: Readonly<Record<'acl' | 'plugins', Comparison>> = {
+  acl: {
+    title: 'ACL users',
+    isUpstream: false,
+    subjects: [
+      { title: 'no login' },
+      { title: 'full rights', patterns: ['~*'], goal: NOT_MEASURABLE },
+      { title: '100 key patterns', patterns: PATTERNS, goal: { max: 0.08, unit: 'share' } },
+    ],
+  },
+  plugins: {
+    title: 'Plugins',
+    isUpstream: true,
+    subjects: [
+      { title: 'no plugin' },
+      {
+        title: 'hook for other commands',
+        plugin: "export default { name: 'a', match: ['del'], onCommand() {} };",
+        goal: NOT_MEASURABLE,
+      },
+      {
+        title: 'empty onCommand',
+        plugin: "export default { name: 'a', onCommand() {} };",
+        goal: { max: 1, unit: 'us' },
+      },
+      { title: 'empty onReply', plugin: "export default { name: 'a', onReply() {} };" },
+    ],
+  },
+};
 
 const LOGIN = { user: 'bench', password: 'bench' };
 const LOAD: LoadPart = {
@@ -49,33 +85,38 @@ interface Sample {
   readonly cpuUs: number;
 }
 
-/** Runs `bench proxy --acl` and returns its exit code. */
-export async function runAcl(
-  command: Extract<BenchCommand, { readonly kind: 'acl' }>,
+/** Runs `bench proxy --acl` or `--plugins` and returns its exit code. */
+export async function runOverhead(
+  command: Extract<BenchCommand, { readonly kind: 'overhead' }>,
 ): Promise<number> {
   const program = command.isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY);
-  const [baseline = [], ...others] = await measureSubjects(program, command.rounds);
-  const rows = SUBJECTS.map(({ title, costMax }, index) => {
+  const comparison = COMPARISONS[command.feature];
+  const [baseline = [], ...others] = await measureSubjects(comparison, program, command.rounds);
+  const rows = comparison.subjects.map(({ title, goal }, index) => {
     const samples = others[index - 1] ?? baseline;
     const costs = samples.map(({ cpuUs }, i) => cpuUs / (baseline[i]?.cpuUs ?? Number.NaN) - 1);
+    const costsUs = samples.map(({ cpuUs }, i) => cpuUs - (baseline[i]?.cpuUs ?? Number.NaN));
     return {
       title,
       rps: median(samples.map(({ rps }) => rps)),
       cpuUs: median(samples.map(({ cpuUs }) => cpuUs)),
       cost: median(costs),
-      costMax,
-      outcome: index === 0 ? '' : judge(costs, costMax),
+      costUs: median(costsUs),
+      goal,
+      outcome: goal === undefined ? '' : judge(goal.unit === 'us' ? costsUs : costs, goal.max),
     };
   });
   const percent = (share: number): string => `${(share * 100).toFixed(1)} %`;
   const section = {
-    title: 'ACL users: GET of 64 B, 50 connections, pipeline 16',
-    head: ['client', 'requests/s', 'proxy CPU per request', 'cost', 'goal', 'outcome'],
-    rows: rows.map(({ title, rps, cpuUs, cost, costMax, outcome }) => [
+    title: `${comparison.title}: GET of 64 B, 50 connections, pipeline 16`,
+    head: ['subject', 'requests/s', 'proxy CPU per request', 'cost', 'goal', 'outcome'],
+    rows: rows.map(({ title, rps, cpuUs, cost, costUs, goal, outcome }, index) => [
       title,
       rps.toFixed(0),
       `${cpuUs.toFixed(3)} µs`,
-      ...(outcome === '' ? ['', '', ''] : [percent(cost), `≤ ${percent(costMax)}`, outcome]),
+      index === 0 ? '' : `${costUs.toFixed(3)} µs (${percent(cost)})`,
+      goal === undefined ? '' : `≤ ${goal.unit === 'us' ? `${goal.max} µs` : percent(goal.max)}`,
+      outcome,
     ]),
   };
   const report = { date: new Date().toISOString(), machine: describeMachine(), rows };
@@ -94,28 +135,32 @@ function judge(costs: readonly number[], costMax: number): 'met' | 'missed' | 'i
 }
 
 /** Returns one sample per round for each subject. */
-async function measureSubjects(program: string, rounds: number): Promise<Sample[][]> {
+async function measureSubjects(comparison: Comparison, program: string, rounds: number): Promise<Sample[][]> {
   const redis = await startRedisInstance({ cores: assignCores('pinned').rest, isCluster: false });
   const results: Sample[][] = [];
   try {
-    for (let i = 0; i < rounds; i++) results.push(await measureRound(program, redis.port));
+    for (let i = 0; i < rounds; i++) results.push(await measureRound(comparison, program, redis.port));
   } finally {
     await redis.stop();
   }
-  return SUBJECTS.map((_, index) => results.flatMap((round) => round.slice(index, index + 1)));
+  return comparison.subjects.map((_, index) => results.flatMap((round) => round.slice(index, index + 1)));
 }
 
 /** Starts new proxies, because processes of the same build differ in speed for as long as they run. */
-async function measureRound(program: string, redisPort: number): Promise<Sample[]> {
+async function measureRound({ subjects, isUpstream }: Comparison, program: string, redisPort: number): Promise<Sample[]> {
   const cores = assignCores('pinned');
   const targets: { proxy: ProxyInstance; part: LoadPart; slices: Sample[] }[] = [];
+  const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-bench-plugin-'));
+  const file = path.join(folder, 'plugin.mjs');
   try {
     let requests = 0;
-    for (const { patterns } of SUBJECTS) {
-      const proxy = await startUndermoon({ cores: cores.proxy, redisPorts: [redisPort], program });
-      const part = patterns === null ? LOAD : { ...LOAD, login: LOGIN };
+    for (const { patterns, plugin } of subjects) {
+      writeFileSync(file, plugin ?? '');
+      const args = plugin === undefined ? [] : ['--plugin', file];
+      const proxy = await startUndermoon({ cores: cores.proxy, redisPorts: [redisPort], program, args, isUpstream });
+      const part = patterns === undefined ? LOAD : { ...LOAD, login: LOGIN };
       targets.push({ proxy, part, slices: [] });
-      if (patterns !== null) {
+      if (patterns !== undefined) {
         const rules = ['on', `>${LOGIN.password}`, '&*', '+@all', ...patterns];
         await sendRedisCommand(proxy.port, 'ACL', 'SETUSER', LOGIN.user, ...rules);
       }
@@ -136,5 +181,6 @@ async function measureRound(program: string, redisPort: number): Promise<Sample[
     }));
   } finally {
     await Promise.all(targets.map(({ proxy }) => proxy.stop()));
+    rmSync(folder, { recursive: true });
   }
 }
