@@ -57,7 +57,8 @@ describe('undermoon-proxy', () => {
         "export default [{ name: 'b', commands: { 'a.b': { arity: 1, run: () => 42 } } }];",
     };
     await mkdir(path.join(folder, 'node_modules/second'), { recursive: true });
-    for (const [name, text] of Object.entries(files)) await writeFile(path.join(folder, name), text);
+    for (const [name, text] of Object.entries(files))
+      await writeFile(path.join(folder, name), text);
     const plugins = ['--plugin', './first.mjs', '--plugin', 'second'];
     const args = ['--address', '127.0.0.1:0', '--upstream', `redis://${redis.address}`, ...plugins];
     await using program = startProgram(CLI, args, { cwd: folder });

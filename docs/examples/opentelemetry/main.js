@@ -1,4 +1,8 @@
-import { BasicTracerProvider, ConsoleSpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
+import {
+  BasicTracerProvider,
+  ConsoleSpanExporter,
+  SimpleSpanProcessor,
+} from '@opentelemetry/sdk-trace-base';
 import { createProxyServer } from '@undermoon/proxy-core';
 import { traceCommands } from './tracing.js';
 

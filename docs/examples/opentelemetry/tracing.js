@@ -20,7 +20,8 @@ export function traceCommands(tracer) {
     const span = spans.get(trace);
     if (span === undefined) return;
     if (trace.server !== undefined) span.setAttribute('undermoon.server', trace.server);
-    if (trace.error !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message: trace.error });
+    if (trace.error !== undefined)
+      span.setStatus({ code: SpanStatusCode.ERROR, message: trace.error });
     span.end();
   });
 }

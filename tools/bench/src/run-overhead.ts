@@ -135,19 +135,30 @@ function judge(costs: readonly number[], costMax: number): 'met' | 'missed' | 'i
 }
 
 /** Returns one sample per round for each subject. */
-async function measureSubjects(comparison: Comparison, program: string, rounds: number): Promise<Sample[][]> {
+async function measureSubjects(
+  comparison: Comparison,
+  program: string,
+  rounds: number,
+): Promise<Sample[][]> {
   const redis = await startRedisInstance({ cores: assignCores('pinned').rest, isCluster: false });
   const results: Sample[][] = [];
   try {
-    for (let i = 0; i < rounds; i++) results.push(await measureRound(comparison, program, redis.port));
+    for (let i = 0; i < rounds; i++)
+      results.push(await measureRound(comparison, program, redis.port));
   } finally {
     await redis.stop();
   }
-  return comparison.subjects.map((_, index) => results.flatMap((round) => round.slice(index, index + 1)));
+  return comparison.subjects.map((_, index) =>
+    results.flatMap((round) => round.slice(index, index + 1)),
+  );
 }
 
 /** Starts new proxies, because processes of the same build differ in speed for as long as they run. */
-async function measureRound({ subjects, isUpstream }: Comparison, program: string, redisPort: number): Promise<Sample[]> {
+async function measureRound(
+  { subjects, isUpstream }: Comparison,
+  program: string,
+  redisPort: number,
+): Promise<Sample[]> {
   const cores = assignCores('pinned');
   const targets: { proxy: ProxyInstance; part: LoadPart; slices: Sample[] }[] = [];
   const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-bench-plugin-'));
@@ -157,7 +168,13 @@ async function measureRound({ subjects, isUpstream }: Comparison, program: strin
     for (const { patterns, plugin } of subjects) {
       writeFileSync(file, plugin ?? '');
       const args = plugin === undefined ? [] : ['--plugin', file];
-      const proxy = await startUndermoon({ cores: cores.proxy, redisPorts: [redisPort], program, args, isUpstream });
+      const proxy = await startUndermoon({
+        cores: cores.proxy,
+        redisPorts: [redisPort],
+        program,
+        args,
+        isUpstream,
+      });
       const part = patterns === undefined ? LOAD : { ...LOAD, login: LOGIN };
       targets.push({ proxy, part, slices: [] });
       if (patterns !== undefined) {

@@ -24,7 +24,12 @@ describe('hooks', () => {
     const order: string[] = [];
     const onReply = (_: unknown, { name }: Command): void => void order.push(name);
     const plugins: ProxyPlugin[] = [
-      { name: 'a', match: ['GET'], onCommand: ({ args }) => ({ rewrite: ['INCRBY', ...args, 2] }), onReply },
+      {
+        name: 'a',
+        match: ['GET'],
+        onCommand: ({ args }) => ({ rewrite: ['INCRBY', ...args, 2] }),
+        onReply,
+      },
       { name: 'b', match: ['@write'], onReply },
     ];
     const users = [createUser('reader', 'on >pw ~* +@read')];
@@ -40,14 +45,28 @@ describe('hooks', () => {
       match: ['get', 'config|get'],
       onCommand: ({ name }) => (name === 'get' ? { reply: [1, 'x'] } : { error: 'no\r\n+OK' }),
     });
-    const replies = await run(client, 'multi', 'incr n', 'get n', 'incr n', 'exec', 'config get a', 'ping');
+    const replies = await run(
+      client,
+      'multi',
+      'incr n',
+      'get n',
+      'incr n',
+      'exec',
+      'config get a',
+      'ping',
+    );
     expect(replies.slice(4)).toEqual(['[1 [1 x] 2]', 'ERR no  +OK', 'PONG']);
   });
 
   test('get commands that stay valid and contain no passwords', async () => {
     const kept: Command[] = [];
     const { client } = await start({ name: 'a', onCommand: (command) => void kept.push(command) });
-    const lines = ['mset {a}1 x {a}2 y', 'auth u pw', 'hello 2 auth u pw', 'config set requirepass pw'];
+    const lines = [
+      'mset {a}1 x {a}2 y',
+      'auth u pw',
+      'hello 2 auth u pw',
+      'config set requirepass pw',
+    ];
     for (const line of [...lines, `set b ${'v'.repeat(20_000)}`]) await run(client, line);
     expect(kept.slice(0, 2).map(toLine)).toEqual([lines[0], 'config set requirepass (redacted)']);
     expect(kept[0]!.keys.map(String)).toEqual(['{a}1', '{a}2']);
@@ -76,11 +95,19 @@ describe('hooks', () => {
     };
     const { client } = await startProxy(servers, { plugins: [plugin], logger });
     const replies = await run(client, ...Object.keys(results).map((key) => `incr ${key}`));
-    const reasons = [/proxy's log$/, /proxy's log$/, /timed out after 20 ms$/, /exactly one of/, /must be an array/];
+    const reasons = [
+      /proxy's log$/,
+      /proxy's log$/,
+      /timed out after 20 ms$/,
+      /exactly one of/,
+      /must be an array/,
+    ];
     expect(replies).toEqual(reasons.map(like));
     late.resolve();
     expect(await run(client, 'randomkey')).toEqual(['null']);
-    expect(logged).toContainEqual(expect.objectContaining({ plugin: 'bad', error: like(/private/) }));
+    expect(logged).toContainEqual(
+      expect.objectContaining({ plugin: 'bad', error: like(/private/) }),
+    );
   });
 
   test('replace the reply with an error if onReply is async', async () => {
@@ -149,8 +176,21 @@ describe('custom commands', () => {
 
   test('run in order, in transactions, and appear in COMMAND', async () => {
     const { client } = await start(app);
-    const replies = await run(client, 'incr n', 'APP.TWICE n', 'get n', 'app.twice', 'app.call multi');
-    expect(replies).toEqual(['1', '[3 [n]]', '3', like(/wrong number/), like(/only data commands/)]);
+    const replies = await run(
+      client,
+      'incr n',
+      'APP.TWICE n',
+      'get n',
+      'app.twice',
+      'app.call multi',
+    );
+    expect(replies).toEqual([
+      '1',
+      '[3 [n]]',
+      '3',
+      like(/wrong number/),
+      like(/only data commands/),
+    ]);
     const queued = await run(client, 'multi', 'app.whoami', 'incr n', 'app.twice n', 'exec');
     expect(queued.at(-1)).toBe('[default 4 ERR this command is not available in a transaction]');
     expect(await run(client, 'command info app.twice', 'command list')).toEqual([
@@ -162,7 +202,13 @@ describe('custom commands', () => {
   test('are subject to ACL rules, as are their calls', async () => {
     const users = [createUser('u', 'on >pw ~mine* +@all -@write +app.twice')];
     const { client } = await startProxy(servers, { plugins: [app] }, { users });
-    const replies = await run(client, 'auth u pw', 'app.whoami', 'app.twice other', 'app.twice mine');
+    const replies = await run(
+      client,
+      'auth u pw',
+      'app.whoami',
+      'app.twice other',
+      'app.twice mine',
+    );
     expect(replies).toEqual(['OK', 'u', like(/^NOPERM.* key/), like(/^NOPERM.*'incr'/)]);
   });
 
@@ -185,7 +231,12 @@ describe('built-in plugins', () => {
     const denied = ['set a 1', 'flushall', 'client kill id 1', 'script flush', 'no.such'];
     expect(await run(client, ...denied)).toEqual(denied.map(() => like(/^NOPERM/)));
     const scripts = ["eval return(redis.call('incr','a')) 1 a", 'eval return(7) 1 a'];
-    expect(await run(client, 'get a', 'publish c m', ...scripts)).toEqual(['null', '0', like(/read-only/), '7']);
+    expect(await run(client, 'get a', 'publish c m', ...scripts)).toEqual([
+      'null',
+      '0',
+      like(/read-only/),
+      '7',
+    ]);
   });
 
   test.each([false, true])('denyCommands with allowScripts: %s', async (allowScripts) => {
@@ -200,7 +251,10 @@ describe('built-in plugins', () => {
   test('rateLimit rejects the excess of each key, and forgets old keys', async () => {
     const key = (_: unknown, { keys }: Command): string => String(keys[0]);
     const { client } = await start(rateLimit({ perSecond: 0.001, burst: 2, maxKeys: 2, key }));
-    const replies = await run(client, ...['a', 'a', 'a', 'b', 'c', 'd', 'a'].map((name) => `incr ${name}`));
+    const replies = await run(
+      client,
+      ...['a', 'a', 'a', 'b', 'c', 'd', 'a'].map((name) => `incr ${name}`),
+    );
     expect(replies).toEqual(['1', '2', like(/^RATELIMIT/), '1', '1', '1', '3']);
   });
 
@@ -224,7 +278,18 @@ test('the channels report every command once, without passwords', async () => {
     subscribe(name, listener);
     onTestFinished(() => void unsubscribe(name, listener));
   }
-  await run(client, 'set a x', 'incr a', 'auth u pw', 'multi', 'incr a', 'exec', 'multi', 'get a', 'discard');
+  await run(
+    client,
+    'set a x',
+    'incr a',
+    'auth u pw',
+    'multi',
+    'incr a',
+    'exec',
+    'multi',
+    'get a',
+    'discard',
+  );
   await client.send(encodeLines(['ping', 'blpop l 0']));
   await read(client, 1);
   await expect.poll(() => started.size).toBe(11);
@@ -265,5 +330,8 @@ test.each<[unknown, string, ProxyServerOptions?]>([
       controlPassword: 'secret',
       plugins: [plugin as ProxyPlugin],
     }).listen();
-  await expect(listen()).rejects.toMatchObject({ code: 'INVALID_OPTION', message: expect.stringContaining(message) });
+  await expect(listen()).rejects.toMatchObject({
+    code: 'INVALID_OPTION',
+    message: expect.stringContaining(message),
+  });
 });
