@@ -111,7 +111,7 @@ describe('hooks', () => {
   });
 
   test('replace the reply with an error if onReply is async', async () => {
-    const onReply = (() => Promise.reject(new Error('x'))) as () => undefined;
+    const onReply = (() => Promise.reject(new Error('x'))) as unknown as () => undefined;
     const { client } = await start({ name: 'bad', match: ['get'], onReply });
     expect(await run(client, 'get a', 'ping')).toEqual([like(/must not be async/), 'PONG']);
   });
@@ -332,6 +332,6 @@ test.each<[unknown, string, ProxyServerOptions?]>([
     }).listen();
   await expect(listen()).rejects.toMatchObject({
     code: 'INVALID_OPTION',
-    message: expect.stringContaining(message),
+    message: expect.stringContaining(message) as unknown,
   });
 });

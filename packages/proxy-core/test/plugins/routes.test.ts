@@ -56,7 +56,7 @@ describe.each(['sync', 'async'] as const)('a %s hook', (mode) => {
   test('aborts a transaction, and sees the elements of the reply to EXEC', async () => {
     const { client, seen } = await start();
     const lines = ['multi', 'set s secret', 'del s', 'get s', 'exec', 'exists s'];
-    const aborted = expect.stringMatching(/^EXECABORT/);
+    const aborted: unknown = expect.stringMatching(/^EXECABORT/);
     expect(await run(client, ...lines)).toEqual(['OK', 'QUEUED', 'DENIED', 'QUEUED', aborted, '0']);
     expect(seen).toEqual(lines);
     const queued = ['set s secret', 'echo secret', 'watch s', 'get s'];
@@ -76,7 +76,7 @@ describe.each(['sync', 'async'] as const)('a %s hook', (mode) => {
     await run(client, 'set s secret');
     expect(await run(client, 'umforward 1 del s')).toEqual([expect.stringMatching(/^NOPERM/)]);
     const packed = await client.command('UMCTL', 'TRANSACTION', encodeLines(['del s']));
-    expect(packed).toMatchObject({ value: expect.stringMatching(/^NOAUTH/) });
+    expect(packed).toMatchObject({ value: expect.stringMatching(/^NOAUTH/) as unknown });
     expect(await run(client, 'get s')).toEqual(['hidden']);
   });
 
@@ -177,7 +177,7 @@ describe.each(['sync', 'async'] as const)('a %s hook', (mode) => {
   test('sees module commands', async () => {
     const { client, seen } = await start({}, {}, [withModule]);
     const lines = ['my.set s secret', 'my.del s', 'my.get s', 'no.such s'];
-    const unknown = expect.stringMatching(/^ERR unknown command/);
+    const unknown: unknown = expect.stringMatching(/^ERR unknown command/);
     expect(await run(client, ...lines)).toEqual(['OK', 'DENIED', 'hidden', unknown]);
     expect(seen).toEqual(lines);
   });

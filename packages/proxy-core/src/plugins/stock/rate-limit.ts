@@ -61,7 +61,7 @@ export function rateLimit<Data = unknown>(options: RateLimitOptions<Data>): Prox
       const delayMs = fullAtMs - nowMs - (burst - 1) * intervalMs;
       const isRejected = delayMs > maxDelayMs;
       recent.set(key, isRejected ? fullAtMs : fullAtMs + intervalMs);
-      if (recent.size >= maxKeys) [older, recent] = [recent, new Map()];
+      if (recent.size >= maxKeys) [older, recent] = [recent, new Map<string | number, number>()];
       if (isRejected)
         return { error: `RATELIMIT too many commands; retry in ${Math.ceil(delayMs)} ms` };
       return delayMs > 0 ? delay(delayMs, undefined, { ref: false }) : undefined;
