@@ -36,7 +36,7 @@ export interface RegisteredProxy {
  */
 export function registerProxy(options: RegisterProxyOptions): Promise<RegisteredProxy> {
   const own = ['address', 'redis', 'host', 'zone', 'weight', 'index', 'replicaAddress'] as const;
-  return runOperation(options, own, async ({ broker }) => {
+  return runOperation(options, own, async ({ broker, access }) => {
     const address = toAddress(options.address);
     const pair = options.redis && parseRedisPair(options.redis);
     const replica =
@@ -70,7 +70,9 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       proxy,
       wasKnown: existing !== undefined,
       wasFailed: failedProxies.has(address),
-      isReachable: await withProbe(address, null, (probe) => probe.isReachable()),
+      isReachable: await withProbe(address, { ...access.proxies, credentials: null }, (probe) =>
+        probe.isReachable(),
+      ),
     };
   });
 }
