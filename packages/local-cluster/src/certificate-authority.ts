@@ -4,7 +4,8 @@ import { isIP } from 'node:net';
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const DAY_MS = 86_400_000;
 
-interface CertificateRequest {
+/** The subject and validity of a certificate to issue. */
+export interface CertificateRequest {
   readonly commonName: string;
   /** The DNS names and IP addresses for which the certificate is valid. */
   readonly hosts: readonly string[];

@@ -7,6 +7,8 @@ export type { HandleOptions } from './options/handle-options.ts';
 export { PROXY_OPTIONS } from './options/option-table.ts';
 export type { LoginOptions } from './options/login-options.ts';
 export type {
+  ProxyOptionTable,
+  ProxyOptionValue,
   ProxyRuntimeOptions,
   ProxyServerOptions,
   ProxySettingOptions,

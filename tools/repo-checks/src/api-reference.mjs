@@ -13,7 +13,7 @@ const packageNames = [];
 for (const folder of readdirSync(path.join(root, 'packages'))) {
   const directory = path.join(root, 'packages', folder);
   const { name, exports } = JSON.parse(readFileSync(path.join(directory, 'package.json'), 'utf8'));
-  if (!/local-cluster|proxy/.test(name)) packageNames.push(name);
+  packageNames.push(name);
   for (const [subpath, target] of Object.entries(exports)) {
     // Subpaths without declarations exist only for the tools of this repository.
     if (target.types === undefined) continue;

@@ -27,7 +27,8 @@ import type { SocketKind } from '../sockets/transport.ts';
 
 const SOCKET_KINDS: readonly SocketKind[] = ['raw-handle', 'shared-buffer', 'data-events'];
 
-type Table = typeof PROXY_OPTIONS;
+/** The type of `PROXY_OPTIONS`. */
+export type ProxyOptionTable = typeof PROXY_OPTIONS;
 
 /** The fields of a `PROXY_OPTIONS` entry that validation uses. */
 interface Entry {
@@ -38,10 +39,9 @@ interface Entry {
   readonly values?: readonly string[];
 }
 
-type NullOf<E> = E extends { readonly default: null } ? null : never;
-
-type ValueOf<E> = E extends { readonly type: 'int' }
-  ? number | NullOf<E>
+/** The value type of an entry of `PROXY_OPTIONS`. */
+export type ProxyOptionValue<E> = E extends { readonly type: 'int' }
+  ? number | (E extends { readonly default: null } ? null : never)
   : E extends { readonly type: 'bool' }
     ? boolean
     : E extends { readonly values: readonly (infer V)[] }
@@ -54,14 +54,18 @@ type ValueOf<E> = E extends { readonly type: 'int' }
  * opens no main port.
  */
 export type ProxySettingOptions = {
-  -readonly [K in keyof Table as Table[K]['option']]?: ValueOf<Table[K]> | undefined;
+  -readonly [K in keyof ProxyOptionTable as ProxyOptionTable[K]['option']]?:
+    | ProxyOptionValue<ProxyOptionTable[K]>
+    | undefined;
 };
 
 /** `ProxySettingOptions` after validation, with addresses parsed. */
 type TableOptions = {
-  readonly [K in keyof Table as Table[K]['option']]: Table[K]['type'] extends 'address'
+  readonly [
+    K in keyof ProxyOptionTable as ProxyOptionTable[K]['option']
+  ]: ProxyOptionTable[K]['type'] extends 'address'
     ? NodeAddress | null
-    : ValueOf<Table[K]>;
+    : ProxyOptionValue<ProxyOptionTable[K]>;
 };
 
 /** Options that connect the proxy to its process, and that have no matching entry in `PROXY_OPTIONS`. */
