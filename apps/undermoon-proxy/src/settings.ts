@@ -137,6 +137,7 @@ export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
   commonSettings: {
     address: 'Address to listen on.',
     upstream: 'URLs of existing servers to serve without a broker.',
+    plugin: 'Plugin modules to load, in order.',
     standalone_address: 'Additional address for clients without cluster support.',
     announce_address: 'Address at which clients and other proxies reach this proxy.',
     password_file: 'File with the password that clients must send.',
