@@ -22,13 +22,11 @@ afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 /** Fakes proxies that have the metadata of `state`. Those in `unreachable` do not respond. */
 function proxiesWith(state: StoreState, unreachable: ReadonlySet<NodeAddress> = new Set()) {
-  const asked: NodeAddress[] = [];
   const fetchRoles = (proxy: NodeAddress): Promise<ReportedRoles | null> => {
-    asked.push(proxy);
     const reports = buildRoleReports(state).find((each) => each.proxy === proxy);
     return Promise.resolve(unreachable.has(proxy) ? null : (reports?.metadata ?? null));
   };
-  return { fetchRoles, asked };
+  return { fetchRoles };
 }
 
 /** Starts a broker from a backup that predates the replacement of proxy 1 by proxy 3. */
