@@ -8,9 +8,10 @@ import { assignCores, describeMachine } from './machine.ts';
 import { calibrateRequestCount } from './measure.ts';
 import { processCpuUs } from './os-counters.ts';
 import { buildProxy, proxyFile, REPOSITORY } from './programs.ts';
-import { type ProxyInstance, startNutcracker, startProxy } from './proxy-target.ts';
+import { PROBE_KEY, type ProxyInstance, startNutcracker, startProxy } from './proxy-target.ts';
 import { startProcess } from './measured-process.ts';
 import type { LoadPart } from './redis-benchmark.ts';
+import { sendRedisCommand } from './redis-command.ts';
 import { renderText } from './render.ts';
 import { median } from './statistics.ts';
 
@@ -45,6 +46,9 @@ export async function runUpstream(
     for (const { pid } of [...cluster.nodes, ...servers]) {
       execFileSync('taskset', ['-a', '-cp', cores.rest, `${pid}`]);
     }
+    // A proxy counts as started once it returns this key. Only its owner in the cluster accepts it.
+    const all = [...cluster.nodes, ...servers];
+    await Promise.allSettled(all.map((each) => sendRedisCommand(each.port, 'SET', PROBE_KEY, 'v')));
     const port = await freePort();
     const args = [program, '--address', `127.0.0.1:${port}`];
     args.push('--upstream', `redis://${cluster.nodes[0].address}`);

@@ -67,7 +67,6 @@ export function runAtServer(
   const { context, session } = client;
   const keyCount = countKeys(client, scanner, span, id);
   const isQueued = session.transaction !== null;
-  const isBlocking = isDedicated(id) || keyCount === BLOCKS;
   const isKeyless = keyCount === SCRIPT_WITHOUT_KEYS;
   const subscriberError = checkSubscriberMode(client, id);
   if (subscriberError !== null && (context.isStandalone || keyCount < 0)) {
@@ -94,10 +93,8 @@ export function runAtServer(
   }
   if (isKeyless && waitsForTable(client)) return 'parked';
   const commonSlot = toRoutingSlot(context, findCommonSlot(span.bytes, scanner, context.keys));
-  const slots =
-    commonSlot === SLOTS_DIFFER && isForShard(client, id)
-      ? getKeySlots(context, scanner, span.bytes)
-      : null;
+  const maySpanSlots = commonSlot === SLOTS_DIFFER && isForShard(client, id);
+  const slots = maySpanSlots ? getKeySlots(context, scanner, span.bytes) : null;
   const slot = slots === null ? commonSlot : pickShardSlot(client, id, slots);
   if (waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id)) return 'parked';
   if (waitsForKeyOrder(client, scanner, span.bytes, commonSlot)) return 'parked';
@@ -122,11 +119,11 @@ export function runAtServer(
   const probeResult = isQueued ? checkServerAcceptsWrites(client, scanner, span, id) : null;
   if (probeResult !== null) return probeResult;
   session.transaction?.noteSlots(slots ?? []);
-  if (usesStringValues(id) && getCompression(context, slot) !== null) {
-    runWithValues(client, { scanner, span, id, slot });
-  } else {
+  if (!usesStringValues(id) || getCompression(context, slot) === null) {
+    const isBlocking = isDedicated(id) || keyCount === BLOCKS;
     return send(client, { scanner, span, id, slot }, { isKeyless, isForMaster, isBlocking });
   }
+  runWithValues(client, { scanner, span, id, slot });
   return 'done';
 }
 

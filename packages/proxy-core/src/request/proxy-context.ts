@@ -22,7 +22,7 @@ import type { Backpressure } from '../backend/backpressure.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ClientHandover } from './client-handover.ts';
-import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
+import type { CommandOwner } from '../backend/lost-replies.ts';
 import type { ControlSignal } from '../event-loop/control-signal.ts';
 import type { Replying } from './replying.ts';
 import type { Routes } from './routes.ts';

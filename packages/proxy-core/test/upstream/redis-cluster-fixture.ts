@@ -67,15 +67,18 @@ export async function countErrors(node: RedisServer, code: string): Promise<numb
   return Number(new RegExp(`errorstat_${code}:count=(\\d+)`).exec(stats)?.[1] ?? 0);
 }
 
-/** Starts `action`, and returns once a node has rejected some command with an error code. */
+/** Starts `action`, and returns once one of the nodes has rejected some command with an error code. */
 export async function untilRejected<T>(
-  node: RedisServer,
+  nodes: readonly RedisServer[],
   code: string,
   action: () => Promise<T>,
 ): Promise<{ result: Promise<T> }> {
-  const before = await countErrors(node, code);
+  const count = async (): Promise<string> =>
+    String(await Promise.all(nodes.map((node) => countErrors(node, code))));
+  const before = await count();
   const result = action();
-  await until(`a reply of ${code}`, async () => (await countErrors(node, code)) > before, PATIENT);
+  result.catch(() => undefined);
+  await until(`a reply of ${code}`, async () => (await count()) !== before, PATIENT);
   return { result };
 }
 

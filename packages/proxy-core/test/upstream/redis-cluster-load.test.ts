@@ -47,7 +47,7 @@ async function startWriter(proxy: ProxyServer, prefix: string): Promise<CheckedW
  * reply is the number of increments sent before it, unless a command was lost, repeated or overtaken.
  */
 function startCounting(client: RawClient, keys: readonly string[]): () => Promise<void> {
-  let isStopped = false;
+  const stopped = new AbortController();
   const counts = new Map<string, number>();
   const runBatch = async (batch: number): Promise<void> => {
     const commands: (string | string[])[] = [];
@@ -80,7 +80,7 @@ function startCounting(client: RawClient, keys: readonly string[]): () => Promis
   const running = (async () => {
     // Two batches are in flight, so that the pipeline never drains by itself.
     let previous = Promise.resolve();
-    for (let batch = 0; !isStopped; batch++) {
+    for (let batch = 0; !stopped.signal.aborted; batch++) {
       const current = runBatch(batch);
       current.catch(() => undefined);
       await previous;
@@ -90,7 +90,7 @@ function startCounting(client: RawClient, keys: readonly string[]): () => Promis
   })();
   running.catch(() => undefined);
   return () => {
-    isStopped = true;
+    stopped.abort();
     return running;
   };
 }

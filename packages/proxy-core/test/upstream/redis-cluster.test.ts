@@ -168,16 +168,16 @@ describe('a migrating slot', () => {
       `INCR ${tag}`,
       `EVALSHA ${digest} 1 ${tag}`,
       `MGET ${elsewhere} ${tag}`,
-      ...['MULTI', `INCR ${tag}`, 'EXEC'],
-      ...['MULTI', `INCR ${elsewhere}`, `INCR ${tag}`, 'EXEC'],
-      ...[`WATCH ${tag}`, `GET ${tag}`, 'MULTI', `INCR ${tag}`, 'EXEC'],
+      'MULTI', `INCR ${tag}`, 'EXEC',
+      'MULTI', `INCR ${elsewhere}`, `INCR ${tag}`, 'EXEC',
+      `WATCH ${tag}`, `GET ${tag}`, 'MULTI', `INCR ${tag}`, 'EXEC',
     ]);
     const results = replies.filter((reply) => reply !== 'OK' && reply !== 'QUEUED');
     expect(results).toEqual([2, 3, [null, '3'], [4], [1, 5], '5', [6]]);
     await call(client, 'WATCH', tag);
     await call(other, 'INCR', tag);
     expect((await pipeline(client, ['MULTI', `INCR ${tag}`, 'EXEC'])).at(-1)).toBeNull();
-    const popped = await untilRejected(fixture.node(0), 'ASK', () =>
+    const popped = await untilRejected([fixture.node(0)], 'ASK', () =>
       call(client, 'BLPOP', `${tag}l`, 0),
     );
     await call(other, 'RPUSH', `${tag}l`, 'job');
@@ -187,21 +187,33 @@ describe('a migrating slot', () => {
   });
 
   test('retries TRYAGAIN before the later commands for the same keys', async () => {
-    const proxy = await fixture.startProxy();
-    const [client, other] = [await fixture.connect(proxy), await fixture.connect(proxy)];
+    const client = await fixture.connect();
     const tag = fixture.createTag(0);
     const [a, b] = [`${tag}a`, `${tag}b`];
-    await call(client, 'MSET', a, 0, b, 0, `${a}2`, 0, `${b}2`, 0);
-    const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));
-    await migration.moveKeys(a, `${a}2`);
-    const transaction = await untilRejected(fixture.node(1), 'TRYAGAIN', () =>
-      pipeline(other, ['MULTI', `INCR ${a}2`, `INCR ${b}2`, 'EXEC']),
-    );
-    const commands = await untilRejected(fixture.node(0), 'TRYAGAIN', () =>
+    const [source, target] = [fixture.node(0), fixture.node(1)];
+    await call(client, 'MSET', a, 0, b, 0);
+    const migration = await fixture.beginMigration(tag, source, target);
+    await migration.moveKeys(a);
+    const commands = await untilRejected([source], 'TRYAGAIN', () =>
       pipeline(client, [`MSET ${a} 1 ${b} 1`, `INCR ${b}`, `INCR ${a}`, `MGET ${a} ${b}`]),
     );
     await migration.finish();
     expect(await commands.result).toEqual(['OK', 2, 2, ['2', '2']]);
+  });
+
+  test('retries a transaction whose keys are on both nodes', async () => {
+    const client = await fixture.connect();
+    const tag = fixture.createTag(0);
+    const [a, b] = [`${tag}a`, `${tag}b`];
+    const [source, target] = [fixture.node(0), fixture.node(1)];
+    await call(client, 'MSET', a, 0, b, 0);
+    const migration = await fixture.beginMigration(tag, source, target);
+    await migration.moveKeys(a);
+    // Valkey 9 rejects it on the source. Redis replies ASK there, and rejects it on the target.
+    const transaction = await untilRejected([source, target], 'TRYAGAIN', () =>
+      pipeline(client, ['MULTI', `INCR ${a}`, `INCR ${b}`, 'EXEC']),
+    );
+    await migration.finish();
     expect((await transaction.result).at(-1)).toEqual([1, 1]);
   });
 
