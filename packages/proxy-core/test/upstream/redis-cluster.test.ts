@@ -168,9 +168,18 @@ describe('a migrating slot', () => {
       `INCR ${tag}`,
       `EVALSHA ${digest} 1 ${tag}`,
       `MGET ${elsewhere} ${tag}`,
-      'MULTI', `INCR ${tag}`, 'EXEC',
-      'MULTI', `INCR ${elsewhere}`, `INCR ${tag}`, 'EXEC',
-      `WATCH ${tag}`, `GET ${tag}`, 'MULTI', `INCR ${tag}`, 'EXEC',
+      'MULTI',
+      `INCR ${tag}`,
+      'EXEC',
+      'MULTI',
+      `INCR ${elsewhere}`,
+      `INCR ${tag}`,
+      'EXEC',
+      `WATCH ${tag}`,
+      `GET ${tag}`,
+      'MULTI',
+      `INCR ${tag}`,
+      'EXEC',
     ]);
     const results = replies.filter((reply) => reply !== 'OK' && reply !== 'QUEUED');
     expect(results).toEqual([2, 3, [null, '3'], [4], [1, 5], '5', [6]]);
