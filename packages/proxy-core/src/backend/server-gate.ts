@@ -21,6 +21,7 @@ export class ServerGate implements ConnectionGate {
   /** True once the wait has run out. Commands then fail immediately until the permit returns. */
   isTimedOut = false;
   readonly #loop: DataLoop;
+  readonly #address: NodeAddress;
   readonly #permit: PermitView;
   readonly #timeoutMs: number;
   readonly #waiters = new Set<GateWaiter>();
@@ -28,7 +29,7 @@ export class ServerGate implements ConnectionGate {
   #epoch = 0;
   /** The master was yielded to another proxy, and must not be used before the table has this epoch. */
   #yieldedUntilEpoch = 0;
-  /** Keeps a former master closed after its permit is deleted, since a slow command may still reply. */
+  /** Keeps a former master closed after its permit is deleted or its fence is lifted, since a slow command may still reply. */
   #isRetired = false;
   /** When the first connection began to wait, or -1 if the gate has been open since. */
   #closedSinceMs = -1;
@@ -38,6 +39,7 @@ export class ServerGate implements ConnectionGate {
 
   constructor(loop: DataLoop, options: ReplicaAcksOptions) {
     this.#loop = loop;
+    this.#address = options.address;
     this.#permit = loop.permits.watch(options.address);
     this.#timeoutMs = options.timeoutMs;
     this.acks = new ReplicaAcks(loop, this, this.#permit, options);
@@ -74,12 +76,13 @@ export class ServerGate implements ConnectionGate {
     if (epoch > this.#epoch) this.#yieldedUntilEpoch = epoch;
   }
 
-  useTable({ epoch, config }: RoutingTable, listing: Listing): void {
+  useTable({ epoch, config, fenced }: RoutingTable, listing: Listing): void {
     // Replies from a server that has left the table remain subject to its last durability.
     if (listing !== 'none') {
       this.durability = config.durability;
       this.#isRetired = false;
     }
+    this.#isRetired ||= fenced.includes(this.#address);
     if (epoch >= this.#yieldedUntilEpoch) this.#yieldedUntilEpoch = 0;
     this.#epoch = epoch;
     this.#listing = listing;

@@ -85,6 +85,11 @@ export interface RoutingTable extends BackendKinds {
   readonly shared: readonly SharedServer[];
   /** True if the upstream is one standalone server, so that commands are never split and slots do not matter. */
   readonly isSingleServer: boolean;
+  /**
+   * Upstream servers that a failover replaces or has replaced. They get no commands, and their replies are held until a
+   * table lists them without a fence, or discarded once it no longer lists them.
+   */
+  readonly fenced: readonly NodeAddress[];
   /** The metadata that the table was built from, or `null` before the first metadata. */
   readonly meta: SetCluster | null;
 }
@@ -108,6 +113,7 @@ export const EMPTY_TABLE: RoutingTable = {
   hasStrayKeys: false,
   shared: [],
   isSingleServer: false,
+  fenced: [],
   meta: null,
 };
 

@@ -33,6 +33,8 @@ interface Failover {
   readonly from: NodeAddress;
   /** Monotonic time at which the proxy learned of it. */
   readonly sinceMs: number;
+  /** True if the Sentinel has seen the master down. It stays true, because the failover continues if the master returns. */
+  wasMasterDown: boolean;
 }
 
 interface LinkOptions {
@@ -95,10 +97,15 @@ export class SentinelLink {
     this.#eventCount++;
     const from = FAILOVER_EVENTS.includes(channel) ? toAddress(fields[2], fields[3]) : null;
     if (from !== null && fields[1] === this.#options.name) {
-      this.failover = { from, sinceMs: this.#context.options.clock.monotonicMs() };
+      this.#noteFailover(from);
       this.#options.onChange();
     }
     void this.poll();
+  }
+
+  #noteFailover(from: NodeAddress): void {
+    const wasMasterDown = this.failover?.from === from && this.failover.wasMasterDown;
+    this.failover = { from, sinceMs: this.#context.options.clock.monotonicMs(), wasMasterDown };
   }
 
   async #poll(): Promise<void> {
@@ -110,13 +117,13 @@ export class SentinelLink {
     // The two connections are not ordered, so the replies may be older than an event that arrived meanwhile.
     const isCurrent = eventCount === this.#eventCount;
     if (fetched.ok) {
-      const { report, replaced, others } = fetched.value;
+      const { report, replaced, isMasterDown, others } = fetched.value;
       this.report = report;
       this.others = others;
       if (replaced !== null && replaced !== this.failover?.from) {
-        if (isCurrent || this.failover === null)
-          this.failover = { from: replaced, sinceMs: clock.monotonicMs() };
+        if (isCurrent || this.failover === null) this.#noteFailover(replaced);
       } else if (replaced === null && isCurrent) this.failover = null;
+      if (isMasterDown && this.failover?.from === replaced) this.failover.wasMasterDown = true;
     } else {
       this.problem = describeFailure(fetched, 'redis://user:password@sentinel');
       if (this.report !== null) {
@@ -155,11 +162,12 @@ export class SentinelLink {
     }
     const sentinelId = (id.ok ? getReplyText(id.value) : null) ?? sentinel;
     const sentinelCount = 1 + Number(fields.get('num-other-sentinels') ?? 0);
-    const isFailingOver = fields.get('flags')?.includes('failover_in_progress') === true;
+    const flags = fields.get('flags') ?? '';
     const listed = others.ok && others.value.type === 'array' ? others.value.items : [];
     const value = {
       report: { address, epoch, sentinelId, sentinelCount },
-      replaced: isFailingOver ? readAddress(fields) : null,
+      replaced: flags.includes('failover_in_progress') ? readAddress(fields) : null,
+      isMasterDown: flags.includes('s_down'),
       others: listed.flatMap((item) => readAddress(parseFields(item)) ?? []),
     };
     return { ok: true, value };
@@ -180,6 +188,7 @@ interface SentinelState {
   readonly report: SentinelReport;
   /** The master that a failover in progress replaces. */
   readonly replaced: NodeAddress | null;
+  readonly isMasterDown: boolean;
   readonly others: readonly NodeAddress[];
 }
 

@@ -29,7 +29,8 @@ interface Candidate extends SentinelMaster {
  *
  * Sentinel promotes a replica without stopping the old master, which acknowledges writes until it is reconfigured,
  * seconds later, and then discards them. So commands are held from the announcement of a failover, which precedes the
- * promotion, until the new master is known. See docs/decisions/0033-upstream-mode.md.
+ * promotion, until the new master is known. A stalled master may reply to earlier commands after the promotion, so it
+ * is also fenced. See docs/decisions/0033-upstream-mode.md.
  */
 export class SentinelSource implements TopologySource {
   readonly #context: SourceContext;
@@ -38,6 +39,7 @@ export class SentinelSource implements TopologySource {
   /** `null` until `start` has succeeded. */
   #onTopology: ((topology: Topology) => void) | null = null;
   #master: SentinelMaster | null = null;
+  #formerMaster: NodeAddress | null = null;
   #candidate: Candidate | null = null;
   /** Monotonic time at which a Sentinel last reported the candidate, or else the master. */
   #confirmedMs = 0;
@@ -164,6 +166,7 @@ export class SentinelSource implements TopologySource {
   #accept({ address, epoch }: Candidate): void {
     const fields = { name: this.#name, master: address, epoch };
     this.#context.options.logger.info(fields, 'using the master that Sentinel reports');
+    this.#formerMaster = this.#master?.address ?? null;
     this.#master = { address, epoch };
     this.#dropCandidate();
     this.#update();
@@ -178,9 +181,10 @@ export class SentinelSource implements TopologySource {
   #buildTopology(): Topology {
     const { clock, logger, upstreamHoldMs } = this.#context.options;
     const master = this.#master?.address;
-    const starts = [...this.#links.values()].flatMap(({ failover }) =>
-      failover !== null && failover.from === master ? failover.sinceMs : [],
+    const failovers = [...this.#links.values()].flatMap(({ failover }) =>
+      failover !== null && failover.from === master ? failover : [],
     );
+    const starts = failovers.map(({ sinceMs }) => sinceMs);
     if (this.#candidate !== null) starts.push(this.#candidate.sinceMs);
     const remainingMs = Math.max(...starts) + upstreamHoldMs - clock.monotonicMs();
     const isHolding = remainingMs > 0;
@@ -195,7 +199,13 @@ export class SentinelSource implements TopologySource {
     this.#isHolding = isHolding;
     // Commands fail rather than reach a master that has been replaced.
     const isReplaced = this.#candidate !== null && !isHolding;
-    const topology = divideSlots(master === undefined || isReplaced ? [] : [master]);
+    // A healthy master replies to the commands in flight before the promotion, so a manual failover fails none.
+    const isFenced =
+      this.#candidate !== null || (isHolding && failovers.some(({ wasMasterDown }) => wasMasterDown));
+    const topology = {
+      ...divideSlots(master === undefined || isReplaced ? [] : [master]),
+      fenced: [this.#formerMaster, isFenced ? master : null].flatMap((address) => address ?? []),
+    };
     return isHolding ? { ...topology, heldSlots: [[0, SLOT_COUNT - 1]] } : topology;
   }
 }

@@ -11,6 +11,8 @@ export interface Topology {
   readonly masters: readonly { readonly address: NodeAddress; readonly slots: SlotRanges }[];
   /** Slots whose commands wait for the next topology. The source must limit how long they are held. */
   readonly heldSlots?: SlotRanges;
+  /** Servers that may acknowledge writes which the next master lacks. See `RoutingTable.fenced`. */
+  readonly fenced?: readonly NodeAddress[];
 }
 
 /** Finds and follows the topology of an upstream. It runs on the control loop and only reads from the servers. */

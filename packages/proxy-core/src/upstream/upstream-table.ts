@@ -8,7 +8,7 @@ export const UPSTREAM_NAME: ClusterName | null = parseClusterName('upstream');
 
 /** Builds the routing table for a topology. */
 export function buildUpstreamTable(topology: Topology, epoch: Epoch): RoutingTable {
-  const { kind, masters, heldSlots = [] } = topology;
+  const { kind, masters, heldSlots = [], fenced = [] } = topology;
   const isCluster = kind === 'cluster';
   const slots = EMPTY_TABLE.slots.slice();
   for (const [index, master] of masters.entries()) {
@@ -27,5 +27,6 @@ export function buildUpstreamTable(topology: Topology, epoch: Epoch): RoutingTab
     serverKind: isCluster ? 'clusterNode' : 'server',
     handoverSlots: heldSlots.length === 0 ? null : held,
     isSingleServer: !isCluster && localNodes.length === 1,
+    fenced,
   };
 }

@@ -122,6 +122,22 @@ test('follows the failover of a killed master and repeats no write', async () =>
   expect(await send('ROLE')).toContain('master');
 });
 
+test('discards the replies of a stalled master that has been replaced', async () => {
+  const { master, relay, leader, proxy, send } = await useGroup();
+  const reader = await useClient(proxy);
+  await send('SET', 'a', 'old');
+  await reader('GET', 'a');
+  process.kill(master.pid, 'SIGSTOP');
+  const [written, read] = [send('SET', 'b', '1'), reader('GET', 'a')];
+  await expect.poll(() => proxy.stats().backends[0]?.pendingCount).toBe(2);
+  expect(await leader('SENTINEL', 'FAILOVER', 'main')).toBe('OK');
+  await expect.poll(() => proxy.stats().backends[0]?.address).toBe(relay.address);
+  await (await useClient(proxy))('SET', 'a', 'new');
+  process.kill(master.pid, 'SIGCONT');
+  expect(await written).toMatch(/^-ERR .*may have been executed/);
+  expect(await read).toBe('new');
+});
+
 test('resumes on the old master when a failover outlasts the hold', async () => {
   const { relay, onMaster, leader, proxy, send } = await useGroup({ upstreamHoldMs: 100 });
   const { epoch } = proxy;
