@@ -96,8 +96,8 @@ export class DedicatedPool {
   readonly #idle = new Set<DedicatedConnection>();
   readonly #controls = new Map<NodeAddress, BackendConnection>();
   /**
-   * One connection per server that carries only PING. Nothing slow runs on it, so a timeout means that the server
-   * is unresponsive.
+   * One connection per server for PING and `urgent` commands. Nothing slow runs on it, so a timeout means that the
+   * server is unresponsive.
    */
   readonly #pings = new Map<NodeAddress, BackendConnection>();
   readonly #liveness: LivenessCheck;
@@ -110,7 +110,7 @@ export class DedicatedPool {
       replyTimeout: options.replyTimeout,
       connectTimeoutMs: options.connectTimeoutMs,
       nowMs: () => loop.runningMs,
-      control: (address) => this.#getAuxiliary(this.#pings, address),
+      control: (address) => this.urgent(address),
       onUnresponsive: (address) => this.#failUnresponsive(address),
       onBusy: (address) => {
         for (const connection of this.#getNonBlocking(address)) connection.noteBusy();
@@ -178,14 +178,23 @@ export class DedicatedPool {
     return this.#getAuxiliary(this.#controls, address);
   }
 
+  /**
+   * Returns a connection that can be opened while a script blocks the server, for commands such as SCRIPT KILL. It
+   * selects no database, because a busy server rejects SELECT, so it must not be used for keys.
+   */
+  urgent(address: NodeAddress): BackendConnection {
+    return this.#getAuxiliary(this.#pings, address, { database: 0 });
+  }
+
   #getAuxiliary(
     connections: Map<NodeAddress, BackendConnection>,
     address: NodeAddress,
+    overrides: Partial<BackendOptions> = {},
   ): BackendConnection {
     let connection = connections.get(address);
     if (connection === undefined) {
       // Commands must not wait for a reconnect: a restarted server reuses client IDs.
-      connection = this.#createConnection(address, 2, 0, false);
+      connection = this.#createConnection(address, { protocol: 2, waitMs: 0, gate: null, ...overrides });
       connections.set(address, connection);
     }
     return connection;
@@ -210,15 +219,12 @@ export class DedicatedPool {
 
   #createConnection(
     address: NodeAddress,
-    protocol: 2 | 3,
-    waitMs: number,
-    isForClients: boolean,
+    overrides: Partial<BackendOptions> & Pick<BackendOptions, 'protocol'>,
   ): BackendConnection {
     const fixed = { ...this.#options, ...this.#options.getEndpoint(address) };
-    const gate = isForClients && fixed.kind.needsPermit ? fixed.gates.get(address) : null;
-    const own = { address, protocol, waitMs, gate, resendBytesMax: 0, isDedicated: true };
-    const options = { ...fixed, ...own };
-    return new BackendConnection(this.#loop, options);
+    const gate = fixed.kind.needsPermit ? fixed.gates.get(address) : null;
+    const own = { address, gate, resendBytesMax: 0, isDedicated: true };
+    return new BackendConnection(this.#loop, { ...fixed, ...own, ...overrides });
   }
 
   /**
@@ -308,7 +314,7 @@ export class DedicatedPool {
     protocol: 2 | 3,
     holder: DedicatedConnectionHolder,
   ): DedicatedConnection {
-    const connection = this.#createConnection(address, protocol, this.#options.waitMs, true);
+    const connection = this.#createConnection(address, { protocol });
     const entry = new DedicatedConnection(connection, holder);
     this.#reserved.add(entry);
     connection.onLost = () => {

@@ -181,7 +181,7 @@ function createExistsMerge({ context }: Client, digests: readonly Buffer[]): Mer
 }
 
 /**
- * Sends KILL over the control connections, which no script can block. Returns the reply of the server that was
+ * Sends KILL over the urgent connections, which no script can block. Returns the reply of the server that was
  * running a script, whether or not the kill succeeded.
  */
 function kill(client: Client, args: readonly Buffer[]): void {
@@ -190,12 +190,12 @@ function kill(client: Client, args: readonly Buffer[]): void {
     replies.find((reply) => reply[0] === PLUS) ??
     replies.find((reply) => reply.toString('latin1', 0, NOT_BUSY.length) !== NOT_BUSY) ??
     MERGE_IDENTICAL(parts, replies);
-  const connections = servers.map(({ address }) => dedicated.control(address));
+  const connections = servers.map(({ address }) => dedicated.urgent(address));
   sendToAll(client, args, merge, connections);
 }
 
 /**
- * Replies with the FUNCTION STATS of a server that is running a function, if any. Uses the control connections,
+ * Replies with the FUNCTION STATS of a server that is running a function, if any. Uses the urgent connections,
  * because the function blocks the one that called it.
  */
 function stats(client: Client, args: readonly Buffer[]): void {
@@ -207,11 +207,11 @@ function stats(client: Client, args: readonly Buffer[]): void {
     const reply = busy ?? MERGE_IDENTICAL(parts, replies);
     return client.session.protocol === 2 ? reply : Buffer.from(convertStatsToResp3(String(reply)));
   };
-  const connections = servers.map(({ address }) => dedicated.control(address));
+  const connections = servers.map(({ address }) => dedicated.urgent(address));
   sendToAll(client, args, merge, connections);
 }
 
-/** Converts a FUNCTION STATS reply from RESP2, which the control connections use, to RESP3. */
+/** Converts a FUNCTION STATS reply from RESP2, which the urgent connections use, to RESP3. */
 function convertStatsToResp3(reply: string): string {
   return reply
     .replace(/^\*4/, '%2')
