@@ -102,3 +102,11 @@ export function getReplyText(value: RespValue): string | null {
       return null;
   }
 }
+
+/**
+ * Removes the arguments that Redis repeats in its error for an unknown command. Apply it before reporting the error
+ * of a command with a secret: a server on which AUTH is renamed or disabled replies with the password.
+ */
+export function omitEchoedArguments(error: string): string {
+  return error.replace(/, with args beginning with.*/s, '');
+}

@@ -4,6 +4,7 @@ import {
   RespProtocolError,
   type RespValue,
   getReplyText,
+  omitEchoedArguments,
   ValueDecoder,
 } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
@@ -73,7 +74,7 @@ export class BackendHandshake {
         const isLogin = this.#loginsLeft > 0;
         if (isLogin) this.#recordLogin(reply.type !== 'error');
         if (reply.type === 'error' && !(isLogin ? this.#mayLogIn : this.#isAllowed(reply.value))) {
-          return this.#fail(reply.value);
+          return this.#fail(omitEchoedArguments(reply.value));
         }
         if (isReplica(reply)) return this.#fail('server is a replica');
         if (this.#pendingReplies === 0) return this.#fail('more replies than requests');

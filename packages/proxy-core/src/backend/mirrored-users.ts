@@ -6,6 +6,7 @@
 // replica therefore needs no reconciliation. If AUTH fails anyway, the script refuses to run (`confined-script.ts`).
 import { randomBytes } from 'node:crypto';
 import { type AclUser, hashPassword, parseDefinition, type UserDefinition } from '@undermoon/acl';
+import { omitEchoedArguments } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import { compileRules } from '../auth/grant.ts';
 import type { UserTable } from '../auth/user-table.ts';
@@ -317,8 +318,7 @@ function isUnknownName(reply: string | null): boolean {
 function toOutcome(reply: string | null): Outcome {
   if (reply === null || reply === '+OK') return null;
   if (TRANSIENT.test(reply)) return errorReply(reply.slice(1));
-  // The reply to an unknown command repeats its arguments.
-  const cause = hideMirrorName(reply.slice(1).replace(/, with args beginning with.*/s, ''));
+  const cause = hideMirrorName(omitEchoedArguments(reply.slice(1)));
   return errorReply(
     `ERR scripts of restricted users need a server on which the proxy can create ACL users, but ACL SETUSER failed: ${cause}`,
   );

@@ -79,8 +79,7 @@ export function describeFailure(
   { code, message }: Failure,
   login = 'redis://user:password@host, or backend_username and backend_password',
 ): string {
-  // A server without AUTH repeats the arguments in its error.
-  const cause = message.replace(/, with args beginning with.*/s, '').replace(/[.\s]+$/, '');
+  const cause = message.replace(/[.\s]+$/, '');
   if (code === 'AUTH_REFUSED' || cause.startsWith('NOAUTH')) {
     const text = cause.startsWith('NOAUTH') ? 'authentication required' : cause;
     return `${text}. Check the login: ${login}.`;

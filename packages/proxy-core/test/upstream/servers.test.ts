@@ -27,7 +27,7 @@ test('sends only AUTH, HELLO and PING of its own, and has no admin commands', as
   expect(await send('UMFORWARD', '1', 'GET', 'a')).toMatch(/^-ERR unknown command/);
   expect(await send('AUTH', 'undermoon', '')).toMatch(/^-WRONGPASS/);
   expect(await send('CLUSTER', 'SLOTS')).toMatch(/cluster support disabled/);
-  expect(await send('REPLICAOF', 'NO', 'ONE')).toMatch(/^-ERR/);
+  expect(await send('REPLICAOF', 'NO', 'ONE')).toMatch(/^-ERR .*upstream server directly/);
   expect(await send('GET', 'undermoon:x')).toMatch(/^-NOPERM/);
   expect(await send('MSET', 'a', '1', 'b', '2')).toBe('OK');
   expect(await send('ACL', 'SETUSER', 'app', 'on', '>pw', '~a', '+@all')).toBe('OK');
@@ -101,12 +101,43 @@ test("uses the URL's login and database, with a user that lacks admin commands",
   expect(await send('GET', 'a')).toBe('three');
   expect(await send('SELECT', '1')).toMatch(/^-ERR DB index is out of range: .*database 3/);
   expect(await send('COPY', 'a', 'b', 'DB', '0')).toMatch(/^-ERR .*omit DB/);
+  expect(await send('SYNC')).toMatch(/^-ERR 'sync' is not available/);
   const shown = String([await send('INFO', 'all'), await send('CONFIG', 'GET', '*')]);
   expect(shown).toContain('upstream_kind:server');
   expect(shown).not.toContain('s3c');
 
   await direct('ACL', 'SETUSER', 'app', '-publish');
   expect(await send('WAIT', '0', '0')).toMatch(/^-NOPERM WAIT requires/);
+});
+
+test('kills a script in a database other than 0', async () => {
+  const redis = await useRedis({ args: ['--busy-reply-threshold', '1'] });
+  const proxy = await useProxy({ upstream: `redis://${redis.address}/3` });
+  const [send, other, direct] = await Promise.all([useClient(proxy), useClient(proxy), useClient(redis)]);
+  const result = send('EVAL', 'while true do end', '0');
+  await expect.poll(() => direct('PING')).toMatch(/^-BUSY/);
+  expect(await other('SCRIPT', 'KILL')).toBe('OK');
+  expect(await result).toMatch(/killed/);
+});
+
+test('does not report the password that a server without AUTH repeats', async () => {
+  const redis = await useRedis({ args: ['--rename-command', 'AUTH', ''] });
+  const upstream = `redis://:secret@${redis.address}`;
+  await expect(useProxy({ upstream })).rejects.toThrow(/unknown command 'AUTH'\. Check/);
+
+  // The proxy also starts if the server is down at first.
+  const [other] = await Promise.all([useRedis(), redis.kill()]);
+  await (await useClient(other))('ACL', 'SETUSER', 'default', '>secret');
+  const logged: unknown[] = [];
+  const log = (...args: unknown[]): void => void logged.push(args);
+  const proxy = await useProxy({
+    upstream: { shards: [upstream, `redis://${other.address}`] },
+    logger: { debug: log, info: log, warn: log, error: log },
+  });
+  await redis.restart();
+  (await useClient(proxy))('DBSIZE').catch(() => undefined);
+  await expect.poll(() => JSON.stringify(logged)).toContain("unknown command 'AUTH'");
+  expect(JSON.stringify(logged)).not.toContain('secret');
 });
 
 test('serves a replica as it is, and reconnects after a restart', async () => {

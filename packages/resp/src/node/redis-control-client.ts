@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { encodeCommand } from '../encode-command.ts';
 import { RespProtocolError } from '../errors.ts';
-import type { RespValue } from '../resp-value.ts';
+import { omitEchoedArguments, type RespValue } from '../resp-value.ts';
 import { rejectUnknownOptions } from '../unknown-options.ts';
 import { ValueDecoder } from '../value-decoder.ts';
 import { openConnection, SYSTEM_TIMERS, type Timers } from './open-connection.ts';
@@ -190,8 +190,9 @@ export class RedisControlClient {
     for (const reply of await Promise.all(requests)) {
       if (!reply.ok) return reply;
       if (reply.value.type !== 'error' || logins || isAuthOptional) continue;
-      this.#close('AUTH_REFUSED', reply.value.value);
-      return fail('AUTH_REFUSED', reply.value.value);
+      const message = omitEchoedArguments(reply.value.value);
+      this.#close('AUTH_REFUSED', message);
+      return fail('AUTH_REFUSED', message);
     }
     return CONNECTED;
   }
