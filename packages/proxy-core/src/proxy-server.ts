@@ -161,7 +161,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     this.#run(dataLoop, extra);
     const { kind } = dataLoop.transports;
     const enabledPorts = Object.entries(this.#ports.addresses).filter(
-      ([, address]) => address !== null,
+      ([name, address]) => address !== null && (name !== 'address' || this.#options.hasMainPort),
     );
     const logFields = {
       ...Object.fromEntries(enabledPorts),

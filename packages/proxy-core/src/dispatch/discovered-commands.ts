@@ -2,6 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { lookupCommand } from '@undermoon/commands';
 import { encodeCommand, RespProtocolError, type RespValue, ValueDecoder } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
+import { HIDDEN_WITH_UPSTREAM } from '../protocol/command-names.ts';
 import { renderCommandList } from '../protocol/command-reply.ts';
 import {
   isCommandName,
@@ -26,6 +27,7 @@ const LIST = encodeCommand(['COMMAND', 'LIST']);
  * lost, because the server may restart with another version.
  */
 export class DiscoveredCommands implements ServerCommands {
+  readonly hidden: ReadonlySet<number>;
   readonly #max: number;
   readonly #logger: Logger;
   /** The commands of plugins, which are always known. */
@@ -39,8 +41,9 @@ export class DiscoveredCommands implements ServerCommands {
   #isComplete = false;
   #hasLoggedFull = false;
 
-  constructor(max: number, logger: Logger, custom: readonly DiscoveredCommand[]) {
-    this.#max = max;
+  constructor(options: ProxyContext['options'], logger: Logger, custom: readonly DiscoveredCommand[]) {
+    this.hidden = options.upstream === null ? new Set() : HIDDEN_WITH_UPSTREAM;
+    this.#max = options.discoveredCommandsMax;
     this.#logger = logger;
     this.#custom = custom;
     this.#clear();
@@ -109,8 +112,8 @@ export class DiscoveredCommands implements ServerCommands {
 
   /** Returns the cached reply to COMMAND, which must not be modified. */
   commandList({ loop }: ProxyContext, protocol: 2 | 3): Buffer {
-    if (this.#known.size === 0) return loop.commandList(protocol);
-    return (this.#lists[protocol - 2] ??= renderCommandList(protocol, this.#known));
+    if (this.#known.size + this.hidden.size === 0) return loop.commandList(protocol);
+    return (this.#lists[protocol - 2] ??= renderCommandList(protocol, this));
   }
 
   #store(name: string, command: DiscoveredCommand | null, nowMs: number): void {

@@ -1,7 +1,26 @@
-import { isListed, lookupCommand, lookupSubcommand } from '@undermoon/commands';
+import { COMMAND_ID, isListed, listedCommands, lookupCommand, lookupSubcommand } from '@undermoon/commands';
 import type { DiscoveredByName, DiscoveredCommand } from './discovered-command.ts';
 
 const BAR = 0x7c;
+
+/** How the commands that a proxy lists differ from the command table. */
+export interface CommandCatalog {
+  /** Additional commands. */
+  readonly byName: DiscoveredByName;
+  /** The ids of commands that are not listed. */
+  readonly hidden: ReadonlySet<number>;
+}
+
+export const HIDDEN_WITH_UPSTREAM: ReadonlySet<number> = new Set([
+  COMMAND_ID.UMCTL,
+  COMMAND_ID.UMFORWARD,
+  COMMAND_ID.SYNC,
+]);
+
+/** Returns the ids of the top-level commands from the command table that COMMAND lists. */
+export function listCommandIds({ hidden }: CommandCatalog): readonly number[] {
+  return listedCommands().filter((id) => !hidden.has(id));
+}
 
 /**
  * Returns the id for a name such as `get` or `client|id`, even if the proxy does not support the command, or -1 if
@@ -16,9 +35,9 @@ export function findCommandId(name: Uint8Array): number {
 }
 
 /** Like `findCommandId`, but returns -1 for commands that COMMAND does not list. */
-export function findListedCommandId(name: Uint8Array): number {
+export function findListedCommandId(name: Uint8Array, { hidden }: CommandCatalog): number {
   const id = findCommandId(name);
-  return id >= 0 && isListed(id) ? id : -1;
+  return id >= 0 && isListed(id) && !hidden.has(id) ? id : -1;
 }
 
 /** Checks whether a lowercase name belongs to a discovered command or subcommand. */

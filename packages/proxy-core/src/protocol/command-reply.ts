@@ -9,7 +9,6 @@ import {
   isListed,
   getKeyFlags,
   KeyPositions,
-  listedCommands,
   listedSubcommands,
   locateReportedKeys,
   lookupCommand,
@@ -22,15 +21,14 @@ import {
   writeInfo,
 } from '@undermoon/commands';
 import { RespWriter } from '@undermoon/resp';
-import { listDiscoveredNames, findListedCommandId } from './command-names.ts';
+import { type CommandCatalog, findListedCommandId, listCommandIds, listDiscoveredNames } from './command-names.ts';
 import {
-  type DiscoveredByName,
   type DiscoveredCommand,
   writeDiscoveredInfo,
 } from './discovered-command.ts';
 import { matchesGlob } from './glob.ts';
 
-const NONE: DiscoveredByName = new Map();
+const BUILT_IN: CommandCatalog = { byName: new Map(), hidden: new Set() };
 const SYNTAX = 'ERR syntax error';
 
 /**
@@ -40,30 +38,30 @@ const SYNTAX = 'ERR syntax error';
 export function writeCommandReply(
   writer: RespWriter,
   args: readonly Uint8Array[],
-  discovered: DiscoveredByName = NONE,
+  catalog: CommandCatalog = BUILT_IN,
 ): void {
   const name = args[1];
   if (name === undefined) {
-    writeAll(writer, discovered);
+    writeAll(writer, catalog);
     return;
   }
   const id = lookupSubcommand(COMMAND_ID.COMMAND, name, 0, name.length);
   if (id < 0) writer.error(`ERR unknown subcommand '${toLowerCaseText(name)}'. Try COMMAND HELP.`);
   else if (!isArityOk(id, args.length)) {
     writer.error(`ERR wrong number of arguments for '${commandName(id)}' command`);
-  } else writeSubcommand(writer, id, args, discovered);
+  } else writeSubcommand(writer, id, args, catalog);
 }
 
 /** Renders the reply to COMMAND without arguments. */
-export function renderCommandList(protocol: 2 | 3, discovered: DiscoveredByName = NONE): Buffer {
+export function renderCommandList(protocol: 2 | 3, catalog: CommandCatalog = BUILT_IN): Buffer {
   const writer = new RespWriter(protocol);
-  writeAll(writer, discovered);
+  writeAll(writer, catalog);
   return writer.take();
 }
 
-function writeAll(writer: RespWriter, discovered: DiscoveredByName): void {
-  const ids = listedCommands();
-  const more = [...discovered.values()].filter(isTopLevel);
+function writeAll(writer: RespWriter, catalog: CommandCatalog): void {
+  const ids = listCommandIds(catalog);
+  const more = [...catalog.byName.values()].filter(isTopLevel);
   writer.array(ids.length + more.length);
   for (const id of ids) writeInfo(writer, id);
   for (const command of more) writeDiscoveredInfo(writer, command);
@@ -83,8 +81,9 @@ export function writeDocsReply(
   writer: RespWriter,
   names: readonly Uint8Array[],
   discovered: readonly Buffer[],
+  catalog: CommandCatalog,
 ): void {
-  const ids = names.length > 0 ? names.map(findListedCommandId) : listedCommands();
+  const ids = names.length > 0 ? names.map((name) => findListedCommandId(name, catalog)) : listCommandIds(catalog);
   const validIds = ids.filter((id) => id >= 0);
   writer.map(validIds.length + discovered.length / 2);
   for (const id of validIds) writeDocs(writer, id);
@@ -100,21 +99,21 @@ function writeSubcommand(
   writer: RespWriter,
   id: number,
   args: readonly Uint8Array[],
-  discovered: DiscoveredByName,
+  catalog: CommandCatalog,
 ): void {
   switch (id) {
     case COMMAND_ID.COMMAND_COUNT:
-      writer.integer(listedCommands().length + [...discovered.values()].filter(isTopLevel).length);
+      writer.integer(listCommandIds(catalog).length + [...catalog.byName.values()].filter(isTopLevel).length);
       break;
     case COMMAND_ID.COMMAND_INFO:
-      if (args.length > 2) writeInfos(writer, args.slice(2), discovered);
-      else writeAll(writer, discovered);
+      if (args.length > 2) writeInfos(writer, args.slice(2), catalog);
+      else writeAll(writer, catalog);
       break;
     case COMMAND_ID.COMMAND_DOCS:
-      writeDocsReply(writer, args.slice(2), []);
+      writeDocsReply(writer, args.slice(2), [], catalog);
       break;
     case COMMAND_ID.COMMAND_LIST:
-      writeList(writer, args, discovered);
+      writeList(writer, args, catalog);
       break;
     case COMMAND_ID.COMMAND_GETKEYS:
       writeKeys(writer, args.slice(2), false);
@@ -130,12 +129,12 @@ function writeSubcommand(
 function writeInfos(
   writer: RespWriter,
   names: readonly Uint8Array[],
-  discovered: DiscoveredByName,
+  catalog: CommandCatalog,
 ): void {
   writer.array(names.length);
   for (const name of names) {
-    const id = findListedCommandId(name);
-    const command = discovered.get(toLowerCaseText(name));
+    const id = findListedCommandId(name, catalog);
+    const command = catalog.byName.get(toLowerCaseText(name));
     if (id >= 0) writeInfo(writer, id);
     else if (command === undefined) writer.null();
     else writeDiscoveredInfo(writer, command);
@@ -146,35 +145,31 @@ function writeInfos(
 function writeList(
   writer: RespWriter,
   args: readonly Uint8Array[],
-  discovered: DiscoveredByName,
+  catalog: CommandCatalog,
 ): void {
   const [, , filter, kind, value] = args;
-  const all = [...listNames(listedCommands()), ...listDiscoveredNames(discovered)];
+  const all = [...listNames(listCommandIds(catalog)), ...listDiscoveredNames(catalog.byName)];
   if (filter === undefined) writeNames(writer, all);
   else if (args.length !== 5 || toLowerCaseText(filter) !== 'filterby') writer.error(SYNTAX);
   else
     writeFiltered(writer, all, {
       kind: toLowerCaseText(kind),
       value: toLowerCaseText(value),
-      learned: discovered,
-    });
+    }, catalog);
 }
 
 function writeFiltered(
   writer: RespWriter,
   all: readonly string[],
-  {
-    kind,
-    value,
-    learned: discovered,
-  }: { readonly kind: string; readonly value: string; readonly learned: DiscoveredByName },
+  { kind, value }: { readonly kind: string; readonly value: string },
+  catalog: CommandCatalog,
 ): void {
   // The proxy has no modules of its own. Commands of server modules appear as discovered commands.
   if (kind === 'module') writer.array(0);
   else if (kind === 'aclcat') {
-    const ids = listedCommands().flatMap((id) => [id, ...listedSubcommands(id)]);
+    const ids = listCommandIds(catalog).flatMap((id) => [id, ...listedSubcommands(id)]);
     const found = ids.filter((id) => isInCategory(id, value));
-    writeNames(writer, [...found.map(commandName), ...listDiscoveredNames(discovered, value)]);
+    writeNames(writer, [...found.map(commandName), ...listDiscoveredNames(catalog.byName, value)]);
   } else if (kind === 'pattern') {
     const pattern = value.toLowerCase();
     writeNames(

@@ -7,7 +7,8 @@ import type { Fields } from '../stats/info.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { Redirection } from '../routing/read-redirection.ts';
-import type { DiscoveredByName, DiscoveredCommand } from '../protocol/discovered-command.ts';
+import type { CommandCatalog } from '../protocol/command-names.ts';
+import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import type { PluginHost } from '../plugins/plugin-host.ts';
 import type { ReplyTap } from '../plugins/reply-tap.ts';
@@ -284,8 +285,7 @@ export interface PublishRoute {
 }
 
 /** Discovers commands that the servers know but the proxy's built-in table does not. */
-export interface ServerCommands {
-  readonly byName: DiscoveredByName;
+export interface ServerCommands extends CommandCatalog {
   /** Looks up a lowercase name. Returns `null` if no server knows it, or `undefined` if it has to be discovered. */
   find(name: string, nowMs: number): DiscoveredCommand | null | undefined;
   /**

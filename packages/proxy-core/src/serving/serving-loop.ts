@@ -487,7 +487,7 @@ function createInitialContext(
     monitor: new CommandMonitor(parts.loop),
     keys: new KeyPositions(),
     tracking: new TrackingClients(),
-    discovered: new DiscoveredCommands(options.discoveredCommandsMax, parts.logger, customCommands),
+    discovered: new DiscoveredCommands(options, parts.logger, customCommands),
     plugins: new PluginHost(plugins, options),
     slotScans: { count: 0 },
     table: EMPTY_TABLE,

@@ -134,6 +134,12 @@ export class SentinelSource implements TopologySource {
       this.#confirmedMs = nowMs;
     const found = findNewMaster(current, reports, nowMs - this.#confirmedMs);
     if (found === null) return this.#candidate;
+    if (current !== null && found.epoch <= current.epoch && found.address !== current.address) {
+      this.#context.options.logger.warn(
+        { master: found.address, formerMaster: current.address },
+        'Sentinels name another master without a failover; it may lack recent writes',
+      );
+    }
     this.#confirmedMs = nowMs;
     const sinceMs = this.#candidate?.sinceMs ?? nowMs;
     this.#dropCandidate();

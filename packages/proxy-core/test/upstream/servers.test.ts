@@ -100,6 +100,9 @@ test("uses the URL's login and database, with a user that lacks admin commands",
   expect(await send('SELECT', '3')).toBe('OK');
   expect(await send('GET', 'a')).toBe('three');
   expect(await send('SELECT', '1')).toMatch(/^-ERR DB index is out of range: .*database 3/);
+  for (const query of ['COMMAND', 'COMMAND LIST', 'COMMAND DOCS', 'COMMAND INFO umctl', 'ACL CAT admin']) {
+    expect(String(await send(...query.split(' ')))).not.toMatch(/^-|umctl|umforward/);
+  }
   expect(await send('COPY', 'a', 'b', 'DB', '0')).toMatch(/^-ERR .*omit DB/);
   expect(await send('SYNC')).toMatch(/^-ERR 'sync' is not available/);
   const shown = String([await send('INFO', 'all'), await send('CONFIG', 'GET', '*')]);

@@ -31,7 +31,7 @@ export function commandCommand(client: LocalClient, args: readonly Buffer[]): vo
     // The full list is cached, because many clients request it on connect.
     args.length === 1
       ? discovered.commandList(context, session.protocol)
-      : encodeClientReply(client, (writer) => writeCommandReply(writer, args, discovered.byName));
+      : encodeClientReply(client, (writer) => writeCommandReply(writer, args, discovered));
   const done = (): void => client.replyDeferred(buildReply());
   const isPending = needsAllCommands(args)
     ? discovered.discoverAll(context, done)
@@ -62,7 +62,7 @@ async function docs(client: LocalClient, names: readonly Buffer[]): Promise<Buff
       : [{ target: 0, command: encodeCommand(['COMMAND', 'DOCS', ...unknown]), keys: [] }];
   const replies = await fetchReplies(client, parts, getPartConnections(buffered, servers, parts));
   return encodeClientReply(client, (writer) =>
-    writeDocsReply(writer, names, replies.flatMap(splitElements)),
+    writeDocsReply(writer, names, replies.flatMap(splitElements), discovered),
   );
 }
 

@@ -67,7 +67,7 @@ function categories(client: LocalClient, category: string | null): void {
   const { context } = client;
   const { discovered } = context;
   const buildReply = (): Buffer =>
-    encodeClientReply(client, (writer) => writeAclCategories(writer, category, discovered.byName));
+    encodeClientReply(client, (writer) => writeAclCategories(writer, category, discovered));
   if (discovered.discoverAll(context, () => client.replyDeferred(buildReply())))
     client.deferReply();
   else client.reply(buildReply());

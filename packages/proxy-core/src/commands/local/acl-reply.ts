@@ -3,12 +3,10 @@ import {
   ACL_CATEGORY_NAMES,
   commandName,
   isInCategory,
-  listedCommands,
   listedSubcommands,
 } from '@undermoon/commands';
 import type { RespWriter } from '@undermoon/resp';
-import { listDiscoveredCategories, listDiscoveredNames } from '../../protocol/command-names.ts';
-import type { DiscoveredByName } from '../../protocol/discovered-command.ts';
+import { type CommandCatalog, listCommandIds, listDiscoveredCategories, listDiscoveredNames } from '../../protocol/command-names.ts';
 import { byteErrorReply } from '../../protocol/replies.ts';
 
 /** Writes the reply to ACL GETUSER. `rules` is `null` if the user does not exist. */
@@ -38,8 +36,9 @@ function writeSelectorFields(writer: RespWriter, selector: Selector): void {
 export function writeAclCategories(
   writer: RespWriter,
   category: string | null,
-  discovered: DiscoveredByName,
+  catalog: CommandCatalog,
 ): void {
+  const discovered = catalog.byName;
   const categories = [...new Set([...ACL_CATEGORY_NAMES, ...listDiscoveredCategories(discovered)])];
   const isKnown = category !== null && categories.includes(category.toLowerCase());
   if (category !== null && !isKnown) {
@@ -49,7 +48,7 @@ export function writeAclCategories(
   const names =
     category === null
       ? categories
-      : listedCommands()
+      : listCommandIds(catalog)
           .flatMap((id) => [id, ...listedSubcommands(id)])
           .filter((id) => isInCategory(id, category))
           .map(commandName)
