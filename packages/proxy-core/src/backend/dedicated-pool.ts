@@ -110,7 +110,7 @@ export class DedicatedPool {
       replyTimeout: options.replyTimeout,
       connectTimeoutMs: options.connectTimeoutMs,
       nowMs: () => loop.runningMs,
-      control: (address) => this.urgent(address),
+      control: (address) => this.#getPing(address),
       onUnresponsive: (address) => this.#failUnresponsive(address),
       onBusy: (address) => {
         for (const connection of this.#getNonBlocking(address)) connection.noteBusy();
@@ -183,6 +183,12 @@ export class DedicatedPool {
    * selects no database, because a busy server rejects SELECT, so it must not be used for keys.
    */
   urgent(address: NodeAddress): BackendConnection {
+    // Another proxy may wait for its servers, which must not delay the PINGs that show whether it is alive.
+    const { isAlwaysResponsive } = this.#options.getEndpoint(address).kind;
+    return isAlwaysResponsive ? this.control(address) : this.#getPing(address);
+  }
+
+  #getPing(address: NodeAddress): BackendConnection {
     return this.#getAuxiliary(this.#pings, address, { database: 0 });
   }
 
@@ -194,7 +200,12 @@ export class DedicatedPool {
     let connection = connections.get(address);
     if (connection === undefined) {
       // Commands must not wait for a reconnect: a restarted server reuses client IDs.
-      connection = this.#createConnection(address, { protocol: 2, waitMs: 0, gate: null, ...overrides });
+      connection = this.#createConnection(address, {
+        protocol: 2,
+        waitMs: 0,
+        gate: null,
+        ...overrides,
+      });
       connections.set(address, connection);
     }
     return connection;

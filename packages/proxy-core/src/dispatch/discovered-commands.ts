@@ -41,7 +41,11 @@ export class DiscoveredCommands implements ServerCommands {
   #isComplete = false;
   #hasLoggedFull = false;
 
-  constructor(options: ProxyContext['options'], logger: Logger, custom: readonly DiscoveredCommand[]) {
+  constructor(
+    options: ProxyContext['options'],
+    logger: Logger,
+    custom: readonly DiscoveredCommand[],
+  ) {
     this.hidden = options.upstream === null ? new Set() : HIDDEN_WITH_UPSTREAM;
     this.#max = options.discoveredCommandsMax;
     this.#logger = logger;

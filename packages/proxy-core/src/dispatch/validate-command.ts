@@ -85,7 +85,9 @@ export function validateCommand(
   const reason = getUnsupportedError(id);
   // A snapshot would contain all databases of the server. The usual reasons refer to a broker, which does not exist here.
   if (context.options.upstream !== null && (reason !== '' || id === COMMAND_ID.SYNC)) {
-    return errorReply(formatUnsupportedError(commandName(id), 'send it to an upstream server directly'));
+    return errorReply(
+      formatUnsupportedError(commandName(id), 'send it to an upstream server directly'),
+    );
   }
   return reason === '' ? null : errorReply(reason);
 }

@@ -1,4 +1,10 @@
-import { COMMAND_ID, isListed, listedCommands, lookupCommand, lookupSubcommand } from '@undermoon/commands';
+import {
+  COMMAND_ID,
+  isListed,
+  listedCommands,
+  lookupCommand,
+  lookupSubcommand,
+} from '@undermoon/commands';
 import type { DiscoveredByName, DiscoveredCommand } from './discovered-command.ts';
 
 const BAR = 0x7c;

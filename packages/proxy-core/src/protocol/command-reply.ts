@@ -21,11 +21,13 @@ import {
   writeInfo,
 } from '@undermoon/commands';
 import { RespWriter } from '@undermoon/resp';
-import { type CommandCatalog, findListedCommandId, listCommandIds, listDiscoveredNames } from './command-names.ts';
 import {
-  type DiscoveredCommand,
-  writeDiscoveredInfo,
-} from './discovered-command.ts';
+  type CommandCatalog,
+  findListedCommandId,
+  listCommandIds,
+  listDiscoveredNames,
+} from './command-names.ts';
+import { type DiscoveredCommand, writeDiscoveredInfo } from './discovered-command.ts';
 import { matchesGlob } from './glob.ts';
 
 const BUILT_IN: CommandCatalog = { byName: new Map(), hidden: new Set() };
@@ -83,7 +85,10 @@ export function writeDocsReply(
   discovered: readonly Buffer[],
   catalog: CommandCatalog,
 ): void {
-  const ids = names.length > 0 ? names.map((name) => findListedCommandId(name, catalog)) : listCommandIds(catalog);
+  const ids =
+    names.length > 0
+      ? names.map((name) => findListedCommandId(name, catalog))
+      : listCommandIds(catalog);
   const validIds = ids.filter((id) => id >= 0);
   writer.map(validIds.length + discovered.length / 2);
   for (const id of validIds) writeDocs(writer, id);
@@ -103,7 +108,9 @@ function writeSubcommand(
 ): void {
   switch (id) {
     case COMMAND_ID.COMMAND_COUNT:
-      writer.integer(listCommandIds(catalog).length + [...catalog.byName.values()].filter(isTopLevel).length);
+      writer.integer(
+        listCommandIds(catalog).length + [...catalog.byName.values()].filter(isTopLevel).length,
+      );
       break;
     case COMMAND_ID.COMMAND_INFO:
       if (args.length > 2) writeInfos(writer, args.slice(2), catalog);
@@ -142,20 +149,21 @@ function writeInfos(
 }
 
 /** COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern] */
-function writeList(
-  writer: RespWriter,
-  args: readonly Uint8Array[],
-  catalog: CommandCatalog,
-): void {
+function writeList(writer: RespWriter, args: readonly Uint8Array[], catalog: CommandCatalog): void {
   const [, , filter, kind, value] = args;
   const all = [...listNames(listCommandIds(catalog)), ...listDiscoveredNames(catalog.byName)];
   if (filter === undefined) writeNames(writer, all);
   else if (args.length !== 5 || toLowerCaseText(filter) !== 'filterby') writer.error(SYNTAX);
   else
-    writeFiltered(writer, all, {
-      kind: toLowerCaseText(kind),
-      value: toLowerCaseText(value),
-    }, catalog);
+    writeFiltered(
+      writer,
+      all,
+      {
+        kind: toLowerCaseText(kind),
+        value: toLowerCaseText(value),
+      },
+      catalog,
+    );
 }
 
 function writeFiltered(

@@ -207,7 +207,8 @@ export class SentinelSource implements TopologySource {
     const isReplaced = this.#candidate !== null && !isHolding;
     // A healthy master replies to the commands in flight before the promotion, so a manual failover fails none.
     const isFenced =
-      this.#candidate !== null || (isHolding && failovers.some(({ wasMasterDown }) => wasMasterDown));
+      this.#candidate !== null ||
+      (isHolding && failovers.some(({ wasMasterDown }) => wasMasterDown));
     const topology = {
       ...divideSlots(master === undefined || isReplaced ? [] : [master]),
       fenced: [this.#formerMaster, isFenced ? master : null].flatMap((address) => address ?? []),

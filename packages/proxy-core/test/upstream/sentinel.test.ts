@@ -132,7 +132,9 @@ test('discards the replies of a stalled master that has been replaced', async ()
   await expect.poll(() => proxy.stats().backends[0]?.pendingCount).toBe(2);
   expect(await leader('SENTINEL', 'FAILOVER', 'main')).toBe('OK');
   await expect.poll(() => proxy.stats().backends[0]?.address).toBe(relay.address);
-  await (await useClient(proxy))('SET', 'a', 'new');
+  await (
+    await useClient(proxy)
+  )('SET', 'a', 'new');
   process.kill(master.pid, 'SIGCONT');
   expect(await written).toMatch(/^-ERR .*may have been executed/);
   expect(await read).toBe('new');

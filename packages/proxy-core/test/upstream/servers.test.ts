@@ -100,7 +100,13 @@ test("uses the URL's login and database, with a user that lacks admin commands",
   expect(await send('SELECT', '3')).toBe('OK');
   expect(await send('GET', 'a')).toBe('three');
   expect(await send('SELECT', '1')).toMatch(/^-ERR DB index is out of range: .*database 3/);
-  for (const query of ['COMMAND', 'COMMAND LIST', 'COMMAND DOCS', 'COMMAND INFO umctl', 'ACL CAT admin']) {
+  for (const query of [
+    'COMMAND',
+    'COMMAND LIST',
+    'COMMAND DOCS',
+    'COMMAND INFO umctl',
+    'ACL CAT admin',
+  ]) {
     expect(String(await send(...query.split(' ')))).not.toMatch(/^-|umctl|umforward/);
   }
   expect(await send('COPY', 'a', 'b', 'DB', '0')).toMatch(/^-ERR .*omit DB/);
@@ -116,7 +122,11 @@ test("uses the URL's login and database, with a user that lacks admin commands",
 test('kills a script in a database other than 0', async () => {
   const redis = await useRedis({ args: ['--busy-reply-threshold', '1'] });
   const proxy = await useProxy({ upstream: `redis://${redis.address}/3` });
-  const [send, other, direct] = await Promise.all([useClient(proxy), useClient(proxy), useClient(redis)]);
+  const [send, other, direct] = await Promise.all([
+    useClient(proxy),
+    useClient(proxy),
+    useClient(redis),
+  ]);
   const result = send('EVAL', 'while true do end', '0');
   await expect.poll(() => direct('PING')).toMatch(/^-BUSY/);
   expect(await other('SCRIPT', 'KILL')).toBe('OK');
@@ -130,7 +140,9 @@ test('does not report the password that a server without AUTH repeats', async ()
 
   // The proxy also starts if the server is down at first.
   const [other] = await Promise.all([useRedis(), redis.kill()]);
-  await (await useClient(other))('ACL', 'SETUSER', 'default', '>secret');
+  await (
+    await useClient(other)
+  )('ACL', 'SETUSER', 'default', '>secret');
   const logged: unknown[] = [];
   const log = (...args: unknown[]): void => void logged.push(args);
   const proxy = await useProxy({

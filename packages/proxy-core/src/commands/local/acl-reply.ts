@@ -6,7 +6,12 @@ import {
   listedSubcommands,
 } from '@undermoon/commands';
 import type { RespWriter } from '@undermoon/resp';
-import { type CommandCatalog, listCommandIds, listDiscoveredCategories, listDiscoveredNames } from '../../protocol/command-names.ts';
+import {
+  type CommandCatalog,
+  listCommandIds,
+  listDiscoveredCategories,
+  listDiscoveredNames,
+} from '../../protocol/command-names.ts';
 import { byteErrorReply } from '../../protocol/replies.ts';
 
 /** Writes the reply to ACL GETUSER. `rules` is `null` if the user does not exist. */
