@@ -83,9 +83,9 @@ export class Redirects implements RedirectedCommands {
       const { cause } = retryBudget;
       const text =
         cause === undefined
-          ? `proxy served slot ${slot} ${time}`
-          : `node served slot ${slot} ${time}: ${cause}`;
-      redirected.reject(errorReply(`CLUSTERDOWN no ${text}`));
+          ? `CLUSTERDOWN no proxy served slot ${slot} ${time}`
+          : `CLUSTERDOWN no node served slot ${slot} ${time}: ${cause}`;
+      redirected.reject(errorReply(text));
     } else if (isAnySlotBlocked(context, redirected.slots)) this.#waiting.push(redirected);
     else if (redirected.splitAgain?.(context) === true) return;
     else if (!areTogether(context, redirected.slots)) {
