@@ -43,7 +43,7 @@ export async function open(address: string): Promise<RawClient> {
   return client;
 }
 
-export function format(reply: RespValue): string {
+function format(reply: RespValue): string {
   if (reply.type === 'map') return `{${reply.entries.flat().map(format).join(' ')}}`;
   if ('items' in reply) return `[${reply.items.map(format).join(' ')}]`;
   return 'value' in reply ? String(reply.value) : reply.type;
