@@ -6,6 +6,8 @@ export interface ClientInfo<Data = unknown> {
   readonly address: string;
   /** The user name, or `null` before authentication. */
   readonly user: string | null;
+  /** The `keyPrefix` of the client's grant, or `null` if it is not a tenant. */
+  readonly keyPrefix: string | null;
   /** The name set with CLIENT SETNAME, or an empty string. */
   readonly name: string;
   /** The selected database. */

@@ -33,12 +33,17 @@ import {
   unknownCommandReply,
   unknownSubcommandReply,
 } from '../protocol/replies.ts';
+import { hasUnsafeShebang } from '../protocol/script-shebang.ts';
 import type { Client } from '../request/proxy-context.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import type { Transaction } from '../session/transaction.ts';
 
 const RULES_CHANGED = errorReply(
   "NOPERM the user's rules changed between MULTI and EXEC, so the transaction was not run",
+);
+
+const UNSAFE_SHEBANG = errorReply(
+  'ERR the shebang line of a script cannot contain backslashes or carriage returns',
 );
 
 /** Commands that start a stream of data, and may wait for a server first. */
@@ -56,7 +61,8 @@ export function isAllowed(client: Client, scanner: RequestScanner, bytes: Buffer
   const id = resolveCommand(bytes, scanner);
   const required = getRequiredPermissions(id, bytes, scanner);
   const { principal } = client.session;
-  return hasPermissions(principal, required) && checkUser(client, id, scanner, bytes) === null;
+  if (!hasPermissions(principal, required) || hasUnsafeShebang(id, bytes, scanner)) return false;
+  return checkUser(client, id, scanner, bytes) === null;
 }
 
 /**
@@ -113,6 +119,7 @@ function findError(
   if (error === null) {
     const denial = checkUser(client, id, scanner, bytes, isAgain);
     if (denial !== null) return recordDenial(client, denial, bytes, scanner);
+    if (hasUnsafeShebang(id, bytes, scanner)) return UNSAFE_SHEBANG;
     return isExec ? reauthorizeQueued(client, transaction) : null;
   }
   // Redis reports a wrong name or arity before a missing login.

@@ -26,6 +26,10 @@ class LiveClientInfo implements ClientInfo {
     return this.#client.session.principal.user;
   }
 
+  get keyPrefix(): string | null {
+    return this.#client.session.tenant?.keyPrefix ?? null;
+  }
+
   get name(): string {
     return this.#client.session.name;
   }

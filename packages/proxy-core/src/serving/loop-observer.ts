@@ -33,6 +33,6 @@ export class LoopObserver {
 }
 
 export function snapshotClient(client: ClientSnapshot): ClientSnapshot {
-  const { id, address, user, name, database, data } = client;
-  return { id, address, user, name, database, data };
+  const { id, address, user, keyPrefix, name, database, data } = client;
+  return { id, address, user, keyPrefix, name, database, data };
 }

@@ -25,13 +25,26 @@ const DENIED = ['-@admin', '-select', '-swapdb', '-move', '-migrate'];
 const REQUIRED = '(~* resetchannels +eval +eval_ro +multi +exec +asking +command|getkeys)';
 
 /**
+ * All scripts share one interpreter, so these would let a script change how those of other users run. A script that
+ * uses the settings of `cjson` gets its own instance. Older servers have writable metatables for
+ * strings and other basic types.
+ */
+const PRIVATE_GLOBALS = {
+  cjson: `(function(json,isOwn) return setmetatable({},{__metatable=false,__index=function(_,k)
+if not isOwn and k~='encode' and k~='decode' and k~='null' then json,isOwn=json.new(),true end
+return json[k] end}) end)(cjson)`,
+  getmetatable: `function(v) return type(v)=='table' and getmetatable(v) or nil end`,
+};
+
+/**
  * A mirror is recognized by its permission to MOVE a single key, which is named after the user tag. Any other mirror
  * may not move that key, and the proxy's own user, if it may, may also move similar keys.
  *
  * If the keyword in front of a key occurs twice, the server checks one key and uses another, so such commands are
  * denied here. Servers compare keywords only up to a NUL byte.
  */
-const CONFINEMENT = buildSandbox(`
+const CONFINEMENT = buildSandbox(
+  `
 local key,may,try='${RESERVED_KEY_PREFIX}'..(table.remove(A,1) or ''),R.acl_check_cmd,R.pcall
 if not (may and may('move',key,1) and not may('move',key..'0',1)) then
 error({err="${NOT_MIRRORED}"})
@@ -56,7 +69,9 @@ r.err=string.gsub(r.err,'${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:','')
 if raises then error(r) end
 return r
 end
-return function(...) return run(true,...) end,function(...) return run(false,...) end`);
+return function(...) return run(true,...) end,function(...) return run(false,...) end`,
+  PRIVATE_GLOBALS,
+);
 
 /** Wraps a script of a restricted user. The result expects the user tag as its first argument. */
 export function buildConfinedScript(body: Buffer): Buffer {

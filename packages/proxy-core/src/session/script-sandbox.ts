@@ -5,37 +5,46 @@ import { Buffer } from 'node:buffer';
 
 const LINE_END = 0x0a;
 const SHEBANG = 0x23;
-const SHADOWED = 'redis,server,_G,loadstring,load,getfenv,setfenv,debug';
+const REMOVED = 'load,getfenv,setfenv,debug,newproxy';
 
 /**
  * Builds Lua code to put in front of a script. It is a single line, so that errors name the right line of the script.
  *
- * `loadstring` compiles its code inside the same scope. `load`, `getfenv`, `setfenv` and `debug` are nil. The final
- * semicolon keeps the script from continuing the statement, in which the original names are still visible.
+ * `loadstring` compiles its code inside the same scope. `load`, `getfenv`, `setfenv` and `debug` are nil, and so is
+ * `newproxy`, whose finalizers would run during later scripts. The final semicolon keeps the script from continuing
+ * the statement, in which the original names are still visible.
  *
  * @param wrapper Lua statements that see the server's API as `R`, `KEYS` as `K` and `ARGV` as `A`, and return the
  * replacements for `redis.call`, `redis.pcall` and, optionally, `redis.acl_check_cmd`.
+ * @param globals Lua expressions that replace further globals, by name. They see the original globals.
  */
-export function buildSandbox(wrapper: string): Buffer {
+export function buildSandbox(
+  wrapper: string,
+  globals: Readonly<Record<string, string>> = {},
+): Buffer {
+  const names = Object.keys(globals);
+  const shadowed = ['redis,server,_G,loadstring', ...names, REMOVED].join();
+  const values = ['api,api,g,compile', ...names.map((name) => `own.${name}`)].join();
   const code = `
-local ${SHADOWED}=(function(G,R,call,pcall,check)
+local ${shadowed}=(function(G,R,call,pcall,check)
 local function readonly() error('Attempt to modify a readonly table',2) end
 local api=setmetatable({call=call,pcall=pcall,acl_check_cmd=check},{__metatable=false,__newindex=readonly,
 __index=function(_,k) if k~='call' and k~='pcall' then return R[k] end end})
-local g={}
+local g,own={},{${names.map((name) => `${name}=${globals[name]}`).join()}}
 local function compile(code,name)
 if type(code)~='string' then error('bad argument #1 to loadstring (string expected)',2) end
-local f,e=G.loadstring('local ${SHADOWED}=... return function(...) '..code..'\\nend',name or code)
+local f,e=G.loadstring('local ${shadowed}=... return function(...) '..code..'\\nend',name or code)
 if not f then return nil,e end
-return (f(api,api,g,compile))
+return (f(${values}))
 end
 setmetatable(g,{__metatable=false,__newindex=readonly,__index=function(_,k)
 if k=='redis' or k=='server' then return api end
 if k=='_G' then return g end
 if k=='loadstring' then return compile end
-if type(k)=='string' and not string.find(',${SHADOWED},',','..k..',',1,true) then return G[k] end
+if own[k] then return own[k] end
+if type(k)=='string' and not string.find(',${shadowed},',','..k..',',1,true) then return G[k] end
 end})
-return api,api,g,compile
+return ${values}
 end)(_G,redis,(function(R,K,A) ${wrapper} end)(redis,KEYS,ARGV));`;
   return Buffer.from(code.replaceAll('\n', ' '));
 }

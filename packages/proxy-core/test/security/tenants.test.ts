@@ -6,6 +6,7 @@ import { Queue, QueueEvents, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer, type Grant, type ProxyServerOptions } from '../../src/index.ts';
+import { rateLimit } from '../../src/plugins/stock/rate-limit.ts';
 import { startStandalonePair } from '../standalone-fixture.ts';
 import {
   connect,
@@ -180,6 +181,33 @@ describe.each([
     expect(await listStoredKeys()).toEqual(before);
   });
 
+  test('cannot forge replies on a shared connection with the shebang of a script', async () => {
+    const [a, other] = [await logIn(A), await logIn({ rules: '~* &* +@all' })];
+    const source = '#!lua "x\\r\\n+forged"\nreturn 1';
+    const commands = [
+      ['EVAL', source, '1', 'k'],
+      ['EVAL_RO', source, '0'],
+      ['SCRIPT', 'LOAD', source],
+    ];
+    const replies = [
+      ...(await pipeline(a, ...commands)),
+      ...(await pipeline(other, ...commands, ['FUNCTION', 'LOAD', 'REPLACE', source])),
+    ];
+    for (const reply of replies) expect(reply).toMatch(/^ERR the shebang line/);
+    expect(await send(a, 'EVAL', '#!lua flags=no-writes\r\nreturn "\\65"', '0')).toBe('A');
+  });
+
+  test('cannot change how the scripts of others run', async () => {
+    const [a, b] = [await logIn(A), await logIn(B)];
+    const encode = 'return cjson.encode(123456)';
+    const run = (client: typeof a, script: string) => send(client, 'EVAL', script, '0');
+    for (const json of ['cjson', '_G.cjson', "loadstring('return cjson')()"]) {
+      expect(await run(a, `${json}.encode_number_precision(2) ${encode}`)).toBe('1.2e+05');
+      expect(await run(b, encode)).toBe('123456');
+    }
+    expect(await run(a, "return type(getmetatable('')) .. type(newproxy)")).toBe('nilnil');
+  });
+
   test('has its own channels', async () => {
     const [subscriber, a, b] = [await logIn(A), await logIn(A, 1), await logIn(B, 1)];
     expect(await pipeline(subscriber, 'SUBSCRIBE c', 'PSUBSCRIBE p*', 'SSUBSCRIBE s')).toEqual([
@@ -281,6 +309,16 @@ describe.each([
     expect(await Promise.all(jobs.map((job) => job.waitUntilFinished(events)))).toEqual([2, 4]);
     expect((await listStoredKeys()).filter((key) => !key.startsWith('{a}:bull:jobs:'))).toEqual([]);
   });
+});
+
+test('a tenant cannot use up the rate limit of another', async () => {
+  const redis = await startRedis();
+  onTestFinished(() => redis.stop());
+  const plugins = [rateLimit({ perSecond: 0.001, burst: 1 })];
+  await using proxy = await startUpstreamProxy(redis, { plugins });
+  const [a, b] = [await connect(proxy.address, A), await connect(proxy.address, B)];
+  expect(await pipeline(a, 'PING', 'PING')).toEqual(['PONG', expect.stringMatching(/^RATELIMIT/)]);
+  expect(await send(b, 'PING')).toBe('PONG');
 });
 
 describe('mirrored users on an upstream server', () => {

@@ -125,9 +125,9 @@ export function closeExpired(clients: Iterable<Client>, nowMs: number): void {
 function describeClient(client: Client): ClientInfo {
   const { loops, options } = client.context;
   if (options.threads === 1) return getClientInfo(client);
-  const { id, address, user, name, database, data } = getClientInfo(client);
+  const { id, address, user, keyPrefix, name, database, data } = getClientInfo(client);
   const close = (): void => loops.query({ kind: 'end', client: id }, () => undefined);
-  return { id, address, user, name, database, data, close };
+  return { id, address, user, keyPrefix, name, database, data, close };
 }
 
 /** Checks a valid grant against the port, the time and the current users. */

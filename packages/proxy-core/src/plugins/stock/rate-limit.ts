@@ -14,7 +14,7 @@ export interface RateLimitOptions<Data = unknown> {
   readonly perSecond: number;
   /** The number of commands that may arrive at once. Default: `perSecond`, rounded up. */
   readonly burst?: number | undefined;
-  /** Returns whose allowance a command uses, or `null` for no limit. Default: the user name. */
+  /** Returns whose allowance a command uses, or `null` for no limit. Default: the user name, per tenant. */
   readonly key?:
     | ((client: ClientInfo<Data>, command: Command) => string | number | null)
     | undefined;
@@ -39,7 +39,7 @@ export function rateLimit<Data = unknown>(options: RateLimitOptions<Data>): Prox
   const names = { perSecond: 0, burst: 0, key: 0, match: 0, maxDelayMs: 0, maxKeys: 0 } as const;
   checkOptionNames('rateLimit', options, names);
   const { perSecond, burst = Math.ceil(perSecond), maxDelayMs = 0, maxKeys = 10_000 } = options;
-  const { key: getKey = ({ user }) => user, match } = options;
+  const { key: getKey = getDefaultKey, match } = options;
   check('rateLimit', Number.isFinite(perSecond) && perSecond > 0, 'perSecond must be above 0');
   check('rateLimit', typeof getKey === 'function', 'key must be a function');
   checkInteger('burst', burst, 1);
@@ -67,6 +67,11 @@ export function rateLimit<Data = unknown>(options: RateLimitOptions<Data>): Prox
       return delayMs > 0 ? delay(delayMs, undefined, { ref: false }) : undefined;
     },
   };
+}
+
+/** Tenants can have the same user name, which is "default" unless their grants say otherwise. Names have no spaces. */
+function getDefaultKey({ user, keyPrefix }: ClientInfo): string | null {
+  return keyPrefix === null ? user : `${keyPrefix} ${user}`;
 }
 
 function checkInteger(name: string, value: number, min: number): void {
