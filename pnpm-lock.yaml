@@ -27,6 +27,9 @@ catalogs:
     bullmq:
       specifier: 6.7.0
       version: 6.7.0
+    cac:
+      specifier: 7.1.0
+      version: 7.1.0
     cli-table3:
       specifier: 0.6.5
       version: 0.6.5
@@ -152,6 +155,9 @@ importers:
 
   apps/undermoon:
     dependencies:
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       cli-table3:
         specifier: 'catalog:'
         version: 0.6.5
@@ -207,6 +213,9 @@ importers:
       '@fastify/swagger-ui':
         specifier: 'catalog:'
         version: 5.2.6
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -244,6 +253,9 @@ importers:
 
   apps/undermoon-coordinator:
     dependencies:
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -272,6 +284,9 @@ importers:
 
   apps/undermoon-operator:
     dependencies:
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -306,6 +321,9 @@ importers:
       '@bokuweb/zstd-wasm':
         specifier: 'catalog:'
         version: 0.0.27
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -692,6 +710,9 @@ importers:
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       pino:
         specifier: 'catalog:'
         version: 10.4.0

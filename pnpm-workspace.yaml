@@ -12,6 +12,7 @@ catalog:
   '@types/express': 5.0.3
   ajv: 8.20.0
   bullmq: 6.7.0
+  cac: 7.1.0
   cli-table3: 0.6.5
   esbuild: 0.28.2
   express: 5.1.0

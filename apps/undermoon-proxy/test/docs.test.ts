@@ -15,6 +15,6 @@ it('docs/reference/configuration.md has the tables of this program (UPDATE_DOCS=
 });
 
 it('has a --help that fits a screen', () => {
-  const lines = formatShortHelp(PROXY_PROGRAM, '1.0.0').trimEnd().split('\n');
-  expect(lines.length).toBeLessThanOrEqual(40);
+  const lines = formatShortHelp(PROXY_PROGRAM).trimEnd().split('\n');
+  expect(lines.length).toBeLessThan(40);
 });

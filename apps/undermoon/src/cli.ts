@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 import { AdminError } from '@undermoon/admin';
-import { EXIT_CODES, packageVersion } from '@undermoon/settings/node';
+import { EXIT_CODES, packageVersion, printHelp } from '@undermoon/settings/node';
 
 import { parseCommandLine } from './command-line.ts';
 import { COMMANDS } from './commands/all-commands.ts';
@@ -21,7 +21,7 @@ async function main(argv: readonly string[]): Promise<number> {
     const request = parseCommandLine(argv, COMMANDS, process.env);
     switch (request.kind) {
       case 'help':
-        process.stdout.write(formatHelpPage(COMMANDS, request, packageVersion(import.meta.url)));
+        printHelp('undermoon', packageVersion(import.meta.url), formatHelpPage(COMMANDS, request));
         return EXIT_CODES.ok;
       case 'version':
         process.stdout.write(`undermoon/${packageVersion(import.meta.url)}\n`);

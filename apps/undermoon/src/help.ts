@@ -13,12 +13,10 @@ const FIRST_STEPS: readonly HelpEntry[] = [
 export function formatHelpPage(
   commands: readonly Command[],
   { topic, isFull }: { readonly topic: Topic; readonly isFull: boolean },
-  version: string,
 ): string {
-  const title = `undermoon/${version}`;
   if (topic === null) {
     return formatHelp([
-      { entries: [title, 'Runs and manages Redis clusters.'] },
+      { entries: ['Runs and manages Redis clusters.'] },
       describeUsage('<command>'),
       { title: 'Commands', entries: isFull ? commands.map(toEntry) : summarizeGroups(commands) },
       { title: 'Options', entries: COMMON_FLAGS.map(describeFlag) },
@@ -28,7 +26,6 @@ export function formatHelpPage(
   if (typeof topic === 'string') {
     const members = commands.filter((command) => getGroup(command) === topic);
     return formatHelp([
-      { entries: [title] },
       describeUsage(`${topic} <command>`),
       { title: 'Commands', entries: members.map(toEntry) },
       describeOptions(findSharedFlags(members), isFull),
@@ -36,7 +33,7 @@ export function formatHelpPage(
     ]);
   }
   return formatHelp([
-    { entries: [title, topic.summary, topic.details ?? ''] },
+    { entries: [topic.summary, topic.details ?? ''] },
     describeUsage(formatUsage(topic)),
     describeOptions(topic.flags, isFull),
     describeExamples(topic.examples),

@@ -6,7 +6,7 @@ import { formatFullHelp, formatShortHelp } from './help.ts';
 
 it('lists only the examples and the common settings in the short help', () => {
   const commonSettings = { password: 'Password.', address: 'Listen address.' };
-  const text = formatShortHelp({ ...SAMPLE, examples: ['sample a.toml'], commonSettings }, '1.2.3');
+  const text = formatShortHelp({ ...SAMPLE, examples: ['sample a.toml'], commonSettings });
   expect(text).toContain('\nExamples:\n  $ sample a.toml\n');
   expect(text).toContain(
     '  --password <text>      Password.\n' +
@@ -17,8 +17,7 @@ it('lists only the examples and the common settings in the short help', () => {
 });
 
 it('lists every flag with its default in the full help', () => {
-  const text = formatFullHelp(SAMPLE, '1.2.3');
-  expect(text).toContain('sample/1.2.3');
+  const text = formatFullHelp(SAMPLE);
   expect(text).toMatch(/--slow-log-len <number> +How many .*\. \(default: 1024 entries\)/);
   expect(text).toMatch(/--announce-address <host:port> +.* \(default: the value of `address`\)/);
   expect(text).toContain('--exit-with-parent');

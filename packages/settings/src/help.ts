@@ -10,7 +10,7 @@ const SOURCES =
 const EXIT_CODES = '0 clean shutdown; 1 startup or runtime failure; 2 invalid flags or settings';
 
 /** Formats the page for `--help`: the program's examples and its common settings. */
-export function formatShortHelp(program: Program, version: string): string {
+export function formatShortHelp(program: Program): string {
   const briefs = new Map(Object.entries(program.commonSettings ?? {}));
   const common = [...briefs].flatMap(([key, brief]): HelpEntry[] => {
     const definition = program.settings[key];
@@ -22,14 +22,14 @@ export function formatShortHelp(program: Program, version: string): string {
     ];
   });
   return formatHelp([
-    ...describeProgram(program, version),
+    ...describeProgram(program),
     { title: 'Common flags', entries: [...common, ...describeSwitches(true)] },
     { entries: [SOURCES] },
   ]);
 }
 
 /** Formats the page for `--help-all`: every setting with its default, by group. */
-export function formatFullHelp(program: Program, version: string): string {
+export function formatFullHelp(program: Program): string {
   const groups = new Map<string, HelpEntry[]>();
   for (const [key, definition] of getAllSettings(program)) {
     const effect = definition.withoutEffect === true ? ' No effect in this version.' : '';
@@ -38,7 +38,7 @@ export function formatFullHelp(program: Program, version: string): string {
     groups.set(definition.group, [...entries, [formatFlag(key, definition), description]]);
   }
   return formatHelp([
-    ...describeProgram(program, version),
+    ...describeProgram(program),
     ...[...groups].map(([title, entries]) => ({ title, entries })),
     { title: 'General', entries: describeSwitches(false) },
     { title: 'Sources', entries: [SOURCES] },
@@ -48,10 +48,9 @@ export function formatFullHelp(program: Program, version: string): string {
 
 function describeProgram(
   { name, summary, examples = [] }: Program,
-  version: string,
 ): HelpSection[] {
   return [
-    { entries: [`${name}/${version}`, summary] },
+    { entries: [summary] },
     { title: 'Usage', entries: [`$ ${name} [file.toml] [flags]`] },
     { title: 'Examples', entries: examples.map((example) => `$ ${example}`) },
   ];

@@ -122,7 +122,7 @@ it.each(projects)(
 );
 
 async function readManifest(folder: string): Promise<Manifest> {
-  return JSON.parse(await readFile(path.join(folder, 'package.json'), 'utf8'));
+  return JSON.parse(await readFile(path.join(folder, 'package.json'), 'utf8')) as Manifest;
 }
 
 /** Points a project's direct and transitive dependencies on undermoon packages at the tarballs. */

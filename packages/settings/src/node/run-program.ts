@@ -9,6 +9,7 @@ import { formatFullHelp, formatShortHelp } from '../help.ts';
 import { printConfig } from '../print-config.ts';
 import { readSettings, type Settings } from '../read-settings.ts';
 import { packageVersion } from './package-version.ts';
+import { printHelp, printVersion } from './print-help.ts';
 import { readTextFile } from './read-text-file.ts';
 import { EXIT_CODES, type RunnableServer, runServer } from './run-server.ts';
 
@@ -56,20 +57,18 @@ async function main<D extends SettingDefinitions>(parts: ProgramParts<D>): Promi
   const version = packageVersion(moduleUrl);
   switch (settings.action) {
     case 'help':
-      await print(formatShortHelp(program, version));
-      return EXIT_CODES.ok;
+      printHelp(program.name, version, formatShortHelp(program));
+      return flushStdout();
     case 'help-all':
-      await print(formatFullHelp(program, version));
-      return EXIT_CODES.ok;
+      printHelp(program.name, version, formatFullHelp(program));
+      return flushStdout();
     case 'version':
-      await print(
-        `${program.name}/${version} ${process.platform}-${process.arch} node-${process.version}\n`,
-      );
-      return EXIT_CODES.ok;
+      printVersion(program.name, version);
+      return flushStdout();
     case 'print-config':
       for (const { text } of settings.warnings) printError(text);
-      await print(printConfig(program, settings));
-      return EXIT_CODES.ok;
+      process.stdout.write(printConfig(program, settings));
+      return flushStdout();
     case 'run':
       return run(parts, settings, version, printError);
     default:
@@ -77,12 +76,12 @@ async function main<D extends SettingDefinitions>(parts: ProgramParts<D>): Promi
   }
 }
 
-/** Waits until the text is written, because `process.exit` would cut off a pipe. */
-function print(text: string): Promise<unknown> {
+/** Resolves with exit code 0 once all output is written, because `process.exit` would cut off a pipe. */
+function flushStdout(): Promise<number> {
   // A reader such as `head` may close the pipe early.
   process.stdout.on('error', () => undefined);
   return new Promise((resolve) => {
-    process.stdout.write(text, resolve);
+    process.stdout.write('', () => resolve(EXIT_CODES.ok));
   });
 }
 
