@@ -46,9 +46,7 @@ export function formatFullHelp(program: Program): string {
   ]);
 }
 
-function describeProgram(
-  { name, summary, examples = [] }: Program,
-): HelpSection[] {
+function describeProgram({ name, summary, examples = [] }: Program): HelpSection[] {
   return [
     { entries: [summary] },
     { title: 'Usage', entries: [`$ ${name} [file.toml] [flags]`] },
