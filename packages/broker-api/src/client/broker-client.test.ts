@@ -96,6 +96,13 @@ describe('malformed responses', () => {
     });
   });
 
+  test('does not mistake the web page of another application for success', async () => {
+    const application = await startScriptedBroker(http(200, '<html>'));
+    const client = createClient([application.at], { timeoutMs: 30_000 });
+    await expect(client.createCluster('demo', 4)).rejects.toMatchObject({ code: 'BAD_RESPONSE' });
+    expect(await client.health()).toBe(false);
+  });
+
   test('rejects a response over the size limit, compressed or not', async () => {
     const big = `"${'x'.repeat(100_000)}"`;
     for (const response of [

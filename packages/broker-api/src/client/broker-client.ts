@@ -94,7 +94,7 @@ function brokerCalls(api: Requests): Omit<BrokerCalls, 'certificateExpiries'> {
     version: async () => (await api.send('version')).text.trim(),
     health: async () => {
       try {
-        await api.send('health');
+        await api.execute('health');
         return true;
       } catch (error) {
         if (error instanceof BrokerClientError) return false;
@@ -103,7 +103,7 @@ function brokerCalls(api: Requests): Omit<BrokerCalls, 'certificateExpiries'> {
     },
     unreadiness: async () => {
       try {
-        await api.send('ready');
+        await api.execute('ready');
         return null;
       } catch (error) {
         const isNotReady =
@@ -199,7 +199,7 @@ function clusterCalls(api: Requests): ClusterCalls {
     previewChange: async (change) => {
       // A 0.6.2 broker would ignore dry_run and apply the change. It has no health route, so this request fails
       // first.
-      await api.send('health');
+      await api.execute('health');
       const input = { ...buildChangeInput(change), query: { dry_run: 'true' } };
       return api.read(change.kind, clusterPlanSchema, input);
     },
@@ -284,19 +284,25 @@ class Requests {
     return this.#list.send({ method, path, body, waitMs, signal });
   }
 
-  /** Sends a request and ignores the response body. */
+  /**
+   * Sends a request whose response has no result. The body must still be empty or JSON: with a wrong base path, the
+   * application around a broker may respond with 200 and a web page.
+   */
   async execute(route: BrokerRouteName, input?: RequestInput): Promise<void> {
-    await this.send(route, input);
+    const response = await this.send(route, input);
+    if (response.text !== '') parseResponse(z.unknown(), response);
   }
 
   async read<T>(route: BrokerRouteName, schema: z.ZodType<T>, input?: RequestInput): Promise<T> {
-    const response = await this.send(route, input);
-    const parsed = parsePayloadText(schema, response.text);
-    if (parsed.ok) return parsed.value;
-    const { broker, status } = response;
-    const message = `${broker} sent an invalid response: ${parsed.message}`;
-    throw new BrokerClientError('BAD_RESPONSE', message, { broker, status });
+    return parseResponse(schema, await this.send(route, input));
   }
+}
+
+function parseResponse<T>(schema: z.ZodType<T>, { broker, status, text }: ExchangeResponse): T {
+  const parsed = parsePayloadText(schema, text);
+  if (parsed.ok) return parsed.value;
+  const message = `${broker} sent an invalid response: ${parsed.message}. Check the broker's address and base path.`;
+  throw new BrokerClientError('BAD_RESPONSE', message, { broker, status });
 }
 
 function forceQuery({ isForced = false }: ForceOptions = {}): Readonly<Record<string, string>> {
