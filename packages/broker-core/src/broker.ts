@@ -129,7 +129,12 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     return this.#start(false);
   }
 
-  listen(): Promise<this> {
+  async listen(...args: readonly unknown[]): Promise<this> {
+    if (args.length > 0) {
+      const message =
+        'listen() takes no arguments: pass { address: "host:port" } to createBroker()';
+      throw new BrokerError('INVALID_OPTION', message);
+    }
     return this.#start(true);
   }
 

@@ -9,7 +9,7 @@ import {
   type MigrationTask,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { silentLogger, type Clock, type Logger } from '@undermoon/runtime';
+import { findLoggerError, silentLogger, type Clock, type Logger } from '@undermoon/runtime';
 import { systemClock, type TlsContext } from '@undermoon/runtime/node';
 import type { Registry } from 'prom-client';
 import { checkCustomRoutes, type CustomRoute } from './custom-route.ts';
@@ -219,6 +219,8 @@ const AUDIT_BUFFER_BYTES = 8 * MIB;
 /** Applies defaults. Throws INVALID_OPTION naming the invalid option. */
 export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
   checkOptionNames(options, OPTION_NAMES);
+  const loggerError = findLoggerError(options.logger);
+  if (loggerError !== null) throw new BrokerError('INVALID_OPTION', loggerError);
   const address = toAddress('address', options.address ?? '127.0.0.1:7799');
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[|\]$/g, '');

@@ -167,19 +167,22 @@ function checkStorageChoice(choice: Exclude<StorageChoice, 'memory'>): void {
   }
   switch (choice.kind) {
     case 'file':
-      return checkOptionNames(choice, { kind: 0, path: 0, logBytesMax: 0 }, 'storage');
+      checkOptionNames(choice, { kind: 0, path: 0, logBytesMax: 0 }, 'storage');
+      return requireStrings(choice, ['path']);
     case 'http':
-      return checkOptionNames(
+      checkOptionNames(
         choice,
         { kind: 0, address: 0, isTls: 0, name: 0, password: 0, refreshInterval: 0, timeoutMs: 0 },
         'storage',
       );
+      return requireStrings(choice, ['address', 'name', 'password']);
     case 'kubernetes':
-      return checkOptionNames(
+      checkOptionNames(
         choice,
         { kind: 0, name: 0, namespace: 0, connection: 0, refreshInterval: 0, timeoutMs: 0 },
         'storage',
       );
+      return requireStrings(choice, ['name', 'namespace']);
     case 'etcd': {
       const { credentials, tls = {} } = choice;
       if (credentials !== undefined)
@@ -205,9 +208,18 @@ function checkStorageChoice(choice: Exclude<StorageChoice, 'memory'>): void {
   }
 }
 
+function requireStrings<T>(choice: T, names: readonly (keyof T & string)[]): void {
+  const name = names.find((candidate) => typeof choice[candidate] !== 'string');
+  if (name === undefined) return;
+  throw new BrokerError('INVALID_OPTION', `storage.${name}: expected a string`);
+}
+
 function toEndpoints(endpoints: readonly string[]): readonly string[] {
-  if (endpoints.length === 0) {
-    throw new BrokerError('INVALID_OPTION', 'storage.endpoints: expected at least one');
+  if (typeof endpoints !== 'object' || endpoints.length === 0) {
+    throw new BrokerError(
+      'INVALID_OPTION',
+      'storage.endpoints: expected at least one URL in an array',
+    );
   }
   for (const [index, endpoint] of endpoints.entries()) {
     if (/^https?:\/\/[^/?#\s]+:\d{1,5}$/.test(endpoint)) continue;

@@ -153,6 +153,9 @@ test.each<[object, string]>([
   [{ storage: { kind: 'sqlite' } }, 'storage: expected'],
   [{ storage: { path: 'x' } }, 'storage: expected'],
   [{ routes: [{ method: 'GET', path: '/a', rol: 'read' }] }, 'did you mean "routes[0].role"?'],
+  [{ storage: { kind: 'file' } }, 'storage.path: expected a string'],
+  [{ storage: { kind: 'etcd' } }, 'storage.endpoints: expected'],
+  [{ logger: true }, 'logger: expected an object'],
   [{ basePath: 'redis' }, 'basePath: expected a path'],
 ])('rejects the options %j', (options, message) => {
   expect(() => createBroker(options)).toThrow(
@@ -161,4 +164,11 @@ test.each<[object, string]>([
       message: expect.stringContaining(message) as unknown,
     }),
   );
+});
+
+test('rejects a port as the argument of listen', async () => {
+  const server: { listen(port: number): Promise<unknown> } = createBroker({
+    address: '127.0.0.1:0',
+  });
+  await expect(server.listen(80)).rejects.toMatchObject({ code: 'INVALID_OPTION' });
 });

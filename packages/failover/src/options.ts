@@ -2,7 +2,7 @@ import type { BrokerTransportOptions } from '@undermoon/broker-api/client';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
 import type { Clock, Logger, Random, TlsOptions } from '@undermoon/runtime';
-import { findUnknownOption, silentLogger } from '@undermoon/runtime';
+import { findLoggerError, findUnknownOption, silentLogger } from '@undermoon/runtime';
 import type { SecretSource } from '@undermoon/runtime/node';
 import {
   isLoopbackHost,
@@ -158,8 +158,8 @@ const REPORTER_ID = /^[A-Za-z0-9._:@[\]-]{1,128}$/;
 
 /** Validates options and applies defaults. Throws INVALID_OPTION with the name of the invalid option. */
 export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
-  const unknown = findUnknownOption(options, OPTION_NAMES);
-  if (unknown !== null) throw new FailoverError('INVALID_OPTION', unknown);
+  const error = findUnknownOption(options, OPTION_NAMES) ?? findLoggerError(options.logger);
+  if (error !== null) throw new FailoverError('INVALID_OPTION', error);
   const address = parseNodeAddress(options.address ?? '127.0.0.1:6699');
   if (address === null) throw invalid('address', options.address, 'host:port');
   const reporterId = options.reporterId ?? null;

@@ -44,7 +44,7 @@ export interface ProxyServer<Data = unknown>
   extends EventEmitter<ProxyEvents<Data>>, AsyncDisposable {
   /**
    * Starts the proxy and opens its ports. It is also required with `address: null`.
-   * @throws ProxyError CANNOT_LISTEN or CLOSED.
+   * @throws ProxyError LISTEN_FAILED or CLOSED.
    */
   listen(): Promise<this>;
   /**

@@ -3,7 +3,7 @@ export type ProxyErrorCode =
   /** An option has an invalid value. The message names the option. */
   | 'INVALID_OPTION'
   /** The proxy cannot listen on the address. */
-  | 'CANNOT_LISTEN'
+  | 'LISTEN_FAILED'
   /** The call needs `listen()` to have resolved, or needs a port that the proxy does not have. */
   | 'NOT_LISTENING'
   /** `setMetadata` rejected the metadata. The message says why. */

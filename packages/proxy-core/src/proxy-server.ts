@@ -131,11 +131,16 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     return this.#running?.control.table.epoch ?? 0;
   }
 
-  async listen(): Promise<this> {
+  async listen(...args: readonly unknown[]): Promise<this> {
+    if (args.length > 0) {
+      const message =
+        'listen() takes no arguments: pass { address: "host:port" } to createProxyServer()';
+      throw new ProxyError('INVALID_OPTION', message);
+    }
     if (this.#isClosed || this.#closing !== null) {
       throw new ProxyError('CLOSED', 'the proxy was closed');
     }
-    if (this.#isStarted) throw new ProxyError('CANNOT_LISTEN', 'listen() has already been called');
+    if (this.#isStarted) throw new ProxyError('LISTEN_FAILED', 'listen() has already been called');
     this.#isStarted = true;
     const { logger, sockets } = this.#options;
     const dataLoop = new DataLoop(this.#options);
@@ -233,12 +238,21 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     });
   }
 
-  async #startUpstream(): Promise<void> {
+  async #startUpstream(isRetry = false): Promise<void> {
     const options = this.#options;
     const { upstream } = options;
     if (upstream === null) return;
     this.#upstream = new UpstreamWatcher({ upstream, options, servers: this.#network.servers });
-    await this.#upstream.start();
+    const startMs = options.clock.monotonicMs();
+    try {
+      await this.#upstream.start();
+    } catch (error) {
+      // An application that blocks the event loop while it starts makes timeouts fire although the server has replied.
+      const isSlow = options.clock.monotonicMs() - startMs >= options.backendConnectTimeoutMs;
+      if (isRetry || !isSlow || this.#isClosed || this.#closing !== null) throw error;
+      this.#upstream.stop();
+      return this.#startUpstream(true);
+    }
     if (options.readyAddress !== null) this.#upstream.startHealthChecks();
   }
 

@@ -123,10 +123,18 @@ test.each<[object, string]>([
   [{ limits: { bulkBytes: 1 } }, 'bulkBytesMax"?'],
   [{ limits: { bulkBytesMax: 0 } }, 'limits.bulkBytesMax'],
   [{ tls: true }, 'tls: expected an object'],
+  [{ logger: true }, 'logger: expected an object'],
   [{ sockets: 'raw' }, 'sockets: expected'],
 ])('rejects the options %j', (options, message) => {
   const error = { code: 'INVALID_OPTION', message: expect.stringContaining(message) as unknown };
   expect(() => createProxyServer(options)).toThrow(expect.objectContaining(error));
+});
+
+test('rejects a port as the argument of listen', async () => {
+  const server: { listen(port: number): Promise<unknown> } = createProxyServer({
+    address: '127.0.0.1:0',
+  });
+  await expect(server.listen(80)).rejects.toMatchObject({ code: 'INVALID_OPTION' });
 });
 
 test('treats undefined options as not set', () => {

@@ -1,5 +1,5 @@
 export type { CancelTimer, Clock, Millis } from './clock.ts';
-export { silentLogger } from './logger.ts';
+export { findLoggerError, silentLogger } from './logger.ts';
 export type { LogFields, Logger, ReservedLogKey } from './logger.ts';
 export { ok, err } from './outcome.ts';
 export type { Outcome } from './outcome.ts';

@@ -23,3 +23,16 @@ export const silentLogger: Logger = {
   warn: () => undefined,
   error: () => undefined,
 };
+
+/**
+ * Validates a `logger` option.
+ * @returns An error message, or `null` if the value is a {@link Logger} or is not set.
+ */
+export function findLoggerError(logger: unknown): string | null {
+  const isValid = Object.keys(silentLogger).every(
+    (level) => typeof Reflect.get(new Object(logger ?? silentLogger), level) === 'function',
+  );
+  return isValid
+    ? null
+    : 'logger: expected an object with debug, info, warn and error methods, such as console or pino()';
+}

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { findUnknownOption } from './nearest.ts';
 
-const KNOWN = ['password', 'backendTimeoutMs'];
+const KNOWN = ['password', 'backendTimeoutMs', 'address'];
 
 it.each([
   [{ password: 'x' }, null],
@@ -11,6 +11,10 @@ it.each([
     { backend_timeout_ms: 1 },
     'unknown option "backend_timeout_ms", did you mean "backendTimeoutMs"?',
   ],
+  [{ port: 1 }, 'unknown option "port", did you mean "address"?'],
+  [{ url: 'x' }, 'unknown option "url"'],
+  ['redis://a', 'options: expected an object'],
+  [undefined, 'options: expected an object'],
   [{ color: null }, 'unknown option "color"'],
 ])('checks the names in %o', (options, message) => {
   expect(findUnknownOption(options, KNOWN)).toBe(message);

@@ -20,22 +20,36 @@ export function suggestion(word: string, candidates: Iterable<string>, quote: st
   return near === null ? '' : `, did you mean ${quote}${near}${quote}?`;
 }
 
+/** Names that other libraries use, and the options that replace them here. */
+const ALIASES: ReadonlyMap<string, readonly string[]> = new Map([
+  ['host', ['address']],
+  ['port', ['address']],
+  ['url', ['upstream', 'brokers']],
+  ['authenticate', ['authorize']],
+  ['authorize', ['authenticate']],
+]);
+
 /**
- * Looks for a misspelled option. Properties whose value is `undefined` count as not set.
+ * Looks for a misspelled option. Properties whose value is `undefined` count as not set. It also reports `options`
+ * itself if it is not an object.
  * @param known The valid option names.
  * @param path The name of the enclosing option, if `options` is nested.
  * @returns A message such as `unknown option "pasword", did you mean "password"?`, or `null` if all names are valid.
  */
 export function findUnknownOption(
-  options: object,
+  options: unknown,
   known: Iterable<string>,
   path?: string,
 ): string | null {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+    return `${path ?? 'options'}: expected an object`;
+  }
   const names = new Set(known);
   const prefix = path === undefined ? '' : `${path}.`;
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || names.has(name)) continue;
-    const nearest = findNearest(name, names);
+    const nearest =
+      ALIASES.get(name)?.find((alias) => names.has(alias)) ?? findNearest(name, names);
     const hint = nearest === null ? '' : `, did you mean "${prefix}${nearest}"?`;
     return `unknown option ${JSON.stringify(prefix + name)}${hint}`;
   }

@@ -29,3 +29,10 @@ test.each<[object, string]>([
     expect.objectContaining({ name: 'FailoverError', code: 'INVALID_OPTION', message }),
   );
 });
+
+test('rejects a port as the argument of listen', async () => {
+  const server: { listen(port: number): Promise<unknown> } = createCoordinator({
+    address: '127.0.0.1:0',
+  });
+  await expect(server.listen(80)).rejects.toMatchObject({ code: 'INVALID_OPTION' });
+});

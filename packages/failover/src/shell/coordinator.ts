@@ -134,7 +134,12 @@ class CoordinatorServer implements Coordinator {
     return getStatus(this.#runner.state);
   }
 
-  async listen(): Promise<this> {
+  async listen(...args: readonly unknown[]): Promise<this> {
+    if (args.length > 0) {
+      const message =
+        'listen() takes no arguments: pass { address: "host:port" } to createCoordinator()';
+      throw new FailoverError('INVALID_OPTION', message);
+    }
     if (this.#phase !== 'new') {
       throw new FailoverError('CLOSED', 'listen may be called once, before close');
     }

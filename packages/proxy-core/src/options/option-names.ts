@@ -26,9 +26,6 @@ const NESTED_NAMES = {
  * @throws ProxyError INVALID_OPTION if `options` is not an object or has a property that is not in `names`.
  */
 export function checkOptionNames(options: unknown, names: readonly string[], path?: string): void {
-  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
-    throw new ProxyError('INVALID_OPTION', `${path ?? 'options'}: expected an object`);
-  }
   const message = findUnknownOption(options, names, path);
   if (message !== null) throw new ProxyError('INVALID_OPTION', message);
 }

@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict';
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { DEFAULT_RESP_LIMITS, type RespLimits } from '@undermoon/resp';
-import { type Clock, type Logger, silentLogger, type TlsOptions } from '@undermoon/runtime';
+import {
+  findLoggerError,
+  type Clock,
+  type Logger,
+  silentLogger,
+  type TlsOptions,
+} from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { UserTable } from '../auth/user-table.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
@@ -192,6 +198,8 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   if (table.tlsAuthClientsUser !== 'off' && (input.tls?.authClients ?? 'no') === 'no') {
     throw invalid('tlsAuthClientsUser', 'requires tls_auth_clients "optional" or "yes"');
   }
+  const loggerError = findLoggerError(input.logger);
+  if (loggerError !== null) throw new ProxyError('INVALID_OPTION', loggerError);
   const logger = input.logger ?? silentLogger;
   const secrets = loadSecrets(table, logger);
   const clock = input.clock ?? systemClock;

@@ -52,7 +52,8 @@ export type Upstream = {
 );
 
 const LIST_KINDS = ['shards', 'cluster', 'sentinel'] as const;
-const FORMS = 'expected a URL, { shards: [URL] }, { cluster: [URL] } or { sentinel: [URL], name }';
+const FORMS =
+  'expected a URL string, { shards: [URL] }, { cluster: [URL] } or { sentinel: [URL], name }';
 const URL_FORM = 'expected redis://[[user]:password@]host[:port][/database], or rediss:// for TLS';
 /** Commas elsewhere belong to a password. */
 const URL_SEPARATOR = /,(?=\s*rediss?:\/\/)/i;

@@ -47,7 +47,7 @@ export class Listener {
 
   /**
    * Starts listening and resolves with the bound address.
-   * @throws ProxyError `CANNOT_LISTEN`, or `CLOSED` if `close` is called in the meantime.
+   * @throws ProxyError `LISTEN_FAILED`, or `CLOSED` if `close` is called in the meantime.
    */
   async listen(address: NodeAddress, transports: TransportFactory): Promise<NodeAddress> {
     await new Promise<void>((resolve, reject) => {
@@ -58,7 +58,7 @@ export class Listener {
         this.#server.off('close', onClosed);
         const reason = error.code === 'EADDRINUSE' ? 'address already in use' : error.message;
         reject(
-          new ProxyError('CANNOT_LISTEN', `cannot listen on ${address}: ${reason}`, {
+          new ProxyError('LISTEN_FAILED', `cannot listen on ${address}: ${reason}`, {
             cause: error,
           }),
         );

@@ -1,4 +1,6 @@
 // Upstream mode in front of one server, or of shards.
+import type { Clock } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { createTestTls, findOpenssl, freePort, RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { type Send, useClient, useProxy, useRedis } from './helpers.ts';
@@ -212,6 +214,26 @@ test('two proxies with the same shards agree on keys and channels', async () => 
     expect(await publisher(command, channel, command)).toBe(1);
     expect(await subscriber.next()).toEqual([matching(/message/), channel, command]);
   }
+});
+
+test('starts although a blocked event loop made the first connection time out', async () => {
+  const backendConnectTimeoutMs = 23_456;
+  let blockedMs = 0;
+  const clock: Clock = {
+    ...systemClock,
+    monotonicMs: () => systemClock.monotonicMs() + blockedMs,
+    after(delayMs, callback) {
+      if (blockedMs > 0 || delayMs !== backendConnectTimeoutMs)
+        return systemClock.after(delayMs, callback);
+      blockedMs = delayMs + 1;
+      queueMicrotask(callback);
+      return () => undefined;
+    },
+  };
+  const upstream = `redis://${(await useRedis()).address}`;
+  const send = await useClient(await useProxy({ upstream, clock, backendConnectTimeoutMs }));
+  expect(blockedMs).toBeGreaterThan(0);
+  expect(await send('INCR', 'a')).toBe(1);
 });
 
 test('listen names the URL, the cause and the fix', async () => {
