@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import { scanReply } from '@undermoon/resp';
+import { omitEchoedArguments, scanReply } from '@undermoon/resp';
 
 const DOLLAR = 36;
 const STAR = 42;
@@ -7,9 +7,9 @@ const MINUS = 45;
 const COLON = 58;
 const CR = 13;
 
-/** The text of the error at `start`, without its '-'. */
+/** The text of the error at `start`, without its '-' and without arguments, which may be secret. */
 export function readErrorText(bytes: Buffer, start: number): string {
-  return bytes.toString('latin1', start + 1, bytes.indexOf(CR, start));
+  return omitEchoedArguments(bytes.toString('latin1', start + 1, bytes.indexOf(CR, start)));
 }
 
 /** An error reply of a server. The message is its text, without the leading '-'. */

@@ -1,3 +1,4 @@
+import { omitEchoedArguments } from '@undermoon/resp';
 import { ReplicationError, type ReplicationErrorCode } from './errors.ts';
 
 /** A position in a server's replication history. */
@@ -126,7 +127,7 @@ export function parseErrorReply(reply: string): ReplicationError {
   // Before Redis 6.2, a wrong password had no dedicated error prefix.
   const isPassword = reply.startsWith('ERR invalid password');
   const code = isPassword ? 'UNAUTHORIZED' : (CODES[prefix] ?? 'REFUSED');
-  return new ReplicationError(code, `the server replied ${quoted(reply)}`);
+  return new ReplicationError(code, `the server replied ${quoted(omitEchoedArguments(reply))}`);
 }
 
 export function isReplicationId(text: string): boolean {
