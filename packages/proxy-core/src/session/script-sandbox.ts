@@ -14,6 +14,9 @@ const REMOVED = 'load,getfenv,setfenv,debug,newproxy';
  * `newproxy`, whose finalizers would run during later scripts. The final semicolon keeps the script from continuing
  * the statement, in which the original names are still visible.
  *
+ * Sandboxes nest. `loadstring` first has the server's own parser check the bare code, because unbalanced code could
+ * otherwise close the functions around it and reach the scope of an outer sandbox.
+ *
  * @param wrapper Lua statements that see the server's API as `R`, `KEYS` as `K` and `ARGV` as `A`, and return the
  * replacements for `redis.call`, `redis.pcall` and, optionally, `redis.acl_check_cmd`.
  * @param globals Lua expressions that replace further globals, by name. They see the original globals.
@@ -31,9 +34,12 @@ local function readonly() error('Attempt to modify a readonly table',2) end
 local api=setmetatable({call=call,pcall=pcall,acl_check_cmd=check},{__metatable=false,__newindex=readonly,
 __index=function(_,k) if k~='call' and k~='pcall' then return R[k] end end})
 local g,own={},{${names.map((name) => `${name}=${globals[name]}`).join()}}
-local function compile(code,name)
+local function compile(code,name,isCheck)
 if type(code)~='string' then error('bad argument #1 to loadstring (string expected)',2) end
-local f,e=G.loadstring('local ${shadowed}=... return function(...) '..code..'\\nend',name or code)
+local f,e=G.loadstring(' '..code,name or code,true)
+if not f then return nil,e end
+if isCheck then return true end
+f,e=G.loadstring('local ${shadowed}=... return function(...) '..code..'\\nend',name or code)
 if not f then return nil,e end
 return (f(${values}))
 end

@@ -1,7 +1,7 @@
 // What tenants can do, in front of one server and on the standalone port of a cluster.
 import { hash } from 'node:crypto';
 import { systemClock } from '@undermoon/runtime/node';
-import { type RedisServer, startRedis } from '@undermoon/testkit';
+import { findRedis8, type RedisServer, startRedis } from '@undermoon/testkit';
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
@@ -208,6 +208,15 @@ describe.each([
     expect(await run(a, "return type(getmetatable('')) .. type(newproxy)")).toBe('nilnil');
   });
 
+  test('cannot reach an outer sandbox with unbalanced code', async () => {
+    const a = await logIn(A);
+    for (const depth of [1, 2, 3]) {
+      const code = `${'end '.repeat(depth)}, error('escaped'), ${'function() return '.repeat(depth)}`;
+      const reply = await send(a, 'EVAL', 'return type(loadstring(ARGV[1]))', '1', 'k', code);
+      expect(reply).toBe('nil');
+    }
+  });
+
   test('has its own channels', async () => {
     const [subscriber, a, b] = [await logIn(A), await logIn(A, 1), await logIn(B, 1)];
     expect(await pipeline(subscriber, 'SUBSCRIBE c', 'PSUBSCRIBE p*', 'SSUBSCRIBE s')).toEqual([
@@ -320,6 +329,32 @@ test('a tenant cannot use up the rate limit of another', async () => {
   expect(await pipeline(a, 'PING', 'PING')).toEqual(['PONG', expect.stringMatching(/^RATELIMIT/)]);
   expect(await send(b, 'PING')).toBe('PONG');
 });
+
+const redis8 = findRedis8();
+
+test.skipIf(redis8 === null)(
+  'a tenant cannot forge replies with the error of a script',
+  async () => {
+    const redis = await startRedis({ engine: redis8 ?? '' });
+    onTestFinished(() => redis.stop());
+    await using proxy = await startUpstreamProxy(redis);
+    const a = await connect(proxy.address, A);
+    const scripts = [
+      'error({err=ARGV[1]})',
+      'error(ARGV[1])',
+      'return {err=ARGV[1]}',
+      'return _G[ARGV[1]]',
+      'return redis.call(ARGV[1])',
+      'loadstring("error(ARGV[1])", ARGV[1])()',
+      "return KEYS['x\\r\\n+forged'].field",
+      '--[==[ ]=] ]==] error(ARGV[1])',
+    ];
+    for (const script of scripts) {
+      const replies = await pipeline(a, ['EVAL', script, '0', 'x\r\n+forged'], 'GET k');
+      expect(replies, script).toEqual([expect.stringContaining('x  +forged'), 'null']);
+    }
+  },
+);
 
 describe('mirrored users on an upstream server', () => {
   let redis: RedisServer;
