@@ -22,6 +22,8 @@ export class BackendGroup {
   readonly address: NodeAddress;
   /** True if the server has lost all its slots. Its connections fail as soon as a reply is overdue. */
   isFormerMaster = false;
+  /** True once a redirect to the server has been followed. It may then have writes even without owning a slot. */
+  isRedirectTarget = false;
   /** The last tick (`DataLoop.nowMs`) in which the server was known to accept writes. */
   acceptedWritesAtMs = -1;
   /** True if a connection was unresponsive at the last tick, e.g. because a script is running. */

@@ -54,6 +54,7 @@ export class Redirects implements RedirectedCommands {
     if (group === undefined || retryBudget.hops >= HOPS_MAX) this.#waiting.push(redirected);
     else {
       retryBudget.hops++;
+      group.isRedirectTarget = true;
       redirected.retry(group, to.isAsk === true);
     }
   }

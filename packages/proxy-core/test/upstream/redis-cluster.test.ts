@@ -310,7 +310,15 @@ describe('a changing cluster', () => {
     await until('the new node knows all slots', isUp, PATIENT);
     const begin = () => fixture.beginMigration(tag, source, joined);
     const migration = await until('the nodes know each other', begin, PATIENT);
+    const wait = async () => {
+      await call(client, 'WAIT', 0, 0);
+      return callNode(joined, 'INFO', 'commandstats');
+    };
+    const isListed = async () => String(await call(client, 'INFO', 'undermoon')).includes(joined.address);
+    await until('the proxy knows the new node', isListed, PATIENT);
+    expect(await wait()).not.toContain('cmdstat_wait');
     expect(await call(client, 'INCR', tag)).toBe(1);
+    expect(await wait()).toContain('cmdstat_wait');
     await migration.finish();
     expect(await call(client, 'INCR', tag)).toBe(2);
     expect(await callNode(joined, 'GET', tag)).toBe('2');

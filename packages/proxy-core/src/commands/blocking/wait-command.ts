@@ -7,9 +7,12 @@ import {
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
 import { unblockClient } from '../../backend/unblock-client.ts';
-import type { Blocking, Client } from '../../request/proxy-context.ts';
+import type { Blocking, Client, ProxyContext } from '../../request/proxy-context.ts';
 import { sendTextCommand, ReplyText } from '../../backend/reply-text.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
+import type { BackendConnection } from '../../backend/backend-connection.ts';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
+import { getServerKind } from '../../routing/backend-kind.ts';
 
 const LINE_END = '\r\n';
 
@@ -19,6 +22,10 @@ const MARK_OFFSET: readonly string[] = ['PUBLISH', `${MARK_CHANNEL_PREFIX}wait`,
 
 const MARK_DENIED = `-NOPERM WAIT requires that the proxy's user on the servers may PUBLISH to ${MARK_OFFSET[1]}`;
 
+// A Redis Cluster node does not replicate PUBLISH. Restoring an empty list of functions is replicated, needs no key and
+// changes nothing. The payload is only the RDB version (10) and the checksum.
+const MARK_NODE_OFFSET = ['FUNCTION', 'RESTORE', Buffer.from('0a005d9b5c400f7fa2da', 'hex')];
+
 /**
  * Runs WAIT or WAITAOF. The client may have written to any server behind the proxy, so the command goes to all of
  * them and the client gets the minimum.
@@ -26,19 +33,41 @@ const MARK_DENIED = `-NOPERM WAIT requires that the proxy's user on the servers 
  */
 export function waitForReplicas(client: Client, command: Buffer, timeoutMs: number | null): void {
   const { context, session } = client;
-  if (context.servers.length === 0) {
+  const servers = listWrittenServers(context);
+  if (servers.length === 0) {
     client.reply(REPLY_SLOT_DOWN);
     return;
   }
   const call = new WaitCall(client, timeoutMs);
-  for (const { address } of context.servers) {
+  for (const { address } of servers) {
     const reservation = context.dedicated.acquire(address, session.protocol, call);
     if (reservation !== null) call.reservations.push(reservation);
   }
-  if (call.reservations.length === context.servers.length) call.begin(command);
+  if (call.reservations.length === servers.length) call.begin(command);
   else {
     call.releaseConnections();
     client.reply(REPLY_NO_CONNECTION);
+  }
+}
+
+/** Leaves out a master that has just joined a Redis Cluster: it has none of the writes, and often no replicas yet. */
+function listWrittenServers({ servers, table }: ProxyContext): readonly BackendGroup[] {
+  if (!getServerKind(table).redirects) return servers;
+  return servers.filter((group, i) => group.isRedirectTarget || table.slots.includes(i));
+}
+
+/** Advances the connection's replication offset. If that fails, `onError` gets the reply for the client. */
+function markOffset(connection: BackendConnection, onError: (reply: string) => void): void {
+  if (connection.options.kind.sharesMessages) {
+    sendTextCommand(connection, MARK_NODE_OFFSET, (text) => {
+      // Before Redis 7, which added functions, every command advanced the offset.
+      if (text?.startsWith('-') !== true || text.startsWith('-ERR unknown command')) return;
+      onError(`${text} (WAIT needs FUNCTION RESTORE on ${connection.options.address})`);
+    });
+  } else {
+    sendTextCommand(connection, MARK_OFFSET, (text) => {
+      if (text?.startsWith('-NOPERM') === true) onError(MARK_DENIED);
+    });
   }
 }
 
@@ -61,9 +90,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     for (const { connection, address } of this.reservations) {
       // Without the mark, WAIT would count replicas that lack the client's writes.
       let markError: string | null = null;
-      sendTextCommand(connection, MARK_OFFSET, (text) => {
-        if (text?.startsWith('-NOPERM') === true) markError = MARK_DENIED;
-      });
+      markOffset(connection, (error) => (markError = error));
       const lost = `-ERR connection to ${address} was lost`;
       const sink = new ReplyText((text) => this.#onReply(markError ?? text ?? lost), false);
       if (!connection.request(sink, 1, false, command, 0, command.length)) {

@@ -200,6 +200,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     returnConnection(this.#client, former, this);
     this.#reservation = reservation;
     this.isAsking = true;
+    group.isRedirectTarget = true;
     return true;
   }
 
