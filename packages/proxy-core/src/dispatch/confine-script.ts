@@ -5,9 +5,8 @@ import { findScriptSource } from '../commands/scripts/script-source.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import { forwardScript } from '../peers/script-envelope.ts';
+import { forwardScript, getScriptConnection } from '../peers/script-envelope.ts';
 import { sendAsUser } from '../forwarding/send-as-user.ts';
-import { connectionFor } from '../forwarding/server-connection.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { encodeUserTag, findUserTag } from '../protocol/script-user.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
@@ -44,7 +43,7 @@ export function sendConfinedScript(client: Client, original: ScriptCall, slot: n
     queueForwarded(client, call.id, sent, slot);
     return 'done';
   }
-  const connection = connectionFor(client, group);
+  const connection = getScriptConnection(client, group);
   const forward = (): boolean => forwardScript(client, connection, sent);
   if (!sendAsUser(client, connection, tag, forward))
     client.reply(lossReply(connection, 'unreachable'));

@@ -54,7 +54,7 @@ import {
   waitsForKeyOrder,
 } from '../forwarding/command-order.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import { forwardScript } from '../peers/script-envelope.ts';
+import { forwardScript, getScriptConnection } from '../peers/script-envelope.ts';
 
 /** Routes a command by its keys, and forwards, queues or redirects it. */
 export function runAtServer(
@@ -162,6 +162,8 @@ function send(
   const target = isKeyless ? 0 : (context.table.slots[slot] ?? 0);
   const call = { scanner, span, id, target, isKeyless };
   if (session.transaction !== null && isForMaster) session.transaction.needsMaster = true;
+  // See `getScriptConnection`.
+  if (isScript(id) && client.watching !== null && waitsForEarlierCommands(client)) return 'parked';
   if (isConfined(client, id, scanner, span.bytes)) return sendConfinedScript(client, call, slot);
   if (!isScriptReady(client, id, scanner, span.bytes, target)) return 'parked';
   const sent = guardScript(client, call);
@@ -171,7 +173,7 @@ function send(
     queueForwarded(client, id, sent, slot);
   } else if (isBlocking) runBlocking(client, span, slot, isForMaster);
   else if (isScript(id) && needsOrderChecks(context.table)) {
-    const backend = connectionFor(client, context.groups[target]!);
+    const backend = getScriptConnection(client, context.groups[target]!);
     if (!forwardScript(client, backend, sent)) client.reply(lossReply(backend, 'unreachable'));
   } else forwardOne(client, sent, target);
   return 'done';

@@ -127,6 +127,8 @@ class FollowedCommand extends BufferingSink implements Redirected {
       : bytes.subarray(start, end);
     const isWrapped = runsScript && backend.options.kind.redirectsPerCommand;
     const command = isWrapped ? wrapScript(plain) : plain;
+    // The envelope's EXEC ends a WATCH on this connection.
+    if (isWrapped && client.watching?.connection === backend) client.watching.invalidate();
     this.unitSize = isWrapped ? ENVELOPE_SIZE : 1;
     this.awaitedCount = this.unitSize;
     const send = (): boolean => {
@@ -138,7 +140,7 @@ class FollowedCommand extends BufferingSink implements Redirected {
   }
 
   reject(reply: Buffer): void {
-    this.#onReply(reply, false);
+    this.#onReply(reply, false, true);
   }
 
   protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {

@@ -5,8 +5,6 @@ import type { Client, RedirectedRequest } from '../request/proxy-context.ts';
 import { findCommandSlot, followCommand, sendToSlotOwner } from './followed-command.ts';
 import type { ReplyCallback } from './retried-command.ts';
 
-const GAVE_UP = '-CLUSTERDOWN ';
-
 interface Retry {
   readonly request: RedirectedRequest;
   /** The node's reply to the first attempt. */
@@ -90,15 +88,14 @@ export class OrderedRetries {
 
   #send(slot: number, queue: SlotQueue, { request, onReply }: Retry): void {
     const client = this.#client;
-    const onDone: ReplyCallback = (reply, isFromPeer) => {
+    const onDone: ReplyCallback = (reply, isFromPeer, isAbandoned = false) => {
       const next = queue.retries[++queue.next];
-      // Otherwise each command of a long pipeline would wait for its own deadline in turn.
-      const isHopeless = reply.toString('latin1', 0, GAVE_UP.length) === GAVE_UP;
-      if (next === undefined || isHopeless) this.#bySlot.delete(slot);
+      // The rest fails too, or each command of a long pipeline would wait for its own deadline in turn.
+      if (next === undefined || isAbandoned) this.#bySlot.delete(slot);
       onReply(reply, isFromPeer);
       if (next === undefined || client.isClosed) return;
       // A retry can fail synchronously, and a long queue would then overflow the stack.
-      if (!isHopeless) queueMicrotask(() => this.#send(slot, queue, next));
+      if (!isAbandoned) queueMicrotask(() => this.#send(slot, queue, next));
       else for (const rest of queue.retries.slice(queue.next)) rest.onReply(reply, false);
     };
     // The command before this one got through, so there is nothing left to wait for.

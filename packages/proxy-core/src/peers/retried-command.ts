@@ -6,8 +6,12 @@ import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
 import type { Client, RetryBudget, Repeated } from '../request/proxy-context.ts';
 
-/** Receives the final reply to a command. `isFromPeer` is set if the reply came from another proxy. */
-export type ReplyCallback = (reply: Buffer, isFromPeer: boolean) => void;
+/**
+ * Receives the final reply to a command.
+ * @param isFromPeer Set if the reply came from another proxy.
+ * @param isAbandoned Set if the reply is this proxy's own error because no backend accepted the command.
+ */
+export type ReplyCallback = (reply: Buffer, isFromPeer: boolean, isAbandoned?: boolean) => void;
 
 export interface RetryCallbacks {
   readonly onReply: ReplyCallback;
@@ -53,7 +57,7 @@ export class RetriedCommand extends BufferingSink implements Repeated {
     const text = kind.speaksUmctl
       ? `proxy ${address} had no backend available`
       : `node ${address} was not ready`;
-    this.#callbacks.onReply(errorReply(`CLUSTERDOWN ${text} ${time}`), false);
+    this.#callbacks.onReply(errorReply(`CLUSTERDOWN ${text} ${time}`), false, true);
   }
 
   protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {

@@ -3,8 +3,11 @@
 // script returns is an element of an array.
 import { encodeCommand, scanReply } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
+import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { forwardOver } from '../forwarding/forward-over.ts';
+import { connectionFor } from '../forwarding/server-connection.ts';
 import { isError } from '../protocol/replies.ts';
 import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
@@ -40,13 +43,18 @@ export function unwrapScriptReply(
   return { reply, redirection: parseRedirection(reply, source.options.kind) };
 }
 
+/** Returns the connection for a script. An envelope must not share one with WATCH, which its EXEC would end. */
+export function getScriptConnection(client: Client, group: BackendGroup): BackendConnection {
+  return needsOrderChecks(client.context.table) ? client.getBackend(group) : connectionFor(client, group);
+}
+
 /** Sends one script call. Returns `false` if the server is known to be unreachable. */
 export function forwardScript(
   client: Client,
   backend: BackendConnection,
   { bytes, start, end }: Span,
 ): boolean {
-  // EXEC would end the client's WATCH. Without the envelope, no error of the script is followed.
+  // A tracking client has only one connection. Without the envelope, no error of the script is followed.
   const isWatching = client.watching?.connection === backend;
   if (!backend.options.kind.redirectsPerCommand || isWatching) {
     return forwardOver(client, backend, bytes, start, end, 1);
@@ -55,6 +63,8 @@ export function forwardScript(
   const sink = new ScriptReplies(client, wrapped.subarray(MULTI.length, -EXEC.length));
   if (!backend.request(sink, ENVELOPE_SIZE, false, wrapped, 0, wrapped.length)) return false;
   client.expectReplies(backend);
+  // The next commands use the connection of WATCH, and must not overtake the script.
+  if (client.watching !== null) client.afterReplies(() => undefined);
   return true;
 }
 

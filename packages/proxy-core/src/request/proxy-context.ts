@@ -349,6 +349,8 @@ export interface Watching {
   readonly slots: ReadonlySet<number>;
   /** True if the keys are watched on a Redis Cluster node that is still importing their slot. */
   readonly isAsking: boolean;
+  /** Makes EXEC fail, because the server no longer watches the keys. */
+  invalidate(): void;
   setProtocol(protocol: 2 | 3): void;
   /** Releases the connection. `isClean` means that it has no watched keys left. */
   end(isClean: boolean): void;

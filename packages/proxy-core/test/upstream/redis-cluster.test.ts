@@ -195,6 +195,23 @@ describe('a migrating slot', () => {
     expect(await call(client, 'GET', tag)).toBe('7');
   });
 
+  test('follows ASK for scripts without losing a WATCH or the commands behind them', async () => {
+    const proxy = await fixture.startProxy();
+    const [client, other] = [await fixture.connect(proxy), await fixture.connect(proxy)];
+    const [tag, onSource, onTarget] = createKeys();
+    const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));
+    const script = ['EVAL', INCR_SCRIPT, '1', tag];
+    const failing = ['EVAL', "return {err='CLUSTERDOWN x'}", '1', tag];
+    expect(await pipeline(client, [failing, script])).toEqual(['-CLUSTERDOWN x', 1]);
+    const watched = [`WATCH ${onSource}`, `INCR ${tag}`, script, `INCR ${tag}`, 'MULTI', `INCR ${onSource}`, 'EXEC'];
+    expect(await pipeline(client, watched)).toEqual(['OK', 2, 3, 4, 'OK', 'QUEUED', [1]]);
+    await client.command('HELLO', '3');
+    await pipeline(client, ['CLIENT TRACKING ON', `WATCH ${onTarget}`, script]);
+    await call(other, 'SET', onTarget, 'changed');
+    expect((await pipeline(client, ['MULTI', `SET ${onTarget} 1`, 'EXEC'])).at(-1)).toBeNull();
+    await migration.finish();
+  });
+
   test('retries TRYAGAIN before the later commands for the same keys', async () => {
     const client = await fixture.connect();
     const tag = fixture.createTag(0);

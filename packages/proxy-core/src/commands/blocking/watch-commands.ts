@@ -204,6 +204,10 @@ class Watch implements Watching, DedicatedConnectionHolder {
     return true;
   }
 
+  invalidate(): void {
+    this.#isOutdated = true;
+  }
+
   setProtocol(protocol: 2 | 3): void {
     if (this.#reservation === null) return;
     this.#reservation.protocol = protocol;
