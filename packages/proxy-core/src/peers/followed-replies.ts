@@ -122,6 +122,7 @@ export class FollowedReplies implements FollowingSink {
       placeholder.bytes = bytes;
       this.#queuedBytes += bytes.length;
       this.#release(source);
+      this.#checkOutputLimit();
     };
     if (source.options.kind.redirectsPerCommand) {
       (this.#retries ??= new OrderedRetries(client, source)).add({ request, error, onReply });
@@ -145,8 +146,13 @@ export class FollowedReplies implements FollowingSink {
     this.#queue.push({ bytes: Buffer.from(bytes.subarray(start, end)), count });
     this.#queuedBytes += end - start;
     this.#retries?.noteExecuted();
+    this.#checkOutputLimit();
+  }
+
+  #checkOutputLimit(): void {
+    const client = this.#client;
     const { counters, logger, options } = client.context;
-    if (this.#queuedBytes <= options.outputBytesMax) return;
+    if (this.#queuedBytes <= options.outputBytesMax || client.isClosed) return;
     logger.warn(
       { client: client.peer },
       'client closed: output limit reached while following a redirect',

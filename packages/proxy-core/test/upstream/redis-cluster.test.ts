@@ -243,6 +243,18 @@ describe('a migrating slot', () => {
     expect((await transaction.result).at(-1)).toEqual([1, 1]);
   });
 
+  test('limits the redirected replies that wait behind a retried command', async () => {
+    const client = await fixture.connect(await fixture.startProxy({ outputBytesMax: 2 ** 20, redirectTimeoutMs: 600_000 }));
+    const [stuck, large] = createKeys();
+    await call(client, 'SET', stuck, 'v');
+    const migrations = [];
+    for (const tag of [stuck, large]) migrations.push(await fixture.beginMigration(tag, fixture.node(0), fixture.node(1)));
+    await call(client, 'SETRANGE', large, 2 ** 18, 'x');
+    const reads = Array.from({ length: 8 }, () => `GET ${large}`);
+    await expect(pipeline(client, [`MGET ${stuck} ${stuck}missing`, ...reads])).rejects.toThrow(/closed/);
+    for (const migration of migrations) await migration.finish();
+  });
+
   test('reports the cause after redirect_timeout_ms', async () => {
     const client = await fixture.connect(await fixture.startProxy({ redirectTimeoutMs: 0 }));
     const tag = fixture.createTag(0);
