@@ -45,7 +45,9 @@ export function unwrapScriptReply(
 
 /** Returns the connection for a script. An envelope must not share one with WATCH, which its EXEC would end. */
 export function getScriptConnection(client: Client, group: BackendGroup): BackendConnection {
-  return needsOrderChecks(client.context.table) ? client.getBackend(group) : connectionFor(client, group);
+  return needsOrderChecks(client.context.table)
+    ? client.getBackend(group)
+    : connectionFor(client, group);
 }
 
 /** Sends one script call. Returns `false` if the server is known to be unreachable. */

@@ -71,3 +71,10 @@ test.each([
   const masters = applyView(createView('a master 2 0-9'), createView(...view), byAddress);
   expect(masters.map(({ id, slots }) => `${id}=${slots.join(' ')}`).join(' ')).toBe(expected);
 });
+
+test("leaves a master's address once a node of another cluster has it", () => {
+  const view = createView('b master 3 0-9');
+  const foreign = parse('other a:1@2 myself,master - 0 0 7 connected 0-9');
+  const claims = new Map([...view, ...foreign].map((node) => [node.address, node]));
+  expect(applyView(createView('a master 2 0-9'), view, claims)).toEqual(view);
+});

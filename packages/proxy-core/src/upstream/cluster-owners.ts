@@ -39,6 +39,10 @@ export function applyView(
     const contested = subtractRanges(master.slots, getSlots(view, master.address));
     if (contested.length === 0) return master;
     const own = claims.get(master.address);
+    // The address has been reused, possibly by a master of another cluster that has the same slots there.
+    if (own !== undefined && own.id !== master.id) {
+      return { ...master, slots: subtractRanges(master.slots, contested) };
+    }
     let lost = own === undefined ? [] : subtractRanges(contested, own.slots);
     for (const other of view) {
       const claim = claims.get(other.address);

@@ -203,7 +203,15 @@ describe('a migrating slot', () => {
     const script = ['EVAL', INCR_SCRIPT, '1', tag];
     const failing = ['EVAL', "return {err='CLUSTERDOWN x'}", '1', tag];
     expect(await pipeline(client, [failing, script])).toEqual(['-CLUSTERDOWN x', 1]);
-    const watched = [`WATCH ${onSource}`, `INCR ${tag}`, script, `INCR ${tag}`, 'MULTI', `INCR ${onSource}`, 'EXEC'];
+    const watched = [
+      `WATCH ${onSource}`,
+      `INCR ${tag}`,
+      script,
+      `INCR ${tag}`,
+      'MULTI',
+      `INCR ${onSource}`,
+      'EXEC',
+    ];
     expect(await pipeline(client, watched)).toEqual(['OK', 2, 3, 4, 'OK', 'QUEUED', [1]]);
     await client.command('HELLO', '3');
     await pipeline(client, ['CLIENT TRACKING ON', `WATCH ${onTarget}`, script]);
@@ -244,14 +252,19 @@ describe('a migrating slot', () => {
   });
 
   test('limits the redirected replies that wait behind a retried command', async () => {
-    const client = await fixture.connect(await fixture.startProxy({ outputBytesMax: 2 ** 20, redirectTimeoutMs: 600_000 }));
+    const client = await fixture.connect(
+      await fixture.startProxy({ outputBytesMax: 2 ** 20, redirectTimeoutMs: 600_000 }),
+    );
     const [stuck, large] = createKeys();
     await call(client, 'SET', stuck, 'v');
     const migrations = [];
-    for (const tag of [stuck, large]) migrations.push(await fixture.beginMigration(tag, fixture.node(0), fixture.node(1)));
+    for (const tag of [stuck, large])
+      migrations.push(await fixture.beginMigration(tag, fixture.node(0), fixture.node(1)));
     await call(client, 'SETRANGE', large, 2 ** 18, 'x');
     const reads = Array.from({ length: 8 }, () => `GET ${large}`);
-    await expect(pipeline(client, [`MGET ${stuck} ${stuck}missing`, ...reads])).rejects.toThrow(/closed/);
+    await expect(pipeline(client, [`MGET ${stuck} ${stuck}missing`, ...reads])).rejects.toThrow(
+      /closed/,
+    );
     for (const migration of migrations) await migration.finish();
   });
 
@@ -343,7 +356,8 @@ describe('a changing cluster', () => {
       await call(client, 'WAIT', 0, 0);
       return callNode(joined, 'INFO', 'commandstats');
     };
-    const isListed = async () => String(await call(client, 'INFO', 'undermoon')).includes(joined.address);
+    const isListed = async () =>
+      String(await call(client, 'INFO', 'undermoon')).includes(joined.address);
     await until('the proxy knows the new node', isListed, PATIENT);
     expect(await wait()).not.toContain('cmdstat_wait');
     expect(await call(client, 'INCR', tag)).toBe(1);
