@@ -1,6 +1,11 @@
 import type { DedicatedPool, DedicatedConnection } from './dedicated-pool.ts';
 import { sendTextCommand, type TextCallback } from './reply-text.ts';
 
+/** Checks whether a master has ended a blocking command to become a replica. It then closes the connection. */
+export function isForcedUnblock(reply: string): boolean {
+  return reply.startsWith('-UNBLOCKED force ');
+}
+
 /**
  * Sends CLIENT UNBLOCK for a dedicated connection once its client ID is known. `callback` receives the reply, or
  * the loss 'unreachable' if the command could not be sent.

@@ -1,4 +1,4 @@
-import { freePort, keySlot, type RawClient, startRedis, until } from '@undermoon/testkit';
+import { freePort, keySlot, type RawClient, startRedis, startScriptedPeer, until } from '@undermoon/testkit';
 import { describe, expect, test, vi } from 'vitest';
 import {
   call,
@@ -336,6 +336,24 @@ describe('a changing cluster', () => {
     await until('the first command is retried', isRetried, PATIENT);
     await callNode(node, 'CLUSTER', 'ADDSLOTS', keySlot(spare));
     expect(await replies).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
+  });
+
+  test.each(['BLPOP list 0', 'WAIT 1 0'])('does not reuse the connection on which a demoted master ended %s', async (command) => {
+    // A real node closes the connection a moment after this reply.
+    const replies = ['-UNBLOCKED force unblock from blocking operation\r\n'];
+    const nodes = 'a :%@1 myself,master - 0 0 1 connected 0-16383';
+    await using node = await startScriptedPeer({
+      connections: Array.from({ length: 100 }, () => []),
+      always: (request): string => {
+        const text = request.join(' ');
+        if (text === 'HELLO 2') return '*2\r\n+mode\r\n+cluster\r\n';
+        if (text === 'CLUSTER NODES') return `+${nodes.replace('%', `${node.port}`)}\r\n`;
+        return text === command ? (replies.pop() ?? ':1\r\n') : '+OK\r\n';
+      },
+    });
+    const client = await fixture.connect(await fixture.startProxy({ upstream: { cluster: [`redis://${node.address}`] } }));
+    expect((await pipeline(client, [command, command])).at(-1)).toBe(1);
+    expect(node.requests.filter((request) => request.join(' ') === 'CLIENT ID')).toHaveLength(2);
   });
 
   test('follows ASK to a node that joined after the proxy started', async () => {

@@ -14,7 +14,7 @@ import {
   type DedicatedConnectionHolder,
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
-import { unblockClient } from '../../backend/unblock-client.ts';
+import { isForcedUnblock, unblockClient } from '../../backend/unblock-client.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
 import type {
@@ -271,7 +271,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#isStarted = false;
     this.#redirection = null;
     this.#isSuspended = false;
-    if (this.#reservation !== null) returnConnection(this.client, this.#reservation, this);
+    if (isForcedUnblock(String(error))) this.cancel();
+    else if (this.#reservation !== null) returnConnection(this.client, this.#reservation, this);
     this.#reservation = null;
     // Time spent blocked since the last retry does not count against the deadline.
     if (loop.runningMs - this.#retriedAtMs >= BLOCKED_AFTER_MS) this.#retryBudget = null;

@@ -6,7 +6,7 @@ import {
   type DedicatedConnectionHolder,
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
-import { unblockClient } from '../../backend/unblock-client.ts';
+import { isForcedUnblock, unblockClient } from '../../backend/unblock-client.ts';
 import type { Blocking, Client, ProxyContext } from '../../request/proxy-context.ts';
 import { sendTextCommand, ReplyText } from '../../backend/reply-text.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
@@ -87,12 +87,16 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     this.#client.blocked = this;
     this.#client.deferReply();
     // The callback runs synchronously for a server that is known to be unreachable.
-    for (const { connection, address } of this.reservations) {
+    for (const reservation of this.reservations) {
+      const { connection, address } = reservation;
       // Without the mark, WAIT would count replicas that lack the client's writes.
       let markError: string | null = null;
       markOffset(connection, (error) => (markError = error));
       const lost = `-ERR connection to ${address} was lost`;
-      const sink = new ReplyText((text) => this.#onReply(markError ?? text ?? lost), false);
+      const sink = new ReplyText((text) => {
+        if (text !== null && isForcedUnblock(text)) this.#client.context.dedicated.drop(reservation);
+        this.#onReply(markError ?? text ?? lost);
+      }, false);
       if (!connection.request(sink, 1, false, command, 0, command.length)) {
         this.#onReply(lossReply(connection, 'unreachable').toString().trimEnd());
       }
