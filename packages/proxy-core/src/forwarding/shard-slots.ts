@@ -92,7 +92,11 @@ export function checkSameShard(client: Client, id: number, slot: number): Buffer
   const canBeSplit = session.transaction?.canBeSplit === true;
   const isElsewhere = !canBeSplit && queued !== SLOT_NONE && !areTogether(context, [queued, slot]);
   const isWatching = watching !== null && !watching.isBroken;
+  // A slot's keys may be watched on the node that imports it, rather than on its owner.
   const isUnwatched =
-    !canBeSplit && isWatching && context.groups[target]?.address !== watching.address;
+    !canBeSplit &&
+    isWatching &&
+    !watching.slots.has(slot) &&
+    context.groups[target]?.address !== watching.address;
   return isElsewhere || isUnwatched ? REPLY_CROSS_SHARD_TRANSACTION : null;
 }

@@ -1,4 +1,11 @@
-import { freePort, keySlot, type RawClient, startRedis, startScriptedPeer, until } from '@undermoon/testkit';
+import {
+  freePort,
+  keySlot,
+  type RawClient,
+  startRedis,
+  startScriptedPeer,
+  until,
+} from '@undermoon/testkit';
 import { describe, expect, test, vi } from 'vitest';
 import {
   call,
@@ -220,6 +227,22 @@ describe('a migrating slot', () => {
     await migration.finish();
   });
 
+  test('accepts the commands for a slot that is watched on the importing node', async () => {
+    const client = await fixture.connect(await fixture.startProxy({ splitTransactions: false }));
+    const tag = fixture.createTag(0);
+    const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));
+    const commands = [
+      `WATCH ${tag}`,
+      'MULTI',
+      `INCR ${tag}`,
+      'EXEC',
+      `WATCH ${tag}`,
+      `WATCH ${tag}b`,
+    ];
+    expect(await pipeline(client, commands)).toEqual(['OK', 'OK', 'QUEUED', [1], 'OK', 'OK']);
+    await migration.finish();
+  });
+
   test('retries TRYAGAIN before the later commands for the same keys', async () => {
     const client = await fixture.connect();
     const tag = fixture.createTag(0);
@@ -338,23 +361,28 @@ describe('a changing cluster', () => {
     expect(await replies).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
   });
 
-  test.each(['BLPOP list 0', 'WAIT 1 0'])('does not reuse the connection on which a demoted master ended %s', async (command) => {
-    // A real node closes the connection a moment after this reply.
-    const replies = ['-UNBLOCKED force unblock from blocking operation\r\n'];
-    const nodes = 'a :%@1 myself,master - 0 0 1 connected 0-16383';
-    await using node = await startScriptedPeer({
-      connections: Array.from({ length: 100 }, () => []),
-      always: (request): string => {
-        const text = request.join(' ');
-        if (text === 'HELLO 2') return '*2\r\n+mode\r\n+cluster\r\n';
-        if (text === 'CLUSTER NODES') return `+${nodes.replace('%', `${node.port}`)}\r\n`;
-        return text === command ? (replies.pop() ?? ':1\r\n') : '+OK\r\n';
-      },
-    });
-    const client = await fixture.connect(await fixture.startProxy({ upstream: { cluster: [`redis://${node.address}`] } }));
-    expect((await pipeline(client, [command, command])).at(-1)).toBe(1);
-    expect(node.requests.filter((request) => request.join(' ') === 'CLIENT ID')).toHaveLength(2);
-  });
+  test.each(['BLPOP list 0', 'WAIT 1 0'])(
+    'does not reuse the connection on which a demoted master ended %s',
+    async (command) => {
+      // A real node closes the connection a moment after this reply.
+      const replies = ['-UNBLOCKED force unblock from blocking operation\r\n'];
+      const nodes = 'a :%@1 myself,master - 0 0 1 connected 0-16383';
+      await using node = await startScriptedPeer({
+        connections: Array.from({ length: 100 }, () => []),
+        always: (request): string => {
+          const text = request.join(' ');
+          if (text === 'HELLO 2') return '*2\r\n+mode\r\n+cluster\r\n';
+          if (text === 'CLUSTER NODES') return `+${nodes.replace('%', `${node.port}`)}\r\n`;
+          return text === command ? (replies.pop() ?? ':1\r\n') : '+OK\r\n';
+        },
+      });
+      const client = await fixture.connect(
+        await fixture.startProxy({ upstream: { cluster: [`redis://${node.address}`] } }),
+      );
+      expect((await pipeline(client, [command, command])).at(-1)).toBe(1);
+      expect(node.requests.filter((request) => request.join(' ') === 'CLIENT ID')).toHaveLength(2);
+    },
+  );
 
   test('follows ASK to a node that joined after the proxy started', async () => {
     const client = await fixture.connect();

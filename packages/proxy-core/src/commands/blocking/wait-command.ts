@@ -94,7 +94,8 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
       markOffset(connection, (error) => (markError = error));
       const lost = `-ERR connection to ${address} was lost`;
       const sink = new ReplyText((text) => {
-        if (text !== null && isForcedUnblock(text)) this.#client.context.dedicated.drop(reservation);
+        if (text !== null && isForcedUnblock(text))
+          this.#client.context.dedicated.drop(reservation);
         this.#onReply(markError ?? text ?? lost);
       }, false);
       if (!connection.request(sink, 1, false, command, 0, command.length)) {
