@@ -166,20 +166,13 @@ describe('three proxies', () => {
 });
 
 test('delivers no duplicates when a replica is prematurely treated as a master', async () => {
-  const group = await startProxies(2);
+  // Without SETREPL, the proxies do not promote the replica.
+  const group = await startProxies(2, {}, { roles: false });
   const [master, replica] = group.servers;
   await using direct = await RawClient.connect(replica!.address);
   await direct.command('REPLICAOF', '127.0.0.1', String(master!.port));
   await expect.poll(() => query(direct, 'INFO replication')).toContain('master_link_status:up');
-  // SETREPL is omitted. The first proxy has the master and the second has its replica.
-  for (const [i, proxy] of group.proxies.entries()) {
-    const peer = group.proxies[1 - i]!.address;
-    await setCluster(proxy, [[group.servers[i]!.address, group.ranges[i]!]], {
-      epoch: 2,
-      roles: false,
-      peers: [[peer, group.ranges[1 - i]!]],
-    });
-  }
+  // The first proxy has the master and the second has its replica.
   const subscriber = await group.connect(1);
   await query(subscriber, 'SUBSCRIBE a');
   const publisher = await group.connect(0);

@@ -21,6 +21,7 @@ export interface Proxies {
 export async function startProxies(
   count: number,
   options: ProxyServerOptions = {},
+  { roles } = { roles: true },
 ): Promise<Proxies> {
   const servers = await Promise.all(Array.from({ length: count }, () => startRedis()));
   const proxies = servers.map(() =>
@@ -49,7 +50,7 @@ export async function startProxies(
         const peers = proxies.flatMap((peer, j) =>
           j === i || assigned[j] === '' ? [] : [[peer.address, assigned[j]!] as const],
         );
-        await setCluster(proxy, own, { epoch, peers });
+        await setCluster(proxy, own, { epoch, peers, roles });
       }
     },
     async stop() {
