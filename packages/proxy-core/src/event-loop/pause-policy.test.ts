@@ -9,13 +9,13 @@ import {
   type PausedLoad,
   PAUSE_MS_MAX,
   REQUESTS_MIN,
-  COOLDOWN_PERIODS,
+  COOLDOWN_PERIODS_MAX,
   NOT_PAUSING,
 } from './pause-policy.ts';
 
 const crowd: ClientLoad = { bytes: 240_000, requests: 6000, reads: 6000, activeClients: 50 };
 const busy: PausedLoad = { busyShare: 0.75, pauseMs: 0 };
-const on: Pausing = { isOn: true, cooldownPeriods: 0 };
+const on: Pausing = { ...NOT_PAUSING, isOn: true };
 
 function isOnAfter(
   before: Pausing,
@@ -45,12 +45,17 @@ test('keeps pausing at a lower utilization and stops when the load drops', () =>
   expect(isOnAfter(on, {}, { busyShare: PAUSING_BUSY_SHARE_MIN - 0.01, pauseMs: 0.1 })).toBe(false);
 });
 
-test('disables pausing for a minute when pauses take too long', () => {
-  let pausing = nextPausing(on, crowd, { ...busy, pauseMs: PAUSE_MS_MAX + 0.01 });
-  let periods = 0;
-  while (!pausing.isOn) {
-    pausing = nextPausing(pausing, crowd, busy);
-    periods++;
-  }
-  expect(periods).toBe(COOLDOWN_PERIODS + 1);
+test('backs off up to a minute while pauses take too long, and recovers after a short one', () => {
+  let pausing = on;
+  const measureCooldown = (): number => {
+    pausing = nextPausing(pausing, crowd, { ...busy, pauseMs: PAUSE_MS_MAX + 0.01 });
+    let periods = -1;
+    for (; !pausing.isOn; periods++) pausing = nextPausing(pausing, crowd, busy);
+    return periods;
+  };
+  const cooldowns = Array.from({ length: 12 }, measureCooldown);
+  expect(cooldowns.slice(0, 3)).toEqual([1, 2, 4]);
+  expect(cooldowns.at(-1)).toBe(COOLDOWN_PERIODS_MAX);
+  pausing = nextPausing(pausing, crowd, { ...busy, pauseMs: 0.1 });
+  expect(measureCooldown()).toBe(1);
 });

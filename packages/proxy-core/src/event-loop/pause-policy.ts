@@ -9,6 +9,8 @@ export interface Pausing {
   readonly isOn: boolean;
   /** Number of periods for which pausing stays disabled regardless of the load. */
   readonly cooldownPeriods: number;
+  /** The length of the next cooldown. It doubles until pauses are short again. */
+  readonly backoffPeriods: number;
 }
 
 /** Event loop measurements for a 100 ms period. */
@@ -19,7 +21,7 @@ export interface PausedLoad {
   readonly pauseMs: number;
 }
 
-export const NOT_PAUSING: Pausing = { isOn: false, cooldownPeriods: 0 };
+export const NOT_PAUSING: Pausing = { isOn: false, cooldownPeriods: 0, backoffPeriods: 1 };
 
 /** With fewer requests per period, a pause adds only one or two to a batch. */
 export const REQUESTS_MIN = 2500;
@@ -31,7 +33,7 @@ export const BUSY_SHARE_MAX = 0.9;
 /** Pauses normally take 0.06 to 0.1 ms. Much longer ones, as on an overloaded machine, cost more than they save. */
 export const PAUSE_MS_MAX = 0.3;
 /** One minute, in periods. */
-export const COOLDOWN_PERIODS = 600;
+export const COOLDOWN_PERIODS_MAX = 600;
 
 /** Decides whether to pause during the next period, based on the load of the last one. */
 export function nextPausing(
@@ -39,14 +41,17 @@ export function nextPausing(
   clients: ClientLoad,
   { busyShare, pauseMs }: PausedLoad,
 ): Pausing {
-  if (pauseMs > PAUSE_MS_MAX) return { isOn: false, cooldownPeriods: COOLDOWN_PERIODS };
-  if (before.cooldownPeriods > 0)
-    return { isOn: false, cooldownPeriods: before.cooldownPeriods - 1 };
+  if (pauseMs > PAUSE_MS_MAX) {
+    const cooldownPeriods = before.backoffPeriods;
+    const backoffPeriods = Math.min(2 * cooldownPeriods, COOLDOWN_PERIODS_MAX);
+    return { isOn: false, cooldownPeriods, backoffPeriods };
+  }
+  if (before.cooldownPeriods > 0) return { ...before, cooldownPeriods: before.cooldownPeriods - 1 };
   const busyShareMin = before.isOn ? PAUSING_BUSY_SHARE_MIN : BUSY_SHARE_MIN;
   const isOn =
     isCrowded(clients) &&
     clients.requests >= REQUESTS_MIN &&
     busyShare >= busyShareMin &&
     busyShare < BUSY_SHARE_MAX;
-  return { isOn, cooldownPeriods: 0 };
+  return { isOn, cooldownPeriods: 0, backoffPeriods: pauseMs > 0 ? 1 : before.backoffPeriods };
 }
