@@ -15,6 +15,7 @@ import {
   countResent,
 } from './lost-replies.ts';
 import { ReplyDemux, type ReplyReceiver } from './reply-demux.ts';
+import type { ScriptFences } from './script-fences.ts';
 import { Backpressure } from './backpressure.ts';
 import { type ReplyTimeout, getHardTimeoutMs } from './reply-timeout.ts';
 import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
@@ -183,6 +184,11 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     return this.#isHeld;
   }
 
+  /** The script fences of the current socket. */
+  get fences(): ScriptFences {
+    return this.#demux.fences;
+  }
+
   /** Routes the server's push frames to `pushes`. */
   setPushHandler(pushes: PushFrames): void {
     this.#demux.pushes = pushes;
@@ -223,6 +229,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   /**
    * Copies and sends the `count` commands in `bytes[start, end)`. Their replies go to `sink`.
    * @param canMerge Allows the replies to be delivered together with those of the sink's previous request.
+   * @param mayRunLua `false` skips the search for commands that need a fence. See `script-fences.ts`.
    * @returns `false` if nothing was sent because the server has been unreachable or without a permit for too long.
    */
   request(
@@ -232,6 +239,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     bytes: Buffer,
     start: number,
     end: number,
+    mayRunLua = true,
   ): boolean {
     if (!this.#canAccept()) {
       if (sink.isInternal !== true) this.options.counters[COMMANDS_UNREACHABLE]! += count;
@@ -239,7 +247,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     }
     this.#recordRequest(bytes, start, end, count);
     this.#demux.queue.push(sink, count, canMerge);
-    if (this.#state === 'ready') this.#append(bytes, start, end, count, -1);
+    if (this.#state === 'ready') this.#append(bytes, start, end, count, -1, mayRunLua);
     else this.#waiting.add(bytes.subarray(start, end), count, this.#outage.deadlineMs);
     return true;
   }
@@ -449,8 +457,23 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     return (this.#isForReplica &&= this.options.gate?.isReplica === true);
   }
 
-  #append(bytes: Buffer, start: number, end: number, count: number, lostAtMs: number): void {
-    const isFirst = this.#output.append(this.#transport!, bytes, start, end, count, lostAtMs);
+  #append(
+    bytes: Buffer,
+    start: number,
+    end: number,
+    count: number,
+    lostAtMs: number,
+    mayRunLua = true,
+  ): void {
+    const isFirst = this.#output.append(
+      this.#transport!,
+      bytes,
+      start,
+      end,
+      count,
+      lostAtMs,
+      mayRunLua,
+    );
     this.#loop.requests.add(isFirst ? this : null);
   }
 

@@ -3,6 +3,7 @@ import type { RetainedCommands } from './resend-rules.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { KeyGate } from './key-gate.ts';
+import type { ScriptFences } from './script-fences.ts';
 import { SentLog } from './sent-log.ts';
 import { type Arena, SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 import type { Transport } from '../sockets/transport.ts';
@@ -21,6 +22,7 @@ interface Connection extends TurnFlush {
     readonly waitMs: number;
     readonly resendBytesMax: number;
   };
+  readonly fences: ScriptFences;
   /** Returns `true` if the server must not be used now. The connection calls `sendHeld` when that changes. */
   waitsForPermit(): boolean;
 }
@@ -94,10 +96,12 @@ export class BackendOutput {
     end: number,
     count: number,
     lostAtMs: number,
+    mayRunLua: boolean,
   ): boolean {
     if (this.#loop.arriving !== null || this.#gate !== null) {
       if (this.#isGated(transport, bytes.subarray(start, end), count, lostAtMs)) return false;
     }
+    if (mayRunLua) return this.#addWithFences(transport, bytes, start, end, count, lostAtMs);
     return this.#addToBatch(transport, bytes, start, end, count, lostAtMs);
   }
 
@@ -109,13 +113,29 @@ export class BackendOutput {
     const isShared = serverGate !== null && arriving?.isShared(address) === true;
     if (isShared) {
       this.#gate ??= new KeyGate(address, (sent, ...rest) => {
-        if (this.#addToBatch(transport, sent, 0, sent.length, ...rest))
+        if (this.#addWithFences(transport, sent, 0, sent.length, ...rest))
           requests.add(this.#connection);
       });
     } else if (this.gatedCount === 0) this.#gate = null;
     const gate = this.#gate;
     gate?.add(bytes, count, lostAtMs, isShared ? arriving : null);
     return gate !== null;
+  }
+
+  #addWithFences(
+    transport: Transport,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    count: number,
+    lostAtMs: number,
+  ): boolean {
+    const { fences, options } = this.#connection;
+    const fenced = options.kind.confinesScripts
+      ? null
+      : fences.insert(bytes, start, end, this.#commandCount);
+    if (fenced === null) return this.#addToBatch(transport, bytes, start, end, count, lostAtMs);
+    return this.#addToBatch(transport, fenced, 0, fenced.length, count, lostAtMs);
   }
 
   #addToBatch(

@@ -1,6 +1,7 @@
 import { MALFORMED, ReplyStream, scanReply } from '@undermoon/resp';
 import { PUSH_MARKER, type PushFrames } from './push-frames.ts';
 import { RunQueue } from './run-queue.ts';
+import { ScriptFences } from './script-fences.ts';
 
 const ERROR_MARKER = 0x2d;
 
@@ -17,7 +18,10 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   pushes: PushFrames | null = null;
   /** True if the bytes delivered last are an error reply or part of one. An error is always delivered on its own. */
   isError = false;
+  readonly fences: ScriptFences = new ScriptFences();
   readonly #stream = new ReplyStream();
+  /** Number of replies delivered completely. */
+  #repliedCount = 0;
 
   /** True while a reply is partially delivered. */
   get isCut(): boolean {
@@ -34,9 +38,38 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
 
   /** Delivers `buffer[0, length)`. Returns `false` on a protocol error or an unsolicited reply. */
   deliver(source: Source, buffer: Buffer, length: number): boolean {
+    const { fences } = this;
+    let pos = 0;
+    while (fences.pending.length > 0) {
+      const fence = fences.pending[0]!;
+      if (!fences.isReading)
+        pos = this.#distribute(source, buffer, pos, length, fence.repliesBefore);
+      if (pos === MALFORMED || pos === length) return pos === length;
+      if (!fences.isReading && fence.follows === 'script' && buffer[pos] !== ERROR_MARKER) {
+        // Only errors are affected, so any other reply needs no buffering.
+        fence.follows = 'none';
+        fence.repliesBefore++;
+        continue;
+      }
+      const fenced = fences.read(buffer.subarray(pos, length), this.pushes !== null);
+      if (fenced === null) return false;
+      const { replies } = fenced;
+      const limit = fence.repliesBefore + (fence.follows === 'probe' ? 0 : 1);
+      if (this.#distribute(source, replies, 0, replies.length, limit) !== replies.length)
+        return false;
+      pos += fenced.size;
+    }
+    return this.#distribute(source, buffer, pos, length, Infinity) === length;
+  }
+
+  /**
+   * Delivers `buffer[from, length)`, but stops at the next reply once the connection has had `limit` replies.
+   * @returns The offset after the delivered bytes, or `MALFORMED`.
+   */
+  #distribute(source: Source, buffer: Buffer, from: number, length: number, limit: number): number {
     const queue = this.queue;
     const stream = this.#stream;
-    let pos = 0;
+    let pos = from;
     while (pos < length) {
       const { pushes } = this;
       if (
@@ -44,20 +77,23 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
         (pushes.isActive || (buffer[pos] === PUSH_MARKER && !stream.isActive))
       ) {
         pos = pushes.feed(buffer, pos, length);
-        if (pos === MALFORMED) return false;
+        if (pos === MALFORMED) return MALFORMED;
         continue;
       }
+      const allowed = limit - this.#repliedCount;
+      if (allowed <= 0) return pos;
       const receiver = queue.headSink();
-      if (receiver === null) return false;
+      if (receiver === null) return MALFORMED;
       const start = pos;
       let left = queue.headCount();
+      if (allowed < left) left = allowed;
       let completed = 0;
       let isValid = true;
       if (!stream.isActive) this.isError = buffer[pos] === ERROR_MARKER;
       if (this.isError) left = 1;
       if (stream.isActive) {
         const next = stream.feed(buffer, pos, length);
-        if (next === MALFORMED) return false;
+        if (next === MALFORMED) return MALFORMED;
         pos = next;
         if (!stream.isActive) {
           completed = 1;
@@ -79,7 +115,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
           break;
         }
         if (next < 0) {
-          if (stream.feed(buffer, pos, length) === MALFORMED) return false;
+          if (stream.feed(buffer, pos, length) === MALFORMED) return MALFORMED;
           pos = length;
           break;
         }
@@ -88,10 +124,11 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
         left--;
       }
       if (completed > 0) queue.take(completed);
+      this.#repliedCount += completed;
       // The replies before a protocol error are valid, and may complete one that was partially delivered.
       if (pos > start) receiver.onReplyBytes(source, buffer, start, pos, completed);
-      if (!isValid) return false;
+      if (!isValid) return MALFORMED;
     }
-    return true;
+    return pos;
   }
 }

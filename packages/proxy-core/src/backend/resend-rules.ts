@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { skipFence } from './script-fences.ts';
 
 export interface OrderedSink {
   /** The sender whose command order must be preserved. If `null`, order matters only within this sink. */
@@ -225,8 +226,8 @@ class FrameReader {
     const end = this.#scanner.scan(bytes, start, bytes.length);
     if (end < 0) throw new Error('retained command is incomplete or malformed');
     const id = resolveCommand(bytes, this.#scanner);
-    this.#pos = end;
-    if (end === bytes.length) {
+    this.#pos = skipFence(bytes, end);
+    if (this.#pos === bytes.length) {
       this.#index++;
       this.#pos = 0;
     }

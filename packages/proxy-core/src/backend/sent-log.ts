@@ -1,5 +1,6 @@
 import type { RequestScanner } from '@undermoon/resp';
 import type { CommandBatch, RetainedCommands } from './resend-rules.ts';
+import { skipFence } from './script-fences.ts';
 import type { Arena, Slab } from '../sockets/slab.ts';
 
 const INITIAL_CAPACITY = 16;
@@ -108,7 +109,7 @@ export class SentLog {
       let start = 0;
       let end = canResume ? this.#foundEnd : 0;
       for (let number = canResume ? this.#found : before; number < sequenceNumber; number++) {
-        start = end;
+        start = skipFence(bytes, end);
         end = scanner.scan(bytes, start, bytes.length);
       }
       this.#found = sequenceNumber;

@@ -106,11 +106,12 @@ export abstract class ClientReplies
     bytes: Buffer,
     start: number,
     end: number,
+    mayRunLua = true,
   ): boolean {
     const isSingleSource = this.#pendingReplies === 0 || this.#source === backend;
     const order = this.#order;
     const canMerge = order === null ? isSingleSource : order.continues(backend);
-    if (!backend.request(this, count, canMerge, bytes, start, end)) return false;
+    if (!backend.request(this, count, canMerge, bytes, start, end, mayRunLua)) return false;
     this.#expect(backend, count, isSingleSource);
     return true;
   }

@@ -41,6 +41,7 @@ import { needsOrderChecks } from '../forwarding/command-order.ts';
  * forwarded as one slice of the input.
  * @returns The offset of the first unconsumed byte, where a command is incomplete or has to wait.
  */
+// oxlint-disable-next-line max-lines-per-function -- the hot loop keeps its state in local variables
 export function dispatch(client: Client, bytes: Buffer, start: number, length: number): number {
   const { signal, loop, monitor } = client.context;
   if (signal.sequence[0] !== signal.seen) signal.drain();
@@ -50,6 +51,8 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   let runStart = start;
   let runCount = 0;
   let runTarget = -1;
+  /** True from the first script on. Earlier runs need not be searched for scripts again. */
+  let mayRunLua = false;
   let end = 0;
   /** True if the last command was matched by its cached head. The other paths set `session.lastCommand` themselves. */
   let isByHead = false;
@@ -70,6 +73,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       if (end < 0) break;
       isByHead = false;
       target = findLocalTarget(client, scanner, bytes, pos);
+      if (target >= 0 && isScript(session.lastCommand)) mayRunLua = true;
     }
     if (session.limitedUser !== null && waitsForRate(client, isByHead ? null : scanner, bytes))
       break;
@@ -90,7 +94,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     const line =
       monitor.isOn && !scanner.isInline ? monitor.formatLine(client, scanner, bytes) : null;
     if (target < 0 || target !== runTarget) {
-      if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount);
+      if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount, mayRunLua);
       runStart = pos;
       runCount = 0;
       runTarget = target;
@@ -106,7 +110,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     isHooked = usesPlugins(client);
     isAccepting = client.isAccepting;
   }
-  if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount);
+  if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount, mayRunLua);
   if (isByHead) session.lastCommand = heads.id;
   if (end === MALFORMED) failProtocol(client, scanner.errorText);
   return pos;

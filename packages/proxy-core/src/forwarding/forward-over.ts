@@ -9,10 +9,12 @@ export function forwardOver(
   start: number,
   end: number,
   count: number,
+  mayRunLua = true,
 ): boolean {
-  if (!backend.options.kind.redirects) return client.forward(backend, count, bytes, start, end);
+  if (!backend.options.kind.redirects)
+    return client.forward(backend, count, bytes, start, end, mayRunLua);
   const replies = client.context.redirects.getSink(client, backend);
-  if (!backend.request(replies, count, false, bytes, start, end)) return false;
+  if (!backend.request(replies, count, false, bytes, start, end, mayRunLua)) return false;
   client.expectReplies(backend, count);
   return true;
 }

@@ -12,6 +12,7 @@ export function forwardRun(
   end: number,
   target: number,
   count: number,
+  mayRunLua = true,
 ): void {
   const { context } = client;
   const group = context.groups[target]!;
@@ -21,7 +22,7 @@ export function forwardRun(
     return;
   }
   const backend = client.getBackend(group);
-  if (forwardOver(client, backend, bytes, start, end, count)) return;
+  if (forwardOver(client, backend, bytes, start, end, count, mayRunLua)) return;
   const error = lossReply(backend, 'unreachable');
   for (let i = 0; i < count; i++) client.reply(error);
 }

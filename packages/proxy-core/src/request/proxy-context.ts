@@ -412,6 +412,7 @@ export interface Client extends LocalClient, Waiting, ReplySink {
     bytes: Buffer,
     start: number,
     end: number,
+    mayRunLua?: boolean,
   ): boolean;
   /** Expects `count` (default 1) more replies from a backend, which another sink receives and passes on. */
   expectReplies(backend: BackendConnection, count?: number): void;

@@ -2,13 +2,13 @@
 //
 // Invariant: the script starts only if the connection is logged in as the mirror that its user tag names. A failed AUTH
 // leaves the previous user, so the script checks this itself. The check is part of its text and holds on every route.
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { compileUser, describeSelector, type Selector, type UserDefinition } from '@undermoon/acl';
 import { commandName } from '@undermoon/commands';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import { RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { MIRROR_PREFIX } from '../protocol/script-user.ts';
-import { buildSandbox, findCodeStart, prependCode, skipCode } from './script-sandbox.ts';
+import { buildSandbox, prependCode, skipCode } from './script-sandbox.ts';
 
 const NOT_MIRRORED =
   "TRYAGAIN the script did not run because the server does not have its user's rules yet";
@@ -73,46 +73,14 @@ return function(...) return run(true,...) end,function(...) return run(false,...
   PRIVATE_GLOBALS,
 );
 
-/**
- * Runs the script, which follows as a long string, and removes line breaks from its errors. Redis 8.8 sends them as they
- * are, so a script could forge replies to the other clients of its connection, and receive theirs. As code rather than a
- * string, the script could close the protected call.
- */
-const PROTECTED_CALL = `return (function(source)
-local ok,r=xpcall(function()
-local f,e=loadstring(source,'@user_script')
-if not f then error({err='ERR Error compiling script (new function): '..e}) end
-return f()
-end,function(e) return e end)
-if ok then return r end
-local isTable=type(r)=='table'
-if isTable then r=rawget(r,'err') end
-if type(r)~='string' and type(r)~='number' then r,isTable='unknown error',false end
-r=string.gsub(r,'[\\r\\n]',' ')
-error(isTable and {err=r} or r,0)
-end)`.replaceAll('\n', ' ');
-
-const WRAPPER = Buffer.concat([CONFINEMENT, Buffer.from(PROTECTED_CALL)]);
-
 /** Wraps a script of a restricted user. The result expects the user tag as its first argument. */
 export function buildConfinedScript(body: Buffer): Buffer {
-  const start = findCodeStart(body);
-  let level = '=';
-  while (body.includes(level)) level += level;
-  // Lua drops a line break at the start of a long string, so the space keeps the line numbers.
-  const code = Buffer.concat([WRAPPER, Buffer.from(`[${level}[ ${start > 0 ? '\n' : ''}`)]);
-  return Buffer.concat([prependCode(code, body), Buffer.from(`]${level}]`)]);
+  return prependCode(CONFINEMENT, body);
 }
 
-/** Returns the code that `buildConfinedScript` has wrapped, or `null` for any other script. */
+/** Returns the code that follows the wrapper of `buildConfinedScript`, or `null` if the script does not start with it. */
 export function skipConfinement(body: Buffer): Buffer | null {
-  const quoted = skipCode(WRAPPER, body);
-  if (quoted === null) return null;
-  const [opening, level] = /^\[(=+)\[ \n?/.exec(quoted.toString('latin1')) ?? [];
-  if (opening === undefined) return null;
-  const closing = `]${level}]`;
-  const end = quoted.length - closing.length;
-  return quoted.indexOf(closing) === end ? quoted.subarray(opening.length, end) : null;
+  return skipCode(CONFINEMENT, body);
 }
 
 export interface MirrorScope {

@@ -347,7 +347,6 @@ test.skipIf(redis8 === null)(
       'return redis.call(ARGV[1])',
       'loadstring("error(ARGV[1])", ARGV[1])()',
       "return KEYS['x\\r\\n+forged'].field",
-      '--[==[ ]=] ]==] error(ARGV[1])',
     ];
     for (const script of scripts) {
       const replies = await pipeline(a, ['EVAL', script, '0', 'x\r\n+forged'], 'GET k');

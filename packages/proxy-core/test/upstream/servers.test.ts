@@ -64,7 +64,7 @@ test('passes cross-slot commands to a single server unchanged', async () => {
   for (const args of commands) {
     expect(String(await send(...args))).not.toMatch(/^-/);
     let line = String(await direct.next());
-    while (/ lua\]|"CLIENT"/.test(line)) line = String(await direct.next());
+    while (/ lua\]|"CLIENT"|"error\(/.test(line)) line = String(await direct.next());
     expect(line.slice(line.indexOf('] ') + 2)).toBe(args.map((arg) => `"${arg}"`).join(' '));
   }
 });

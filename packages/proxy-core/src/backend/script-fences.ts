@@ -1,0 +1,181 @@
+// Servers copy text from Lua into error replies, some without removing line breaks. On a shared connection, the extra
+// lines would count as the replies to other clients. So such a command is followed by a fence: a command whose reply
+// contains a secret. Whatever precedes that reply belongs to the script, however it would parse.
+//
+// The fence is an unknown command, because ECHO and PING echo nothing if ACL rules deny them or the server is busy or
+// loading. It also stays out of MONITOR and the slow log. Fences are not counted as commands or replies.
+import { Buffer } from 'node:buffer';
+import { randomBytes } from 'node:crypto';
+import { COMMAND_ID, isScript, resolveCommand } from '@undermoon/commands';
+import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
+import { errorReply } from '../protocol/replies.ts';
+import { PUSH_MARKER } from './push-frames.ts';
+
+const LF = 0x0a;
+const ERROR_MARKER = 0x2d;
+const ARRAY_MARKER = 0x2a;
+const SCANNER = new RequestScanner(PASS_THROUGH_LIMITS);
+const EMPTY: Buffer = Buffer.alloc(0);
+
+const SECRET = Buffer.from(randomBytes(16).toString('hex').toUpperCase());
+const FENCE = encodeCommand([SECRET.toString()]);
+/** Follows the first fence of a connection, to find out whether the server's scripts need fences. */
+const PROBE = Buffer.concat([encodeCommand(['EVAL', "error('line\\r\\nbreak')", '0']), FENCE]);
+const PROBE_PASSED = 'line  break';
+/** The RDB version and the checksum. */
+const DUMP_FOOTER_BYTES = 10;
+/** An upper bound on the size of the reply to a fence. */
+const FENCE_REPLY_BYTES = 256;
+/** A larger reply that has to be buffered up to its fence fails the connection. */
+const BUFFERED_BYTES_MAX = 268_435_456;
+
+/** The text that the server appends to the error of a script. */
+const SCRIPT_ERROR_END = / script: \w+, on @user_\w+:\d+\.\r\n/;
+const UNREADABLE_EXEC = errorReply(
+  'ERR the transaction was executed, but its replies are unreadable because the error of a script contains a line break',
+);
+
+interface Fence {
+  /** Number of replies on the connection before the bytes that the fence ends. */
+  repliesBefore: number;
+  /** The command in front of the fence, or 'none' if its reply is forwarded as it arrives. */
+  follows: 'script' | 'exec' | 'probe' | 'none';
+}
+
+/** Returns the offset after the fence at `pos` of a batch of commands, or `pos` if there is none. */
+export function skipFence(bytes: Buffer, pos: number): number {
+  if (!hasAt(bytes, pos, FENCE)) return pos;
+  const end = pos + FENCE.length;
+  return hasAt(bytes, end, PROBE) ? end + PROBE.length : end;
+}
+
+/** Checks whether the scanned FUNCTION RESTORE has no library, like the one that WAIT sends to a Redis Cluster. */
+function hasEmptyDump(): boolean {
+  return (SCANNER.argEnd[2] ?? 0) - (SCANNER.argStart[2] ?? 0) <= DUMP_FOOTER_BYTES;
+}
+
+function hasAt(bytes: Buffer, pos: number, part: Buffer): boolean {
+  return bytes[pos + 1] === part[1] && part.equals(bytes.subarray(pos, pos + part.length));
+}
+
+/** Adds fences to the commands for one socket, and removes them from its replies. */
+export class ScriptFences {
+  /** The fences in flight, oldest first. */
+  readonly pending: Fence[] = [];
+  #server: 'unknown' | 'unsafe' | 'safe' = 'unknown';
+  #transaction: 'none' | 'open' | 'needsFence' = 'none';
+  #parts: Buffer[] = [];
+  #bufferedBytes = 0;
+  /** The end of the buffered bytes, in which the reply to the fence may have started. */
+  #tail = EMPTY;
+
+  /** True if bytes in front of the oldest fence have been buffered. */
+  get isReading(): boolean {
+    return this.#bufferedBytes > 0;
+  }
+
+  /**
+   * Returns the commands in `bytes[start, end)` with their fences, or `null` if they need none.
+   * @param sentCount Number of earlier commands on the socket.
+   */
+  insert(bytes: Buffer, start: number, end: number, sentCount: number): Buffer | null {
+    let parts: Buffer[] | null = null;
+    let copied = start;
+    for (let pos = start, repliesBefore = sentCount; pos < end; repliesBefore++) {
+      pos = SCANNER.scan(bytes, pos, end);
+      if (pos < 0) break;
+      const id = resolveCommand(bytes, SCANNER);
+      if (!this.#needsFence(id)) continue;
+      (parts ??= []).push(bytes.subarray(copied, pos), FENCE);
+      copied = pos;
+      this.pending.push({ repliesBefore, follows: id === COMMAND_ID.EXEC ? 'exec' : 'script' });
+      if (this.#server !== 'unknown') continue;
+      this.#server = 'unsafe';
+      parts.push(PROBE);
+      this.pending.push({ repliesBefore: repliesBefore + 1, follows: 'probe' });
+    }
+    return parts === null ? null : Buffer.concat([...parts, bytes.subarray(copied, end)]);
+  }
+
+  #needsFence(id: number): boolean {
+    const transaction = this.#transaction;
+    if (id === COMMAND_ID.EXEC || id === COMMAND_ID.DISCARD) {
+      this.#transaction = 'none';
+      return id === COMMAND_ID.EXEC && transaction === 'needsFence';
+    }
+    if (id === COMMAND_ID.MULTI && transaction === 'none') this.#transaction = 'open';
+    // Servers that pass the probe still quote the source of a library as it is.
+    const isLibrary =
+      id === COMMAND_ID.FUNCTION_LOAD || (id === COMMAND_ID.FUNCTION_RESTORE && !hasEmptyDump());
+    const isLua = id >= 0 && (isScript(id) || id === COMMAND_ID.SCRIPT_LOAD);
+    if (!isLibrary && !(isLua && this.#server !== 'safe')) return false;
+    // A fence inside a transaction would abort it.
+    if (transaction !== 'none') this.#transaction = 'needsFence';
+    return transaction === 'none';
+  }
+
+  /**
+   * Consumes `bytes` up to the end of the oldest fence's reply.
+   * @param hasPushes True if the server may send push frames on this connection.
+   * @returns The number of bytes consumed and the replies to deliver in their place, or `null` if the connection must
+   * be closed.
+   */
+  read(bytes: Buffer, hasPushes: boolean): { size: number; replies: Buffer } | null {
+    const window = this.isReading ? Buffer.concat([this.#tail, bytes]) : bytes;
+    const secretAt = window.indexOf(SECRET);
+    const lineEnd = secretAt < 0 ? -1 : window.indexOf(LF, secretAt);
+    if (lineEnd < 0) {
+      this.#parts.push(Buffer.from(bytes));
+      this.#bufferedBytes += bytes.length;
+      this.#tail = Buffer.from(window.subarray(-FENCE_REPLY_BYTES));
+      if (this.#bufferedBytes > BUFFERED_BYTES_MAX) return null;
+      return { size: bytes.length, replies: EMPTY };
+    }
+    const size = lineEnd + 1 - this.#tail.length;
+    const all = this.isReading ? Buffer.concat([...this.#parts, bytes.subarray(0, size)]) : bytes;
+    const fenceAt = all.lastIndexOf(LF, this.#bufferedBytes + secretAt - this.#tail.length) + 1;
+    this.#parts = [];
+    this.#bufferedBytes = 0;
+    this.#tail = EMPTY;
+    const replies = this.#repair(all.subarray(0, fenceAt), hasPushes);
+    return replies === null ? null : { size, replies };
+  }
+
+  /** Turns the bytes in front of the oldest fence into exactly one reply, or none if no client waits for them. */
+  #repair(bytes: Buffer, hasPushes: boolean): Buffer | null {
+    const follows = this.pending.shift()?.follows;
+    if (follows === 'none') return bytes.length === 0 ? EMPTY : null;
+    const end = scanReply(bytes, 0, bytes.length);
+    if (follows === 'probe') {
+      if (bytes.includes(PROBE_PASSED)) this.#server = 'safe';
+      const pushAt = hasPushes ? bytes.indexOf('\n>') : -1;
+      return pushAt < 0 ? EMPTY : bytes.subarray(pushAt + 1);
+    }
+    const isOneReply = end === bytes.length || (hasPushes && bytes[end] === PUSH_MARKER);
+    if (isOneReply && !hasMisplacedErrorEnd(bytes, end)) return bytes;
+    // An invalidation may be among the bytes, and must not be dropped unnoticed.
+    if (hasPushes || bytes.length === 0) return null;
+    if (bytes[0] !== ERROR_MARKER) return UNREADABLE_EXEC;
+    const line = bytes.subarray(0, -2).map((byte) => (byte === LF || byte === 0x0d ? 0x20 : byte));
+    return Buffer.concat([line, bytes.subarray(-2)]);
+  }
+}
+
+/**
+ * Checks whether an error continues in what parses as the next elements of EXEC's reply, or as a push frame. An
+ * injected header can absorb the real elements, so that their number is right.
+ * @param end The end of the first reply in `bytes`.
+ */
+function hasMisplacedErrorEnd(bytes: Buffer, end: number): boolean {
+  let pos = bytes[0] === ARRAY_MARKER ? bytes.indexOf(LF) + 1 : 0;
+  let isAfterError = false;
+  while (pos < bytes.length) {
+    const next = pos < end ? scanReply(bytes, pos, end) : bytes.length;
+    if (next < 0) return true;
+    if (pos < end && bytes[pos] === ERROR_MARKER) isAfterError = true;
+    else if (isAfterError && SCRIPT_ERROR_END.test(bytes.toString('latin1', pos, next)))
+      return true;
+    pos = next;
+  }
+  return false;
+}
