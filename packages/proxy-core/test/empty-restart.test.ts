@@ -524,6 +524,20 @@ describe('operator-managed ACLs', () => {
   );
 });
 
+test('stops issuing the replication password of a master that has died', async () => {
+  const pair = await startPair();
+  await using admin = await RawClient.connect(pair.proxy.address);
+  const requestUser = async (): Promise<string> =>
+    (await admin.command('UMCTL', 'REPLUSER', pair.master.address, pair.replica.address)).type;
+  await pair.replica.kill('SIGSTOP');
+  await using client = await direct(pair.master);
+  await client.command('CLIENT', 'KILL', 'TYPE', 'replica');
+  await expect.poll(requestUser, POLL).toBe('array');
+  await pair.master.kill('SIGKILL');
+  await expect.poll(requestUser, POLL).toBe('error');
+  await pair.replica.kill('SIGCONT');
+});
+
 test(
   'serves a restarted master as it is when no coordinator performs failovers',
   { timeout: 60_000 },

@@ -35,6 +35,8 @@ export class DataGuard {
   #epoch: Epoch;
   /** The connected server process: `null` if it does not report its run ID, `busy` if it has not replied yet. */
   #process: ServerRun | null | 'busy' = 'busy';
+  /** False while `#process` is that of an earlier connection. */
+  #isConnected = false;
   #lastTrust: string;
   /** True if another proxy has taken over this master and its replica has requested credentials since. */
   #hasSuccessor = false;
@@ -88,7 +90,8 @@ export class DataGuard {
 
   /** The replica's credentials: `null` if it should use its own configuration, `undefined` if not known yet. */
   get user(): ReplicationUser | null | undefined {
-    return this.#desired.role === 'master' || this.#hasSuccessor ? this.#guard.user : undefined;
+    if (this.#desired.role !== 'master' && !this.#hasSuccessor) return undefined;
+    return this.#guard.getUser(this.#isConnected ? this.processId : null);
   }
 
   /**
@@ -135,7 +138,12 @@ export class DataGuard {
   /** Handles a new connection, which may lead to a different process. */
   async onConnected(): Promise<void> {
     this.#process = await readServerRun(this.#client);
+    this.#isConnected = this.#client.isConnected;
     this.#login.forget();
+  }
+
+  onDisconnected(): void {
+    this.#isConnected = false;
   }
 
   /** Checks a master for data loss, and deletes the old keys of one that is joining a cluster. */

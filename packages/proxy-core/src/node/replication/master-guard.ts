@@ -93,10 +93,14 @@ export class MasterGuard {
     return this.#verdict === 'lost' && this.#judged?.run === runId ? this.#replicaRunId : null;
   }
 
-  /** The replica's credentials: `null` if it should use its own configuration, `undefined` if not known yet. */
-  get user(): ReplicationUser | null | undefined {
+  /**
+   * Returns the replica's credentials: `null` if it should use its own configuration, `undefined` if not known yet.
+   * @param runId The connected process, or `null` if there is none. Credentials issued by an earlier process are
+   * withheld, because a restarted server accepts them if they were saved to its ACL file.
+   */
+  getUser(runId: string | null): ReplicationUser | null | undefined {
     if (this.#isUnsupported) return null;
-    return this.#user ?? undefined;
+    return this.#user?.username === `undermoon-${runId}` ? this.#user : undefined;
   }
 
   /** Trusts the data of this process without further checks. */

@@ -415,6 +415,7 @@ export class NodeWorker {
   }
 
   #onDown(): void {
+    this.guard.onDisconnected();
     this.#settlingUntil = 0;
     this.#setObserved({ kind: 'unreachable', reason: 'the connection was lost' });
     if (!this.#isBusy) this.check();
