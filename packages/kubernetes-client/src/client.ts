@@ -21,6 +21,8 @@ export interface ListOptions {
   /** Defaults to all namespaces. */
   readonly namespace?: string | undefined;
   readonly labelSelector?: string;
+  /** For example `reason=FailedCreate`. Each kind supports different fields. */
+  readonly fieldSelector?: string;
 }
 
 /** Options for server-side apply. */
@@ -264,8 +266,11 @@ function buildPath(kind: Kind, namespace?: string, name?: string): string {
   return `${root}/${kind.apiVersion}${scope}/${kind.plural}${last}`;
 }
 
-function buildQuery({ labelSelector }: ListOptions): URLSearchParams {
-  return new URLSearchParams(labelSelector === undefined ? {} : { labelSelector });
+function buildQuery({ labelSelector, fieldSelector }: ListOptions): URLSearchParams {
+  return new URLSearchParams({
+ ...(labelSelector === undefined ? {} : { labelSelector }),
+ ...(fieldSelector === undefined ? {} : { fieldSelector }),
+ });
 }
 
 async function* readLines(body: AsyncIterable<Uint8Array>): AsyncGenerator<string> {

@@ -6,7 +6,7 @@ import {
 } from '@undermoon/kubernetes-client';
 import type { Clock, Logger } from '@undermoon/runtime';
 import { isSubset } from '../core/objects/desired.ts';
-import type { UndermoonStatus } from '../core/plan/status.ts';
+import { computeInvalidStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { parseUndermoon, UNDERMOON, type Undermoon } from '../core/resource.ts';
 import { Reconciler, formatTimestamp } from './reconciler.ts';
 import { deleteCluster, addFinalizer } from './deletion.ts';
@@ -140,7 +140,12 @@ export class ClusterWorker {
   async #markInvalid(object: KubernetesObject, message: string): Promise<void> {
     // Applying a status removes the fields that it omits, and later passes rely on the recorded ones.
     const recorded = object['status'];
-    const status = { ...(typeof recorded === 'object' && recorded), phase: 'Invalid', message };
+    const status = computeInvalidStatus(
+      { ...(typeof recorded === 'object' && recorded) },
+      object.metadata.generation ?? 0,
+      message,
+      formatTimestamp(this.#options.clock.now()),
+    );
     if (isSubset(status, recorded)) return;
     const { name, namespace } = object.metadata;
     await this.#options.kubernetes.apply(

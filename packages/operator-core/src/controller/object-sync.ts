@@ -3,6 +3,7 @@ import {
   type Kind,
   KINDS,
   type KubernetesClient,
+  KubernetesError,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
 import { getOwnerLabels } from '../core/names.ts';
@@ -53,9 +54,7 @@ export async function listOwned(
   kubernetes: KubernetesClient,
   { name, namespace }: Undermoon,
 ): Promise<OwnedObjects> {
-  const labels = Object.entries(getOwnerLabels(name)).filter(
-    ([key]) => !key.endsWith('managed-by'),
-  );
+  const labels = Object.entries(getOwnerLabels(name));
   const labelSelector = labels.map(([key, value]) => `${key}=${value}`).join(',');
   const objects: KubernetesObject[] = [];
   // List sequentially to limit the load on the API server when there are many clusters.
@@ -85,6 +84,7 @@ export async function checkNamesAreFree(
     const { name } = object.metadata;
     const found = await kubernetes.get(findKind(object), name, resource.namespace);
     if (found === null || isSubset(labels, found.metadata.labels)) continue;
+    if (isControlledBy(found, resource)) continue;
     const list = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
     throw new NameConflictError(
       `the ${object.kind} ${name} already exists and does not belong to this cluster; ` +
@@ -93,20 +93,43 @@ export async function checkNamesAreFree(
   }
 }
 
-/** Applies the objects that differ from their desired state and returns their names. */
+const isControlledBy = ({ metadata }: KubernetesObject, resource: Undermoon): boolean =>
+  metadata.ownerReferences?.some(({ uid }) => uid === resource.uid) === true;
+
+/** A server-side apply that cannot be decoded, such as one with an invalid quantity, fails with 500. */
+const REJECTION_STATUSES: ReadonlySet<number> = new Set([400, 403, 413, 422, 500]);
+
+/** Returns the status message for a write that the API server rejected. Rethrows any other error. */
+export function describeRejection({ kind, metadata }: KubernetesObject, error: unknown): string {
+  if (!(error instanceof KubernetesError) || !REJECTION_STATUSES.has(error.status)) throw error;
+  return `the API server rejected ${kind} ${metadata.name}: ${error.message}`;
+}
+
+/**
+ * Applies the objects that differ from their desired state. A rejected object does not stop the others.
+ * @returns The names of the objects that changed, and the first rejection or `null`.
+ */
 export async function applyDesired(
   kubernetes: KubernetesClient,
   desired: readonly KubernetesObject[],
   owned: OwnedObjects,
-): Promise<readonly string[]> {
+): Promise<{ readonly changed: readonly string[]; readonly rejection: string | null }> {
   const changed: string[] = [];
+  const rejections: string[] = [];
   for (const object of desired) {
     const annotated = withHash(object);
-    if (isSubset(annotated, owned.find(object))) continue;
-    await kubernetes.apply(findKind(object), annotated, { fieldManager: FIELD_MANAGER });
-    changed.push(`${object.kind} ${object.metadata.name}`);
+    const found = owned.find(object);
+    if (isSubset(annotated, found)) continue;
+    try {
+      const { metadata } = await kubernetes.apply(findKind(object), annotated, { fieldManager: FIELD_MANAGER });
+      // The API server normalizes values (1024Mi becomes 1Gi), so an object can differ and yet be up to date.
+      if (metadata.resourceVersion === found?.metadata.resourceVersion) continue;
+      changed.push(`${object.kind} ${metadata.name}`);
+    } catch (error) {
+      rejections.push(describeRejection(object, error));
+    }
   }
-  return changed;
+  return { changed, rejection: rejections[0] ?? null };
 }
 
 /** Annotates an object with a hash of its desired state, so that removing a field also counts as a change. */

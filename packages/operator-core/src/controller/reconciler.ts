@@ -12,7 +12,7 @@ import {
   parseNodeAddress,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { KINDS, type KubernetesClient, KubernetesError } from '@undermoon/kubernetes-client';
+import { KINDS, type KubernetesClient, KubernetesError, type KubernetesObject } from '@undermoon/kubernetes-client';
 import { type Logger, type TlsOptions, unreachable } from '@undermoon/runtime';
 import { getObjectNames, PORTS, serviceHost } from '../core/names.ts';
 import {
@@ -32,19 +32,20 @@ import {
   type ObservedState,
 } from '../core/plan/observed-state.ts';
 import { isShrinking, findShrinkBlocker } from '../core/plan/capacity.ts';
+import { FAILED_CREATE, findCreationFailure, isMissingPods } from '../core/plan/creation-failure.ts';
 import { listColocatedPods, parseAvailableNode } from '../core/plan/separation.ts';
 import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { type ReconcileStep, planSteps, computeStorageReplicas } from '../core/plan/steps.ts';
 import { listManagedUsers } from '../core/plan/users.ts';
 import type { Undermoon } from '../core/resource.ts';
-import { applyDesired, checkNamesAreFree, listOwned, type OwnedObjects } from './object-sync.ts';
+import { applyDesired, checkNamesAreFree, describeRejection, listOwned, type OwnedObjects } from './object-sync.ts';
 import { fetchSecrets } from './secret-values.ts';
 import { syncUsers } from './user-sync.ts';
 
 const BROKER_TIMEOUT_MS = 5000;
 /** A resource chooses its broker's image, and must not be able to exhaust the memory of the shared operator. */
 const BROKER_RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
-const NO_ACTIONS = { stepError: null, hasChanged: false, tooSmall: null };
+const NO_ACTIONS = { stepError: null, rejection: null, hasChanged: false, tooSmall: null };
 
 interface Observation {
   readonly state: ObservedState;
@@ -83,21 +84,27 @@ export class Reconciler {
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
     const desired = buildDesiredObjects(state.resource, computeStorageReplicas(state));
     await checkNamesAreFree(this.#kubernetes, resource, desired, owned);
-    const hasGenerated = await this.#generateCredentials(state, secrets);
-    const changed = await applyDesired(this.#kubernetes, desired, owned);
+    const credentials = await this.#generateCredentials(state, secrets);
+    // Once storage pods exist, credentials are no longer generated, so create nothing without them.
+    const { changed, rejection } =
+      credentials.rejection === null
+        ? await applyDesired(this.#kubernetes, desired, owned)
+        : { changed: [], rejection: credentials.rejection };
     if (changed.length > 0) this.#logger.info({ objects: changed }, 'applied Kubernetes objects');
-    const steps = planSteps(state);
+    // Do not start to roll out a spec that was only partly accepted.
+    const steps = planSteps(state).filter(({ kind }) => rejection === null || kind !== 'drain');
     const stepError = await this.#executeSteps(resource, steps);
     const users = await syncUsers(this.#broker?.client ?? null, state, secrets, this.#logger);
     const actions = {
       users,
       stepError,
+      rejection,
       hasChanged: changed.length > 0,
       tooSmall: tooSmall?.message ?? null,
     };
     return {
       status: computeStatus(
-        hasGenerated ? { ...state, secretProblem: null } : state,
+        credentials.isGenerated ? { ...state, secretProblem: null } : state,
         actions,
         formatTimestamp(now),
       ),
@@ -121,12 +128,14 @@ export class Reconciler {
     const owned = await listOwned(this.#kubernetes, resource);
     const pods = parsePods(owned);
     this.#updateBrokerClient(resource, owned, secrets);
+    const workloads = [...owned.of(KINDS.statefulSet), ...owned.of(KINDS.deployment)];
     const state: ObservedState = {
       resource,
       now,
       store,
       pods,
-      sets: [...owned.of(KINDS.statefulSet), ...owned.of(KINDS.deployment)].map(parseWorkload),
+      sets: workloads.map(parseWorkload),
+ creationFailure: await this.#fetchCreationFailure(resource, workloads, pods),
       claims: owned.of(KINDS.persistentVolumeClaim).map(parseClaim),
       nodes: await this.#fetchNodeReadiness(
         pods.filter(({ deletionDeadline }) => deletionDeadline !== null),
@@ -139,6 +148,19 @@ export class Reconciler {
     const isColocated = listColocatedPods(state).length > 0;
     const availableNodes = isColocated ? await this.#fetchAvailableNodes(resource) : [];
     return { state: { ...state, memory, availableNodes }, owned, secrets };
+  }
+
+  async #fetchCreationFailure(
+    { namespace }: Undermoon,
+    workloads: readonly KubernetesObject[],
+    pods: readonly ObservedPod[],
+  ): Promise<string | null> {
+    const filter = { namespace, fieldSelector: `reason=${FAILED_CREATE},involvedObject.kind=StatefulSet` };
+    const events = workloads.some((workload) => isMissingPods(workload, pods))
+      ? (await this.#kubernetes.list(KINDS.event, filter)).items
+      : [];
+    const failures = workloads.map((each) => findCreationFailure(each, pods, events, Date.parse));
+    return failures.find((failure) => failure !== null) ?? null;
   }
 
   async #fetchAvailableNodes({ spec }: Undermoon): Promise<ObservedState['availableNodes']> {
@@ -211,14 +233,20 @@ export class Reconciler {
   async #generateCredentials(
     { resource, pods }: ObservedState,
     secrets: SecretValues,
-  ): Promise<boolean> {
+  ): Promise<{ readonly isGenerated: boolean; readonly rejection: string | null }> {
     const isProvided =
       resource.spec.credentialsSecret !== undefined ||
       secrets.has(getObjectNames(resource).passwords);
-    if (isProvided || pods.some(({ component }) => component === 'storage')) return false;
+    if (isProvided || pods.some(({ component }) => component === 'storage')) {
+ return { isGenerated: false, rejection: null };
+}
     const secret = buildPasswordSecret(resource, () => randomBytes(24).toString('hex'));
-    await this.#kubernetes.create(KINDS.secret, secret);
-    return true;
+    try {
+      await this.#kubernetes.create(KINDS.secret, secret);
+      return { isGenerated: true, rejection: null };
+    } catch (error) {
+      return { isGenerated: false, rejection: describeRejection(secret, error) };
+    }
   }
 
   /** Executes the steps in order until one fails. Returns its error message, or `null` if all succeeded. */

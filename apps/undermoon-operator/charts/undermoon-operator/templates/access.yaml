@@ -30,9 +30,10 @@ rules:
   - apiGroups: ['']
     resources: [secrets]
     verbs: [get, list, watch, create, delete]
+  # A StatefulSet reports rejected pods only in Events.
   - apiGroups: ['']
     resources: [events]
-    verbs: [create]
+    verbs: [create, list]
   - apiGroups: [apps]
     resources: [statefulsets, deployments]
     verbs: *all

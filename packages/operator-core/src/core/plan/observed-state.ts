@@ -22,8 +22,12 @@ export interface ObservedPod {
   readonly deletionDeadline: number | null;
   /** Revision hash of the template that the pod was created from. */
   readonly revision: string | undefined;
-  /** The reason Kubernetes gives for not scheduling or starting the pod, or `null` if there is none. */
+  /** The reason Kubernetes gives for not scheduling, starting or restarting the pod, or `null` if there is none. */
   readonly problem: string | null;
+  /** True if any container has ever run, so that the pod may hold data. */
+  readonly hasStarted: boolean;
+  /** Names of the containers whose most recent termination was `OOMKilled`. */
+  readonly oomKilled: readonly string[];
 }
 
 /** The observed state of a StatefulSet or Deployment. */
@@ -72,6 +76,8 @@ export interface ObservedState {
   readonly availableNodes: readonly AvailableNode[];
   /** The reason why pods cannot mount their credentials or certificates, or `null` if they can. */
   readonly secretProblem: string | null;
+  /** The reason why the API server rejects the pods or claims of a workload, or `null` if it does not. */
+  readonly creationFailure: string | null;
   /** Broker metadata, fetched before the pods were listed, or `null` if no broker responded. */
   readonly store: MetaStore | null;
   /** Memory usage of the masters, or `null` if unknown. Fetched only while the cluster is shrinking. */
@@ -82,17 +88,22 @@ const conditionsSchema = z
   .array(z.object({ type: z.string(), status: z.string(), message: z.string().optional() }))
   .default([]);
 
+const terminatedSchema = z.object({ reason: z.string().default('Error') }).optional();
+
 const containersSchema = z
   .array(
     z.object({
       name: z.string(),
       started: z.boolean().optional(),
+      restartCount: z.number().default(0),
+      lastState: z.object({ terminated: terminatedSchema }).default({}),
       state: z
         .object({
           waiting: z
             .object({ reason: z.string().optional(), message: z.string().optional() })
             .optional(),
           running: z.unknown().optional(),
+ terminated: terminatedSchema,
         })
         .default({}),
     }),
@@ -116,6 +127,22 @@ const NORMAL_WAITING_REASONS: ReadonlySet<string> = new Set([
   'PodInitializing',
 ]);
 
+type ContainerStatus = z.infer<typeof containersSchema>[number];
+
+const isOomKilled = ({ state, lastState }: ContainerStatus): boolean =>
+  (state.terminated ?? lastState.terminated)?.reason === 'OOMKilled';
+
+/** Explains why a container cannot start or keeps exiting. A single exit is not a problem, as it restarts at once. */
+function findContainerProblem(container: ContainerStatus): string | null {
+  const { name, state, restartCount } = container;
+  const { waiting, terminated } = state;
+  const isStuck = !NORMAL_WAITING_REASONS.has(waiting?.reason ?? 'PodInitializing');
+  const isCrashing = terminated !== undefined && terminated.reason !== 'Completed' && restartCount > 0;
+  if (!isStuck && !isCrashing) return null;
+  if (isOomKilled(container)) return `${name}: OOMKilled`;
+  return `${name}: ${waiting?.reason ?? terminated?.reason ?? ''} ${waiting?.message ?? ''}`.trim();
+}
+
 /** Extracts the state of a pod. `parseTime` converts a timestamp to Unix milliseconds. */
 export function parsePod(
   object: KubernetesObject,
@@ -124,14 +151,11 @@ export function parsePod(
   const { name, uid, labels, creationTimestamp = null, deletionTimestamp } = object.metadata;
   const { spec, status } = podSchema.parse(object);
   const containers = [...status.initContainerStatuses, ...status.containerStatuses];
-  const stuck = containers.find(
-    ({ state }) => !NORMAL_WAITING_REASONS.has(state.waiting?.reason ?? 'PodInitializing'),
-  );
+  const problem = containers.map(findContainerProblem).find((each) => each !== null);
   const condition = (type: string): z.infer<typeof conditionsSchema>[number] | undefined =>
     status.conditions.find((entry) => entry.type === type);
   const scheduled = condition('PodScheduled');
   const unscheduled = scheduled?.status === 'False' ? (scheduled.message ?? 'unschedulable') : null;
-  const waiting = stuck?.state.waiting;
   return {
     name,
     uid,
@@ -146,10 +170,11 @@ export function parsePod(
     isReady: condition('Ready')?.status === 'True',
     deletionDeadline: deletionTimestamp === undefined ? null : parseTime(deletionTimestamp),
     revision: labels?.['controller-revision-hash'],
-    problem:
-      waiting === undefined
-        ? unscheduled
-        : `${stuck?.name}: ${waiting.reason ?? ''} ${waiting.message ?? ''}`.trim(),
+    problem: problem ?? unscheduled,
+    hasStarted: containers.some(
+      ({ state, lastState, restartCount }) => state.waiting === undefined || lastState.terminated !== undefined || restartCount > 0,
+    ),
+    oomKilled: containers.filter(isOomKilled).map((container) => container.name),
   };
 }
 

@@ -3,9 +3,9 @@ import { z } from 'zod';
 import { getSelector } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { findCluster, isMigrating, listMembers } from './members.ts';
-import type { ObservedState } from './observed-state.ts';
+import type { ObservedPod, ObservedState } from './observed-state.ts';
 import { findRedundancyProblem } from './separation.ts';
-import { isOutdated, wasCreated } from './steps.ts';
+import { isOutdated, mayHoldOnlyCopy, wasCreated } from './steps.ts';
 
 /** A standard Kubernetes status condition. */
 export interface Condition {
@@ -49,6 +49,8 @@ export interface UserReport {
 export interface ReconcileActions {
   /** Error message of the step that failed, or `null` if none did. */
   readonly stepError: string | null;
+  /** The API server's reason for rejecting an object, or `null` if it accepted all. */
+  readonly rejection: string | null;
   /** True if objects were applied, which makes their observed state stale. */
   readonly hasChanged: boolean;
   /** The reason the cluster was not shrunk as requested, or `null`. */
@@ -90,10 +92,39 @@ export function computeStatus(
     users: actions.users.managed,
     conditions: [
       ...conditions.map(([type, is]) => buildCondition(state, { type, is, time }, summary)),
+      buildMemoryCondition(state, time),
       buildRedundancyCondition(state, time),
       buildUsersCondition(state, actions.users, time),
     ],
   };
+}
+
+/** Returns the recorded status with the phase `Invalid`, for a resource that cannot be reconciled. */
+export function computeInvalidStatus(
+  recorded: Undermoon['status'],
+  generation: number,
+  message: string,
+  time: string,
+): Undermoon['status'] {
+  const summary = { phase: 'Invalid', message };
+  const resource = { status: recorded, generation };
+  const ready = buildCondition({ resource }, { type: 'Ready', is: false, time }, summary);
+  const others = parseConditions(recorded).filter(({ type }) => type !== 'Ready');
+  return { ...recorded, ...summary, conditions: [ready, ...others] };
+}
+
+/** A killed container is often running again by the time anyone checks, so this lasts until its pod is replaced. */
+function buildMemoryCondition(state: ObservedState, time: string): Condition {
+  const [first, ...others] = state.pods.flatMap(({ name, oomKilled }) =>
+    oomKilled.map((container) => `container ${container} of pod ${name}`),
+  );
+  const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
+  const message = `${first} was OOMKilled${more}; increase its memory limit in spec.resources`;
+  return buildCondition(
+    state,
+    { type: 'MemorySufficient', is: first === undefined, time },
+    first === undefined ? { phase: 'NoOOMKills', message: '' } : { phase: 'OOMKilled', message },
+  );
 }
 
 /** An invalid user does not affect the phase, because the cluster and its other users work. */
@@ -141,9 +172,18 @@ function getLastChunkCount({ status }: Undermoon): number {
   return typeof chunkNumber === 'number' ? chunkNumber : 0;
 }
 
+function describeProblem(state: ObservedState, pod: ObservedPod): string {
+  const member = listMembers(state).find((each) => each.pod === pod);
+  const isKept = member !== undefined && isOutdated(state, member) && mayHoldOnlyCopy(state, member);
+  const choice = isKept
+    ? '; it is not updated because it may hold the only copy of its data; delete the pod to accept the loss'
+    : '';
+  return `pod ${pod.name}: ${pod.problem}${choice}`;
+}
+
 function summarize(
   state: ObservedState,
-  { stepError, hasChanged, tooSmall }: ReconcileActions,
+  { stepError, rejection, hasChanged, tooSmall }: ReconcileActions,
 ): Summary {
   const { resource, store, pods, secretProblem } = state;
   const { chunkNumber, paused } = resource.spec;
@@ -152,8 +192,10 @@ function summarize(
   const errorSuffix = stepError === null ? '' : `: ${stepError}`;
   if (resource.isDeleted) return { phase: 'Deleting', message: 'waiting for pods to terminate' };
   if (paused) return { phase: 'Paused', message: 'reconciliation is paused' };
+  const rejected = rejection ?? state.creationFailure;
+  if (rejected !== null) return { phase: 'Degraded', message: rejected };
   const stuck = pods.find(({ problem }) => problem !== null);
-  const problem = stuck === undefined ? null : `pod ${stuck.name}: ${stuck.problem}`;
+  const problem = stuck === undefined ? null : describeProblem(state, stuck);
   if (secretProblem !== null) {
     return { phase: 'Degraded', message: `${secretProblem}; pods cannot start without it` };
   }
@@ -169,7 +211,7 @@ function summarize(
   if (blocked !== undefined) {
     const [address, failure] = blocked;
     const message = `failover blocked for ${address} (${failure.blocked[0]?.reason})`;
-    return { phase: 'Degraded', message };
+    return { phase: 'Degraded', message: problem === null ? message : `${message}; ${problem}` };
   }
   if (problem !== null) return { phase: 'Degraded', message: problem };
   if (isMigrating(cluster) || cluster.chunks.length !== chunkNumber) {
@@ -198,7 +240,7 @@ function summarize(
 }
 
 function buildCondition(
-  { resource }: ObservedState,
+  { resource }: { readonly resource: Pick<Undermoon, 'status' | 'generation'> },
   { type, is, time }: { readonly type: string; readonly is: boolean; readonly time: string },
   { phase, message }: Summary,
 ): Condition {
@@ -216,7 +258,7 @@ function buildCondition(
 }
 
 const conditionsSchema = z
-  .array(z.object({ type: z.string(), status: z.string(), lastTransitionTime: z.string() }))
+  .array(z.looseObject({ type: z.string(), status: z.string(), lastTransitionTime: z.string() }))
   .catch([]);
 
 const parseConditions = (status: Undermoon['status']): z.infer<typeof conditionsSchema> =>

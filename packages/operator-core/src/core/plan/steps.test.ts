@@ -5,8 +5,10 @@ import { buildControlObjects } from '../objects/control.ts';
 import { buildStorageObjects } from '../objects/storage.ts';
 import { parseUndermoon, type Undermoon } from '../resource.ts';
 import { isShrinking, findShrinkBlocker } from './capacity.ts';
-import { type ObservedPod, parseWorkload, type ObservedState } from './observed-state.ts';
+import { findCreationFailure } from './creation-failure.ts';
+import { type ObservedPod, parsePod, parseWorkload, type ObservedState } from './observed-state.ts';
 import { parseAvailableNode } from './separation.ts';
+import { computeInvalidStatus, computeStatus, type UndermoonStatus } from './status.ts';
 import { planSteps, computeStorageReplicas } from './steps.ts';
 
 const NOW = 1_000_000_000;
@@ -118,6 +120,8 @@ function createPod(name: string, more: Partial<ObservedPod> = {}): ObservedPod {
     deletionDeadline: null,
     revision: 'new',
     problem: null,
+    hasStarted: true,
+    oomKilled: [],
     ...more,
   };
 }
@@ -143,6 +147,7 @@ function createState(more: Partial<ObservedState>): ObservedState {
     nodes: new Map([['node1', true]]),
     availableNodes: [],
     secretProblem: null,
+    creationFailure: null,
     memory: null,
     store: createStore({ chunks: 1, known: TWO }),
     ...more,
@@ -314,6 +319,84 @@ describe('rolling upgrade', () => {
     ]);
     expect(planStepKinds(createState({ pods }))).toEqual([]);
   });
+});
+
+function getStatus(state: ObservedState): UndermoonStatus {
+  const users = { reason: 'Synced', message: '', managed: [] } as const;
+  const actions = { stepError: null, rejection: null, hasChanged: false, tooSmall: null, users };
+  return computeStatus(state, actions, 'now');
+}
+
+describe('pods that are killed for their memory limit', () => {
+  const KILLED = { terminated: { reason: 'OOMKilled' } };
+  function killed(name: string, state: object = { waiting: { reason: 'CrashLoopBackOff' } }): ObservedPod {
+    const labels = { 'controller-revision-hash': 'old', 'app.kubernetes.io/component': 'storage' };
+    const initContainerStatuses = [{ name: 'redis-1', restartCount: 3, state, lastState: KILLED }];
+    const status = { phase: 'Running', initContainerStatuses };
+    return parsePod({ apiVersion: 'v1', kind: 'Pod', metadata: { name, labels }, spec: {}, status }, Date.parse);
+  }
+  const listDeleted = (more: Partial<ObservedState>): string[] =>
+    planSteps(createState(more)).flatMap((step) => (step.kind === 'delete-pod' ? [step.name] : []));
+
+  test('are replaced one at a time, although they host masters', () => {
+    const [a, b] = [killed('um-a-0'), killed('um-b-0', KILLED)];
+    expect(listDeleted({ pods: [a, b] })).toEqual(['um-a-0']);
+    expect(listDeleted({ pods: [{ ...a, deletionDeadline: NOW }, b] })).toEqual([]);
+    expect(listDeleted({ pods: [b] })).toEqual([]);
+    expect(listDeleted({ pods: [createPod('um-a-0', { isRunning: false }), b] })).toEqual([]);
+    expect(listDeleted({ pods: [{ ...a, revision: 'new' }, b] })).toEqual([]);
+    // The new pod cannot become ready while its partner is down.
+    expect(listDeleted({ pods: [createPod('um-a-0', { isReady: false }), b] })).toEqual(['um-b-0']);
+  });
+
+  test('are replaced before the cluster is scaled', () => {
+    const pods = [killed('um-a-0'), ...FOUR.slice(1).map((name) => createPod(name))];
+    expect(listDeleted({ pods, store: createStore({ chunks: 2, known: FOUR }) })).toEqual(['um-a-0']);
+  });
+
+  test('are kept without a volume while they may hold the only copy', () => {
+    const { spec, ...rest } = createResource(1);
+    const resource = { ...rest, spec: { ...spec, persistence: { enabled: false, size: '' } } };
+    const pods = TWO.map((name) => killed(name));
+    expect(listDeleted({ resource, pods })).toEqual([]);
+    expect(getStatus(createState({ resource, pods })).message).toMatch(/OOMKilled.*only copy/);
+    const store = createStore({ chunks: 1, known: TWO, roles: 'FirstChunkMaster' });
+    expect(listDeleted({ resource, store, pods })).toEqual([]);
+    const served = [createPod('um-a-0'), killed('um-b-0')];
+    expect(listDeleted({ resource, store, pods: served })).toEqual(['um-b-0']);
+  });
+
+  test('are reported even when they are running again', () => {
+    const pods = [createPod('um-a-0'), killed('um-b-0', { running: {} })];
+    expect(listDeleted({ pods })).toEqual([]);
+    expect(getStatus(createState({ pods })).conditions).toContainEqual(
+      expect.objectContaining({ type: 'MemorySufficient', status: 'False', reason: 'OOMKilled' }),
+    );
+  });
+});
+
+test('reports why the pods of a workload are rejected, until they are accepted', () => {
+  const object = { apiVersion: 'apps/v1', metadata: { name: 'um-a', uid: 'a' } };
+  const set = { ...object, kind: 'StatefulSet', spec: { replicas: 2 } };
+  const message = 'exceeded quota';
+  const find = (pods: readonly string[], time: number, uid = 'a'): string | null => {
+    const event = { ...object, kind: 'Event', reason: 'FailedCreate', message, lastTimestamp: `${time}`, involvedObject: { uid } };
+    return findCreationFailure(set, pods.map((name) => createPod(name)), [event], Number);
+  };
+  expect(find(TWO, NOW)).toBe(message);
+  expect([find(FOUR, NOW), find(TWO, 0), find(TWO, NOW, 'other')]).toEqual([null, null, null]);
+  const status = { conditions: [{ type: 'ReplicaFailure', status: 'True', message }] };
+  expect(findCreationFailure({ ...set, kind: 'Deployment', status }, [], [], Number)).toBe(message);
+  const [ready] = getStatus(createState({ creationFailure: message })).conditions;
+  expect(ready).toMatchObject({ type: 'Ready', status: 'False', message });
+});
+
+test('an invalid resource is no longer Ready', () => {
+  const before = getStatus(createState({}));
+  expect(computeInvalidStatus({ ...before }, 2, 'name taken', 'later')['conditions']).toEqual([
+    expect.objectContaining({ type: 'Ready', status: 'False', lastTransitionTime: 'later' }),
+    ...before.conditions.slice(1),
+  ]);
 });
 
 test('force-deletes a pod on a lost node only after its partner has taken over', () => {

@@ -24,6 +24,8 @@ export type ReconcileStep =
 const NODES_PER_CHUNK = 4;
 /** Time past its grace period after which a terminating pod on an unready node is force-deleted. */
 const FORCE_DELETE_AFTER_MS = 30_000;
+/** Grace period of a failing pod. Its preStop hook would use all of the usual one, waiting for a drain that cannot finish. */
+const REPAIR_GRACE_SECONDS = 15;
 
 /**
  * Returns the replica count for each storage StatefulSet. It never drops below the number of chunks that may hold
@@ -57,6 +59,8 @@ export function planSteps(state: ObservedState): readonly ReconcileStep[] {
     )
     .map(({ address, index }): ReconcileStep => ({ kind: 'register', address, index }));
   if (registrations.length > 0) return [...urgent, ...registrations];
+  const repair = planRepair(state, members);
+  if (repair.length > 0) return [...urgent, ...repair];
   // Roll out the higher maxmemory first, so that the remaining chunks can hold the migrated keys.
   if (needsMemoryFirst(state) && members.some((member) => isOutdated(state, member))) {
     return [...urgent, ...planUpgrade(state, members)];
@@ -102,6 +106,47 @@ function planLostPodRemoval(
     return [{ kind: 'delete-pod', name: pod.name, uid: pod.uid, graceSeconds: 0, reason }];
   });
 }
+
+/**
+ * Replaces an outdated pod that cannot start or keeps crashing, since the new template may be the fix. Neither a drain
+ * nor a slot migration can finish while the pod is failing, so this waits for neither.
+ */
+function planRepair(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
+  const isRepairable = (member: Member): boolean => {
+    const { pod, hasMasters } = member;
+    if (pod.problem === null || pod.deletionDeadline !== null) return false;
+    if (!isOutdated(state, member) || mayHoldOnlyCopy(state, member)) return false;
+    if (hasMasters === false) return true;
+    // One of its masters may still be serving, so do not trade it for a template that fails elsewhere.
+    const partner = findPartner(members, member);
+    if (partner === undefined || partner.pod.deletionDeadline !== null) return false;
+    const isPartnerUp = partner.pod.isRunning && partner.pod.problem === null;
+    return (isPartnerUp || isOutdated(state, partner)) && isControlSettled(state);
+  };
+  const repairable = members.filter(isRepairable);
+  const next = repairable.find(({ hasMasters }) => hasMasters === false) ?? repairable[0];
+  if (next === undefined) return [];
+  const { name, uid, problem } = next.pod;
+  const reason = `pod template changed, and the pod is failing (${problem})`;
+  return [{ kind: 'delete-pod', name, uid, graceSeconds: REPAIR_GRACE_SECONDS, reason }];
+}
+
+/**
+ * Checks whether deleting a pod could lose data. A volume outlives its pod. Without one, a replica is expendable only
+ * while its masters are healthy: they may have restarted empty.
+ */
+export function mayHoldOnlyCopy(state: ObservedState, member: Member): boolean {
+  if (state.resource.spec.persistence.enabled || !member.pod.hasStarted) return false;
+  if (member.hasMasters !== false) return true;
+  if (findCluster(state) === null) return wasCreated(state);
+  if ((member.proxy?.cluster ?? null) === null) return false;
+  const partner = findPartner(listMembers(state), member);
+  return partner?.pod.isReady !== true || state.store?.failures.has(partner.address) === true;
+}
+
+/** Returns the other pod of a member's chunk. */
+const findPartner = (members: readonly Member[], { pod, index }: Member): Member | undefined =>
+  members.find((other) => other.pod.ordinal === pod.ordinal && other.index !== index);
 
 /** Creates the cluster, or scales it out or in to the requested number of chunks. */
 function planScaling(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
@@ -164,7 +209,7 @@ function planUpgrade(state: ObservedState, members: readonly Member[]): readonly
   const free = outdated.filter(
     ({ pod, hasMasters }) => pod.deletionDeadline === null && hasMasters === false,
   );
-  const broken = free.find(({ pod }) => !pod.isReady);
+  const broken = free.find((member) => !member.pod.isReady && !mayHoldOnlyCopy(state, member));
   if (broken !== undefined) return [replacePod(broken)];
   const isStable = members.every(({ pod }) => pod.isReady && pod.deletionDeadline === null);
   if (!isStable || !isControlSettled(state)) return [];
