@@ -28,8 +28,8 @@ await runProgram({
     server: createOperator({
       address: values.address,
       kubernetes: createKubernetesClient(toKubernetesConnection(values)),
-      release: version.replace(/\.\d+$/, ''),
-      namespace: values.namespace === '' ? null : values.namespace,
+      image: values.image ?? `undermoon/undermoon:${version}`,
+      namespaces: values.namespace,
       leaseNamespace: values.lease_namespace,
       identity: values.identity ?? `${hostname()}-${process.pid}`,
       clock: systemClock,

@@ -10,10 +10,19 @@ export const OPERATOR_SETTINGS = {
     doc: 'Listen address of the `/healthz` endpoint. Port 0 selects a free port.',
   },
   namespace: {
+    type: 'list',
+    item: 'namespace',
+    group: 'Kubernetes',
+    default: [],
+    doc: 'Namespaces to watch for clusters. If empty, all namespaces are watched.',
+  },
+  image: {
     type: 'string',
     group: 'Kubernetes',
-    default: '',
-    doc: 'Namespace to watch for clusters. If empty, all namespaces are watched.',
+    default: null,
+    unset: '`undermoon/undermoon` of the same version',
+    isEmptyAllowed: false,
+    doc: 'Container image of clusters that do not set `spec.image`.',
   },
   lease_namespace: {
     type: 'string',
@@ -65,7 +74,7 @@ export const OPERATOR_PROGRAM: Program<typeof OPERATOR_SETTINGS> = {
     'undermoon-operator --kubernetes-server http://127.0.0.1:8001',
   ],
   commonSettings: {
-    namespace: 'Namespace to watch, instead of all of them.',
+    namespace: 'Namespaces to watch, instead of all of them.',
     lease_namespace: 'Namespace of the Lease for leader election.',
     kubernetes_server: 'URL of the API server, for running outside of a pod.',
     address: 'Listen address of `/healthz`.',

@@ -6,13 +6,12 @@ import { expect, it } from 'vitest';
 import manifest from '../package.json' with { type: 'json' };
 
 const { version } = manifest;
-const release = version.replace(/\.\d+$/, '');
 
 const chartFile = (path: string): URL => new URL(`../charts/${path}`, import.meta.url);
 
 it.each([
-  ['undermoon-operator/crds/undermoon.yaml', buildCrd(release)],
-  ['undermoon-cluster/values.schema.json', buildValuesSchema(release)],
+  ['undermoon-operator/crds/undermoon.yaml', buildCrd()],
+  ['undermoon-cluster/values.schema.json', buildValuesSchema()],
 ])('%s is up to date (UPDATE_DOCS=1 writes it)', (path, content) => {
   const text = `${JSON.stringify(content, null, 2)}\n`;
   if (process.env['UPDATE_DOCS'] === '1') writeFileSync(chartFile(path), text);

@@ -268,9 +268,9 @@ function buildPath(kind: Kind, namespace?: string, name?: string): string {
 
 function buildQuery({ labelSelector, fieldSelector }: ListOptions): URLSearchParams {
   return new URLSearchParams({
- ...(labelSelector === undefined ? {} : { labelSelector }),
- ...(fieldSelector === undefined ? {} : { fieldSelector }),
- });
+    ...(labelSelector === undefined ? {} : { labelSelector }),
+    ...(fieldSelector === undefined ? {} : { fieldSelector }),
+  });
 }
 
 async function* readLines(body: AsyncIterable<Uint8Array>): AsyncGenerator<string> {

@@ -34,13 +34,13 @@ describe.skipIf(findKubernetes() === null)(
       const { server, token, ca } = plane;
       const connection = { server, token: () => token, ca };
       kubernetes = createKubernetesClient(connection);
-      await kubernetes.apply(KINDS.customResourceDefinition, buildCrd('0.1'), FIELDS);
+      await kubernetes.apply(KINDS.customResourceDefinition, buildCrd(), FIELDS);
       await vi.waitFor(() => kubernetes.list(UNDERMOON), { timeout: 30_000 });
       operator = createOperator({
         address: '127.0.0.1:0',
         kubernetes: createKubernetesClient(connection),
-        release: '0.1',
-        namespace: null,
+        image: 'undermoon/undermoon:0.1',
+        namespaces: [NAMESPACE],
         leaseNamespace: NAMESPACE,
         identity: 'test',
         clock: systemClock,

@@ -35,6 +35,9 @@ const RESOURCE = {
     nodeSelector: {},
     tolerations: [],
     imagePullSecrets: [],
+    podAnnotations: {},
+    affinity: {},
+    sidecars: [],
   },
 } as unknown as Undermoon;
 

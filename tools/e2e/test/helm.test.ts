@@ -46,6 +46,11 @@ const EVERYTHING = {
   resources: { proxy: { limits: { cpu: '1' } }, redis: { requests: { memory: '1Gi' } } },
   nodeSelector: { disk: 'fast' },
   tolerations: [{ key: 'data', operator: 'Exists' }],
+  affinity: { podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [] } },
+  priorityClassName: 'critical',
+  podAnnotations: { team: 'cache' },
+  sidecars: [{ name: 'exporter', image: 'registry/exporter:1' }],
+  externalAccess: { type: 'LoadBalancer', loadBalancerSourceRanges: ['10.0.0.0/8'] },
   settings: { proxy: { slowlog_len: '5' }, broker: { log_level: 'debug' } },
   redisArgs: ['--io-threads', '2'],
   clusterDomain: 'cluster.example',
@@ -64,7 +69,7 @@ it.skipIf(findHelm() === null)(
 it.skipIf(findHelm() === null)(
   'the cluster chart renders a resource that the API server accepts unchanged',
   async () => {
-    const known = buildCrd('0.1');
+    const known = buildCrd();
     await using stub = await startKubernetesStub();
     const kubernetes = createKubernetesClient({ server: stub.server, token: null, ca: null });
     try {
@@ -88,6 +93,27 @@ it.skipIf(findHelm() === null)(
   },
 );
 
+it.skipIf(findHelm() === null)(
+  'binds the operator only in the listed namespaces, and pins one image',
+  async () => {
+    const values = ['--set', 'watchNamespaces={one,two},image.digest=sha256:abc'];
+    const text = await helm(
+      'template',
+      'undermoon-operator',
+      chart('undermoon-operator'),
+      '-n',
+      'own',
+      ...values,
+    );
+    const bindings = parseAllDocuments(text)
+      .map((one) => one.toJS() as KubernetesObject)
+      .filter(({ kind }) => kind.endsWith('RoleBinding'))
+      .map(({ metadata }) => metadata.namespace ?? metadata.name);
+    expect(bindings.toSorted()).toEqual(['one', 'own', 'two', 'undermoon-operator-own-global']);
+    expect(text.match(/undermoon\/undermoon:\d+\.\d+\.\d+\S*@sha256:abc/g)).toHaveLength(2);
+  },
+);
+
 it.skipIf(findHelm() === null)('rejects invalid chart values', async () => {
   for (const [value, says] of [
     ['chunkNumber=0', 'chunkNumber'],
@@ -107,7 +133,7 @@ it.skipIf(findHelm() === null || findKubernetes() === null)(
     const options = ['--kubeconfig', plane.kubeconfig, '--dry-run=server'];
     const { server, token, ca } = plane;
     const kubernetes = createKubernetesClient({ server, token: () => token, ca });
-    await kubernetes.create(KINDS.customResourceDefinition, buildCrd('0.1'));
+    await kubernetes.create(KINDS.customResourceDefinition, buildCrd());
     await expect.poll(() => kubernetes.list(UNDERMOON).then(() => 'known', String)).toBe('known');
     await kubernetes.close();
     for (const name of CHARTS) {

@@ -4,7 +4,8 @@ cluster:
   # Defaults to the release name.
   # clusterName: my-cluster-name
   # Number of chunks. A chunk is two pods on different nodes, with two masters and their replicas.
-  chunkNumber: 1
+  # If unset, a new cluster has one chunk and an existing one keeps its size.
+  # chunkNumber: 1
   # maxmemory of each Redis server, in MB. Each pod runs two servers.
   maxMemory: 256
   port: 5299

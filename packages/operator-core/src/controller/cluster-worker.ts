@@ -22,6 +22,8 @@ const MIN_INTERVAL_MS = 300;
 /** Dependencies of a `ClusterWorker`. */
 export interface WorkerOptions {
   readonly kubernetes: KubernetesClient;
+  /** Image of clusters that do not set `spec.image`. */
+  readonly image: string;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Limits concurrent reconcile passes across all clusters. */
@@ -79,10 +81,10 @@ export class ClusterWorker {
 
   /** Returns the delay until the next pass in milliseconds, or `null` if the resource no longer exists. */
   async #reconcile(): Promise<number | null> {
-    const { kubernetes, clock } = this.#options;
+    const { kubernetes, clock, image } = this.#options;
     const object = await kubernetes.get(UNDERMOON, this.#name, this.#namespace);
     if (object === null) return null;
-    const resource = parseUndermoon(object);
+    const resource = parseUndermoon(object, image);
     if (typeof resource === 'string') {
       await this.#markInvalid(object, resource);
       return IDLE_INTERVAL_MS;

@@ -121,7 +121,9 @@ export async function applyDesired(
     const found = owned.find(object);
     if (isSubset(annotated, found)) continue;
     try {
-      const { metadata } = await kubernetes.apply(findKind(object), annotated, { fieldManager: FIELD_MANAGER });
+      const { metadata } = await kubernetes.apply(findKind(object), annotated, {
+        fieldManager: FIELD_MANAGER,
+      });
       // The API server normalizes values (1024Mi becomes 1Gi), so an object can differ and yet be up to date.
       if (metadata.resourceVersion === found?.metadata.resourceVersion) continue;
       changed.push(`${object.kind} ${metadata.name}`);
@@ -130,6 +132,24 @@ export async function applyDesired(
     }
   }
   return { changed, rejection: rejections[0] ?? null };
+}
+
+/** Deletes the disruption budgets of removed chunks, and the external Service once it is disabled. */
+export async function removeSurplus(
+  kubernetes: KubernetesClient,
+  resource: Undermoon,
+  desired: readonly KubernetesObject[],
+  owned: OwnedObjects,
+): Promise<void> {
+  const kept = new OwnedObjects(desired);
+  for (const kind of [KINDS.podDisruptionBudget, KINDS.service]) {
+    for (const object of owned.of(kind)) {
+      // Labels are not proof of ownership: a user may have copied them to a Service of their own.
+      if (kept.find(object) !== null || !isControlledBy(object, resource)) continue;
+      const { name, uid } = object.metadata;
+      await kubernetes.remove(kind, name, resource.namespace, { uid });
+    }
+  }
 }
 
 /** Annotates an object with a hash of its desired state, so that removing a field also counts as a change. */

@@ -6,6 +6,7 @@ import {
   type KubernetesClient,
   KubernetesError,
   type KubernetesObject,
+  type ListOptions,
 } from '@undermoon/kubernetes-client';
 import { rejectUnknownOptions, type Clock, type Logger } from '@undermoon/runtime';
 import { buildCrd } from '../core/crd.ts';
@@ -20,10 +21,10 @@ export interface OperatorOptions {
   /** Listen address for `/healthz` and `/readyz`, as `host:port`. */
   readonly address: string;
   readonly kubernetes: KubernetesClient;
-  /** Default image tag for new clusters, as `major.minor`. */
-  readonly release: string;
-  /** Namespace to watch, or `null` for all namespaces. */
-  readonly namespace: string | null;
+  /** Container image of clusters that do not set `spec.image`. */
+  readonly image: string;
+  /** Namespaces to watch. If empty, all namespaces are watched. */
+  readonly namespaces: readonly string[];
   /** Namespace of the Lease used for leader election. */
   readonly leaseNamespace: string;
   /** Identity in leader election. Must be unique per process. */
@@ -65,8 +66,8 @@ const WATCHED_KINDS: readonly Kind[] = [
 const OPTION_NAMES = {
   address: 0,
   kubernetes: 0,
-  release: 0,
-  namespace: 0,
+  image: 0,
+  namespaces: 0,
   leaseNamespace: 0,
   identity: 0,
   clock: 0,
@@ -141,8 +142,8 @@ class OperatorServer implements Operator {
 
   /** Updates the CRD. Helm installs a missing CRD but never upgrades it. */
   async #updateCrd(): Promise<void> {
-    const { kubernetes, release, logger } = this.#options;
-    const definition = buildCrd(release);
+    const { kubernetes, logger } = this.#options;
+    const definition = buildCrd();
     try {
       // Apply as "helm", because Helm refuses to install over fields owned by another field manager.
       await kubernetes.apply(KINDS.customResourceDefinition, definition, { fieldManager: 'helm' });
@@ -178,27 +179,32 @@ class OperatorServer implements Operator {
       const owner = metadata.labels?.['app.kubernetes.io/instance'] ?? '';
       this.#workers.get(`${metadata.namespace ?? ''}/${owner}`)?.wake();
     };
-    await Promise.all([
-      this.#listAndWatch(UNDERMOON, '', signal, onResource),
-      ...WATCHED_KINDS.map((kind) =>
-        this.#listAndWatch(kind, OWNED_SELECTOR, signal, onOwnedObject),
-      ),
-    ]);
+    const { namespaces } = this.#options;
+    const scopes = namespaces.length === 0 ? [{}] : namespaces.map((namespace) => ({ namespace }));
+    await Promise.all(
+      scopes.flatMap((scope) => [
+        this.#listAndWatch(UNDERMOON, scope, signal, onResource),
+        ...WATCHED_KINDS.map((kind) =>
+          this.#listAndWatch(
+            kind,
+            { ...scope, labelSelector: OWNED_SELECTOR },
+            signal,
+            onOwnedObject,
+          ),
+        ),
+      ]),
+    );
     await Promise.all(working);
   }
 
   /** Lists and watches a kind, calling `onObject` for each existing object and each change. */
   async #listAndWatch(
     kind: Kind,
-    labelSelector: string,
+    filter: ListOptions,
     signal: AbortSignal,
     onObject: (object: KubernetesObject) => void,
   ): Promise<void> {
-    const { kubernetes, namespace, clock, logger } = this.#options;
-    const filter = {
-      ...(namespace === null ? {} : { namespace }),
-      ...(labelSelector === '' ? {} : { labelSelector }),
-    };
+    const { kubernetes, clock, logger } = this.#options;
     while (!signal.aborted) {
       try {
         const { items, resourceVersion } = await kubernetes.list(kind, filter);

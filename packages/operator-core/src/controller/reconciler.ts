@@ -12,7 +12,12 @@ import {
   parseNodeAddress,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { KINDS, type KubernetesClient, KubernetesError, type KubernetesObject } from '@undermoon/kubernetes-client';
+import {
+  KINDS,
+  type KubernetesClient,
+  KubernetesError,
+  type KubernetesObject,
+} from '@undermoon/kubernetes-client';
 import { type Logger, type TlsOptions, unreachable } from '@undermoon/runtime';
 import { getObjectNames, PORTS, serviceHost } from '../core/names.ts';
 import {
@@ -32,13 +37,24 @@ import {
   type ObservedState,
 } from '../core/plan/observed-state.ts';
 import { isShrinking, findShrinkBlocker } from '../core/plan/capacity.ts';
-import { FAILED_CREATE, findCreationFailure, isMissingPods } from '../core/plan/creation-failure.ts';
+import {
+  FAILED_CREATE,
+  findCreationFailure,
+  isMissingPods,
+} from '../core/plan/creation-failure.ts';
 import { listColocatedPods, parseAvailableNode } from '../core/plan/separation.ts';
 import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { type ReconcileStep, planSteps, computeStorageReplicas } from '../core/plan/steps.ts';
 import { listManagedUsers } from '../core/plan/users.ts';
 import type { Undermoon } from '../core/resource.ts';
-import { applyDesired, checkNamesAreFree, describeRejection, listOwned, type OwnedObjects } from './object-sync.ts';
+import {
+  applyDesired,
+  checkNamesAreFree,
+  describeRejection,
+  listOwned,
+  type OwnedObjects,
+  removeSurplus,
+} from './object-sync.ts';
 import { fetchSecrets } from './secret-values.ts';
 import { syncUsers } from './user-sync.ts';
 
@@ -90,6 +106,7 @@ export class Reconciler {
       credentials.rejection === null
         ? await applyDesired(this.#kubernetes, desired, owned)
         : { changed: [], rejection: credentials.rejection };
+    await removeSurplus(this.#kubernetes, resource, desired, owned);
     if (changed.length > 0) this.#logger.info({ objects: changed }, 'applied Kubernetes objects');
     // Do not start to roll out a spec that was only partly accepted.
     const steps = planSteps(state).filter(({ kind }) => rejection === null || kind !== 'drain');
@@ -135,7 +152,7 @@ export class Reconciler {
       store,
       pods,
       sets: workloads.map(parseWorkload),
- creationFailure: await this.#fetchCreationFailure(resource, workloads, pods),
+      creationFailure: await this.#fetchCreationFailure(resource, workloads, pods),
       claims: owned.of(KINDS.persistentVolumeClaim).map(parseClaim),
       nodes: await this.#fetchNodeReadiness(
         pods.filter(({ deletionDeadline }) => deletionDeadline !== null),
@@ -155,7 +172,10 @@ export class Reconciler {
     workloads: readonly KubernetesObject[],
     pods: readonly ObservedPod[],
   ): Promise<string | null> {
-    const filter = { namespace, fieldSelector: `reason=${FAILED_CREATE},involvedObject.kind=StatefulSet` };
+    const filter = {
+      namespace,
+      fieldSelector: `reason=${FAILED_CREATE},involvedObject.kind=StatefulSet`,
+    };
     const events = workloads.some((workload) => isMissingPods(workload, pods))
       ? (await this.#kubernetes.list(KINDS.event, filter)).items
       : [];
@@ -238,8 +258,8 @@ export class Reconciler {
       resource.spec.credentialsSecret !== undefined ||
       secrets.has(getObjectNames(resource).passwords);
     if (isProvided || pods.some(({ component }) => component === 'storage')) {
- return { isGenerated: false, rejection: null };
-}
+      return { isGenerated: false, rejection: null };
+    }
     const secret = buildPasswordSecret(resource, () => randomBytes(24).toString('hex'));
     try {
       await this.#kubernetes.create(KINDS.secret, secret);

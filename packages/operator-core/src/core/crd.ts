@@ -34,17 +34,19 @@ const immutableRule = (field: string): Schema => ({
   message: `${field} cannot be changed: create a new cluster and import the data`,
 });
 
-/** Builds the schema of `spec`. `version` is the default image tag. */
-function specSchema(version: string): Schema {
+/** Builds the schema of `spec`. */
+function specSchema(): Schema {
   return {
     type: 'object',
     required: ['clusterName'],
     properties: {
       ...clusterSchemas(),
       ...securitySchemas(),
-      ...imageSchemas(version),
+      ...imageSchemas(),
       ...placementSchemas(),
+      ...podSchemas(),
       ...programSchemas(),
+      externalAccess: externalAccessSchema(),
       persistence: {
         type: 'object',
         description:
@@ -119,8 +121,8 @@ const clusterSchemas = (): Schema => ({
     'x-kubernetes-validations': [
       immutableRule('port'),
       {
-        rule: '!(self in [7001, 7002, 7003])',
-        message: 'ports 7001 to 7003 are reserved for internal use',
+        rule: '!(self in [7001, 7002, 7003, 7004])',
+        message: 'ports 7001 to 7004 are reserved for internal use',
       },
     ],
   }),
@@ -206,11 +208,13 @@ const programSchemas = (): Schema => ({
   }),
 });
 
-const imageSchemas = (version: string): Schema => ({
-  image: stringField('Container image for proxies, brokers and coordinators.', {
-    minLength: 1,
-    default: `undermoon/undermoon:${version}`,
-  }),
+const imageSchemas = (): Schema => ({
+  image: stringField(
+    "Container image for proxies, brokers and coordinators. If unset, the cluster uses the operator's image and is upgraded with the operator.",
+    {
+      minLength: 1,
+    },
+  ),
   redisImage: stringField('Container image for Redis (6.2 or later) or Valkey.', {
     minLength: 1,
     default: 'docker.io/valkey/valkey:8',
@@ -265,6 +269,42 @@ const placementSchemas = (): Schema => ({
   },
 });
 
+const podSchemas = (): Schema => ({
+  affinity: {
+    type: 'object',
+    description: "Affinity of all pods, in addition to the operator's own anti-affinity.",
+    properties: {
+      nodeAffinity: opaqueField('Node affinity.'),
+      podAffinity: opaqueField('Pod affinity.'),
+      podAntiAffinity: opaqueField('Pod anti-affinity.'),
+    },
+  },
+  priorityClassName: stringField('Priority class of all pods.', { minLength: 1 }),
+  podAnnotations: stringMapField('Annotations of all pods.'),
+  sidecars: {
+    type: 'array',
+    description: 'Additional containers in each storage pod, such as a metrics exporter.',
+    items: opaqueField('A container.'),
+  },
+});
+
+const externalAccessSchema = (): Schema => ({
+  type: 'object',
+  description:
+    'Creates the Service <name>-external, on whose port 6379 the cluster behaves like a single Redis server.',
+  required: ['type'],
+  properties: {
+    type: stringField('Type of the Service.', { enum: ['LoadBalancer', 'NodePort'] }),
+    annotations: stringMapField('Annotations of the Service.'),
+    loadBalancerSourceRanges: {
+      type: 'array',
+      description:
+        'Client networks, in CIDR notation, that the load balancer accepts. If unset, it accepts all.',
+      items: { type: 'string' },
+    },
+  },
+});
+
 const STATUS: Schema = {
   type: 'object',
   properties: {
@@ -303,8 +343,8 @@ const column = (name: string, jsonPath: string, type = 'string', priority = 0): 
   priority,
 });
 
-/** Builds the `Undermoon` CustomResourceDefinition. `version` is the default image tag, as `major.minor`. */
-export function buildCrd(version: string): KubernetesObject {
+/** Builds the `Undermoon` CustomResourceDefinition. */
+export function buildCrd(): KubernetesObject {
   const [group = '', apiVersion = ''] = UNDERMOON.apiVersion.split('/');
   return {
     apiVersion: 'apiextensions.k8s.io/v1',
@@ -347,7 +387,7 @@ export function buildCrd(version: string): KubernetesObject {
               type: 'object',
               description: 'A Redis cluster managed by undermoon.',
               required: ['spec'],
-              properties: { spec: specSchema(version), status: STATUS },
+              properties: { spec: specSchema(), status: STATUS },
               'x-kubernetes-validations': [
                 {
                   rule: "size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
@@ -364,8 +404,8 @@ export function buildCrd(version: string): KubernetesObject {
 }
 
 /** Builds the JSON schema for the values of the `undermoon-cluster` Helm chart. */
-export function buildValuesSchema(version: string): Schema {
-  const { properties } = specSchema(version);
+export function buildValuesSchema(): Schema {
+  const { properties } = specSchema();
   return {
     $schema: 'http://json-schema.org/draft-07/schema#',
     type: 'object',

@@ -11,7 +11,13 @@ export const SIDES: readonly Side[] = ['a', 'b'];
 export type Component = 'storage' | 'broker' | 'coordinator';
 
 /** Fixed ports, identical in every cluster. */
-export const PORTS = { broker: 7799, coordinator: 6699, redis: [7001, 7002], ready: 7003 } as const;
+export const PORTS = {
+  broker: 7799,
+  coordinator: 6699,
+  redis: [7001, 7002],
+  ready: 7003,
+  standalone: 7004,
+} as const;
 
 /** Value of the `app.kubernetes.io/managed-by` label of every object that the operator creates. */
 export const MANAGER = 'undermoon-operator';
@@ -20,6 +26,8 @@ export const MANAGER = 'undermoon-operator';
 export interface Names {
   /** The Service that clients use as their seed address. */
   readonly clients: string;
+  /** The Service for clients outside Kubernetes. */
+  readonly external: string;
   readonly storage: string;
   readonly broker: string;
   readonly coordinator: string;
@@ -31,6 +39,7 @@ export interface Names {
 export function getObjectNames({ name }: Pick<Undermoon, 'name'>): Names {
   return {
     clients: name,
+    external: `${name}-external`,
     storage: `${name}-storage`,
     broker: `${name}-broker`,
     coordinator: `${name}-coordinator`,

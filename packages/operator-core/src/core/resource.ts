@@ -35,6 +35,7 @@ export interface UndermoonSpec {
   /** `async` acknowledges a write once the master has it; the other modes also wait for the replica. */
   readonly durability: Durability;
   readonly port: number;
+  /** The image that the resource names, or else the operator's default. */
   readonly image: string;
   readonly redisImage: string;
   readonly imagePullPolicy: string;
@@ -66,6 +67,24 @@ export interface UndermoonSpec {
   >;
   readonly nodeSelector: Readonly<Record<string, string>>;
   readonly tolerations: readonly Readonly<Record<string, unknown>>[];
+  /** A Kubernetes `Affinity` for all pods. */
+  readonly affinity: {
+    readonly nodeAffinity?: unknown;
+    readonly podAffinity?: unknown;
+    readonly podAntiAffinity?: Readonly<Record<string, readonly unknown[]>> | undefined;
+  };
+  readonly priorityClassName?: string | undefined;
+  readonly podAnnotations: Readonly<Record<string, string>>;
+  /** Additional Kubernetes containers in each storage pod. */
+  readonly sidecars: readonly Readonly<Record<string, unknown>>[];
+  /** Exposes the standalone port outside Kubernetes. */
+  readonly externalAccess?:
+    | {
+        readonly type: 'LoadBalancer' | 'NodePort';
+        readonly annotations: Readonly<Record<string, string>>;
+        readonly loadBalancerSourceRanges: readonly string[];
+      }
+    | undefined;
   readonly imagePullSecrets: readonly { readonly name: string }[];
   readonly clusterDomain: string;
   readonly paused: boolean;
@@ -136,6 +155,23 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
     .default({}),
   nodeSelector: stringMapSchema.default({}),
   tolerations: z.array(recordSchema).default([]),
+  affinity: z
+    .object({
+      nodeAffinity: z.unknown().optional(),
+      podAffinity: z.unknown().optional(),
+      podAntiAffinity: z.record(z.string(), z.array(z.unknown())).optional(),
+    })
+    .default({}),
+  priorityClassName: z.string().optional(),
+  podAnnotations: stringMapSchema.default({}),
+  sidecars: z.array(recordSchema).default([]),
+  externalAccess: z
+    .object({
+      type: z.enum(['LoadBalancer', 'NodePort']),
+      annotations: stringMapSchema.default({}),
+      loadBalancerSourceRanges: z.array(z.string()).default([]),
+    })
+    .optional(),
   imagePullSecrets: z.array(z.object({ name: z.string() })).default([]),
   clusterDomain: z.string(),
   paused: z.boolean(),
@@ -143,12 +179,19 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
 
 /**
  * Parses an `Undermoon` object.
+ * @param defaultImage The image to use if the spec names none.
  * @returns The resource, or an error message if the spec is invalid, which means that the installed CRD is
  * outdated.
  */
-export function parseUndermoon(object: KubernetesObject): Undermoon | string {
+export function parseUndermoon(
+  object: KubernetesObject,
+  defaultImage?: string,
+): Undermoon | string {
   const { name, namespace, uid, generation, deletionTimestamp, finalizers } = object.metadata;
-  const spec = specSchema.safeParse(object['spec']);
+  const spec = specSchema.safeParse({
+    image: defaultImage,
+    ...recordSchema.safeParse(object['spec']).data,
+  });
   if (!spec.success) {
     const [issue] = spec.error.issues;
     return `spec.${issue?.path.join('.') ?? ''}: ${issue?.message ?? 'is invalid'}`;

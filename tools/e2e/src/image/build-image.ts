@@ -32,12 +32,14 @@ export function buildImage(engine: ContainerEngine): string {
     cwd: IMAGE_DIR,
     encoding: 'utf8',
   });
-  const image = `undermoon/undermoon:${version.replace(/\.\d+$/, '')}`;
+  const image = `undermoon/undermoon:${version}`;
+  // The charts use the exact version, and compose.yaml uses major.minor.
+  const tags = ['--tag', image, '--tag', image.replace(/\.\d+$/, '')];
   const buildArgs = [`VERSION=${version}`, `REVISION=${revision.trim()}`];
   const flags = buildArgs.flatMap((buildArg) => ['--build-arg', buildArg]);
   // Podman's default OCI format does not support HEALTHCHECK.
   const format = engine === 'podman' ? ['--format', 'docker'] : [];
-  run([engine, 'build', ...format, ...flags, '--tag', image, '.'], { cwd: IMAGE_DIR });
+  run([engine, 'build', ...format, ...flags, ...tags, '.'], { cwd: IMAGE_DIR });
   return image;
 }
 

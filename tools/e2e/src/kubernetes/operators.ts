@@ -28,8 +28,8 @@ export class TestedOperator {
     const operator = createOperator({
       address: '127.0.0.1:0',
       kubernetes,
-      release: '0.1',
-      namespace: this.#namespace,
+      image: 'undermoon/undermoon:0.1',
+      namespaces: [this.#namespace],
       leaseNamespace: this.#namespace,
       identity: `test-${this.#starts}`,
       clock: systemClock,

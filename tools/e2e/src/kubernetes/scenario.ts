@@ -42,7 +42,7 @@ export class Scene {
     await this.makeNamespace(this.namespace);
     await this.operator.start();
     // The operator installs its CustomResourceDefinition.
-    const { name } = buildCrd('0.1').metadata;
+    const { name } = buildCrd().metadata;
     const isDefined = async (): Promise<boolean> =>
       (await this.target.kubernetes.get(KINDS.customResourceDefinition, name)) !== null &&
       (await this.target.kubernetes.list(UNDERMOON)).items.length >= 0;

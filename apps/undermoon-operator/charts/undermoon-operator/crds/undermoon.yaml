@@ -150,8 +150,8 @@
                         "message": "port cannot be changed: create a new cluster and import the data"
                       },
                       {
-                        "rule": "!(self in [7001, 7002, 7003])",
-                        "message": "ports 7001 to 7003 are reserved for internal use"
+                        "rule": "!(self in [7001, 7002, 7003, 7004])",
+                        "message": "ports 7001 to 7004 are reserved for internal use"
                       }
                     ]
                   },
@@ -241,9 +241,8 @@
                   },
                   "image": {
                     "type": "string",
-                    "description": "Container image for proxies, brokers and coordinators.",
-                    "minLength": 1,
-                    "default": "undermoon/undermoon:0.1"
+                    "description": "Container image for proxies, brokers and coordinators. If unset, the cluster uses the operator's image and is upgraded with the operator.",
+                    "minLength": 1
                   },
                   "redisImage": {
                     "type": "string",
@@ -342,6 +341,48 @@
                       "x-kubernetes-preserve-unknown-fields": true
                     }
                   },
+                  "affinity": {
+                    "type": "object",
+                    "description": "Affinity of all pods, in addition to the operator's own anti-affinity.",
+                    "properties": {
+                      "nodeAffinity": {
+                        "type": "object",
+                        "description": "Node affinity.",
+                        "x-kubernetes-preserve-unknown-fields": true
+                      },
+                      "podAffinity": {
+                        "type": "object",
+                        "description": "Pod affinity.",
+                        "x-kubernetes-preserve-unknown-fields": true
+                      },
+                      "podAntiAffinity": {
+                        "type": "object",
+                        "description": "Pod anti-affinity.",
+                        "x-kubernetes-preserve-unknown-fields": true
+                      }
+                    }
+                  },
+                  "priorityClassName": {
+                    "type": "string",
+                    "description": "Priority class of all pods.",
+                    "minLength": 1
+                  },
+                  "podAnnotations": {
+                    "type": "object",
+                    "description": "Annotations of all pods.",
+                    "additionalProperties": {
+                      "type": "string"
+                    }
+                  },
+                  "sidecars": {
+                    "type": "array",
+                    "description": "Additional containers in each storage pod, such as a metrics exporter.",
+                    "items": {
+                      "type": "object",
+                      "description": "A container.",
+                      "x-kubernetes-preserve-unknown-fields": true
+                    }
+                  },
                   "settings": {
                     "type": "object",
                     "description": "Additional settings for each component, by the keys in docs/reference/configuration.md.",
@@ -386,6 +427,37 @@
                         "message": "clusterDomain cannot be changed: create a new cluster and import the data"
                       }
                     ]
+                  },
+                  "externalAccess": {
+                    "type": "object",
+                    "description": "Creates the Service <name>-external, on whose port 6379 the cluster behaves like a single Redis server.",
+                    "required": [
+                      "type"
+                    ],
+                    "properties": {
+                      "type": {
+                        "type": "string",
+                        "description": "Type of the Service.",
+                        "enum": [
+                          "LoadBalancer",
+                          "NodePort"
+                        ]
+                      },
+                      "annotations": {
+                        "type": "object",
+                        "description": "Annotations of the Service.",
+                        "additionalProperties": {
+                          "type": "string"
+                        }
+                      },
+                      "loadBalancerSourceRanges": {
+                        "type": "array",
+                        "description": "Client networks, in CIDR notation, that the load balancer accepts. If unset, it accepts all.",
+                        "items": {
+                          "type": "string"
+                        }
+                      }
+                    }
                   },
                   "persistence": {
                     "type": "object",

@@ -18,11 +18,6 @@ rules:
   - apiGroups: [undermoon.io]
     resources: [undermoons/status, undermoons/finalizers]
     verbs: [get, update, patch]
-  # Helm installs the CRD but never upgrades it, so the operator does.
-  - apiGroups: [apiextensions.k8s.io]
-    resources: [customresourcedefinitions]
-    resourceNames: [undermoons.undermoon.io]
-    verbs: [get, patch]
   - apiGroups: ['']
     resources: [configmaps, services, serviceaccounts, pods, persistentvolumeclaims]
     verbs: &all [get, list, watch, create, update, patch, delete]
@@ -46,44 +41,51 @@ rules:
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles, rolebindings]
     verbs: *all
+{{- range .Values.watchNamespaces | default (list "") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
-kind: {{ if .Values.watchNamespace }}RoleBinding{{ else }}ClusterRoleBinding{{ end }}
+kind: {{ if . }}RoleBinding{{ else }}ClusterRoleBinding{{ end }}
 metadata:
-  name: {{ $name }}{{ if not .Values.watchNamespace }}-{{ .Release.Namespace }}{{ end }}
-  {{- with .Values.watchNamespace }}
-  namespace: {{ . }}
+  name: {{ $name }}-{{ $.Release.Namespace }}
+  {{- with . }}
+  namespace: {{ . | quote }}
   {{- end }}
-  labels: {{- include "operator.labels" . | nindent 4 }}
+  labels: {{- include "operator.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: {{ $name }}-{{ .Release.Namespace }}
+  name: {{ $name }}-{{ $.Release.Namespace }}
 subjects:
   - kind: ServiceAccount
     name: {{ $name }}
-    namespace: {{ .Release.Namespace }}
+    namespace: {{ $.Release.Namespace }}
+{{- end }}
 ---
-# Nodes are not namespaced, so they need a ClusterRoleBinding even with watchNamespace.
+# Nodes and the CRD are not namespaced, so they need a ClusterRoleBinding even with watchNamespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: {{ $name }}-{{ .Release.Namespace }}-nodes
+  name: {{ $name }}-{{ .Release.Namespace }}-global
   labels: {{- include "operator.labels" . | nindent 4 }}
 rules:
   - apiGroups: ['']
     resources: [nodes]
     verbs: [get, list]
+  # Helm installs the CRD but never upgrades it, so the operator does.
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    resourceNames: [undermoons.undermoon.io]
+    verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: {{ $name }}-{{ .Release.Namespace }}-nodes
+  name: {{ $name }}-{{ .Release.Namespace }}-global
   labels: {{- include "operator.labels" . | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: {{ $name }}-{{ .Release.Namespace }}-nodes
+  name: {{ $name }}-{{ .Release.Namespace }}-global
 subjects:
   - kind: ServiceAccount
     name: {{ $name }}

@@ -12,7 +12,13 @@ spec:
   template:
     metadata:
       labels: {{- include "operator.labels" . | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ . | quote }}
+      {{- end }}
       serviceAccountName: {{ $name }}
       terminationGracePeriodSeconds: 10
       securityContext:
@@ -25,12 +31,13 @@ spec:
       {{- end }}
       containers:
         - name: operator
-          image: {{ .Values.image.repository }}:{{ .Values.image.tag | default (regexFind "^[0-9]+\\.[0-9]+" .Chart.AppVersion) }}
+          image: {{ include "operator.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [undermoon-operator]
           env:
             - { name: UNDERMOON_ADDRESS, value: '0.0.0.0:8080' }
-            - { name: UNDERMOON_NAMESPACE, value: {{ .Values.watchNamespace | quote }} }
+            - { name: UNDERMOON_NAMESPACE, value: {{ join "," .Values.watchNamespaces | quote }} }
+            - { name: UNDERMOON_IMAGE, value: {{ include "operator.image" . | quote }} }
             - { name: UNDERMOON_LEASE_NAMESPACE, value: {{ .Release.Namespace | quote }} }
             - { name: UNDERMOON_LOG_LEVEL, value: {{ .Values.logLevel }} }
           ports:

@@ -32,7 +32,34 @@ export function buildPodDefaults({ spec }: Undermoon): Json {
       tolerations: spec.tolerations,
       imagePullSecrets: spec.imagePullSecrets,
     }),
+    ...(spec.priorityClassName === undefined ? {} : { priorityClassName: spec.priorityClassName }),
   };
+}
+
+/** Builds the metadata of a pod template. */
+export const buildPodMetadata = ({ spec }: Undermoon, labels: Json): Json => ({
+  labels,
+  ...omitEmpty({ annotations: spec.podAnnotations }),
+});
+
+/** Adds the operator's anti-affinity terms to `spec.affinity`, which therefore cannot remove them. */
+export function mergeAffinity(
+  { spec }: Undermoon,
+  required: readonly Json[],
+  preferred: readonly Json[],
+): Json {
+  const own = spec.affinity.podAntiAffinity;
+  const podAntiAffinity = omitEmpty({
+    requiredDuringSchedulingIgnoredDuringExecution: [
+      ...required,
+      ...(own?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
+    ],
+    preferredDuringSchedulingIgnoredDuringExecution: [
+      ...preferred,
+      ...(own?.preferredDuringSchedulingIgnoredDuringExecution ?? []),
+    ],
+  });
+  return { ...spec.affinity, podAntiAffinity };
 }
 
 /** Builds the container fields shared by all containers. */

@@ -15,6 +15,8 @@ import {
   wildcardAddress,
   fieldRef,
   buildPodDefaults,
+  buildPodMetadata,
+  mergeAffinity,
 } from './containers.ts';
 import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
 
@@ -125,7 +127,7 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
       podManagementPolicy: 'Parallel',
       selector: { matchLabels: labels },
       template: {
-        metadata: { labels },
+        metadata: buildPodMetadata(resource, labels),
         spec: { ...statelessPod(resource, 'broker', container), serviceAccountName: broker },
       },
     },
@@ -155,7 +157,7 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
       replicas: resource.spec.coordinators,
       selector: { matchLabels: labels },
       template: {
-        metadata: { labels },
+        metadata: buildPodMetadata(resource, labels),
         spec: {
           ...statelessPod(resource, 'coordinator', container),
           automountServiceAccountToken: false,
@@ -184,14 +186,14 @@ function buildPlacement(resource: Undermoon, component: ControlComponent): Json 
   const { brokers, coordinators, separateNodes } = resource.spec;
   const replicas = component === 'broker' ? brokers : coordinators;
   const labelSelector = { matchLabels: getSelector(resource, component) };
-  const affinity = {
-    podAntiAffinity: {
-      preferredDuringSchedulingIgnoredDuringExecution: [
-        { weight: 100, podAffinityTerm: { labelSelector, topologyKey: HOSTNAME } },
-        { weight: 50, podAffinityTerm: { labelSelector, topologyKey: ZONE } },
-      ],
-    },
-  };
+  const affinity = mergeAffinity(
+    resource,
+    [],
+    [
+      { weight: 100, podAffinityTerm: { labelSelector, topologyKey: HOSTNAME } },
+      { weight: 50, podAffinityTerm: { labelSelector, topologyKey: ZONE } },
+    ],
+  );
   if (separateNodes === 'Preferred' || replicas === 1) return { affinity };
   // No node may have all replicas. Unlike required anti-affinity, this lets three coordinators run on two nodes.
   const notAllOnOneNode = {

@@ -12,7 +12,7 @@ export function buildDesiredObjects(
   return [
     ...buildControlObjects(resource),
     ...buildStorageObjects(resource, replicas),
-    ...buildProtectionObjects(resource),
+    ...buildProtectionObjects(resource, replicas),
   ];
 }
 

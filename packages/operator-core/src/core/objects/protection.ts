@@ -13,12 +13,13 @@ type Json = Readonly<Record<string, unknown>>;
 
 const COMPONENTS: readonly Component[] = ['storage', 'broker', 'coordinator'];
 
-/** Builds the PodDisruptionBudgets and NetworkPolicies of a cluster. */
-export function buildProtectionObjects(resource: Undermoon): KubernetesObject[] {
+/** Builds the PodDisruptionBudgets and NetworkPolicies of a cluster with `chunks` pairs of storage pods. */
+export function buildProtectionObjects(resource: Undermoon, chunks: number): KubernetesObject[] {
+  const { port, externalAccess } = resource.spec;
+  const clientPorts = externalAccess === undefined ? [port] : [port, PORTS.standalone];
   return [
-    ...COMPONENTS.map((component) => buildDisruptionBudget(resource, component)),
     buildNetworkPolicy(resource, 'storage', [
-      { ports: [tcp(resource.spec.port)] },
+      { ports: clientPorts.map(tcp) },
       { from: [selectPods(resource, 'storage')], ports: PORTS.redis.map(tcp) },
     ]),
     buildNetworkPolicy(resource, 'broker', [
@@ -28,6 +29,9 @@ export function buildProtectionObjects(resource: Undermoon): KubernetesObject[] 
       },
     ]),
     buildNetworkPolicy(resource, 'coordinator', []),
+    buildDisruptionBudget(resource, 'broker'),
+    buildDisruptionBudget(resource, 'coordinator'),
+    ...Array.from({ length: chunks }, (_, chunk) => buildChunkBudget(resource, chunk)),
   ];
 }
 
@@ -47,6 +51,18 @@ function buildDisruptionBudget(resource: Undermoon, component: Component): Kuber
   const selector = { matchLabels: getSelector(resource, component) };
   return buildObject('policy/v1', 'PodDisruptionBudget', meta, {
     spec: { maxUnavailable: 1, selector },
+  });
+}
+
+function buildChunkBudget(resource: Undermoon, chunk: number): KubernetesObject {
+  const meta = ownedMeta(resource, `${getObjectNames(resource).storage}-${chunk}`, 'storage');
+  const matchLabels = {
+    ...getSelector(resource, 'storage'),
+    'apps.kubernetes.io/pod-index': `${chunk}`,
+  };
+  // maxUnavailable would be subtracted from the size of both StatefulSets, not from the two selected pods.
+  return buildObject('policy/v1', 'PodDisruptionBudget', meta, {
+    spec: { minAvailable: 1, selector: { matchLabels } },
   });
 }
 

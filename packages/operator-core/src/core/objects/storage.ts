@@ -19,6 +19,8 @@ import {
   wildcardAddress,
   fieldRef,
   buildPodDefaults,
+  buildPodMetadata,
+  mergeAffinity,
 } from './containers.ts';
 import { buildRedisScript, SOCKET_DIRECTORY } from './redis-script.ts';
 import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
@@ -28,6 +30,7 @@ type Json = Readonly<Record<string, unknown>>;
 /** Maximum time that a terminating pod waits for the replicas of its masters to be in sync. */
 const DRAIN_SECONDS = 100;
 const GRACE_SECONDS = DRAIN_SECONDS + 20;
+const EXTERNAL_PORT = 6379;
 const VOLUME = 'data';
 const REDIS_SECRETS_VOLUME = 'redis-secrets';
 const SOCKET_VOLUME = 'sockets';
@@ -46,6 +49,26 @@ export function buildStorageObjects(resource: Undermoon, replicas: number): Kube
       spec: { selector, ports },
     }),
     ...SIDES.map((side) => storageSet(resource, side, replicas)),
+    ...buildExternalService(resource),
+  ];
+}
+
+/** Exposes the standalone port, which never redirects a client to a pod name that it cannot resolve. */
+function buildExternalService(resource: Undermoon): KubernetesObject[] {
+  const { externalAccess } = resource.spec;
+  if (externalAccess === undefined) return [];
+  const { type, annotations, loadBalancerSourceRanges } = externalAccess;
+  const meta = {
+    ...ownedMeta(resource, getObjectNames(resource).external, 'storage'),
+    annotations,
+  };
+  // With a named target port, pods that do not have the port yet get no traffic.
+  const ports = [{ name: 'redis', port: EXTERNAL_PORT, targetPort: 'standalone' }];
+  const selector = getSelector(resource, 'storage');
+  return [
+    buildObject('v1', 'Service', meta, {
+      spec: { type, selector, ports, loadBalancerSourceRanges },
+    }),
   ];
 }
 
@@ -62,7 +85,7 @@ function storageSet(resource: Undermoon, side: Side, replicas: number): Kubernet
       updateStrategy: { type: 'OnDelete' },
       selector: { matchLabels: selector },
       template: {
-        metadata: { labels: { ...selector, ...legacyLabels(resource) } },
+        metadata: buildPodMetadata(resource, { ...selector, ...legacyLabels(resource) }),
         spec: podSpec(resource),
       },
       ...(persistence.enabled ? { volumeClaimTemplates: [claimTemplate(resource)] } : {}),
@@ -100,7 +123,7 @@ function podSpec(resource: Undermoon): Json {
     affinity: buildAffinity(resource),
     // Sidecars start before the proxy and stop after it, so Redis is still up while the proxy drains.
     initContainers: PORTS.redis.map((port, index) => redisContainer(resource, port, index + 1)),
-    containers: [proxyContainer(resource)],
+    containers: [proxyContainer(resource), ...resource.spec.sidecars],
     volumes: [
       buildSecretVolume(resource, [
         'password',
@@ -127,18 +150,16 @@ function buildAffinity(resource: Undermoon): Json {
     ...(isRequired ? [] : [{ weight: 100, podAffinityTerm: sameChunk('kubernetes.io/hostname') }]),
     { weight: 50, podAffinityTerm: sameChunk('topology.kubernetes.io/zone') },
   ];
-  return {
-    podAntiAffinity: {
-      ...(isRequired
-        ? { requiredDuringSchedulingIgnoredDuringExecution: [sameChunk('kubernetes.io/hostname')] }
-        : {}),
-      preferredDuringSchedulingIgnoredDuringExecution: preferences,
-    },
-  };
+  return mergeAffinity(
+    resource,
+    isRequired ? [sameChunk('kubernetes.io/hostname')] : [],
+    preferences,
+  );
 }
 
 function proxyContainer(resource: Undermoon): Json {
-  const { port, tls } = resource.spec;
+  const { port, tls, externalAccess } = resource.spec;
+  const isExposed = externalAccess !== undefined;
   const broker = `${serviceHost(resource, getObjectNames(resource).broker)}:${PORTS.broker}`;
   const address = `${proxyHost(resource, '$(POD_NAME)')}:${port}`;
   const first = proxyHost(resource, `${storageSetName(resource, 'a')}-0`);
@@ -150,6 +171,7 @@ function proxyContainer(resource: Undermoon): Json {
       POD_NAME: fieldRef('metadata.name'),
       UNDERMOON_ADDRESS: wildcardAddress(port),
       UNDERMOON_READY_ADDRESS: wildcardAddress(PORTS.ready),
+      ...(isExposed ? { UNDERMOON_STANDALONE_ADDRESS: wildcardAddress(PORTS.standalone) } : {}),
       UNDERMOON_ANNOUNCE_ADDRESS: address,
       UNDERMOON_DEFAULT_REDIRECTION_ADDRESS: `${first}:${port}`,
       UNDERMOON_PASSWORD_FILE: getSecretPath('password'),
@@ -161,7 +183,10 @@ function proxyContainer(resource: Undermoon): Json {
       UNDERMOON_BROKER_TOKEN_FILE: getSecretPath('broker-token'),
     }),
     volumeMounts: [mountSecrets()],
-    ports: [{ name: 'redis', containerPort: port }],
+    ports: [
+      { name: 'redis', containerPort: port },
+      ...(isExposed ? [{ name: 'standalone', containerPort: PORTS.standalone }] : []),
+    ],
     // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
     startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 300 },
     // Use a TCP probe: an exec probe costs the node more CPU than the proxy needs to serve its clients.

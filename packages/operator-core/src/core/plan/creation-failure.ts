@@ -31,7 +31,8 @@ const listPods = (set: KubernetesObject, pods: readonly ObservedPod[]): readonly
 
 /** Checks whether a workload is a StatefulSet that has fewer pods than it should. */
 export const isMissingPods = (set: KubernetesObject, pods: readonly ObservedPod[]): boolean =>
-  set.kind === 'StatefulSet' && listPods(set, pods).length < workloadSchema.parse(set).spec.replicas;
+  set.kind === 'StatefulSet' &&
+  listPods(set, pods).length < workloadSchema.parse(set).spec.replicas;
 
 /**
  * Returns the API server's reason for rejecting a pod or claim of a workload, or `null` if there is none.

@@ -103,7 +103,7 @@ const containersSchema = z
             .object({ reason: z.string().optional(), message: z.string().optional() })
             .optional(),
           running: z.unknown().optional(),
- terminated: terminatedSchema,
+          terminated: terminatedSchema,
         })
         .default({}),
     }),
@@ -137,7 +137,8 @@ function findContainerProblem(container: ContainerStatus): string | null {
   const { name, state, restartCount } = container;
   const { waiting, terminated } = state;
   const isStuck = !NORMAL_WAITING_REASONS.has(waiting?.reason ?? 'PodInitializing');
-  const isCrashing = terminated !== undefined && terminated.reason !== 'Completed' && restartCount > 0;
+  const isCrashing =
+    terminated !== undefined && terminated.reason !== 'Completed' && restartCount > 0;
   if (!isStuck && !isCrashing) return null;
   if (isOomKilled(container)) return `${name}: OOMKilled`;
   return `${name}: ${waiting?.reason ?? terminated?.reason ?? ''} ${waiting?.message ?? ''}`.trim();
@@ -172,7 +173,8 @@ export function parsePod(
     revision: labels?.['controller-revision-hash'],
     problem: problem ?? unscheduled,
     hasStarted: containers.some(
-      ({ state, lastState, restartCount }) => state.waiting === undefined || lastState.terminated !== undefined || restartCount > 0,
+      ({ state, lastState, restartCount }) =>
+        state.waiting === undefined || lastState.terminated !== undefined || restartCount > 0,
     ),
     oomKilled: containers.filter(isOomKilled).map((container) => container.name),
   };

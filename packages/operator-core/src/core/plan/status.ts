@@ -174,7 +174,8 @@ function getLastChunkCount({ status }: Undermoon): number {
 
 function describeProblem(state: ObservedState, pod: ObservedPod): string {
   const member = listMembers(state).find((each) => each.pod === pod);
-  const isKept = member !== undefined && isOutdated(state, member) && mayHoldOnlyCopy(state, member);
+  const isKept =
+    member !== undefined && isOutdated(state, member) && mayHoldOnlyCopy(state, member);
   const choice = isKept
     ? '; it is not updated because it may hold the only copy of its data; delete the pod to accept the loss'
     : '';

@@ -329,11 +329,17 @@ function getStatus(state: ObservedState): UndermoonStatus {
 
 describe('pods that are killed for their memory limit', () => {
   const KILLED = { terminated: { reason: 'OOMKilled' } };
-  function killed(name: string, state: object = { waiting: { reason: 'CrashLoopBackOff' } }): ObservedPod {
+  function killed(
+    name: string,
+    state: object = { waiting: { reason: 'CrashLoopBackOff' } },
+  ): ObservedPod {
     const labels = { 'controller-revision-hash': 'old', 'app.kubernetes.io/component': 'storage' };
     const initContainerStatuses = [{ name: 'redis-1', restartCount: 3, state, lastState: KILLED }];
     const status = { phase: 'Running', initContainerStatuses };
-    return parsePod({ apiVersion: 'v1', kind: 'Pod', metadata: { name, labels }, spec: {}, status }, Date.parse);
+    return parsePod(
+      { apiVersion: 'v1', kind: 'Pod', metadata: { name, labels }, spec: {}, status },
+      Date.parse,
+    );
   }
   const listDeleted = (more: Partial<ObservedState>): string[] =>
     planSteps(createState(more)).flatMap((step) => (step.kind === 'delete-pod' ? [step.name] : []));
@@ -351,7 +357,9 @@ describe('pods that are killed for their memory limit', () => {
 
   test('are replaced before the cluster is scaled', () => {
     const pods = [killed('um-a-0'), ...FOUR.slice(1).map((name) => createPod(name))];
-    expect(listDeleted({ pods, store: createStore({ chunks: 2, known: FOUR }) })).toEqual(['um-a-0']);
+    expect(listDeleted({ pods, store: createStore({ chunks: 2, known: FOUR }) })).toEqual([
+      'um-a-0',
+    ]);
   });
 
   test('are kept without a volume while they may hold the only copy', () => {
@@ -380,8 +388,20 @@ test('reports why the pods of a workload are rejected, until they are accepted',
   const set = { ...object, kind: 'StatefulSet', spec: { replicas: 2 } };
   const message = 'exceeded quota';
   const find = (pods: readonly string[], time: number, uid = 'a'): string | null => {
-    const event = { ...object, kind: 'Event', reason: 'FailedCreate', message, lastTimestamp: `${time}`, involvedObject: { uid } };
-    return findCreationFailure(set, pods.map((name) => createPod(name)), [event], Number);
+    const event = {
+      ...object,
+      kind: 'Event',
+      reason: 'FailedCreate',
+      message,
+      lastTimestamp: `${time}`,
+      involvedObject: { uid },
+    };
+    return findCreationFailure(
+      set,
+      pods.map((name) => createPod(name)),
+      [event],
+      Number,
+    );
   };
   expect(find(TWO, NOW)).toBe(message);
   expect([find(FOUR, NOW), find(TWO, 0), find(TWO, NOW, 'other')]).toEqual([null, null, null]);

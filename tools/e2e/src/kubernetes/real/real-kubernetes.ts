@@ -35,7 +35,7 @@ export interface RealKubernetes {
 const UNDERMOON = 'docker.io/undermoon/undermoon';
 /** The operator's default Redis image. */
 const REDIS_IMAGE = 'docker.io/valkey/valkey:8';
-/** The operator's release tag, and a second tag for the same image. */
+/** The tag that the tested operator uses, and a second tag for the same image. The charts use the exact version. */
 const TAGS = ['0.1', 'next'];
 
 /** Returns the reason why `startRealKubernetes` cannot run on this machine, or `null` if it can. */
@@ -107,7 +107,9 @@ function makeImages(): readonly string[] {
   };
   console.info('building the image of undermoon');
   const built = buildImage('podman');
-  const images = TAGS.map((tag) => `${UNDERMOON}:${tag}`);
+  const images = [...TAGS, built.slice(built.lastIndexOf(':') + 1)].map(
+    (tag) => `${UNDERMOON}:${tag}`,
+  );
   for (const image of images) podman('tag', built, image);
   if (spawnSync('podman', ['image', 'exists', REDIS_IMAGE]).status !== 0) {
     podman('pull', REDIS_IMAGE);

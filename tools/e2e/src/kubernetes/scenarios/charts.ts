@@ -25,7 +25,7 @@ export const INSTALLED: readonly Scenario[] = [
       const cluster = new TestedCluster(target, namespace, 'demo', {});
       await scene.makeNamespace(namespace);
       try {
-        const scope = ['--set', `watchNamespace=${namespace}`];
+        const scope = ['--set', `watchNamespaces={${namespace}}`];
         await helm('install', 'operator', `${CHARTS}undermoon-operator`, ...scope);
         await cluster.issueCertificate('demo-tls');
         const size = ['--set', 'cluster.maxMemory=64,cluster.deletionPolicy=Delete'];

@@ -80,6 +80,13 @@ export const OBJECTS: readonly Scenario[] = [
             2 * chunkNumber;
           await until(`${2 * chunkNumber} of ${kind.kind}`, hasAll, { timeoutMs: STEP_MS });
         }
+        const filter = {
+          namespace: scene.namespace,
+          labelSelector: 'app.kubernetes.io/instance=scaled,app.kubernetes.io/component=storage',
+        };
+        const hasBudgets = async (): Promise<boolean> =>
+          (await kubernetes.list(KINDS.podDisruptionBudget, filter)).items.length === chunkNumber;
+        await until('one disruption budget per chunk', hasBudgets, { timeoutMs: STEP_MS });
       }
       await removeAll(scene, cluster);
     },

@@ -110,7 +110,7 @@ export const PLANNED: readonly Scenario[] = [
     run: async (scene) => {
       const cluster = await scene.shared();
       const object = await cluster.object();
-      const { spec } = z.object({ spec: z.object({ image: z.string() }) }).parse(object);
+      const { spec } = z.object({ spec: z.object({ image: z.string().optional() }) }).parse(object);
       const before = await cluster.pods('storage');
       return underLoad(cluster, 'no errors', async () => {
         await cluster.apply({ image: 'undermoon.invalid/undermoon:none' });

@@ -9,10 +9,22 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   restartPolicy: Never
-  securityContext: { runAsNonRoot: true, runAsUser: 1000 }
+  automountServiceAccountToken: false
+  securityContext: { runAsNonRoot: true, runAsUser: 1000, seccompProfile: { type: RuntimeDefault } }
+  {{- with pick .Values.cluster "imagePullSecrets" "nodeSelector" "tolerations" }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   containers:
     - name: use
       image: {{ .Values.cluster.redisImage | default "docker.io/valkey/valkey:8" }}
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: { drop: [ALL] }
+      # A ResourceQuota rejects pods without these.
+      resources:
+        requests: { cpu: 10m, memory: 32Mi }
+        limits: { cpu: 200m, memory: 32Mi }
       command:
         - sh
         - -ec

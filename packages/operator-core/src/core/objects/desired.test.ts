@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict';
+import { expect, test } from 'vitest';
+import { parseUndermoon } from '../resource.ts';
+import { buildDesiredObjects } from './desired.ts';
+
+const SPEC = {
+  clusterName: 'demo',
+  chunkNumber: 2,
+  maxMemory: 256,
+  maxMemoryPolicy: 'noeviction',
+  durability: 'replicated',
+  port: 5299,
+  redisImage: 'valkey',
+  imagePullPolicy: 'IfNotPresent',
+  brokers: 2,
+  coordinators: 3,
+  persistence: { enabled: true, size: '8Gi' },
+  deletionPolicy: 'Retain',
+  separateNodes: 'Required',
+  clusterDomain: 'cluster.local',
+  paused: false,
+};
+
+/** Returns the `spec` of each object by its kind and name. */
+function build(more: object): Readonly<Record<string, unknown>> {
+  const object = { apiVersion: '', kind: '', metadata: { name: 'um' }, spec: { ...SPEC, ...more } };
+  const resource = parseUndermoon(object, 'operator-image');
+  assert(typeof resource !== 'string');
+  return Object.fromEntries(
+    buildDesiredObjects(resource, 2).map(({ kind, metadata, spec }) => [
+      `${kind} ${metadata.name}`,
+      spec,
+    ]),
+  );
+}
+
+test('gives each chunk its own disruption budget', () => {
+  const objects = build({});
+  // The API server refuses to evict a pod that two budgets select.
+  expect(objects).not.toHaveProperty(['PodDisruptionBudget um-storage']);
+  for (const chunk of ['0', '1']) {
+    const selector = { matchLabels: { 'apps.kubernetes.io/pod-index': chunk } };
+    expect(objects[`PodDisruptionBudget um-storage-${chunk}`]).toMatchObject({
+      minAvailable: 1,
+      selector,
+    });
+  }
+});
+
+test("adds pod settings to the operator's own", () => {
+  const required = 'requiredDuringSchedulingIgnoredDuringExecution';
+  const [term, sidecar] = [{ topologyKey: 'rack' }, { name: 'exporter' }];
+  const affinity = { nodeAffinity: { [required]: {} }, podAntiAffinity: { [required]: [term] } };
+  const annotations = { team: 'cache' };
+  const objects = build({
+    affinity,
+    priorityClassName: 'high',
+    podAnnotations: annotations,
+    sidecars: [sidecar],
+  });
+  for (const name of ['StatefulSet um-broker', 'Deployment um-coordinator']) {
+    const spec = { affinity, priorityClassName: 'high', containers: [{ image: 'operator-image' }] };
+    expect(objects[name]).toMatchObject({ template: { metadata: { annotations }, spec } });
+  }
+  const spec = {
+    affinity: {
+      podAntiAffinity: { [required]: [{ topologyKey: 'kubernetes.io/hostname' }, term] },
+    },
+    containers: [{ name: 'proxy' }, sidecar],
+  };
+  expect(objects['StatefulSet um-a']).toMatchObject({
+    template: { metadata: { annotations }, spec },
+  });
+});
+
+test('opens the standalone port only with external access', () => {
+  expect(JSON.stringify(build({}))).not.toMatch(/standalone|7004/i);
+  const objects = build({ externalAccess: { type: 'NodePort' } });
+  expect(objects['Service um-external']).toMatchObject({
+    type: 'NodePort',
+    ports: [{ targetPort: 'standalone' }],
+  });
+  expect(JSON.stringify(objects['StatefulSet um-a'])).toMatch(
+    /0\.0\.0\.0:7004.*"standalone","containerPort":7004/,
+  );
+  expect(JSON.stringify(objects['NetworkPolicy um-storage'])).toContain('7004');
+});
