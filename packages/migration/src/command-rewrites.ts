@@ -53,25 +53,60 @@ export function parseTrimOptions(frame: Buffer): string[] {
 }
 
 /**
- * Checks whether the destination would execute an XADD of the replication stream as the source did. It would not with
- * IDMP, for example: servers accept that with an explicit ID only from their master, and detect duplicates by their own
- * clock.
+ * Translates an XADD of the replication stream into commands that have the same effect on the destination.
+ *
+ * Servers accept IDMP with an explicit ID only from their master, so the entry and its idempotence record are written
+ * separately, as in an AOF.
+ * @returns `null` if there are no such commands: for IDMPAUTO, whose record only the server can compute, and for
+ * unknown options.
  */
-export function isReplayableAdd(frame: Buffer): boolean {
-  return parseTrimOptions(frame).every((option) => REPLAYABLE_ADD_OPTION.test(option));
+export function translateAdd(frame: Buffer): Buffer[] | null {
+  const { head, idempotence, restCount, restAt } = splitOptions(frame);
+  const id = head.at(-1) ?? '';
+  const options = head.slice(2, -1);
+  if (!options.every((option) => REPLAYABLE_ADD_OPTION.test(option))) return null;
+  // The source also replicates a duplicate, for which it has generated no ID.
+  if (id === '*') return idempotence.length > 0 ? [] : null;
+  if (idempotence.length === 0) return [frame];
+  if (idempotence.length === 1) return null;
+  return [
+    encodeFrame(head, restCount, frame.subarray(restAt)),
+    encodeFrame(['XIDMPRECORD', head[1] ?? '', ...idempotence, id]),
+  ];
 }
 
-/** The options end at the new entry's ID, which is the first number that is not an option's argument. */
-function splitOptions(frame: Buffer): { head: string[]; restCount: number; restAt: number } {
+/** Returns the hash fields that HINCRBY or a command with a FIELDS clause names, or `null` if there are none. */
+export function parseFields(frame: Buffer): string[] | null {
+  const [name = '', , ...args] = decodeArgs(frame);
+  if (/^HINCRBY/i.test(name)) return args.slice(0, 1);
+  const at = args.findIndex((arg) => /^FIELDS$/i.test(arg));
+  if (at < 0) return null;
+  const step = /^HSETEX$/i.test(name) ? 2 : 1;
+  const clause = args.slice(at + 2, at + 2 + step * Number(args[at + 1]));
+  return clause.length === 0 ? null : clause.filter((_, index) => index % step === 0);
+}
+
+/**
+ * The options end at the new entry's ID, which is the first number or `*` that is not an option's argument. IDMP and
+ * IDMPAUTO are left out of `head`; their arguments are in `idempotence`.
+ */
+function splitOptions(frame: Buffer): { head: string[]; idempotence: string[]; restCount: number; restAt: number } {
   const args = new ReplyReader(frame, 0);
   const count = args.header();
   const head = [args.text(), args.text()];
   let isArgument = false;
-  while (head.length < count) {
+  const idempotence: string[] = [];
+  let restCount = count - head.length;
+  while (restCount > 0) {
     const arg = args.text().toUpperCase();
+    restCount -= 1;
+    if (arg === 'IDMP' || arg === 'IDMPAUTO') {
+      for (let left = arg === 'IDMP' ? 2 : 1; left > 0; left--, restCount--) idempotence.push(args.text());
+      continue;
+    }
     head.push(arg);
-    if (!isArgument && /^\d/.test(arg)) break;
+    if (!isArgument && /^[\d*]/.test(arg)) break;
     isArgument = /^(MAXLEN|MINID|LIMIT|=|~)$/.test(arg);
   }
-  return { head, restCount: count - head.length, restAt: args.at };
+  return { head, idempotence, restCount, restAt: args.at };
 }

@@ -35,11 +35,11 @@ const SIZE_COMMANDS = {
   stream: 'XLEN',
 } as const;
 
-/** `groups` refreshes only the consumer group positions of an already copied stream. */
-type Kind = keyof typeof SIZE_COMMANDS | 'groups';
+/** `groups` refreshes only the consumer group positions of a stream, and `fields` only some fields of a hash. */
+type Kind = keyof typeof SIZE_COMMANDS | 'groups' | 'fields';
 
 /** Target size of a part. Both servers block while they read or write it. */
-const PART_BYTES = 256 * 1024;
+export const PART_BYTES: number = 256 * 1024;
 const COUNT_MAX = 4096;
 /** To keep up with client writes, a part of a list or stream may grow by up to this multiple of its size. */
 const CATCH_UP_MAX = 16;
@@ -58,6 +58,12 @@ export class LargeValueCopier {
   kind: Kind | null;
   /** The reason why copying in parts would lose state, once known. */
   indivisibleReason: string | null = null;
+  /** For the kind `fields`, the fields to copy. */
+  readonly staleFields: readonly string[];
+  /** Set if the next write would be wrong for a key that has expired on the destination or was evicted there. */
+  needsExistingKey = false;
+  /** True once a hash field with an expiry has been copied. */
+  hasExpiringFields = false;
   readonly #list = new PartialList();
   readonly #sortedSet = new PartialSortedSet();
   readonly #stream: PartialStream;
@@ -74,10 +80,10 @@ export class LargeValueCopier {
   #count = 16;
   /** Copied hash fields whose expiry has not been read yet. */
   #fields: Buffer[] = [];
-  #hasExpiringFields = false;
   readonly #capabilities: SourceCapabilities;
 
-  constructor(name: string, capabilities: SourceCapabilities, kind: 'groups' | null = null) {
+  constructor(name: string, capabilities: SourceCapabilities, kind: 'groups' | 'fields' | null = null, staleFields: readonly string[] = []) {
+    this.staleFields = staleFields;
     this.kind = kind;
     this.#stream = new PartialStream(name);
     this.#capabilities = capabilities;
@@ -89,7 +95,7 @@ export class LargeValueCopier {
   get sizeCommand(): Buffer | null {
     const { kind, key } = this;
     // The servers remove expired fields at different times.
-    if (kind === null || kind === 'groups' || this.#hasExpiringFields) return null;
+    if (kind === null || kind === 'groups' || kind === 'fields' || this.hasExpiringFields) return null;
     return encodeCommand([SIZE_COMMANDS[kind], key]);
   }
 
@@ -147,10 +153,11 @@ export class LargeValueCopier {
 
   /**
    * Builds the commands that write a part to the destination.
+   * @param setsExpiry If false, the last part leaves the expiry of the key as it is.
    * @returns `null` if the value changed too much and must be copied again, or has an `indivisibleReason`.
    * @throws ReplyError if a command that reads the part failed
    */
-  write({ bytes, at }: ValuePart): Buffer[] | null {
+  write({ bytes, at }: ValuePart, setsExpiry = true): Buffer[] | null {
     const reply = new ReplyReader(bytes, at);
     if (this.kind === null) return this.#begin(reply);
     const ttl = reply.integer();
@@ -161,7 +168,7 @@ export class LargeValueCopier {
     }
     this.#noteAdded();
     const writes = this.#writeElements(this.kind, reply, bytes);
-    if (writes === null || !this.isEnded) return writes;
+    if (writes === null || !this.isEnded || !setsExpiry) return writes;
     const when = `${this.#capabilities.hasExpireTime ? ttl : now + ttl}`;
     return [
       ...writes,
@@ -227,6 +234,13 @@ export class LargeValueCopier {
         return this.#stream
           .buildReads(this.#requestedCount)
           .map((args) => args.map((arg) => Buffer.from(arg, 'latin1')));
+      case 'fields': {
+        const names = this.staleFields.map((field) => Buffer.from(field, 'latin1'));
+        return [
+          ['HMGET', key, ...names],
+          ['HPEXPIRETIME', key, 'FIELDS', `${names.length}`, ...names],
+        ];
+      }
       case 'groups':
         return [['XINFO', 'GROUPS', key]];
     }
@@ -235,6 +249,7 @@ export class LargeValueCopier {
   #writeElements(kind: Kind, reply: ReplyReader, bytes: Buffer): Buffer[] | null {
     if (reply.skipError(KEY_CHANGED)) return null;
     if (this.#fields.length > 0) return this.#fieldExpiries(reply);
+    if (kind === 'fields') return this.#staleFieldsPart(reply);
     if (kind === 'string') return this.#stringPart(reply, bytes);
     if (kind === 'stream') return this.#streamPart(reply);
     if (kind === 'groups') return buildGroupPositions(this.name, readList(reply, readInfoFields));
@@ -272,9 +287,27 @@ export class LargeValueCopier {
     return Array.from({ length: count }, () => reply.integer()).flatMap((expiry, index) => {
       const field = fields[index];
       if (expiry < 0 || field === undefined) return [];
-      this.#hasExpiringFields = true;
+      this.hasExpiringFields = true;
       return [encodeCommand(['HPEXPIREAT', this.key, `${expiry}`, 'FIELDS', '1', field])];
     });
+  }
+
+  #staleFieldsPart(reply: ReplyReader): Buffer[] | null {
+    const values = readList(reply, () => reply.raw(1));
+    const expiries = readList(reply, () => reply.integer());
+    // Reading the last fields may have expired them, and the key with them.
+    if (expiries.length !== values.length) return null;
+    this.isEnded = true;
+    const { name } = this;
+    const writes: Buffer[] = [];
+    const deleted: string[] = [];
+    for (const [index, field] of this.staleFields.entries()) {
+      const expiry = expiries[index] ?? -2;
+      if (expiry === -2) deleted.push(field);
+      else writes.push(encodeFrame(['HSET', name, field], 1, values[index]));
+      if (expiry >= 0) writes.push(encodeFrame(['HPEXPIREAT', name, `${expiry}`, 'FIELDS', '1', field]));
+    }
+    return deleted.length === 0 ? writes : [...writes, encodeFrame(['HDEL', name, ...deleted])];
   }
 
   /** ZSCAN returns member then score, but ZADD expects score then member. */

@@ -1,8 +1,8 @@
 import type { Buffer } from 'node:buffer';
 import type { WriteSequencer } from './write-sequencer.ts';
 import type { BatchValues } from './read-batch.ts';
-import type { PartialValue } from './recopy-queue.ts';
-import { KEY_CHANGED, LargeValueCopier, type ValuePart } from './large-value-copier.ts';
+import { NOT_STARTED } from './recopy-queue.ts';
+import { KEY_CHANGED, LargeValueCopier, PART_BYTES, type ValuePart } from './large-value-copier.ts';
 import { ReplyReader } from './reply-reader.ts';
 import type { DestinationWriter } from './destination-writer.ts';
 import type { ServerLink } from './server-link.ts';
@@ -21,7 +21,12 @@ export interface LargeValuesOptions {
 
 /** After writes have invalidated this many attempts, a value is copied with a single DUMP, however long that blocks. */
 const ATTEMPTS_MAX = 4;
-const NOT_STARTED: PartialValue = { classifyWrite: () => 'skip' };
+/** Before a value is copied with DUMP yet again, the source is left alone for this long per MiB of the value. */
+const DUMP_BACKOFF_MS_PER_MIB = 250;
+const MIB = 1024 * 1024;
+/** Limits on the stale fields per request, and on the hashes that have such a request in flight. */
+const FIELDS_MAX = 1024;
+const FIELD_READS_MAX = 8;
 
 /** Copies large values in parts so that neither server blocks for long. Handles one value and one part at a time. */
 export class LargeValues {
@@ -37,6 +42,11 @@ export class LargeValues {
   readonly #attempts = new Map<string, number>();
   /** The values that have to be copied with DUMP, each with the reason. */
   readonly #indivisible = new Map<string, string>();
+  /** The values that have been copied with DUMP at least once. */
+  readonly #dumped = new Set<string>();
+  /** The hashes whose stale fields are being read. */
+  readonly #fieldReads = new Set<string>();
+  #fieldCount = 16;
   #current: LargeValueCopier | null = null;
   #isInFlight = false;
   #recountedFor = -1;
@@ -64,7 +74,11 @@ export class LargeValues {
     const { recopies } = this.#options.sequencer;
     if (recopies.getPartialCopy(key) !== null) return true;
     const attempts = (this.#attempts.get(key) ?? 0) + 1;
-    if (attempts > ATTEMPTS_MAX || this.#indivisible.has(key)) return false;
+    if (attempts > ATTEMPTS_MAX || this.#indivisible.has(key)) {
+      if (this.#dumped.has(key)) recopies.backOff(key, Math.floor(bytes / MIB) * DUMP_BACKOFF_MS_PER_MIB);
+      this.#dumped.add(key);
+      return false;
+    }
     this.#attempts.set(key, attempts);
     recopies.startPartialCopy(key, NOT_STARTED);
     this.#waiting.push({ key, bytes });
@@ -80,6 +94,7 @@ export class LargeValues {
   /** Requests the next part unless one is in flight. */
   next(): void {
     const { sequencer, capabilities } = this.#options;
+    this.#requestStaleFields();
     // Until the scan is complete, a write such as LPOP would invalidate the entire value.
     if (this.#isInFlight || !sequencer.isScanned) return;
     const next = this.#current === null ? this.#waiting.shift() : undefined;
@@ -109,6 +124,7 @@ export class LargeValues {
     const { recopies } = sequencer;
     const { copier } = part;
     const { name } = copier;
+    if (copier.kind === 'fields') return this.#buildFieldWrites(part);
     if (copier.isEnded && copier.sizeCommand !== null) {
       const size = new ReplyReader(part.bytes, part.at);
       if (size.skipError(KEY_CHANGED)) sequencer.onFailedWrite([name]);
@@ -119,6 +135,7 @@ export class LargeValues {
     const writes = copier.write(part);
     if (copier.kind === 'groups') return writes ?? [];
     for (const { length } of writes ?? []) this.#currentBytesLeft -= length;
+    if (copier.hasExpiringFields) sequencer.hasExpiringFields = true;
     if (isFirst) recopies.startPartialCopy(name, copier.tracker);
     this.#isInFlight = false;
     if (copier.indivisibleReason !== null) this.#indivisible.set(name, copier.indivisibleReason);
@@ -130,6 +147,49 @@ export class LargeValues {
     const isInSync = copier.isEnded && !recopies.has(name);
     if (isInSync && evicting !== null && copier.sizeCommand !== null) this.#requestPart(copier);
     return writes ?? [];
+  }
+
+  #requestStaleFields(): void {
+    const { sequencer, capabilities } = this.#options;
+    const { staleFields } = sequencer.recopies;
+    for (const key of staleFields.keys()) {
+      if (this.#fieldReads.size >= FIELD_READS_MAX) return;
+      if (this.#fieldReads.has(key)) continue;
+      if (!capabilities.hasFieldExpiry || !capabilities.divisibleTypes.has('hash')) {
+        this.#recopyHash(key);
+        continue;
+      }
+      this.#fieldReads.add(key);
+      const fields = staleFields.peek(key, this.#fieldCount);
+      this.#requestPart(new LargeValueCopier(key, capabilities, 'fields', fields));
+    }
+  }
+
+  #buildFieldWrites(part: ValuePart): readonly Buffer[] {
+    const { sequencer } = this.#options;
+    const { recopies } = sequencer;
+    const { copier } = part;
+    const { name, staleFields } = copier;
+    this.#fieldReads.delete(name);
+    // All writes that have marked these fields so far precede the part.
+    recopies.staleFields.settle(name, staleFields);
+    const partialCopy = recopies.getPartialCopy(name);
+    if (recopies.awaitsPartialCopy(name) || partialCopy?.tracker === NOT_STARTED) return [];
+    // During a copy in parts, the key may not exist yet, and must not expire.
+    const writes = copier.write(part, partialCopy === null);
+    copier.needsExistingKey = partialCopy === null && sequencer.hasExpiringKeys;
+    if (writes === null) this.#recopyHash(name);
+    const bytes = (writes ?? []).reduce((sum, { length }) => sum + length, 1);
+    const fitting = Math.floor((PART_BYTES * staleFields.length) / bytes);
+    this.#fieldCount = Math.max(1, Math.min(FIELDS_MAX, 2 * this.#fieldCount, fitting));
+    return writes ?? [];
+  }
+
+  #recopyHash(key: string): void {
+    const { sequencer } = this.#options;
+    this.#fieldReads.delete(key);
+    sequencer.recopies.staleFields.settle(key);
+    sequencer.onFailedWrite([key]);
   }
 
   #requestPart(copier: LargeValueCopier): void {
@@ -144,12 +204,19 @@ export class LargeValues {
       onProgress();
     };
     const onTooLarge = (): void => {
-      if (copier !== this.#current) return onRejected('a stream has too many consumer groups');
-      this.#onTooLarge(copier);
+      if (copier.kind === 'fields') this.#onFieldsTooLarge(copier);
+      else if (copier === this.#current) this.#onTooLarge(copier);
+      else return onRejected('a stream has too many consumer groups');
       sequencer.onLostBatch(batch);
       onProgress();
     };
     this.#transactions.send(copier.buildRead(), onReply, onTooLarge);
+  }
+
+  #onFieldsTooLarge({ name, staleFields }: LargeValueCopier): void {
+    this.#fieldCount = 1;
+    if (staleFields.length > 1) this.#fieldReads.delete(name);
+    else this.#recopyHash(name);
   }
 
   #onTooLarge(copier: LargeValueCopier): void {

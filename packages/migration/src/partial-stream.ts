@@ -99,7 +99,7 @@ export class PartialStream implements PartialValue {
       case COMMAND_ID.XGROUP_DELCONSUMER:
         return 'forward';
       default:
-        return 'recopy';
+        return this.#isReplayableDelete(frame) ? 'forward' : 'recopy';
     }
   }
 
@@ -161,6 +161,16 @@ export class PartialStream implements PartialValue {
       this.added.bytes += frame.length;
     }
     return 'skip';
+  }
+
+  /**
+   * XACKDEL and XDELEX act like XACK and XDEL, with two exceptions. ACKED depends on the groups' positions, which are
+   * set last. After a deferred trim, the destination could delete an entry that the source no longer had.
+   */
+  #isReplayableDelete(frame: Buffer): boolean {
+    const [name = '', , ...args] = decodeArgs(frame).map((arg) => arg.toUpperCase());
+    const isDelete = name === 'XACKDEL' || name === 'XDELEX';
+    return isDelete && !args.includes('ACKED') && this.#lateClaims === null;
   }
 
   /** The source replicates every delivery and claim as an XCLAIM of a single entry. */

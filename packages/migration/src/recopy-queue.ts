@@ -1,4 +1,5 @@
 import type { Buffer } from 'node:buffer';
+import { StaleFields } from './stale-fields.ts';
 
 /**
  * The action for a write to a partially copied value: replay it (`forward`), send another command instead (a
@@ -13,6 +14,9 @@ export interface PartialValue {
   /** Decides how to handle a write to this value. Must be called in stream order. */
   classifyWrite(id: number, frame: Buffer): WriteAction;
 }
+
+/** The tracker of a value of which nothing has been read yet. */
+export const NOT_STARTED: PartialValue = { classifyWrite: () => 'skip' };
 
 export interface PartialCopy {
   /** Set when a write has invalidated the parts copied so far. */
@@ -37,14 +41,17 @@ export interface PartialCopy {
  * includes them.
  */
 export class RecopyQueue {
+  readonly staleFields: StaleFields = new StaleFields();
   readonly #waiting = new Set<string>();
   readonly #inFlight = new Set<string>();
   readonly #partialCopies = new Map<string, PartialCopy>();
   readonly #large = new Set<string>();
+  /** The remaining time in milliseconds for which a key is not dequeued. */
+  readonly #backoffMs = new Map<string, number>();
 
   /** Number of keys that are out of sync. */
   get size(): number {
-    return this.#waiting.size + this.#inFlight.size + this.#partialCopies.size;
+    return this.#waiting.size + this.#inFlight.size + this.#partialCopies.size + this.staleFields.keyCount;
   }
 
   get waitingCount(): number {
@@ -52,7 +59,7 @@ export class RecopyQueue {
   }
 
   has(key: string): boolean {
-    return this.#waiting.has(key) || this.#inFlight.has(key) || this.#partialCopies.has(key);
+    return this.#waiting.has(key) || this.#inFlight.has(key) || this.#partialCopies.has(key) || this.staleFields.has(key);
   }
 
   get hasPartialCopies(): boolean {
@@ -77,6 +84,7 @@ export class RecopyQueue {
   /** Starts, or restarts, copying the key in parts. */
   startPartialCopy(key: string, tracker: PartialValue | null): void {
     this.#large.add(key);
+    this.staleFields.settle(key);
     this.#waiting.delete(key);
     this.#inFlight.delete(key);
     this.#partialCopies.set(key, { isInvalidated: false, tracker });
@@ -96,11 +104,25 @@ export class RecopyQueue {
     else if (!this.#inFlight.has(key)) this.#waiting.add(key);
   }
 
+  /** Keeps a key from being dequeued until `elapse` has been called for `delayMs` in total. */
+  backOff(key: string, delayMs: number): void {
+    if (delayMs > 0) this.#backoffMs.set(key, delayMs);
+  }
+
+  /** Shortens all backoffs. `Infinity` ends them. */
+  elapse(elapsedMs: number): void {
+    for (const [key, leftMs] of this.#backoffMs) {
+      if (leftMs > elapsedMs) this.#backoffMs.set(key, leftMs - elapsedMs);
+      else this.#backoffMs.delete(key);
+    }
+  }
+
   /** Dequeues up to `count` keys, oldest first, and marks them as in flight. */
   dequeue(count: number): string[] {
     const keys: string[] = [];
     for (const key of this.#waiting) {
       if (keys.length >= count) break;
+      if (this.#backoffMs.has(key)) continue;
       keys.push(key);
       this.#waiting.delete(key);
       this.#inFlight.add(key);

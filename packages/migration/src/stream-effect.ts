@@ -1,4 +1,4 @@
-import { COMMAND_FLAG, COMMAND_FLAGS, COMMAND_ID } from '@undermoon/commands';
+import { COMMAND_FLAG, COMMAND_FLAGS, COMMAND_ID, type CommandFrame } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 
 /**
@@ -10,6 +10,7 @@ import { encodeCommand } from '@undermoon/resp';
  * | `overwrite`    | replaces or deletes its keys regardless of their previous values                |
  * | `elementwise`  | is safe to replay, even on a key that has not been copied yet                   |
  * | `positional`   | removes elements by position or range, so it is exact only on an in-sync key    |
+ * | `fields`       | depends on the expiry of the hash fields that it names, and changes only those  |
  * | `multi-key`    | derives a key from other keys, all of which must be in sync                     |
  * | `unreplayable` | depends on more than its keys and cannot be replayed                            |
  * | `functions`    | changes function libraries                                                      |
@@ -25,6 +26,7 @@ export type StreamEffect =
   | 'overwrite'
   | 'elementwise'
   | 'positional'
+  | 'fields'
   | 'multi-key'
   | 'unreplayable'
   | 'functions'
@@ -93,6 +95,21 @@ const EXPIRY_SETTERS: ReadonlySet<number> = new Set([
   COMMAND_ID.GETEX,
   COMMAND_ID.RESTORE,
 ]);
+
+/** Writes of Redis 7.4, Valkey 9 and later whose only key is their first argument. */
+const NEWER_EFFECTS: ReadonlyMap<string, StreamEffect> = new Map([
+  ...['HPEXPIREAT', 'HPERSIST', 'HSETEX', 'HGETEX', 'HGETDEL'].map((name) => [name, 'fields'] as const),
+  ...['XACKDEL', 'XDELEX', 'XNACK', 'XCFGSET', 'XIDMPRECORD'].map((name) => [name, 'elementwise'] as const),
+]);
+const NEWER_IDS: ReadonlySet<number> = new Set(
+  Object.entries(COMMAND_ID).flatMap(([name, id]) => (NEWER_EFFECTS.has(name) ? [id] : [])),
+);
+
+/** Classifies one of the newer single-key writes by name. Returns `null` for any other command. */
+export function classifyNewerCommand(id: number, bytes: Buffer, { argc, argStart, argEnd }: CommandFrame): StreamEffect | null {
+  if (argc < 2 || (id >= 0 && !NEWER_IDS.has(id))) return null;
+  return NEWER_EFFECTS.get(bytes.toString('latin1', argStart[0], argEnd[0]).toUpperCase()) ?? null;
+}
 
 /** Classifies a command. `SET` is reported as `elementwise`; the caller refines that from its options. */
 export function classifyCommand(id: number, keyCount: number): StreamEffect {

@@ -172,7 +172,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     const received = follows === 'writes' ? sequencer?.receivedOffset : undefined;
     const behind = Math.max(0, this.#sourceOffset - (received ?? this.#sourceOffset));
     // Count each pending key as one byte, so that the lag is 0 only when nothing is left.
-    const keysLeft = sequencer?.recopies.size ?? 0;
+    const keysLeft = (sequencer?.recopies.size ?? 0) + (sequencer?.recopies.staleFields.bytes ?? 0);
     return {
       phase: sequencer === null ? 'connecting' : sequencer.isScanned ? 'following' : 'copying',
       // Keys at the boundary of two scan partitions can be listed twice.
@@ -292,7 +292,8 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     try {
       for (const frame of this.#reader?.large.buildWrites(part) ?? []) {
         this.#recordSent(frame.length, part.copier.charge(frame.length));
-        this.#writer.forward(frame, batch.keys, false);
+        this.#writer.forward(frame, batch.keys, part.copier.needsExistingKey);
+        part.copier.needsExistingKey = false;
       }
     } catch (error) {
       // A part is parsed when the stream reaches its offset, so the link cannot catch this error.
@@ -357,6 +358,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       return;
     }
     this.#applyBackpressure();
+    if (this.#finishing !== null) sequencer.recopies.elapse(Infinity);
     const { windowBytes } = this.#options.limits;
     while (
       this.#mayRead() &&
@@ -423,6 +425,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
 
   #followOffset(): void {
     if (this.#isEnded) return;
+    this.#sequencer?.recopies.elapse(OFFSET_INTERVAL_MS);
     // Doubles as a keepalive for the otherwise idle destination connection.
     this.#checkDestination();
     this.#fetchOffset((offset) => {

@@ -7,15 +7,17 @@ import {
   resolveCommand,
 } from '@undermoon/commands';
 import { keySlot, latin1KeySlot } from '@undermoon/slots';
-import { RecopyQueue } from './recopy-queue.ts';
+import { NOT_STARTED, RecopyQueue } from './recopy-queue.ts';
 import {
   findKeyWrittenToDatabase0,
-  isReplayableAdd,
+  parseFields,
   toPopCommand,
+  translateAdd,
   withoutTrimLimit,
 } from './command-rewrites.ts';
 import {
   classifyCommand,
+  classifyNewerCommand,
   isNoopWrite,
   onlySetsExpiry,
   readsField,
@@ -186,15 +188,15 @@ export class WriteSequencer<Values> {
     this.receivedOffset = command.offset;
     const { bytes } = command;
     const id = resolveCommand(bytes, command);
-    const keys = this.#findMovingKeys(id, command);
-    const effect = keys === null ? 'unknown' : this.#classifyCommand(id, command);
+    const newerEffect = classifyNewerCommand(id, bytes, command);
+    const keys = this.#findMovingKeys(id, command, newerEffect !== null);
+    const effect = keys === null ? 'unknown' : this.#classifyCommand(id, command, newerEffect);
     if (effect === 'keyspace') this.#fail('KEYSPACE_REPLACED');
     else if (effect === 'unknown' || effect === 'functions')
       this.#addWrite(command, id, effect, []);
     else if (effect !== 'none' && keys !== null && keys.length > 0) {
-      const isUnreplayable =
-        id === COMMAND_ID.XADD && !isReplayableAdd(bytes.subarray(command.start, command.end));
-      this.#addWrite(command, id, isUnreplayable ? 'unreplayable' : effect, keys);
+      if (id === COMMAND_ID.XADD && effect !== 'unreplayable') this.#addStreamEntry(command, keys);
+      else this.#addWrite(command, id, effect, keys);
     }
     this.#drain();
   }
@@ -303,13 +305,13 @@ export class WriteSequencer<Values> {
     );
   }
 
-  #classifyCommand(id: number, command: StreamCommand): StreamEffect {
-    const effect = classifyCommand(id, this.#positions.count);
+  #classifyCommand(id: number, command: StreamCommand, newerEffect: StreamEffect | null): StreamEffect {
+    const effect = newerEffect ?? classifyCommand(id, this.#positions.count);
     const { bytes, start, end, argc, argStart, argEnd } = command;
     if (effect === 'keyspace' && isNoopWrite(bytes, start, end)) return 'none';
     if (effect === 'none' || effect === 'keyspace' || effect === 'functions') return effect;
+    if (effect === 'fields') this.hasExpiringFields = true;
     if (end - start > this.#options.frameBytesMax) return 'unreplayable';
-    if (this.hasExpiringFields && readsField(id)) return 'unreplayable';
     // Replaying COPY with the DB option would write to another database of the destination.
     if (id === COMMAND_ID.COPY && argc > 4) return 'unreplayable';
     if (setsExpiry(id, argc)) this.hasExpiringKeys = true;
@@ -321,11 +323,12 @@ export class WriteSequencer<Values> {
   }
 
   /** Returns the command's keys in the transferred slots, or `null` if its key positions are unknown. */
-  #findMovingKeys(id: number, command: StreamCommand): string[] | null {
+  #findMovingKeys(id: number, command: StreamCommand, isFirstArgOnly: boolean): string[] | null {
     const { bytes, argStart, argEnd } = command;
     const positions = this.#positions;
     positions.count = 0;
-    if (id < 0 || locateKeys(id, bytes, command, positions) < 0) return null;
+    if (isFirstArgOnly) positions.indexes[positions.count++] = 1;
+    else if (id < 0 || locateKeys(id, bytes, command, positions) < 0) return null;
     const keys: string[] = [];
     for (let i = 0; i < positions.count; i++) {
       const index = positions.indexes[i] ?? 0;
@@ -350,6 +353,17 @@ export class WriteSequencer<Values> {
       for (const key of keys) this.claimedStreams.add(key);
     }
     this.#enqueue({ id, offset, effect, keys, hasAllKeys, frame });
+  }
+
+  #addStreamEntry(command: StreamCommand, keys: readonly string[]): void {
+    const { bytes, start, end, offset } = command;
+    const frames = translateAdd(bytes.subarray(start, end));
+    if (frames === null) return this.#addWrite(command, COMMAND_ID.XADD, 'unreplayable', keys);
+    for (const [index, translated] of frames.entries()) {
+      const id = index === 0 ? COMMAND_ID.XADD : -1;
+      const frame = withoutTrimLimit(id, translated);
+      this.#enqueue({ id, offset, effect: 'elementwise', keys, hasAllKeys: true, frame });
+    }
   }
 
   /** Applies a write, or buffers it until the preceding batches have arrived. */
@@ -421,6 +435,10 @@ export class WriteSequencer<Values> {
       output.findKeys(frame);
       return;
     }
+    if (effect === 'fields' || (effect === 'elementwise' && this.hasExpiringFields && readsField(write.id))) {
+      this.#markFields(write);
+      return;
+    }
     if (effect === 'multi-key' && this.#applyAsPop(write)) return;
     if (this.recopies.hasPartialCopies && this.#applyToPartialCopy(write)) return;
     // The key will be overwritten anyway. If this write failed, the late error could invalidate the next parts.
@@ -440,6 +458,15 @@ export class WriteSequencer<Values> {
     for (const key of keys) {
       if (!isSettled || this.recopies.getPartialCopy(key) !== null) this.#mark(key);
     }
+  }
+
+  /** Queues the fields of a write to be copied again, or the entire hash if it is small. */
+  #markFields({ keys: [key = ''], frame }: Write): void {
+    const { recopies } = this;
+    // These copies have not read anything yet.
+    if (recopies.awaitsPartialCopy(key) || recopies.getPartialCopy(key)?.tracker === NOT_STARTED) return;
+    const fields = recopies.isLarge(key) ? parseFields(frame) : null;
+    if (fields === null || !recopies.staleFields.add(key, fields)) this.#mark(key);
   }
 
   /**
