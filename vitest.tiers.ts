@@ -48,13 +48,14 @@ const SMOKE_TESTS = [
   'tools/e2e/test/live-scaling.test.ts',
 ];
 
-/** Benchmarks, model checking and randomized fault injection. */
+/** Benchmarks, model checking, randomized fault injection and other Redis-compatible servers. */
 const LONG_TESTS = [
   'tools/bench/test/smoke.test.ts',
   'tools/cluster-sim/test/model-check.test.ts',
   'tools/e2e/test/broker-faults.test.ts',
   'tools/e2e/test/chaos.test.ts',
   'tools/e2e/test/hardening.test.ts',
+  'tools/e2e/test/kvrocks.test.ts',
   'tools/e2e/test/soak.test.ts',
 ];
 

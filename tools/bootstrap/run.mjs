@@ -221,6 +221,7 @@ else if (script === 'test') {
   const steps = script === 'test:full' ? FULL_STEPS : selectLongSteps(rest);
   const env = prepareWithRedis();
   installTestTools(env);
+  if (script === 'test:long') fetchFromConda('kvrocks', { root, env, note });
   note('building');
   runQuietly('pnpm', ['run', 'build'], env, 'the build failed');
   await runSteps(steps, env, script === 'test:full' ? STATIC_CHECKS : []);

@@ -90,7 +90,12 @@ export function parseFields(frame: Buffer): string[] | null {
  * The options end at the new entry's ID, which is the first number or `*` that is not an option's argument. IDMP and
  * IDMPAUTO are left out of `head`; their arguments are in `idempotence`.
  */
-function splitOptions(frame: Buffer): { head: string[]; idempotence: string[]; restCount: number; restAt: number } {
+function splitOptions(frame: Buffer): {
+  head: string[];
+  idempotence: string[];
+  restCount: number;
+  restAt: number;
+} {
   const args = new ReplyReader(frame, 0);
   const count = args.header();
   const head = [args.text(), args.text()];
@@ -101,7 +106,8 @@ function splitOptions(frame: Buffer): { head: string[]; idempotence: string[]; r
     const arg = args.text().toUpperCase();
     restCount -= 1;
     if (arg === 'IDMP' || arg === 'IDMPAUTO') {
-      for (let left = arg === 'IDMP' ? 2 : 1; left > 0; left--, restCount--) idempotence.push(args.text());
+      for (let left = arg === 'IDMP' ? 2 : 1; left > 0; left--, restCount--)
+        idempotence.push(args.text());
       continue;
     }
     head.push(arg);

@@ -82,7 +82,12 @@ export class LargeValueCopier {
   #fields: Buffer[] = [];
   readonly #capabilities: SourceCapabilities;
 
-  constructor(name: string, capabilities: SourceCapabilities, kind: 'groups' | 'fields' | null = null, staleFields: readonly string[] = []) {
+  constructor(
+    name: string,
+    capabilities: SourceCapabilities,
+    kind: 'groups' | 'fields' | null = null,
+    staleFields: readonly string[] = [],
+  ) {
     this.staleFields = staleFields;
     this.kind = kind;
     this.#stream = new PartialStream(name);
@@ -95,7 +100,8 @@ export class LargeValueCopier {
   get sizeCommand(): Buffer | null {
     const { kind, key } = this;
     // The servers remove expired fields at different times.
-    if (kind === null || kind === 'groups' || kind === 'fields' || this.hasExpiringFields) return null;
+    if (kind === null || kind === 'groups' || kind === 'fields' || this.hasExpiringFields)
+      return null;
     return encodeCommand([SIZE_COMMANDS[kind], key]);
   }
 
@@ -305,7 +311,8 @@ export class LargeValueCopier {
       const expiry = expiries[index] ?? -2;
       if (expiry === -2) deleted.push(field);
       else writes.push(encodeFrame(['HSET', name, field], 1, values[index]));
-      if (expiry >= 0) writes.push(encodeFrame(['HPEXPIREAT', name, `${expiry}`, 'FIELDS', '1', field]));
+      if (expiry >= 0)
+        writes.push(encodeFrame(['HPEXPIREAT', name, `${expiry}`, 'FIELDS', '1', field]));
     }
     return deleted.length === 0 ? writes : [...writes, encodeFrame(['HDEL', name, ...deleted])];
   }

@@ -75,7 +75,8 @@ export class LargeValues {
     if (recopies.getPartialCopy(key) !== null) return true;
     const attempts = (this.#attempts.get(key) ?? 0) + 1;
     if (attempts > ATTEMPTS_MAX || this.#indivisible.has(key)) {
-      if (this.#dumped.has(key)) recopies.backOff(key, Math.floor(bytes / MIB) * DUMP_BACKOFF_MS_PER_MIB);
+      if (this.#dumped.has(key))
+        recopies.backOff(key, Math.floor(bytes / MIB) * DUMP_BACKOFF_MS_PER_MIB);
       this.#dumped.add(key);
       return false;
     }

@@ -51,7 +51,12 @@ export class RecopyQueue {
 
   /** Number of keys that are out of sync. */
   get size(): number {
-    return this.#waiting.size + this.#inFlight.size + this.#partialCopies.size + this.staleFields.keyCount;
+    return (
+      this.#waiting.size +
+      this.#inFlight.size +
+      this.#partialCopies.size +
+      this.staleFields.keyCount
+    );
   }
 
   get waitingCount(): number {
@@ -59,7 +64,12 @@ export class RecopyQueue {
   }
 
   has(key: string): boolean {
-    return this.#waiting.has(key) || this.#inFlight.has(key) || this.#partialCopies.has(key) || this.staleFields.has(key);
+    return (
+      this.#waiting.has(key) ||
+      this.#inFlight.has(key) ||
+      this.#partialCopies.has(key) ||
+      this.staleFields.has(key)
+    );
   }
 
   get hasPartialCopies(): boolean {

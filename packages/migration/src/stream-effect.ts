@@ -98,15 +98,23 @@ const EXPIRY_SETTERS: ReadonlySet<number> = new Set([
 
 /** Writes of Redis 7.4, Valkey 9 and later whose only key is their first argument. */
 const NEWER_EFFECTS: ReadonlyMap<string, StreamEffect> = new Map([
-  ...['HPEXPIREAT', 'HPERSIST', 'HSETEX', 'HGETEX', 'HGETDEL'].map((name) => [name, 'fields'] as const),
-  ...['XACKDEL', 'XDELEX', 'XNACK', 'XCFGSET', 'XIDMPRECORD'].map((name) => [name, 'elementwise'] as const),
+  ...['HPEXPIREAT', 'HPERSIST', 'HSETEX', 'HGETEX', 'HGETDEL'].map(
+    (name) => [name, 'fields'] as const,
+  ),
+  ...['XACKDEL', 'XDELEX', 'XNACK', 'XCFGSET', 'XIDMPRECORD'].map(
+    (name) => [name, 'elementwise'] as const,
+  ),
 ]);
 const NEWER_IDS: ReadonlySet<number> = new Set(
   Object.entries(COMMAND_ID).flatMap(([name, id]) => (NEWER_EFFECTS.has(name) ? [id] : [])),
 );
 
 /** Classifies one of the newer single-key writes by name. Returns `null` for any other command. */
-export function classifyNewerCommand(id: number, bytes: Buffer, { argc, argStart, argEnd }: CommandFrame): StreamEffect | null {
+export function classifyNewerCommand(
+  id: number,
+  bytes: Buffer,
+  { argc, argStart, argEnd }: CommandFrame,
+): StreamEffect | null {
   if (argc < 2 || (id >= 0 && !NEWER_IDS.has(id))) return null;
   return NEWER_EFFECTS.get(bytes.toString('latin1', argStart[0], argEnd[0]).toUpperCase()) ?? null;
 }

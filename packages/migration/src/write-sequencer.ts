@@ -305,7 +305,11 @@ export class WriteSequencer<Values> {
     );
   }
 
-  #classifyCommand(id: number, command: StreamCommand, newerEffect: StreamEffect | null): StreamEffect {
+  #classifyCommand(
+    id: number,
+    command: StreamCommand,
+    newerEffect: StreamEffect | null,
+  ): StreamEffect {
     const effect = newerEffect ?? classifyCommand(id, this.#positions.count);
     const { bytes, start, end, argc, argStart, argEnd } = command;
     if (effect === 'keyspace' && isNoopWrite(bytes, start, end)) return 'none';
@@ -435,7 +439,10 @@ export class WriteSequencer<Values> {
       output.findKeys(frame);
       return;
     }
-    if (effect === 'fields' || (effect === 'elementwise' && this.hasExpiringFields && readsField(write.id))) {
+    if (
+      effect === 'fields' ||
+      (effect === 'elementwise' && this.hasExpiringFields && readsField(write.id))
+    ) {
       this.#markFields(write);
       return;
     }
@@ -464,7 +471,8 @@ export class WriteSequencer<Values> {
   #markFields({ keys: [key = ''], frame }: Write): void {
     const { recopies } = this;
     // These copies have not read anything yet.
-    if (recopies.awaitsPartialCopy(key) || recopies.getPartialCopy(key)?.tracker === NOT_STARTED) return;
+    if (recopies.awaitsPartialCopy(key) || recopies.getPartialCopy(key)?.tracker === NOT_STARTED)
+      return;
     const fields = recopies.isLarge(key) ? parseFields(frame) : null;
     if (fields === null || !recopies.staleFields.add(key, fields)) this.#mark(key);
   }

@@ -82,7 +82,19 @@ describe.skipIf(redis8 === null)('a large stream of Redis 8', () => {
 
   it('is not dumped again for each XADD IDMP', async () => {
     await fillStream(300);
-    const add = (n: number): string[] => ['XADD', KEY, 'IDMP', 'shöp', `7 ä${n}`, 'MAXLEN', '~', '9999', '*', 'n', `${n}`];
+    const add = (n: number): string[] => [
+      'XADD',
+      KEY,
+      'IDMP',
+      'shöp',
+      `7 ä${n}`,
+      'MAXLEN',
+      '~',
+      '9999',
+      '*',
+      'n',
+      `${n}`,
+    ];
     await fixture.source.command(...add(0));
     const random = seededRandom(seed);
     const next = (): string[] =>
@@ -95,7 +107,9 @@ describe.skipIf(redis8 === null)('a large stream of Redis 8', () => {
     expect((await transferWhile(fixture, next)).dumps).toBeLessThanOrEqual(3);
     await expectSameStream();
     // A retry is recognized by both servers, or by neither.
-    await Promise.all([fixture.source, fixture.destination].map((client) => fill(client, 500, add)));
+    await Promise.all(
+      [fixture.source, fixture.destination].map((client) => fill(client, 500, add)),
+    );
     await expectSameReply(fixture, 'XLEN', KEY);
   }, 60_000);
 
@@ -106,7 +120,10 @@ describe.skipIf(redis8 === null)('a large stream of Redis 8', () => {
       const number = 2 * random.int(1500);
       // One mode per entry, because Redis does not replicate DELREF for an entry that is already deleted.
       const mode = number % 4 === 0 ? 'KEEPREF' : 'DELREF';
-      const command = random.pick([['XACKDEL', KEY, 'group'], ['XDELEX', KEY]]);
+      const command = random.pick([
+        ['XACKDEL', KEY, 'group'],
+        ['XDELEX', KEY],
+      ]);
       return [...command, mode, 'IDS', '1', `${number}-1`];
     };
     expect(await transferWhile(fixture, next)).toEqual({ largeValues: 1, dumps: 0 });
@@ -117,9 +134,11 @@ describe.skipIf(redis8 === null)('a large stream of Redis 8', () => {
     await fillStream(1500);
     let count = 0;
     const add = (n: number): string[] => ['XADD', KEY, 'IDMPAUTO', 'shop', '*', 'n', `${n}`];
-    await transferWhile(fixture, () => add(count++));
+    expect((await transferWhile(fixture, () => add(count++))).dumps).toBeGreaterThan(1);
     await expectSameStream();
-    await Promise.all([fixture.source, fixture.destination].map((client) => client.command(...add(count - 1))));
+    await Promise.all(
+      [fixture.source, fixture.destination].map((client) => client.command(...add(count - 1))),
+    );
     await expectSameReply(fixture, 'XLEN', KEY);
   }, 60_000);
 });
@@ -146,7 +165,9 @@ async function expectSameReply(fixture: TransferFixture, ...args: string[]): Pro
   const expected = await fixture.source.command(...args);
   expect(expected.type).not.toBe('error');
   // Comparing thousands of buffers structurally is slow.
-  expect(JSON.stringify(await fixture.destination.command(...args), toJson)).toBe(JSON.stringify(expected, toJson));
+  expect(JSON.stringify(await fixture.destination.command(...args), toJson)).toBe(
+    JSON.stringify(expected, toJson),
+  );
 }
 
 function toJson(_name: string, value: unknown): unknown {

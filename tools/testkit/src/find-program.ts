@@ -27,6 +27,10 @@ function findFetched(variable: string, program: string, folder: string): string 
 export const findValkey = (): string | null =>
   findFetched('UNDERMOON_VALKEY', 'valkey-server', 'valkey');
 
+/** Finds Kvrocks, which only the long tier installs. */
+export const findKvrocks = (): string | null =>
+  findFetched('UNDERMOON_KVROCKS', 'kvrocks', 'kvrocks');
+
 /** Finds actionlint, the checker for GitHub Actions workflows. */
 export const findActionlint = (): string | null =>
   findFetched('UNDERMOON_ACTIONLINT', 'actionlint', 'actionlint');

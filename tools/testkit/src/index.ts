@@ -15,6 +15,7 @@ export {
   findActionlint,
   findHelm,
   findProgram,
+  findKvrocks,
   findRedis8,
   findRedisPy,
   findValkey,

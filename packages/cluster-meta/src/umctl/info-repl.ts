@@ -48,6 +48,8 @@ export interface BackendStatus {
   readonly hasDataLoss: boolean;
   /** The server accepts connections but does not reply. */
   readonly isUnresponsive: boolean;
+  /** Present if the server reports no `run_id`, as Kvrocks. `runId` is then a substitute, and slots cannot migrate. */
+  readonly lacksRunId?: true;
 }
 
 const SERVING_MODES: readonly ServingMode[] = ['lease', 'solo', 'waiting', 'replica', 'unmanaged'];
@@ -138,6 +140,7 @@ function formatStatus(status: BackendStatus): string[] {
     status.isLoading && 'loading:1',
     status.hasDataLoss && 'data_loss:1',
     status.isUnresponsive && 'unresponsive:1',
+    status.lacksRunId === true && 'no_run_id:1',
   ].filter((line) => line !== false);
 }
 
@@ -186,6 +189,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     isLoading: get('loading') === '1',
     hasDataLoss: get('data_loss') === '1',
     isUnresponsive: get('unresponsive') === '1',
+    ...(get('no_run_id') === '1' && { lacksRunId: true }),
   };
 }
 

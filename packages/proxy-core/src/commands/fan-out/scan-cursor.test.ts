@@ -8,12 +8,22 @@ test('encodes a server cursor together with a slot of that server', () => {
   expect(formatCursor({ inner: 0n, slot: 0 })).toBe('0');
 });
 
-test.each(['', '-1', '1.0', 'x', '18446744073709551616', '123456789012345678901'])(
-  'rejects %j as a cursor',
-  (text) => {
-    expect(parseCursor(text)).toBeNull();
-  },
-);
+test.each([1n << 50n, (1n << 64n) - 1n])('encodes the wide server cursor %s', (inner) => {
+  expect(parseCursor(formatCursor({ inner, slot: 7 }))).toEqual({ inner, slot: 7 });
+});
+
+test.each([
+  '',
+  '-1',
+  '1.0',
+  'x',
+  `${1n << 78n}`,
+  '9'.repeat(24),
+  '18446744073709551616',
+  '123456789012345678901',
+])('rejects %j as a cursor', (text) => {
+  expect(parseCursor(text)).toBeNull();
+});
 
 test('visits each server once, ordered by lowest slot', () => {
   const slots = Int16Array.from([-1, 1, 1, 0, 1, -2, -1, 2, 0, 2]);

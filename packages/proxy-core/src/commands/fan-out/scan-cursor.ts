@@ -7,6 +7,9 @@ import { SLOT_UNCOVERED } from '../../routing/routing-table.ts';
  * ```text
  *   bit 63 … 14: cursor of the server       bit 13 … 0: its lowest slot when its scan began
  * ```
+ *
+ * Cursors of Redis always fit. Kvrocks uses all 64 bits itself, so its combined cursor extends to bit 77 and is marked
+ * by bit 78.
  */
 export interface ScanCursor {
   readonly inner: bigint;
@@ -16,18 +19,24 @@ export interface ScanCursor {
 const SLOT_BITS = 14n;
 const SLOT_MASK = (1n << SLOT_BITS) - 1n;
 const CURSOR_MAX = (1n << 64n) - 1n;
+const WIDE_MARK = 1n << (64n + SLOT_BITS);
 
 /** Parses a cursor sent by a client. Returns `null` if it is invalid. */
 export function parseCursor(text: string): ScanCursor | null {
-  if (!/^\d{1,20}$/.test(text)) return null;
-  const value = BigInt(text);
-  if (value > CURSOR_MAX) return null;
+  if (!/^\d{1,24}$/.test(text)) return null;
+  const given = BigInt(text);
+  const value = given % WIDE_MARK;
+  if (given !== markIfWide(value)) return null;
   return { inner: value >> SLOT_BITS, slot: Number(value & SLOT_MASK) };
 }
 
 /** Formats a cursor for the client. */
 export function formatCursor({ inner, slot }: ScanCursor): string {
-  return String((inner << SLOT_BITS) | BigInt(slot));
+  return String(markIfWide((inner << SLOT_BITS) | BigInt(slot)));
+}
+
+function markIfWide(value: bigint): bigint {
+  return value > CURSOR_MAX ? value | WIDE_MARK : value;
 }
 
 /** Returns the first slot at or after `slot` that is the lowest slot of a server, or `null` if there is none. */

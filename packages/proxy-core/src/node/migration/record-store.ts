@@ -231,8 +231,13 @@ export class RecordStore {
       );
     }
     const run = await readServerRun(this.#client);
-    if (run === null || run === 'busy')
-      return err('UNREACHABLE', 'cannot read the run ID of the server');
+    if (run === 'busy') return err('UNREACHABLE', 'cannot read the run ID of the server');
+    if (run === null) {
+      return err(
+        'UNREACHABLE',
+        'the server reports no run_id in INFO, so it does not support slot migration',
+      );
+    }
     const ended = await this.#endPrevious(run.id);
     if (!ended.ok) return ended;
     this.#run = run.id;

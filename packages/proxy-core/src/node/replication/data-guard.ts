@@ -72,6 +72,11 @@ export class DataGuard {
     return this.#process === 'busy' ? null : (this.#process?.id ?? null);
   }
 
+  /** True if the server has replied to INFO without a run ID. */
+  get lacksRunId(): boolean {
+    return this.#process === null;
+  }
+
   /** Returns what is known about the data of this process. Trust in one process never extends to the next. */
   getTrust(runId: string): Pick<ServerSample, 'isTrusted' | 'aheadReplicaRunId'> {
     const { run } = this;

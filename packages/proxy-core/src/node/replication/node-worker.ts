@@ -135,6 +135,7 @@ export class NodeWorker {
       sampledAgoMs: this.#sampledAt === null ? null : Math.round(now - this.#sampledAt),
       hasDataLoss: state === 'data-loss',
       isUnresponsive: problem === 'unresponsive',
+      ...(this.guard.lacksRunId && { lacksRunId: true }),
     };
   }
 
