@@ -19,7 +19,7 @@ export interface RespLimits {
  */
 export const LENGTH_CEILING = 2_147_483_639;
 
-/** The limits of Redis, and the defaults for requests and for decoded values. */
+/** The defaults for requests and for decoded values. They are those of Redis, which since 7.0 allows longer arrays. */
 export const DEFAULT_RESP_LIMITS: Readonly<RespLimits> = {
   bulkBytesMax: 512 * 1024 * 1024,
   arrayLengthMax: 1024 * 1024,

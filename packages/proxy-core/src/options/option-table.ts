@@ -246,7 +246,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Maximum size of a single command.',
+    doc: 'Maximum size of a single command. A command may have one argument per 256 bytes of this limit (4,194,304 by default), and always 1,048,576.',
   },
   transaction_bytes_max: {
     option: 'transactionBytesMax',

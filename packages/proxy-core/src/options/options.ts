@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
-import { DEFAULT_RESP_LIMITS, type RespLimits } from '@undermoon/resp';
+import { DEFAULT_RESP_LIMITS, PASS_THROUGH_LIMITS, type RespLimits } from '@undermoon/resp';
 import {
   findLoggerError,
   type Clock,
@@ -125,7 +125,7 @@ export interface ProxyServerOptions<Data = unknown>
    * without cluster support, and no broker or coordinator is involved. See docs/guides/upstream.md. Default: none.
    */
   upstream?: UpstreamOption | null | undefined;
-  /** Limits of the protocol parser. */
+  /** Limits of the protocol parser. `arrayLengthMax` defaults to `queryBufferBytesMax / 256`, and at least 1,048,576. */
   limits?: Partial<RespLimits> | undefined;
   /**
    * Plugins, in the order in which their hooks run. A string or URL names a module whose default export is a plugin or
@@ -234,7 +234,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     users: new UserTable(secrets.client),
     secrets,
     slowLog: resolveSlowLog(input.slowLog ?? {}),
-    limits: resolveLimits(input.limits ?? {}),
+    limits: resolveLimits(input.limits ?? {}, table.queryBufferBytesMax),
     sockets: input.sockets ?? (table.threads > 1 ? 'raw-handle' : 'shared-buffer'),
     logger,
     clock,
@@ -250,10 +250,18 @@ function resolveSlowLog(input: Partial<SlowLogSettings>): SlowLogSettings {
   return { slowerThanUs, entriesMax, sampleRate };
 }
 
-function resolveLimits(input: Partial<RespLimits>): RespLimits {
+/** The heap memory that one argument can take while a command is split, prefixed or queued. */
+const BYTES_PER_ARGUMENT = 256;
+
+function resolveLimits(input: Partial<RespLimits>, queryBufferBytesMax: number): RespLimits {
   const given = Object.entries(input).filter(([, value]) => value !== undefined);
   for (const [name, value] of given) checkInteger(`limits.${name}`, value, 1);
-  return { ...DEFAULT_RESP_LIMITS, ...Object.fromEntries(given) };
+  const fitting = Math.min(
+    Math.floor(queryBufferBytesMax / BYTES_PER_ARGUMENT),
+    PASS_THROUGH_LIMITS.arrayLengthMax,
+  );
+  const arrayLengthMax = Math.max(DEFAULT_RESP_LIMITS.arrayLengthMax, fitting);
+  return { ...DEFAULT_RESP_LIMITS, arrayLengthMax, ...Object.fromEntries(given) };
 }
 
 function checkDatabases(options: DatabaseOptions): void {
