@@ -1,19 +1,14 @@
 // The command and category names that rules may contain. The set is fixed, so that a definition is valid in every
 // process, whichever servers it can reach.
-import { ACL_CATEGORY_NAMES, COMMAND_NAMES } from '@undermoon/commands';
+import { ACL_CATEGORY_NAMES, COMMAND_NAMES, NEWER_KEY_COMMANDS } from '@undermoon/commands';
 
 const IDS: ReadonlyMap<string, number> = new Map(COMMAND_NAMES.map((name, id) => [name, id]));
 
 /** Commands of Redis 8.8 and Valkey 9.1 that the command table does not have. */
-const NEWER_COMMANDS: ReadonlySet<string> = new Set(
-  [
-    'arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop',
-    'arring arscan arseek arset clusterscan commandlog delex delifeq digest hexpire hexpireat hexpiretime hgetdel',
-    'hgetex hotkeys hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl increx msetex trimslots vadd vcard',
-    'vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim xackdel xcfgset xdelex',
-    'xidmprecord xnack',
-  ].flatMap((line) => line.split(' ')),
-);
+const NEWER_COMMANDS: ReadonlySet<string> = new Set([
+  ...NEWER_KEY_COMMANDS,
+  ...'clusterscan commandlog hotkeys msetex trimslots'.split(' '),
+]);
 
 /** Categories that Redis 8 and its modules add. */
 const NEWER_CATEGORIES: ReadonlySet<string> = new Set(

@@ -1,6 +1,7 @@
 import { argumentIs, integerArgument } from './command-argument.ts';
 import type { CommandFrame } from './command-lookup.ts';
 import { COMMAND_ID } from './command-table.generated.ts';
+import { countOptionValues } from './stream-read-error.ts';
 
 /** All options are supported. */
 const CONDITION_OK = 0;
@@ -87,9 +88,9 @@ function hasAsterisk(bytes: Uint8Array, frame: CommandFrame, index: number): boo
 function checkStreamRead(bytes: Uint8Array, frame: CommandFrame): number {
   for (let i = 1; i < frame.argc; i++) {
     if (argumentIs('BLOCK', bytes, frame, i)) return BLOCKS;
-    if (argumentIs('COUNT', bytes, frame, i)) i++;
-    else if (argumentIs('GROUP', bytes, frame, i)) i += 2;
-    else if (!argumentIs('NOACK', bytes, frame, i)) return CONDITION_OK;
+    const values = countOptionValues(bytes, frame, i);
+    if (values < 0) return CONDITION_OK;
+    i += values;
   }
   return CONDITION_OK;
 }

@@ -24,6 +24,7 @@ import {
   SINGLE_KEY,
 } from './command-table.generated.ts';
 import {
+  countOptionValues,
   hasValidStreams,
   findStreamReadError,
   formatStreamReadError,
@@ -333,8 +334,7 @@ function findStreamKeys(bytes: Uint8Array, frame: CommandFrame, out: KeyPosition
       addCounted(i + 1, Math.trunc((frame.argc - i - 1) / 2), frame.argc, out);
       return out.count;
     }
-    if (argumentIs('BLOCK', bytes, frame, i) || argumentIs('COUNT', bytes, frame, i)) i++;
-    else if (argumentIs('GROUP', bytes, frame, i)) i += 2;
+    i += Math.max(0, countOptionValues(bytes, frame, i));
   }
   return KEYS_SYNTAX;
 }

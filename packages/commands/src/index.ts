@@ -79,3 +79,4 @@ export {
   LAST_KEY,
   SUBCOMMAND_COUNT,
 } from './command-table.generated.ts';
+export { NEWER_KEY_COMMANDS } from './newer-commands.ts';

@@ -12,6 +12,19 @@ const NOACK_IN_XREAD = -26;
 /** An unknown option. Same value as KEYS_SYNTAX. */
 const UNKNOWN_OPTION = -5;
 
+/** Returns the number of values that follow an option of XREAD or XREADGROUP, or -1 if the argument is no option. */
+export function countOptionValues(bytes: Uint8Array, frame: CommandFrame, index: number): number {
+  if (
+    argumentIs('BLOCK', bytes, frame, index) ||
+    argumentIs('COUNT', bytes, frame, index) ||
+    argumentIs('CLAIM', bytes, frame, index)
+  ) {
+    return 1;
+  }
+  if (argumentIs('GROUP', bytes, frame, index)) return 2;
+  return argumentIs('NOACK', bytes, frame, index) ? 0 : -1;
+}
+
 /**
  * Checks whether an XREAD or XREADGROUP lists streams where Redis Cluster expects them: after the options, with one
  * ID each. Otherwise the command has no keys, and any node can report the error.
@@ -22,9 +35,9 @@ export function hasValidStreams(bytes: Uint8Array, frame: CommandFrame): boolean
       const left = frame.argc - i - 1;
       return left > 0 && left % 2 === 0;
     }
-    if (argumentIs('BLOCK', bytes, frame, i) || argumentIs('COUNT', bytes, frame, i)) i++;
-    else if (argumentIs('GROUP', bytes, frame, i)) i += 2;
-    else if (!argumentIs('NOACK', bytes, frame, i)) return false;
+    const values = countOptionValues(bytes, frame, i);
+    if (values < 0) return false;
+    i += values;
   }
   return false;
 }
@@ -47,7 +60,8 @@ export function findStreamReadError(id: number, bytes: Uint8Array, frame: Comman
       i += 2;
     } else if (argumentIs('NOACK', bytes, frame, i)) {
       if (!isGroup) return NOACK_IN_XREAD;
-    } else return UNKNOWN_OPTION;
+    } else if (isGroup && argumentIs('CLAIM', bytes, frame, i)) i++;
+    else return UNKNOWN_OPTION;
   }
   return UNKNOWN_OPTION;
 }

@@ -28,10 +28,13 @@ export class Shards {
     serverCount: number,
     options: ProxyServerOptions = {},
     second: ProxyServerOptions = {},
+    engine?: string,
   ): Promise<Shards> {
     const args = ['--enable-debug-command', 'yes'];
     const redis = await Promise.all(
-      Array.from({ length: serverCount }, () => startRedis({ args })),
+      Array.from({ length: serverCount }, () =>
+        startRedis(engine === undefined ? { args } : { args, engine }),
+      ),
     );
     const proxies = [options, { ...options, ...second }].map((proxyOptions) =>
       createProxyServer({

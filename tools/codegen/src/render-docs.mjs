@@ -65,6 +65,13 @@ by sending \`COMMAND INFO\` to its servers on first use. If that does not locate
 
 - Discovered commands are routed like any other, including \`MOVED\`, \`CROSSSLOT\` and \`MULTI\`. Blocking commands get a dedicated
   connection.
+- The data commands of Redis 8.8 and Valkey 9.1, such as \`HEXPIRE\`, \`DELEX\` and \`VADD\`, work in every database and for
+  tenants, though not in a tenant's scripts. The commands of modules other than vector sets work only in database 0, and not for
+  tenants.
+- Across slots, \`MSETEX\` is split like \`MSET\`. With \`NX\` or \`XX\` it is emulated like \`MSETNX\`: on the standalone port,
+  outside transactions, and not atomically.
+- Newer options of the commands in the tables work too, such as \`SET IFEQ\`, \`XREADGROUP CLAIM\` and \`CLIENT KILL MAXAGE\`. The
+  proxy lacks Valkey's additional filters for \`CLIENT LIST\` and \`CLIENT KILL\`, \`CLIENT CAPA\` and \`SCRIPT SHOW\`.
 - Admin commands, commands that change connection state, and writes without keys are rejected. Reads without keys go to the
   first server.
 - If the servers differ, a command is routed as long as one of them knows it. The server that owns the keys may still reject it.

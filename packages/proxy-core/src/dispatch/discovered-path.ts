@@ -25,10 +25,19 @@ import { runBlocking } from '../commands/blocking/blocking-commands.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
 import type { Rerun } from '../forwarding/paused-commands.ts';
-import { waitsForSlot } from '../forwarding/waits-for-table.ts';
+import { waitsForSlots } from '../forwarding/waits-for-table.ts';
+import { planDiscoveredSplit } from '../commands/fan-out/fan-out-commands.ts';
+import { findSplitRule } from '../protocol/split-command.ts';
+import { canPrefix, prefixDiscoveredCommand } from './prefix-command.ts';
 import { rejectCommand } from './validate-command.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
-import { checkSameShard, toRoutingSlot } from '../forwarding/shard-slots.ts';
+import {
+  checkSameShard,
+  getKeySlots,
+  isForShard,
+  pickShardSlot,
+  toRoutingSlot,
+} from '../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../forwarding/moved-reply.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { waitsForKeyOrder } from '../forwarding/command-order.ts';
@@ -37,8 +46,10 @@ const NO_ID = -1;
 const NO_KEY = 'it names no key, so it cannot be routed; send it directly to the Redis server';
 const FOR_ONE_SERVER = 'it manages one Redis server; send it to that server';
 const KEYS_UNRESOLVED = 'its keys could not be determined with COMMAND GETKEYS';
-const NOT_FOR_TENANTS = 'tenants can run only the commands that are built into the proxy';
-const DATABASE_0_ONLY = 'commands that are not built into the proxy work only in database 0';
+const NOT_FOR_TENANTS =
+  "its keys cannot be determined, so it cannot be limited to the tenant's keys";
+const DATABASE_0_ONLY = 'its keys cannot be determined, so it works only in database 0';
+const INVALID_KEYS = errorReply('ERR invalid number of keys');
 const HAS_STATE = 'it changes connection state, and backend connections are shared';
 
 /**
@@ -61,41 +72,108 @@ export function lookupDiscoveredCommand(
   return 'waits';
 }
 
-/** Applies Redis' checks to a discovered command and runs it. `rerun` is called if CLIENT PAUSE delays it. */
+/**
+ * Applies Redis' checks to a discovered command and runs it. Its keys are prefixed here, because only now is it known
+ * where they are. `rerun` is called with the original command if CLIENT PAUSE delays it.
+ */
 export function runDiscoveredCommand(
+  client: Client,
+  scanner: RequestScanner,
+  original: Span,
+  command: DiscoveredCommand,
+  rerun: Rerun,
+): Progress {
+  const { context, session } = client;
+  const early = validateDiscovered(client, scanner, command);
+  if (early !== null) return rejectDiscovered(client, early);
+  const isBlocking = command.flags.has('blocking');
+  const originalArgs = isBlocking ? copyArgs(scanner, original.bytes) : null;
+  const span = addNamespace(client, scanner, original, command);
+  if (Buffer.isBuffer(span)) return rejectDiscovered(client, span);
+  const route = findRoute(client, scanner, span, command);
+  if (route === 'waits') return 'parked';
+  if (Buffer.isBuffer(route)) return rejectDiscovered(client, route);
+  const { slot, slots, runInParts } = route;
+  const isWrite = command.flags.has('write');
+  const error = runInParts === null ? checkRouting(client, command, slot, isWrite) : null;
+  if (error !== null) return rejectDiscovered(client, error);
+  if (deferIfPaused(client, original, isWrite, rerun)) return 'paused';
+  if (runInParts !== null) runInParts();
+  else if (session.transaction !== null) {
+    session.transaction.isWriting ||= isWrite;
+    session.transaction.needsMaster ||= isWrite;
+    session.transaction.noteSlots(slots ?? []);
+    queueForwarded(client, NO_ID, span, slot);
+  } else if (isBlocking) {
+    session.delayedCommand = originalArgs;
+    runBlocking(client, span, slot, isWrite);
+  } else forwardOne(client, span, slot < 0 ? 0 : (context.table.slots[slot] ?? 0));
+  return 'done';
+}
+
+/**
+ * Rewrites a command for the client's tenant and database, and leaves `scanner` positioned on the result. Returns an
+ * error reply if the command cannot be limited to them.
+ */
+function addNamespace(
+  { context, session }: Client,
+  scanner: RequestScanner,
+  span: Span,
+  command: DiscoveredCommand,
+): Span | Buffer {
+  if (session.tenant === null && session.database === 0) return span;
+  if (!canPrefix(command)) {
+    const reason = session.tenant === null ? DATABASE_0_ONLY : NOT_FOR_TENANTS;
+    return errorReply(formatUnsupportedError(command.name, reason));
+  }
+  const namespace = { prefix: session.keyPrefix, keys: context.keys };
+  const bytes = prefixDiscoveredCommand(command, span.bytes, scanner, namespace);
+  if (bytes === null) return INVALID_KEYS;
+  scanner.scan(bytes, 0, bytes.length);
+  return { bytes, start: 0, end: bytes.length };
+}
+
+interface Route {
+  readonly slot: number;
+  /** All slots of a queued command that has several. */
+  readonly slots: ReadonlySet<number> | null;
+  /** Runs a command that has to be split. */
+  readonly runInParts: (() => void) | null;
+}
+
+/** Returns the route of a command, an error reply, or 'waits' if the client was parked. */
+function findRoute(
   client: Client,
   scanner: RequestScanner,
   span: Span,
   command: DiscoveredCommand,
-  rerun: Rerun,
-): Progress {
-  const early = validateDiscovered(client, scanner, command);
-  if (early !== null) return rejectDiscovered(client, early);
-  const resolved = resolveSlot(client, scanner, span, command);
-  if (resolved === 'waits') return 'parked';
-  if (typeof resolved !== 'number') return rejectDiscovered(client, resolved);
-  const slot = toRoutingSlot(client.context, resolved);
-  if (waitsForSlot(client, slot) || waitsForKeyOrder(client, scanner, span.bytes, slot))
-    return 'parked';
-  const isWrite = command.flags.has('write');
-  const error = checkRouting(client, command, slot, isWrite);
-  if (error !== null) return rejectDiscovered(client, error);
+): Route | Buffer | 'waits' {
   const { context, session } = client;
-  if ((session.slowPath & SLOW_PATH.PAUSE) !== 0 && session.transaction?.isPacked !== true) {
-    const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
-    if (context.directory.deferIfPaused(client, isWrite, () => rerun(client, frame))) {
-      return 'paused';
-    }
+  const { bytes } = span;
+  const isLocated = findDiscoveredKeys(command, bytes, scanner, context.keys) !== KEYS_UNKNOWN;
+  const found = isLocated
+    ? findCommonSlot(bytes, scanner, context.keys)
+    : querySlot(client, scanner, span, command);
+  if (typeof found !== 'number') return found;
+  const slot = toRoutingSlot(context, found);
+  const slots = isLocated && slot === SLOTS_DIFFER ? getKeySlots(context, scanner, bytes) : null;
+  if (waitsForSlots(client, slots ?? [slot]) || waitsForKeyOrder(client, scanner, bytes, slot))
+    return 'waits';
+  if (slots !== null && isForShard(client, NO_ID)) {
+    const isSplittable = findSplitRule(bytes, scanner, context.keys) !== null;
+    return { slot: pickShardSlot(client, NO_ID, slots, isSplittable), slots, runInParts: null };
   }
-  if (session.transaction !== null) {
-    session.transaction.isWriting ||= isWrite;
-    session.transaction.needsMaster ||= isWrite;
-    queueForwarded(client, NO_ID, span, slot);
-  } else if (command.flags.has('blocking')) {
-    session.delayedCommand = copyArgs(scanner, span.bytes);
-    runBlocking(client, span, slot, isWrite);
-  } else forwardOne(client, span, slot < 0 ? 0 : (context.table.slots[slot] ?? 0));
-  return 'done';
+  const maySplit = slots !== null && session.transaction === null;
+  const runInParts = maySplit ? planDiscoveredSplit(client, scanner, span) : null;
+  return { slot, slots: null, runInParts };
+}
+
+function deferIfPaused(client: Client, span: Span, isWrite: boolean, rerun: Rerun): boolean {
+  const { context, session } = client;
+  if ((session.slowPath & SLOW_PATH.PAUSE) === 0 || session.transaction?.isPacked === true)
+    return false;
+  const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
+  return context.directory.deferIfPaused(client, isWrite, () => rerun(client, frame));
 }
 
 function rejectDiscovered(client: Client, error: Buffer): Progress {
@@ -110,24 +188,19 @@ function validateDiscovered(
 ): Buffer | null {
   const { name, flags } = command;
   if (!isDiscoveredArityOk(command, argc)) return arityReply(name);
-  if (session.tenant !== null) return errorReply(formatUnsupportedError(name, NOT_FOR_TENANTS));
-  if (session.database > 0) return errorReply(formatUnsupportedError(name, DATABASE_0_ONLY));
   if (flags.has('admin')) return errorReply(formatUnsupportedError(name, FOR_ONE_SERVER));
   if (flags.has('pubsub')) return errorReply(formatUnsupportedError(name, HAS_STATE));
   return session.transaction !== null && flags.has('no_multi') ? REPLY_NOT_IN_MULTI : null;
 }
 
 /** Returns the slot of the command's keys, an error reply, or 'waits' if the client was parked for COMMAND GETKEYS. */
-function resolveSlot(
+function querySlot(
   client: Client,
   scanner: RequestScanner,
   { bytes }: Span,
   command: DiscoveredCommand,
 ): number | Buffer | 'waits' {
-  const { keys, discovered } = client.context;
-  if (findDiscoveredKeys(command, bytes, scanner, keys) !== KEYS_UNKNOWN) {
-    return findCommonSlot(bytes, scanner, keys);
-  }
+  const { discovered } = client.context;
   const args = Array.from({ length: scanner.argc }, (_, i) =>
     bytes.subarray(scanner.argStart[i], scanner.argEnd[i]),
   );

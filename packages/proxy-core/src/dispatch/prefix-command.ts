@@ -11,6 +11,7 @@ import {
   isArityOk,
   type KeyPositions,
   locateKeys,
+  NEWER_KEY_COMMANDS,
 } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
@@ -20,6 +21,7 @@ import {
   isDatabase,
   getDatabasePrefix,
 } from '../protocol/key-namespace.ts';
+import { type DiscoveredCommand, findDiscoveredKeys } from '../protocol/discovered-command.ts';
 import { type Tenant, toStoredChannel } from '../protocol/tenant.ts';
 
 /** The namespace of a command's database and tenant. `keys` is scratch space. */
@@ -66,6 +68,35 @@ export function prefixCommand(
   const isReading = commandName(id).endsWith('_ro');
   const last = encodeNamespaceArgument(prefix, tenant);
   return encodeCommand([isReading ? 'EVAL_RO' : 'EVAL', script, ...args.slice(2), last]);
+}
+
+/**
+ * Checks whether a discovered command uses only the keys that its key specifications find. A module can use any key,
+ * and a keyword that precedes keys can also be the value of an option.
+ */
+export function canPrefix({ name, flags, specs }: DiscoveredCommand): boolean {
+  // Vector sets ship with Redis, but as a module.
+  if (flags.has('module') && !NEWER_KEY_COMMANDS.includes(name)) return false;
+  if (specs === null || specs.length === 0) return false;
+  return specs.every((spec) => spec.begin.type === 'index' && !spec.flags.includes('not_key'));
+}
+
+/**
+ * Adds the prefix to the keys of a discovered command that passes `canPrefix`.
+ * @returns `null` if the arguments name no keys, for example because their number is invalid.
+ */
+export function prefixDiscoveredCommand(
+  command: DiscoveredCommand,
+  bytes: Buffer,
+  frame: CommandFrame,
+  { prefix, keys }: Pick<Namespace, 'prefix' | 'keys'>,
+): Buffer | null {
+  if (findDiscoveredKeys(command, bytes, frame, keys) <= 0) return null;
+  const args = getArgViews(frame, bytes);
+  for (const index of new Set(keys.indexes.subarray(0, keys.count))) {
+    args[index] = withPrefix(prefix, args[index]);
+  }
+  return encodeCommand(args);
 }
 
 function prefixChannels(id: number, args: readonly Buffer[], tenant: Tenant): Buffer {

@@ -36,16 +36,17 @@ export function getKeySlots(
   return slots;
 }
 
-/** Returns one of the command's slots if a single server or proxy has all of them, or else `SLOTS_DIFFER`. */
+/** Returns one of the command's slots if it can be split or one server or proxy has them all, or else `SLOTS_DIFFER`. */
 export function pickShardSlot(
   { context, session }: Client,
   id: number,
   slots: ReadonlySet<number>,
+  isSplittable: boolean = getSplitRule(id) !== null,
 ): number {
   const [first = SLOT_NONE] = slots;
   // WATCH inside MULTI is rejected regardless of its keys.
   const isRejected = id === COMMAND_ID.WATCH && session.transaction !== null;
-  const isSplit = session.transaction?.canBeSplit === true && getSplitRule(id) !== null;
+  const isSplit = session.transaction?.canBeSplit === true && isSplittable;
   return isRejected || isSplit || areTogether(context, slots) ? first : SLOTS_DIFFER;
 }
 

@@ -1,7 +1,9 @@
 import {
+  argumentIs,
   COMMAND_ID,
   type CommandFrame,
   findKeys,
+  integerArgument,
   KeyPositions,
   resolveCommand,
 } from '@undermoon/commands';
@@ -47,6 +49,40 @@ export function getSplitRule(id: number): SplitRule | null {
   return SPLIT.get(id) ?? null;
 }
 
+/** Like `getSplitRule`, for a complete command, whose keys it stores in `keys`. It also knows MSETEX. */
+export function findSplitRule(
+  bytes: Buffer,
+  frame: CommandFrame,
+  keys: KeyPositions,
+): SplitRule | null {
+  const id = resolveCommand(bytes, frame);
+  if (id >= 0) {
+    const rule = getSplitRule(id);
+    if (rule === null || findKeys(id, bytes, frame, keys) <= 0) return null;
+    return (frame.argc - 1) % rule.argumentsPerKey === 0 ? rule : null;
+  }
+  const msetex = parseMsetex(bytes, frame);
+  if (msetex?.condition !== null) return null;
+  keys.count = 0;
+  for (let i = 2; i < msetex.optionsAt; i += 2) keys.add(i);
+  return getSplitRule(COMMAND_ID.MSET);
+}
+
+/** Parses `MSETEX numkeys key value … [option …]`. Returns `null` for another command or an invalid `numkeys`. */
+export function parseMsetex(
+  bytes: Buffer,
+  frame: CommandFrame,
+): { readonly optionsAt: number; readonly condition: 'NX' | 'XX' | null } | null {
+  if (frame.argc < 4 || !argumentIs('MSETEX', bytes, frame, 0)) return null;
+  const optionsAt = 2 + 2 * integerArgument(bytes, frame, 1);
+  if (!(optionsAt > 2 && optionsAt <= frame.argc)) return null;
+  for (let i = optionsAt; i < frame.argc; i++) {
+    if (argumentIs('NX', bytes, frame, i)) return { optionsAt, condition: 'NX' };
+    if (argumentIs('XX', bytes, frame, i)) return { optionsAt, condition: 'XX' };
+  }
+  return { optionsAt, condition: null };
+}
+
 /**
  * Splits a command by the backends of its keys. A backend that accepts only one slot per command gets one part
  * per slot. Keys without an owner go into parts with a negative target.
@@ -64,7 +100,13 @@ export function splitByKeys(
   },
 ): FanOutPart[] {
   const { slots, getKind, argumentsPerKey, store } = routes;
-  const name = bytes.subarray(frame.argStart[0], frame.argEnd[0]);
+  const getArg = (index: number): Buffer =>
+    bytes.subarray(frame.argStart[index], frame.argEnd[index]);
+  const name = getArg(0);
+  // MSETEX has the number of keys before them, and options after them that apply to every part.
+  const isCounted = keys.indexes[0] === 2;
+  const options: Buffer[] = [];
+  if (isCounted) for (let i = 2 + 2 * keys.count; i < frame.argc; i++) options.push(getArg(i));
   const groups = new Map<string, { target: number; keys: number[]; args: Uint8Array[] }>();
   for (let i = 0; i < keys.count; i++) {
     const argument = keys.indexes[i] ?? 0;
@@ -76,13 +118,17 @@ export function splitByKeys(
     if (group === undefined) groups.set(groupName, (group = { target, keys: [], args: [name] }));
     group.keys.push(i);
     for (let j = argument; j < argument + argumentsPerKey; j++) {
-      const arg = bytes.subarray(frame.argStart[j], frame.argEnd[j]);
+      const arg = getArg(j);
       group.args.push(j > argument && !decompressesValues ? store(arg) : arg);
     }
   }
   return [...groups.values()].map((group) => ({
     target: group.target,
-    command: encodeCommand(group.args),
+    command: encodeCommand(
+      isCounted
+        ? [name, String(group.keys.length), ...group.args.slice(1), ...options]
+        : group.args,
+    ),
     keys: group.keys,
   }));
 }
@@ -97,9 +143,8 @@ export function splitBySlot(
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   const keys = new KeyPositions();
   scanner.scan(command, 0, command.length);
-  const id = resolveCommand(command, scanner);
-  const split = getSplitRule(id);
-  if (split === null || findKeys(id, command, scanner, keys) <= 1) return null;
+  const split = findSplitRule(command, scanner, keys);
+  if (split === null || keys.count <= 1) return null;
   const { argumentsPerKey, merge } = split;
   const getKind = () => ({ isSingleSlot: true, decompressesValues: true });
   const routes = { slots: new Int16Array(SLOT_COUNT), getKind, argumentsPerKey };

@@ -14,6 +14,8 @@ export interface ClientFilter {
   readonly user: string | null;
   /** The key prefix of the clients' tenant. */
   readonly tenant: string | null;
+  /** The MAXAGE option: selects the clients that have been connected for at least this long. */
+  readonly ageSecondsMin: number;
   /** The SKIPME option: excludes the client that sent CLIENT KILL. */
   readonly skipsCaller: boolean;
 }
@@ -29,6 +31,7 @@ export const ALL_CLIENTS: ClientFilter = {
   type: null,
   user: null,
   tenant: null,
+  ageSecondsMin: 0,
   skipsCaller: false,
 };
 
@@ -75,6 +78,7 @@ export function matchesClientFilter(filter: ClientFilter, info: ClientInfo): boo
     (user === null || user === (principal.user ?? DEFAULT_USER)) &&
     (tenant === null || tenant === info.session.tenant?.keyPrefix) &&
     (port === null || port === info.session.port) &&
+    info.ageSeconds >= filter.ageSecondsMin &&
     (ids === null || ids.includes(id)) &&
     (address === null || address === info.address) &&
     (localAddress === null || localAddress === info.localAddress)
@@ -96,6 +100,14 @@ function withCondition(filter: ClientFilter, option: string, value: string): Fil
       return ok({ ...filter, localAddress: value });
     case 'user':
       return ok({ ...filter, user: value });
+    case 'maxage': {
+      const ageSecondsMin = parseInteger(value);
+      if (ageSecondsMin > 0) return ok({ ...filter, ageSecondsMin });
+      const problem = Number.isNaN(ageSecondsMin)
+        ? 'is not an integer or out of range'
+        : 'should be greater than 0';
+      return err('REFUSED', `ERR maxage ${problem}`);
+    }
     case 'skipme': {
       const flag = value.toLowerCase();
       if (flag !== 'yes' && flag !== 'no') return SYNTAX;

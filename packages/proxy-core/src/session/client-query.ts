@@ -123,7 +123,7 @@ function formatArguments(query: ClientQuery): readonly string[] {
 }
 
 function formatFilter(filter: ClientFilter): readonly string[] {
-  const { tenant, ids, type, user, address, localAddress } = filter;
+  const { tenant, ids, type, user, address, localAddress, ageSecondsMin } = filter;
   return [
     ...(tenant === null ? [] : ['TENANT', tenant]),
     ...(ids === null ? [] : ['ID', ...ids.map(String)]),
@@ -131,6 +131,7 @@ function formatFilter(filter: ClientFilter): readonly string[] {
     ...(user === null ? [] : ['USER', user]),
     ...(address === null ? [] : ['ADDR', address]),
     ...(localAddress === null ? [] : ['LADDR', localAddress]),
+    ...(ageSecondsMin === 0 ? [] : ['MAXAGE', String(ageSecondsMin)]),
   ];
 }
 

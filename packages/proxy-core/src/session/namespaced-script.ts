@@ -11,6 +11,7 @@ import {
   KEY_FINDER,
   KEY_STEP,
   LAST_KEY,
+  NEWER_KEY_COMMANDS,
 } from '@undermoon/commands';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { prependCode, buildSandbox, skipCode } from './script-sandbox.ts';
@@ -33,17 +34,18 @@ const FIRST_DATABASE_ONLY: ReadonlySet<number> = new Set([
 ]);
 
 /** Commands with a `numkeys` argument, each with the position of the first key that follows it. */
-const COUNTED = ' sintercard:2+1 zdiff:2+1 zinter:2+1 zunion:2+1';
+const COUNTED = ' sintercard:2+1 zdiff:2+1 zinter:2+1 zunion:2+1 msetex:2+2';
 /** Commands with a `numkeys` argument and a destination key as their first argument. */
 const COUNTED_AND_STORED = ' zdiffstore:3+1 zinterstore:3+1 zunionstore:3+1';
 const KEY_SUBCOMMANDS = ' memory:221 object:221 xgroup:221 xinfo:221';
+const NEWER = NEWER_KEY_COMMANDS.map((name) => ` ${name}:111`).join('');
 
 /**
  * The commands that a script may call, each with three digits: first key, last key and step. A first key of 0 means
  * no keys, and a last key of 0 means the last argument. This is a string because a Lua table would be rebuilt on
  * every call.
  */
-const KEY_POSITIONS = `${COMMAND_NAMES.map(formatKeyPositions).join('')}${COUNTED}${COUNTED_AND_STORED}${KEY_SUBCOMMANDS} `;
+const KEY_POSITIONS = `${COMMAND_NAMES.map(formatKeyPositions).join('')}${COUNTED}${COUNTED_AND_STORED}${KEY_SUBCOMMANDS}${NEWER} `;
 
 function formatKeyPositions(name: string, id: number): string {
   if (name.includes('|') || FIRST_DATABASE_ONLY.has(id)) return '';
@@ -75,7 +77,7 @@ local n,a,_,at=select('#',...),{...},string.find(all,' '..name..':',1,true)
 if not at then error("'"..c.."' in a script is "..(keys and 'not available to tenants' or 'available in database 0 only'),0) end
 local first,last,step=string.match(all,'^(%d)(.)(%d)',at+1)
 first=tonumber(first)
-if last=='+' then last=first-1+(tonumber(a[first-1]) or 0) else last=tonumber(last) end
+if last=='+' then last=first-1+(tonumber(a[first-1]) or 0)*step else last=tonumber(last) end
 if last==0 then last=n end
 local function put(i,prefix)
 if type(a[i])=='number' then a[i]=string.format('%.17g',a[i]) end

@@ -5,19 +5,12 @@ import { decodeReply, encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { createProxyServer } from '../../src/index.ts';
+import { expandArguments, getField } from '../command-forms.ts';
 import { connect, encodeLogin, grantFromPassword, pipeline, send } from './tenant-fixture.ts';
 
 const KEYS = ['string', 'list', 'set', 'zset', 'hash', 'stream'];
 const SECRET = 'confidential';
 const CALL = ['EVAL', 'return redis.pcall(unpack(ARGV))', '0'];
-/** Values that make commands succeed where "1" would not, by argument name. */
-const VALUES: Readonly<Record<string, string>> = {
-  channel: 'channel',
-  cursor: '0',
-  id: '0-1',
-  script: 'return redis.call("TYPE", KEYS[1])',
-  timeout: '0.001',
-};
 
 function createKeys(prefix: string, value: string): string[][] {
   return [
@@ -30,46 +23,6 @@ function createKeys(prefix: string, value: string): string[][] {
     ['XADD', `${prefix}stream`, '1-1', '1', value],
     ['XGROUP', 'CREATE', `${prefix}stream`, '1', '0'],
   ];
-}
-
-function getField(map: unknown, name: string): unknown {
-  const entries: [unknown, unknown][] = map instanceof Map ? [...map] : [];
-  return entries.find(([key]) => toText(key) === name)?.[1];
-}
-
-function toText(reply: unknown): string {
-  return reply instanceof Uint8Array || typeof reply === 'string'
-    ? Buffer.from(reply).toString()
-    : JSON.stringify(reply ?? '');
-}
-
-/** Lists the ways to write an argument. */
-function expandArgument(argument: unknown, key: string): string[][] {
-  const read = (name: string): string => toText(getField(argument, name));
-  const parts = getField(argument, 'arguments');
-  const token = getField(argument, 'token') === undefined ? [] : [read('token')];
-  const forms: Readonly<Record<string, () => string[][]>> = {
-    'pure-token': () => [[]],
-    key: () => [[key]],
-    pattern: () => [['*']],
-    block: () => expandArguments(parts, key),
-    oneof: () => (Array.isArray(parts) ? parts.flatMap((part) => expandArgument(part, key)) : []),
-  };
-  const values = forms[read('type')]?.() ?? [[VALUES[read('name').toLowerCase()] ?? '1']];
-  return values.map((value) => [...token, ...value]);
-}
-
-/** Lists the required arguments alone, and with each option and each alternative. */
-function expandArguments(list: unknown, key: string): string[][] {
-  const choices = (Array.isArray(list) ? list : []).map((argument) => {
-    const flags = getField(argument, 'flags');
-    const isOptional =
-      flags instanceof Set && [...flags].some((f) => toText(f).includes('optional'));
-    return [...(isOptional ? [[]] : []), ...expandArgument(argument, key)];
-  });
-  const first = choices.map(([form = []]) => form);
-  const others = choices.flatMap((forms, i) => forms.slice(1).map((form) => first.with(i, form)));
-  return [first, ...others].map((forms) => forms.flat());
 }
 
 /** Sends commands on a new connection of the tenant, and returns all that it receives. */

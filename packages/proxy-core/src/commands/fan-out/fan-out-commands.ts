@@ -14,7 +14,9 @@ import {
   type Merge,
   type SplitRule,
   splitByKeys,
+  findSplitRule,
   getSplitRule,
+  parseMsetex,
   sum,
   unlessError,
 } from '../../protocol/split-command.ts';
@@ -35,7 +37,7 @@ import { mergeDebugReplies } from './merge-debug-replies.ts';
 import { mergeByMinimum } from '../../protocol/minimum-reply.ts';
 import { combineAcross, MULTI_SOURCE_COMMANDS } from './combine-across.ts';
 import { moveAcross, MOVE_COMMANDS } from './move-across.ts';
-import { setIfNone } from './set-if-none.ts';
+import { setConditionally, setIfNone } from './set-if-none.ts';
 import { isPop, runPopCommand } from './pop-across.ts';
 import { isStreamRead, readStreams } from './read-streams.ts';
 import { sortAcross } from './sort-across.ts';
@@ -95,6 +97,25 @@ export function runSplit(
   if (deferIfPaused(client, id, span, rerun)) return 'paused';
   runParts(client, scanner, span, { ...splitting, hopsMax });
   return 'done';
+}
+
+/**
+ * Returns a function that runs a discovered cross-slot command in parts, or `null` if that is not possible. MSETEX is
+ * handled like MSET or, with a condition, like MSETNX. The caller checks for blocked slots and CLIENT PAUSE.
+ */
+export function planDiscoveredSplit(
+  client: Client,
+  scanner: RequestScanner,
+  span: Span,
+): (() => void) | null {
+  const { isStandalone, keys, splitBy } = client.context;
+  const rule = findSplitRule(span.bytes, scanner, keys);
+  if (rule !== null && splitBy !== null) {
+    return () => runParts(client, scanner, span, { ...rule, id: -1, by: splitBy, hopsMax: null });
+  }
+  const { optionsAt = 0, condition = null } = parseMsetex(span.bytes, scanner) ?? {};
+  if (condition === null || !isStandalone) return null;
+  return () => setConditionally(client, copyArgs(scanner, span.bytes), optionsAt, condition);
 }
 
 /**
@@ -158,7 +179,7 @@ function runParts(
   { id, by, argumentsPerKey, merge, hopsMax }: Splitting & { readonly hopsMax: number | null },
 ): void {
   const { context } = client;
-  if ((scanner.argc - 1) % argumentsPerKey !== 0) {
+  if (id >= 0 && (scanner.argc - 1) % argumentsPerKey !== 0) {
     client.reply(arityReply('mset'));
     return;
   }

@@ -92,7 +92,7 @@ function parseStreamRead(args: readonly Buffer[]): StreamRead {
   let at = 1;
   for (let option = ''; option !== 'STREAMS' && at < args.length;) {
     option = readKeyword(args[at]);
-    const size = option === 'GROUP' ? 3 : option === 'BLOCK' || option === 'COUNT' ? 2 : 1;
+    const size = option === 'GROUP' ? 3 : option === 'NOACK' || option === 'STREAMS' ? 1 : 2;
     if (option === 'BLOCK') timeoutMs = parseRedisInteger(args[at + 1] ?? Buffer.alloc(0));
     else if (option !== 'STREAMS') options.push(...args.slice(at, at + size));
     at += size;

@@ -1,6 +1,7 @@
 // Emulates MSETNX across slots. Slots are written in ascending order, so that exactly one of two clients with the
 // same keys succeeds. If a key exists, the earlier slots are rolled back; other clients may briefly see their
-// values.
+// values. MSETEX with NX or XX works in the same way.
+import { readKeyword } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
 import type { Client } from '../../request/proxy-context.ts';
 import { replyAsync, sendByKey } from './send-by-key.ts';
@@ -16,8 +17,38 @@ type Pairs = readonly (readonly [key: Buffer, value: Buffer])[];
 
 /** Runs MSETNX. `args` is the complete command, with its arity already checked. */
 export function setIfNone(client: Client, args: readonly Buffer[]): void {
+  const slots = groupBySlot(args.slice(1));
+  replyAsync(
+    client,
+    setAll(client, slots, (pairs) => ['MSETNX', ...pairs.flat()]),
+  );
+}
+
+/** Runs MSETEX with a condition. `args` is the complete command, whose options start at `optionsAt`. */
+export function setConditionally(
+  client: Client,
+  args: readonly Buffer[],
+  optionsAt: number,
+  condition: 'NX' | 'XX',
+): void {
+  const slots = groupBySlot(args.slice(2, optionsAt));
+  const options = args.slice(optionsAt);
+  replyAsync(
+    client,
+    condition === 'NX'
+      ? setAll(client, slots, (pairs) => buildMsetex(pairs, options))
+      : replaceAll(client, slots, options),
+  );
+}
+
+function buildMsetex(pairs: Pairs, options: readonly Buffer[]): (Buffer | string)[] {
+  return ['MSETEX', String(pairs.length), ...pairs.flat(), ...options];
+}
+
+/** Groups alternating keys and values by slot, in ascending order. */
+function groupBySlot(args: readonly Buffer[]): readonly Pairs[] {
   const bySlot = new Map<number, Map<string, readonly [Buffer, Buffer]>>();
-  for (let i = 1; i + 1 < args.length; i += 2) {
+  for (let i = 0; i + 1 < args.length; i += 2) {
     const [key = ZERO, value = ZERO] = args.slice(i, i + 2);
     const slot = keySlot(key, 0, key.length);
     const pairs = bySlot.get(slot) ?? new Map<string, readonly [Buffer, Buffer]>();
@@ -25,25 +56,45 @@ export function setIfNone(client: Client, args: readonly Buffer[]): void {
     bySlot.set(slot, pairs.set(key.toString('latin1'), [key, value]));
   }
   const ordered = [...bySlot].toSorted(([one], [other]) => one - other);
-  replyAsync(
-    client,
-    setAll(
-      client,
-      ordered.map(([, pairs]) => [...pairs.values()]),
-    ),
-  );
+  return ordered.map(([, pairs]) => [...pairs.values()]);
 }
 
-async function setAll(client: Client, slots: readonly Pairs[]): Promise<Buffer> {
-  const counts = await Promise.all(
+function countExisting(client: Client, slots: readonly Pairs[]): Promise<Buffer[]> {
+  return Promise.all(
     slots.map((pairs) =>
       sendByKey(client, getFirstKey(pairs), ['EXISTS', ...pairs.map(([key]) => key)]),
     ),
   );
+}
+
+/** Overwrites the keys if all exist. Old values cannot be restored, so only the first slot can still fail the condition. */
+async function replaceAll(
+  client: Client,
+  slots: readonly Pairs[],
+  options: readonly Buffer[],
+): Promise<Buffer> {
+  const counts = await countExisting(client, slots);
+  const missing = counts.find((reply, i) => String(reply) !== `:${slots[i]?.length}\r\n`);
+  if (missing !== undefined) return missing[0] === COLON ? ZERO : missing;
+  const unconditional = options.filter((option) => readKeyword(option) !== 'XX');
+  for (const [i, pairs] of slots.entries()) {
+    const command = buildMsetex(pairs, i === 0 ? options : unconditional);
+    const reply = await sendByKey(client, getFirstKey(pairs), command);
+    if (!reply.equals(ONE)) return reply;
+  }
+  return ONE;
+}
+
+async function setAll(
+  client: Client,
+  slots: readonly Pairs[],
+  buildCommand: (pairs: Pairs) => readonly (Buffer | string)[],
+): Promise<Buffer> {
+  const counts = await countExisting(client, slots);
   const existing = counts.find((reply) => !reply.equals(ZERO));
   if (existing !== undefined) return existing[0] === COLON ? ZERO : existing;
   for (const [i, pairs] of slots.entries()) {
-    const reply = await sendByKey(client, getFirstKey(pairs), ['MSETNX', ...pairs.flat()]);
+    const reply = await sendByKey(client, getFirstKey(pairs), buildCommand(pairs));
     if (reply.equals(ONE)) continue;
     // After an error, this slot may have been written as well.
     const mayBeSet = reply.equals(ZERO) ? slots.slice(0, i) : slots.slice(0, i + 1);

@@ -1,7 +1,12 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { type FanOutPart, type Merge, splitBySlot } from '../../protocol/split-command.ts';
+import {
+  type FanOutPart,
+  type Merge,
+  parseMsetex,
+  splitBySlot,
+} from '../../protocol/split-command.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import type { Routes } from '../../request/routes.ts';
 
@@ -33,7 +38,8 @@ export function collectReplies(
 /** Returns the slot of the first key of a command that can be split, such as MSET. */
 export function findFirstSlot(scanner: RequestScanner, command: Buffer): number {
   scanner.scan(command, 0, command.length);
-  return keySlot(command, scanner.argStart[1] ?? 0, scanner.argEnd[1] ?? 0);
+  const key = parseMsetex(command, scanner) === null ? 1 : 2;
+  return keySlot(command, scanner.argStart[key] ?? 0, scanner.argEnd[key] ?? 0);
 }
 
 /** Replaces commands such as MSET by one command for each of their slots. Other commands stay as they are. */

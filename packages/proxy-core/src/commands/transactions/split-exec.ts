@@ -1,6 +1,6 @@
-import { copyArgs, findKeys, isFannedOut, resolveCommand } from '@undermoon/commands';
+import { copyArgs, isFannedOut, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
-import { splitByKeys, getSplitRule } from '../../protocol/split-command.ts';
+import { findSplitRule, splitByKeys } from '../../protocol/split-command.ts';
 import { packTransaction } from '../../session/packed-transaction.ts';
 import type { QueuedForwarded, Transaction } from '../../session/transaction.ts';
 import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
@@ -255,10 +255,9 @@ function planSplit(client: Client, { command }: QueuedForwarded): Plan | Buffer 
   scanner.scan(command, 0, command.length);
   const id = resolveCommand(command, scanner);
   if (isFannedOut(id)) return planOnAll(client, id, copyArgs(scanner, command));
-  const split = getSplitRule(id);
-  if (split === null || findKeys(id, command, scanner, keys) <= 0) return null;
+  const split = findSplitRule(command, scanner, keys);
+  if (split === null) return null;
   const { argumentsPerKey, merge } = split;
-  if ((scanner.argc - 1) % argumentsPerKey !== 0) return null;
   const { slots } = table;
   const getKind = (target: number) => getBackendKind(table, target);
   const store = (value: Uint8Array): Uint8Array => value;

@@ -1,0 +1,231 @@
+// Compares the proxy with a single Redis 8 or Valkey server, for the commands and options that the default server lacks.
+// They are generated from COMMAND DOCS, so a newer server adds its own.
+import { getUnsupportedError, NEWER_KEY_COMMANDS } from '@undermoon/commands';
+import { decodeReply } from '@undermoon/resp';
+import { findRedis8, findValkey, type RedisServer, startRedis } from '@undermoon/testkit';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { findCommandId } from '../src/protocol/command-names.ts';
+import { expandArguments, getField, toText } from './command-forms.ts';
+import { connect, grantFromPassword, pipeline, send } from './security/tenant-fixture.ts';
+import { keysIn, Shards, type SlotAssignment } from './shards.ts';
+
+const OWNERS: readonly SlotAssignment[] = [
+  ['0-8191', 0, 0],
+  ['8192-16383', 1, 1],
+];
+const [A = '', B = ''] = keysIn('0-8191', 2);
+const [C = '', D = ''] = keysIn('8192-16383', 2);
+const KEY = '<key>';
+const CALL = ['EVAL', 'return redis.pcall(unpack(ARGV))', '1'];
+/** What differs between two servers: timestamps, and the ids and random levels of vector sets. */
+const VARYING = /\d{10,}|(?<=-uid |max-level )\d+|\[\](?: \[\])*/g;
+/** Creates a value for the commands of a group. The generated arguments are mostly "1". */
+const VALUES: Readonly<Record<string, readonly string[]>> = {
+  array: [`ARSET ${KEY} 1 1`],
+  bitmap: [`SET ${KEY} 1`],
+  geo: [`GEOADD ${KEY} 1 1 1`],
+  hash: [`HSET ${KEY} 1 1`],
+  module: [`VADD ${KEY} VALUES 1 1 1`],
+  'sorted-set': [`ZADD ${KEY} 1 1`],
+  stream: [`XADD ${KEY} 0-1 1 1`, `XGROUP CREATE ${KEY} 1 0`],
+  string: [`SET ${KEY} 1`],
+};
+
+interface Form {
+  readonly args: readonly string[];
+  readonly group: string;
+  readonly isInTable: boolean;
+}
+
+/** Returns the forms of a server's data commands, by name. */
+async function readForms(address: string): Promise<ReadonlyMap<string, readonly Form[]>> {
+  const client = await connect(address);
+  await client.command('HELLO', '3');
+  client.forgetReceived();
+  await client.command('COMMAND', 'DOCS');
+  const docs = decodeReply(client.receivedBytes);
+  const entries: [unknown, unknown][] = docs instanceof Map ? [...docs] : [];
+  return new Map(
+    entries.map(([key, doc]) => {
+      const name = toText(key).toLowerCase();
+      const id = findCommandId(Buffer.from(name));
+      const group = toText(getField(doc, 'group'));
+      const forms = expandArguments(getField(doc, 'arguments'), KEY)
+        .filter((args) => args.includes(KEY) && (id < 0 || getUnsupportedError(id) === ''))
+        .map((args) => ({ args: [name, ...args], group, isInTable: id >= 0 }));
+      return [name, forms];
+    }),
+  );
+}
+
+let cachedBaseline: ReadonlyMap<string, readonly Form[]> | undefined;
+
+/** Lists the forms of the commands that the command table lacks, and those with a keyword that the default server lacks. */
+async function listNewerForms(address: string): Promise<readonly Form[]> {
+  if (cachedBaseline === undefined) {
+    await using redis = await startRedis();
+    cachedBaseline = await readForms(redis.address);
+  }
+  const baseline = cachedBaseline;
+  return [...(await readForms(address))].flatMap(([name, forms]) => {
+    const older = new Set(baseline.get(name)?.flatMap(({ args }) => args));
+    const isNewer = (arg: string): boolean => /^[A-Z]/.test(arg) && !older.has(arg);
+    return forms.filter(({ args, isInTable }) => !isInTable || args.some(isNewer));
+  });
+}
+
+/** Returns the commands that create the values for a form, and the form with its keys. */
+function prepare({ args, group }: Form, keys: readonly string[]): [string[], string[]] {
+  const setup = keys.flatMap((key) => [
+    `DEL ${key}`,
+    ...(VALUES[group] ?? []).map((line) => line.replace(KEY, key)),
+  ]);
+  let count = 0;
+  return [setup, args.map((arg) => (arg === KEY ? (keys[count++ % keys.length] ?? '') : arg))];
+}
+
+describe.each([
+  ['Redis 8', findRedis8()],
+  ['Valkey', findValkey()],
+])('%s', (_, engine) => {
+  describe.skipIf(engine === null)('behind the standalone port', () => {
+    let redis: RedisServer;
+    let shards: Shards;
+    let forms: readonly Form[] | undefined;
+    const getAddress = (): string | null => shards.proxies[0]?.standaloneAddress ?? null;
+
+    beforeAll(async () => {
+      const options = { databases: 4, authenticate: grantFromPassword, controlPassword: 'control' };
+      [redis, shards] = await Promise.all([
+        startRedis({ engine: engine ?? '' }),
+        Shards.start(2, options, {}, engine ?? undefined),
+      ]);
+      await shards.sendMetadata(OWNERS);
+    });
+    afterEach(() => shards.flush());
+    afterAll(() => Promise.all([shards.stop(), redis.stop()]));
+
+    async function listStoredKeys(): Promise<string[]> {
+      const servers = await Promise.all(shards.redis.map(({ address }) => connect(address)));
+      const lists = await Promise.all(servers.map((server) => send(server, 'KEYS', '*')));
+      return lists.join('').match(/[^[\] ]+/g) ?? [];
+    }
+
+    test.each([
+      { name: 'in database 0', grant: { rules: '~* &* +@all' }, database: 0, prefix: '' },
+      {
+        name: 'in database 3',
+        grant: { rules: '~* &* +@all' },
+        database: 3,
+        prefix: 'undermoon:db:3:',
+      },
+      { name: 'for a restricted user', grant: { rules: '~key:* +@all' }, database: 0, prefix: '' },
+      {
+        name: 'for a tenant',
+        grant: { keyPrefix: 'a:' },
+        database: 3,
+        prefix: 'undermoon:db:3:a:',
+      },
+    ])('newer commands reply like the server $name', async ({ grant, database, prefix }) => {
+      forms ??= await listNewerForms(redis.address);
+      expect(forms.map(({ args }) => args[0])).toEqual(
+        expect.arrayContaining(['hexpire', 'msetex']),
+      );
+      const [direct, client] = [await connect(redis.address), await connect(getAddress(), grant)];
+      expect(await send(client, 'SELECT', String(database))).toBe('OK');
+      const [expected, actual]: [string[], string[]] = [[], []];
+      for (const [i, form] of forms.entries()) {
+        // Alternate between the proxy's own server and that of its peer.
+        const [setup, spread] = prepare(form, i % 2 === 0 ? [A, C] : [C, A]);
+        const [nearSetup, near] = prepare(form, [`key:{${i}}1`, `key:{${i}}2`]);
+        const commands = [...setup, spread, ...nearSetup, 'MULTI', near, 'EXEC'];
+        // Scripts cannot run newer commands for a tenant, nor those that return key names outside database 0.
+        if (!('keyPrefix' in grant) && (prefix === '' || near[0] !== 'xreadgroup'))
+          commands.push(...nearSetup, [...CALL, `key:{${i}}1`, ...near]);
+        const format = (replies: readonly string[]): string => {
+          // Whether DEL finds a key depends on when the previous form's value expires.
+          const kept = replies.filter((_reply, at) => !String(commands[at]).startsWith('DEL '));
+          return `${spread.join(' ')}: ${kept.join(', ').replaceAll(VARYING, 'N')}`;
+        };
+        const replies = await Promise.all(
+          [direct, client].map((each) => pipeline(each, ...commands)),
+        );
+        expected.push(format(replies[0] ?? []));
+        actual.push(format(replies[1] ?? []));
+      }
+      expect(actual).toEqual(expected);
+      const stored = await listStoredKeys();
+      expect(stored.length).toBeGreaterThan(0);
+      expect(stored.filter((key) => !key.startsWith(`${prefix}key:`))).toEqual([]);
+    });
+
+    test('the gate sees every key of a newer command', async () => {
+      forms ??= await listNewerForms(redis.address);
+      const client = await connect(getAddress(), { rules: '~key:* +@all' });
+      const commands = forms.flatMap(({ args }) =>
+        args.flatMap((arg, i) =>
+          arg === KEY ? [args.with(i, 'other').map((each) => (each === KEY ? A : each))] : [],
+        ),
+      );
+      commands.push(['MSETEX', '2', A, '1', 'other', '1']);
+      const replies = await pipeline(client, ...commands);
+      expect(
+        commands.filter((_args, i) => !/^NOPERM|^ERR wrong number/.test(replies[i] ?? '')),
+      ).toEqual([]);
+    });
+
+    test('rules and scripts know the names of all newer commands', async () => {
+      forms ??= await listNewerForms(redis.address);
+      const names = forms.filter(({ isInTable }) => !isInTable).map(({ args }) => args[0] ?? '');
+      const unlisted = names.filter((name) => !NEWER_KEY_COMMANDS.includes(name));
+      expect(new Set(unlisted)).toEqual(new Set(['msetex']));
+    });
+
+    test.each([0, 3])('MSETEX works across servers in database %i', async (database) => {
+      const read = [`MGET ${A} ${B} ${C} ${D}`, ...[A, C, D].map((key) => `EXPIRETIME ${key}`)];
+      const commands = [
+        [`MSETEX 2 ${A} 0 ${C} 0 XX`, `MSETEX 2 ${A} 0 ${C} 0 EX x`],
+        [`MSETEX 3 ${A} 1 ${C} 2 ${A} 3 NX EXAT 9000000001`],
+        [`MSETEX 2 ${B} 4 ${C} 4 NX`, `MSETEX 2 ${A} 5 ${D} 5 XX`],
+        [`MSETEX 2 ${A} 6 ${C} 7 XX KEEPTTL`, `MSETEX 2 ${A} 0 ${C} 0 XX NX`],
+        [`MSETEX 4 ${A} NX ${C} XX ${B} 8 ${D} 9 EXAT 9000000002`],
+        ['MULTI', `MSETEX 4 ${A} a ${C} c ${B} b ${D} d EXAT 9000000003`, `GET ${D}`, 'EXEC'],
+        ['MULTI', `MSETEX 2 ${C} e ${D} f`, 'EXEC'],
+      ].flatMap((step) => [...step, ...read]);
+      const direct = await connect(redis.address);
+      await send(direct, 'FLUSHALL');
+      const client = await connect(getAddress(), { rules: '~* &* +@all' });
+      const all = [`SELECT ${database}`, ...commands];
+      expect(await pipeline(client, ...all)).toEqual(await pipeline(direct, ...all));
+    });
+
+    test('CLIENT KILL with MAXAGE spares younger clients', async () => {
+      await send(await connect(shards.proxies[1]?.standaloneAddress ?? null), 'PING');
+      const commands = ['100000 SKIPME no', '0', 'x'].map((age) => `CLIENT KILL MAXAGE ${age}`);
+      const client = await connect(getAddress(), { rules: '~* &* +@all' });
+      const direct = await connect(redis.address);
+      expect(await pipeline(client, ...commands)).toEqual(await pipeline(direct, ...commands));
+    });
+
+    test.skipIf(engine !== findRedis8())(
+      'XREADGROUP with CLAIM blocks and spans servers',
+      async () => {
+        const client = await connect(getAddress(), { rules: '~key:* +@all' });
+        const read = 'XREADGROUP GROUP g c CLAIM 0 BLOCK 1 STREAMS';
+        await pipeline(client, ...[A, C].map((key) => `XGROUP CREATE ${key} g 0 MKSTREAM`));
+        const replies = await pipeline(
+          client,
+          `XADD ${C} 1-1 f v`,
+          `${read} ${C} >`,
+          `${read} ${A} ${C} > >`,
+          `${read} other >`,
+        );
+        expect(replies.slice(1)).toEqual([
+          expect.stringContaining('1-1 [f v]'),
+          expect.stringContaining('1-1 [f v]'),
+          expect.stringMatching(/^NOPERM/),
+        ]);
+      },
+    );
+  });
+});
