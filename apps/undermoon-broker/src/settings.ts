@@ -293,10 +293,10 @@ const OWN_SETTINGS = {
   migration_limit: {
     type: 'int',
     group: 'Clusters',
-    default: 1,
+    default: 16,
     min: 0,
     unit: 'migrations',
-    doc: 'Maximum number of concurrent migrations per cluster. 0 means unlimited.',
+    doc: 'Maximum number of concurrent migrations per cluster, at most one per source. 0 means unlimited.',
   },
   host_migration_limit: {
     type: 'int',

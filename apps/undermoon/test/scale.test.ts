@@ -11,10 +11,12 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
 const BROKER = fileURLToPath(new URL('../../undermoon-broker/src/cli.ts', import.meta.url));
 const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-scale-'));
+const STORAGE = ['--storage-type', 'file', '--meta-filename', 'metadata'];
 const startBroker = (address: string): RunningProgram =>
   startProgram(
     BROKER,
-    ['--address', address, '--storage-type', 'file', '--meta-filename', 'metadata'],
+    // With one migration at a time, there is a pending one to cancel without the consent of a proxy.
+    ['--address', address, ...STORAGE, '--migration-limit', '1'],
     { cwd: directory },
   );
 let program: RunningProgram;

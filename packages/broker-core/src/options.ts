@@ -58,7 +58,7 @@ export interface BrokerOptions extends SecurityOptions {
    * that were active in the last 1.5 seconds, in which case reports from others are ignored.
    */
   readonly failureQuorum?: number | null;
-  /** Maximum number of concurrent migrations per cluster, or 0 for no limit. Defaults to 1. */
+  /** Maximum number of concurrent migrations per cluster, at most one per source, or 0 for no limit. Defaults to 16. */
   readonly migrationLimit?: number;
   /**
    * Maximum number of concurrent migrations per host across all clusters, or 0 for no limit. It does not apply to
@@ -238,7 +238,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
       (options.failureQuorum ?? null) === null
         ? null
         : requireInteger('failureQuorum', options.failureQuorum ?? 1, 0),
-    migrationLimit: requireInteger('migrationLimit', options.migrationLimit ?? 1, 0),
+    migrationLimit: requireInteger('migrationLimit', options.migrationLimit ?? 16, 0),
     hostMigrationLimit: requireInteger('hostMigrationLimit', options.hostMigrationLimit ?? 0, 0),
     ...security,
     ...toStorage(options, address, security.tls),

@@ -298,8 +298,21 @@ test('POST /resources/failures/check', async () => {
   expect((await client.checkResources()).hostsCannotFail).toEqual(['host-1', 'host-2']);
 });
 
+test('every source runs one migration at a time by default', async () => {
+  const { client } = await startBroker();
+  await addProxies(client, 8);
+  await client.createCluster(DEMO, 4);
+  await client.addNodes(DEMO, 8);
+  await client.expandCluster(DEMO);
+  const sources = (await client.migrations(DEMO)).migrations.flatMap(
+    ({ task: { slots }, isRunning }) =>
+      isRunning && slots.tag.kind !== 'none' ? [slots.tag.meta.srcNodeAddress] : [],
+  );
+  expect([sources.length, new Set(sources).size]).toEqual([2, 2]);
+});
+
 test('migrations are listed, paused, resumed and cancelled', async () => {
-  const { ask, client } = await startBroker();
+  const { ask, client } = await startBroker({ migrationLimit: 1 });
   await addProxies(client, 8);
   await client.createCluster(DEMO, 4);
   await client.addNodes(DEMO, 8);

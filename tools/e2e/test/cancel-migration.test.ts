@@ -40,7 +40,7 @@ it(
     });
     expect(added.status).toBe(200);
     expect(await ask('POST', 'migrations/expand')).toBe(200);
-    // One of the two migrations is running. Its source confirms the cancellation once it has the metadata.
+    // Both migrations are running. Each source confirms the cancellation once it has the metadata.
     await until(
       'nothing moves',
       async () => {

@@ -231,7 +231,7 @@ export class BrokerModel {
       failureQuorum: failureQuorum ?? Math.floor(reporters.length / 2) + 1,
       reporters: failureQuorum === null ? reporters : null,
       defaultClusterConfig: DEFAULT_CLUSTER_CONFIG,
-      migrationLimit: 1,
+      migrationLimit: 16,
       hostMigrationLimit: 0,
     };
   }
