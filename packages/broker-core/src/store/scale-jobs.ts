@@ -22,7 +22,9 @@ export interface ScaleJobsOptions {
 /** The result of a scaling job. */
 export type ScaleOutcome = { readonly ok: true } | StoreError;
 
-const ROUND_INTERVAL_MS = 1000;
+/** Coordinators push new metadata within milliseconds, so the first rounds follow each other quickly. */
+const ROUND_INTERVAL_MS_MIN = 10;
+const ROUND_INTERVAL_MS_MAX = 1000;
 
 /**
  * Scales a cluster in one request. To scale out, it adds nodes, waits for the proxies to receive the new metadata
@@ -91,6 +93,7 @@ export class ScaleJobs {
     const epoch = runner.state.clusters.get(name)?.epoch ?? 0;
     const upToDate = new Set<NodeAddress>();
     const deadlineMs = clock.monotonicMs() + syncTimeoutMs;
+    let intervalMs = ROUND_INTERVAL_MS_MIN;
     for (;;) {
       const { clusters, failedProxies } = runner.state;
       const cluster = clusters.get(name);
@@ -112,11 +115,12 @@ export class ScaleJobs {
         return { ok: false, code: 'SHUTTING_DOWN', message: 'the broker is shutting down' };
       }
       if (clock.monotonicMs() >= deadlineMs) return notInSync(lagging);
-      await this.#sleep();
+      await this.#sleep(intervalMs);
+      intervalMs = Math.min(1.5 * intervalMs, ROUND_INTERVAL_MS_MAX);
     }
   }
 
-  #sleep(): Promise<void> {
+  #sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
       let cancel: CancelTimer | null = null;
       const wakeUp = (): void => {
@@ -125,7 +129,7 @@ export class ScaleJobs {
         resolve();
       };
       this.#wakeUps.add(wakeUp);
-      cancel = this.#options.clock.after(ROUND_INTERVAL_MS, wakeUp);
+      cancel = this.#options.clock.after(delayMs, wakeUp);
     });
   }
 }

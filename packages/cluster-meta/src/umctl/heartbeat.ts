@@ -34,6 +34,11 @@ export interface Heartbeat {
   readonly usersEpoch?: Epoch | undefined;
   /** A change to the users. It is repeated until new metadata confirms or supersedes it, or until it times out. */
   readonly userRequest?: UserRequest | undefined;
+  /**
+   * Set while slots migrate to this proxy: `finished` if `UMCTL INFOMGR` lists a migration that the broker can
+   * commit, otherwise `running`.
+   */
+  readonly incomingMigration?: 'running' | 'finished' | undefined;
 }
 
 /** The health of one Redis server, as seen by its proxy. */
@@ -73,6 +78,7 @@ const HEARTBEAT = objectOf<Heartbeat>({
   servers: ['servers', arrayOf(SERVER_HEALTH, SERVERS_MAX)],
   usersEpoch: ['users_epoch', omissible(EPOCH)],
   userRequest: ['user_request', omissible(USER_REQUEST)],
+  incomingMigration: ['incoming_migration', omissible(oneOf(['running', 'finished']))],
 });
 
 /** Encodes the reply to `UMCTL HEARTBEAT`, which is JSON in a bulk string. */

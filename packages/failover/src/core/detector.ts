@@ -116,7 +116,7 @@ export function hasten(state: DetectorState, address: NodeAddress): DetectorStat
   return withTargets(state, [[address, { ...target, nextProbeAt: -Infinity }]]);
 }
 
-/** Starts the probes that are due. A proxy that is taking over is probed on every tick. */
+/** Starts the probes that are due. A proxy that is taking over or receiving slots is probed on every tick. */
 export function planProbes(
   state: DetectorState,
   settings: CoordinatorSettings,
@@ -128,7 +128,8 @@ export function planProbes(
   const effects: CoordinatorEffect[] = [];
   const changed: [NodeAddress, Target][] = [];
   for (const [address, target] of state.targets) {
-    const isDue = target.nextProbeAt <= at || (moment.kind === 'tick' && isTakingOver(target));
+    const isUrgent = isTakingOver(target) || isReceivingSlots(target);
+    const isDue = target.nextProbeAt <= at || (moment.kind === 'tick' && isUrgent);
     if (target.probe !== null || !isDue) continue;
     const probe = { id: nextId, sentAt: at };
     nextId += 1;
@@ -143,6 +144,10 @@ export function planProbes(
 /** Checks whether the clients of a live proxy are waiting for its takeover. */
 export function isTakingOver(target: Target): boolean {
   return target.health === 'alive' && target.heartbeat?.isTakingOver === true;
+}
+
+function isReceivingSlots(target: Target): boolean {
+  return target.health === 'alive' && target.heartbeat?.incomingMigration === 'running';
 }
 
 /** Applies the result of the probe that is in flight for `target`. */

@@ -41,14 +41,25 @@ export function onProbe(state: CoordinatorState, event: detector.ProbeResult): C
 
   const isNewProcess =
     handled.state.sync.entries.get(address)?.process !== state.sync.entries.get(address)?.process;
+  // Not on every heartbeat: if the commit fails, the regular inspections retry it.
+  const hasJustFinished =
+    heartbeat?.incomingMigration === 'finished' &&
+    target.heartbeat?.incomingMigration !== 'finished';
   if (target.health === 'alive' && !isNewProcess) {
+    if (hasJustFinished) return andThen(handled, inspectNow);
     return requests.length === 0 ? handled : andThen(handled, (next) => planPushes(next, at));
   }
-  return andThen(handled, (next) => {
-    // An inspection in flight is dropped after a restart, because it may describe the previous process.
-    const isDue = isNewProcess || next.inspections.get(address)?.runningId === null;
-    const inspections = withEntries(next.inspections, isDue ? [[address, newJob(at)]] : []);
-    const recovered = { ...next, inspections, sync: sync.resetBackoff(next.sync, address) };
-    return andThen(planInspections(recovered, event), (last) => planPushes(last, at));
-  });
+  return andThen(handled, (next) =>
+    inspectNow({ ...next, sync: sync.resetBackoff(next.sync, address) }),
+  );
+
+  function inspectNow(from: CoordinatorState): CoordinatorStep {
+    // An inspection in flight is dropped if it may describe the previous process, or predate the migration's end.
+    const isDue =
+      isNewProcess || hasJustFinished || from.inspections.get(address)?.runningId === null;
+    const inspections = withEntries(from.inspections, isDue ? [[address, newJob(at)]] : []);
+    return andThen(planInspections({ ...from, inspections }, event), (last) =>
+      planPushes(last, at),
+    );
+  }
 }

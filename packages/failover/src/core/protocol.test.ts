@@ -515,3 +515,13 @@ describe('a Redis server that is down', () => {
     expect(chunk.pass(300).story.one('failover')).toMatchObject({ address: A, node: null });
   });
 });
+
+test('a migration that finishes triggers one inspection within a tick', () => {
+  const chunk = new Chunk({ tickMs: 60_000 });
+  chunk.manual.add('inspect');
+  chunk.heartbeats.set(B, { incomingMigration: 'running' });
+  expect(chunk.pass(1000).story.take('inspect')).toEqual([]);
+  chunk.heartbeats.set(B, { incomingMigration: 'finished' });
+  expect(chunk.pass(50).story.take('inspect')).toMatchObject([{ address: B }]);
+  expect(chunk.pass(1000).story.take('inspect')).toEqual([]);
+});

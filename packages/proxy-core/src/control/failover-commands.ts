@@ -27,7 +27,9 @@ export function handleHeartbeat(state: ControlState, { args, writer }: ControlCa
   state.downSlots = recordDownSlots(state.downSlots, downSlots, state.heartbeatAt);
   const leaseEpoch = replication.leaseMs === null ? EPOCH_ZERO : state.replicationEpoch;
   const users = { usersEpoch: state.users.info.epoch, userRequest: state.users.request };
-  writer.bulk(encodeHeartbeat({ bootId, leaseEpoch, ...replication.getHeartbeat(), ...users }));
+  const heartbeat = { bootId, leaseEpoch, ...replication.getHeartbeat(), ...users };
+  const { incomingMigration } = state.migrator;
+  writer.bulk(encodeHeartbeat({ ...heartbeat, incomingMigration }));
 }
 
 /** Handles UMCTL LEASE: a master's proxy asks for a lease from the local replica. Never rejects. */

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import type { MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
+import type { Heartbeat, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 import { SharedSource, sweepSlots } from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
@@ -151,6 +151,12 @@ export class SlotMigrator {
     return [...this.#destinations.values(), ...this.legacy.destinations.values()]
       .filter(({ isFinished }) => isFinished)
       .map(({ end }) => end.task);
+  }
+
+  /** The state of the migrations to this proxy, for its heartbeat. */
+  get incomingMigration(): Heartbeat['incomingMigration'] {
+    if (this.finished().length > 0) return 'finished';
+    return this.#destinations.size > 0 ? 'running' : undefined;
   }
 
   /** Returns a status line for each migration whose source is local or runs undermoon 0.6. */

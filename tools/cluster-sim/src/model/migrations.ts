@@ -143,6 +143,11 @@ export class Migrations {
     return this.#destinations.filter(isFinished).map(({ task }) => task);
   }
 
+  get incomingMigration(): 'running' | 'finished' | undefined {
+    if (this.listFinished().length > 0) return 'finished';
+    return this.#destinations.length > 0 ? 'running' : undefined;
+  }
+
   /** Handles a request from a source. */
   handle(verb: Verb, { meta, ranges }: End, ticket: string): Reply {
     const destination = this.#destinations.find(

@@ -144,6 +144,7 @@ export class ProxyModel {
       isTakingOver: shards.some((shard) => isTakingOver(shard, this.process.monotonicMs())),
       requests: shards.flatMap(({ request }) => request ?? []),
       servers: nodes.map(({ health }) => health),
+      incomingMigration: this.migrations.incomingMigration,
     };
   }
 

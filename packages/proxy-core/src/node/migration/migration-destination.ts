@@ -35,6 +35,7 @@ interface Prepared {
 }
 
 const RETRY_MS = 100;
+const POLL_MS_MIN = 2;
 /** Time by which a transfer is delayed while the destination's replica is missing. */
 const REPLICA_WAIT_MS = 10_000;
 /** A server that uses this share of its `maxmemory` counts as full. */
@@ -212,7 +213,7 @@ export class MigrationDestination {
       const role = await this.#store.role();
       if (role.kind === 'master' && role.replicas.length > 0) return;
       if (this.#isStopped || this.#prepared !== prepared) return;
-      await pause(this.#context, RETRY_MS);
+      await pause(this.#context, computePollDelayMs(clock.monotonicMs() - this.#createdAt));
     }
   }
 
@@ -311,6 +312,7 @@ export class MigrationDestination {
         this.#isSafe = true;
         return;
       }
+      if (offset === null && replicas.length > 0) void this.#store.requestReplicaAck();
       if (clock.monotonicMs() - since >= REPLICA_WAIT_MS) {
         this.#context.reportStall(
           this.end,
@@ -318,8 +320,14 @@ export class MigrationDestination {
         );
       }
     }
-    this.#cancelTimer = clock.after(RETRY_MS, () => void this.#watchReplicas(target, since));
+    const delayMs = computePollDelayMs(clock.monotonicMs() - since);
+    this.#cancelTimer = clock.after(delayMs, () => void this.#watchReplicas(target, since));
   }
+}
+
+/** Returns the delay before the next poll. It grows with the wait, so that it adds at most a quarter to it. */
+function computePollDelayMs(waitedMs: number): number {
+  return Math.min(Math.max(POLL_MS_MIN, waitedMs / 4), RETRY_MS);
 }
 
 /**

@@ -152,6 +152,14 @@ export class RecordStore {
     return reply.ok ? parseRoleReply(reply.value) : { kind: 'unreachable', reason: reply.message };
   }
 
+  /**
+   * Makes the replicas acknowledge the last change of the record now instead of within a second. The result is
+   * only visible in `role`. The timeout is minimal because WAIT blocks the connection, which other handovers share.
+   */
+  async requestReplicaAck(): Promise<void> {
+    await this.#client.request(['WAIT', '1', '1']);
+  }
+
   close(): void {
     this.#client.destroy();
   }

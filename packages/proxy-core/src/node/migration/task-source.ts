@@ -87,7 +87,7 @@ const BLOCK_TIMEOUTS_MS: readonly number[] = [6, 6, 6, 12, 50];
 const BLOCK_MS_MAX = 250;
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 2000;
-const PREPARING_PAUSE_MS = 50;
+const PREPARING_PAUSE_MS = 20;
 const HANDED_OVER_PAUSE_MS = 500;
 /** Short, because clients are blocked until the destination replies. */
 const RESOLVING_PAUSE_MS_MAX = 100;
