@@ -27,7 +27,7 @@ export type { JsonOutcome } from './json/form.ts';
 export { parseTaggedSlotsJson, taggedSlotsToJson } from './json/tagged-slots.ts';
 export { NO_TAG } from './migration.ts';
 export type { MigrationMeta, MigrationTag, MigrationTask, TaggedSlots } from './migration.ts';
-export { getAddressHost, parseNodeAddress, getAddressPort } from './node-address.ts';
+export { getAddressHost, joinHostPort, parseNodeAddress, getAddressPort } from './node-address.ts';
 export type { NodeAddress } from './node-address.ts';
 export type { NodeMeta, ReplPeer, Role } from './node.ts';
 export { UNTRACKED } from './shard-sync.ts';

@@ -11,6 +11,11 @@ export function parseNodeAddress(value: unknown): NodeAddress | null {
   return isNodeAddress(value) ? value : null;
 }
 
+/** Joins a host and a port, adding the brackets that an IPv6 address needs. Redis reports hosts without them. */
+export function joinHostPort(host: string, port: number | string): string {
+  return host.includes(':') && !host.startsWith('[') ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
 /** Returns the host, without the brackets of an IPv6 address. */
 export function getAddressHost(address: string): string {
   const host = address.slice(0, address.lastIndexOf(':'));

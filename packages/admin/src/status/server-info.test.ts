@@ -6,9 +6,17 @@ import {
 } from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 
-import { isMemoryFull, isOutOfSync } from './server-info.ts';
+import { isMemoryFull, isOutOfSync, parseReplication } from './server-info.ts';
 
 const backend = (status: Partial<BackendStatus> | null): BackendInfo => ({ status }) as BackendInfo;
+
+it.each([
+  ['10.0.0.1', '10.0.0.1:7001'],
+  ['::1', '[::1]:7001'],
+])('reports the master %s in the notation of the metadata', (host, address) => {
+  const info = new Map(Object.entries({ role: 'slave', master_host: host, master_port: '7001' }));
+  expect(parseReplication(info)?.masterAddress).toBe(address);
+});
 
 describe('isOutOfSync', () => {
   const inSync: ShardSync = { ...UNTRACKED, state: 'in-sync', replicaRunId: 'r1' };

@@ -1,6 +1,6 @@
 // Parsers for Redis INFO replies and for the replica status in `UMCTL INFOREPL`.
 
-import type { BackendInfo, BackendStatus, ShardSync } from '@undermoon/cluster-meta';
+import { type BackendInfo, type BackendStatus, joinHostPort, type ShardSync } from '@undermoon/cluster-meta';
 
 import type { Replication } from './snapshot.ts';
 
@@ -13,7 +13,7 @@ export function parseReplication(info: Fields | null): Replication | null {
   if (role === 'master') return { role, masterAddress: null, isLinkUp: false };
   return {
     role: 'replica',
-    masterAddress: `${info.get('master_host')}:${info.get('master_port')}`,
+    masterAddress: joinHostPort(info.get('master_host') ?? '', info.get('master_port') ?? ''),
     isLinkUp: info.get('master_link_status') === 'up',
   };
 }

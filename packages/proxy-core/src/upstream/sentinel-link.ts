@@ -1,4 +1,4 @@
-import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import { type NodeAddress, joinHostPort, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
@@ -197,5 +197,5 @@ function readAddress(fields: ReadonlyMap<string, string>): NodeAddress | null {
 }
 
 function toAddress(host = '', port = ''): NodeAddress | null {
-  return parseNodeAddress(host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
+  return parseNodeAddress(joinHostPort(host, port));
 }

@@ -1,4 +1,4 @@
-import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { joinHostPort, parseNodeAddress } from '@undermoon/cluster-meta';
 import type { ServerSample } from './shard-state.ts';
 
 /** The part of a sample that Redis itself reports. */
@@ -22,7 +22,7 @@ export function parseReading(text: string, fallbackRunId: string): ServerReading
   }
   const host = get('master_host') ?? '';
   const port = get('master_port') ?? '';
-  const following = parseNodeAddress(host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
+  const following = parseNodeAddress(joinHostPort(host, port));
   if (following === null) return null;
   // If the master dies during a full sync, Redis reports the sync for another minute, so require recent I/O.
   const isResyncing = isLoading || Number(get('master_sync_last_io_seconds_ago')) <= 3;
