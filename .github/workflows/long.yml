@@ -26,6 +26,7 @@ jobs:
             broker-faults,
             proxy-faults,
             differential,
+            frameworks,
             kubernetes,
             compose,
           ]

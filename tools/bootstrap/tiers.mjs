@@ -42,6 +42,7 @@ export const LONG_STEPS = {
   'broker-faults': { title: 'broker faults', args: ['run', 'fault-test', 'broker'] },
   'proxy-faults': { title: 'proxy faults', args: ['run', 'fault-test', 'proxy'] },
   differential: { title: 'differential test', args: ['run', 'diff-test', '--minutes', '10'] },
+  frameworks: { title: 'frameworks', args: ['run', 'framework-test'] },
   kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'kubernetes-test'] },
   compose: { title: 'Docker Compose', args: ['run', 'compose-test'] },
 };

@@ -7,6 +7,7 @@ import { startStandalonePair } from './standalone-fixture.ts';
 import { query, formatReply } from './use-replicated.ts';
 
 const NON_LOCAL_KEY_ERROR = 'Script attempted to access a non local key in a cluster node';
+const WITH_HINT = `${NON_LOCAL_KEY_ERROR}; use the same {tag} in all its keys, or a single-slot database on the standalone port, by default redis://host:port/1`;
 const SET_ARGUMENT = "return redis.call('set', ARGV[1], 'v')";
 const sha1Hex = (script: string): string => createHash('sha1').update(script).digest('hex');
 const KEYS = Array.from({ length: 20 }, (_, i) => `undeclared:${i}`);
@@ -42,10 +43,10 @@ describe('the cluster port', () => {
     // "a" is on the second server, "b" on the first.
     expect(await run(client, script, '1', 'b', 'x{b}')).toBe('OK');
     expect(await run(client, script, '1', 'b', 'a')).toContain(
-      `ERR ${NON_LOCAL_KEY_ERROR} script:`,
+      `ERR ${WITH_HINT} script:`,
     );
     const caught = "local r = redis.pcall('mset', KEYS[1], 1, ARGV[1], 2) return {#ARGV, r.err}";
-    expect(await run(client, caught, '1', 'b', 'a')).toBe(`[1 ERR ${NON_LOCAL_KEY_ERROR}]`);
+    expect(await run(client, caught, '1', 'b', 'a')).toBe(`[1 ERR ${WITH_HINT}]`);
     const lines = "#!lua flags=no-writes\nreturn redis.call('exists', ARGV[1])";
     expect(await run(client, lines, '1', 'b', 'x{b}')).toBe('1');
     expect(await query(client, `EVALSHA ${sha1Hex(script)} 1 b a`)).toContain(NON_LOCAL_KEY_ERROR);
@@ -130,7 +131,7 @@ end)`;
     expect(await query(client, 'FCALL write 1 b x{b} y')).toBe('OK');
     expect(await query(client, 'MGET b x{b}')).toBe('[given 2]');
     expect(await query(client, 'FCALL Write 1 b a')).toContain(
-      `ERR ${NON_LOCAL_KEY_ERROR} script:`,
+      `ERR ${WITH_HINT} script:`,
     );
     expect(await query(client, 'FCALL write 0 a')).toBe('OK');
     expect(await query(client, 'GET a')).toBe('1');

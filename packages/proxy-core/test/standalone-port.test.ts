@@ -102,8 +102,8 @@ test('rejects commands that are invalid or cannot be split', async () => {
   expect(textOf(await client.command('CLUSTER', 'SLOTS'))).toBe(
     'ERR This instance has cluster support disabled',
   );
-  expect(textOf(await client.command('SELECT', '1'))).toBe('ERR DB index is out of range');
-  const copied = await client.command('COPY', 'a', 'b', 'DB', '1');
+  expect(textOf(await client.command('SELECT', '16'))).toBe('ERR DB index is out of range');
+  const copied = await client.command('COPY', 'a', 'b', 'DB', '16');
   expect(textOf(copied)).toBe('ERR DB index is out of range');
 });
 

@@ -1,5 +1,6 @@
 import { getAddressPort } from '@undermoon/cluster-meta';
-import { commandName, isDedicated, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
+import { commandName, isDedicated, isScript, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
+import { parseDatabaseList } from '../protocol/key-namespace.ts';
 import {
   movedReply,
   REPLY_SLOT_DOWN,
@@ -58,11 +59,19 @@ export function checkKeysServed(
 ): Buffer | null {
   if (slot === SLOTS_DIFFER) {
     if (isForShard(client, id)) return REPLY_CROSS_SHARD_TRANSACTION;
-    return client.context.isStandalone ? REPLY_CROSSSLOT_WITH_HINT : REPLY_CROSSSLOT;
+    return client.context.isStandalone ? getCrossSlotHint(client, id) : REPLY_CROSSSLOT;
   }
   if (slot === SLOT_NONE) {
     if (isDedicated(id)) return null;
     return errorReply(`ERR '${commandName(id)}' without a key is not available through this proxy`);
   }
   return checkSlotServed(client.context, slot, isForMaster) ?? checkSameShard(client, id, slot);
+}
+
+/** Cold path: a library's script chooses its own key names, so its users need a single-slot database. */
+function getCrossSlotHint({ context }: Client, id: number): Buffer {
+  const [database] = parseDatabaseList(context.options.databasesInOneSlot ?? '');
+  if (database === undefined || !isScript(id)) return REPLY_CROSSSLOT_WITH_HINT;
+  const error = REPLY_CROSSSLOT_WITH_HINT.toString('latin1').slice(1).trimEnd();
+  return errorReply(`${error}, or a single-slot database: redis://host:port/${database}`);
 }

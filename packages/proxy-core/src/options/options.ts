@@ -32,6 +32,8 @@ import { resolveUpstream, type Upstream, type UpstreamOption } from './upstream-
 import type { SocketKind } from '../sockets/transport.ts';
 
 const SOCKET_KINDS: readonly SocketKind[] = ['raw-handle', 'shared-buffer', 'data-events'];
+/** The number of databases that Redis has by default. */
+const DEFAULT_DATABASES = 16;
 
 /** The type of `PROXY_OPTIONS`. */
 export type ProxyOptionTable = typeof PROXY_OPTIONS;
@@ -162,7 +164,8 @@ const OPTION_NAMES = [
 type WithDefaults<T> = { readonly [K in keyof T]-?: Exclude<T[K], undefined> };
 
 /** The options with every default filled in. */
-export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'> &
+export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge' | keyof DatabaseOptions> &
+  DatabaseOptions &
   WithDefaults<ProxyRuntimeOptions> &
   ResolvedLoginOptions & {
     /** Without a main port, this is only the name that the proxy gives itself. */
@@ -194,7 +197,6 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   if (table.announceReplicaAddress !== null && table.replicaAddress === null) {
     throw invalid('announceReplicaAddress', 'requires replicaAddress');
   }
-  checkDatabases(table);
   if (table.tlsAuthClientsUser !== 'off' && (input.tls?.authClients ?? 'no') === 'no') {
     throw invalid('tlsAuthClientsUser', 'requires tls_auth_clients "optional" or "yes"');
   }
@@ -222,6 +224,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   return {
     ...table,
     ...logins,
+    ...resolveDatabases(table),
     address,
     hasMainPort: input.address !== null,
     backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
@@ -264,11 +267,16 @@ function resolveLimits(input: Partial<RespLimits>, queryBufferBytesMax: number):
   return { ...DEFAULT_RESP_LIMITS, arrayLengthMax, ...Object.fromEntries(given) };
 }
 
-function checkDatabases(options: DatabaseOptions): void {
-  const { databases, databasesInOneSlot } = options;
+function resolveDatabases(table: TableOptions): DatabaseOptions {
+  const databases = table.databases ?? (table.standaloneAddress === null ? 1 : DEFAULT_DATABASES);
+  // The default does not depend on whether `databases` is set, because a change would hide a database's keys.
+  const length = Math.min(databases, DEFAULT_DATABASES) - 1;
+  const databasesInOneSlot =
+    table.databasesInOneSlot ?? Array.from({ length }, (_, i) => i + 1).join(',');
+  const options = { databases, databasesInOneSlot };
   const isValid = (index: number): boolean => Number.isInteger(index) && isDatabase(index, options);
-  if (parseDatabaseList(databasesInOneSlot ?? '').every((index) => index > 0 && isValid(index)))
-    return;
+  if (parseDatabaseList(databasesInOneSlot).every((index) => index > 0 && isValid(index)))
+    return options;
   throw invalid('databasesInOneSlot', `expected numbers from 1 to ${databases - 1}, such as 1,2`);
 }
 

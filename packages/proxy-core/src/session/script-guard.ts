@@ -24,6 +24,8 @@ export const ALL_SLOTS: string = `0-${SLOT_COUNT - 1}`;
 
 /** The Redis Cluster error for a script that accesses keys of another node. */
 const NON_LOCAL_KEY = 'Script attempted to access a non local key in a cluster node';
+const NON_LOCAL_HINT =
+  'use the same {tag} in all its keys, or a single-slot database on the standalone port, by default redis://host:port/1';
 
 /**
  * Commands whose only key is the first argument. This is a string because a Lua table would be rebuilt on every
@@ -110,7 +112,7 @@ return false
 end
 local function refuse(s)
 if type(s)=='string' then return s end
-if done or #K>0 then return '${NON_LOCAL_KEY}' end
+if done or #K>0 then return '${NON_LOCAL_KEY}; ${NON_LOCAL_HINT}' end
 lost=s
 error('${NON_LOCAL_KEY} (slot '..(s-1)..')',0)
 end

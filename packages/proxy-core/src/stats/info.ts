@@ -87,7 +87,7 @@ const SECTIONS: readonly Section[] = [
   { title: 'Commandstats', fields: ({ collected }) => getSectionFields(collected, 'Commandstats') },
   { title: 'Errorstats', fields: ({ collected }) => getSectionFields(collected, 'Errorstats') },
   { title: 'Latencystats', fields: ({ collected }) => getSectionFields(collected, 'Latencystats') },
-  { title: 'Keyspace', fields: ({ collected }) => getSectionFields(collected, 'Keyspace') },
+  { title: 'Keyspace', fields: keyspaceFields },
   { title: 'Undermoon', fields: undermoonFields },
   { title: 'Limits', fields: ({ stats }) => stats.limits },
 ];
@@ -156,6 +156,13 @@ function getSectionFields(collected: Fields, section: string): Fields {
   const start = `${section}.`;
   return collected.flatMap(([name, value]) =>
     name.startsWith(start) ? [[name.slice(start.length), value] as const] : [],
+  );
+}
+
+/** Lists the databases in ascending order, as Redis does. */
+function keyspaceFields({ collected }: InfoSnapshot): Fields {
+  return getSectionFields(collected, 'Keyspace').toSorted(([a], [b]) =>
+    a.localeCompare(b, 'en', { numeric: true }),
   );
 }
 

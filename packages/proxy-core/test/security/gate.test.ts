@@ -124,7 +124,7 @@ beforeAll(async () => {
     standaloneAddress: '127.0.0.1:0',
     password: 'client',
     controlPassword: 'control',
-    databases: 4,
+    databases: 4, databasesInOneSlot: '',
     loginDelayMs: 0,
     threads: 2,
     balanceClients: 'at-once',

@@ -42,7 +42,7 @@ function startUpstreamProxy(redis: RedisServer, options: ProxyServerOptions = {}
 
 async function startUpstream(): Promise<Deployment> {
   const redis = await startRedis({ args: EVENTS });
-  const proxy = await startUpstreamProxy(redis, { databases: 4 });
+  const proxy = await startUpstreamProxy(redis, { databases: 4, databasesInOneSlot: '' });
   return {
     redis: [redis],
     addresses: [proxy.address, proxy.address],
@@ -51,7 +51,7 @@ async function startUpstream(): Promise<Deployment> {
 }
 
 async function startCluster(): Promise<Deployment> {
-  const options = { controlPassword: 'control', authenticate: grantFromPassword, databases: 4 };
+  const options = { controlPassword: 'control', authenticate: grantFromPassword, databases: 4, databasesInOneSlot: '' };
   const pair = await startStandalonePair(options, EVENTS);
   return { ...pair, addresses: pair.proxies.map((proxy) => proxy.standaloneAddress ?? '') };
 }

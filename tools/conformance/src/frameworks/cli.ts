@@ -7,6 +7,7 @@ import { startStandalonePort, startPlainRedis, type Target } from '../targets.ts
 
 const CHECKS = fileURLToPath(new URL('checks', import.meta.url));
 const CHECK_MS_MAX = 300_000;
+const NODE_PACKAGES = ['bullmq@6.7.0', 'ioredis@6.0.0', 'redlock@4.2.0'];
 
 /** The check script and runtime of each framework. */
 const FRAMEWORKS = [
@@ -14,21 +15,22 @@ const FRAMEWORKS = [
   { name: 'RQ', file: 'rq_jobs.py', findRuntime: findPython },
   { name: "Django's cache", file: 'django_cache.py', findRuntime: findPython },
   { name: 'Sidekiq', file: 'sidekiq_jobs.rb', findRuntime: findRuby },
+  { name: 'BullMQ', file: 'bullmq_jobs.cjs', findRuntime: findNode, needsOneSlot: true },
+  { name: 'Redlock', file: 'redlock_locks.cjs', findRuntime: findNode, needsOneSlot: true },
+  { name: 'dramatiq', file: 'dramatiq_actors.py', findRuntime: findPython, needsOneSlot: true },
+  { name: "Laravel's queue", file: 'laravel_queue.php', findRuntime: findPhp, needsOneSlot: true },
 ] as const;
 
 /** The targets to check. Redis is the control: a check that fails there says nothing about the proxy. */
 const TARGETS = [
   { place: 'Redis', database: 1, start: startPlainRedis },
   { place: 'the standalone port', database: 0, start: startStandalonePort },
-  {
-    place: 'the standalone port, with a single-slot database',
-    database: 1,
-    start: () => startStandalonePort({ databases: 2, databasesInOneSlot: '1' }),
-  },
+  { place: 'the standalone port, database 1', database: 1, start: startStandalonePort },
 ] as const;
 
 const named = process.argv.slice(2).filter((arg) => arg !== '--');
-for (const { name, file, findRuntime } of FRAMEWORKS) {
+for (const framework of FRAMEWORKS) {
+  const { name, file, findRuntime } = framework;
   if (named.length > 0 && !named.some((arg) => file.startsWith(arg))) continue;
   const runtime = findRuntime();
   if ('missing' in runtime) {
@@ -36,24 +38,26 @@ for (const { name, file, findRuntime } of FRAMEWORKS) {
     continue;
   }
   for (const { place, database, start } of TARGETS) {
-    const isPassed = await runChecks(runtime.command, file, database, await start());
+    if (database === 0 && 'needsOneSlot' in framework) continue;
+    const isPassed = await runChecks(runtime, file, database, await start());
     console.info(`${name} on ${place}: ${isPassed ? 'passed' : 'FAILED'}`);
     if (!isPassed) process.exitCode = 1;
   }
 }
 
 async function runChecks(
-  command: string,
+  runtime: Interpreter,
   file: string,
   database: number,
   target: Target,
 ): Promise<boolean> {
   const env = {
     ...process.env,
+    ...runtime.env,
     REDIS_URL: `redis://${target.address}/${database}`,
     PYTHONDONTWRITEBYTECODE: '1',
   };
-  const child = spawn(command, [file], {
+  const child = spawn(runtime.command, [file], {
     cwd: CHECKS,
     env,
     stdio: 'inherit',
@@ -64,7 +68,12 @@ async function runChecks(
   return child.exitCode === 0;
 }
 
-type Runtime = { readonly command: string } | { readonly missing: string };
+interface Interpreter {
+  readonly command: string;
+  readonly env?: NodeJS.ProcessEnv;
+}
+
+type Runtime = Interpreter | { readonly missing: string };
 
 /** Returns a Python with the frameworks from requirements.txt, installing them into .tools on first use. */
 function findPython(): Runtime {
@@ -81,6 +90,26 @@ function createVirtualEnv(directory: string): void {
   const pip = ['-m', 'pip', 'install', '-q', '-r', path.join(CHECKS, 'requirements.txt')];
   execFileSync('python3', ['-m', 'venv', directory], { stdio: 'inherit' });
   execFileSync(path.join(directory, 'bin', 'python'), pip, { stdio: 'inherit' });
+}
+
+/** Returns Node.js with `NODE_PACKAGES`, installing them into .tools on first use. */
+function findNode(): Runtime {
+  try {
+    const directory = installOnce('frameworks-node', (prefix) => {
+      const args = ['install', '--ignore-scripts', '--no-audit', '--prefix', prefix];
+      execFileSync('npm', [...args, ...NODE_PACKAGES], { stdio: 'inherit' });
+    });
+    return { command: process.execPath, env: { NODE_PATH: path.join(directory, 'node_modules') } };
+  } catch {
+    return { missing: 'npm install failed' };
+  }
+}
+
+function findPhp(): Runtime {
+  const probe = 'require "Illuminate/Queue/autoload.php"; require "Illuminate/Redis/autoload.php"; new Redis();';
+  if (succeeds('php', ['-r', probe])) return { command: 'php' };
+  const packages = 'php-cli php-redis php-illuminate-queue php-illuminate-redis';
+  return { missing: `PHP with Laravel not found (apt-get install ${packages})` };
 }
 
 function findRuby(): Runtime {

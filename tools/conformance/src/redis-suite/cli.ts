@@ -52,13 +52,13 @@ const PAIRS: Readonly<Record<string, Pair>> = {
     flags: ['--singledb', ...FLAGS],
     skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
-    startPort: startStandalonePort,
+    startPort: () => startStandalonePort({ databases: 1 }),
   },
   databases: {
     flags: FLAGS,
     skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
-    startPort: () => startStandalonePort({ databases: 16 }),
+    startPort: () => startStandalonePort({ databases: 16, databasesInOneSlot: '' }),
   },
   upstream: {
     flags: ['--singledb', ...FLAGS],

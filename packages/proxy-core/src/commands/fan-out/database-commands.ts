@@ -15,11 +15,17 @@ import type { Client } from '../../request/proxy-context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { replyAsync, sendEachByKey, pause } from './send-by-key.ts';
 import { planOnAll } from './fan-out-commands.ts';
+import { countOtherDatabases, planInfo } from './keyspace-info.ts';
 import { fetchReplies } from './fan-out-call.ts';
 
 const KEYS_PER_PAGE = '1000';
 /** RANDOMKEY stops scanning once it has this many candidates. */
 const RANDOM_CANDIDATES = 100;
+/** In database 0, RANDOMKEY asks the servers this many times before it scans. */
+const RANDOM_TRIES = 4;
+/** DBSIZE in database 0 is exact up to this number of keys in all databases. */
+const SCANNED_KEYS_MAX = 100_000;
+const INFO_KEYSPACE = encodeCommand(['INFO', 'keyspace']);
 const BLOCKED_RETRY_MS = 5;
 /** Temporary keys of cross-slot commands in flight, which may belong to a client of another database. */
 const TEMPORARY = /^undermoon:(?:moving|reading):/;
@@ -48,17 +54,32 @@ export function runInDatabase(client: Client, id: number, args: readonly Buffer[
 
 async function countKeys(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
+  const count = keyPrefix === '' ? await countDefaultDatabase(client) : await countByScan(client, keyPrefix);
+  return Buffer.isBuffer(count) ? count : encodeClientReply(client, (writer) => writer.integer(count));
+}
+
+/** Subtracts the other databases from the servers' DBSIZE. A large keyspace is sampled instead of scanned. */
+async function countDefaultDatabase(client: Client): Promise<number | Buffer> {
+  const reply = await sendToAll(client, COMMAND_ID.DBSIZE, ['DBSIZE']);
+  if (isError(reply)) return reply;
+  const total = Number(reply.toString('latin1', 1));
+  const isScanned = total <= SCANNED_KEYS_MAX || client.context.options.upstream !== null;
+  const others = await (isScanned ? countByScan(client, NAMESPACE_PREFIX) : countBySample(client));
+  return Buffer.isBuffer(others) ? others : Math.max(0, total - others);
+}
+
+async function countByScan(client: Client, prefix: string): Promise<number | Buffer> {
   let count = 0;
-  const error = await scanPages(client, keyPrefix === '' ? NAMESPACE_PREFIX : keyPrefix, (keys) => {
+  const error = await scanPages(client, prefix, (keys) => {
     count += keys.length;
   });
-  if (error !== null) return error;
-  if (keyPrefix !== '') return encodeClientReply(client, (writer) => writer.integer(count));
-  const all = await sendToAll(client, COMMAND_ID.DBSIZE, ['DBSIZE']);
-  if (isError(all)) return all;
-  return encodeClientReply(client, (writer) =>
-    writer.integer(Math.max(0, Number(all.toString('latin1', 1)) - count)),
-  );
+  return error ?? count;
+}
+
+async function countBySample(client: Client): Promise<number | Buffer> {
+  const { parts, toTexts } = planInfo(client.context, INFO_KEYSPACE, true);
+  const replies = await fetchReplies(client, parts);
+  return replies.find((reply) => isError(reply)) ?? countOtherDatabases(toTexts(replies));
 }
 
 async function flushDatabase(client: Client): Promise<Buffer> {
@@ -93,9 +114,18 @@ function deleteKeys(
   return scanPages(client, head, (keys) => unlink(client, keys.map(getBulkPayload).filter(isOwn)));
 }
 
-/** Picks one of the first keys found, so only in a small database can every key be returned. */
+/**
+ * Returns a random key of the servers if it is in database 0. Otherwise picks one of the first keys found, so only in
+ * a small database can every key be returned.
+ */
 async function pickRandomKey(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
+  for (let i = 0; keyPrefix === '' && i < RANDOM_TRIES; i++) {
+    const reply = await sendToAll(client, COMMAND_ID.RANDOMKEY, ['RANDOMKEY']);
+    if (isError(reply)) return reply;
+    const isKey = /^\$\d/.test(reply.toString('latin1', 0, 2));
+    if (isKey && isInNamespace(getBulkPayload(reply), '')) return reply;
+  }
   const found: Buffer[] = [];
   const end = await scanPages(client, keyPrefix, (keys) => {
     found.push(...keys.filter((key) => isInNamespace(getBulkPayload(key), keyPrefix)));

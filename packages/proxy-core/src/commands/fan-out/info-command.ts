@@ -1,6 +1,8 @@
 import { argumentIs } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
+import type { FanOutPart } from '../../protocol/split-command.ts';
 import type { Fields } from '../../stats/info.ts';
+import { planInfo } from './keyspace-info.ts';
 import { mergeInfo } from './server-info.ts';
 import { FanOutCall, type PartConnections } from './fan-out-call.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
@@ -45,11 +47,13 @@ export function handleInfo(client: Client, scanner: RequestScanner, span: Span):
     return;
   }
   const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
-  const parts = command === null ? [] : servers.map((_, target) => ({ target, command, keys: [] }));
+  const hasKeyspace = isDefault(requested) || isRequested(requested, 'KEYSPACE');
+  const plan = command === null ? null : planInfo(client.context, command, hasKeyspace);
+  const parts = plan?.parts ?? [];
   const waitsForServers = client.context.isStandalone || !isDefault(requested);
   const createCall = (counts: Fields): FanOutCall => {
     const sendReply = (replies: readonly Buffer[]): void =>
-      admin.handleDeferred(client, frame, [...mergeInfo(replies), ...counts]);
+      admin.handleDeferred(client, frame, [...mergeInfo(plan?.toTexts(replies) ?? []), ...counts]);
     const isInTime = waitsForServers ? always : startTimeout(client, () => sendReply([]));
     const finish = {
       atOnce: () => {
@@ -63,7 +67,7 @@ export function handleInfo(client: Client, scanner: RequestScanner, span: Span):
       client,
       parts,
       finish,
-      waitsForServers ? null : getControlConnections(client),
+      waitsForServers ? null : getControlConnections(client, parts),
     );
   };
   if (!isCounting) createCall([]).start();
@@ -79,8 +83,9 @@ export function handleInfo(client: Client, scanner: RequestScanner, span: Span):
  * Returns the control connections, so that an abandoned INFO does not queue ahead of client commands on an
  * unresponsive server.
  */
-function getControlConnections({ context }: Client): PartConnections {
-  return context.servers.map(({ address }) => context.dedicated.control(address));
+function getControlConnections({ context }: Client, parts: readonly FanOutPart[]): PartConnections {
+  const connections = context.servers.map(({ address }) => context.dedicated.control(address));
+  return parts.map(({ target }) => connections[target] ?? null);
 }
 
 /**
