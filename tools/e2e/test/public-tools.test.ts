@@ -3,7 +3,7 @@ import { runTool, type ToolRun } from '../src/run-tool.ts';
 import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 1 }));
 
 function port(index = 0): string {
   return String(running().proxies[index]?.port);
@@ -23,6 +23,12 @@ describe('Redis command-line tools', { timeout: 90_000 }, () => {
         expect(get).toEqual({ code: 0, stdout: `value ${index}\n`, stderr: '' });
       }
     }
+  });
+
+  it('redis-cli -c finds the cluster through a spare', async () => {
+    const set = async (): Promise<string> =>
+      (await redisCli('-c', '-p', port(2), 'set', 'a', 'value 0')).stdout;
+    await expect.poll(set, { timeout: 30_000 }).toBe('OK\n');
   });
 
   it('redis-cli without -c shows the redirection', async () => {

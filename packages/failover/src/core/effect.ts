@@ -11,6 +11,12 @@ import type { Variants } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
 import type { CoordinatorNotice } from './notice.ts';
 
+/** Where a spare redirects clients: the broker's only cluster, and one of its live members. */
+export interface SeedTarget {
+  readonly clusterName: ClusterName;
+  readonly member: NodeAddress;
+}
+
 /** Which of the two metadata commands to send. At least one is true. */
 export interface PushParts {
   readonly repl: boolean;
@@ -31,7 +37,7 @@ interface Effects {
     id: number;
     address: NodeAddress;
     /** The number of unserved slots on other proxies of the cluster, as seen by this coordinator. */
-    downSlots: number;
+    downSlots: number; seed?: SeedTarget;
   };
   inspect: { id: number; address: NodeAddress };
   push: {

@@ -5,7 +5,7 @@ import type { Step } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
 import * as detector from './detector.ts';
-import type { CoordinatorEffect } from './effect.ts';
+import type { CoordinatorEffect, SeedTarget } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
 import type { CoordinatorEvent } from './event.ts';
 import * as failures from './failure-handler.ts';
@@ -65,7 +65,22 @@ export function planProbes(state: CoordinatorState, event: CoordinatorEvent): Co
   const countDownSlots = (address: NodeAddress): number =>
     (count ??= createDownSlotCounter(state))(address);
   const planned = detector.planProbes(state.detector, state.settings, event, countDownSlots);
-  return lift(state, 'detector', planned);
+  const effects = planned.effects.map((effect) => {
+    const seed = effect.kind === 'probe' ? findSeedTarget(state, effect.address) : null;
+    return seed === null ? effect : Object.assign({ seed }, effect);
+  });
+  return lift(state, 'detector', { ...planned, effects });
+}
+
+/** Returns where a spare should redirect clients. With several clusters, it cannot know which one they want. */
+function findSeedTarget(state: CoordinatorState, address: NodeAddress): SeedTarget | null {
+  const { members, clusterByProxy } = state.broker;
+  if (members.size !== 1 || clusterByProxy.has(address)) return null;
+  for (const [clusterName, proxies] of members) {
+    const member = proxies.find((proxy) => detector.isResponding(state.detector, proxy));
+    if (member !== undefined) return { clusterName, member };
+  }
+  return null;
 }
 
 /** Starts the reports, failovers and withdrawals that are due. */

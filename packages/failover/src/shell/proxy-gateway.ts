@@ -15,7 +15,7 @@ import {
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { type Clock, err, type Outcome } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
-import type { PushLease, PushParts } from '../core/effect.ts';
+import type { PushLease, PushParts, SeedTarget } from '../core/effect.ts';
 import type { PushReply } from '../core/event.ts';
 import {
   parseEpochReply,
@@ -85,9 +85,10 @@ export class ProxyGateway {
    * Resolves on any reply within the timeout: with the heartbeat, with `null` for a proxy of undermoon 0.6.2, or with
    * an error if the proxy rejected the password or the command, or if a certificate was rejected.
    */
-  async probe(address: NodeAddress, downSlots: number): Promise<Outcome<Heartbeat | null, string>> {
+  async probe(address: NodeAddress, downSlots: number, seed?: SeedTarget): Promise<Outcome<Heartbeat | null, string>> {
     const channel = this.#getChannels(address).probe;
     const args = ['UMCTL', 'HEARTBEAT', ...(downSlots > 0 ? ['DOWN', String(downSlots)] : [])];
+    if (seed !== undefined) args.push('SEED', seed.clusterName, seed.member);
     try {
       const reply = await channel.callWithin(args, this.#options.probeTimeoutMs);
       if (reply.type === 'error') return parseProbeReply(reply.value, true);

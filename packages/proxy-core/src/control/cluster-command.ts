@@ -1,4 +1,4 @@
-import type { RespWriter } from '@undermoon/resp';
+import { getReplyText, type RespValue, RespWriter } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { formatNodeLine } from './cluster-rendering.ts';
 import type { ClusterMember, ClusterView } from './cluster-view.ts';
@@ -34,6 +34,39 @@ export function getCachedReply(
   }
   const isCacheable = (name === 'SHARDS' || name === 'SLOTS') && table.clusterName !== null;
   return isCacheable ? clusterReplies.getReply(table, name, protocol) : null;
+}
+
+/**
+ * Starts CLUSTER SLOTS or CLUSTER SHARDS on a spare that knows a member, by relaying that member's reply. Returns
+ * `null` in all other cases.
+ */
+export function relayTopology(
+  { former }: ControlState,
+  { args, session }: Pick<ControlCall, 'args' | 'session'>,
+): Promise<Buffer> | null {
+  const name = decodeArg(args, 1)?.toUpperCase();
+  if (former.member === null || (name !== 'SLOTS' && name !== 'SHARDS')) return null;
+  return former.query(['CLUSTER', name]).then((reply) => {
+    const writer = new RespWriter(session.protocol);
+    if (reply?.type === 'array') writeRelayed(writer, reply, name === 'SHARDS' ? [1, 3] : [3], 0);
+    else writeError(writer, NO_CLUSTER);
+    return writer.take();
+  });
+}
+
+/** Encodes a RESP2 reply in the client's protocol. The arrays nested at `mapDepths` are maps in RESP3. */
+function writeRelayed(
+  writer: RespWriter,
+  value: RespValue,
+  mapDepths: readonly number[],
+  depth: number,
+): void {
+  if (value.type === 'array') {
+    if (mapDepths.includes(depth)) writer.map(value.items.length >> 1);
+    else writer.array(value.items.length);
+    for (const item of value.items) writeRelayed(writer, item, mapDepths, depth + 1);
+  } else if (value.type === 'integer') writer.integer(value.value);
+  else writer.bulk(getReplyText(value) ?? '');
 }
 
 function executeUncached(state: ControlState, call: ControlCall): void {

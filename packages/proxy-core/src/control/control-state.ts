@@ -16,6 +16,7 @@ import type {
 } from '../node/replication/replication-runner.ts';
 import type { ServerPermits } from '../event-loop/server-permits.ts';
 import type { StatsSource } from '../stats/proxy-stats.ts';
+import type { FormerCluster } from './former-cluster.ts';
 import type { UserChanges } from './user-changes.ts';
 import type { Connectors } from '../sockets/connector.ts';
 
@@ -69,6 +70,7 @@ export interface ControlState {
   readonly bootId: string;
   readonly migrator: SlotMigrator;
   readonly yielded: YieldedMasters;
+  readonly former: FormerCluster;
   readonly users: UserChanges;
   readonly clusterReplies: ClusterReplies;
   /** The routing table exactly as the metadata defines it. */

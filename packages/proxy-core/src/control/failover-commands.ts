@@ -6,6 +6,7 @@ import {
   type Epoch,
   EPOCH_ZERO,
   type NodeAddress,
+  parseClusterName,
   parseEpoch,
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
@@ -14,14 +15,22 @@ import { recordDownSlots } from '../node/lease/down-slots.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { decodeArg, writeError } from './command-args.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
+import type { Seed } from './former-cluster.ts';
 
-/** Handles UMCTL HEARTBEAT, a coordinator's probe. `DOWN` is the number of other proxies' slots that it sees as down. */
+/**
+ * Handles UMCTL HEARTBEAT, a coordinator's probe. `DOWN` is the number of other proxies' slots that it sees as down.
+ * `SEED` tells a spare where to redirect clients.
+ */
 export function handleHeartbeat(state: ControlState, { args, writer }: ControlCall): void {
-  const isDown = args.length === 4 && decodeArg(args, 2)?.toUpperCase() === 'DOWN';
+  const isDown = decodeArg(args, 2)?.toUpperCase() === 'DOWN';
   const downSlots = isDown ? parseEpoch(decodeArg(args, 3) ?? '') : 0;
-  if (downSlots === null || !(isDown || args.length === 2)) {
-    return writeError(writer, 'ERR syntax error, expected UMCTL HEARTBEAT [DOWN <slots>]');
+  const rest = args.slice(isDown ? 4 : 2);
+  const seed = parseSeed(rest);
+  if (downSlots === null || (seed === null && rest.length > 0)) {
+    const usage = 'UMCTL HEARTBEAT [DOWN <slots>] [SEED <cluster> <member>]';
+    return writeError(writer, `ERR syntax error, expected ${usage}`);
   }
+  state.former.onSeed(seed);
   const { bootId, replication, options } = state;
   state.heartbeatAt = options.clock.monotonicMs();
   state.downSlots = recordDownSlots(state.downSlots, downSlots, state.heartbeatAt);
@@ -30,6 +39,13 @@ export function handleHeartbeat(state: ControlState, { args, writer }: ControlCa
   const heartbeat = { bootId, leaseEpoch, ...replication.getHeartbeat(), ...users };
   const { incomingMigration } = state.migrator;
   writer.bulk(encodeHeartbeat({ ...heartbeat, incomingMigration }));
+}
+
+function parseSeed(args: readonly Buffer[]): Seed | null {
+  if (args.length !== 3 || decodeArg(args, 0)?.toUpperCase() !== 'SEED') return null;
+  const clusterName = parseClusterName(decodeArg(args, 1));
+  const member = parseNodeAddress(decodeArg(args, 2));
+  return clusterName === null || member === null ? null : { clusterName, member };
 }
 
 /** Handles UMCTL LEASE: a master's proxy asks for a lease from the local replica. Never rejects. */

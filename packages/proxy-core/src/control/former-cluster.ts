@@ -1,5 +1,5 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { ProxyCalls } from '../node/lease/proxy-calls.ts';
@@ -10,6 +10,12 @@ const CHECK_INTERVAL_MS = 1000;
 const FAILED_POLLS_MAX = 60;
 /** Limits the polling traffic when a large cluster is deleted. */
 const MEMBERS_MAX = 8;
+
+/** The cluster that a coordinator suggests to a spare, and one of its members. */
+export interface Seed {
+  readonly clusterName: ClusterName;
+  readonly member: NodeAddress;
+}
 
 interface Membership {
   readonly clusterName: ClusterName;
@@ -22,6 +28,9 @@ interface Membership {
  * Tracks where to redirect clients after this proxy has left its cluster. Some clients, such as node-redis, refresh
  * the topology only on a redirection, so an error would keep them here forever.
  *
+ * A spare that has never been in another cluster also redirects to the one that a coordinator suggests, so that
+ * clients can use it as a seed node.
+ *
  * The redirection target is polled to verify that it is still a member. Otherwise the proxies of a deleted cluster
  * would redirect clients in a loop, or into another cluster.
  */
@@ -33,6 +42,8 @@ export class FormerCluster {
   readonly #onChange: () => void;
   #current: Membership | null = null;
   #former: Membership | null = null;
+  /** The last cluster that this proxy was in. Its clients must never be sent to another one. */
+  #lastName: ClusterName | null = null;
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(clock: Clock, peers: Connector, onChange: () => void) {
@@ -46,6 +57,7 @@ export class FormerCluster {
     const { clusterName } = table;
     if (clusterName !== null) {
       this.stop();
+      this.#lastName = clusterName;
       const members = [...getPeerAddresses(table).slice(0, MEMBERS_MAX), ...partners];
       this.#current = { clusterName, members, hasSlots: table.localNodes.length > 0 };
       return;
@@ -57,6 +69,35 @@ export class FormerCluster {
     // A proxy without slots was already redirecting all clients. Keep doing so until the first poll completes.
     if (!former.hasSlots) this.member = former.members[0] ?? null;
     void this.#watch(former, 0);
+  }
+
+  /** Applies the suggestion in a heartbeat. `null` means that there is none, for example with several clusters. */
+  onSeed(seed: Seed | null): void {
+    if (this.#current !== null) return;
+    if (this.#lastName === null) this.#withdrawUnless(seed);
+    if (seed === null || this.member !== null) return;
+    const { clusterName, member } = seed;
+    if (clusterName !== (this.#lastName ?? clusterName)) return;
+    const known = this.#former?.members ?? [];
+    if (known.includes(member)) return;
+    this.stop();
+    const members = [member, ...known.slice(0, MEMBERS_MAX)];
+    this.#former = { clusterName, members, hasSlots: false };
+    void this.#watch(this.#former, 0);
+  }
+
+  /** Stops redirecting to a suggested cluster unless `seed` still names it. */
+  #withdrawUnless(seed: Seed | null): void {
+    if (this.#former?.clusterName === seed?.clusterName) return;
+    const wasRedirecting = this.member !== null;
+    this.stop();
+    if (wasRedirecting) this.#onChange();
+  }
+
+  /** Sends a command to the redirection target. Returns `null` if there is none, or if it does not reply. */
+  async query(args: readonly string[]): Promise<RespValue | null> {
+    const reply = this.member === null ? 'gone' : await this.#calls.call(this.member, args);
+    return typeof reply === 'object' ? reply : null;
   }
 
   stop(): void {
@@ -75,7 +116,7 @@ export class FormerCluster {
       this.#onChange();
     }
     const failures = member === null ? previousFailures + 1 : 0;
-    if (failures === FAILED_POLLS_MAX) return;
+    if (failures === FAILED_POLLS_MAX) return this.stop();
     this.#cancelTimer = this.#clock.after(
       CHECK_INTERVAL_MS,
       () => void this.#watch(former, failures),

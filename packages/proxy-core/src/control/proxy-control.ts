@@ -3,7 +3,7 @@ import { hash, randomBytes } from 'node:crypto';
 import { EPOCH_ZERO, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import { EMPTY_TABLE, getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
-import { getCachedReply, executeCluster } from './cluster-command.ts';
+import { getCachedReply, relayTopology, executeCluster } from './cluster-command.ts';
 import { handleAclChange } from './acl-changes.ts';
 import { executeConfig } from './config-command.ts';
 import { FormerCluster } from './former-cluster.ts';
@@ -156,6 +156,7 @@ function createState(
     bootId: randomBytes(16).toString('hex'),
     migrator,
     yielded,
+    former,
     users: createUserChanges(settings, () => state),
     clusterReplies: createClusterReplies(options),
     table: EMPTY_TABLE,
@@ -272,6 +273,7 @@ function begin(
   }
   let reply: Promise<Buffer> | null = null;
   if (name === 'UMCTL') reply = startUmctl(state, args);
+  else if (name === 'CLUSTER') reply = relayTopology(state, { args, session });
   else if (name === 'ACL') reply = handleAclChange(state, args);
   if (reply !== null) {
     void reply.then(onReply);

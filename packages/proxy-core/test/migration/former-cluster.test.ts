@@ -1,6 +1,9 @@
+import { RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { createProxyServer } from '../program-proxy.ts';
+import { replyToStrings } from '../standalone-fixture.ts';
 import { MigrationFixture, getReplyValue } from './migration-fixture.ts';
 
 /** Hashes to slot 3300. */
@@ -94,4 +97,43 @@ it('redirects only to proxies that are still in the former cluster', async () =>
   await expect.poll(() => fetchReply(0), SOON).toBe(`MOVED 3300 ${getAddress(second)}`);
   await fixture.query(second, ...buildArgs(''));
   await expect.poll(() => Promise.all([0, second].map(fetchReply)), SOON).toEqual([DOWN, DOWN]);
+});
+
+it('does not send the clients of its former cluster to another one that a coordinator suggests', async () => {
+  await fixture.query(1, ...buildArgs('other'));
+  await fixture.query(0, ...buildArgs(''));
+  const moved = `MOVED 3300 ${getAddress(2)}`;
+  await expect.poll(() => fetchReply(0), SOON).toBe(moved);
+  await fixture.query(2, ...buildArgs(''));
+  await expect.poll(() => fetchReply(0), SOON).toBe(DOWN);
+  await using spare = await createProxyServer({ address: '127.0.0.1:0' }).listen();
+  await using control = await RawClient.connect(spare.address);
+  await control.command(...buildArgs(''));
+  const suggestion = ['UMCTL', 'HEARTBEAT', 'SEED', 'other', getAddress(1)];
+  await fixture.query(0, ...suggestion);
+  // A new spare gets the same suggestion later, and follows it.
+  await control.command(...suggestion);
+  const get = async (): Promise<unknown> => getReplyValue(await control.command('GET', KEY));
+  await expect.poll(get, SOON).toMatch(/^MOVED/);
+  expect(await fetchReply(0)).toBe(DOWN);
+});
+
+it('works as a seed node while a coordinator suggests a cluster', async () => {
+  await using spare = await createProxyServer({ address: '127.0.0.1:0' }).listen();
+  await using client = await RawClient.connect(spare.address);
+  await using member = await fixture.connect(0);
+  await client.command(...buildArgs(''));
+  const [name = ''] = replyToStrings(await member.command('UMCTL', 'LISTCLUSTER'));
+  await client.command('UMCTL', 'HEARTBEAT', 'SEED', name, getAddress(0));
+  const get = async (): Promise<unknown> => getReplyValue(await client.command('GET', KEY));
+  await expect.poll(get, SOON).toBe(`MOVED 3300 ${getAddress(0)}`);
+  for (const protocol of ['2', '3']) {
+    await Promise.all([client, member].map((one) => one.command('HELLO', protocol)));
+    for (const command of ['SLOTS', 'SHARDS']) {
+      const expected = await member.command('CLUSTER', command);
+      await expect.poll(() => client.command('CLUSTER', command), SOON).toEqual(expected);
+    }
+  }
+  await client.command('UMCTL', 'HEARTBEAT');
+  expect(await get()).toBe(DOWN);
 });
