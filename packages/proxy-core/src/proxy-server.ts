@@ -301,6 +301,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       onTick: () => hub.checkBackends(() => loops.backendStats()),
     });
     warmUpSwap(mainLoop);
+    mainLoop.awaitMetadata();
     const loops: LoopGroup = new LoopGroup({
       ...extra,
       own: mainLoop,
@@ -356,6 +357,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       announceAddress,
       announceReplicaAddress,
       clientHost: options.clientHost,
+      metadataWaitMs: options.metadataWaitMs,
       config: buildConfigSource(
         {
           ...options,

@@ -16,6 +16,7 @@ import type {
 } from '../node/replication/replication-runner.ts';
 import type { ServerPermits } from '../event-loop/server-permits.ts';
 import type { StatsSource } from '../stats/proxy-stats.ts';
+import type { StartupWait } from './startup-wait.ts';
 import type { FormerCluster } from './former-cluster.ts';
 import type { UserChanges } from './user-changes.ts';
 import type { Connectors } from '../sockets/connector.ts';
@@ -27,6 +28,8 @@ export interface ProxyControlOptions extends Connectors {
   /** The address at which clients reach the replica port, or `null` if it is disabled. */
   readonly announceReplicaAddress: NodeAddress | null;
   readonly clientHost?: string | null | undefined;
+  /** Maximum time after the start that requests for the slot map wait for metadata, in milliseconds. Default: 0. */
+  readonly metadataWaitMs?: number;
   /** The parameters of CONFIG GET and CONFIG SET. */
   readonly config: ConfigSource;
   readonly logger: Logger;
@@ -70,6 +73,7 @@ export interface ControlState {
   readonly bootId: string;
   readonly migrator: SlotMigrator;
   readonly yielded: YieldedMasters;
+  readonly startup: StartupWait;
   readonly former: FormerCluster;
   readonly users: UserChanges;
   readonly clusterReplies: ClusterReplies;

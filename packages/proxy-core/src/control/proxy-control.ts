@@ -1,4 +1,4 @@
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { hash, randomBytes } from 'node:crypto';
 import { EPOCH_ZERO, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
@@ -7,6 +7,7 @@ import { getCachedReply, relayTopology, executeCluster } from './cluster-command
 import { handleAclChange } from './acl-changes.ts';
 import { executeConfig } from './config-command.ts';
 import { FormerCluster } from './former-cluster.ts';
+import { StartupWait } from './startup-wait.ts';
 import { executeInfo } from './proxy-info.ts';
 import { isHealthy } from './readiness.ts';
 import { executeRole } from './role-command.ts';
@@ -156,6 +157,7 @@ function createState(
     bootId: randomBytes(16).toString('hex'),
     migrator,
     yielded,
+    startup: new StartupWait(clock, options.metadataWaitMs ?? 0),
     former,
     users: createUserChanges(settings, () => state),
     clusterReplies: createClusterReplies(options),
@@ -172,6 +174,7 @@ function createState(
       former.onTable(table, listPartners(replication.statuses().map(({ desired }) => desired)));
       state.table = migrator.applyProgress(table);
       routes.setTable(table);
+      state.startup.stop();
     },
     setRoles(entries, leaseMs) {
       replication.apply(entries, leaseMs);
@@ -180,7 +183,7 @@ function createState(
       routes.setSyncedReplicas(replication.replicas());
     },
   };
-  return { state, routes, watchers: [awaited, former] };
+  return { state, routes, watchers: [awaited, former, state.startup] };
 }
 
 function createUserChanges(
@@ -265,6 +268,13 @@ function begin(
   onReply: ReplyCallback,
 ): Buffer | null {
   const name = decodeArg(args, 0)?.toUpperCase();
+  const { pending } = state.startup;
+  if (pending !== null && name === 'CLUSTER' && isTopologyRequest(args)) {
+    // The arguments point into the read buffer, which is reused.
+    const copy = args.map((arg) => Buffer.from(arg));
+    void beginAfter(pending, () => begin(state, copy, session, onReply), onReply);
+    return null;
+  }
   const cached = name === 'CLUSTER' ? getCachedReply(state, { args, session }) : null;
   if (cached !== null && cached.length < DEFERRED_REPLY_BYTES_MIN) return cached;
   if (cached !== null) {
@@ -282,6 +292,20 @@ function begin(
   const writer = new RespWriter(session.protocol);
   execute(state, { args, session, writer });
   return writer.take();
+}
+
+function isTopologyRequest(args: readonly Buffer[]): boolean {
+  return ['SLOTS', 'SHARDS', 'NODES'].includes(decodeArg(args, 1)?.toUpperCase() ?? '');
+}
+
+async function beginAfter(
+  pending: Promise<void>,
+  start: () => Buffer | null,
+  onReply: ReplyCallback,
+): Promise<void> {
+  await pending;
+  const reply = start();
+  if (reply !== null) onReply(reply);
 }
 
 /** Starts a UMCTL subcommand that needs I/O. Returns `null` for all others. */

@@ -200,7 +200,8 @@ function runPubsubCommand(
 ): Progress {
   const slot = getChannelSlot(client, scanner, span, id);
   if (waitsForSlot(client, slot)) return 'parked';
-  if (id === COMMAND_ID.PUBLISH && waitsForTable(client)) return 'parked';
+  const needsTable = id === COMMAND_ID.PUBLISH || client.context.table.epoch === 0;
+  if (needsTable && waitsForTable(client)) return 'parked';
   const error =
     checkPubsubCommand(client, id, slot) ?? checkDatabaseSupport(client, id, scanner, span);
   if (error !== null) rejectCommand(client, id, error);

@@ -27,10 +27,12 @@ export function waitsForTable(client: Client): boolean {
 
 /** Like `waitsForTable`, but only for commands that can go to all servers. */
 export function waitsForServers(client: Client, id: number): boolean {
-  return isServerWide(id) && (waitsForTable(client) || waitsForEarlierCommands(client));
+  return isServerWide(client, id) && (waitsForTable(client) || waitsForEarlierCommands(client));
 }
 
-function isServerWide(id: number): boolean {
-  const isSetting = id === COMMAND_ID.CONFIG_GET || id === COMMAND_ID.CONFIG_SET;
+function isServerWide({ context }: Client, id: number): boolean {
+  // Before the first metadata, CONFIG concerns only the proxy, and tools use it to register the proxy.
+  const isConfig = id === COMMAND_ID.CONFIG_GET || id === COMMAND_ID.CONFIG_SET;
+  const isSetting = isConfig && (context.table.epoch > 0 || context.options.upstream !== null);
   return isFannedOut(id) || isSetting || COMMAND_FAMILY[id] === FAMILY.SCRIPTS;
 }

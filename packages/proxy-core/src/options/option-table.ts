@@ -486,7 +486,7 @@ export const PROXY_OPTIONS = {
     default: 1500,
     min: 0,
     unit: 'milliseconds',
-    doc: 'Maximum time that commands wait for an unreachable Redis server, counted from when it became unreachable. After that they fail immediately until it is back. 0 disables waiting.',
+    doc: 'Maximum time that commands wait for an unreachable Redis server, counted from when it became unreachable. After that they fail immediately until it is back. The `undermoon-proxy` command also waits this long after its start for metadata. 0 disables waiting.',
   },
   backend_resend_bytes_max: {
     option: 'backendResendBytesMax',

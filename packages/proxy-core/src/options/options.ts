@@ -93,6 +93,11 @@ export interface ProxyRuntimeOptions {
    * otherwise the proxy logs a warning and uses one event loop.
    */
   sockets?: SocketKind | undefined;
+  /**
+   * Maximum time after the start that commands wait for the first metadata instead of failing with CLUSTERDOWN, in
+   * milliseconds. Ignored with `upstream`. Default: 0. The `undermoon-proxy` command uses `backend_wait_timeout`.
+   */
+  metadataWaitMs?: number | undefined;
   /** Delay before reconnecting to a Redis server after a failed attempt, in milliseconds. Default: 100. */
   backendRetryDelayMs?: number | undefined;
   /**
@@ -149,6 +154,7 @@ const OPTION_NAMES = [
     limits: 0,
     logger: 0,
     loopHoldTimeoutMs: 0,
+    metadataWaitMs: 0,
     onShutdown: 0,
     pausesWhenBusy: 0,
     plugins: 0,
@@ -213,9 +219,11 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   const {
     backendRetryDelayMs = 100,
     loopHoldTimeoutMs = 1000,
+    metadataWaitMs = 0,
     replicationCheckIntervalMs = 1000,
   } = input;
   checkInteger('backendRetryDelayMs', backendRetryDelayMs, 0);
+  checkInteger('metadataWaitMs', metadataWaitMs, 0);
   checkInteger('loopHoldTimeoutMs', loopHoldTimeoutMs, 1);
   checkInteger('replicationCheckIntervalMs', replicationCheckIntervalMs, 1);
   if (input.sockets !== undefined && !SOCKET_KINDS.includes(input.sockets)) {
@@ -230,6 +238,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
     backendRetryDelayMs,
     loopHoldTimeoutMs,
+    metadataWaitMs: table.upstream === null ? metadataWaitMs : 0,
     replicationCheckIntervalMs,
     tls: input.tls ?? {},
     pausesWhenBusy: input.pausesWhenBusy ?? false,

@@ -1,7 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { KeyPositions } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
-import { type Logger, LoginThrottle } from '@undermoon/runtime';
+import { type CancelTimer, type Logger, LoginThrottle } from '@undermoon/runtime';
+import { SLOT_COUNT } from '@undermoon/slots';
 import type { PortKind } from '../routing/connection-label.ts';
 import { DenialLog } from '../auth/denial-log.ts';
 import { getInitialPrincipal } from '../auth/principal.ts';
@@ -108,6 +109,7 @@ export class ServingLoop {
   readonly #observer: LoopObserver | undefined;
   readonly #timer: NodeJS.Timeout;
   #acceptedCount = 0;
+  #cancelMetadataWait: CancelTimer | null = null;
 
   constructor(parts: ServingLoopParts) {
     const { options, loop } = parts;
@@ -283,6 +285,7 @@ export class ServingLoop {
    */
   useTable(table: RoutingTable): void {
     const { clock, loop, admin } = this.#contexts.cluster;
+    this.#cancelMetadataWait?.();
     loop.arriving =
       table.shared.length === 0
         ? null
@@ -315,6 +318,17 @@ export class ServingLoop {
     this.#waiting.holdSlots(slots);
   }
 
+  /** Blocks all slots until the first routing table arrives, for at most `metadataWaitMs`. */
+  awaitMetadata(): void {
+    const { clock, metadataWaitMs } = this.#options;
+    if (metadataWaitMs === 0) return;
+    this.holdSlots(new Uint8Array(SLOT_COUNT).fill(1));
+    this.#cancelMetadataWait = clock.after(metadataWaitMs, () => {
+      this.#waiting.useTable(null);
+      this.#waiting.retry();
+    });
+  }
+
   /** Returns the connection for the proxy's own commands to a local server or another proxy. */
   control(address: NodeAddress): BackendConnection {
     return this.#dedicated.control(address);
@@ -342,6 +356,7 @@ export class ServingLoop {
 
   destroy(): void {
     clearInterval(this.#timer);
+    this.#cancelMetadataWait?.();
     for (const client of this.#clients.all()) client.destroy();
     this.#rejected.destroy();
     this.#pool.destroy();

@@ -83,6 +83,7 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
     return;
   }
   warmUpSwap(threadLoop.serving);
+  threadLoop.serving.awaitMetadata();
   reportStats(threadLoop.serving, report);
   report({ kind: 'ready' });
 }
