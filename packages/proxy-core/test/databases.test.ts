@@ -286,7 +286,7 @@ describe.each([
         "ERR 'a subscription to key events' is not available through this proxy: keyspace notifications are published only for database 0, with prefixed key names; subscribe there",
         "ERR 'KEYS' in a script is available in database 0 only",
         "ERR 'SELECT in MULTI' is not available through this proxy: the following commands would still run in the current database; send it before MULTI or after EXEC",
-        "ERR 'dbsize in MULTI with several databases' is not available through this proxy: it has to scan the keys of all servers",
+        "ERR 'dbsize in MULTI with several databases' is not available through this proxy: it has to scan the keys of all servers; send it outside MULTI, or set databases = 1",
         "ERR CLIENT TRACKING is available in database 0 only",
       ]
     `);

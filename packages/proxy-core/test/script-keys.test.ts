@@ -42,9 +42,7 @@ describe('the cluster port', () => {
     const script = "redis.call('set', KEYS[1], 1) return redis.call('set', ARGV[1], 2)";
     // "a" is on the second server, "b" on the first.
     expect(await run(client, script, '1', 'b', 'x{b}')).toBe('OK');
-    expect(await run(client, script, '1', 'b', 'a')).toContain(
-      `ERR ${WITH_HINT} script:`,
-    );
+    expect(await run(client, script, '1', 'b', 'a')).toContain(`ERR ${WITH_HINT} script:`);
     const caught = "local r = redis.pcall('mset', KEYS[1], 1, ARGV[1], 2) return {#ARGV, r.err}";
     expect(await run(client, caught, '1', 'b', 'a')).toBe(`[1 ERR ${WITH_HINT}]`);
     const lines = "#!lua flags=no-writes\nreturn redis.call('exists', ARGV[1])";
@@ -130,9 +128,7 @@ end)`;
     // "a" is on the second server, "b" on the first.
     expect(await query(client, 'FCALL write 1 b x{b} y')).toBe('OK');
     expect(await query(client, 'MGET b x{b}')).toBe('[given 2]');
-    expect(await query(client, 'FCALL Write 1 b a')).toContain(
-      `ERR ${WITH_HINT} script:`,
-    );
+    expect(await query(client, 'FCALL Write 1 b a')).toContain(`ERR ${WITH_HINT} script:`);
     expect(await query(client, 'FCALL write 0 a')).toBe('OK');
     expect(await query(client, 'GET a')).toBe('1');
     expect(await query(client, 'FCALL spoil 0')).toContain('Attempt to modify a readonly table');

@@ -40,7 +40,9 @@ async function query(...commands: string[]): Promise<string[]> {
 test('runs scripts on keys of one slot and rejects keys of several slots', async () => {
   const line = (x: string, y: string): string => `EVAL return{KEYS[1]} 2 ${x} ${y}`;
   for (const key of [b, other]) {
-    expect(await query(line(a, key))).toEqual([`CROSSSLOT ${APART}, or a single-slot database: redis://host:port/1`]);
+    expect(await query(line(a, key))).toEqual([
+      `CROSSSLOT ${APART}, or a single-slot database: redis://host:port/1`,
+    ]);
   }
   expect(await query(line(`{${other}}x`, `{${other}}y`))).toEqual([`{${other}}x`]);
 });

@@ -5,7 +5,14 @@ import { ALL_SLOTS, RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
 import { createProxyServer } from './program-proxy.ts';
 
 const ADDRESSES = { address: '127.0.0.1:0', standaloneAddress: '127.0.0.1:0' };
-const COMMANDS = ['SET a 1', 'MGET a a', 'DBSIZE', 'EVAL return(1) 0', 'SUBSCRIBE a', 'PUBLISH b 1'];
+const COMMANDS = [
+  'SET a 1',
+  'MGET a a',
+  'DBSIZE',
+  'EVAL return(1) 0',
+  'SUBSCRIBE a',
+  'PUBLISH b 1',
+];
 
 test.each([1, 2])('commands wait for the first metadata, with %i threads', async (threads) => {
   await using redis = await startRedis();

@@ -1,6 +1,11 @@
 // Parsers for Redis INFO replies and for the replica status in `UMCTL INFOREPL`.
 
-import { type BackendInfo, type BackendStatus, joinHostPort, type ShardSync } from '@undermoon/cluster-meta';
+import {
+  type BackendInfo,
+  type BackendStatus,
+  joinHostPort,
+  type ShardSync,
+} from '@undermoon/cluster-meta';
 
 import type { Replication } from './snapshot.ts';
 

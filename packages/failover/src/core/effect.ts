@@ -37,7 +37,8 @@ interface Effects {
     id: number;
     address: NodeAddress;
     /** The number of unserved slots on other proxies of the cluster, as seen by this coordinator. */
-    downSlots: number; seed?: SeedTarget;
+    downSlots: number;
+    seed?: SeedTarget;
   };
   inspect: { id: number; address: NodeAddress };
   push: {

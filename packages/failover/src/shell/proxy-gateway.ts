@@ -85,7 +85,11 @@ export class ProxyGateway {
    * Resolves on any reply within the timeout: with the heartbeat, with `null` for a proxy of undermoon 0.6.2, or with
    * an error if the proxy rejected the password or the command, or if a certificate was rejected.
    */
-  async probe(address: NodeAddress, downSlots: number, seed?: SeedTarget): Promise<Outcome<Heartbeat | null, string>> {
+  async probe(
+    address: NodeAddress,
+    downSlots: number,
+    seed?: SeedTarget,
+  ): Promise<Outcome<Heartbeat | null, string>> {
     const channel = this.#getChannels(address).probe;
     const args = ['UMCTL', 'HEARTBEAT', ...(downSlots > 0 ? ['DOWN', String(downSlots)] : [])];
     if (seed !== undefined) args.push('SEED', seed.clusterName, seed.member);

@@ -16,7 +16,6 @@ import type {
 } from '../node/replication/replication-runner.ts';
 import type { ServerPermits } from '../event-loop/server-permits.ts';
 import type { StatsSource } from '../stats/proxy-stats.ts';
-import type { StartupWait } from './startup-wait.ts';
 import type { FormerCluster } from './former-cluster.ts';
 import type { UserChanges } from './user-changes.ts';
 import type { Connectors } from '../sockets/connector.ts';
@@ -73,7 +72,6 @@ export interface ControlState {
   readonly bootId: string;
   readonly migrator: SlotMigrator;
   readonly yielded: YieldedMasters;
-  readonly startup: StartupWait;
   readonly former: FormerCluster;
   readonly users: UserChanges;
   readonly clusterReplies: ClusterReplies;

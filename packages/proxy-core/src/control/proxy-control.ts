@@ -80,13 +80,15 @@ export interface ProxyControl {
 
 /** Creates the control plane. It has no metadata yet and is idle until `start` is called. */
 export function createProxyControl(options: ProxyControlOptions): ProxyControl {
-  const listeners: ((table: RoutingTable) => void)[] = [];
+  const startup = new StartupWait(options.clock, options.metadataWaitMs ?? 0);
+  const listeners: ((table: RoutingTable) => void)[] = [() => startup.stop()];
   const { state, routes, watchers } = createState(options, (table) => {
     for (const listener of listeners) listener(table);
   });
   const { replication, migrator } = state;
   const stop = (): void => {
-    for (const part of [migrator, routes, replication, state.users, ...watchers]) part.stop();
+    for (const part of [migrator, routes, replication, state.users, startup, ...watchers])
+      part.stop();
   };
   return {
     get table() {
@@ -104,7 +106,13 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
     },
     destroy: stop,
     begin(args, session, callback) {
-      return begin(state, args, session, callback);
+      const { pending } = startup;
+      if (pending === null || !isTopologyRequest(args))
+        return begin(state, args, session, callback);
+      // The arguments point into the read buffer, which is reused.
+      const copy = args.map((arg) => Buffer.from(arg));
+      void beginAfter(pending, () => begin(state, copy, session, callback), callback);
+      return null;
     },
     execute(args, session, writer) {
       execute(state, { args, session, writer });
@@ -117,7 +125,6 @@ function createState(
   onTable: (table: RoutingTable) => void,
 ): { state: ControlState; routes: ReplicaRoutes; watchers: readonly { stop(): void }[] } {
   const settings = { ...options, ...DEFAULT_REPLICATION, ...options.replication };
-  const { clock } = options;
   const replication = new ReplicationRunner({
     ...settings,
     permits: options.permits ?? new ServerPermits(),
@@ -147,8 +154,8 @@ function createState(
     fetchPosition: (master) => replication.readPosition(master),
     onChange: republish,
   });
-  const routes = new ReplicaRoutes({ ...settings, clock, onTable: publish });
-  const former = new FormerCluster(clock, options.peers, republish);
+  const routes = new ReplicaRoutes({ ...settings, onTable: publish });
+  const former = new FormerCluster(options.clock, options.peers, republish);
   const state: ControlState = {
     options,
     config: options.config,
@@ -157,7 +164,6 @@ function createState(
     bootId: randomBytes(16).toString('hex'),
     migrator,
     yielded,
-    startup: new StartupWait(clock, options.metadataWaitMs ?? 0),
     former,
     users: createUserChanges(settings, () => state),
     clusterReplies: createClusterReplies(options),
@@ -174,7 +180,6 @@ function createState(
       former.onTable(table, listPartners(replication.statuses().map(({ desired }) => desired)));
       state.table = migrator.applyProgress(table);
       routes.setTable(table);
-      state.startup.stop();
     },
     setRoles(entries, leaseMs) {
       replication.apply(entries, leaseMs);
@@ -183,7 +188,7 @@ function createState(
       routes.setSyncedReplicas(replication.replicas());
     },
   };
-  return { state, routes, watchers: [awaited, former, state.startup] };
+  return { state, routes, watchers: [awaited, former] };
 }
 
 function createUserChanges(
@@ -268,13 +273,6 @@ function begin(
   onReply: ReplyCallback,
 ): Buffer | null {
   const name = decodeArg(args, 0)?.toUpperCase();
-  const { pending } = state.startup;
-  if (pending !== null && name === 'CLUSTER' && isTopologyRequest(args)) {
-    // The arguments point into the read buffer, which is reused.
-    const copy = args.map((arg) => Buffer.from(arg));
-    void beginAfter(pending, () => begin(state, copy, session, onReply), onReply);
-    return null;
-  }
   const cached = name === 'CLUSTER' ? getCachedReply(state, { args, session }) : null;
   if (cached !== null && cached.length < DEFERRED_REPLY_BYTES_MIN) return cached;
   if (cached !== null) {
@@ -295,6 +293,7 @@ function begin(
 }
 
 function isTopologyRequest(args: readonly Buffer[]): boolean {
+  if (decodeArg(args, 0)?.toUpperCase() !== 'CLUSTER') return false;
   return ['SLOTS', 'SHARDS', 'NODES'].includes(decodeArg(args, 1)?.toUpperCase() ?? '');
 }
 

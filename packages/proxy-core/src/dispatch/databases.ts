@@ -153,7 +153,8 @@ export function checkDatabaseSupport(
   if (session.transaction !== null && isForOneDatabase(client, id)) {
     const scope = session.tenant === null ? 'with several databases' : 'for a tenant';
     const feature = `${commandName(id)} in MULTI ${scope}`;
-    return errorReply(formatUnsupportedError(feature, READS_ALL));
+    const fix = session.tenant === null ? '; send it outside MULTI, or set databases = 1' : '';
+    return errorReply(formatUnsupportedError(feature, READS_ALL + fix));
   }
   if (!hasDatabases(client)) return null;
   if (id === COMMAND_ID.SUBSCRIBE || id === COMMAND_ID.PSUBSCRIBE) {

@@ -170,7 +170,10 @@ const OPTION_NAMES = [
 type WithDefaults<T> = { readonly [K in keyof T]-?: Exclude<T[K], undefined> };
 
 /** The options with every default filled in. */
-export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge' | keyof DatabaseOptions> &
+export type ProxyOptions = Omit<
+  TableOptions,
+  'address' | 'backendConnNumLarge' | keyof DatabaseOptions
+> &
   DatabaseOptions &
   WithDefaults<ProxyRuntimeOptions> &
   ResolvedLoginOptions & {

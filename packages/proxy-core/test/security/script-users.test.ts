@@ -64,7 +64,8 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
     address: '127.0.0.1:0',
     standaloneAddress: '127.0.0.1:0',
     controlPassword: 'control',
-    databases: 4, databasesInOneSlot: '',
+    databases: 4,
+    databasesInOneSlot: '',
     // A script on a connection that it has not used before would create a deleted mirror again.
     backendConnNum: 1,
     backendConnNumLarge: 1,

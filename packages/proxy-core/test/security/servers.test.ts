@@ -89,7 +89,8 @@ describe.each([
         address: '127.0.0.1:0',
         standaloneAddress: '127.0.0.1:0',
         controlPassword: 'control',
-        databases: 4, databasesInOneSlot: '',
+        databases: 4,
+        databasesInOneSlot: '',
       });
       await proxy.listen();
       await setCluster(proxy, [[redis.address, ALL_SLOTS]]);

@@ -51,7 +51,12 @@ async function startUpstream(): Promise<Deployment> {
 }
 
 async function startCluster(): Promise<Deployment> {
-  const options = { controlPassword: 'control', authenticate: grantFromPassword, databases: 4, databasesInOneSlot: '' };
+  const options = {
+    controlPassword: 'control',
+    authenticate: grantFromPassword,
+    databases: 4,
+    databasesInOneSlot: '',
+  };
   const pair = await startStandalonePair(options, EVENTS);
   return { ...pair, addresses: pair.proxies.map((proxy) => proxy.standaloneAddress ?? '') };
 }

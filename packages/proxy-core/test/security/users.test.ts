@@ -53,7 +53,8 @@ async function startPair(options: ProxyServerOptions = SECURE) {
       address: '127.0.0.1:0',
       standaloneAddress: '127.0.0.1:0',
       balanceClients: 'at-once',
-      databases: 2, databasesInOneSlot: '',
+      databases: 2,
+      databasesInOneSlot: '',
       ...options,
     }),
   );

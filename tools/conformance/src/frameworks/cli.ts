@@ -15,8 +15,8 @@ const FRAMEWORKS = [
   { name: 'RQ', file: 'rq_jobs.py', findRuntime: findPython },
   { name: "Django's cache", file: 'django_cache.py', findRuntime: findPython },
   { name: 'Sidekiq', file: 'sidekiq_jobs.rb', findRuntime: findRuby },
-  { name: 'BullMQ', file: 'bullmq_jobs.cjs', findRuntime: findNode, needsOneSlot: true },
-  { name: 'Redlock', file: 'redlock_locks.cjs', findRuntime: findNode, needsOneSlot: true },
+  { name: 'BullMQ', file: 'bullmq-jobs.cjs', findRuntime: findNode, needsOneSlot: true },
+  { name: 'Redlock', file: 'redlock-locks.cjs', findRuntime: findNode, needsOneSlot: true },
   { name: 'dramatiq', file: 'dramatiq_actors.py', findRuntime: findPython, needsOneSlot: true },
   { name: "Laravel's queue", file: 'laravel_queue.php', findRuntime: findPhp, needsOneSlot: true },
 ] as const;
@@ -106,7 +106,8 @@ function findNode(): Runtime {
 }
 
 function findPhp(): Runtime {
-  const probe = 'require "Illuminate/Queue/autoload.php"; require "Illuminate/Redis/autoload.php"; new Redis();';
+  const probe =
+    'require "Illuminate/Queue/autoload.php"; require "Illuminate/Redis/autoload.php"; new Redis();';
   if (succeeds('php', ['-r', probe])) return { command: 'php' };
   const packages = 'php-cli php-redis php-illuminate-queue php-illuminate-redis';
   return { missing: `PHP with Laravel not found (apt-get install ${packages})` };

@@ -54,8 +54,11 @@ export function runInDatabase(client: Client, id: number, args: readonly Buffer[
 
 async function countKeys(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
-  const count = keyPrefix === '' ? await countDefaultDatabase(client) : await countByScan(client, keyPrefix);
-  return Buffer.isBuffer(count) ? count : encodeClientReply(client, (writer) => writer.integer(count));
+  const count =
+    keyPrefix === '' ? await countDefaultDatabase(client) : await countByScan(client, keyPrefix);
+  return Buffer.isBuffer(count)
+    ? count
+    : encodeClientReply(client, (writer) => writer.integer(count));
 }
 
 /** Subtracts the other databases from the servers' DBSIZE. A large keyspace is sampled instead of scanned. */
@@ -120,7 +123,8 @@ function deleteKeys(
  */
 async function pickRandomKey(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
-  for (let i = 0; keyPrefix === '' && i < RANDOM_TRIES; i++) {
+  const tries = keyPrefix === '' ? RANDOM_TRIES : 0;
+  for (let i = 0; i < tries; i++) {
     const reply = await sendToAll(client, COMMAND_ID.RANDOMKEY, ['RANDOMKEY']);
     if (isError(reply)) return reply;
     const isKey = /^\$\d/.test(reply.toString('latin1', 0, 2));

@@ -34,7 +34,9 @@ export function planInfo(context: ProxyContext, command: Buffer, hasKeyspace: bo
     toTexts: (replies) =>
       replies
         .slice(0, parts.length)
-        .map((info, i) => (i < local.length ? splitKeyspace(info, replies[parts.length + i]) : info)),
+        .map((info, i) =>
+          i < local.length ? splitKeyspace(info, replies[parts.length + i]) : info,
+        ),
   };
 }
 
@@ -49,7 +51,13 @@ function splitKeyspace(info: Buffer, page: Buffer | undefined): Buffer {
   for (const database of sample) {
     if (database !== null) counts.set(database, (counts.get(database) ?? 0) + 1);
   }
-  const split = (line: string, index: string, keys: string, expires: string, rest: string): string => {
+  const split = (
+    line: string,
+    index: string,
+    keys: string,
+    expires: string,
+    rest: string,
+  ): string => {
     if (index !== '0') return '';
     if (sample.length === 0) return line;
     const lines = [...counts].map(([database, count]) => {
