@@ -21,7 +21,7 @@ export interface Proxies {
 export async function startProxies(
   count: number,
   options: ProxyServerOptions = {},
-  { roles } = { roles: true },
+  { roles }: { roles: boolean } = { roles: true },
 ): Promise<Proxies> {
   const servers = await Promise.all(Array.from({ length: count }, () => startRedis()));
   const proxies = servers.map(() =>
