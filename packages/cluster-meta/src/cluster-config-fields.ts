@@ -5,6 +5,13 @@ import {
   type MigrationConfig,
 } from './cluster-config.ts';
 import { quote } from './quote.ts';
+import {
+  EXPECTED_VALUE,
+  findRedisSettingName,
+  isRedisSettingValue,
+  REDIS_FIELD_PREFIX,
+  REDIS_UNSET_FIELD,
+} from './redis-settings.ts';
 
 /** A flat field of a cluster's configuration, as UMCTL and the broker's HTTP API name it. */
 export type ClusterConfigFieldName =
@@ -17,7 +24,8 @@ export type ClusterConfigFieldName =
   | 'durability'
   | 'migration_bytes_per_second'
   | 'migration_fixed_bytes_per_second'
-  | 'migration_paused';
+  | 'migration_paused'
+  | `redis.${string}`;
 
 /** Describes one configuration field for both the flat and the JSON encoding. */
 export interface ConfigField {
@@ -74,21 +82,29 @@ export function listNonDefaultAddedFields(config: ClusterConfig): readonly Confi
 export function clusterConfigFields(
   config: ClusterConfig,
 ): readonly (readonly [field: ClusterConfigFieldName, value: string])[] {
-  return [STRATEGY_FIELD, ...MIGRATION_FIELDS, ...listNonDefaultAddedFields(config)].map(
-    ({ name, getValue }) => [name, String(getValue(config))] as const,
-  );
+  const fields = [STRATEGY_FIELD, ...MIGRATION_FIELDS, ...listNonDefaultAddedFields(config)];
+  return [
+    ...fields.map(({ name, getValue }) => [name, String(getValue(config))] as const),
+    ...Object.entries(config.redis ?? {}).map(
+      ([name, value]) => [`${REDIS_FIELD_PREFIX}${name}`, value] as const,
+    ),
+  ];
 }
 
 /**
  * Returns a copy of the configuration with one field changed. Names, enum values and booleans are case-insensitive.
  * Numbers are decimal and at most `Number.MAX_SAFE_INTEGER`; the scan count must not be 0. Fails with
- * `FIELD_NOT_FOUND` or `INVALID_VALUE`.
+ * `FIELD_NOT_FOUND` or `INVALID_VALUE`. See `REDIS_FIELD_PREFIX` and `REDIS_UNSET_FIELD` for Redis settings.
  */
 export function applyConfigField(
   config: ClusterConfig,
   name: string,
   value: string,
 ): Outcome<ClusterConfig, 'FIELD_NOT_FOUND' | 'INVALID_VALUE'> {
+  if (name.toLowerCase() === REDIS_UNSET_FIELD) return unsetRedisSettings(config, value.split(' '));
+  if (name.toLowerCase().startsWith(REDIS_FIELD_PREFIX)) {
+    return applyRedisSetting(config, name.slice(REDIS_FIELD_PREFIX.length), value);
+  }
   const found = findField(name);
   if (found === undefined) {
     return err('FIELD_NOT_FOUND', `${quote(name)}: no such configuration field`);
@@ -97,6 +113,43 @@ export function applyConfigField(
   return changed === null
     ? err('INVALID_VALUE', `${found.name} ${quote(value)}: not ${found.expected}`)
     : ok(changed);
+}
+
+/** Returns a copy of the configuration with one Redis setting changed. */
+export function applyRedisSetting(
+  config: ClusterConfig,
+  name: string,
+  value: unknown,
+): Outcome<ClusterConfig, 'FIELD_NOT_FOUND' | 'INVALID_VALUE'> {
+  const canonical = findRedisSettingName(name);
+  if (canonical === null) {
+    return err('FIELD_NOT_FOUND', `${quote(name)}: not a Redis setting that a cluster can store`);
+  }
+  if (!isRedisSettingValue(value))
+    return err('INVALID_VALUE', `${canonical}: not ${EXPECTED_VALUE}`);
+  return ok(withRedisSettings(config, Object.entries({ ...config.redis, [canonical]: value })));
+}
+
+function unsetRedisSettings(
+  config: ClusterConfig,
+  names: readonly string[],
+): Outcome<ClusterConfig, 'INVALID_VALUE'> {
+  const removed = new Set(names.map(findRedisSettingName));
+  if (removed.has(null)) {
+    return err('INVALID_VALUE', `${REDIS_UNSET_FIELD}: not a list of Redis settings`);
+  }
+  const kept = Object.entries(config.redis ?? {}).filter(([name]) => !removed.has(name));
+  return ok(withRedisSettings(config, kept));
+}
+
+/** Sorts the settings, so that equal configurations have equal encodings. */
+function withRedisSettings(
+  { redis: _redis, ...config }: ClusterConfig,
+  settings: readonly (readonly [string, string])[],
+): ClusterConfig {
+  if (settings.length === 0) return config;
+  const sorted = settings.toSorted(([one], [other]) => (one < other ? -1 : 1));
+  return { ...config, redis: Object.fromEntries(sorted) };
 }
 
 /** Returns the configuration with one field reset to its default. Unknown names are ignored. */
@@ -118,7 +171,7 @@ function parseValue(text: string): string | number | boolean {
   return word === 'true' || word === 'false' ? word === 'true' : text;
 }
 
-function field<K extends Exclude<keyof ClusterConfig, 'migration'>>(
+function field<K extends Exclude<keyof ClusterConfig, 'migration' | 'redis'>>(
   name: ClusterConfigFieldName,
   key: K,
   { expected, parse }: Domain<ClusterConfig[K]>,

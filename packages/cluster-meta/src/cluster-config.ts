@@ -1,3 +1,5 @@
+import type { RedisSettings } from './redis-settings.ts';
+
 /** Controls whether proxies compress string values, and which string commands they then allow. */
 export type CompressionStrategy = 'disabled' | 'set_get_only' | 'allow_all';
 
@@ -26,6 +28,8 @@ export interface ClusterConfig {
   readonly migrationFixedBytesPerSecond: number;
   /** Suspends slot transfers and handovers. Set by the broker while migrations are paused; encoded only if true. */
   readonly isMigrationPaused: boolean;
+  /** Parameters that proxies apply to every Redis server of the cluster. Absent if there are none. */
+  readonly redis?: RedisSettings;
 }
 
 /** Pacing of the undermoon 0.6.2 migration protocol. */

@@ -30,6 +30,15 @@ export type { MigrationMeta, MigrationTag, MigrationTask, TaggedSlots } from './
 export { getAddressHost, joinHostPort, parseNodeAddress, getAddressPort } from './node-address.ts';
 export type { NodeAddress } from './node-address.ts';
 export type { NodeMeta, ReplPeer, Role } from './node.ts';
+export {
+  findRedisSettingName,
+  formatRedisSettingProblems,
+  isRedisSettingValue,
+  parseRedisSettingProblems,
+  REDIS_FIELD_PREFIX,
+  REDIS_UNSET_FIELD,
+} from './redis-settings.ts';
+export type { RedisSettingProblem, RedisSettings } from './redis-settings.ts';
 export { UNTRACKED } from './shard-sync.ts';
 export type { ShardSync, SyncRequest, SyncState } from './shard-sync.ts';
 export {

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 import type { ClusterName } from './cluster-name.ts';
 import type { Epoch } from './epoch.ts';
+import type { RedisSettings } from './redis-settings.ts';
 
 /** An ACL user of a cluster. */
 export interface ClusterUser {
@@ -61,6 +62,8 @@ export interface UserRequest extends UserChange {
   readonly version: number;
   /** The broker ignores the request after this time, in Unix seconds. */
   readonly expiresAt: number;
+  /** Redis settings to store in the cluster's configuration, from `CONFIG SET`. They share the users' version. */
+  readonly redis?: RedisSettings | undefined;
 }
 
 /** A proxy's reply to `UMCTL INFOUSERS`. It contains no secrets. */

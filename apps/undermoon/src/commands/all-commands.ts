@@ -1,5 +1,6 @@
 import type { Command } from '../command-line.ts';
 import { CLUSTER_COMMANDS } from './cluster.ts';
+import { CONFIG_COMMAND } from './config.ts';
 import { IMPORT_COMMAND } from './import.ts';
 import { MAINTENANCE_COMMANDS } from './maintenance.ts';
 import { PROXY_COMMANDS } from './proxy.ts';
@@ -16,6 +17,7 @@ export const COMMANDS: readonly Command[] = [
   STATUS_COMMAND,
   ...CLUSTER_COMMANDS,
   ...SCALE_COMMANDS,
+  CONFIG_COMMAND,
   ...USER_COMMANDS,
   IMPORT_COMMAND,
   ...PROXY_COMMANDS,

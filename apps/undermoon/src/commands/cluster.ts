@@ -151,7 +151,7 @@ async function deleteCluster({ broker, invocation }: Call): Promise<void> {
   else printText(`cluster ${name} deleted; released proxies: ${proxies.join(' ')}`);
 }
 
-async function fetchCluster(broker: BrokerClient, name: ClusterName): Promise<ClusterMeta> {
+export async function fetchCluster(broker: BrokerClient, name: ClusterName): Promise<ClusterMeta> {
   const meta = await broker.cluster(name);
   if (meta !== null) return meta;
   throw new CommandError(

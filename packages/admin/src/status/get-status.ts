@@ -16,6 +16,7 @@ import {
   findRedundancyWarnings,
   type RedundancyWarning,
 } from './redundancy.ts';
+import { findSettingWarnings } from './setting-warnings.ts';
 import {
   describeMassFailures,
   findBrokerProblem,
@@ -41,7 +42,7 @@ export interface Status {
   readonly brokerVersion: string;
   /** The running brokers, or `null` if their storage does not track them. */
   readonly brokers: readonly RunningBroker[] | null;
-  /** Single points of failure, unenforced ACL users and expiring certificates. They affect neither `isHealthy` nor `needsAttention`. */
+  /** Single points of failure, unenforced ACL users or Redis settings, and expiring certificates. They affect neither `isHealthy` nor `needsAttention`. */
   readonly warnings: readonly (RedundancyWarning | CertificateWarning)[];
   /** The TLS certificates of the proxies and of the brokers in `broker`, in the order in which they expire. */
   readonly certificates: readonly CertificateStatus[];
@@ -92,6 +93,7 @@ export function getStatus(options: AdminOptions): Promise<Status> {
         ...findRedundancyWarnings(store, brokers),
         ...findLeaseWarnings(snapshot),
         ...findIndirectWarnings(snapshot),
+        ...findSettingWarnings(snapshot.proxies),
         ...(await fetchUserWarnings(broker, store)),
         ...findCertificateWarnings(certificates, Date.now() / 1000),
       ],

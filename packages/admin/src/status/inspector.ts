@@ -1,6 +1,7 @@
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   findBackendInfo,
+  parseRedisSettingProblems,
   type BackendInfo,
   type NodeAddress,
   type NodeMeta,
@@ -99,6 +100,7 @@ export class Inspector {
       isMoving ? fetchMigrationProgress(probe) : [],
     ]);
     const seenMs = Number(own?.get('coordinator_seen_ms') ?? -1);
+    const settingProblems = own === null ? [] : parseRedisSettingProblems(own);
     return {
       address: meta.address,
       replicaAddress,
@@ -116,6 +118,7 @@ export class Inspector {
       isDrained: marks.drained.has(meta.address),
       nodes,
       progress,
+      ...(settingProblems.length === 0 ? {} : { settingProblems }),
     };
   }
 

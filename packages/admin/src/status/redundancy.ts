@@ -12,6 +12,8 @@ export interface RedundancyWarning {
     | 'CHUNK_IN_ONE_ZONE'
     | 'BROKER_LOGIN_FAILED'
     | 'NO_LEASES'
+    | 'REDIS_SETTING_DRIFT'
+    | 'REDIS_SETTING_REJECTED'
     | 'SERVERS_NOT_QUERIED'
     | 'USERS_NOT_ENFORCED'
     | 'USERS_WITHOUT_CONTROL_PASSWORD';

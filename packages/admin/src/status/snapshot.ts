@@ -1,5 +1,11 @@
 import type { SuspendedReporter, BlockedFailover } from '@undermoon/broker-api/client';
-import type { ClusterName, NodeAddress, Role, ServingMode } from '@undermoon/cluster-meta';
+import type {
+  ClusterName,
+  NodeAddress,
+  RedisSettingProblem,
+  Role,
+  ServingMode,
+} from '@undermoon/cluster-meta';
 
 import { type MigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
 import type { NodeMigration } from '../slot-ranges.ts';
@@ -76,6 +82,8 @@ export interface ProxyStatus {
   readonly nodes: readonly NodeStatus[];
   /** The progress of its slot migrations. */
   readonly progress: readonly MigrationProgress[];
+  /** The cluster's Redis settings that are not in effect on its reachable servers. Absent if there are none. */
+  readonly settingProblems?: readonly RedisSettingProblem[];
 }
 
 /** The broker's metadata and the observed state of all servers at one point in time. */

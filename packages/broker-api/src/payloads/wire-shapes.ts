@@ -31,6 +31,11 @@ const slotRange = z
   })
   .meta({ id: 'SlotRange' });
 
+const redisSettingsShape = z
+  .record(z.string(), z.string())
+  .optional()
+  .meta({ description: 'Parameters for every Redis server of the cluster, by name.' });
+
 export const clusterConfigShape: z.ZodType = z
   .object({
     compression_strategy: z.enum(['disabled', 'set_get_only', 'allow_all']),
@@ -58,6 +63,7 @@ export const clusterConfigShape: z.ZodType = z
       .boolean()
       .optional()
       .meta({ description: 'True while the slot migrations of the cluster are paused.' }),
+    redis: redisSettingsShape,
   })
   .meta({ id: 'ClusterConfig' });
 
@@ -113,6 +119,7 @@ export const userRequestShape: z.ZodType = z
     expires_at: countSchema.meta({ description: 'Unix seconds.' }),
     set: z.array(userShape),
     remove: z.array(z.string()),
+    redis: redisSettingsShape,
   })
   .meta({ id: 'UserRequest' });
 

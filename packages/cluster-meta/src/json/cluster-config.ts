@@ -1,11 +1,13 @@
 import {
   ADDED_FIELDS,
+  applyRedisSetting,
   listNonDefaultAddedFields,
   MIGRATION_FIELDS,
   STRATEGY_FIELD,
   type ConfigField,
 } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig } from '../cluster-config.ts';
+import type { RedisSettings } from '../redis-settings.ts';
 import {
   isJsonObject,
   JsonFieldError,
@@ -28,7 +30,13 @@ export const CLUSTER_CONFIG: JsonCodec<ClusterConfig> = {
     ...Object.fromEntries(
       listNonDefaultAddedFields(config).map(({ name, getValue }) => [name, getValue(config)]),
     ),
+    ...(config.redis === undefined ? {} : { redis: config.redis }),
   }),
+};
+
+export const REDIS_SETTINGS: JsonCodec<RedisSettings> = {
+  read: (redis) => CLUSTER_CONFIG.read({ redis }).redis ?? {},
+  write: (settings) => settings,
 };
 
 /** Converts a configuration to its JSON form. */
@@ -75,6 +83,18 @@ export function readLeniently(value: unknown): LenientConfig {
     errors.push(new JsonFieldError(numbers, 'an object').within('migration_config'));
   }
   ADDED_FIELDS.forEach(applyIfPresent);
+  const redis = value['redis'] ?? {};
+  if (!isJsonObject(redis)) errors.push(new JsonFieldError(redis, 'an object').within('redis'));
+  else {
+    for (const [name, member] of Object.entries(redis)) {
+      const changed = applyRedisSetting(config, name, member);
+      if (changed.ok) config = changed.value;
+      else {
+        const expected = `a map of Redis settings (${changed.message})`;
+        errors.push(new JsonFieldError(redis, expected).within('redis'));
+      }
+    }
+  }
   return { config, errors };
 }
 

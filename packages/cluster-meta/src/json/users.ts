@@ -7,6 +7,7 @@ import {
   type UserSet,
   type UsersInfo,
 } from '../users.ts';
+import { REDIS_SETTINGS } from './cluster-config.ts';
 import {
   arrayOf,
   BOOLEAN,
@@ -75,6 +76,7 @@ export const USER_REQUEST: JsonCodec<UserRequest> = objectOf<UserRequest>({
   expiresAt: ['expires_at', COUNT],
   set: ['set', USERS],
   remove: ['remove', arrayOf(TEXT, USER_LIMITS.usersMax)],
+  redis: ['redis', omissible(REDIS_SETTINGS)],
 });
 
 const USERS_INFO = objectOf<UsersInfo>({

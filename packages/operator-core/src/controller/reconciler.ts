@@ -7,6 +7,7 @@ import {
 } from '@undermoon/broker-api/client';
 import {
   type ClusterName,
+  REDIS_UNSET_FIELD,
   type Durability,
   parseClusterName,
   parseNodeAddress,
@@ -331,6 +332,8 @@ async function executeBrokerStep(
       return setDurability(broker, name, resource.spec.durability);
     case 'set-durability':
       return setDurability(broker, name, step.durability);
+    case 'unset-redis-settings':
+      return broker.changeClusterConfig(name, [[REDIS_UNSET_FIELD, step.names.join(' ')]]);
     case 'scale':
       return broker.scaleCluster(name, step.nodes);
     case 'remove-free':

@@ -1,4 +1,5 @@
 import {
+  NO_USERS,
   parseSetCluster,
   parseSetRepl,
   type SetCluster,
@@ -41,7 +42,10 @@ function installCluster(state: ControlState, command: SetCluster, writer: RespWr
   // Users go first, so that no event loop serves the cluster without them. Their hashes stay out of the table.
   const { users: _users, ...routing } = command;
   state.users.onMetadata(command);
-  state.setTable(buildRoutingTable(routing, announceAddress));
+  // An empty user set tells the event loops that a coordinator relays changes to a broker. See `hasBroker`.
+  const isManaged = state.users.info.cluster !== null && state.heartbeatAt !== null;
+  const meta = isManaged ? { ...routing, users: NO_USERS } : routing;
+  state.setTable(buildRoutingTable(meta, announceAddress));
   logger.info({ epoch, clusterName, force }, 'accepted cluster metadata');
   if (command.configWarning === null) writer.simple('OK');
   else {

@@ -10,8 +10,9 @@ import { FormerCluster } from './former-cluster.ts';
 import { StartupWait } from './startup-wait.ts';
 import { executeInfo } from './proxy-info.ts';
 import { isHealthy } from './readiness.ts';
+import { STORE_SETTINGS, storeRedisSettings } from './redis-settings.ts';
 import { executeRole } from './role-command.ts';
-import { executeUmctl } from './umctl-command.ts';
+import { executeUmctl, handleInfoUsers } from './umctl-command.ts';
 import { UserChanges } from './user-changes.ts';
 import { getNewestEpoch, handleLease, handleYield } from './failover-commands.ts';
 import { ServerPermits } from '../event-loop/server-permits.ts';
@@ -175,6 +176,7 @@ function createState(
     isShuttingDown: false,
     setTable(table) {
       state.metadata = table;
+      replication.setRedisSettings(table.config.redis ?? {});
       replication.onTable(table.config.durability, table.epoch >= state.replicationEpoch);
       migrator.onTable(table);
       former.onTable(table, listPartners(replication.statuses().map(({ desired }) => desired)));
@@ -283,6 +285,7 @@ function begin(
   if (name === 'UMCTL') reply = startUmctl(state, args);
   else if (name === 'CLUSTER') reply = relayTopology(state, { args, session });
   else if (name === 'ACL') reply = handleAclChange(state, args);
+  else if (name === STORE_SETTINGS) reply = storeRedisSettings(state, args);
   if (reply !== null) {
     void reply.then(onReply);
     return null;
@@ -312,6 +315,7 @@ function startUmctl(state: ControlState, args: readonly Buffer[]): Promise<Buffe
   const name = decodeArg(args, 1)?.toUpperCase();
   if (name === 'LEASE') return handleLease(state, args);
   if (name === 'YIELD') return handleYield(state, args);
+  if (name === 'INFOUSERS') return handleInfoUsers(state);
   if (name === 'FETCH') return handleFetch(state, args);
   return isMigrationCommand(args) ? handleMigrationCommand(state, args) : null;
 }

@@ -1,6 +1,6 @@
 import os from 'node:os';
 import process from 'node:process';
-import { getAddressPort } from '@undermoon/cluster-meta';
+import { formatRedisSettingProblems, getAddressPort } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { renderInfo, type InfoSnapshot, type ProcessInfo } from '../stats/info.ts';
 import { getProxyRole } from '../stats/proxy-role.ts';
@@ -27,6 +27,9 @@ export function executeInfo(state: ControlState, call: ControlCall): void {
         'coordinator_seen_ms',
         heartbeatAt === null ? -1 : Math.round(options.clock.monotonicMs() - heartbeatAt),
       ],
+      ...formatRedisSettingProblems(
+        state.replication.listServerSettings().flatMap(({ problems }) => problems),
+      ),
     ],
   });
 }

@@ -1,9 +1,10 @@
 import type { Buffer } from 'node:buffer';
+import { findRedisSettingName } from '@undermoon/cluster-meta';
 import { type ConfigSource, foldName, isSameName, readOnlyParameter } from './config-table.ts';
 import { splitElements } from '../protocol/split-command.ts';
 import {
   READ_ONLY_SERVER_PARAMETERS,
-  WRITABLE_SERVER_PARAMETERS,
+  UNSTORED_SERVER_PARAMETERS,
 } from './server-parameter-names.ts';
 import type { Fields } from '../stats/info.ts';
 
@@ -39,7 +40,9 @@ const NOT_WRITABLE = 'it cannot be changed through the proxy: set it on the Redi
 /** Returns the servers' name for a parameter that clients may change there, or `null`. */
 export function findWritableName(name: string): string | null {
   const folded = foldName(name);
-  return WRITABLE_SERVER_PARAMETERS.has(folded) ? folded : null;
+  const isWritable =
+    UNSTORED_SERVER_PARAMETERS.has(folded) || findRedisSettingName(folded) !== null;
+  return isWritable ? folded : null;
 }
 
 /** Returns the servers' name for a parameter that clients may read there, or `null`. */

@@ -6,7 +6,7 @@ import {
   parseNodeAddress,
   writeInfoRepl,
 } from '@undermoon/cluster-meta';
-import type { RespWriter } from '@undermoon/resp';
+import { RespWriter } from '@undermoon/resp';
 import { writeNodeSlots } from '../routing/replica-slots.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { getAssignmentEpoch, handleHeartbeat } from './failover-commands.ts';
@@ -94,6 +94,18 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
     default:
       writeError(writer, 'Invalid sub command');
   }
+}
+
+/**
+ * Delays the reply to UMCTL INFOUSERS while Redis settings are being applied, because another proxy takes it as the
+ * confirmation of a client's CONFIG SET. Returns `null` if there is nothing to wait for.
+ */
+export function handleInfoUsers(state: ControlState): Promise<Buffer> | null {
+  const due = state.replication.listServerSettings().filter(({ isDue }) => isDue);
+  if (due.length === 0) return null;
+  const writer = new RespWriter();
+  writeUsersInfo(state, writer);
+  return Promise.all(due.map((server) => server.apply())).then(() => writer.take());
 }
 
 function writeInfo(state: ControlState, { session, writer }: ControlCall): void {

@@ -12,6 +12,7 @@ import {
   type ClusterName,
   type ClusterUser,
   type NodeAddress,
+  type RedisSettings,
   type SetCluster,
   type UserRequest,
   type UserSet,
@@ -51,6 +52,7 @@ export interface UserChangesOptions {
 
 interface PendingChange {
   readonly edit: UserEdit;
+  readonly redis: RedisSettings | undefined;
   readonly resolve: (outcome: UserOutcome | Promise<UserOutcome>) => void;
   readonly cancelTimer: CancelTimer;
 }
@@ -66,7 +68,8 @@ const FORMER_USERS_MS = 60_000;
 
 const NO_SOURCE = { cluster: null, epoch: EPOCH_ZERO };
 
-const UNKNOWN_OUTCOME = 'the change may or may not have been stored; check with ACL GETUSER';
+const UNKNOWN_OUTCOME =
+  'the change may or may not have been stored; check with ACL GETUSER or CONFIG GET';
 
 /**
  * Keeps the users that came with the metadata, and turns changes into compare-and-swap requests, one at a time.
@@ -102,6 +105,15 @@ export class UserChanges {
    * 0.6.2, the change applies to this proxy only. Never rejects.
    */
   changeUsers(edit: UserEdit): Promise<UserOutcome> {
+    return this.#enqueue(edit, undefined);
+  }
+
+  /** Stores Redis settings in the broker, as a request that changes no user. Resolves as `changeUsers` does. */
+  storeRedisSettings(redis: RedisSettings): Promise<UserOutcome> {
+    return this.#enqueue(ok, redis);
+  }
+
+  #enqueue(edit: UserEdit, redis: RedisSettings | undefined): Promise<UserOutcome> {
     return new Promise((resolve) => {
       if (this.#cluster === null) {
         resolve(err('CLUSTERDOWN', 'cannot change users: this proxy is not in a cluster'));
@@ -109,7 +121,7 @@ export class UserChanges {
         resolve(err('TRYAGAIN', 'too many user changes are in progress'));
       } else {
         const cancelTimer = this.#options.clock.after(TIMEOUT_MS, () => this.#onTimeout());
-        this.#pending.push({ edit, resolve, cancelTimer });
+        this.#pending.push({ edit, redis, resolve, cancelTimer });
         this.#startNext();
       }
     });
@@ -189,13 +201,13 @@ export class UserChanges {
 
   #startNext(): void {
     while (this.request === undefined && this.#pending[0] !== undefined) {
-      const outcome = this.#start(this.#pending[0].edit);
+      const outcome = this.#start(this.#pending[0]);
       if (outcome !== null) this.#finishFirst(outcome);
     }
   }
 
   /** Returns `null` if the change has become a request. */
-  #start(edit: UserEdit): UserOutcome | Promise<UserOutcome> | null {
+  #start({ edit, redis }: PendingChange): UserOutcome | Promise<UserOutcome> | null {
     const { users, version } = this.stored;
     const edited = edit(users);
     if (!edited.ok) return edited;
@@ -204,12 +216,20 @@ export class UserChanges {
     if (!changed.ok) return err('ERR', changed.message);
     const { cluster } = this.#source;
     if (cluster === null) {
+      if (redis !== undefined) return err('ERR', 'no broker manages this proxy');
       this.#install({ ...NO_USERS, users: changed.value });
       return this.#installed.then(() => ok(undefined));
     }
     // An empty change is sent too: this proxy may be behind, or an earlier request may still be in flight.
     const expiresAt = Math.ceil(this.#options.clock.now() / 1000) + REQUEST_LIFETIME_SECONDS;
-    this.request = { id: randomUUID(), cluster, version, expiresAt, ...change };
+    this.request = {
+      id: randomUUID(),
+      cluster,
+      version,
+      expiresAt,
+      ...change,
+      ...(redis && { redis }),
+    };
     return null;
   }
 

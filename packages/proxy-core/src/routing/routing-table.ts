@@ -130,6 +130,11 @@ export function buildForwardingTable(table: RoutingTable): RoutingTable {
   return { ...table, slots, localNodes: [...table.localNodes, ...peers], peers: [] };
 }
 
+/** Checks whether this proxy can store changes in a broker. It cannot in upstream mode, or under undermoon 0.6.2. */
+export function hasBroker({ meta }: RoutingTable): boolean {
+  return meta?.users !== undefined;
+}
+
 /** Returns the addresses of the other proxies. Also accepts a table from `buildForwardingTable`. */
 export function getPeerAddresses(table: RoutingTable): readonly NodeAddress[] {
   const { localNodes, peerStart, peers } = table;

@@ -2,6 +2,8 @@ import type { Chunk, ConfigChanges, StoredCluster } from '@undermoon/broker-api'
 import {
   applyConfigField,
   clusterConfigFields,
+  REDIS_FIELD_PREFIX,
+  REDIS_UNSET_FIELD,
   type ClusterConfigFieldName,
   type ClusterName,
 } from '@undermoon/cluster-meta';
@@ -60,13 +62,21 @@ export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
   return done(next, [{ kind: 'cluster-deleted', name }]);
 }
 
-/** The only fields that can be changed during a migration. */
 const MIGRATION_RATE_FIELDS: ReadonlySet<string> = new Set<ClusterConfigFieldName>([
   'migration_bytes_per_second',
   'migration_fixed_bytes_per_second',
 ]);
 
 const PAUSE_FIELD: ClusterConfigFieldName = 'migration_paused';
+
+/** Redis settings are included because a migration may be waiting for a higher `maxmemory`. */
+function canChangeDuringMigration(key: string): boolean {
+  return (
+    MIGRATION_RATE_FIELDS.has(key) ||
+    key === REDIS_UNSET_FIELD ||
+    key.startsWith(REDIS_FIELD_PREFIX)
+  );
+}
 
 /** Changes configuration fields atomically. The epoch is bumped only if a value changed. */
 export function changeConfig(
@@ -78,7 +88,7 @@ export function changeConfig(
   if (cluster === undefined) return clusterNotFound(state, name);
   if (
     isMigrating(cluster) &&
-    changes.some(([key]) => !MIGRATION_RATE_FIELDS.has(key.toLowerCase()))
+    changes.some(([key]) => !canChangeDuringMigration(key.toLowerCase()))
   ) {
     return rejected(state, 'MIGRATION_RUNNING', `cluster ${name} has a slot migration in progress`);
   }

@@ -3,6 +3,7 @@ import {
   applyUserChange,
   isSameUser,
   NO_USERS,
+  REDIS_FIELD_PREFIX,
   USER_LIMITS,
   type ClusterUser,
   type UserChange,
@@ -19,7 +20,7 @@ import {
 import { bumpCluster } from '../state/epoch.ts';
 import type { StoreState } from '../state/model.ts';
 import { findProxyCluster } from '../state/query.ts';
-import { clusterNotFound } from './cluster-ops.ts';
+import { changeConfig, clusterNotFound } from './cluster-ops.ts';
 
 type CommandOf<K> = Extract<StoreCommand, { readonly kind: K }>;
 
@@ -79,7 +80,16 @@ export function applyUserRequest(
   }
   const isCurrent =
     request.version === getUsers(cluster).version && context.nowSeconds <= request.expiresAt;
-  return isCurrent ? changeUsers(state, cluster, request, request.id) : done(state, []);
+  if (!isCurrent) return done(state, []);
+  const users = changeUsers(state, cluster, request, request.id);
+  if (!users.outcome.ok || request.redis === undefined) return users;
+  const changes = Object.entries(request.redis).map(
+    ([name, value]) => [`${REDIS_FIELD_PREFIX}${name}`, value] as const,
+  );
+  const config = changeConfig(users.state, cluster.name, changes);
+  return config.outcome.ok
+    ? done(config.state, [...users.events, ...config.events])
+    : { ...config, state };
 }
 
 function changeUsers(

@@ -128,7 +128,10 @@ export function freeProxyView(state: StoreState, address: NodeAddress): ProxyMet
 
 /** Hides the ACL users of a cluster or proxy, in a way that cannot be mistaken for having none. */
 export function redactUsers<T extends { readonly users?: DocumentUsers }>(document: T): T {
-  return document.users === undefined ? document : { ...document, users: 'redacted' };
+  const { users } = document;
+  // A cluster without users has a version too once a client has run CONFIG SET.
+  const isEmpty = users === undefined || (users !== 'redacted' && users.users.length === 0);
+  return isEmpty ? document : { ...document, users: 'redacted' };
 }
 
 /** Returns the cluster that a proxy belongs to, or `null` if it is free or unknown. */

@@ -171,6 +171,22 @@ describe('cluster creation', () => {
     expect(planSteps(createState({}))).toEqual([]);
   });
 
+  test('removes the stored Redis settings that the resource owns', () => {
+    const { resource, store } = createState({});
+    assert(store !== null);
+    const redis = { 'busy-reply-threshold': '1', hz: '20', maxmemory: '1gb' };
+    const clusters = new Map(
+      [...store.clusters].map(([name, each]) => [
+        name,
+        { ...each, config: { ...each.config, redis } },
+      ]),
+    );
+    const spec = { ...resource.spec, redisArgs: ['--lua-time-limit', '2'] };
+    expect(
+      planSteps(createState({ resource: { ...resource, spec }, store: { ...store, clusters } })),
+    ).toEqual([{ kind: 'unset-redis-settings', names: ['busy-reply-threshold', 'maxmemory'] }]);
+  });
+
   test('does not recreate a cluster whose metadata was lost', () => {
     const resource = createResource(1, { created: true });
     const store = createStore({ chunks: 0, known: TWO });

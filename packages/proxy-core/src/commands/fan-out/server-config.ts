@@ -1,3 +1,4 @@
+import { findRedisSettingName } from '@undermoon/cluster-meta';
 import { COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import {
@@ -14,9 +15,14 @@ import {
   findSharedName,
   parseServerValues,
 } from '../../control/server-parameters.ts';
+import { STORE_SETTINGS } from '../../control/redis-settings.ts';
+import { startFanOutTimer } from '../../forwarding/timed-call.ts';
+import { hasBroker } from '../../routing/routing-table.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { getPartConnections, FanOutCall, sendParts } from './fan-out-call.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
+
+type ConfigArgs = readonly (string | Buffer)[];
 
 /** Patterns are truncated to this length. All parameter names are shorter. */
 const PATTERN_BYTES_MAX = 512;
@@ -36,16 +42,20 @@ export function handleServerConfig(
   if (id === COMMAND_ID.CONFIG_GET) return getFromServer(client, scanner, span);
   if (id === COMMAND_ID.CONFIG_RESETSTAT) return resetStats(client, scanner, span);
   if (id !== COMMAND_ID.CONFIG_SET) return false;
-  const command = buildServerConfigSet(scanner, span, findWritableName);
-  if (command !== null) {
-    setOnServers(client, command);
+  const args = readServerArgs(scanner, span, findWritableName);
+  if (args !== null) {
+    const isStored = args.some(
+      (arg) => typeof arg === 'string' && findRedisSettingName(arg) !== null,
+    );
+    if (isStored && hasBroker(client.context.table)) storeInBroker(client, args);
+    else setOnServers(client, encodeConfigSet(args));
     return true;
   }
   // The proxy has its own slow log and latency monitor, whose thresholds must match those of the servers.
-  const shared = buildServerConfigSet(scanner, span, findSharedName);
+  const shared = readServerArgs(scanner, span, findSharedName);
   const groups = getConfigTargets(client);
   if (shared === null || groups.length === 0) return false;
-  const parts = groups.map((_, target) => ({ target, command: shared, keys: [] }));
+  const parts = groups.map((_, target) => ({ target, command: encodeConfigSet(shared), keys: [] }));
   queryServersFirst(client, scanner, span, { groups, parts });
   return true;
 }
@@ -70,16 +80,16 @@ export function buildServerConfigGet(scanner: RequestScanner, span: Span, id: nu
 }
 
 /**
- * Builds the CONFIG SET to send to the servers.
+ * Returns the arguments of the CONFIG SET to send to the servers: names as strings, and values as buffers.
  * @param resolveName Maps a parameter to its name on the servers, or to `null` if it does not apply.
  * @returns `null` if the arguments are malformed or any parameter does not apply.
  */
-function buildServerConfigSet(
+function readServerArgs(
   scanner: RequestScanner,
   span: Span,
   resolveName: (name: string) => string | null,
-): Buffer | null {
-  const args: (string | Buffer)[] = ['CONFIG', 'SET'];
+): ConfigArgs | null {
+  const args: (string | Buffer)[] = [];
   if (scanner.argc < 4 || scanner.argc % 2 !== 0) return null;
   for (let i = 2; i < scanner.argc; i += 2) {
     const given = getArgText(scanner, span, i);
@@ -88,7 +98,20 @@ function buildServerConfigSet(
     // Server errors quote the name, so keep the client's spelling where the server accepts it.
     args.push(given.toLowerCase() === name ? given : name, getArgBytes(scanner, span, i + 1));
   }
-  return encodeCommand(args);
+  return args;
+}
+
+function encodeConfigSet(args: ConfigArgs): Buffer {
+  return encodeCommand(['CONFIG', 'SET', ...args]);
+}
+
+function storeInBroker(client: Client, args: ConfigArgs): void {
+  const timed = startFanOutTimer(client, encodeConfigSet(args));
+  client.deferReply();
+  client.context.admin.execute([STORE_SETTINGS, ...args], (reply) => {
+    client.replyDeferred(reply);
+    timed?.end();
+  });
 }
 
 function setOnServers(client: Client, command: Buffer): void {

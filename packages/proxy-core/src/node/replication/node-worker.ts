@@ -29,6 +29,7 @@ import {
   type ReplicationHealth,
 } from './replication.ts';
 import { checkTlsReplication, readContents } from './server-queries.ts';
+import { ServerSettings } from './server-settings.ts';
 
 export interface NodeWorkerOptions extends DataGuardOptions, ShardRunnerOptions {
   /** Interval between role checks of a healthy server. */
@@ -66,6 +67,7 @@ export class NodeWorker {
   /** `null` if the server has no peer. */
   shard: ShardRunner | null = null;
   readonly guard: DataGuard;
+  readonly settings: ServerSettings;
   readonly #options: NodeWorkerOptions;
   readonly #client: RedisControlClient;
   #desired: NodeAssignment;
@@ -104,6 +106,7 @@ export class NodeWorker {
       },
       onDown: () => this.#onDown(),
     });
+    this.settings = new ServerSettings(this.#client, options);
     this.guard = new DataGuard(desired, this.#client, options, () => this.#onTrustChange());
     this.#applyPeer();
   }
@@ -325,6 +328,8 @@ export class NodeWorker {
 
   async #connect(): Promise<boolean> {
     if (this.#client.isConnected) return true;
+    // The next connection may lead to a restarted server.
+    this.settings.forget();
     const opened = await this.#client.connect();
     if (opened.ok) {
       this.#connection = 'accepted';
@@ -384,6 +389,7 @@ export class NodeWorker {
     const [reply, contents] = await Promise.all([
       this.#client.request(['ROLE']),
       readContents(this.#client, leaseMs !== null && durability !== 'async'),
+      this.settings.refresh(),
     ]);
     this.#contents = contents;
     this.#sampledAt = contents.keyCount === null ? null : requestedAt;
@@ -399,6 +405,8 @@ export class NodeWorker {
       if (sample === null || sampledKind !== observed.kind || isOtherRun) {
         this.shard?.dispatch({ kind: 'server-changed' });
       }
+      // The guard admits clients to a master that has restarted or joined, so the settings go first.
+      if (this.settings.isDue) await this.settings.apply();
       await this.guard.check({ observed, contents, partner: this.#partner });
       // The connection may have been lost in the meantime.
       if (!this.#client.isConnected) return;

@@ -1,4 +1,11 @@
-import type { Durability, Epoch, Heartbeat, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import type {
+  Durability,
+  Epoch,
+  Heartbeat,
+  NodeAddress,
+  RedisSettings,
+  ReplEntry,
+} from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
@@ -9,6 +16,7 @@ import { NodeWorker, type NodeWorkerOptions, type ReplicationStatus } from './no
 import { UNKNOWN_CONTENTS } from './history.ts';
 import type { ReplicationUser } from './partner-link.ts';
 import { getHealth, getMaster, NOT_OBSERVED } from './replication.ts';
+import type { ServerSettings } from './server-settings.ts';
 
 export type { ReplicationStatus };
 export type ReplicationRunnerOptions = Omit<NodeWorkerOptions, 'now' | 'getJumpedMs'>;
@@ -30,6 +38,7 @@ export class ReplicationRunner {
   #entries: readonly ReplEntry[] = [];
   #leaseMs: number | null = null;
   #durability: Durability | null = null;
+  #redisSettings: RedisSettings = {};
   #isRunning = false;
 
   constructor(options: ReplicationRunnerOptions) {
@@ -68,6 +77,20 @@ export class ReplicationRunner {
     if (!isCurrent || this.#retired.size === 0) return;
     this.#cancelRetire();
     this.#cancelRetire = this.#options.clock.after(RETIRE_MS, () => this.#releaseRetired());
+  }
+
+  /** Sets the cluster's Redis settings, and starts to apply those that have changed. */
+  setRedisSettings(settings: RedisSettings): void {
+    this.#redisSettings = settings;
+    for (const server of this.listServerSettings()) {
+      server.setDesired(settings);
+      if (server.isDue) void server.apply();
+    }
+  }
+
+  /** Returns the state of the cluster's Redis settings on each local server. */
+  listServerSettings(): readonly ServerSettings[] {
+    return [...this.#workers.values()].map(({ settings }) => settings);
   }
 
   /** Starts connecting. Nothing is sent before this call. */
@@ -208,6 +231,7 @@ export class ReplicationRunner {
       if (worker === undefined) {
         const created = new NodeWorker(assignment, this.#options);
         this.#workers.set(address, created);
+        created.settings.setDesired(this.#redisSettings);
         created.check();
       } else worker.setDesired(assignment);
     }

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { expect, it } from 'vitest';
+import { applyConfigField, clusterConfigFields } from './cluster-config-fields.ts';
+import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig } from './cluster-config.ts';
+import { clusterConfigToJson, parseClusterConfigJson } from './json/cluster-config.ts';
+import { formatRedisSettingProblems, parseRedisSettingProblems } from './redis-settings.ts';
+
+function applyAll(fields: readonly (readonly [string, string])[]): ClusterConfig {
+  return fields.reduce((config, [name, value]) => {
+    const changed = applyConfigField(config, name, value);
+    assert(changed.ok);
+    return changed.value;
+  }, DEFAULT_CLUSTER_CONFIG);
+}
+
+it('stores settings under their canonical names, in both encodings', () => {
+  const config = applyAll([
+    ['redis.save', ''],
+    ['redis.LUA-time-limit', '7'],
+  ]);
+  expect(config.redis).toEqual({ 'busy-reply-threshold': '7', save: '' });
+  expect(applyAll(clusterConfigFields(config))).toEqual(config);
+  expect(parseClusterConfigJson(clusterConfigToJson(config))).toEqual({ ok: true, value: config });
+  expect(
+    applyAll([...clusterConfigFields(config), ['redis_unset', 'save lua-time-limit']]),
+  ).toStrictEqual(DEFAULT_CLUSTER_CONFIG);
+});
+
+it.each([
+  ...['dir', 'requirepass', 'replicaof', 'appendonly', 'min-replicas-to-write', '__proto__'].map(
+    (name) => [name, '1'],
+  ),
+  ['hz', '1\r\n'],
+  ['hz', '1'.repeat(257)],
+])('rejects setting %#, %s', (name, value) => {
+  expect(applyConfigField(DEFAULT_CLUSTER_CONFIG, `redis.${name}`, value).ok).toBe(false);
+  expect(parseClusterConfigJson({ redis: { [name]: value } }).ok).toBe(false);
+});
+
+it('reports problems in INFO fields, whatever the error contains', () => {
+  const problems = [
+    { server: '[::1]:1', name: 'hz', kind: 'rejected', value: '', detail: 'a, b=c & d\r\n' },
+  ] as const;
+  expect(parseRedisSettingProblems(new Map(formatRedisSettingProblems(problems)))).toEqual(
+    problems,
+  );
+});

@@ -1,0 +1,146 @@
+import type { RedisSettingProblem, RedisSettings } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import type { RedisControlClient } from '@undermoon/resp/node';
+import type { Clock, Logger } from '@undermoon/runtime';
+import { queryServer } from './server-queries.ts';
+
+/** The result of sending a stored value to the connected server process. */
+interface Attempt {
+  readonly value: string;
+  readonly at: number;
+  readonly error: string | null;
+  /** The server's own spelling of the value, such as `1048576` for `1mb`. `null` if it has not reported one. */
+  readonly expected: string | null;
+  actual: string | null;
+}
+
+type Setting = readonly [name: string, value: string];
+
+const RETRY_REJECTED_MS = 30_000;
+
+/**
+ * Applies the cluster's Redis settings to one server: on every new connection, and when a stored value changes. A
+ * later change on the server itself is reported as drift but not reverted, so that it works while the broker is down.
+ */
+export class ServerSettings {
+  readonly #client: RedisControlClient;
+  readonly #options: { readonly clock: Clock; readonly logger: Logger };
+  #desired: RedisSettings = {};
+  readonly #attempts = new Map<string, Attempt>();
+  #queue: Promise<unknown> = Promise.resolve();
+
+  constructor(
+    client: RedisControlClient,
+    options: { readonly clock: Clock; readonly logger: Logger },
+  ) {
+    this.#client = client;
+    this.#options = options;
+  }
+
+  /** Empty while the server is unreachable, because nothing is known about it then. */
+  get problems(): RedisSettingProblem[] {
+    if (!this.#client.isConnected) return [];
+    return Object.entries(this.#desired).flatMap(([name, value]): RedisSettingProblem[] => {
+      const setting = { server: this.#client.address, name, value };
+      const attempt = this.#attempts.get(name);
+      if (attempt?.value !== value) return [{ ...setting, kind: 'pending', detail: '' }];
+      const { error, expected, actual } = attempt;
+      if (error !== null) return [{ ...setting, kind: 'rejected', detail: error }];
+      return actual === expected ? [] : [{ ...setting, kind: 'drift', detail: actual ?? '' }];
+    });
+  }
+
+  /** True if `apply` has something to send. */
+  get isDue(): boolean {
+    return this.#client.isConnected && this.#listDue().length > 0;
+  }
+
+  /** Replaces the stored settings. A removed one keeps its value on the server. */
+  setDesired(settings: RedisSettings): void {
+    this.#desired = settings;
+    this.forget([...this.#attempts.keys()].filter((name) => settings[name] === undefined));
+  }
+
+  /** Makes `apply` send these settings again; by default, all of them. */
+  forget(names: readonly string[] = [...this.#attempts.keys()]): void {
+    for (const name of names) this.#attempts.delete(name);
+  }
+
+  /** Sends the settings that are due. Resolves when none are left or the server does not reply. Never rejects. */
+  apply(): Promise<void> {
+    return this.#enqueue(async () => {
+      while (this.isDue) if (!(await this.#send(this.#listDue()))) return;
+    });
+  }
+
+  /** Reads the current values, in order to detect drift. */
+  async refresh(): Promise<void> {
+    if (this.#attempts.size === 0) return;
+    await this.#enqueue(async () => {
+      const attempts = [...this.#attempts];
+      const values = await this.#read(attempts.map(([name]) => name));
+      for (const [index, [, attempt]] of attempts.entries()) {
+        if (attempt.expected !== null) attempt.actual = values[index] ?? attempt.actual;
+      }
+    });
+  }
+
+  /** Runs a client's CONFIG SET. Resolves to the server's error, `null` on success, or `undefined` without a reply. */
+  set(args: readonly string[]): Promise<string | null | undefined> {
+    return this.#enqueue(async () => {
+      const reply = await this.#client.request(['CONFIG', 'SET', ...args]);
+      if (!reply.ok) return undefined;
+      return reply.value.type === 'error' ? reply.value.value : null;
+    });
+  }
+
+  #enqueue<T>(task: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(task);
+    this.#queue = result;
+    return result;
+  }
+
+  #listDue(): Setting[] {
+    const retryBefore = this.#options.clock.monotonicMs() - RETRY_REJECTED_MS;
+    return Object.entries(this.#desired).filter(([name, value]) => {
+      const attempt = this.#attempts.get(name);
+      return attempt?.value !== value || (attempt.error !== null && attempt.at < retryBefore);
+    });
+  }
+
+  /** Resolves to false if the server did not reply. */
+  async #send(settings: readonly Setting[]): Promise<boolean> {
+    // One atomic command, so that a new `maxmemory` never meets the old eviction policy.
+    const reply = await queryServer(this.#client, ['CONFIG', 'SET', ...settings.flat()]);
+    if (!reply.ok) return false;
+    const error = reply.value.type === 'error' ? reply.value.value : null;
+    if (error !== null && settings.length > 1) {
+      // Isolate the rejected ones. The reverse order puts `maxmemory-policy` before `maxmemory`.
+      for (const setting of settings.toReversed()) if (!(await this.#send([setting]))) return false;
+      return true;
+    }
+    const values = error === null ? await this.#read(settings.map(([name]) => name)) : [];
+    if (!this.#client.isConnected) return false;
+    const { clock, logger } = this.#options;
+    for (const [index, [name, value]] of settings.entries()) {
+      if (error !== null && error !== this.#attempts.get(name)?.error) {
+        const fields = { node: this.#client.address, name, value, reason: error };
+        logger.warn(fields, 'Redis server rejected a cluster setting');
+      }
+      const expected = values[index] ?? null;
+      const at = clock.monotonicMs();
+      this.#attempts.set(name, { value, at, error, expected, actual: expected });
+    }
+    return true;
+  }
+
+  #read(names: readonly string[]): Promise<(string | null)[]> {
+    return Promise.all(
+      names.map(async (name) => {
+        const reply = await this.#client.request(['CONFIG', 'GET', name]);
+        const value = reply.ok && reply.value.type === 'array' ? reply.value.items[1] : undefined;
+        return value === undefined ? null : getReplyText(value);
+      }),
+    );
+  }
+}

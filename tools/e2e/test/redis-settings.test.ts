@@ -1,0 +1,82 @@
+import { changeRedisSettings, getStatus } from '@undermoon/admin';
+import { RawClient, until } from '@undermoon/testkit';
+import { expect, it } from 'vitest';
+import { untilHealthy } from '../src/cluster-state.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
+import { useCluster } from './use-cluster.ts';
+
+const WAIT_MS = 60_000;
+
+// Two spares for scaling, and one in case a slow restart is taken for a failure.
+const running = useCluster(() => startTestCluster({ spareProxies: 3 }));
+
+/** Sends a command over a new connection, and returns the reply, or its last element, as text. */
+async function send(address: string, line: string): Promise<string> {
+  await using client = await RawClient.connect(address);
+  const reply = await client.command(...line.split(' '));
+  const last = reply.type === 'array' ? reply.items.at(-1) : reply;
+  return last !== undefined && 'value' in last ? String(last.value) : '';
+}
+
+async function listServers(): Promise<string[]> {
+  return (await running().getMembers()).flatMap(({ redis }) => redis.map(({ address }) => address));
+}
+
+async function untilSetEverywhere(name: string, value: string): Promise<void> {
+  const isSet = async (): Promise<boolean> => {
+    const values = (await listServers()).map((server) => send(server, `CONFIG GET ${name}`));
+    return (await Promise.all(values)).every((actual) => actual === value);
+  };
+  await until(`${name} on every server`, isSet, { timeoutMs: WAIT_MS });
+}
+
+async function untilWarning(code: string, text: string): Promise<void> {
+  const isReported = async (): Promise<boolean> =>
+    (await getStatus({ broker: running().brokerUrl })).warnings.some(
+      (warning) => warning.code === code && warning.message.includes(text),
+    );
+  await until(code, isReported, { timeoutMs: WAIT_MS });
+}
+
+it(
+  'Redis settings reach servers that restart or join, and status reports those that differ',
+  { timeout: 300_000 },
+  async () => {
+    const cluster = running();
+    const admin = { broker: cluster.brokerUrl, cluster: 'demo', timeoutMs: WAIT_MS };
+    const [first] = await cluster.getMembers();
+    const proxy = first!.address;
+
+    expect(await send(proxy, 'CONFIG SET maxmemory many')).toMatch(/^ERR CONFIG SET failed/);
+    expect(await send(proxy, 'CONFIG SET hz 20 appendonly no')).toMatch(/set it separately/);
+    expect(await send(proxy, 'CONFIG SET maxmemory 777mb')).toBe('OK');
+    expect((await cluster.brokerClient.cluster(cluster.name))?.config.redis).toEqual({
+      maxmemory: '777mb',
+    });
+    await untilSetEverywhere('maxmemory', String(777 * 2 ** 20));
+
+    // A rejected setting does not hold up the others.
+    const settings = { hz: '20', 'maxmemory-policy': 'nosuch' };
+    const { warnings } = await changeRedisSettings({ ...admin, settings });
+    expect(warnings).toMatchObject([{ code: 'REDIS_SETTING_REJECTED' }]);
+    await untilSetEverywhere('hz', '20');
+
+    const [server] = await listServers();
+    await send(server!, 'CONFIG SET hz 30');
+    await untilWarning('REDIS_SETTING_DRIFT', `hz is "30" on Redis server ${server}`);
+
+    for (const redis of first!.redis) await redis.restart();
+    await untilSetEverywhere('hz', '20');
+    await untilWarning('REDIS_SETTING_REJECTED', 'maxmemory-policy "nosuch"');
+    await changeRedisSettings({ ...admin, settings: { 'maxmemory-policy': null } });
+    expect((await cluster.brokerClient.cluster(cluster.name))?.config.redis).toEqual({
+      hz: '20',
+      maxmemory: '777mb',
+    });
+
+    await untilHealthy(cluster, WAIT_MS);
+    await cluster.scale(8);
+    expect(await listServers()).toHaveLength(8);
+    await untilSetEverywhere('maxmemory', String(777 * 2 ** 20));
+  },
+);
