@@ -122,7 +122,7 @@ interface Parsed {
 function parseFlags(argv: readonly string[], command: Command | null): Parsed {
   const flags = [...(command?.flags ?? []), ...COMMON_FLAGS];
   const isDashedArgument = (arg: string): boolean =>
-    command?.rest !== undefined && /^-[^-]./.test(arg);
+    command?.rest !== undefined && /^-(?:[^-].|\d)/.test(arg);
   const { tokens } = parseArgs({
     // Masked, because they would be split into short options.
     args: argv.map((arg) => (isDashedArgument(arg) ? ` ${arg}` : arg)),
