@@ -22,7 +22,7 @@ const WORK_MS = 500;
 /** Time for in-flight requests to complete before the baseline is measured. */
 const SETTLE_MS = 10;
 const SAMPLE_MS = 50;
-/** The highest rate, in bytes per second, that small batches at low concurrency can reach. */
+/** The highest fixed rate, in bytes per second, that still uses small batches at low concurrency. */
 const GENTLE_RATE_MAX = 20_000_000;
 
 export interface WatchedServer {

@@ -45,8 +45,11 @@ interface ReadProfile {
 
 /** Fewer pages leave the source idle. With more, keys drop out of its CPU cache before their values are read. */
 const FULL: ReadProfile = { batchBytes: 256 * 1024, pageKeys: 512, batches: 8, pages: 16 };
-/** Kept small because the server executes all pipelined commands of a connection before serving other clients. */
-const GENTLE: ReadProfile = { batchBytes: 32 * 1024, pageKeys: 128, batches: 2, pages: 2 };
+/**
+ * Kept small because the server executes all pipelined commands of a connection before serving other clients. Smaller
+ * batches cost clients throughput instead: at a quarter of this size, a transfer needs about 50% more CPU per byte.
+ */
+const GENTLE: ReadProfile = { batchBytes: 128 * 1024, pageKeys: 512, batches: 2, pages: 2 };
 /** The remainder of a batch that was too large for one request. */
 interface Postponed {
   readonly frames: KeyFrames;

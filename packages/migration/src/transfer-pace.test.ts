@@ -35,16 +35,16 @@ it('does not throttle while clients are unaffected', () => {
 
 it('preserves most of the client throughput and uses the rest', () => {
   const { retainedShare } = simulate(0.8 / WRITTEN);
-  expect(retainedShare).toBeGreaterThan(0.8);
-  expect(retainedShare).toBeLessThan(0.95);
+  expect(retainedShare).toBeGreaterThan(0.7);
+  expect(retainedShare).toBeLessThan(0.9);
 });
 
 it('keeps a minimum rate however busy the servers are', () => {
-  expect(simulate(1 / 1_000_000).pace.bytesPerSecond).toBe(4_000_000);
+  expect(simulate(1 / 1_000_000).pace.bytesPerSecond).toBe(8_000_000);
 });
 
 it('starts slowly if clients are active, or become active later', () => {
-  const slow = { bytesPerSecond: 4_000_000, retainedShare: 1 };
+  const slow = { bytesPerSecond: 8_000_000, retainedShare: 1 };
   expect(chooseInitialPace([createStats(0), createStats(20_000)])).toEqual(slow);
   const busy = [createStats(0), createStats(5000)];
   const round = { busy, baseline: [createStats(0), createStats(20_000)], bytesPerSecond: WRITTEN };
@@ -62,7 +62,7 @@ it('slows down if client latency rises at the same throughput', () => {
       bytesPerSecond: 50_000_000,
     });
   expect(next(0.55).bytesPerSecond).toBe(75_000_000);
-  expect(next(2).bytesPerSecond).toBeLessThan(50_000_000);
+  expect(next(3).bytesPerSecond).toBeLessThan(50_000_000);
 });
 
 it('does not speed up twice after a single good round', () => {
@@ -73,9 +73,9 @@ it('does not speed up twice after a single good round', () => {
       bytesPerSecond: WRITTEN,
     });
   const faster = after(chooseInitialPace([createStats(10_000)]), 10_000);
-  expect(faster.bytesPerSecond).toBe(6_000_000);
-  expect(after(faster, 8800).bytesPerSecond).toBe(6_000_000);
-  expect(after(faster, 10_000).bytesPerSecond).toBe(9_000_000);
+  expect(faster.bytesPerSecond).toBe(12_000_000);
+  expect(after(faster, 8000).bytesPerSecond).toBe(12_000_000);
+  expect(after(faster, 10_000).bytesPerSecond).toBe(18_000_000);
 });
 
 it("computes the command rate from the server's clock", () => {

@@ -19,16 +19,18 @@ export const UNLIMITED_PACE: Pace = { bytesPerSecond: null, retainedShare: 1 };
 /** Below this many client commands per second, a server counts as idle. */
 export const IDLE_RATE = 500;
 /** Target range for `retainedShare`. The pace does not change within it. */
-const RETAINED_SHARE_LOW = 0.85;
-const RETAINED_SHARE_HIGH = 0.92;
+const RETAINED_SHARE_LOW = 0.75;
+const RETAINED_SHARE_HIGH = 0.85;
 /** Minimum rate, so that a transfer completes however busy the servers are. */
-const BYTES_PER_SECOND_MIN = 4_000_000;
+const BYTES_PER_SECOND_MIN = 8_000_000;
 /** The initial pace when clients are active. It increases while they are unaffected. */
 const SLOW_PACE: Pace = { bytesPerSecond: BYTES_PER_SECOND_MIN, retainedShare: 1 };
 const INCREASE_FACTOR = 1.5;
 const DECREASE_FACTOR_MIN = 0.5;
 /** Latency increases below this value are ignored. */
 const SLACK_MS = 0.1;
+/** Latency may rise by this factor before it counts. The pace then drops once latency has doubled. */
+const LATENCY_TOLERANCE = 2 * RETAINED_SHARE_LOW;
 
 /** Returns the commands per second between two samples. */
 export function computeCommandRate(from: ServerLoad, to: ServerLoad): number {
@@ -72,7 +74,7 @@ export function computeNextPace(pace: Pace, { busy, baseline, bytesPerSecond }: 
   if (retainedShare >= RETAINED_SHARE_HIGH && limit !== null)
     return { retainedShare: RETAINED_SHARE_LOW, bytesPerSecond: limit * INCREASE_FACTOR };
   if (retainedShare >= RETAINED_SHARE_LOW) return { retainedShare, bytesPerSecond: limit };
-  // Clients became active during an unthrottled transfer, which may be twenty times too fast for them.
+  // Clients became active during an unthrottled transfer, which may be ten times too fast for them.
   if (limit === null) return SLOW_PACE;
   const written = Math.min(limit, bytesPerSecond);
   const reduced = written * Math.max(DECREASE_FACTOR_MIN, retainedShare / RETAINED_SHARE_HIGH);
@@ -85,5 +87,6 @@ export function computeNextPace(pace: Pace, { busy, baseline, bytesPerSecond }: 
  */
 function computeRetainedShare(busy: ClientStats, baseline: ClientStats): number {
   if (baseline.rate < IDLE_RATE) return 1;
-  return Math.min(busy.rate / baseline.rate, (baseline.latencyMs + SLACK_MS) / busy.latencyMs);
+  const toleratedMs = LATENCY_TOLERANCE * (baseline.latencyMs + SLACK_MS);
+  return Math.min(busy.rate / baseline.rate, toleratedMs / busy.latencyMs);
 }
