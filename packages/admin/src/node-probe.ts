@@ -45,6 +45,7 @@ export class NodeProbe {
   #wasRelayed = false;
   #tlsProblem: string | null = null;
   #failure: string | null = null;
+  #hasTimedOut = false;
 
   constructor(address: NodeAddress, { credentials, tls, relay }: NodeAccess = PLAINTEXT) {
     this.#address = address;
@@ -66,6 +67,11 @@ export class NodeProbe {
   /** Why the last command got no reply, or `null` if it got one. */
   get failure(): string | null {
     return this.#failure;
+  }
+
+  /** True if the last command was sent but got no reply in time. */
+  get hasTimedOut(): boolean {
+    return this.#hasTimedOut;
   }
 
   /** The cause and the fix if the last command failed because of TLS, otherwise `null`. */
@@ -115,6 +121,7 @@ export class NodeProbe {
     const result = await this.#client.callRaw(args);
     this.#tlsProblem = await this.#findTlsProblem(result);
     this.#failure = result.ok ? null : (this.#tlsProblem ?? result.message);
+    this.#hasTimedOut = !result.ok && result.code === 'COMMAND_TIMEOUT';
     if (!result.ok) return null;
     const isDenied = result.value.type === 'error' && AUTH_ERROR.test(result.value.value);
     const relayed = isDenied

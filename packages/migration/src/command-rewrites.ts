@@ -17,13 +17,13 @@ export function decodeArgs(frame: Buffer): string[] {
   return Array.from({ length: args.header() }, () => args.text());
 }
 
-/** Returns the key that a MOVE or COPY in another database writes into database 0, or `null` if there is none. */
-export function findKeyWrittenToDatabase0(id: number, frame: Buffer): string | null {
+/** Returns the key that a MOVE or COPY in another database writes into `database`, or `null` if there is none. */
+export function findKeyWrittenToDatabase(database: number, id: number, frame: Buffer): string | null {
   if (id !== COMMAND_ID.MOVE && id !== COMMAND_ID.COPY) return null;
   const [, key = '', target = '', ...options] = decodeArgs(frame);
-  if (id === COMMAND_ID.MOVE) return target === '0' ? key : null;
+  if (id === COMMAND_ID.MOVE) return target === `${database}` ? key : null;
   // The only numeric argument is that of the DB option.
-  return options.includes('0') ? target : null;
+  return options.includes(`${database}`) ? target : null;
 }
 
 /** Returns the pop half of LMOVE or RPOPLPUSH, or `null` for other commands. */

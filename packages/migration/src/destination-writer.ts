@@ -3,7 +3,8 @@ import { encodeCommand } from '@undermoon/resp';
 import { describeError, getCommandName, TRANSIENT_ERROR } from './error-replies.ts';
 import { ReplyReader } from './reply-reader.ts';
 import type { WriteFrame } from './write-batch.ts';
-import type { ServerLink, ReplyCallback } from './server-link.ts';
+import type { ServerLink, ReplyCallback, SendOptions } from './server-link.ts';
+import { WriteTranslator, type WriteTranslation } from './write-translator.ts';
 
 export interface WriterEvents {
   /** Called with keys that may differ from the source and must be copied again. */
@@ -42,6 +43,7 @@ export class DestinationWriter {
   readonly #pool = new BufferPool();
   readonly #link: ServerLink;
   readonly #events: WriterEvents;
+  readonly #translator: WriteTranslator;
   #sentCount = 0;
   #inFlightCount = 0;
   /** Writes up to this sequence number may have read keys that were later found to be out of sync. */
@@ -49,7 +51,8 @@ export class DestinationWriter {
   /** Sizes of the in-flight writes that may exceed the server's limits, oldest first. */
   readonly #largeSizes: number[] = [];
 
-  constructor(link: ServerLink, events: WriterEvents) {
+  constructor(link: ServerLink, events: WriterEvents, translation: WriteTranslation = {}) {
+    this.#translator = new WriteTranslator(translation);
     this.#link = link;
     this.#events = events;
   }
@@ -128,7 +131,7 @@ export class DestinationWriter {
       onReply();
     };
     const expected = { pattern: ANY_ERROR, onError };
-    this.#link.send(frame.subarray(0, length), onReply, { skipped: commands - 1, expected });
+    this.#sendTranslated(frame.subarray(0, length), onReply, { skipped: commands - 1, expected });
   }
 
   /**
@@ -140,7 +143,13 @@ export class DestinationWriter {
       if (SERVER_WIDE_ERROR.test(error)) this.#reject(getCommandName(frame), error);
       onFailed();
     };
-    this.#link.send(frame, onSuccess, { expected: { pattern: ANY_ERROR, onError } });
+    this.#sendTranslated(frame, onSuccess, { expected: { pattern: ANY_ERROR, onError } });
+  }
+
+  #sendTranslated(frame: Buffer, onReply: ReplyCallback, options: SendOptions): void {
+    const translated = this.#translator.translate(frame);
+    if (typeof translated === 'string') this.#events.onRejected(translated);
+    else this.#link.send(translated, onReply, options);
   }
 
   #reject(command: string, error: string): void {

@@ -4,7 +4,7 @@ export type {
   TransferProgress,
   TransferSpeed,
 } from './transfer-types.ts';
-export { describeError, TRANSIENT_ERROR } from './error-replies.ts';
+export { describeError, TRANSIENT_ERROR, UNAVAILABLE_ERROR } from './error-replies.ts';
 export type { TransferEndpoint } from './server-link.ts';
 export { SharedSource } from './shared-source.ts';
 export { startSlotTransfer } from './slot-transfer.ts';
@@ -13,3 +13,4 @@ export { MARK_CHANNEL_PREFIX } from './source-tail.ts';
 export { NOOP_WRITE } from './stream-effect.ts';
 export { sweepSlots } from './sweep-slots.ts';
 export type { SlotSweep, SweepErrorCode, SweepOptions } from './sweep-slots.ts';
+export type { WriteTranslation } from './write-translator.ts';

@@ -22,6 +22,7 @@ import type { TransferEndpoint } from './server-link.ts';
 import { SharedSource } from './shared-source.ts';
 import { sweepSlots, type SlotSweep } from './sweep-slots.ts';
 import { validateEndpoint } from './validate-endpoint.ts';
+import type { WriteTranslation } from './write-translator.ts';
 
 /** Options of `startSlotTransfer`. */
 export interface SlotTransferOptions {
@@ -30,6 +31,10 @@ export interface SlotTransferOptions {
   readonly shared?: SharedSource;
   readonly destination: TransferEndpoint;
   readonly slots: SlotRanges;
+  /** The source database. Keys are always written to database 0. Transfers that are `shared` must agree on it. Default: 0. */
+  readonly database?: number;
+  /** Adapts the writes to a destination that differs from the source. Default: they are not changed. */
+  readonly translation?: WriteTranslation;
   /** Suffix of the client names: `um-copy-<taskId>` on the destination and `um-read-<taskId>` on the source. Default: a UUID. */
   readonly taskId?: string;
   /** Default: the system clock. */
@@ -79,6 +84,8 @@ const OPTION_NAMES = {
   shared: 0,
   destination: 0,
   slots: 0,
+  database: 0,
+  translation: 0,
   taskId: 0,
   clock: 0,
   logger: 0,
@@ -99,6 +106,7 @@ type ResolvedOptions = SlotTransferOptions &
 export function startSlotTransfer(options: SlotTransferOptions): SlotTransfer {
   rejectUnknownOptions(options, OPTION_NAMES);
   rejectUnknownOptions(options.limits ?? {}, DEFAULT_TRANSFER_LIMITS, 'limits');
+  rejectUnknownOptions(options.translation ?? {}, { rdbVersion: 0, keyPrefix: 0 }, 'translation');
   validateEndpoint(options.source, 'source');
   validateEndpoint(options.destination, 'destination');
   const { taskId = randomUUID(), clock = systemClock, logger = silentLogger } = options;
@@ -234,6 +242,8 @@ class Transfer implements SlotTransfer {
       shared: this.#options.shared ?? new SharedSource(() => 1),
       destination,
       isMoving: this.#isMoving,
+      database: this.#options.database ?? 0,
+      translation: this.#options.translation ?? {},
       name,
       sourceName: `um-read-${taskId}`,
       clock,

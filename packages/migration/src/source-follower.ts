@@ -17,6 +17,8 @@ export interface FollowerOptions {
   readonly link: ServerLink;
   readonly shared: SharedSource;
   readonly name: string;
+  /** The database that `link` has selected. */
+  readonly database: number;
   readonly clock: Clock;
   readonly limits: TransferLimits;
   readonly detectSwapDb: boolean;
@@ -163,9 +165,9 @@ export class SourceFollower {
     const sequencer = this.#sequencer;
     if (sequencer === null) return;
     const { kind, database, offset } = command;
-    // Only database 0 is transferred. Proxies keep their own records in the other databases.
+    // Until its first SELECT, the stream reports -1 and is in the database of the marker.
     const isOtherDatabase =
-      database > 0 && !/^(flushall|swapdb|function)$/i.test(command.arg(0).toString());
+      database >= 0 && database !== this.#options.database && !/^(flushall|swapdb|function)$/i.test(command.arg(0).toString());
     if (kind !== 'write') sequencer.advanceTo(offset);
     else if (isOtherDatabase) sequencer.onOtherDatabaseCommand(command);
     else sequencer.onCommand(command);

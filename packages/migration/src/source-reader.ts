@@ -18,6 +18,8 @@ export interface ReaderOptions extends SourceInfo, Pick<LargeValuesOptions, 'evi
   readonly scan: SharedScan;
   readonly sequencer: WriteSequencer<BatchValues | ValuePart>;
   readonly isMoving: (slot: number) => boolean;
+  readonly database: number;
+  readonly keyPrefix: string;
   /** Larger values are copied in parts. */
   readonly valueBytesMax: number;
   /** Fetches the current source offset over the connection that reads keys and values. */
@@ -90,7 +92,9 @@ export class SourceReader {
 
   constructor(options: ReaderOptions) {
     this.#options = options;
-    this.keys = new ScannedKeys(options.isMoving, options.isLikeRedis ? options.keysTotal : 0);
+    this.keys = new ScannedKeys(options.isMoving, options.isLikeRedis ? options.keysTotal : 0, options.keyPrefix);
+    // Only database 0 has the shortcut that checks INFO for keys with a TTL.
+    if (options.database !== 0) this.#expiry = options.capabilities.hasExpireTime ? 'at' : 'in';
     // PEXPIRETIME and EVAL_RO were both added in Redis 7.
     this.#transactions = new SourceTransactions(options.link, options.capabilities.hasExpireTime);
     this.large = new LargeValues(options, this.#transactions);

@@ -66,7 +66,7 @@ export class SourceTail {
    * Connects and resolves with the start offset. Commands are delivered only after `resume`.
    *
    * A partial resync does not reveal the selected database. `publish` therefore sends a marker over a connection in
-   * database 0: after the marker, the stream is in database 0 until the next SELECT. Pass `null` if the source has
+   * the transferred database: after the marker, the stream is in that database until the next SELECT. Pass `null` if the source has
    * only one database.
    */
   async open(

@@ -28,12 +28,15 @@ import type { SharedSource } from './shared-source.ts';
 import { SourceFollower, type FollowStart } from './source-follower.ts';
 import { SourceReader } from './source-reader.ts';
 import { fetchSourceInfo, type SourceInfo } from './source-info.ts';
+import type { WriteTranslation } from './write-translator.ts';
 
 export interface AttemptOptions {
   readonly source: TransferEndpoint;
   readonly shared: SharedSource;
   readonly destination: TransferEndpoint;
   readonly isMoving: (slot: number) => boolean;
+  readonly database: number;
+  readonly translation: WriteTranslation;
   /** Client name of the connections to the destination. Transfers are fenced by killing connections with this name. */
   readonly name: string;
   readonly sourceName: string;
@@ -142,7 +145,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       onFailed: (keys) => this.#sequencer?.onFailedWrite(keys),
       onRejected,
       onProgress: () => this.#step(),
-    });
+    }, options.translation);
     const watched = [
       { link: this.#source, transfers: options.shared, probe: createLatencyProbe(source, reading) },
       {
@@ -205,6 +208,8 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
         true,
       );
     }
+    const { database } = this.#options;
+    if (database !== 0) await this.#source.call(['SELECT', `${database}`]);
     const sourceInfo = await fetchSourceInfo(this.#source);
     const { runId, isCluster } = sourceInfo;
     const { runId: expectedRunId = runId } = this.#options.source;
@@ -308,11 +313,14 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   }
 
   async #startReading({ offset, scan }: FollowStart, sourceInfo: SourceInfo): Promise<void> {
-    const { isMoving, limits } = this.#options;
+    const { isMoving, limits, database } = this.#options;
+    const { keyPrefix = '' } = this.#options.translation;
     const mayEvict = await this.#evictions.begin(this.#source);
     this.#keysTotal = sourceInfo.keysTotal;
     const sequencer = new WriteSequencer<BatchValues | ValuePart>(offset, {
       isMoving,
+      database,
+      keyPrefix,
       output: this,
       recopyKeysMax: limits.recopyKeysMax,
       bufferedBytesMax: BUFFERED_BYTES_MAX,
@@ -324,6 +332,8 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       scan,
       sequencer,
       isMoving,
+      database,
+      keyPrefix,
       ...sourceInfo,
       valueBytesMax: limits.valueBytesMax,
       evicting: this.#evictions.isTolerated ? this.#writer : null,

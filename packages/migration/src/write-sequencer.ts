@@ -6,10 +6,11 @@ import {
   locateKeys,
   resolveCommand,
 } from '@undermoon/commands';
-import { keySlot, latin1KeySlot } from '@undermoon/slots';
+import { latin1KeySlot } from '@undermoon/slots';
+import { getPrefixedSlot } from './key-frames.ts';
 import { NOT_STARTED, RecopyQueue } from './recopy-queue.ts';
 import {
-  findKeyWrittenToDatabase0,
+  findKeyWrittenToDatabase,
   parseFields,
   toPopCommand,
   translateAdd,
@@ -71,6 +72,10 @@ export type SequencerError =
 
 export interface SequencerOptions<Values> {
   readonly isMoving: (slot: number) => boolean;
+  /** The source database. Default: 0. */
+  readonly database?: number;
+  /** The prefix that keys get on the destination, which changes their slot. Default: none. */
+  readonly keyPrefix?: string;
   readonly output: SequencerOutput<Values>;
   /** Maximum number of keys queued to be copied again. */
   readonly recopyKeysMax: number;
@@ -201,12 +206,12 @@ export class WriteSequencer<Values> {
     this.#drain();
   }
 
-  /** Handles a write that ran in another database. A key that it wrote into database 0 is copied again. */
+  /** Handles a write that ran in another database. A key that it wrote into the transferred one is copied again. */
   onOtherDatabaseCommand(command: StreamCommand): void {
     const { bytes, start, end, offset } = command;
     this.receivedOffset = offset;
     const id = resolveCommand(bytes, command);
-    const key = findKeyWrittenToDatabase0(id, bytes.subarray(start, end));
+    const key = findKeyWrittenToDatabase(this.#options.database ?? 0, id, bytes.subarray(start, end));
     if (key !== null && this.#isMoving(key)) this.#addWrite(command, id, 'unreplayable', [key]);
     this.#drain();
   }
@@ -337,7 +342,7 @@ export class WriteSequencer<Values> {
     for (let i = 0; i < positions.count; i++) {
       const index = positions.indexes[i] ?? 0;
       const [start = 0, end = 0] = [argStart[index], argEnd[index]];
-      if (!this.#options.isMoving(keySlot(bytes, start, end))) continue;
+      if (!this.#options.isMoving(getPrefixedSlot(this.#options.keyPrefix ?? '', bytes, start, end))) continue;
       keys.push(bytes.toString('latin1', start, end));
     }
     return keys;
@@ -510,7 +515,7 @@ export class WriteSequencer<Values> {
   }
 
   #isMoving(key: string): boolean {
-    return this.#options.isMoving(latin1KeySlot(key));
+    return this.#options.isMoving(latin1KeySlot((this.#options.keyPrefix ?? '') + key));
   }
 
   #mark(key: string): void {

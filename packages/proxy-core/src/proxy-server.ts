@@ -374,6 +374,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       clock: options.clock,
       version: manifest.version,
       permits,
+      databaseOptions: this.#options,
       hasControlPassword: (options.controlPassword ?? options.controlPasswordFile) !== null,
       getDefaultRules: () => options.users.defaultUser.rules,
       onShutdown: () => this.#onShutdown(),

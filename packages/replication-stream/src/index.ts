@@ -17,6 +17,8 @@ export type { ReplicationStream } from './shell/replication-stream.ts';
 export type { ReplicationStreamOptions } from './options.ts';
 export type { ReplicationHandlers, ReplicationLimits } from './core/session-options.ts';
 export type { ReplicationPosition, ReplicationStart } from './core/handshake.ts';
+export { convertDump } from './core/convert-dump.ts';
+export type { DumpConversion } from './core/convert-dump.ts';
 export { DumpFooter } from './core/rdb-entry.ts';
 export type { RdbEntry } from './core/rdb-entry.ts';
 export type { ValueKind } from './core/rdb-format.ts';

@@ -15,7 +15,7 @@ import { BROKER_FLAGS } from './broker-target.ts';
 import { readSecret } from './cluster-login.ts';
 import { readBytesPerSecond } from './scale.ts';
 
-const HEAD = ['FROM', 'TO', 'STATE', 'DONE', 'KEYS', 'MB', 'LAG'] as const;
+const HEAD = ['FROM', 'TO', 'DB', 'STATE', 'DONE', 'KEYS', 'MB', 'LAG'] as const;
 
 /** `undermoon import`. */
 export const IMPORT_COMMAND: Command = {
@@ -95,7 +95,7 @@ function describeEvictions(count: number | null): string {
   return count > 0 ? `, but evicted ${count} keys because it ran out of memory` : '';
 }
 
-function formatRow({ from, to, state, done, keys, bytes, lagBytes }: ImportProgress): string[] {
+function formatRow({ from, to, database, state, done, keys, bytes, lagBytes }: ImportProgress): string[] {
   const percent = `${Math.floor(done * 100)} %`;
-  return [from, to, state, percent, `${keys}`, (bytes / 1e6).toFixed(1), `${lagBytes} B`];
+  return [from, to, `${database}`, state, percent, `${keys}`, (bytes / 1e6).toFixed(1), `${lagBytes} B`];
 }

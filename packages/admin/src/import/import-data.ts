@@ -13,10 +13,13 @@ import { countEvictedKeys, countKeys } from '../key-counts.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 import { ImportSession, type ImportProgress, type ImportTarget } from './import-session.ts';
 import { parseImportSource, type ImportSource } from './import-source.ts';
+import { checkSource, checkTargets } from './preflight.ts';
+import { listDatabases, type SourceServer } from './source-server.ts';
+import { fetchKeyPrefixes } from './target-databases.ts';
 
 /** The state of an import. */
 export interface ImportReport {
-  /** One entry per pair of source and destination server. */
+  /** One entry per source server, database and destination server. */
   readonly transfers: readonly ImportProgress[];
   /** Keys that the cluster has evicted since the import began; `null` if a server did not report it. */
   readonly evictedKeys: number | null;
@@ -89,7 +92,12 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
     const countEvicted = (): Promise<number | null> =>
       countEvictedKeys(target.nodes, target.access);
     const evictedBefore = await countEvicted();
-    const session = await startSession(source, target, signal);
+    const prepare = async (servers: readonly SourceServer[]): Promise<ImportTarget> => {
+      await Promise.all(servers.map((server) => checkSource(server, options.cutOver === true)));
+      const keyPrefixes = await fetchKeyPrefixes(target, context.access.proxies, listDatabases(servers));
+      return { ...target, keyPrefixes, rdbVersions: await checkTargets(target) };
+    };
+    const session = await startSession(source, target, prepare, signal);
     const createReport = async (): Promise<ImportReport> => {
       const evicted = await countEvicted();
       const evictedKeys =
@@ -149,12 +157,13 @@ async function resolveTarget(context: Context, name: ClusterName): Promise<Impor
 async function startSession(
   source: ImportSource,
   target: ImportTarget,
+  prepare: (servers: readonly SourceServer[]) => Promise<ImportTarget>,
   signal: AbortSignal,
 ): Promise<ImportSession> {
   let isStarted = false;
   const servers: ImportSource['servers'] = () =>
     isStarted ? source.servers() : unlessAborted(signal, INCOMPLETE, () => source.servers());
-  const session = await ImportSession.start({ name: source.name, servers }, target);
+  const session = await ImportSession.start({ name: source.name, servers }, target, (found) => unlessAborted(signal, INCOMPLETE, () => prepare(found)));
   isStarted = true;
   return session;
 }

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 
@@ -13,7 +14,7 @@ import { estimateCopiedFraction } from '../migrations/migration-progress.ts';
 import type { NodeAccess } from '../node-probe.ts';
 import { unlessAborted } from '../abort.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
-import { retryWhileStalled, type SourceServer } from './source-server.ts';
+import { listDatabases, retryWhileStalled, type SourceServer } from './source-server.ts';
 import { SourceWrites } from './source-writes.ts';
 
 /** The cluster to import into. */
@@ -22,6 +23,10 @@ export interface ImportTarget {
   /** Its masters when the import started. */
   readonly nodes: readonly NodeMeta[];
   readonly access: NodeAccess;
+  /** The RDB version of each master. Default: values are not converted. */
+  readonly rdbVersions?: ReadonlyMap<NodeAddress, number>;
+  /** The key prefix of each database that is imported. Default: there is only database 0. */
+  readonly keyPrefixes?: ReadonlyMap<number, string>;
   /**
    * Fetches its current masters.
    * @throws BrokerClientError if the broker cannot be queried
@@ -33,6 +38,8 @@ export interface ImportTarget {
 export interface ImportProgress {
   readonly from: NodeAddress;
   readonly to: NodeAddress;
+  /** The source database. */
+  readonly database: number;
   readonly state: string;
   /** From 0 to 1. */
   readonly done: number;
@@ -53,6 +60,7 @@ export interface CutOverOptions {
 interface Transfer {
   readonly from: NodeAddress;
   readonly to: NodeAddress;
+  readonly database: number;
   readonly copy: SlotTransfer;
 }
 
@@ -87,9 +95,13 @@ export class ImportSession {
     this.#target = target;
     this.#servers = servers;
     const taskId = `import-${randomBytes(4).toString('hex')}`;
-    this.#transfers = servers.flatMap((server) => {
+    const databases = servers.flatMap((server) => listDatabases([server]).map((database) => ({ server, database })));
+    this.#transfers = databases.flatMap(({ server, database }) => {
+      const keyPrefix = database === 0 ? '' : target.keyPrefixes?.get(database);
+      assert(keyPrefix !== undefined);
+      // The prefix changes the slot, so any master can get keys from this server.
       const shares = target.nodes
-        .map((node) => ({ node, slots: intersectRanges(server.slots, getSlotRanges(node)) }))
+        .map((node) => ({ node, slots: keyPrefix === '' ? intersectRanges(server.slots, getSlotRanges(node)) : getSlotRanges(node) }))
         .filter(({ slots }) => slots.length > 0);
       const shared = new SharedSource(() => shares.length);
       return shares.map(({ node, slots }) => {
@@ -102,7 +114,9 @@ export class ImportSession {
             tls: target.access.tls,
           },
           slots,
-          taskId,
+          database,
+          translation: { keyPrefix, rdbVersion: target.rdbVersions?.get(node.address) },
+          taskId: `${taskId}-${database}`,
           clock: systemClock,
           logger: silentLogger,
           isDestinationSwept: true,
@@ -110,17 +124,19 @@ export class ImportSession {
           limits: { restartsMax: 0 },
         });
         this.#copying.add(copy);
-        return { from: server.address, to: node.address, copy };
+        return { from: server.address, to: node.address, database, copy };
       });
     });
   }
 
   /**
    * Starts the transfers.
+   * @param prepare Checks the source servers before anything is written, and completes the target for them.
    * @throws AdminError IMPORT or BROKER if the source cannot be imported
    */
-  static async start(source: ImportSource, target: ImportTarget): Promise<ImportSession> {
-    return new ImportSession(source, await retryWhileStalled(() => source.servers()), target);
+  static async start(source: ImportSource, target: ImportTarget, prepare?: (servers: readonly SourceServer[]) => Promise<ImportTarget>): Promise<ImportSession> {
+    const servers = await retryWhileStalled(() => source.servers());
+    return new ImportSession(source, servers, (await prepare?.(servers)) ?? target);
   }
 
   /** Sets the combined rate of all transfers. 0 adapts the rate to the source's client load. */
@@ -131,10 +147,10 @@ export class ImportSession {
   }
 
   get progress(): readonly ImportProgress[] {
-    return this.#transfers.map(({ from, to, copy }) => {
+    return this.#transfers.map(({ from, to, database, copy }) => {
       const { phase, keysCopied, bytesSent, lagBytes } = copy.progress;
       const done = this.#copying.has(copy) ? estimateCopiedFraction(copy.progress) : 1;
-      return { from, to, state: phase, done, keys: keysCopied, bytes: bytesSent, lagBytes };
+      return { from, to, database, state: phase, done, keys: keysCopied, bytes: bytesSent, lagBytes };
     });
   }
 
@@ -246,8 +262,16 @@ export class ImportSession {
    */
   async #checkSource(): Promise<void> {
     const now = await this.#source.servers();
-    if (JSON.stringify(now) === JSON.stringify(this.#servers)) return;
     const { name } = this.#source;
+    const imported = listDatabases(this.#servers);
+    const added = listDatabases(now).find((database) => !imported.includes(database));
+    if (added !== undefined) {
+      throw new AdminError(
+        'IMPORT',
+        `database ${added} of ${name} was empty when the import started, and now has keys that were not copied. Flush the target cluster and restart the import`,
+      );
+    }
+    if (serializeOwners(now) === serializeOwners(this.#servers)) return;
     throw new AdminError(
       'IMPORT',
       `${name} changed its masters or slots during the import. Flush the target cluster and restart the import`,
@@ -308,7 +332,7 @@ async function rollBack(
 }
 
 /** Serializes slot ownership, including migrations, for comparison. */
-function serializeOwners(masters: readonly NodeMeta[]): string {
+function serializeOwners(masters: readonly (NodeMeta | SourceServer)[]): string {
   return JSON.stringify(masters.map(({ address, slots }) => [address, slots]));
 }
 

@@ -22,8 +22,7 @@ import type { Credentials } from '../node-probe.ts';
 import { findClusterMasters } from './redis-cluster.ts';
 import {
   checkSourceServer,
-  findSourceProblem,
-  findRoleProblem,
+  listDatabases,
   type SourceServer,
 } from './source-server.ts';
 
@@ -73,9 +72,12 @@ function createServerSource(url: URL, login: SourceLogin): ImportSource | null {
   const tls = url.protocol === 'rediss:' ? { servername: getServerName(url) } : null;
   const server = { address, credentials: readCredentials(url, login), tls, slots: ALL_SLOTS };
   const servers = async (): Promise<readonly SourceServer[]> => {
-    const found = (await findClusterMasters(server)) ?? [server];
-    await Promise.all(found.map((one) => checkSourceServer(one, findSourceProblem)));
-    return found;
+    const masters = await findClusterMasters(server);
+    const withDatabases = async (one: SourceServer): Promise<SourceServer> => ({ ...one, databases: await checkSourceServer(one) });
+    const found = await Promise.all((masters ?? [server]).map(withDatabases));
+    // A cluster node does not replicate PUBLISH, which is needed to learn the database that its stream starts in.
+    if (masters === null || listDatabases(found).length === 1) return found;
+    throw new AdminError('IMPORT', `the source ${address} has keys in several databases, but only database 0 can be imported from a server in cluster mode`);
   };
   return { name: address, servers };
 }
@@ -97,7 +99,8 @@ function createClusterSource(url: URL, login: SourceLogin): ImportSource | null 
   const servers = async (): Promise<readonly SourceServer[]> => {
     const meta = await fetchCluster(cluster, `${url.protocol}//${broker}`, login);
     const masters = getMasters(cluster, meta).map((master) => ({ ...master, credentials, tls }));
-    await Promise.all(masters.map((master) => checkSourceServer(master, findRoleProblem)));
+    // Database 0 of these servers has all databases of the clients. The others have the records of the proxies.
+    await Promise.all(masters.map(checkSourceServer));
     return masters;
   };
   return { name: `cluster ${cluster} of ${broker}`, servers };

@@ -16,6 +16,8 @@ export interface SourceServer {
   /** TLS options, or `null` for an unencrypted connection. */
   readonly tls: ConnectionOptions | null;
   readonly slots: SlotRanges;
+  /** The databases to import. Default: only database 0. */
+  readonly databases?: readonly number[];
 }
 
 /** Any reply but an error. */
@@ -51,9 +53,8 @@ export async function querySource(
 ): Promise<SourceReply> {
   const reply = await probe.queryRaw(...args);
   if (reply === null) {
-    const message = `the source ${address} did not reply`;
-    if (probe.failure === null) throw new SourceStalledError(message, TIMEOUT_RETRY_MS);
-    throw new AdminError('SOURCE_SLOW', `${message}: ${probe.failure}`);
+    const message = `the source ${address} did not reply: ${probe.failure ?? 'no reason given'}`;
+    throw new SourceStalledError(message, probe.hasTimedOut ? TIMEOUT_RETRY_MS : 0);
   }
   if (reply.type !== 'error') return reply;
   if (probe.requiresAuth)
@@ -82,26 +83,23 @@ export async function retryWhileStalled<T>(operation: () => Promise<T>): Promise
 
 /**
  * Checks that a server can be imported.
- * @throws AdminError IMPORT if it cannot, or SOURCE_SLOW if it does not reply
+ * @returns The databases that have keys, and always database 0.
+ * @throws AdminError IMPORT if it is a replica, or SOURCE_SLOW if it does not reply
  */
-export async function checkSourceServer(
-  server: SourceServer,
-  findProblem: (info: string) => string | null,
-): Promise<void> {
+export async function checkSourceServer(server: SourceServer): Promise<readonly number[]> {
+  const { address } = server;
   const probe = createProbe(server);
-  const info = await querySource(server.address, probe, 'INFO').finally(() => probe.close());
-  const problem = findProblem(getReplyText(info) ?? '');
-  if (problem !== null) throw new AdminError('IMPORT', `the source ${server.address} ${problem}`);
+  const info = getReplyText(await querySource(address, probe, 'INFO').finally(() => probe.close()));
+  if (info === null) throw new AdminError('IMPORT', `the source ${address} sent no INFO`);
+  if (/^role:slave/m.test(info)) {
+    const message = `the source ${address} is a replica. Import from its master instead`;
+    throw new AdminError('IMPORT', message);
+  }
+  const others = info.matchAll(/^db([1-9]\d*):keys=[1-9]/gm);
+  return [0, ...Array.from(others, ([, database]) => Number(database))];
 }
 
-/** Returns a problem if the INFO reply is from a replica, otherwise `null`. */
-export const findRoleProblem = (info: string): string | null =>
-  /^role:slave/m.test(info) ? 'is a replica. Import from its master instead' : null;
-
-/** Returns the reason why a server cannot be imported, based on its INFO reply, or `null`. */
-export function findSourceProblem(info: string): string | null {
-  const role = findRoleProblem(info);
-  if (role !== null) return role;
-  const database = /^(db[1-9]\d*):/m.exec(info)?.[1];
-  return database === undefined ? null : `has keys in ${database}, but only db0 can be imported`;
+/** Returns the databases to import from any of the servers. */
+export function listDatabases(servers: readonly SourceServer[]): readonly number[] {
+  return [...new Set(servers.flatMap(({ databases = [0] }) => databases))];
 }

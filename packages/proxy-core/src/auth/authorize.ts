@@ -25,6 +25,7 @@ const { DATA, STATUS, PEER, CONTROL, INTERNAL } = PERMISSION;
 
 /** UMCTL subcommands that need less than `CONTROL`. Every other one, including a future one, needs `CONTROL`. */
 const UMCTL_PERMISSIONS: ReadonlyMap<string, number> = new Map([
+  ['dbprefix', STATUS],
   ['getepoch', STATUS],
   ['info', STATUS],
   ['infomgr', STATUS],

@@ -4,6 +4,7 @@ import type { Clock, Logger } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
 import type { ConfigSource } from './config-table.ts';
 import type { Fields } from '../stats/info.ts';
+import type { DatabaseOptions } from '../protocol/key-namespace.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ClusterReplies } from './cluster-replies.ts';
 import type { DownSlotReports } from '../node/lease/down-slots.ts';
@@ -51,6 +52,8 @@ export interface ProxyControlOptions extends Connectors {
   readonly getDefaultRules?: () => string;
   /** Reported by UMCTL INFOUSERS. Default: false. */
   readonly hasControlPassword?: boolean;
+  /** Used by UMCTL DBPREFIX. Default: only database 0. */
+  readonly databaseOptions?: DatabaseOptions;
 }
 
 export interface ReplicationSettings extends Pick<

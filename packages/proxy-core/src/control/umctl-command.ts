@@ -7,6 +7,7 @@ import {
   writeInfoRepl,
 } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
+import { getDatabasePrefix, isDatabase } from '../protocol/key-namespace.ts';
 import { writeNodeSlots } from '../routing/replica-slots.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { getAssignmentEpoch, handleHeartbeat } from './failover-commands.ts';
@@ -81,6 +82,8 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
     case 'LISTCLUSTER':
       writer.array(1).bulk(state.table.clusterName ?? '');
       return;
+    case 'DBPREFIX':
+      return writeDatabasePrefix(state, call);
     case 'STATS':
       return writeStats(writer);
     case 'SHUTDOWN':
@@ -106,6 +109,14 @@ export function handleInfoUsers(state: ControlState): Promise<Buffer> | null {
   const writer = new RespWriter();
   writeUsersInfo(state, writer);
   return Promise.all(due.map((server) => server.apply())).then(() => writer.take());
+}
+
+function writeDatabasePrefix({ options }: ControlState, { args, writer }: ControlCall): void {
+  const text = decodeArg(args, 2) ?? '';
+  if (args.length !== 3 || !/^\d+$/.test(text)) return writeError(writer, 'Invalid database');
+  const { databaseOptions = { databases: 1, databasesInOneSlot: null } } = options;
+  if (!isDatabase(Number(text), databaseOptions)) writer.null();
+  else writer.bulk(getDatabasePrefix(Number(text), databaseOptions));
 }
 
 function writeInfo(state: ControlState, { session, writer }: ControlCall): void {

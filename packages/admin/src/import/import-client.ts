@@ -1,0 +1,88 @@
+import { setTimeout as wait } from 'node:timers/promises';
+
+import { describeError, TRANSIENT_ERROR } from '@undermoon/migration';
+import { getReplyText, type RespValue } from '@undermoon/resp';
+import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
+
+import { AdminError } from '../errors.ts';
+import type { NodeAccess } from '../node-probe.ts';
+import type { SourceReply } from './source-server.ts';
+
+/** A command name and its arguments. */
+export type Command = readonly [name: string, ...args: (string | Uint8Array)[]];
+
+const CONNECT_TIMEOUT_MS = 5000;
+/** How long a server may take to reply, or keep replying BUSY or LOADING. */
+const REPLY_TIMEOUT_MS = 60_000;
+const RETRY_DELAY_MS = 100;
+
+/** A pipelined connection to a server on either side of an import. Error replies are thrown. */
+export class ImportClient {
+  readonly address: string;
+  readonly #client: RedisControlClient;
+  #connected: Promise<ControlResult<null>> | null = null;
+
+  constructor(address: string, { credentials, tls }: NodeAccess) {
+    this.address = address;
+    this.#client = new RedisControlClient({
+      address,
+      credentials,
+      tls,
+      isAuthOptional: true,
+      connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      commandTimeoutMs: REPLY_TIMEOUT_MS,
+      pendingMax: Infinity,
+    });
+  }
+
+  /**
+   * Sends a command, and retries it while the server replies BUSY or LOADING.
+   * @throws AdminError IMPORT for any other error reply, or if there is no reply
+   */
+  async call(...command: Command): Promise<SourceReply> {
+    const deadline = performance.now() + REPLY_TIMEOUT_MS;
+    for (;;) {
+      const reply = await this.callRaw(...command);
+      if (reply.type !== 'error') return reply;
+      if (!TRANSIENT_ERROR.test(reply.value) || performance.now() > deadline)
+        throw new AdminError('IMPORT', describeError(command[0], this.address, reply.value));
+      await wait(RETRY_DELAY_MS);
+    }
+  }
+
+  /** Like `call`, for a command that returns a string. */
+  async callText(...command: Command): Promise<string> {
+    const text = getReplyText(await this.call(...command));
+    if (text !== null) return text;
+    throw new AdminError('IMPORT', `${this.address} sent an unexpected reply to ${command[0]}`);
+  }
+
+  /**
+   * Sends a command once and returns any reply. It never reconnects, which would undo MULTI and SELECT.
+   * @throws AdminError IMPORT if there is no reply
+   */
+  async callRaw(...command: Command): Promise<RespValue> {
+    const connected = await (this.#connected ??= this.#client.connect());
+    const result = connected.ok ? await this.#client.request(command) : connected;
+    if (result.ok) return result.value;
+    throw new AdminError('IMPORT', `${this.address} did not reply: ${result.message}`);
+  }
+
+  close(): void {
+    this.#client.destroy();
+  }
+}
+
+/** Runs a callback with a client, and closes the client afterwards. */
+export async function withClient<T>(
+  address: string,
+  access: NodeAccess,
+  callback: (client: ImportClient) => Promise<T>,
+): Promise<T> {
+  const client = new ImportClient(address, access);
+  try {
+    return await callback(client);
+  } finally {
+    client.close();
+  }
+}

@@ -1,0 +1,153 @@
+import { randomUUID } from 'node:crypto';
+
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { UNAVAILABLE_ERROR } from '@undermoon/migration';
+
+import { AdminError } from '../errors.ts';
+import type { NodeAccess } from '../node-probe.ts';
+import { withClient, type ImportClient } from './import-client.ts';
+import type { ImportTarget } from './import-session.ts';
+import { listDatabases, type SourceServer } from './source-server.ts';
+
+const SOURCE_MAJOR_MIN = 5;
+/** `SET … PXAT` was added in Redis 6.2. */
+const TARGET_VERSION_MIN = [6, 2] as const;
+/** The RDB version of Redis 5 and 6, which cannot report it. */
+const REDIS_6_RDB_VERSION = 9;
+/** A DUMP payload ends with a 2-byte RDB version and an 8-byte checksum. */
+const DUMP_FOOTER_BYTES = 10;
+
+// In these lists, `$` stands for a key. Lower-case arguments are left out of messages.
+const SOURCE_COMMANDS = [
+  'PING',
+  'ROLE',
+  'TIME',
+  'DBSIZE',
+  'SCAN 0',
+  'MGET $',
+  'DUMP $',
+  'PTTL $',
+  'TYPE $',
+  'GETRANGE $ 0 0',
+  'HSCAN $ 0',
+  'SSCAN $ 0',
+  'ZSCAN $ 0',
+  'LLEN $',
+  'LRANGE $ 0 0',
+  'XRANGE $ - +',
+  'XINFO STREAM $',
+  'COMMAND GETKEYS get key',
+];
+const REDIS_7_SOURCE_COMMANDS = ['PEXPIRETIME $'];
+const CUT_OVER_COMMANDS = [
+  'CONFIG GET min-replicas-to-write',
+  'CONFIG SET min-replicas-to-write 0',
+  'CLIENT ID',
+  'CLIENT KILL id 0',
+];
+const TARGET_COMMANDS = [
+  'PING',
+  'CLIENT ID',
+  'CLIENT SETNAME name',
+  'SET $ value',
+  'MSET $ value',
+  'RESTORE $ 0 value',
+  'UNLINK $',
+  'PTTL $',
+  'PEXPIREAT $ 0',
+];
+
+/**
+ * Checks the version of a source server and the permissions of its user, without changing anything.
+ * @throws AdminError IMPORT with every missing permission
+ */
+export function checkSource(server: SourceServer, isCutOver: boolean): Promise<void> {
+  const { address } = server;
+  return withClient(address, server, async (client) => {
+    const [major, minor] = await fetchVersion(client);
+    if (major < SOURCE_MAJOR_MIN) {
+      const message = `Cannot import from ${address}: it runs Redis ${major}.${minor}. Upgrade it to Redis ${SOURCE_MAJOR_MIN} or later.`;
+      throw new AdminError('IMPORT', message);
+    }
+    const hasLibraries = /^number_of_libraries:[1-9]/m.test(
+      await client.callText('INFO', 'memory'),
+    );
+    const denied = await findDenied(client, [
+      ...SOURCE_COMMANDS,
+      ...(major >= 7 ? REDIS_7_SOURCE_COMMANDS : []),
+      ...(listDatabases([server]).length > 1 ? ['SELECT 0'] : []),
+      ...(hasLibraries ? ['FUNCTION LIST'] : []),
+      ...(isCutOver ? CUT_OVER_COMMANDS : []),
+    ]);
+    if (denied.length === 0) return;
+    const isOnlyCutOver = denied.every((name) => /^(?:CONFIG|CLIENT) /.test(name));
+    const alternative = isOnlyCutOver ? ', or import without --cut-over' : '';
+    throw new AdminError(
+      'IMPORT',
+      `Cannot import from ${address}: it denies ${denied.join(', ')}. Allow these commands on all keys with ACL SETUSER${alternative}. Nothing was written.`,
+    );
+  });
+}
+
+/**
+ * Checks the versions of the target's masters and the permissions of their user, without changing anything.
+ * @returns The RDB version of each master.
+ * @throws AdminError IMPORT with every missing permission
+ */
+export async function checkTargets({ nodes, access }: ImportTarget): Promise<ReadonlyMap<NodeAddress, number>> {
+  const versions = new Map<NodeAddress, number>();
+  for (const { address } of nodes) versions.set(address, await checkTarget(address, access));
+  return versions;
+}
+
+function checkTarget(address: string, access: NodeAccess): Promise<number> {
+  return withClient(address, access, async (client) => {
+    const [major, minor] = await fetchVersion(client);
+    if ((major - TARGET_VERSION_MIN[0] || minor - TARGET_VERSION_MIN[1]) < 0) {
+      const message = `Cannot import into ${address}: it runs Redis ${major}.${minor}. Upgrade it to Redis ${TARGET_VERSION_MIN.join('.')} or later.`;
+      throw new AdminError('IMPORT', message);
+    }
+    const rdbVersion = major < 7 ? REDIS_6_RDB_VERSION : await fetchRdbVersion(client);
+    const denied = await findDenied(client, TARGET_COMMANDS);
+    if (denied.length === 0) return rdbVersion;
+    throw new AdminError(
+      'IMPORT',
+      `Cannot import into ${address}: it denies ${denied.join(', ')}. Allow all commands on all keys with ACL SETUSER. Nothing was written.`,
+    );
+  });
+}
+
+/** Returns the version of Redis that the server is, or claims to be compatible with. */
+async function fetchVersion(client: ImportClient): Promise<readonly [number, number]> {
+  const info = await client.callText('INFO', 'server');
+  const [, major, minor] = /^redis_version:(\d+)\.(\d+)/m.exec(info) ?? [];
+  if (major !== undefined) return [Number(major), Number(minor)];
+  throw new AdminError('IMPORT', `${client.address} does not report a redis_version in INFO`);
+}
+
+/** FUNCTION DUMP is the only way to get a DUMP payload from a server without keys. */
+async function fetchRdbVersion(client: ImportClient): Promise<number> {
+  const reply = await client.call('FUNCTION', 'DUMP');
+  if (reply.type === 'bulk' && reply.value.length >= DUMP_FOOTER_BYTES)
+    return reply.value.readUInt16LE(reply.value.length - DUMP_FOOTER_BYTES);
+  throw new AdminError('IMPORT', `${client.address} sent an unexpected reply to FUNCTION DUMP`);
+}
+
+/**
+ * Returns the names of the commands that the user may not run. They are queued in a transaction that is never
+ * executed, so the client must be closed afterwards. ACL DRYRUN would need administrative permissions.
+ */
+async function findDenied(client: ImportClient, commands: readonly string[]): Promise<string[]> {
+  // A random key matches no pattern other than `*`.
+  const key = randomUUID();
+  await client.call('MULTI');
+  const denied: string[] = [];
+  for (const command of commands) {
+    const [name = '', ...args] = command.replace('$', key).split(' ');
+    const reply = await client.callRaw(name, ...args);
+    // A server checks permissions before it replies BUSY or OOM, so those errors mean that the command is allowed.
+    if (reply.type === 'error' && UNAVAILABLE_ERROR.test(reply.value))
+      denied.push(command.replace(/ [^A-Z].*/, ''));
+  }
+  return denied;
+}

@@ -1,0 +1,202 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+
+import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import { stringKeySlot } from '@undermoon/slots';
+import { findEngine, findRedis8, findValkey, startRedis } from '@undermoon/testkit';
+import { Redis } from 'ioredis';
+import { describe, expect, it, onTestFinished } from 'vitest';
+
+import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
+import { parseImportSource } from '../src/import/import-source.ts';
+import { checkSource, checkTargets } from '../src/import/preflight.ts';
+
+const ENGINES = { default: findEngine().path, redis8: findRedis8(), valkey: findValkey() };
+const FUTURE = 4_000_000_000_000;
+const MEMBERS = ['', 'a', 5, -100, 4000, -30_000, 8e6, -2e9, 9e15, 'b'.repeat(64)];
+const PREFIXES = new Map([
+  [3, 'db:3:'],
+  [5, 'db:{5}:'],
+]);
+const FILL = `
+redis.call('SET', 'text', 'value', 'PXAT', '${FUTURE}')
+for _, item in ipairs(ARGV) do
+  redis.call('SADD', 'set', item)
+  redis.call('RPUSH', 'list', item)
+  redis.call('HSET', 'hash', item, item)
+  redis.call('ZADD', 'zset', #item + 0.1, item)
+end
+for i = 1, 300 do redis.call('XADD', 'stream', i .. '-1', 'field', i) end
+for i = 1, 1000 do redis.call('HSET', 'table', i, i) end
+for i = 1, 300 do redis.call('XADD', 'large', i .. '-1', 'field', string.rep('v', 8000)) end
+redis.call('XGROUP', 'CREATE', 'stream', 'group', '0')
+redis.call('XREADGROUP', 'GROUP', 'group', 'consumer', 'COUNT', 70, 'STREAMS', 'stream', '>')`;
+
+interface Server {
+  readonly address: string;
+  readonly client: Redis;
+}
+
+async function startServer(engine = ENGINES.default): Promise<Server> {
+  const server = await startRedis({ engine, args: ['--repl-diskless-sync-delay', '0'] });
+  const client = new Redis({ host: server.host, port: server.port });
+  onTestFinished(async () => {
+    client.disconnect();
+    await server[Symbol.asyncDispose]();
+  });
+  return { address: server.address, client };
+}
+
+/** Divides the slots evenly. */
+async function createTarget(...servers: readonly Server[]): Promise<ImportTarget> {
+  const size = 16_384 / servers.length;
+  const nodes = servers.map((server, i): NodeMeta => {
+    const address = parseNodeAddress(server.address)!;
+    const slots = [{ ranges: [[i * size, (i + 1) * size - 1]], tag: { kind: 'none' } }] as const;
+    return { address, proxyAddress: address, slots, role: 'master', peers: [] };
+  });
+  const target = {
+    name: parseClusterName('demo')!,
+    nodes,
+    access: { credentials: null, tls: null },
+    masters: () => Promise.resolve(nodes),
+  };
+  return { ...target, keyPrefixes: PREFIXES, rdbVersions: await checkTargets(target) };
+}
+
+async function importAll(
+  url: string,
+  target: ImportTarget,
+  whenReady?: () => Promise<unknown>,
+): Promise<void> {
+  const session = await ImportSession.start(parseImportSource(url), target, async (servers) => {
+    await Promise.all(servers.map((server) => checkSource(server, true)));
+    return target;
+  });
+  try {
+    await session.ready();
+    await whenReady?.();
+    await session.cutOver();
+  } finally {
+    await session.stop();
+  }
+}
+
+async function readAll({ client }: Server): Promise<unknown> {
+  return [
+    await client.pexpiretime('text'),
+    (await client.smembers('set')).toSorted(),
+    await client.lrange('list', 0, -1),
+    await client.hgetall('hash'),
+    await client.hgetall('table'),
+    await client.zrangebyscore('zset', '-inf', '+inf'),
+    await client.xrange('stream', '-', '+'),
+    await client.xpending('stream', 'group'),
+    await client.xlen('large'),
+  ];
+}
+
+describe.skipIf(ENGINES.redis8 === null || ENGINES.valkey === null)('another product', () => {
+  it.each([
+    ['redis8', 'valkey', true],
+    ['valkey', 'redis8', true],
+    ['redis8', 'default', false],
+    ['valkey', 'default', false],
+    ['default', 'valkey', false],
+  ] as const)('imports every type from %s into %s', async (from, to, hasFieldExpiry) => {
+    const [source, target] = [await startServer(ENGINES[from]!), await startServer(ENGINES[to]!)];
+    await source.client.eval(FILL, 0, ...MEMBERS);
+    const expiring = hasFieldExpiry ? ['hash', 'table'] : [];
+    for (const key of expiring) {
+      await source.client.call('HPEXPIREAT', key, FUTURE, 'FIELDS', 1, 5);
+      await source.client.call('HPEXPIREAT', key, 2 * FUTURE, 'FIELDS', 2, 'a', 6);
+    }
+    await importAll(`redis://${source.address}`, await createTarget(target), async () => {
+      const payload = await source.client.dumpBuffer('set');
+      await source.client.restore('restored', 0, payload);
+    });
+    expect(await readAll(target)).toEqual(await readAll(source));
+    expect(await target.client.scard('restored')).toBe(MEMBERS.length);
+    for (const key of expiring) {
+      const read = ({ client }: Server): Promise<unknown> =>
+        client.call('HPEXPIRETIME', key, 'FIELDS', 5, 5, 6, 7, 'a', '');
+      expect(await read(target)).toEqual(await read(source));
+    }
+  });
+
+  it.each([
+    ['ARSET odd 0 value', /"odd".*array/],
+    ['XADD odd IDMP producer id * field value', /"odd".*XADD IDMP/],
+  ])('names the key of %s, which Valkey cannot represent', async (command, message) => {
+    const source = await startServer(ENGINES.redis8!);
+    const target = await createTarget(await startServer(ENGINES.valkey!));
+    const [name = '', ...args] = command.split(' ');
+    await source.client.call(name, ...args);
+    await expect(importAll(`redis://${source.address}`, target)).rejects.toThrow(message);
+  });
+});
+
+it('imports with the user that the guide documents', async () => {
+  const guide = readFileSync(new URL('../../../docs/guides/import.md', import.meta.url), 'utf8');
+  const [source, target] = [await startServer(), await startServer()];
+  for (const [, rules = ''] of guide.matchAll(/^ACL SETUSER (.*)/gm))
+    await source.client.call('ACL', 'SETUSER', ...rules.split(' '));
+  await source.client.eval(FILL, 0, ...MEMBERS);
+  await importAll(`redis://importer:secret@${source.address}`, await createTarget(target), () =>
+    source.client.rpush('list', 'last'),
+  );
+  expect(await readAll(target)).toEqual(await readAll(source));
+});
+
+it.each([
+  ['~* +@all -dump -hscan', /denies DUMP, HSCAN\. /],
+  ['~key* +@all', /denies MGET, DUMP/],
+  ['~* +@all -config', /denies CONFIG GET, CONFIG SET\. .*without --cut-over/],
+])('writes nothing if the user has only %s', async (rules, message) => {
+  const [source, target] = [await startServer(), await startServer()];
+  await source.client.call('ACL', 'SETUSER', 'importer', 'on', '>pw', ...rules.split(' '));
+  await source.client.set('key', 'value');
+  const url = `redis://importer:pw@${source.address}`;
+  await expect(importAll(url, await createTarget(target))).rejects.toThrow(message);
+  expect(await target.client.dbsize()).toBe(0);
+  expect(await source.client.set('key', 'value')).toBe('OK');
+});
+
+it('imports each database under its prefix, into the slots of the prefixed keys', async () => {
+  const [source, low, high] = [await startServer(), await startServer(), await startServer()];
+  const { client } = source;
+  const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`);
+  for (const database of [0, 3, 5]) {
+    await client.select(database);
+    for (const key of keys) await client.set(key, database, 'PXAT', FUTURE + database);
+  }
+  await importAll(`redis://${source.address}`, await createTarget(low, high), async () => {
+    await client.del('key:0', 'key:1', 'key:2');
+    await client.select(3);
+    await client.move('key:0', 5);
+    await client.copy('key:1', 'copied', 'DB', 0);
+    await client.rename('key:3', 'renamed');
+    for (const key of keys.slice(4)) await client.incr(key);
+    await client.mset('a', 1, 'b', 2, 'c', 3);
+  });
+  let count = 0;
+  for (const database of [0, 3, 5]) {
+    await client.select(database);
+    for (const key of await client.keys('*')) {
+      const stored = `${PREFIXES.get(database) ?? ''}${key}`;
+      const { client: owner } = stringKeySlot(stored) < 8192 ? low : high;
+      assert.equal(await owner.get(stored), await client.get(key), stored);
+      assert.equal(await owner.pexpiretime(stored), await client.pexpiretime(key), stored);
+      count += 1;
+    }
+  }
+  expect((await low.client.dbsize()) + (await high.client.dbsize())).toBe(count);
+});
+
+it('fails if a database gets its first key during the import', async () => {
+  const [source, target] = [await startServer(), await startServer()];
+  const write = (): Promise<unknown> => source.client.pipeline().select(3).set('key', 1).exec();
+  await expect(
+    importAll(`redis://${source.address}`, await createTarget(target), write),
+  ).rejects.toThrow(/^database 3 .* has keys that were not copied/);
+});

@@ -1,0 +1,89 @@
+import { Buffer } from 'node:buffer';
+import { COMMAND_ID, KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
+import { convertDump } from '@undermoon/replication-stream';
+import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+
+/** How the destination differs from the source. */
+export interface WriteTranslation {
+  /** The RDB version of the destination. Values that it cannot read are converted. Default: no conversion. */
+  readonly rdbVersion?: number | undefined;
+  /** Prepended to every key that is written. `slots` then refers to the prefixed keys. Default: none. */
+  readonly keyPrefix?: string | undefined;
+}
+
+const KEY_SHOWN_MAX = 100;
+const RESTORE_PAYLOAD_INDEX = 3;
+/** The RDB versions of the servers that have XCFGSET: Redis 8.6 and later, but not Valkey. */
+const STREAM_CONFIG_VERSIONS = { min: 13, max: 79 };
+const PING = encodeCommand(['PING']);
+
+/** Formats the error for a value that `convertDump` rejects. */
+export function describeUnsupportedValue(key: Buffer, unsupported: string): string {
+  const name = JSON.stringify(key.toString('utf8', 0, KEY_SHOWN_MAX));
+  return `Cannot copy ${name}: it has ${unsupported}, which the destination cannot represent. Change or delete the key, or use a destination of the same product and version.`;
+}
+
+/** Rewrites the commands of a transfer for a destination of another version or product, or with a key prefix. */
+export class WriteTranslator {
+  readonly #rdbVersion: number | undefined;
+  readonly #prefix: Buffer;
+  readonly #scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+  readonly #positions = new KeyPositions();
+
+  constructor({ rdbVersion, keyPrefix = '' }: WriteTranslation) {
+    this.#rdbVersion = rdbVersion;
+    this.#prefix = Buffer.from(keyPrefix, 'latin1');
+  }
+
+  /** Returns the same number of commands, or an error message if a value cannot be represented. */
+  translate(pipeline: Buffer): Buffer | string {
+    if (this.#rdbVersion === undefined && this.#prefix.length === 0) return pipeline;
+    const parts: Buffer[] = [];
+    let unchangedFrom = 0;
+    for (let at = 0; at < pipeline.length;) {
+      const end = this.#scanner.scan(pipeline, at, pipeline.length);
+      if (end < 0) return 'Cannot copy a value: its command exceeds the protocol limits.';
+      const command = this.#translateCommand(pipeline);
+      if (typeof command === 'string') return command;
+      if (command !== null) {
+        parts.push(pipeline.subarray(unchangedFrom, at), command);
+        unchangedFrom = end;
+      }
+      at = end;
+    }
+    if (unchangedFrom === 0) return pipeline;
+    return Buffer.concat([...parts, pipeline.subarray(unchangedFrom)]);
+  }
+
+  /** Returns `null` if the scanned command needs no change. */
+  #translateCommand(bytes: Buffer): Buffer | string | null {
+    const scanner = this.#scanner;
+    const rdbVersion = this.#rdbVersion;
+    const getArg = (i: number): Buffer => bytes.subarray(scanner.argStart[i], scanner.argEnd[i]);
+    const id = resolveCommand(bytes, scanner);
+    const replaced = new Map<number, Buffer>();
+    if (rdbVersion !== undefined && id === COMMAND_ID.RESTORE) {
+      const payload = getArg(RESTORE_PAYLOAD_INDEX);
+      const converted = convertDump(payload, rdbVersion);
+      if ('unsupported' in converted)
+        return describeUnsupportedValue(getArg(1), converted.unsupported);
+      if (converted.payload !== payload) replaced.set(RESTORE_PAYLOAD_INDEX, converted.payload);
+    } else if (rdbVersion !== undefined && getArg(0).toString() === 'XCFGSET') {
+      const { min, max } = STREAM_CONFIG_VERSIONS;
+      if (rdbVersion < min || rdbVersion > max) return PING;
+    }
+    for (const index of this.#prefix.length === 0 ? [] : this.#locateKeys(id, bytes))
+      replaced.set(index, Buffer.concat([this.#prefix, getArg(index)]));
+    if (replaced.size === 0) return null;
+    return encodeCommand(
+      Array.from({ length: scanner.argc }, (_, i) => replaced.get(i) ?? getArg(i)),
+    );
+  }
+
+  #locateKeys(id: number, bytes: Buffer): Iterable<number> {
+    const positions = this.#positions;
+    // Unknown commands of the source are never replayed. Those that write parts of a value start with its key.
+    if (id < 0 || locateKeys(id, bytes, this.#scanner, positions) < 0) return [1];
+    return positions.indexes.slice(0, positions.count);
+  }
+}
