@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
 
 import {
   createAuthority,
@@ -112,6 +114,32 @@ it(
     }
   },
 );
+
+it('imports an RDB file only if it is intact, and verifies it', { timeout: 60_000 }, async () => {
+  await using server = await startRedis();
+  await using source = await RawClient.connect(server.address);
+  await source.command('EVAL', FILL.replace(`${KEYS}`, '1000'), '0');
+  await source.command('SAVE');
+  const file = readFileSync(path.join(server.dataDir, 'dump.rdb'));
+  writeFileSync(path.join(sandbox.directory, 'dump.rdb'), file);
+  writeFileSync(path.join(sandbox.directory, 'short.rdb'), file.subarray(0, -1));
+  const run = (...args: string[]): ReturnType<Sandbox['run']> =>
+    sandbox.run(['import', 'demo', ...args, '--broker', sandbox.broker]);
+  expect(await run('short.rdb')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('truncated') as string,
+  });
+  // This would fail if the first attempt had written anything.
+  expect(await run('dump.rdb')).toMatchObject({
+    code: 0,
+    stdout: 'cluster demo imported 2000 keys\n',
+  });
+  await source.command('HSET', 'hash:7', 'field', 'changed');
+  expect(await run(`redis://${server.address}`, '--verify')).toMatchObject({
+    code: 1,
+    stdout: 'db0 "hash:7" has a different value\n',
+  });
+});
 
 it('exits on a second Ctrl-C if the source is frozen', async () => {
   await using server = await startRedis();

@@ -10,6 +10,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
 import { parseImportSource } from '../src/import/import-source.ts';
 import { checkSource, checkTargets } from '../src/import/preflight.ts';
+import { compareKeys, type VerifyReport } from '../src/import/verify-import.ts';
 
 const ENGINES = { default: findEngine().path, redis8: findRedis8(), valkey: findValkey() };
 const FUTURE = 4_000_000_000_000;
@@ -77,9 +78,15 @@ async function importAll(
     await session.ready();
     await whenReady?.();
     await session.cutOver();
+    expect((await compare(url, target)).differences).toEqual([]);
   } finally {
     await session.stop();
   }
+}
+
+async function compare(url: string, target: ImportTarget): Promise<VerifyReport> {
+  const servers = await parseImportSource(url).servers();
+  return compareKeys(servers, target, new AbortController().signal);
 }
 
 async function readAll({ client }: Server): Promise<unknown> {
@@ -199,4 +206,32 @@ it('fails if a database gets its first key during the import', async () => {
   await expect(
     importAll(`redis://${source.address}`, await createTarget(target), write),
   ).rejects.toThrow(/^database 3 .* has keys that were not copied/);
+});
+
+it('reports every kind of difference between the two sides', async () => {
+  const [source, copy] = [await startServer(), await startServer()];
+  const [url, target] = [`redis://${source.address}`, await createTarget(copy)];
+  await source.client.eval(FILL, 0, ...MEMBERS);
+  await source.client.pipeline().select(3).mset('gone', 1, 'retyped', 1, 'changed', 1).exec();
+  await importAll(url, target);
+  const changes = [
+    ['PEXPIREAT text 4000000000001', 0, 'text', 'expiry'],
+    ['SREM set a', 0, 'set', 'value'],
+    ['LSET list -1 other', 0, 'list', 'value'],
+    ['HSET table 999 other', 0, 'table', 'value'],
+    ['ZINCRBY zset 0.001 a', 0, 'zset', 'value'],
+    ['XACK stream group 70-1', 0, 'stream', 'value'],
+    ['XDEL large 299-1', 0, 'large', 'value'],
+    ['SET db:3:changed 2', 3, 'changed', 'value'],
+    ['DEL db:3:gone', 3, 'gone', 'missing'],
+    ['SUNIONSTORE db:3:retyped set', 3, 'retyped', 'type'],
+    ['SET db:3:added 1', 3, 'added', 'extra'],
+  ] as const;
+  for (const [command] of changes) {
+    const [name = '', ...args] = command.split(' ');
+    await copy.client.call(name, ...args);
+  }
+  const { differences } = await compare(url, target);
+  const expected = changes.map(([, database, key, reason]) => ({ database, key, reason }));
+  expect(new Set(differences)).toEqual(new Set(expected));
 });

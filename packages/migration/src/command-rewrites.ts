@@ -18,7 +18,11 @@ export function decodeArgs(frame: Buffer): string[] {
 }
 
 /** Returns the key that a MOVE or COPY in another database writes into `database`, or `null` if there is none. */
-export function findKeyWrittenToDatabase(database: number, id: number, frame: Buffer): string | null {
+export function findKeyWrittenToDatabase(
+  database: number,
+  id: number,
+  frame: Buffer,
+): string | null {
   if (id !== COMMAND_ID.MOVE && id !== COMMAND_ID.COPY) return null;
   const [, key = '', target = '', ...options] = decodeArgs(frame);
   if (id === COMMAND_ID.MOVE) return target === `${database}` ? key : null;

@@ -5,6 +5,8 @@ export type {
   TransferSpeed,
 } from './transfer-types.ts';
 export { describeError, TRANSIENT_ERROR, UNAVAILABLE_ERROR } from './error-replies.ts';
+export { readRdbFile } from './rdb-file.ts';
+export type { RdbFileItem } from './rdb-file.ts';
 export type { TransferEndpoint } from './server-link.ts';
 export { SharedSource } from './shared-source.ts';
 export { startSlotTransfer } from './slot-transfer.ts';

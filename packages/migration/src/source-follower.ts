@@ -167,7 +167,9 @@ export class SourceFollower {
     const { kind, database, offset } = command;
     // Until its first SELECT, the stream reports -1 and is in the database of the marker.
     const isOtherDatabase =
-      database >= 0 && database !== this.#options.database && !/^(flushall|swapdb|function)$/i.test(command.arg(0).toString());
+      database >= 0 &&
+      database !== this.#options.database &&
+      !/^(flushall|swapdb|function)$/i.test(command.arg(0).toString());
     if (kind !== 'write') sequencer.advanceTo(offset);
     else if (isOtherDatabase) sequencer.onOtherDatabaseCommand(command);
     else sequencer.onCommand(command);

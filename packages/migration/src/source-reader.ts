@@ -92,7 +92,11 @@ export class SourceReader {
 
   constructor(options: ReaderOptions) {
     this.#options = options;
-    this.keys = new ScannedKeys(options.isMoving, options.isLikeRedis ? options.keysTotal : 0, options.keyPrefix);
+    this.keys = new ScannedKeys(
+      options.isMoving,
+      options.isLikeRedis ? options.keysTotal : 0,
+      options.keyPrefix,
+    );
     // Only database 0 has the shortcut that checks INFO for keys with a TTL.
     if (options.database !== 0) this.#expiry = options.capabilities.hasExpireTime ? 'at' : 'in';
     // PEXPIRETIME and EVAL_RO were both added in Redis 7.

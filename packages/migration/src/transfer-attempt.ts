@@ -141,11 +141,15 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     const onRejected = (reason: string): void =>
       this.#fail('DESTINATION_REFUSED', `destination error: ${reason}`, true);
     this.#evictions = new EvictionMonitor(this.#destination, onRejected);
-    this.#writer = new DestinationWriter(this.#destination, {
-      onFailed: (keys) => this.#sequencer?.onFailedWrite(keys),
-      onRejected,
-      onProgress: () => this.#step(),
-    }, options.translation);
+    this.#writer = new DestinationWriter(
+      this.#destination,
+      {
+        onFailed: (keys) => this.#sequencer?.onFailedWrite(keys),
+        onRejected,
+        onProgress: () => this.#step(),
+      },
+      options.translation,
+    );
     const watched = [
       { link: this.#source, transfers: options.shared, probe: createLatencyProbe(source, reading) },
       {

@@ -211,7 +211,11 @@ export class WriteSequencer<Values> {
     const { bytes, start, end, offset } = command;
     this.receivedOffset = offset;
     const id = resolveCommand(bytes, command);
-    const key = findKeyWrittenToDatabase(this.#options.database ?? 0, id, bytes.subarray(start, end));
+    const key = findKeyWrittenToDatabase(
+      this.#options.database ?? 0,
+      id,
+      bytes.subarray(start, end),
+    );
     if (key !== null && this.#isMoving(key)) this.#addWrite(command, id, 'unreplayable', [key]);
     this.#drain();
   }
@@ -342,7 +346,10 @@ export class WriteSequencer<Values> {
     for (let i = 0; i < positions.count; i++) {
       const index = positions.indexes[i] ?? 0;
       const [start = 0, end = 0] = [argStart[index], argEnd[index]];
-      if (!this.#options.isMoving(getPrefixedSlot(this.#options.keyPrefix ?? '', bytes, start, end))) continue;
+      if (
+        !this.#options.isMoving(getPrefixedSlot(this.#options.keyPrefix ?? '', bytes, start, end))
+      )
+        continue;
       keys.push(bytes.toString('latin1', start, end));
     }
     return keys;

@@ -19,6 +19,8 @@ export type { ReplicationHandlers, ReplicationLimits } from './core/session-opti
 export type { ReplicationPosition, ReplicationStart } from './core/handshake.ts';
 export { convertDump } from './core/convert-dump.ts';
 export type { DumpConversion } from './core/convert-dump.ts';
+export { readRdb } from './core/read-rdb.ts';
+export type { RdbItem } from './core/read-rdb.ts';
 export { DumpFooter } from './core/rdb-entry.ts';
 export type { RdbEntry } from './core/rdb-entry.ts';
 export type { ValueKind } from './core/rdb-format.ts';

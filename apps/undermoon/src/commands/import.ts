@@ -1,11 +1,16 @@
 import {
   importData,
+  importRdbFile,
+  verifyImport,
   type ImportEvent,
   type ImportProgress,
   type ImportReport,
+  type KeyDifference,
+  type VerifyOptions,
 } from '@undermoon/admin';
 
 import type { Command } from '../command-line.ts';
+import { CommandError } from '../errors.ts';
 import { LiveScreen } from '../output/live-screen.ts';
 import { printJson, printText } from '../output/print.ts';
 import { formatTable } from '../output/status-table.ts';
@@ -21,12 +26,12 @@ const HEAD = ['FROM', 'TO', 'DB', 'STATE', 'DONE', 'KEYS', 'MB', 'LAG'] as const
 export const IMPORT_COMMAND: Command = {
   name: 'import',
   args: ['name', 'source'],
-  summary:
-    'Import data from a running Redis or Valkey server or cluster, and replicate its writes.',
+  summary: 'Import data from a running Redis or Valkey server or cluster, or from an RDB file.',
   details:
     'The target cluster must be empty and receive no other writes. The source stays online and reports additional replicas.\n' +
     'To import a Redis Cluster, pass any of its nodes.\n' +
     'To import an undermoon cluster, pass http[s]://broker:port/cluster. Do not scale it during the import.\n' +
+    'To import an RDB file, pass its path, which must end with .rdb.\n' +
     'Set UNDERMOON_SOURCE_PASSWORD if the source has a password, and UNDERMOON_SOURCE_TOKEN if its broker has a token.\n' +
     'With rediss://, the source certificate must be trusted. For a private CA, set NODE_EXTRA_CA_CERTS.\n' +
     'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data.\n' +
@@ -35,6 +40,10 @@ export const IMPORT_COMMAND: Command = {
     {
       name: 'cut-over',
       doc: 'Once in sync, block writes on the source, wait for the last ones, and exit',
+    },
+    {
+      name: 'verify',
+      doc: 'Compare every key on both sides instead of importing; with --cut-over, after the import',
     },
     {
       name: 'speed',
@@ -47,11 +56,72 @@ export const IMPORT_COMMAND: Command = {
     'undermoon import demo redis://10.0.0.9:6379',
     'undermoon import demo redis://10.0.0.9:6379 --cut-over',
     'undermoon import demo http://10.0.0.8:7799/old --cut-over',
+    'undermoon import demo redis://10.0.0.9:6379 --verify',
+    'undermoon import demo dump.rdb',
   ],
   run: (invocation) => runWithBroker(invocation, runImport),
 };
 
-async function runImport({ admin, invocation }: Call): Promise<void> {
+async function runImport(call: Call): Promise<void> {
+  const { invocation } = call;
+  const source = invocation.args[1] ?? '';
+  if (source.endsWith('.rdb') && !source.includes('://')) return runFileImport(call, source);
+  const options = {
+    ...call.admin,
+    cluster: readClusterName(invocation),
+    source,
+    sourcePassword: readSecret(invocation, 'source-password') ?? undefined,
+    sourceToken: readSecret(invocation, 'source-token') ?? undefined,
+  };
+  const isVerifyOnly = invocation.has('verify') && !invocation.has('cut-over');
+  return isVerifyOnly ? runVerify(call, options) : runLiveImport(call, options);
+}
+
+async function runFileImport({ admin, invocation }: Call, path: string): Promise<void> {
+  const flag = ['cut-over', 'verify', 'speed'].find((name) => invocation.has(name));
+  if (flag !== undefined)
+    throw new CommandError('USAGE', `--${flag} needs a running source, not an RDB file`);
+  const cluster = readClusterName(invocation);
+  const { keys, expiredKeys, evictedKeys } = await withStopSignals(({ signal }) =>
+    importRdbFile({ ...admin, signal, cluster, path }),
+  );
+  const skipped = expiredKeys === 0 ? '' : ` (${expiredKeys} more had expired)`;
+  if (invocation.has('json'))
+    printJson({ event: 'loaded', cluster, keys, expired: expiredKeys, evicted: evictedKeys });
+  else
+    printText(
+      `cluster ${cluster} imported ${keys} keys${skipped}${describeEvictions(evictedKeys)}`,
+    );
+}
+
+const DIFFERENCES: Record<KeyDifference['reason'], string> = {
+  missing: 'is missing from the cluster',
+  extra: 'exists only in the cluster',
+  type: 'has a different type',
+  value: 'has a different value',
+  expiry: 'has a different expiry',
+};
+
+async function runVerify({ invocation }: Call, options: VerifyOptions): Promise<void> {
+  const { cluster } = options;
+  const report = await withStopSignals(({ signal }) => verifyImport({ ...options, signal }));
+  const { keys, differenceCount, differences } = report;
+  if (invocation.has('json')) printJson({ event: 'compared', cluster, ...report });
+  else if (differenceCount === 0)
+    printText(`cluster ${cluster} matches the source: compared ${keys} keys`);
+  else {
+    for (const { database, key, reason } of differences)
+      printText(`db${database} ${JSON.stringify(key)} ${DIFFERENCES[reason]}`);
+  }
+  if (differenceCount === 0) return;
+  throw new CommandError(
+    'FAILED',
+    `cluster ${cluster} differs from the source in ${differenceCount} ${differenceCount === 1 ? 'key' : 'keys'}. If clients wrote to either side, stop them and verify again`,
+  );
+}
+
+async function runLiveImport(call: Call, options: VerifyOptions): Promise<void> {
+  const { invocation } = call;
   const cluster = readClusterName(invocation);
   const isJson = invocation.has('json');
   const cutOver = invocation.has('cut-over');
@@ -66,19 +136,18 @@ async function runImport({ admin, invocation }: Call): Promise<void> {
     else if (isJson) printJson({ event: 'progress', transfers: event.transfers });
     else screen?.draw(formatTable(HEAD, event.transfers.map(formatRow)).split('\n'));
   };
-  const source = {
-    source: invocation.args[1] ?? '',
-    sourcePassword: readSecret(invocation, 'source-password') ?? undefined,
-    sourceToken: readSecret(invocation, 'source-token') ?? undefined,
-  };
   const bytesPerSecond = readBytesPerSecond(invocation, 'speed');
   const report = await withStopSignals((signals) =>
-    importData({ ...admin, ...signals, ...source, cluster, cutOver, bytesPerSecond, onProgress }),
+    importData({ ...options, ...signals, cutOver, bytesPerSecond, onProgress }),
   );
+  if (invocation.has('verify')) {
+    print('verifying', report);
+    await runVerify(call, options);
+  }
   print(cutOver ? 'cut-over' : 'stopped', report);
 }
 
-type Milestone = 'in-sync' | 'stopping' | 'stopped' | 'cut-over';
+type Milestone = 'in-sync' | 'stopping' | 'stopped' | 'verifying' | 'cut-over';
 
 const MESSAGES: Record<Milestone, (cluster: string, evictions: string) => string> = {
   'in-sync': (cluster, evictions) =>
@@ -86,6 +155,8 @@ const MESSAGES: Record<Milestone, (cluster: string, evictions: string) => string
   stopping: () => 'waiting for the last writes; press Ctrl-C again to exit immediately',
   stopped: (cluster, evictions) =>
     `cluster ${cluster} has all writes so far${evictions}; replication stopped`,
+  verifying: () =>
+    'comparing both sides; do not switch clients yet. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"',
   'cut-over': (cluster, evictions) =>
     `cluster ${cluster} has all writes${evictions}. Switch your clients now. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"`,
 };
@@ -95,7 +166,25 @@ function describeEvictions(count: number | null): string {
   return count > 0 ? `, but evicted ${count} keys because it ran out of memory` : '';
 }
 
-function formatRow({ from, to, database, state, done, keys, bytes, lagBytes }: ImportProgress): string[] {
+function formatRow({
+  from,
+  to,
+  database,
+  state,
+  done,
+  keys,
+  bytes,
+  lagBytes,
+}: ImportProgress): string[] {
   const percent = `${Math.floor(done * 100)} %`;
-  return [from, to, `${database}`, state, percent, `${keys}`, (bytes / 1e6).toFixed(1), `${lagBytes} B`];
+  return [
+    from,
+    to,
+    `${database}`,
+    state,
+    percent,
+    `${keys}`,
+    (bytes / 1e6).toFixed(1),
+    `${lagBytes} B`,
+  ];
 }

@@ -88,13 +88,17 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
       access: context.access,
     });
     checkNonNegative('bytesPerSecond', options.bytesPerSecond);
-    const target = await resolveTarget(context, toClusterName(options.cluster));
+    const target = await resolveEmptyTarget(context, toClusterName(options.cluster));
     const countEvicted = (): Promise<number | null> =>
       countEvictedKeys(target.nodes, target.access);
     const evictedBefore = await countEvicted();
     const prepare = async (servers: readonly SourceServer[]): Promise<ImportTarget> => {
       await Promise.all(servers.map((server) => checkSource(server, options.cutOver === true)));
-      const keyPrefixes = await fetchKeyPrefixes(target, context.access.proxies, listDatabases(servers));
+      const keyPrefixes = await fetchKeyPrefixes(
+        target,
+        context.access.proxies,
+        listDatabases(servers),
+      );
       return { ...target, keyPrefixes, rdbVersions: await checkTargets(target) };
     };
     const session = await startSession(source, target, prepare, signal);
@@ -133,8 +137,8 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
   });
 }
 
-/** @throws AdminError IMPORT unless the cluster exists, is empty and has no migrations */
-async function resolveTarget(context: Context, name: ClusterName): Promise<ImportTarget> {
+/** @throws AdminError IMPORT unless the cluster exists and has no migrations */
+export async function resolveTarget(context: Context, name: ClusterName): Promise<ImportTarget> {
   const access = context.access.servers;
   const masters = async (): Promise<readonly NodeMeta[]> => {
     const cluster = await context.broker.cluster(name);
@@ -144,8 +148,17 @@ async function resolveTarget(context: Context, name: ClusterName): Promise<Impor
   const nodes = await masters();
   if (hasMigrations(nodes))
     throw new AdminError('IMPORT', `cannot import into cluster ${name} during a slot migration`);
-  const keys = await countKeys(nodes, access);
-  if (keys === 0) return { name, nodes, access, masters };
+  return { name, nodes, access, masters };
+}
+
+/** Like `resolveTarget`, but also requires the cluster to be empty. */
+export async function resolveEmptyTarget(
+  context: Context,
+  name: ClusterName,
+): Promise<ImportTarget> {
+  const target = await resolveTarget(context, name);
+  const keys = await countKeys(target.nodes, target.access);
+  if (keys === 0) return target;
   const reason =
     keys === null
       ? 'cannot verify this because a Redis server is unreachable'
@@ -163,7 +176,9 @@ async function startSession(
   let isStarted = false;
   const servers: ImportSource['servers'] = () =>
     isStarted ? source.servers() : unlessAborted(signal, INCOMPLETE, () => source.servers());
-  const session = await ImportSession.start({ name: source.name, servers }, target, (found) => unlessAborted(signal, INCOMPLETE, () => prepare(found)));
+  const session = await ImportSession.start({ name: source.name, servers }, target, (found) =>
+    unlessAborted(signal, INCOMPLETE, () => prepare(found)),
+  );
   isStarted = true;
   return session;
 }

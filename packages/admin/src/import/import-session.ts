@@ -95,13 +95,21 @@ export class ImportSession {
     this.#target = target;
     this.#servers = servers;
     const taskId = `import-${randomBytes(4).toString('hex')}`;
-    const databases = servers.flatMap((server) => listDatabases([server]).map((database) => ({ server, database })));
+    const databases = servers.flatMap((server) =>
+      listDatabases([server]).map((database) => ({ server, database })),
+    );
     this.#transfers = databases.flatMap(({ server, database }) => {
       const keyPrefix = database === 0 ? '' : target.keyPrefixes?.get(database);
       assert(keyPrefix !== undefined);
       // The prefix changes the slot, so any master can get keys from this server.
       const shares = target.nodes
-        .map((node) => ({ node, slots: keyPrefix === '' ? intersectRanges(server.slots, getSlotRanges(node)) : getSlotRanges(node) }))
+        .map((node) => ({
+          node,
+          slots:
+            keyPrefix === ''
+              ? intersectRanges(server.slots, getSlotRanges(node))
+              : getSlotRanges(node),
+        }))
         .filter(({ slots }) => slots.length > 0);
       const shared = new SharedSource(() => shares.length);
       return shares.map(({ node, slots }) => {
@@ -134,7 +142,11 @@ export class ImportSession {
    * @param prepare Checks the source servers before anything is written, and completes the target for them.
    * @throws AdminError IMPORT or BROKER if the source cannot be imported
    */
-  static async start(source: ImportSource, target: ImportTarget, prepare?: (servers: readonly SourceServer[]) => Promise<ImportTarget>): Promise<ImportSession> {
+  static async start(
+    source: ImportSource,
+    target: ImportTarget,
+    prepare?: (servers: readonly SourceServer[]) => Promise<ImportTarget>,
+  ): Promise<ImportSession> {
     const servers = await retryWhileStalled(() => source.servers());
     return new ImportSession(source, servers, (await prepare?.(servers)) ?? target);
   }
@@ -150,7 +162,16 @@ export class ImportSession {
     return this.#transfers.map(({ from, to, database, copy }) => {
       const { phase, keysCopied, bytesSent, lagBytes } = copy.progress;
       const done = this.#copying.has(copy) ? estimateCopiedFraction(copy.progress) : 1;
-      return { from, to, database, state: phase, done, keys: keysCopied, bytes: bytesSent, lagBytes };
+      return {
+        from,
+        to,
+        database,
+        state: phase,
+        done,
+        keys: keysCopied,
+        bytes: bytesSent,
+        lagBytes,
+      };
     });
   }
 
@@ -253,7 +274,7 @@ export class ImportSession {
 
   async #checkTopology(): Promise<void> {
     await this.#checkSource();
-    await this.#checkTarget();
+    await checkTargetOwners(this.#target);
   }
 
   /**
@@ -279,19 +300,6 @@ export class ImportSession {
   }
 
   /**
-   * Detects slot changes in the target. Transfers write directly to Redis servers, which do not check slot
-   * ownership.
-   */
-  async #checkTarget(): Promise<void> {
-    const { name, nodes } = this.#target;
-    if (serializeOwners(await this.#target.masters()) === serializeOwners(nodes)) return;
-    throw new AdminError(
-      'IMPORT',
-      `slots of cluster ${name} changed owner during the import (scaling or failover), so later writes would be lost. Wait until "undermoon status" shows it healthy with no migrations, flush it, and restart the import`,
-    );
-  }
-
-  /**
    * Creates the error for a failed transfer. Throws instead if the target's slots moved, since that is the likely
    * root cause.
    */
@@ -300,9 +308,22 @@ export class ImportSession {
     reason: string,
     code: AdminErrorCode = 'IMPORT',
   ): Promise<AdminError> {
-    await this.#checkTarget().catch(ignoreTransientError);
+    await checkTargetOwners(this.#target).catch(ignoreTransientError);
     return new AdminError(code, `the transfer from ${from} to ${to} failed: ${reason}`);
   }
+}
+
+/**
+ * Detects slot changes in the target. Imports write directly to Redis servers, which do not check slot
+ * ownership.
+ */
+export async function checkTargetOwners(target: ImportTarget): Promise<void> {
+  const { name, nodes } = target;
+  if (serializeOwners(await target.masters()) === serializeOwners(nodes)) return;
+  throw new AdminError(
+    'IMPORT',
+    `slots of cluster ${name} changed owner during the import (scaling or failover), so later writes would be lost. Wait until "undermoon status" shows it healthy with no migrations, flush it, and restart the import`,
+  );
 }
 
 /**

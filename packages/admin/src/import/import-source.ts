@@ -20,11 +20,7 @@ import { AdminError } from '../errors.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 import type { Credentials } from '../node-probe.ts';
 import { findClusterMasters } from './redis-cluster.ts';
-import {
-  checkSourceServer,
-  listDatabases,
-  type SourceServer,
-} from './source-server.ts';
+import { checkSourceServer, listDatabases, type SourceServer } from './source-server.ts';
 
 /** The origin of an import: a single server, or all masters of a Redis Cluster or an undermoon cluster. */
 export interface ImportSource {
@@ -73,11 +69,17 @@ function createServerSource(url: URL, login: SourceLogin): ImportSource | null {
   const server = { address, credentials: readCredentials(url, login), tls, slots: ALL_SLOTS };
   const servers = async (): Promise<readonly SourceServer[]> => {
     const masters = await findClusterMasters(server);
-    const withDatabases = async (one: SourceServer): Promise<SourceServer> => ({ ...one, databases: await checkSourceServer(one) });
+    const withDatabases = async (one: SourceServer): Promise<SourceServer> => ({
+      ...one,
+      databases: await checkSourceServer(one),
+    });
     const found = await Promise.all((masters ?? [server]).map(withDatabases));
     // A cluster node does not replicate PUBLISH, which is needed to learn the database that its stream starts in.
     if (masters === null || listDatabases(found).length === 1) return found;
-    throw new AdminError('IMPORT', `the source ${address} has keys in several databases, but only database 0 can be imported from a server in cluster mode`);
+    throw new AdminError(
+      'IMPORT',
+      `the source ${address} has keys in several databases, but only database 0 can be imported from a server in cluster mode`,
+    );
   };
   return { name: address, servers };
 }

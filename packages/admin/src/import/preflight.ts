@@ -94,7 +94,10 @@ export function checkSource(server: SourceServer, isCutOver: boolean): Promise<v
  * @returns The RDB version of each master.
  * @throws AdminError IMPORT with every missing permission
  */
-export async function checkTargets({ nodes, access }: ImportTarget): Promise<ReadonlyMap<NodeAddress, number>> {
+export async function checkTargets({
+  nodes,
+  access,
+}: ImportTarget): Promise<ReadonlyMap<NodeAddress, number>> {
   const versions = new Map<NodeAddress, number>();
   for (const { address } of nodes) versions.set(address, await checkTarget(address, access));
   return versions;

@@ -1,0 +1,176 @@
+import { Buffer } from 'node:buffer';
+import { createHash } from 'node:crypto';
+
+import type { RespValue } from '@undermoon/resp';
+
+import { AdminError } from '../errors.ts';
+import type { Command, ImportClient } from './import-client.ts';
+
+/** The features that both compared servers have. */
+export interface DigestFeatures {
+  /** True if PEXPIRETIME exists. Otherwise only the presence of a TTL is compared. */
+  readonly hasExpireTime: boolean;
+  readonly hasFieldExpiry: boolean;
+}
+
+/** What identifies a key's contents, whatever the server's version and encoding. */
+export interface KeyDigest {
+  /** As reported by TYPE: `none` if the key does not exist. */
+  readonly type: string;
+  readonly expiry: string;
+  readonly value: string;
+}
+
+/** Values are read in pages, so that neither server blocks for long. */
+const PAGE_ITEMS = 256;
+const PAGE_BYTES = 256 * 1024;
+const DUMP_FOOTER_BYTES = 10;
+const SCAN_COMMANDS = { set: 'SSCAN', hash: 'HSCAN', zset: 'ZSCAN' } as const;
+
+/** Reads a key. The result is meaningful only if the key is not modified meanwhile. */
+export async function digestKey(
+  client: ImportClient,
+  key: Buffer,
+  features: DigestFeatures,
+): Promise<KeyDigest> {
+  const [type, ttl] = await Promise.all([
+    client.callText('TYPE', key),
+    client.callText(features.hasExpireTime ? 'PEXPIRETIME' : 'PTTL', key),
+  ]);
+  const hash = createHash('sha256');
+  for await (const part of readValue(client, key, type, features)) hash.update(part);
+  const expiry = features.hasExpireTime ? ttl : `${Number(ttl) >= 0}`;
+  return { type, expiry, value: hash.digest('hex') };
+}
+
+/** Calls SCAN or one of its relatives until the cursor is 0. A page may repeat elements of an earlier one. */
+export async function* scanPages(
+  client: ImportClient,
+  ...command: Command
+): AsyncGenerator<Buffer[]> {
+  let cursor = '0';
+  do {
+    const [next, page] = getItems(await client.call(...command, cursor, 'COUNT', `${PAGE_ITEMS}`));
+    cursor = getBytes(next).toString();
+    yield getItems(page).map(getBytes);
+  } while (cursor !== '0');
+}
+
+async function* readValue(
+  client: ImportClient,
+  key: Buffer,
+  type: string,
+  features: DigestFeatures,
+): AsyncGenerator<Buffer | string> {
+  switch (type) {
+    case 'none':
+      return;
+    case 'string':
+      for (let at = 0; ; at += PAGE_BYTES) {
+        const page = getBytes(
+          await client.call('GETRANGE', key, `${at}`, `${at + PAGE_BYTES - 1}`),
+        );
+        yield page;
+        if (page.length < PAGE_BYTES) return;
+      }
+    case 'list':
+      for (let at = 0; ; at += PAGE_ITEMS) {
+        const page = getItems(await client.call('LRANGE', key, `${at}`, `${at + PAGE_ITEMS - 1}`));
+        yield serialize(page);
+        if (page.length < PAGE_ITEMS) return;
+      }
+    case 'set':
+    case 'hash':
+    case 'zset':
+      return yield* await digestElements(client, key, type, features);
+    case 'stream':
+      return yield* readStream(client, key);
+    default: {
+      const payload = await client.call('DUMP', key);
+      if (payload.type !== 'null') yield getBytes(payload).subarray(0, -DUMP_FOOTER_BYTES);
+    }
+  }
+}
+
+/** Returns the sorted digests of the elements, because their order depends on the server. */
+async function digestElements(
+  client: ImportClient,
+  key: Buffer,
+  type: keyof typeof SCAN_COMMANDS,
+  { hasFieldExpiry }: DigestFeatures,
+): Promise<string[]> {
+  const digests = new Set<string>();
+  const stride = type === 'set' ? 1 : 2;
+  for await (const page of scanPages(client, SCAN_COMMANDS[type], key)) {
+    const names = page.filter((_, i) => i % stride === 0);
+    const expiries =
+      type === 'hash' && hasFieldExpiry && names.length > 0
+        ? getItems(await client.call('HPEXPIRETIME', key, 'FIELDS', `${names.length}`, ...names))
+        : [];
+    for (const [i, name] of names.entries()) {
+      const text = type === 'set' ? '' : (page[2 * i + 1]?.toString('latin1') ?? '');
+      // Versions format the same score differently.
+      const value = type === 'zset' ? `${Number(text.replace('inf', 'Infinity'))}` : text;
+      const element = [name.toString('latin1'), value, serialize(expiries.slice(i, i + 1))];
+      digests.add(createHash('sha256').update(JSON.stringify(element)).digest('base64'));
+    }
+  }
+  return [...digests].toSorted();
+}
+
+/** Yields the entries and the last ID, then each group's position and the owners of its pending entries. */
+async function* readStream(client: ImportClient, key: Buffer): AsyncGenerator<string> {
+  const count = `${PAGE_ITEMS}`;
+  yield* readIdRange((from) => client.call('XRANGE', key, from, '+', 'COUNT', count));
+  yield serialize([getField(await client.call('XINFO', 'STREAM', key), 'last-generated-id')]);
+  for (const group of getItems(await client.call('XINFO', 'GROUPS', key))) {
+    const name = getField(group, 'name');
+    yield serialize([name, getField(group, 'last-delivered-id')]);
+    yield* readIdRange((from) => client.call('XPENDING', key, getBytes(name), from, '+', count));
+  }
+}
+
+/** Pages through rows that start with a stream ID, and yields the ID and the next column of each. */
+async function* readIdRange(
+  fetchPage: (from: string) => Promise<RespValue>,
+): AsyncGenerator<string> {
+  // Redis 5 has no exclusive ranges, so each page starts with the last row of the previous one.
+  for (let from = '-'; ;) {
+    const rows = getItems(await fetchPage(from)).map((row) => getItems(row).slice(0, 2));
+    yield* rows.map(serialize);
+    if (rows.length < PAGE_ITEMS) return;
+    from = getBytes(rows.at(-1)?.[0]).toString();
+  }
+}
+
+function serialize(values: readonly RespValue[]): string {
+  const parts = values.map((value) => {
+    if (value.type === 'array') return serialize(value.items);
+    if (value.type === 'integer') return `${value.value}`;
+    return JSON.stringify(getBytes(value).toString('latin1'));
+  });
+  return `[${parts.join()}]`;
+}
+
+function getField(reply: RespValue, name: string): RespValue {
+  const items = getItems(reply);
+  const index = items.findIndex((item, i) => i % 2 === 0 && getBytes(item).toString() === name);
+  const value = index < 0 ? undefined : items[index + 1];
+  if (value === undefined) throw createReplyError();
+  return value;
+}
+
+function getItems(reply: RespValue | undefined): readonly RespValue[] {
+  if (reply?.type !== 'array') throw createReplyError();
+  return reply.items;
+}
+
+function getBytes(reply: RespValue | undefined): Buffer {
+  if (reply?.type === 'simple') return Buffer.from(reply.value);
+  if (reply?.type !== 'bulk') throw createReplyError();
+  return reply.value;
+}
+
+function createReplyError(): AdminError {
+  return new AdminError('IMPORT', 'Cannot compare a key: a server sent an unexpected reply.');
+}

@@ -1,0 +1,179 @@
+import type { Buffer } from 'node:buffer';
+
+import { keySlot } from '@undermoon/slots';
+
+import { throwIfAborted } from '../abort.ts';
+import { runOperation, toClusterName } from '../context.ts';
+import { withClient, type ImportClient } from './import-client.ts';
+import { resolveTarget, type ImportOptions } from './import-data.ts';
+import { checkTargetOwners, type ImportTarget } from './import-session.ts';
+import { parseImportSource } from './import-source.ts';
+import { digestKey, scanPages, type DigestFeatures } from './key-digest.ts';
+import { listDatabases, retryWhileStalled, type SourceServer } from './source-server.ts';
+import { formatKey, TargetClients } from './target-clients.ts';
+import { fetchKeyPrefixes } from './target-databases.ts';
+
+/** Options of `verifyImport`. */
+export type VerifyOptions = Omit<
+  ImportOptions,
+  'cutOver' | 'bytesPerSecond' | 'forceSignal' | 'onProgress'
+>;
+
+/** A key that is not the same on both sides. */
+export interface KeyDifference {
+  readonly database: number;
+  /** The first 100 bytes of the key. */
+  readonly key: string;
+  /** `missing`: only the source has the key. `extra`: only the cluster has it. Otherwise, what differs. */
+  readonly reason: 'missing' | 'extra' | 'type' | 'value' | 'expiry';
+}
+
+/** The result of `verifyImport`. SCAN can return a key twice, which is then counted twice. */
+export interface VerifyReport {
+  /** Number of source keys compared. */
+  readonly keys: number;
+  readonly differenceCount: number;
+  /** The first 20 differences. */
+  readonly differences: readonly KeyDifference[];
+}
+
+const DIFFERENCES_MAX = 20;
+/** Bounds the memory for pages of large values. */
+const CONCURRENT_KEYS_MAX = 64;
+
+/**
+ * Compares the type, value and expiry of every key in a source and a cluster, and changes neither. A key that is
+ * written meanwhile can be reported as different.
+ * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED if the comparison could not be completed
+ */
+export function verifyImport(options: VerifyOptions): Promise<VerifyReport> {
+  const own = ['cluster', 'source', 'sourcePassword', 'sourceToken'] as const;
+  return runOperation(options, own, async (context) => {
+    const { access, signal } = context;
+    const login = { password: options.sourcePassword, token: options.sourceToken, access };
+    const source = parseImportSource(options.source, login);
+    const target = await resolveTarget(context, toClusterName(options.cluster));
+    const servers = await retryWhileStalled(() => source.servers());
+    const keyPrefixes = await fetchKeyPrefixes(target, access.proxies, listDatabases(servers));
+    const report = await compareKeys(servers, { ...target, keyPrefixes }, signal);
+    await checkTargetOwners(target);
+    return report;
+  });
+}
+
+/** Compares the keys of the source servers with those of the target's masters. */
+export async function compareKeys(
+  servers: readonly SourceServer[],
+  target: ImportTarget,
+  signal: AbortSignal,
+): Promise<VerifyReport> {
+  const prefixes = new Map([[0, ''], ...(target.keyPrefixes ?? [])]);
+  const comparison = new Comparison(new TargetClients(target, prefixes), prefixes, signal);
+  try {
+    for (const server of servers) {
+      for (const database of listDatabases([server])) {
+        await withClient(server.address, server, async (source) => {
+          if (database !== 0) await source.call('SELECT', `${database}`);
+          await comparison.findChanged(source, server, database);
+          await comparison.findExtra(source, server, database);
+        });
+      }
+    }
+    return comparison.report;
+  } finally {
+    comparison.target.close();
+  }
+}
+
+class Comparison {
+  readonly report = { keys: 0, differenceCount: 0, differences: [] as KeyDifference[] };
+  readonly target: TargetClients;
+  readonly #prefixes: readonly (readonly [database: number, prefix: string])[];
+  readonly #signal: AbortSignal;
+
+  constructor(target: TargetClients, prefixes: ReadonlyMap<number, string>, signal: AbortSignal) {
+    this.target = target;
+    this.#prefixes = [...prefixes].filter(([database]) => database !== 0);
+    this.#signal = signal;
+  }
+
+  /** Compares each key of a source database with the target. */
+  async findChanged(source: ImportClient, server: SourceServer, database: number): Promise<void> {
+    const features = await fetchFeatures([source, ...this.target.all]);
+    await this.#forEachKey(source, async (key) => {
+      if (!ownsKey(server, key)) return;
+      this.report.keys += 1;
+      const compare = (): Promise<KeyDifference['reason'] | null> =>
+        this.#compare(source, database, key, features);
+      // The key or one of its fields may have expired between the two reads.
+      const reason = (await compare()) && (await compare());
+      if (reason !== null) this.#add(database, key, reason);
+    });
+  }
+
+  /** Finds the keys of the target that a source database should have, but does not. */
+  async findExtra(source: ImportClient, server: SourceServer, database: number): Promise<void> {
+    for (const master of this.target.all) {
+      await this.#forEachKey(master, async (stored) => {
+        const text = stored.toString('latin1');
+        const [owner, prefix] = this.#prefixes.find(([, head]) => text.startsWith(head)) ?? [0, ''];
+        const key = stored.subarray(prefix.length);
+        if (owner !== database || !ownsKey(server, key)) return;
+        if ((await source.callText('TYPE', key)) !== 'none') return;
+        if ((await master.callText('TYPE', stored)) !== 'none') this.#add(database, key, 'extra');
+      });
+    }
+  }
+
+  async #compare(
+    source: ImportClient,
+    database: number,
+    key: Buffer,
+    features: DigestFeatures,
+  ): Promise<KeyDifference['reason'] | null> {
+    const stored = this.target.locate(database, key);
+    const [expected, actual] = await Promise.all([
+      digestKey(source, key, features),
+      digestKey(stored.client, stored.key, features),
+    ]);
+    // `findExtra` reports keys that the source no longer has.
+    if (expected.type === 'none') return null;
+    if (actual.type === 'none') return 'missing';
+    return (
+      (['type', 'value', 'expiry'] as const).find((part) => expected[part] !== actual[part]) ?? null
+    );
+  }
+
+  async #forEachKey(client: ImportClient, callback: (key: Buffer) => Promise<void>): Promise<void> {
+    for await (const keys of scanPages(client, 'SCAN')) {
+      throwIfAborted(this.#signal);
+      while (keys.length > 0) await Promise.all(keys.splice(0, CONCURRENT_KEYS_MAX).map(callback));
+    }
+  }
+
+  #add(database: number, key: Buffer, reason: KeyDifference['reason']): void {
+    const { report } = this;
+    report.differenceCount += 1;
+    if (report.differences.length < DIFFERENCES_MAX)
+      report.differences.push({ database, key: formatKey(key), reason });
+  }
+}
+
+function ownsKey({ slots }: SourceServer, key: Buffer): boolean {
+  const slot = keySlot(key, 0, key.length);
+  return slots.some(([start, end]) => slot >= start && slot <= end);
+}
+
+async function fetchFeatures(clients: readonly ImportClient[]): Promise<DigestFeatures> {
+  const isSupported = async (name: string): Promise<boolean> => {
+    // Without arguments, a command that exists fails with another error, whatever the user's permissions.
+    const replies = await Promise.all(clients.map((client) => client.callRaw(name)));
+    return !replies.some(
+      (reply) => reply.type === 'error' && reply.value.startsWith('ERR unknown command'),
+    );
+  };
+  return {
+    hasExpireTime: await isSupported('PEXPIRETIME'),
+    hasFieldExpiry: await isSupported('HPEXPIRETIME'),
+  };
+}

@@ -1,0 +1,45 @@
+import type { Buffer } from 'node:buffer';
+import { corruptSnapshot } from './errors.ts';
+import { InputBuffer } from './input-buffer.ts';
+import type { RdbEntry } from './rdb-entry.ts';
+import { RdbReader } from './rdb-reader.ts';
+
+/** A key or a function library of an RDB file. An entry is valid only until the next item is requested. */
+export type RdbItem =
+  | { readonly type: 'key'; readonly entry: RdbEntry }
+  | { readonly type: 'function'; readonly library: Buffer };
+
+const MIB = 1024 * 1024;
+/** The default `proto-max-bulk-len`, above which RESTORE would reject a value. */
+const VALUE_BYTES_MAX = 512 * MIB;
+const LIMITS = {
+  stringBytesMax: VALUE_BYTES_MAX,
+  textBytesMax: 64 * MIB,
+  wholeValueBytesMax: VALUE_BYTES_MAX,
+  acceptsParts: false,
+};
+
+/**
+ * Reads an RDB file, such as `fs.createReadStream('dump.rdb')`. The checksum is verified after the last item.
+ * @throws ReplicationError if the data is truncated, corrupt or of an unknown format, has a value above 512 MiB, or
+ * continues after the snapshot, as an append-only file does.
+ */
+export async function* readRdb(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<RdbItem> {
+  const input = new InputBuffer();
+  const reader = new RdbReader(input, LIMITS);
+  let isComplete = false;
+  for await (const chunk of chunks) {
+    for (let at = 0; at < chunk.length;) {
+      at += input.append(chunk, at);
+      while (!isComplete) {
+        const event = reader.next();
+        if (event === 'more') break;
+        if (event === 'entry') yield { type: 'key', entry: reader.entry };
+        if (event === 'function') yield { type: 'function', library: reader.metadata.library };
+        isComplete = event === 'end';
+      }
+      if (isComplete && input.start < input.end) throw corruptSnapshot('data follows its end');
+    }
+  }
+  if (!isComplete) throw corruptSnapshot('it is truncated');
+}
