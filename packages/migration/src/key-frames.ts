@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { keySlot, latin1KeySlot } from '@undermoon/slots';
+import { keySlot } from '@undermoon/slots';
 import type { Batch } from './write-sequencer.ts';
 
 const BYTES = 4 * 1024;
@@ -106,12 +106,6 @@ export class KeyFrames implements Batch {
     }
     return end;
   }
-}
-
-/** Returns the slot that the key at `bytes[start, end)` has once `prefix` is prepended. */
-export function getPrefixedSlot(prefix: string, bytes: Buffer, start: number, end: number): number {
-  if (prefix === '') return keySlot(bytes, start, end);
-  return latin1KeySlot(prefix + bytes.toString('latin1', start, end));
 }
 
 export function createView({ buffer, byteOffset, byteLength }: Uint8Array): DataView {

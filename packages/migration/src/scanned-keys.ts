@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer';
-import { KeyFrames, createView, getPrefixedSlot } from './key-frames.ts';
+import { KeyFrames, createView } from './key-frames.ts';
+import { getPrefixedSlot } from './prefixed-slot.ts';
 import { ScanPartitions, type ScanPartition } from './scan-partitions.ts';
 import { ReplyReader } from './reply-reader.ts';
 

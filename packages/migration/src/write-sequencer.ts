@@ -7,7 +7,7 @@ import {
   resolveCommand,
 } from '@undermoon/commands';
 import { latin1KeySlot } from '@undermoon/slots';
-import { getPrefixedSlot } from './key-frames.ts';
+import { getPrefixedSlot } from './prefixed-slot.ts';
 import { NOT_STARTED, RecopyQueue } from './recopy-queue.ts';
 import {
   findKeyWrittenToDatabase,

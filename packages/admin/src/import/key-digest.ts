@@ -119,7 +119,7 @@ async function digestElements(
 }
 
 /** Yields the entries and the last ID, then each group's position and the owners of its pending entries. */
-async function* readStream(client: ImportClient, key: Buffer): AsyncGenerator<string> {
+async function* readStream(client: ImportClient, key: Buffer): AsyncGenerator<string, void> {
   const count = `${PAGE_ITEMS}`;
   yield* readIdRange((from) => client.call('XRANGE', key, from, '+', 'COUNT', count));
   yield serialize([getField(await client.call('XINFO', 'STREAM', key), 'last-generated-id')]);
