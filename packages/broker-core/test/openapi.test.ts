@@ -246,6 +246,8 @@ describe('the OpenAPI document', () => {
     let failuresLeft = 1;
     const running: RunningBroker = await startBroker({
       token: 'secret',
+      // Leaves a queued migration to cancel.
+      migrationLimit: 1,
       fetchEpoch: () => Promise.resolve(null),
       fetchStatus: (proxy) => {
         const statuses = failuresLeft > 0 ? [] : buildStatuses(running.broker.state());

@@ -147,9 +147,7 @@ function createState(
   };
   const migrator = createMigrator(settings, replication, () => state, onProgress);
   // No client is served before the first metadata, so there is nothing to republish.
-  const republish = (): void => {
-    if (state.table !== EMPTY_TABLE) publish(latest);
-  };
+  const republish = (): void => (state.table === EMPTY_TABLE ? undefined : publish(latest));
   const { awaited, yielded } = createHandoverTrackers(options, {
     limitMs: () => settings.waitMs + 2 * (replication.leaseMs ?? 0),
     fetchPosition: (master) => replication.readPosition(master),
