@@ -100,7 +100,7 @@ export class MasterGuard {
    */
   getUser(runId: string | null): ReplicationUser | null | undefined {
     if (this.#isUnsupported) return null;
-    return this.#user?.username === `undermoon-${runId}` ? this.#user : undefined;
+    return runId !== null && this.#user?.username === getUserName(runId) ? this.#user : undefined;
   }
 
   /** Trusts the data of this process without further checks. */
@@ -146,7 +146,7 @@ export class MasterGuard {
    */
   async isCounted(client: RedisControlClient, run: ServerRun | null): Promise<boolean | null> {
     if (run === null || this.#isUnsupported) return true;
-    const userReply = await queryServer(client, ['ACL', 'GETUSER', `undermoon-${run.id}`]);
+    const userReply = await queryServer(client, ['ACL', 'GETUSER', getUserName(run.id)]);
     if (!userReply.ok) return null;
     if (userReply.value.type === 'error') return true;
     const mark = parseUserState(userReply.value);
@@ -162,7 +162,7 @@ export class MasterGuard {
     client: RedisControlClient,
     run: ServerRun,
   ): Promise<void> {
-    const name = `undermoon-${run.id}`;
+    const name = getUserName(run.id);
     if (this.#user?.username === name) return;
     this.#user = null;
     const reply = await queryServer(client, ['ACL', 'GETUSER', name]);
@@ -184,7 +184,7 @@ export class MasterGuard {
       this.accept(run.id);
       return;
     }
-    const name = `undermoon-${run.id}`;
+    const name = getUserName(run.id);
     // The broker has recorded this very process as the one with the shard's data.
     if (run.id === desired.sync?.masterRunId) this.accept(run.id);
     if (this.#accepted !== run.id) await this.#judge(desired, name, { ...master, run });
@@ -338,6 +338,11 @@ const POSSIBLE_DATA_LOSS_MESSAGE =
   'master restarted with possible data loss and the state of its replica is unknown; refusing traffic';
 const UNSUPPORTED_MESSAGE =
   'cannot create a replication user on the master; if it restarts empty, its replica will lose its data too';
+
+/** Returns the name of the replication user, which also marks this server process as trusted. */
+function getUserName(runId: string): string {
+  return `undermoon-${runId}`;
+}
 
 function isAttached(desired: ReplEntry, replica: NodeAddress, observed: ObservedRole): boolean {
   if (observed.kind !== 'master') return false;
