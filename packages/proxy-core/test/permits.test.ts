@@ -157,7 +157,7 @@ test('fails commands once the wait has run out, until the permit returns', async
   expect(await unsent.done).toMatch(DOWN);
   expect(await query(shard.client, 'INCR n')).toMatch(DOWN);
   shard.setPermit(LEASE);
-  await expect.poll(() => query(shard.client, 'INCR n')).toBe('1');
+  expect(await query(shard.client, 'INCR n')).toBe('1');
 });
 
 test('reads a replica without a permit only while its role is replica', async () => {

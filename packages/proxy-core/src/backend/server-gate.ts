@@ -18,8 +18,6 @@ type Listing = 'master' | 'replica' | 'none';
 export class ServerGate implements ConnectionGate {
   readonly acks: ReplicaAcks;
   durability: Durability = 'async';
-  /** True once the wait has run out. Commands then fail immediately until the permit returns. */
-  isTimedOut = false;
   readonly #loop: DataLoop;
   readonly #address: NodeAddress;
   readonly #permit: PermitView;
@@ -33,6 +31,8 @@ export class ServerGate implements ConnectionGate {
   #isRetired = false;
   /** When the first connection began to wait, or -1 if the gate has been open since. */
   #closedSinceMs = -1;
+  /** True if the wait had run out at the previous poll. */
+  #wasTimedOut = false;
   /** The permit's term at the previous poll. */
   #term = 0;
   #cancelPoll: (() => void) | null = null;
@@ -58,6 +58,11 @@ export class ServerGate implements ConnectionGate {
    */
   get isReplica(): boolean {
     return this.#listing === 'replica' && this.#permit.isReplica;
+  }
+
+  /** True once the wait has run out. Commands then fail immediately until the server can be used again. */
+  get isTimedOut(): boolean {
+    return this.#wasTimedOut && !this.isOpen && !this.isReplica;
   }
 
   /** Resumes or aborts the connection when the permit returns, the master is demoted or the wait runs out. */
@@ -119,13 +124,13 @@ export class ServerGate implements ConnectionGate {
   #pollWaiters(isOpen: boolean, isDemoted: boolean): void {
     const isRerouted = this.#listing === 'none' || this.isReplica;
     if (isOpen || isRerouted) this.#closedSinceMs = -1;
-    this.isTimedOut =
+    this.#wasTimedOut =
       this.#closedSinceMs >= 0 && this.#loop.runningMs - this.#closedSinceMs >= this.#timeoutMs;
     for (const waiter of Array.from(this.#waiters)) {
       if (!this.#waiters.has(waiter)) continue;
       // Unsent commands for a demoted master keep waiting, until the table says where they should go.
       if (isRerouted || (isDemoted && waiter.sentCount > 0)) waiter.abort('lost');
-      else if (this.isTimedOut) waiter.abort('timeout');
+      else if (this.#wasTimedOut) waiter.abort('timeout');
       else if (isOpen) waiter.resume();
     }
   }
