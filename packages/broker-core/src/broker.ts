@@ -22,6 +22,7 @@ import { isShared } from './persistence/meta-storage.ts';
 import { ReporterRegistry } from './store/reporter-registry.ts';
 import { Replicator } from './store/standby-push.ts';
 import { RoleRecovery } from './store/role-recovery.ts';
+import { checkMigrationSupport } from './store/migration-support.ts';
 import { ScaleJobs } from './store/scale-jobs.ts';
 import { StoreRunner } from './store/store-runner.ts';
 import { WatchHub } from './store/watch-hub.ts';
@@ -321,6 +322,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       queueLengthMax,
       context: applyContext,
       findBlocker: (command) => recovery.findBlocker(command),
+      checkStep: (before, step) => checkMigrationSupport(before, step, options.fetchStatus),
       onCommitted: (before, after) => hub.publish(before, after),
       aroundSave: (save) => metrics.timeSave(save),
       onMutation,

@@ -243,21 +243,21 @@ describe('the OpenAPI document', () => {
 
   test("matches a real broker's responses on every route", async () => {
     // In the first failover, the partner does not respond.
-    let failuresLeft = 1;
+    let isPartnerDown = false;
     const running: RunningBroker = await startBroker({
       token: 'secret',
       // Leaves a queued migration to cancel.
       migrationLimit: 1,
       fetchEpoch: () => Promise.resolve(null),
       fetchStatus: (proxy) => {
-        const statuses = failuresLeft > 0 ? [] : buildStatuses(running.broker.state());
-        failuresLeft--;
+        const statuses = isPartnerDown ? [] : buildStatuses(running.broker.state());
         return Promise.resolve(statuses.find((status) => status.proxy === proxy)?.servers ?? null);
       },
     });
     await addProxies(running.client, 6);
     const faults: string[] = [];
     for (const one of CALLS) {
+      isPartnerDown = one[0] === 'failover' && one[1] === 409;
       const answer = await call(running, one);
       expect([one[0], answer.status, answer.text]).toEqual([one[0], one[1], answer.text]);
       faults.push(...validateResponse(one[0], answer));

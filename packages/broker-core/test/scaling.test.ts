@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
 import type { CancelResult } from '../src/proxies/request-cancel.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
-import { clusterName, DEMO, epoch, proxyAt } from './store-fixture.ts';
+import { buildStatuses, clusterName, DEMO, epoch, proxyAt } from './store-fixture.ts';
 
 /** Starts a broker with 8 proxies and the cluster `demo` on two of them. */
 async function startSmall(): Promise<RunningBroker> {
@@ -21,6 +21,42 @@ async function commitAll({ client }: RunningBroker): Promise<void> {
 }
 
 describe('nodes and migrations', () => {
+  test('rejects every way to migrate slots if a server reports no run ID', async () => {
+    let lacksRunId = false;
+    const running: RunningBroker = await startBroker({
+      fetchEpoch: () => Promise.resolve(epoch(1000)),
+      fetchStatus: async (proxy) => {
+        const status = buildStatuses(running.broker.state()).find((each) => each.proxy === proxy);
+        if (!lacksRunId) return status?.servers ?? null;
+        return status?.servers?.map((server) => ({ ...server, lacksRunId: true })) ?? null;
+      },
+    });
+    const { ask, client, broker } = running;
+    await addProxies(client, 8);
+    await client.createCluster(DEMO, 8);
+    const expectRejected = async (change: Promise<unknown>): Promise<void> => {
+      const before = broker.state();
+      await expect(change).rejects.toMatchObject({
+        code: 'MIGRATION_UNSUPPORTED',
+        message: expect.stringContaining('no run_id') as string,
+      });
+      expect(broker.state()).toBe(before);
+    };
+    lacksRunId = true;
+    await expectRejected(client.scaleCluster(DEMO, 12));
+    await expectRejected(client.scaleCluster(DEMO, 4));
+    await expectRejected(client.shrinkCluster(DEMO, 4));
+    const preview = await ask('POST', '/api/v3/clusters/migrations/shrink/demo/4?dry_run=true');
+    expect([preview.status, preview.json]).toMatchObject([409, { error: 'MIGRATION_UNSUPPORTED' }]);
+    lacksRunId = false;
+    await ask('PATCH', '/api/v3/clusters/nodes/demo', { node_number: 4 });
+    lacksRunId = true;
+    await expectRejected(client.expandCluster(DEMO));
+    await expectRejected(client.rebalanceCluster(DEMO));
+    // Removing nodes without slots needs no migration.
+    await client.scaleCluster(DEMO, 8);
+  });
+
   test('scales out and back in', async () => {
     const running = await startSmall();
     const { ask, client } = running;

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { rebalanceCluster, scaleCluster } from '@undermoon/admin';
+import { scaleCluster } from '@undermoon/admin';
 import { startCluster } from '@undermoon/local-cluster';
 import { findKvrocks, until } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
@@ -82,12 +82,11 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
     expect(((await pages.toArray()) as string[][]).flat().toSorted()).toEqual(KEYS.toSorted());
   });
 
-  it('refuses to scale or rebalance, and changes nothing', async () => {
+  it('refuses to scale, and changes nothing', async () => {
     const { nodes } = await untilInSync();
     const options = { broker: running().brokerUrl, cluster: running().name };
-    const error = { code: 'REFUSED', message: expect.stringContaining('no run_id') as string };
+    const error = { code: 'MIGRATION_UNSUPPORTED', message: expect.stringContaining('no run_id') as string };
     await expect(scaleCluster({ ...options, nodes: 8 })).rejects.toMatchObject(error);
-    await expect(rebalanceCluster(options)).rejects.toMatchObject(error);
     expect((await untilInSync()).nodes).toHaveLength(nodes.length);
   });
 

@@ -89,6 +89,7 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
       return new CommandError('FAILED', `the server at ${url} is not a broker: ${error.message}`, {
         cause: error,
       });
+    case 'MIGRATION_UNSUPPORTED':
     case 'INVALID_USER':
     case 'USER_NOT_FOUND':
     case 'USER_LIMIT_EXCEEDED':

@@ -14,7 +14,6 @@ import {
   type ScalingContext,
   type ScalingEvent,
 } from '../migrations/follow-migrations.ts';
-import { checkMigrationSupport } from '../migrations/migration-support.ts';
 import { countNodesAfterMigrations } from '../migrations/slot-ownership.ts';
 import { CHUNK_NODES, freeNodes, hasFreeChunk } from './free-nodes.ts';
 
@@ -47,7 +46,7 @@ export interface ScalingResult {
 /**
  * Scales a cluster out or in, waits for the slot migrations, and removes nodes that are left without
  * slots. Aborting does not stop the migrations; calling it again resumes the wait.
- * @throws AdminError REFUSED, INSUFFICIENT_MEMORY, MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
+ * @throws AdminError INSUFFICIENT_MEMORY, MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
  */
 export function scaleCluster(options: ScaleOptions): Promise<ScalingResult> {
   return runScaling(options, ['nodes', 'force', 'detach'], async (context) => {
@@ -55,7 +54,6 @@ export function scaleCluster(options: ScaleOptions): Promise<ScalingResult> {
     const { nodes, force = false, detach = false } = options;
     checkPositiveInteger('nodes', nodes);
     if (!(await isAlreadyPlanned(broker, cluster, nodes))) {
-      await checkMigrationSupport(context, nodes);
       if (!force) await checkMemory(broker, cluster, nodes);
       // The broker would remove free nodes at once, with the keys that they have not deleted yet.
       const current = (await broker.cluster(cluster))?.nodes ?? [];
@@ -90,12 +88,11 @@ export function checkScaleIn(options: ClusterOptions & Pick<ScaleOptions, 'nodes
 
 /**
  * Migrates slots until every master has its share.
- * @throws AdminError REFUSED, MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
+ * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
  */
 export function rebalanceCluster(options: RebalanceOptions): Promise<ScalingResult> {
   return runScaling(options, ['detach'], async (context) => {
     const { broker, cluster } = context;
-    await checkMigrationSupport(context, null);
     await broker.rebalanceCluster(cluster);
     const migrationCount = (await broker.migrations(cluster)).migrations.length;
     context.emit({ type: 'planned', migrationCount, surplusNodes: 0 });

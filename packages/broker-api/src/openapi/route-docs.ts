@@ -91,6 +91,7 @@ const FAILOVER_CODES = [
   'NO_AVAILABLE_RESOURCE',
 ] as const;
 const SCALE_CODES = [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'NODE_NUMBER_CHANGING'] as const;
+const MIGRATE_CODES = [...SCALE_CODES, 'MIGRATION_UNSUPPORTED'] as const;
 
 /** Descriptions of all routes. A missing entry is a type error. */
 export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
@@ -265,7 +266,7 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     query: dryRunSchema,
     body: addNodesSchema,
     response: nodesOrPlan,
-    codes: [...SCALE_CODES, ...ALLOCATION_CODES],
+    codes: [...MIGRATE_CODES, ...ALLOCATION_CODES],
   },
   addNodesUpTo: {
     tag: 'clusters',
@@ -273,7 +274,7 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     query: dryRunSchema,
     body: addNodesUpToSchema,
     response: nodesOrPlan,
-    codes: [...SCALE_CODES, ...ALLOCATION_CODES, 'NODE_NUM_ALREADY_ENOUGH'],
+    codes: [...MIGRATE_CODES, ...ALLOCATION_CODES, 'NODE_NUM_ALREADY_ENOUGH'],
   },
   deleteFreeNodes: {
     tag: 'clusters',
@@ -287,14 +288,14 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     summary: 'Plans slot migrations to the nodes that have no slots.',
     query: dryRunSchema,
     response: planOrEmpty,
-    codes: [...SCALE_CODES, 'SLOTS_ALREADY_EVEN'],
+    codes: [...MIGRATE_CODES, 'SLOTS_ALREADY_EVEN'],
   },
   shrinkCluster: {
     tag: 'migrations',
     summary: 'Plans slot migrations that empty the last chunks.',
     query: dryRunSchema,
     response: planOrEmpty,
-    codes: [...SCALE_CODES, 'FREE_NODE_FOUND', 'INVALID_NODE_NUMBER'],
+    codes: [...MIGRATE_CODES, 'FREE_NODE_FOUND', 'INVALID_NODE_NUMBER'],
   },
   scaleCluster: {
     tag: 'migrations',
@@ -302,7 +303,7 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     query: dryRunSchema,
     response: planOrEmpty,
     codes: [
-      ...SCALE_CODES,
+      ...MIGRATE_CODES,
       ...ALLOCATION_CODES,
       'FREE_NODE_FOUND',
       'SLOTS_ALREADY_EVEN',
@@ -314,7 +315,7 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     summary: 'Plans slot migrations that give every master its share of the slots.',
     query: dryRunSchema,
     response: planOrEmpty,
-    codes: [...SCALE_CODES, 'SLOTS_ALREADY_EVEN'],
+    codes: [...MIGRATE_CODES, 'SLOTS_ALREADY_EVEN'],
   },
   migrations: {
     tag: 'migrations',

@@ -142,14 +142,16 @@ async function change(
  * Applies the commands to a copy of the state and returns the plan. Only a failure of the first command is an
  * error.
  */
-function preview(
+async function preview(
   context: RouteContext,
   name: ClusterName,
   commands: readonly ScaleCommand[],
-): RouteReply {
+): Promise<RouteReply> {
   const before = context.runner.state;
   let state = before;
   for (const command of commands) {
+    const unsupported = await context.runner.check(command);
+    if (unsupported !== null) return unsupported;
     const step = apply(state, command, context.applyContext());
     if (!step.outcome.ok && command === commands[0]) return step.outcome;
     if (step.outcome.ok) state = step.state;

@@ -5,6 +5,7 @@ import {
   done,
   type ApplyContext,
   type StoreCommand,
+  type StoreError,
   type StoreEvent,
   type StoreStep,
 } from '../core/state/command.ts';
@@ -27,6 +28,11 @@ export interface StoreRunnerOptions {
   readonly queueLengthMax: number;
   /** Returns an error if the command must be rejected right now, otherwise `null`. */
   findBlocker?(command: StoreCommand): BrokerError | null;
+  /**
+   * Checks the result that a command on one cluster would have, before the command is queued. Returns `null` if that
+   * needs no check.
+   */
+  checkStep?(before: StoreState, step: StoreStep): Promise<StoreError | null> | null;
   /** Returns the current time and settings for `apply`. */
   context(): ApplyContext;
   /** Called for every state transition once it is saved and visible. Must not throw. */
@@ -108,6 +114,32 @@ export class StoreRunner {
    * state unchanged.
    */
   run(command: StoreCommand, origin: Origin | null = null): Promise<StoreStep> {
+    const checked = this.check(command);
+    if (checked === null) return this.#enqueue(command, origin);
+    return checked.then((error) => {
+      if (error === null) return this.#enqueue(command, origin);
+      const { state } = this;
+      const epochs = { epochBefore: state.globalEpoch, epochAfter: state.globalEpoch };
+      this.#options.onMutation?.({ command, origin, ...epochs, outcome: error.code });
+      return { state, events: [], outcome: error };
+    });
+  }
+
+  /** Runs only `checkStep` for a command, and changes nothing. */
+  check(command: StoreCommand): Promise<StoreError | null> | null {
+    if (this.#options.checkStep === undefined || !('name' in command)) return null;
+    const { state } = this;
+    let step: StoreStep;
+    try {
+      step = apply(state, command, this.#options.context());
+    } catch {
+      // The error is reported when the queued command is applied.
+      return null;
+    }
+    return this.#options.checkStep(state, step);
+  }
+
+  #enqueue(command: StoreCommand, origin: Origin | null): Promise<StoreStep> {
     const rejection = this.#stopped ?? this.#options.findBlocker?.(command) ?? null;
     if (rejection !== null) return Promise.reject(rejection);
     if (this.#queue.length >= this.#options.queueLengthMax) {

@@ -17,6 +17,8 @@ export interface BackendStatus {
   readonly isUp: boolean;
   /** The `run_id` of the Redis process, or `null` if unknown. */
   readonly runId: string | null;
+  /** Set if the server reports no `run_id`, as Kvrocks. Its slots cannot migrate. */
+  readonly lacksRunId?: true;
   /** True for a replica that has completed a sync from its master, however long ago. */
   readonly hasSynced: boolean;
   /** True for a replica that is connected to its master. */
@@ -44,6 +46,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
     isManaged: status.mode !== 'unmanaged',
     isUp: downForMs === 0 && !isLoading && !isUnresponsive && !hasDataLoss && !isWaiting,
     runId: status.runId,
+    ...(status.lacksRunId && { lacksRunId: true }),
     hasSynced: status.hasSynced,
     isLinked: status.state === 'ok' && status.link === 'connected',
     keyCount: status.keyCount,

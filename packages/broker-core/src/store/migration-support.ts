@@ -1,0 +1,26 @@
+import { listProxies } from '../core/placement/allocate.ts';
+import type { StoreError, StoreStep } from '../core/state/command.ts';
+import type { StoreState } from '../core/state/model.ts';
+import { collectStatuses, type FetchStatus } from '../proxies/fetch-status.ts';
+
+/**
+ * Rejects a step that plans migrations, or adds nodes for them, in a cluster whose servers cannot migrate slots. A
+ * proxy that does not reply is no reason to reject it: the migration waits for that proxy.
+ * @returns `null` at once if the step does neither.
+ */
+export function checkMigrationSupport(
+  before: StoreState,
+  { events }: StoreStep,
+  fetchStatus: FetchStatus,
+): Promise<StoreError | null> | null {
+  const event = events.find(({ kind }) => kind === 'migrations-planned' || kind === 'nodes-added');
+  const cluster = event !== undefined && 'name' in event ? before.clusters.get(event.name) : undefined;
+  if (cluster === undefined) return null;
+  const proxies = listProxies(cluster.chunks).filter((proxy) => !before.failedProxies.has(proxy));
+  return collectStatuses(proxies, fetchStatus).then((statuses) => {
+    const server = statuses.flatMap(({ servers }) => servers ?? []).find((each) => each.lacksRunId);
+    if (server === undefined) return null;
+    const message = `cannot migrate the slots of cluster ${cluster.name}: server ${server.node} reports no run_id in INFO, as is the case with Kvrocks. Slot migration needs Redis or Valkey. Create a cluster of the desired size and copy the data to it`;
+    return { ok: false, code: 'MIGRATION_UNSUPPORTED', message };
+  });
+}
