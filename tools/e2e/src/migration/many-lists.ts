@@ -109,6 +109,11 @@ async function scale(
   victim: Victim | null,
 ): Promise<void> {
   console.error(`      scaling to ${nodes} nodes, killing ${victim?.[0] ?? 'nothing'}`);
+  if (victim !== null && REPLACED.includes(victim)) {
+    // A proxy is replaced only once it has no masters left, and an earlier round may have given it two.
+    await requestCluster(cluster, 'PUT', `balance/${cluster.name}`);
+    await untilRecovered(cluster);
+  }
   const ends = await beginScaling(cluster, nodes);
   if (victim !== null) {
     await untilListsArrive(ends.destination.server.address);

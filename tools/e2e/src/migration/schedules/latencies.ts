@@ -57,10 +57,8 @@ export const LATENCIES: readonly Schedule[] = [
       const client = new RetryingClient(testbed.addresses);
       const length = textOfReply(await client.sendWithRetry('LLEN', `{${key}}all`));
       ensure(length === `${done}`, `${length} elements, ${done} were acknowledged`);
-      ensure(
-        textOfReply(await popped).startsWith('MOVED'),
-        'the waiting client was not redirected',
-      );
+      const reply = textOfReply(await popped);
+      ensure(reply.startsWith('MOVED'), `the waiting client was not redirected: ${reply}`);
       await client.close();
     },
   },
