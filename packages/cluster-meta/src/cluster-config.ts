@@ -36,7 +36,7 @@ export interface ClusterConfig {
 export interface MigrationConfig {
   /** Seconds. */
   readonly maxMigrationTime: number;
-  /** Milliseconds. */
+  /** Milliseconds. It also limits a handover of this version that has to copy large values while clients wait. */
   readonly maxBlockingTime: number;
   /** Microseconds. */
   readonly scanInterval: number;

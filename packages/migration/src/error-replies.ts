@@ -1,4 +1,4 @@
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { ReplyReader } from './reply-reader.ts';
 
 /** Errors of a server that did not execute the command, but will once a script has ended or its data is loaded. */
@@ -6,6 +6,8 @@ export const TRANSIENT_ERROR: RegExp = /^(?:BUSY|LOADING|TRYAGAIN)\b/;
 
 /** Errors of a server that does not have the command, or does not let this user run it. */
 export const UNAVAILABLE_ERROR: RegExp = /^(?:NOPERM\b|ERR unknown (?:sub)?command)/i;
+
+const KEY_SHOWN_MAX = 100;
 
 const ADVICE: readonly (readonly [error: RegExp, advice: string])[] = [
   [/^NOPERM\b/, 'Grant the permission with ACL SETUSER, or connect as another user.'],
@@ -44,4 +46,9 @@ export function getCommandName(pipeline: Buffer, index = 0): string {
   const argc = args.header();
   const name = args.text().toUpperCase();
   return argc > 1 && CONTAINER_COMMANDS.test(name) ? `${name} ${args.text().toUpperCase()}` : name;
+}
+
+/** Formats a latin1 key for a message. Long keys are truncated. */
+export function quoteKey(key: string): string {
+  return JSON.stringify(Buffer.from(key, 'latin1').toString('utf8', 0, KEY_SHOWN_MAX));
 }

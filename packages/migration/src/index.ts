@@ -1,4 +1,5 @@
 export type {
+  FinishOptions,
   TransferErrorCode,
   TransferLimits,
   TransferProgress,

@@ -19,16 +19,27 @@ export interface LargeValuesOptions {
   readonly onProgress: () => void;
 }
 
-/** After writes have invalidated this many attempts, a value is copied with a single DUMP, however long that blocks. */
 const ATTEMPTS_MAX = 4;
-/** Before a value is copied with DUMP yet again, the source is left alone for this long per MiB of the value. */
-const DUMP_BACKOFF_MS_PER_MIB = 250;
+/** A deferred value is copied again after this long without a write, per MiB of its size. */
+const QUIET_MS_PER_MIB = 250;
+const QUIET_MS_MIN = 1000;
 const MIB = 1024 * 1024;
+/** A larger value is not dumped if it can be split, because RESTORE could block the destination for many seconds. */
+const DUMP_BYTES_MAX = 256 * MIB;
 /** Limits on the stale fields per request, and on the hashes that have such a request in flight. */
 const FIELDS_MAX = 1024;
 const FIELD_READS_MAX = 8;
 
-/** Copies large values in parts so that neither server blocks for long. Handles one value and one part at a time. */
+/**
+ * Decides how each large value is copied, and copies values in parts, one value and one part at a time. A value moves
+ * on to the next method when writes have invalidated its copy.
+ *
+ * | method                         | cost                          | stays valid under                         |
+ * | ------------------------------ | ----------------------------- | ----------------------------------------- |
+ * | parts, `ATTEMPTS_MAX` times    | none                          | writes that a partial copy can follow     |
+ * | one DUMP                       | blocks both servers           | writes that a complete copy can replay    |
+ * | deferred; see `RecopyQueue`    | lengthens the cut-over        | any write                                 |
+ */
 export class LargeValues {
   /** Number of values copied, including repeats. */
   copiedCount = 0;
@@ -42,8 +53,8 @@ export class LargeValues {
   readonly #attempts = new Map<string, number>();
   /** The values that have to be copied with DUMP, each with the reason. */
   readonly #indivisible = new Map<string, string>();
-  /** The values that have been copied with DUMP at least once. */
-  readonly #dumped = new Set<string>();
+  /** Number of values that were found after the first round. */
+  #lateCount = 0;
   /** The hashes whose stale fields are being read. */
   readonly #fieldReads = new Set<string>();
   #fieldCount = 16;
@@ -74,22 +85,25 @@ export class LargeValues {
     const { recopies } = this.#options.sequencer;
     if (recopies.getPartialCopy(key) !== null) return true;
     const attempts = (this.#attempts.get(key) ?? 0) + 1;
-    if (attempts > ATTEMPTS_MAX || this.#indivisible.has(key)) {
-      if (this.#dumped.has(key))
-        recopies.backOff(key, Math.floor(bytes / MIB) * DUMP_BACKOFF_MS_PER_MIB);
-      this.#dumped.add(key);
-      return false;
-    }
     this.#attempts.set(key, attempts);
+    // Writes such as RENAME can produce new large keys faster than they are copied.
+    if (attempts === 1 && this.#firstRoundCount !== null && ++this.#lateCount > ATTEMPTS_MAX)
+      recopies.defer(key);
+    if (attempts > ATTEMPTS_MAX || this.#indivisible.has(key))
+      recopies.setQuietPeriod(key, Math.max(QUIET_MS_MIN, (bytes / MIB) * QUIET_MS_PER_MIB));
+    if (attempts === ATTEMPTS_MAX + 1 && bytes <= DUMP_BYTES_MAX) return false;
+    return this.split(key, bytes) === null;
+  }
+
+  /** Queues a value to be copied in parts. Returns `null`, or why that is impossible as a clause for a message. */
+  split(key: string, bytes: number): string | null {
+    const { recopies } = this.#options.sequencer;
+    const reason = this.#indivisible.get(key) ?? null;
+    if (reason !== null || recopies.getPartialCopy(key) !== null) return reason;
     recopies.startPartialCopy(key, NOT_STARTED);
     this.#waiting.push({ key, bytes });
     this.#addedCount += 1;
-    return true;
-  }
-
-  /** Returns why `add` rejects a key, as a clause for an error message. */
-  explainIndivisible(key: string): string {
-    return this.#indivisible.get(key) ?? `writes invalidated ${ATTEMPTS_MAX} attempts`;
+    return null;
   }
 
   /** Requests the next part unless one is in flight. */

@@ -37,6 +37,9 @@ export interface PartialCopy {
  *
  * A large value is tracked separately while it is copied in parts. Marking it during that time restarts its copy.
  *
+ * A large value that writes keep invalidating is deferred: it is dequeued only once it has not been written for its
+ * quiet period, or when `release` is called for the cut-over. Neither case depends on what the writes do.
+ *
  * Marking an in-flight key is a no-op: until its new value arrives, only earlier writes are applied, so that value
  * includes them.
  */
@@ -46,16 +49,32 @@ export class RecopyQueue {
   readonly #inFlight = new Set<string>();
   readonly #partialCopies = new Map<string, PartialCopy>();
   readonly #large = new Set<string>();
-  /** The remaining time in milliseconds for which a key is not dequeued. */
-  readonly #backoffMs = new Map<string, number>();
+  /** The quiet period of each key that is deferred when it gets out of sync. */
+  readonly #quietMs = new Map<string, number>();
+  /** The deferred keys that cannot be dequeued yet, each with the remainder of its quiet period. */
+  readonly #delayedMs = new Map<string, number>();
+  readonly #deferred = new Set<string>();
 
   /** Number of keys that are out of sync. */
   get size(): number {
     return (
       this.#waiting.size +
       this.#inFlight.size +
+      this.#delayedMs.size +
       this.#partialCopies.size +
       this.staleFields.keyCount
+    );
+  }
+
+  /** The keys that a transfer does not wait for before it is ready. They stay here until they are in sync. */
+  get deferred(): ReadonlySet<string> {
+    return this.#deferred;
+  }
+
+  /** True if a large value that is not deferred is out of sync. Takes time proportional to `size`. */
+  get awaitsLargeValue(): boolean {
+    return [...this.#partialCopies.keys(), ...this.#waiting, ...this.#inFlight].some(
+      (key) => this.#large.has(key) && !this.#deferred.has(key),
     );
   }
 
@@ -65,10 +84,7 @@ export class RecopyQueue {
 
   has(key: string): boolean {
     return (
-      this.#waiting.has(key) ||
-      this.#inFlight.has(key) ||
-      this.#partialCopies.has(key) ||
-      this.staleFields.has(key)
+      this.#isQueued(key) || this.#partialCopies.has(key) || this.staleFields.has(key)
     );
   }
 
@@ -88,7 +104,7 @@ export class RecopyQueue {
 
   /** Checks whether a large key is queued to be copied again but has not been started. */
   awaitsPartialCopy(key: string): boolean {
-    return this.#large.has(key) && (this.#waiting.has(key) || this.#inFlight.has(key));
+    return this.#large.has(key) && this.#isQueued(key);
   }
 
   /** Starts, or restarts, copying the key in parts. */
@@ -97,6 +113,7 @@ export class RecopyQueue {
     this.staleFields.settle(key);
     this.#waiting.delete(key);
     this.#inFlight.delete(key);
+    this.#delayedMs.delete(key);
     this.#partialCopies.set(key, { isInvalidated: false, tracker });
   }
 
@@ -105,26 +122,51 @@ export class RecopyQueue {
     const state = this.#partialCopies.get(key);
     if (state === undefined) return;
     this.#partialCopies.delete(key);
-    if (state.isInvalidated || !isInSync) this.#waiting.add(key);
+    if (state.isInvalidated || !isInSync) this.mark(key);
+    else this.#deferred.delete(key);
   }
 
   mark(key: string): void {
     const state = this.#partialCopies.get(key);
     if (state !== undefined) state.isInvalidated = true;
-    else if (!this.#inFlight.has(key)) this.#waiting.add(key);
-  }
-
-  /** Keeps a key from being dequeued until `elapse` has been called for `delayMs` in total. */
-  backOff(key: string, delayMs: number): void {
-    if (delayMs > 0) this.#backoffMs.set(key, delayMs);
-  }
-
-  /** Shortens all backoffs. `Infinity` ends them. */
-  elapse(elapsedMs: number): void {
-    for (const [key, leftMs] of this.#backoffMs) {
-      if (leftMs > elapsedMs) this.#backoffMs.set(key, leftMs - elapsedMs);
-      else this.#backoffMs.delete(key);
+    if (state !== undefined || this.#inFlight.has(key) || this.#waiting.has(key)) return;
+    const quietMs = this.#quietMs.get(key);
+    if (quietMs === undefined) this.#waiting.add(key);
+    else {
+      this.#delayedMs.set(key, quietMs);
+      this.defer(key);
     }
+  }
+
+  /** Adds a key that is out of sync to `deferred`, without delaying its copy. */
+  defer(key: string): void {
+    this.#deferred.add(key);
+  }
+
+  /** Defers the key each time that it gets out of sync from now on. */
+  setQuietPeriod(key: string, quietMs: number): void {
+    this.#quietMs.set(key, quietMs);
+  }
+
+  /** Restarts the quiet periods of keys that were written. */
+  onWrite(keys: readonly string[]): void {
+    if (this.#delayedMs.size === 0) return;
+    for (const key of keys) if (this.#delayedMs.has(key)) this.mark(key);
+  }
+
+  /** Advances the quiet periods. */
+  elapse(elapsedMs: number): void {
+    for (const [key, leftMs] of this.#delayedMs) {
+      if (leftMs > elapsedMs) this.#delayedMs.set(key, leftMs - elapsedMs);
+      else this.release(key);
+    }
+  }
+
+  /** Ends the quiet period of a key. Returns `false` if none is running. */
+  release(key: string): boolean {
+    if (!this.#delayedMs.delete(key)) return false;
+    this.#waiting.add(key);
+    return true;
   }
 
   /** Dequeues up to `count` keys, oldest first, and marks them as in flight. */
@@ -132,7 +174,6 @@ export class RecopyQueue {
     const keys: string[] = [];
     for (const key of this.#waiting) {
       if (keys.length >= count) break;
-      if (this.#backoffMs.has(key)) continue;
       keys.push(key);
       this.#waiting.delete(key);
       this.#inFlight.add(key);
@@ -142,11 +183,15 @@ export class RecopyQueue {
 
   /** Marks in-flight keys as in sync, because their new values are being written. */
   settle(keys: readonly string[]): void {
-    for (const key of keys) this.#inFlight.delete(key);
+    for (const key of keys) if (this.#inFlight.delete(key)) this.#deferred.delete(key);
   }
 
   /** Queues in-flight keys again after their reply was discarded. */
   requeue(keys: readonly string[]): void {
     for (const key of keys) if (this.#inFlight.delete(key)) this.#waiting.add(key);
+  }
+
+  #isQueued(key: string): boolean {
+    return this.#waiting.has(key) || this.#inFlight.has(key) || this.#delayedMs.has(key);
   }
 }

@@ -13,6 +13,7 @@ import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { TransferAttempt, type AttemptEnd } from './transfer-attempt.ts';
 import {
   DEFAULT_TRANSFER_LIMITS,
+  type FinishOptions,
   type TransferErrorCode,
   type TransferLimits,
   type TransferProgress,
@@ -61,14 +62,14 @@ export interface SlotTransferOptions {
 /** A transfer of slots between two Redis servers that stays in sync while clients keep writing to the source. */
 export interface SlotTransfer extends AsyncDisposable {
   readonly progress: TransferProgress;
-  /** Resolves when every key has been copied and the remaining lag fits in a short pause, or with an error result. */
+  /** Resolves when every key has been copied or deferred and the remaining lag is small, or with an error result. */
   readonly ready: Promise<Outcome<void, TransferErrorCode>>;
   /**
    * Call this after blocking writes to the slots on the source. Resolves when the destination has executed all
    * earlier writes; nothing more is written until `resume`. After `timeoutMs`, it resolves with `TIMED_OUT` and the
-   * transfer continues.
+   * transfer continues. It also continues after `VALUE_TOO_BUSY`, the result of exceeding `deferredTimeoutMs`.
    */
-  finish(options: { readonly timeoutMs: number }): Promise<Outcome<void, TransferErrorCode>>;
+  finish(options: FinishOptions): Promise<Outcome<void, TransferErrorCode>>;
   /** Stops reading values. Client writes are still forwarded so that the transfer does not fall behind. */
   pause(): void;
   /** Continues after `pause`, or after `finish` if the cut-over was abandoned. */
@@ -146,35 +147,30 @@ class Transfer implements SlotTransfer {
     return { ...progress, phase, restarts: this.#restarts };
   }
 
-  async finish({
-    timeoutMs,
-  }: {
-    readonly timeoutMs: number;
-  }): Promise<Outcome<void, TransferErrorCode>> {
+  async finish(options: FinishOptions): Promise<Outcome<void, TransferErrorCode>> {
     const { clock, waitForReplica = false } = this.#options;
     const attempt = this.#attempt;
     if (this.#end !== null) return err(this.#end.code, this.#end.message);
     if (attempt === null) return err('TIMED_OUT', 'the transfer is still starting');
     const startedAt = clock.monotonicMs();
-    if (!(await attempt.finish(timeoutMs))) {
-      return this.#explainUnfinished(
-        attempt,
-        `the transfer did not catch up within ${timeoutMs} ms`,
-      );
-    }
-    if (!waitForReplica) return ok(undefined);
-    const left = timeoutMs - (clock.monotonicMs() - startedAt);
+    const finished = await attempt.finish(options);
+    if (!finished.ok) return this.#explainUnfinished(attempt, finished);
+    if (!waitForReplica) return finished;
+    const elapsedMs = clock.monotonicMs() - startedAt;
+    const { timeoutMs: shortMs, deferredTimeoutMs = 0 } = options;
+    const timeoutMs = elapsedMs > shortMs ? Math.max(shortMs, deferredTimeoutMs) : shortMs;
+    const left = timeoutMs - elapsedMs;
     if (await attempt.isReplicated(left)) return ok(undefined);
     attempt.resume();
     const reason = `no replica of the destination acknowledged the writes within ${timeoutMs} ms`;
-    return this.#explainUnfinished(attempt, reason);
+    return this.#explainUnfinished(attempt, err('TIMED_OUT', reason));
   }
 
   #explainUnfinished(
     { end }: TransferAttempt,
-    timeoutReason: string,
+    timeout: Outcome<void, TransferErrorCode>,
   ): Outcome<void, TransferErrorCode> {
-    if (end === null) return err('TIMED_OUT', timeoutReason);
+    if (end === null) return timeout;
     return err(end.isFinal ? end.code : 'TIMED_OUT', end.message);
   }
 

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import type { WriteSequencer } from './write-sequencer.ts';
-import { UNAVAILABLE_ERROR } from './error-replies.ts';
+import { quoteKey, UNAVAILABLE_ERROR } from './error-replies.ts';
 import { KeyFrames } from './key-frames.ts';
 import { ScannedKeys } from './scanned-keys.ts';
 import type { ValuePart } from './large-value-copier.ts';
@@ -33,7 +33,6 @@ export interface ReaderOptions extends SourceInfo, Pick<LargeValuesOptions, 'evi
 /** The only errors of COMMAND GETKEYS that prove that a command has no keys. Redis 7.0 wants at least one argument. */
 const NO_KEYS =
   /^ERR (?:The command has no key arguments|wrong number of arguments for 'command\|getkeys')/;
-const KEY_SHOWN_MAX = 100;
 
 /** Batch sizes and pipeline depths for reading from the source. */
 interface ReadProfile {
@@ -309,9 +308,9 @@ export class SourceReader {
 
   #onTooLarge(frames: KeyFrames): void {
     const { sequencer, onTooLarge, valueBytesMax } = this.#options;
-    if (frames.count === 1 && !this.large.add(frames.key(0), valueBytesMax)) {
-      const key = JSON.stringify(frames.key(0).slice(0, KEY_SHOWN_MAX));
-      const reason = this.large.explainIndivisible(frames.key(0));
+    const reason = frames.count === 1 ? this.large.split(frames.key(0), valueBytesMax) : null;
+    if (reason !== null) {
+      const key = quoteKey(frames.key(0));
       onTooLarge(
         `Cannot copy ${key}: it is too large for one DUMP, and cannot be copied in parts because ${reason}. Shrink or delete the key and try again.`,
       );

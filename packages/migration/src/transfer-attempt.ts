@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import type { CancelTimer, Clock } from '@undermoon/runtime';
+import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
 import {
   WriteSequencer,
   type Batch,
@@ -13,13 +13,14 @@ import type { ValuePart } from './large-value-copier.ts';
 import { writeBatch } from './write-batch.ts';
 import { RateController } from './rate-controller.ts';
 import type {
+  FinishOptions,
   TransferErrorCode,
   TransferLimits,
   TransferProgress,
   TransferSpeed,
 } from './transfer-types.ts';
 import { DestinationWriter } from './destination-writer.ts';
-import { describeError, TRANSIENT_ERROR } from './error-replies.ts';
+import { describeError, quoteKey, TRANSIENT_ERROR } from './error-replies.ts';
 import { EvictionMonitor } from './eviction-monitor.ts';
 import { FunctionSync } from './function-sync.ts';
 import { ServerLink, findUnresponsive, type TransferEndpoint } from './server-link.ts';
@@ -52,6 +53,16 @@ export interface AttemptEnd {
   readonly code: TransferErrorCode;
   readonly message: string;
   readonly isFinal: boolean;
+}
+
+/** A call of `finish` that is waiting for the transfer to reach a source offset. */
+interface Finishing {
+  readonly offset: number;
+  readonly settle: () => void;
+  /** Called when only deferred values are left. Returns `false` if there is no time to copy them. */
+  readonly extend: () => boolean;
+  /** Each deferred value is copied once per call, in case clients are still writing to it. */
+  readonly released: Set<string>;
 }
 
 const SEQUENCER_ERRORS: Readonly<Record<SequencerError, AttemptEnd>> = {
@@ -118,8 +129,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   /** Set when the transfer has finished; the destination must not be modified until `resume`. */
   #isSealed = false;
   #isStepDue = false;
-  /** Set while `finish` waits for the transfer to reach this source offset. */
-  #finishing: { readonly offset: number; readonly settle: () => void } | null = null;
+  #finishing: Finishing | null = null;
 
   #clientId = '';
   #sourceOffset = 0;
@@ -226,22 +236,43 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     await this.#startReading(followed.value, sourceInfo);
   }
 
-  /** Applies all writes up to the current source offset, then stops writing. Returns `false` on timeout or failure. */
-  async finish(timeoutMs: number): Promise<boolean> {
-    let isAwaited = true;
-    let cancel: CancelTimer | undefined;
-    const isDone = new Promise<boolean>((resolve) => {
-      cancel = this.#options.clock.after(timeoutMs, () => resolve(false));
-      this.#fetchFinalOffset((offset) => {
-        if (isAwaited) this.#finishing = { offset, settle: () => resolve(true) };
-        this.#step();
-      });
+  /** Applies all writes up to the current source offset, then stops writing. Check `end` if the result is an error. */
+  async finish({
+    timeoutMs,
+    deferredTimeoutMs = timeoutMs,
+  }: FinishOptions): Promise<Outcome<void, TransferErrorCode>> {
+    const { clock } = this.#options;
+    const startedAt = clock.monotonicMs();
+    const longestMs = Math.max(timeoutMs, deferredTimeoutMs);
+    let settle: (isDone: boolean) => void = () => undefined;
+    const done = new Promise<boolean>((resolve) => (settle = resolve));
+    let cancel = clock.after(timeoutMs, () => settle(false));
+    const state = { isAwaited: true, isExtended: false };
+    const extend = (): boolean => {
+      if (state.isExtended || deferredTimeoutMs === 0) return state.isExtended;
+      cancel();
+      const leftMs = Math.max(0, startedAt + longestMs - clock.monotonicMs());
+      cancel = clock.after(leftMs, () => settle(false));
+      return (state.isExtended = true);
+    };
+    this.#fetchFinalOffset((offset) => {
+      if (state.isAwaited)
+        this.#finishing = { offset, settle: () => settle(true), extend, released: new Set() };
+      this.#step();
     });
-    const result = await Promise.race([isDone, this.ended.then(() => false)]);
-    cancel?.();
-    isAwaited = false;
+    const isDone = await Promise.race([done, this.ended.then(() => false)]);
+    cancel();
+    state.isAwaited = false;
     this.#finishing = null;
-    return result;
+    if (isDone) return ok(undefined);
+    if (!state.isExtended)
+      return err('TIMED_OUT', `the transfer did not catch up within ${timeoutMs} ms`);
+    const [key] = this.#sequencer?.recopies.deferred ?? [];
+    const value = key === undefined ? 'a large value' : quoteKey(key);
+    return err(
+      'VALUE_TOO_BUSY',
+      `Cannot copy ${value} within ${longestMs} ms: its writes cannot be replayed, so it has to be copied while they are blocked. Stop writing to it for a while, or make it smaller.`,
+    );
   }
 
   async isReplicated(timeoutMs: number): Promise<boolean> {
@@ -372,7 +403,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       return;
     }
     this.#applyBackpressure();
-    if (this.#finishing !== null) sequencer.recopies.elapse(Infinity);
+    if (this.#finishing !== null) this.#releaseDeferred(sequencer, this.#finishing);
     const { windowBytes } = this.#options.limits;
     while (
       this.#mayRead() &&
@@ -389,16 +420,27 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     this.#evictions.check(finishing.settle);
   }
 
-  /** Marks the attempt as ready once every key has been copied and the remaining lag is small. */
+  /** Waits until all other writes have been executed, since any of them could invalidate a deferred value again. */
+  #releaseDeferred(sequencer: WriteSequencer<BatchValues | ValuePart>, finishing: Finishing): void {
+    const { offset, released } = finishing;
+    if (sequencer.receivedOffset < offset || !sequencer.awaitsOnlyDeferred) return;
+    if (!this.#writer.isIdle || !finishing.extend()) return;
+    for (const key of sequencer.recopies.deferred)
+      if (!released.has(key) && sequencer.recopies.release(key)) released.add(key);
+  }
+
+  /** Marks the attempt as ready once every key has been copied or deferred and the remaining lag is small. */
   #checkReady({ recopies }: WriteSequencer<BatchValues | ValuePart>): void {
     const copied = this.#recopies + (this.#reader?.large.copiedCount ?? 0);
     // The keys queued at the end of the scan are mostly non-strings that have not been copied yet.
     this.#copiedWhenReady ??= copied + recopies.size;
-    if (copied < this.#copiedWhenReady || this.#reader?.large.endFirstRound() === false) return;
+    const deferredCount = recopies.deferred.size;
+    const isBehind = copied + deferredCount < this.#copiedWhenReady && recopies.size > deferredCount;
+    if (isBehind || this.#reader?.large.endFirstRound() === false) return;
     // Stop throttling: to converge, the transfer must outpace the writes that invalidate copied keys.
     this.#rate.stop();
-    if (recopies.hasPartialCopies) return;
-    if (recopies.size > READY_KEYS_MAX || this.progress.lagBytes > READY_BYTES_MAX) return;
+    if (recopies.size - deferredCount > READY_KEYS_MAX || recopies.awaitsLargeValue) return;
+    if (this.progress.lagBytes > READY_BYTES_MAX) return;
     this.isReady = true;
     this.#checkDestination();
   }

@@ -8,6 +8,7 @@
  * | `DESTINATION_LOST`    | the destination is unreachable                                                |
  * | `DESTINATION_REFUSED` | the destination rejects writes (OOM, MISCONF, READONLY) or a value's format   |
  * | `VALUE_TOO_LARGE`     | a value exceeds `replyBytesMax` and cannot be copied in parts without loss    |
+ * | `VALUE_TOO_BUSY`      | `finish` timed out while it copied deferred values; the transfer continues    |
  * | `TOO_BUSY`            | clients write to the source faster than the transfer can follow               |
  * | `TIMED_OUT`           | `finish` timed out; the transfer continues                                    |
  * | `STOPPED`             | `stop` was called                                                             |
@@ -18,6 +19,7 @@ export type TransferErrorCode =
   | 'DESTINATION_LOST'
   | 'DESTINATION_REFUSED'
   | 'VALUE_TOO_LARGE'
+  | 'VALUE_TOO_BUSY'
   | 'TOO_BUSY'
   | 'TIMED_OUT'
   | 'STOPPED';
@@ -47,6 +49,16 @@ export interface TransferProgress {
   readonly follows: 'writes' | 'keys';
   /** The server whose reply is overdue and for how long, or `null` if both are responsive. */
   readonly unresponsive: { readonly address: string; readonly ms: number } | null;
+}
+
+/** The time limits of `finish`, in milliseconds from the call. */
+export interface FinishOptions {
+  readonly timeoutMs: number;
+  /**
+   * Replaces a shorter `timeoutMs` once only deferred values are left: large values that writes kept invalidating,
+   * which `finish` has to copy. With 0, it does not start to copy them. Default: `timeoutMs`.
+   */
+  readonly deferredTimeoutMs?: number;
 }
 
 /** Speed settings of a transfer, in bytes per second. */
@@ -81,7 +93,8 @@ const MIB = 1024 * 1024;
 export const DEFAULT_TRANSFER_LIMITS: TransferLimits = {
   connectTimeoutMs: 5000,
   replyTimeoutMs: 60_000,
-  replyBytesMax: 64 * MIB,
+  // The default `proto-max-bulk-len`, above which the destination would reject a RESTORE.
+  replyBytesMax: 512 * MIB,
   windowBytes: 4 * MIB,
   valueBytesMax: MIB,
   recopyKeysMax: 500_000,

@@ -175,6 +175,18 @@ export class WriteSequencer<Values> {
     );
   }
 
+  /** True if deferred values are all that keeps the destination from matching the source at `receivedOffset`. */
+  get awaitsOnlyDeferred(): boolean {
+    const { size, deferred } = this.recopies;
+    return (
+      this.isScanned &&
+      size > 0 &&
+      size === deferred.size &&
+      this.#keyLookups === 0 &&
+      this.#bufferedBytes === 0
+    );
+  }
+
   /** True once every scanned batch has been processed. */
   get isScanned(): boolean {
     return this.#scanEndOffset < Number.POSITIVE_INFINITY && this.#scanBatchesOpen === 0;
@@ -442,6 +454,7 @@ export class WriteSequencer<Values> {
   #apply(write: Write): void {
     const { effect, keys, hasAllKeys, frame, offset } = write;
     const { output } = this.#options;
+    this.recopies.onWrite(keys);
     if (effect === 'functions') {
       output.syncFunctions();
       return;

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_ID, KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
 import { convertDump } from '@undermoon/replication-stream';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { quoteKey } from './error-replies.ts';
 
 /** How the destination differs from the source. */
 export interface WriteTranslation {
@@ -11,7 +12,6 @@ export interface WriteTranslation {
   readonly keyPrefix?: string | undefined;
 }
 
-const KEY_SHOWN_MAX = 100;
 const RESTORE_PAYLOAD_INDEX = 3;
 /** The RDB versions of the servers that have XCFGSET: Redis 8.6 and later, but not Valkey. */
 const STREAM_CONFIG_VERSIONS = { min: 13, max: 79 };
@@ -19,7 +19,7 @@ const PING = encodeCommand(['PING']);
 
 /** Formats the error for a value that `convertDump` rejects. */
 export function describeUnsupportedValue(key: Buffer, unsupported: string): string {
-  const name = JSON.stringify(key.toString('utf8', 0, KEY_SHOWN_MAX));
+  const name = quoteKey(key.toString('latin1'));
   return `Cannot copy ${name}: it has ${unsupported}, which the destination cannot represent. Change or delete the key, or use a destination of the same product and version.`;
 }
 

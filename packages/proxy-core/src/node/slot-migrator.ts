@@ -101,6 +101,7 @@ export class SlotMigrator {
     } = table.config;
     for (const source of this.#sources.values()) {
       source.setSpeed({ limit: limit / this.#sources.size, fixed: fixed / this.#sources.size });
+      source.setMaxBlockingTime(table.config.migration.maxBlockingTime);
       source.setPaused(isMigrationPaused);
     }
     const gone = [...previousSources.values()].filter(({ end }) => !this.#sources.has(end.id));

@@ -1,6 +1,7 @@
 import type { Schedule } from './schedule.ts';
 import { CRASHES } from './schedules/crashes.ts';
 import { DELETION_SCHEDULES } from './schedules/deletions.ts';
+import { LARGE_VALUES } from './schedules/large-values.ts';
 import { LATENCIES } from './schedules/latencies.ts';
 import { LINKS } from './schedules/links.ts';
 import { ORDINARY } from './schedules/ordinary.ts';
@@ -14,4 +15,5 @@ export const SCHEDULES: readonly Schedule[] = [
   ...LINKS,
   ...DELETION_SCHEDULES,
   ...LATENCIES,
+  ...LARGE_VALUES,
 ].toSorted((a, b) => getNumber(a) - getNumber(b));

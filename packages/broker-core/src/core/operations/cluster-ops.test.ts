@@ -125,10 +125,11 @@ describe('changeConfig', () => {
     expect(store.state).toBe(state);
   });
 
-  test('allows only rate changes during a migration', () => {
+  test('allows only changes of its limits during a migration', () => {
     const parsed = parseDump(EXPANDING_DUMP);
     const store = new CheckedStore(parsed.ok ? parsed.value : undefined);
     expect(store.code(change(['migration_scan_interval', '7']))).toBe('MIGRATION_RUNNING');
+    store.must(change(['migration_max_blocking_time', '30000']));
     store.must(change(['migration_bytes_per_second', '1000000']));
     store.must(change(['migration_fixed_bytes_per_second', '500000']));
     const [cluster] = store.state.clusters.values();

@@ -69,10 +69,11 @@ const MIGRATION_RATE_FIELDS: ReadonlySet<string> = new Set<ClusterConfigFieldNam
 
 const PAUSE_FIELD: ClusterConfigFieldName = 'migration_paused';
 
-/** Redis settings are included because a migration may be waiting for a higher `maxmemory`. */
+/** Besides the rates, these are what a migration may be waiting for: a longer pause, or a higher `maxmemory`. */
 function canChangeDuringMigration(key: string): boolean {
   return (
     MIGRATION_RATE_FIELDS.has(key) ||
+    key === 'migration_max_blocking_time' ||
     key === REDIS_UNSET_FIELD ||
     key.startsWith(REDIS_FIELD_PREFIX)
   );

@@ -36,6 +36,10 @@ export const SUBCOMMANDS = {
 const WARMUP_ROUNDS = 10;
 /** Timeout of one dry run. Clients keep writing, so the transfer may never catch up. */
 const WARMUP_TIMEOUT_MS = 10;
+/** Handovers that must fail before one may block clients to copy deferred values, which may be in sync by then. */
+const SHORT_HANDOVERS = 5;
+/** After such a handover has failed, clients are served for this many times its time limit before the next one. */
+const LONG_HANDOVER_BACKOFF = 10;
 /** Closing a transfer's connections takes milliseconds, so it is delayed until clients have resumed. */
 const STOP_DELAY_MS = 100;
 
@@ -56,6 +60,9 @@ export class MigrationSource {
   /** True once clients have been blocked for the maximum time without a reply from the destination. */
   #isWaitOver = false;
   #blockedSince = 0;
+  #maxBlockingMs = 0;
+  /** When a handover last failed to copy the deferred values, by the monotonic clock. */
+  #longHandoverAt = -Infinity;
   /** Phase changes that have not been logged yet. */
   readonly #unreported: { readonly task: string; readonly from: string; readonly to: string }[] =
     [];
@@ -130,6 +137,12 @@ export class MigrationSource {
     this.#transfer?.setSpeed(speed);
   }
 
+  /** Limits how long a handover may block clients to copy large values whose writes cannot be replayed. */
+  setMaxBlockingTime(ms: number): void {
+    if (ms !== this.#maxBlockingMs) this.#longHandoverAt = -Infinity;
+    this.#maxBlockingMs = ms;
+  }
+
   /** While paused, no values are transferred and no handover starts. Client writes are still forwarded. */
   setPaused(isPaused: boolean): void {
     if (this.#state.isPaused === isPaused) return;
@@ -177,7 +190,7 @@ export class MigrationSource {
     const isHandedOver = this.#state.phase === 'handed-over';
     const isBlocked = isBlocking(this.#state);
     this.#cancelTimer();
-    if (isBlocked !== isBlocking(before)) this.#limitWait();
+    if (isOwnerUnknown(this.#state) !== isOwnerUnknown(before)) this.#limitWait();
     if (isBlocked && !isBlocking(before)) this.#blockedSince = this.#context.clock.monotonicMs();
     const hasRouteChanged =
       isBlocked !== isBlocking(before) || isHandedOver !== (before.phase === 'handed-over');
@@ -237,7 +250,7 @@ export class MigrationSource {
   #limitWait(): void {
     this.#cancelWait();
     this.#isWaitOver = false;
-    if (!isBlocking(this.#state)) return;
+    if (!isOwnerUnknown(this.#state)) return;
     this.#cancelWait = this.#context.clock.after(OWNER_WAIT_MS_MAX, () => {
       this.#isWaitOver = true;
       this.#context.reportStall(
@@ -322,7 +335,7 @@ export class MigrationSource {
   async #warmUp(transfer: SlotTransfer): Promise<void> {
     for (let count = 0; count < WARMUP_ROUNDS; count++) {
       this.#context.onRoutes();
-      await this.#catchUp(transfer, WARMUP_TIMEOUT_MS);
+      await this.#catchUp(transfer, WARMUP_TIMEOUT_MS, 0);
       this.#resumeTransfer(transfer);
       if (this.#isStopped || this.#transfer !== transfer) return;
       const { status } = await this.#request('prepare');
@@ -332,12 +345,21 @@ export class MigrationSource {
   }
 
   async #finish(transfer: SlotTransfer, ms: number): Promise<void> {
-    const { attempt } = this.#state;
-    const finished = await this.#catchUp(transfer, ms);
+    const { clock } = this.#context;
+    const { attempt, failures } = this.#state;
+    const longAt = this.#longHandoverAt + LONG_HANDOVER_BACKOFF * this.#maxBlockingMs;
+    const isLong = failures >= SHORT_HANDOVERS && clock.monotonicMs() >= longAt;
+    const finished = await this.#catchUp(transfer, ms, isLong ? Math.max(1, this.#maxBlockingMs) : 0);
+    const isTooBusy = !finished.ok && finished.code === 'VALUE_TOO_BUSY';
+    if (isTooBusy) {
+      this.#longHandoverAt = clock.monotonicMs();
+      const advice = 'To allow more time, raise migration_max_blocking_time of the cluster.';
+      this.#context.reportStall(this.end, `${finished.message} ${advice}`);
+    }
     // A master without a permit may have a successor with newer writes, so it must not hand over.
     const isTimedOut = finished.ok
       ? !this.#context.isServing(this.end.meta.srcNodeAddress)
-      : finished.code === 'TIMED_OUT';
+      : isTooBusy || finished.code === 'TIMED_OUT';
     if (isTimedOut) this.#resumeTransfer(transfer);
     else if (!finished.ok) this.#context.reportStall(this.end, finished.message);
     this.#dispatch({
@@ -347,7 +369,7 @@ export class MigrationSource {
   }
 
   /** Flushes the writes of all commands sent to the source so far to the destination, then suspends the transfer. */
-  async #catchUp(transfer: SlotTransfer, ms: number): Promise<Outcome<void, TransferErrorCode>> {
+  async #catchUp(transfer: SlotTransfer, ms: number, deferredTimeoutMs: number): Promise<Outcome<void, TransferErrorCode>> {
     const { clock } = this.#context;
     const until = clock.monotonicMs() + ms;
     const isSettled = await new Promise<boolean>((resolve) => {
@@ -355,7 +377,7 @@ export class MigrationSource {
       void this.#context.settle(this.end.meta.srcNodeAddress).then(resolve);
     });
     const timeoutMs = until - clock.monotonicMs();
-    if (isSettled && timeoutMs > 0) return transfer.finish({ timeoutMs });
+    if (isSettled && timeoutMs > 0) return transfer.finish({ timeoutMs, deferredTimeoutMs });
     return err('TIMED_OUT', 'the source still has commands in flight');
   }
 
@@ -363,6 +385,11 @@ export class MigrationSource {
     transfer.resume();
     if (this.#state.isPaused) transfer.pause();
   }
+}
+
+/** Unlike the phase `blocking`, these phases have no time limit of their own. */
+function isOwnerUnknown({ phase }: SourceTask): boolean {
+  return phase === 'resolving' || phase === 'committing';
 }
 
 interface PeerReply {
