@@ -83,9 +83,7 @@ export class RecopyQueue {
   }
 
   has(key: string): boolean {
-    return (
-      this.#isQueued(key) || this.#partialCopies.has(key) || this.staleFields.has(key)
-    );
+    return this.#isQueued(key) || this.#partialCopies.has(key) || this.staleFields.has(key);
   }
 
   get hasPartialCopies(): boolean {

@@ -435,7 +435,8 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     // The keys queued at the end of the scan are mostly non-strings that have not been copied yet.
     this.#copiedWhenReady ??= copied + recopies.size;
     const deferredCount = recopies.deferred.size;
-    const isBehind = copied + deferredCount < this.#copiedWhenReady && recopies.size > deferredCount;
+    const isBehind =
+      copied + deferredCount < this.#copiedWhenReady && recopies.size > deferredCount;
     if (isBehind || this.#reader?.large.endFirstRound() === false) return;
     // Stop throttling: to converge, the transfer must outpace the writes that invalidate copied keys.
     this.#rate.stop();

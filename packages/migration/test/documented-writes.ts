@@ -44,7 +44,8 @@ function generateArgument(arg: Fields, random: SeededRandom, keys: readonly stri
   const type = getText(arg.get('type'));
   if (type === 'pure-token') return token;
   if (type === 'key') return [...token, random.pick(keys)];
-  if (children.length === 0) return [...token, generateValue(type, getText(arg.get('name')), random)];
+  if (children.length === 0)
+    return [...token, generateValue(type, getText(arg.get('name')), random)];
   const chosen = type === 'oneof' ? [random.pick(children)] : children;
   return [...token, ...chosen.flatMap((child) => generateArgument(child, random, keys))];
 }

@@ -85,7 +85,10 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
   it('refuses to scale, and changes nothing', async () => {
     const { nodes } = await untilInSync();
     const options = { broker: running().brokerUrl, cluster: running().name };
-    const error = { code: 'MIGRATION_UNSUPPORTED', message: expect.stringContaining('no run_id') as string };
+    const error = {
+      code: 'MIGRATION_UNSUPPORTED',
+      message: expect.stringContaining('no run_id') as string,
+    };
     await expect(scaleCluster({ ...options, nodes: 8 })).rejects.toMatchObject(error);
     expect((await untilInSync()).nodes).toHaveLength(nodes.length);
   });

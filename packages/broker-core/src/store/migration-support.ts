@@ -14,7 +14,8 @@ export function checkMigrationSupport(
   fetchStatus: FetchStatus,
 ): Promise<StoreError | null> | null {
   const event = events.find(({ kind }) => kind === 'migrations-planned' || kind === 'nodes-added');
-  const cluster = event !== undefined && 'name' in event ? before.clusters.get(event.name) : undefined;
+  const cluster =
+    event !== undefined && 'name' in event ? before.clusters.get(event.name) : undefined;
   if (cluster === undefined) return null;
   const proxies = listProxies(cluster.chunks).filter((proxy) => !before.failedProxies.has(proxy));
   return collectStatuses(proxies, fetchStatus).then((statuses) => {

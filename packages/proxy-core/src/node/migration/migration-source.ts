@@ -349,7 +349,11 @@ export class MigrationSource {
     const { attempt, failures } = this.#state;
     const longAt = this.#longHandoverAt + LONG_HANDOVER_BACKOFF * this.#maxBlockingMs;
     const isLong = failures >= SHORT_HANDOVERS && clock.monotonicMs() >= longAt;
-    const finished = await this.#catchUp(transfer, ms, isLong ? Math.max(1, this.#maxBlockingMs) : 0);
+    const finished = await this.#catchUp(
+      transfer,
+      ms,
+      isLong ? Math.max(1, this.#maxBlockingMs) : 0,
+    );
     const isTooBusy = !finished.ok && finished.code === 'VALUE_TOO_BUSY';
     if (isTooBusy) {
       this.#longHandoverAt = clock.monotonicMs();
@@ -369,7 +373,11 @@ export class MigrationSource {
   }
 
   /** Flushes the writes of all commands sent to the source so far to the destination, then suspends the transfer. */
-  async #catchUp(transfer: SlotTransfer, ms: number, deferredTimeoutMs: number): Promise<Outcome<void, TransferErrorCode>> {
+  async #catchUp(
+    transfer: SlotTransfer,
+    ms: number,
+    deferredTimeoutMs: number,
+  ): Promise<Outcome<void, TransferErrorCode>> {
     const { clock } = this.#context;
     const until = clock.monotonicMs() + ms;
     const isSettled = await new Promise<boolean>((resolve) => {

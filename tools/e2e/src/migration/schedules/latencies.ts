@@ -37,21 +37,20 @@ export const LATENCIES: readonly Schedule[] = [
   },
   {
     name: 'T35',
-    title: 'a script, a blocked client and pipelined commands overlap the handover',
+    title: 'a slow command, a blocked client and pipelined commands overlap the handover',
     run: async (testbed) => {
       const key = nameIn(isInLastQuarter);
       const { address } = testbed.node(0).relay;
       await using waiting = await RawClient.connect(address);
       await using writer = await RawClient.connect(address);
       const popped = waiting.command('BLPOP', `{${key}}list`, '0');
-      const busy = `local from = redis.call('TIME') repeat local now = redis.call('TIME')
-        until (now[1] - from[1]) * 1000 + (now[2] - from[2]) / 1000 > ${BUSY_MS}`;
-      const script = testbed.queryServer(0, 'EVAL', busy, '0');
+      // A script cannot time itself, because newer servers freeze TIME while it runs.
+      const slow = testbed.queryServer(0, 'DEBUG', 'SLEEP', `${BUSY_MS / 1000}`);
       const planned = testbed.plan(LAST_QUARTER, 1);
       const count = 10_000;
       await writer.send(`RPUSH {${key}}all x\r\n`.repeat(count));
       const replies = await writer.replies(count);
-      await Promise.all([script, planned]);
+      await Promise.all([slow, planned]);
       await testbed.settle();
       const done = replies.filter(({ type }) => type === 'integer').length;
       const client = new RetryingClient(testbed.addresses);
