@@ -496,6 +496,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   #becomeReady(): void {
     this.#state = 'ready';
     this.hasFailedToConnect = false;
+    this.fences.rejectsMulti = this.#handshake.rejectsMulti;
     this.#loop.latency.recordSince('backend-connect', this.#connectingSinceMs);
     this.#progressMs = this.#loop.runningMs;
     this.#outage.onConnected(this.#progressMs);

@@ -24,6 +24,10 @@ export class BackendHandshake {
   readonly bytes: Buffer;
   /** The reason for the failure, set when `accept` returns `false`. */
   failureReason = '';
+  /** True if the server has rejected the MULTI that `checksMulti` added. */
+  rejectsMulti = false;
+  /** The value of `#pendingReplies` when the reply to that MULTI is due, or -1. */
+  readonly #multiAt: number;
   readonly #decoder = new ValueDecoder();
   #pendingReplies: number;
   readonly #checksRole: boolean;
@@ -38,13 +42,14 @@ export class BackendHandshake {
    * @param last An additional command. If it is ROLE, only a master is accepted.
    * @param isLastOptional Tolerates an error reply to `last`.
    * @param server The database to select, and the `run_id` that the server must report. See `ServerRuns`.
+   * `checksMulti` adds an empty transaction, which may fail.
    */
   constructor(
     protocol: 2 | 3,
     logins: readonly BackendCredentials[],
     last: readonly string[] | null = null,
     isLastOptional = false,
-    { run, database = 0 }: { run?: string | null | undefined; database?: number | undefined } = {},
+    { run, database = 0, checksMulti = false }: { run?: string | null | undefined; database?: number | undefined; checksMulti?: boolean } = {},
   ) {
     const commands: (readonly string[])[] = logins.map(({ username, password }) =>
       username === null ? ['AUTH', password] : ['AUTH', username, password],
@@ -53,10 +58,13 @@ export class BackendHandshake {
     this.#isLoggedIn = logins.every(({ isOptional }) => isOptional === true);
     if (protocol === 3) commands.push(['HELLO', '3']);
     if (database !== 0) commands.push(['SELECT', `${database}`]);
+    const multiIndex = commands.length;
+    if (checksMulti) commands.push(['MULTI'], ['EXEC']);
     if (last !== null) commands.push(last);
     if (run !== undefined) commands.push(['INFO', 'server']);
     this.bytes = Buffer.concat(commands.map((command) => encodeCommand(command)));
     this.#pendingReplies = commands.length;
+    this.#multiAt = checksMulti ? commands.length - multiIndex : -1;
     this.#checksRole = last?.[0] === 'ROLE';
     this.#isLastOptional = isLastOptional;
     this.#expectedRunId = run;
@@ -76,6 +84,7 @@ export class BackendHandshake {
         if (reply.type === 'error' && !(isLogin ? this.#mayLogIn : this.#isAllowed(reply.value))) {
           return this.#fail(omitEchoedArguments(reply.value));
         }
+        if (this.#pendingReplies === this.#multiAt) this.rejectsMulti = reply.type === 'error';
         if (isReplica(reply)) return this.#fail('server is a replica');
         if (this.#pendingReplies === 0) return this.#fail('more replies than requests');
         this.#pendingReplies--;
@@ -101,7 +110,9 @@ export class BackendHandshake {
 
   /** A user without permission to run ROLE may still use the server. */
   #isAllowed(error: string): boolean {
-    if (this.#pendingReplies !== 1) return false;
+    const pending = this.#pendingReplies;
+    if (pending === this.#multiAt || pending === this.#multiAt - 1) return true;
+    if (pending !== 1) return false;
     return this.#isLastOptional || (this.#checksRole && error.startsWith('NOPERM'));
   }
 
@@ -124,6 +135,7 @@ export interface HandshakeOptions {
   readonly protocol: 2 | 3;
   readonly logins: () => readonly BackendCredentials[];
   readonly database?: number;
+  readonly isExternal?: boolean;
   readonly request: readonly string[] | null;
   readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
   readonly logger: Logger;
@@ -131,6 +143,8 @@ export interface HandshakeOptions {
 
 /** Runs the handshake each time a `BackendConnection` connects. */
 export class HandshakeRunner {
+  /** True if the last handshake found that the server rejects MULTI. */
+  rejectsMulti = false;
   readonly #options: HandshakeOptions;
   #handshake: BackendHandshake | null = null;
   #hasLoggedFailure = false;
@@ -149,10 +163,14 @@ export class HandshakeRunner {
     const { address, protocol, logins, database, request, getExpectedRunId } = this.#options;
     const isOptional = request !== null;
     const run = getExpectedRunId?.(address);
-    const handshake = new BackendHandshake(protocol, logins(), request, isOptional, {
+    const credentials = logins();
+    const handshake = new BackendHandshake(protocol, credentials, request, isOptional, {
       run,
       database,
+      // The user on an upstream server is often restricted.
+      checksMulti: this.#options.isExternal === true && credentials.length > 0,
     });
+    this.rejectsMulti = false;
     if (handshake.isDone) return null;
     this.#handshake = handshake;
     return handshake.bytes;
@@ -179,6 +197,7 @@ export class HandshakeRunner {
     if (handshake.isDone) {
       this.#handshake = null;
       this.#hasLoggedFailure = false;
+      this.rejectsMulti = handshake.rejectsMulti;
     }
     return true;
   }

@@ -142,7 +142,7 @@ export class MirroredUsers {
       this.#create(connection, mirror, mirror.rules, (reply) => (isOlder = isUnknownName(reply)));
     }
     let isMirror = false;
-    sendOnce(connection, ['AUTH', mirror.name, mirror.password], (reply) => {
+    logIn(connection, mirror.name, mirror.password, (reply) => {
       isMirror = reply === '+OK';
       if (isMirror) connection.mirrors.add(mirror);
       else if (reply !== null) {
@@ -324,11 +324,22 @@ function toOutcome(reply: string | null): Outcome {
   );
 }
 
+/** Sends AUTH in the middle of a pipeline. HELLO reveals whether the server left out the reply: see `ScriptFences.check`. */
+function logIn(
+  connection: BackendConnection,
+  username: string,
+  password: string,
+  callback: (reply: string | null) => void,
+): void {
+  sendOnce(connection, ['AUTH', username, password], callback);
+  sendOnce(connection, ['HELLO'], () => undefined);
+}
+
 /** Switches back to the proxy's own user. The connection is closed if it would remain logged in as a mirror. */
 function logInAgain(connection: BackendConnection, isMirror: () => boolean): void {
   const { address, logger, logins } = connection.options;
   const [login] = logins();
-  sendOnce(connection, ['AUTH', login?.username ?? 'default', login?.password ?? ''], (reply) => {
+  logIn(connection, login?.username ?? 'default', login?.password ?? '', (reply) => {
     if (reply === null || reply === '+OK' || !isMirror()) return;
     logger.warn({ address, reason: reply }, 'failed to log in to the server again after a script');
     queueMicrotask(() => connection.abort('lost'));

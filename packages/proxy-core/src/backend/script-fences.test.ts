@@ -45,6 +45,7 @@ test.each([1, 2, 7, 50, 1000])('finds the fences in chunks of %i bytes', (size) 
 test.each([
   { error: `-x${SUFFIX}${PUSH}`, isValid: true, expected: [PUSH] },
   { error: `-x\r\n>1\r\n+p${SUFFIX}`, isValid: false, expected: [] },
+  { error: '-x\r\n>1\r\n$1000\r\n script: f, on =other:1.\r\n', isValid: false, expected: [] },
 ])('passes on real pushes only: $isValid', ({ error, isValid, expected }) => {
   const { demux, fence } = send();
   const pushes: string[] = [];

@@ -4,14 +4,18 @@
 //
 // The fence is an unknown command, because ECHO and PING echo nothing if ACL rules deny them or the server is busy or
 // loading. It also stays out of MONITOR and the slow log. Fences are not counted as commands or replies.
+//
+// The replies to AUTH and MULTI can also put a connection out of sync, so their first byte is checked. See `check`.
 import { Buffer } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { COMMAND_ID, isScript, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
 import { errorReply } from '../protocol/replies.ts';
+import { WITHHELD_COMMAND } from '../protocol/withheld-command.ts';
 import { PUSH_MARKER } from './push-frames.ts';
 
 const LF = 0x0a;
+const STATUS_MARKER = 0x2b;
 const ERROR_MARKER = 0x2d;
 const ARRAY_MARKER = 0x2a;
 const SCANNER = new RequestScanner(PASS_THROUGH_LIMITS);
@@ -22,6 +26,7 @@ const FENCE = encodeCommand([SECRET.toString()]);
 /** Follows the first fence of a connection, to find out whether the server's scripts need fences. */
 const PROBE = Buffer.concat([encodeCommand(['EVAL', "error('line\\r\\nbreak')", '0']), FENCE]);
 const PROBE_PASSED = 'line  break';
+const WITHHELD = encodeCommand([WITHHELD_COMMAND]);
 /** The RDB version and the checksum. */
 const DUMP_FOOTER_BYTES = 10;
 /** An upper bound on the size of the reply to a fence. */
@@ -35,11 +40,13 @@ const UNREADABLE_EXEC = errorReply(
   'ERR the transaction was executed, but its replies are unreadable because the error of a script contains a line break',
 );
 
+const WRONG_PASSWORD = errorReply('WRONGPASS invalid username-password pair or user is disabled.');
+
 interface Fence {
   /** Number of replies on the connection before the bytes that the fence ends. */
   repliesBefore: number;
-  /** The command in front of the fence, or 'none' if its reply is forwarded as it arrives. */
-  follows: 'script' | 'exec' | 'probe' | 'none';
+  /** The command in front of the fence, or 'none' if its reply is forwarded as it arrives. AUTH and MULTI only get a check. */
+  follows: 'script' | 'exec' | 'probe' | 'none' | 'auth' | 'multi';
 }
 
 /** Returns the offset after the fence at `pos` of a batch of commands, or `pos` if there is none. */
@@ -62,8 +69,10 @@ function hasAt(bytes: Buffer, pos: number, part: Buffer): boolean {
 export class ScriptFences {
   /** The fences in flight, oldest first. */
   readonly pending: Fence[] = [];
+  /** True if the server rejected the last MULTI. It would run the commands of a transaction one by one. */
+  rejectsMulti = false;
   #server: 'unknown' | 'unsafe' | 'safe' = 'unknown';
-  #transaction: 'none' | 'open' | 'needsFence' = 'none';
+  #transaction: 'none' | 'open' | 'needsFence' | 'withheld' = 'none';
   #parts: Buffer[] = [];
   #bufferedBytes = 0;
   /** The end of the buffered bytes, in which the reply to the fence may have started. */
@@ -82,9 +91,17 @@ export class ScriptFences {
     let parts: Buffer[] | null = null;
     let copied = start;
     for (let pos = start, repliesBefore = sentCount; pos < end; repliesBefore++) {
+      const commandStart = pos;
       pos = SCANNER.scan(bytes, pos, end);
       if (pos < 0) break;
       const id = resolveCommand(bytes, SCANNER);
+      if (this.#transaction === 'withheld' && id !== COMMAND_ID.EXEC) {
+        (parts ??= []).push(bytes.subarray(copied, commandStart), WITHHELD);
+        copied = pos;
+        continue;
+      }
+      if (id === COMMAND_ID.AUTH) this.pending.push({ repliesBefore, follows: 'auth' });
+      if (id === COMMAND_ID.MULTI) this.pending.push({ repliesBefore, follows: 'multi' });
       if (!this.#needsFence(id)) continue;
       (parts ??= []).push(bytes.subarray(copied, pos), FENCE);
       copied = pos;
@@ -103,7 +120,8 @@ export class ScriptFences {
       this.#transaction = 'none';
       return id === COMMAND_ID.EXEC && transaction === 'needsFence';
     }
-    if (id === COMMAND_ID.MULTI && transaction === 'none') this.#transaction = 'open';
+    if (id === COMMAND_ID.MULTI && transaction === 'none')
+      this.#transaction = this.rejectsMulti ? 'withheld' : 'open';
     // Servers that pass the probe still quote the source of a library as it is.
     const isLibrary =
       id === COMMAND_ID.FUNCTION_LOAD || (id === COMMAND_ID.FUNCTION_RESTORE && !hasEmptyDump());
@@ -112,6 +130,20 @@ export class ScriptFences {
     // A fence inside a transaction would abort it.
     if (transaction !== 'none') this.#transaction = 'needsFence';
     return transaction === 'none';
+  }
+
+  /**
+   * Checks the first byte where the reply to the oldest AUTH or MULTI is due.
+   * @returns A reply that the server has left out, an empty buffer, or `null` if the connection must be closed.
+   */
+  check(marker: number): Buffer | null {
+    // Redis 8 does not reply to a failed AUTH while earlier replies are unsent. The next reply must then be neither a
+    // status nor an error, which the sender ensures with HELLO.
+    if (this.pending.shift()?.follows === 'auth')
+      return marker === STATUS_MARKER || marker === ERROR_MARKER ? EMPTY : WRONG_PASSWORD;
+    this.rejectsMulti = marker === ERROR_MARKER;
+    // The scripts of this transaction have run on their own, without fences.
+    return this.rejectsMulti && this.pending[0]?.follows === 'exec' ? null : EMPTY;
   }
 
   /**
@@ -151,7 +183,7 @@ export class ScriptFences {
       const pushAt = hasPushes ? bytes.indexOf('\n>') : -1;
       return pushAt < 0 ? EMPTY : bytes.subarray(pushAt + 1);
     }
-    const isOneReply = end === bytes.length || (hasPushes && bytes[end] === PUSH_MARKER);
+    const isOneReply = end === bytes.length || (hasPushes && arePushes(bytes, end));
     if (isOneReply && !hasMisplacedErrorEnd(bytes, end)) return bytes;
     // An invalidation may be among the bytes, and must not be dropped unnoticed.
     if (hasPushes || bytes.length === 0) return null;
@@ -159,6 +191,13 @@ export class ScriptFences {
     const line = bytes.subarray(0, -2).map((byte) => (byte === LF || byte === 0x0d ? 0x20 : byte));
     return Buffer.concat([line, bytes.subarray(-2)]);
   }
+}
+
+/** Checks whether `bytes` has only complete push frames from `start` on. An incomplete one would absorb later replies. */
+function arePushes(bytes: Buffer, start: number): boolean {
+  let pos = start;
+  while (pos >= 0 && bytes[pos] === PUSH_MARKER) pos = scanReply(bytes, pos, bytes.length);
+  return pos === bytes.length;
 }
 
 /**

@@ -9,6 +9,7 @@ import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { forwardOver } from '../forwarding/forward-over.ts';
 import { connectionFor } from '../forwarding/server-connection.ts';
 import { isError } from '../protocol/replies.ts';
+import { WITHHELD_COMMAND } from '../protocol/withheld-command.ts';
 import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { parseRedirection, type Redirection } from '../routing/read-redirection.ts';
@@ -34,8 +35,11 @@ export function unwrapScriptReply(
   const queuedEnd = scanReply(replies, queuedStart, replies.length);
   const queued = replies.subarray(queuedStart, queuedEnd);
   const exec = replies.subarray(queuedEnd);
-  // The node has rejected MULTI, so the script ran on its own.
-  if (isError(replies)) return { reply: queued, redirection: null };
+  // The node has rejected MULTI, so the script was either withheld or ran on its own.
+  if (isError(replies)) {
+    const isWithheld = isError(queued) && queued.includes(WITHHELD_COMMAND);
+    return { reply: isWithheld ? replies.subarray(0, queuedStart) : queued, redirection: null };
+  }
   if (!isError(exec)) return { reply: exec.subarray(ONE_ELEMENT.length), redirection: null };
   const reply = isError(queued)
     ? queued

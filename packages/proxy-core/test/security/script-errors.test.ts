@@ -1,5 +1,5 @@
 // Line breaks in the errors of scripts must not turn into replies on a shared connection.
-import { findRedis8, type RedisServer, startRedis } from '@undermoon/testkit';
+import { findEngine, findRedis8, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer } from '../../src/index.ts';
 import { connect, pipeline, send } from './tenant-fixture.ts';
@@ -11,8 +11,8 @@ const FAIL = ['EVAL', 'error(ARGV[1])', '1', 'k'];
 const LIBRARY = "#!lua name=l\nredis.register_function('f', function(_, a) error(a[1]) end)";
 const redis8 = findRedis8();
 
-async function connectThroughProxy(redis: RedisServer) {
-  const upstream = `redis://${redis.address}`;
+async function connectThroughProxy(redis: RedisServer, login = '') {
+  const upstream = `redis://${login}${redis.address}`;
   const proxy = await createProxyServer({ address: '127.0.0.1:0', upstream }).listen();
   onTestFinished(() => proxy.close({ drainTimeoutMs: 0 }));
   const client = await connect(proxy.address);
@@ -56,6 +56,27 @@ describe.skipIf(redis8 === null)('Redis 8', () => {
     }
     expect((await run('one line')).slice(3)).toEqual([expect.stringMatching(/one line.*v/), 'v']);
   });
+});
+
+test('a transaction does not run for an upstream user without MULTI', async () => {
+  const redis = await startRedis({ engine: redis8 ?? findEngine().path });
+  onTestFinished(() => redis.stop());
+  const direct = await connect(redis.address);
+  await pipeline(direct, 'ACL SETUSER app on >pw ~* &* +@all -multi');
+  const client = await connectThroughProxy(redis, 'app:pw@');
+  const run = async (text: string) =>
+    (await pipeline(client, 'MULTI', 'INCR n', [...FAIL, text], 'EXEC', 'GET k')).slice(3);
+  expect(await run('x\r\n+forged')).toEqual([expect.stringMatching(/^EXECABORT .*NOPERM/), 'v']);
+  await pipeline(direct, 'ACL SETUSER app +multi');
+  // This transaction is still withheld, but its MULTI succeeds.
+  expect(await run('x')).toEqual([expect.stringMatching(/^EXECABORT/), 'v']);
+  expect(await send(direct, 'EXISTS', 'n')).toBe('0');
+  expect(await run('x')).toEqual([expect.stringMatching(/^\[1 ERR/), 'v']);
+  await pipeline(direct, 'ACL SETUSER app -multi');
+  // The script runs on its own this time, so the proxy closes the connection to the server.
+  const replies = await pipeline(client, 'MULTI', [...FAIL, 'x\r\n$1000000'], 'EXEC');
+  expect(replies[2]).toMatch(/connection/);
+  await expect.poll(() => send(client, 'GET', 'k')).toBe('v');
 });
 
 test('the error of FUNCTION LOAD is one reply', async () => {

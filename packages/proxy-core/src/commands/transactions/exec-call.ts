@@ -2,6 +2,7 @@ import { resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
 import { findDenial, getRequiredPermissions } from '../../auth/authorize.ts';
 import { checkUserRules } from '../../auth/user-rules.ts';
+import { WITHHELD_COMMAND } from '../../protocol/withheld-command.ts';
 import { decompressReply } from '../../protocol/compressed-arguments.ts';
 import { parseSubscriptionCommand } from '../pubsub/pubsub-frames.ts';
 import { type Redirection, parseRedirection } from '../../routing/read-redirection.ts';
@@ -155,7 +156,8 @@ export class ExecCall implements ReplySink {
       }
       this.#isLineStart = byte === LINE_END;
       if (!this.#isLineStart) continue;
-      this.#isInError = false;
+      // After a rejected MULTI, the next reply shows whether the commands ran.
+      this.#isInError &&= this.#lines === 0;
       this.#lines++;
     }
   }
@@ -216,10 +218,16 @@ export function finishReply(
   return composeReply(client, transaction, withReceivers(client, transaction, reply));
 }
 
-/** The reply to EXEC if the server rejected MULTI. It is not EXECABORT, because the commands were sent regardless. */
-export function createMultiRejectedReply(cause: string): Buffer {
-  const text = 'the server rejected MULTI, the commands may have been executed individually';
-  return errorReply(`ERR ${text}: ${cause}`);
+/**
+ * The reply to EXEC if the server rejected MULTI. It is EXECABORT only if the commands were withheld.
+ * @param replies The replies to MULTI and to at least the next command, without the first marker.
+ */
+export function createMultiRejectedReply(replies: string): Buffer {
+  const [cause = '', next = ''] = replies.split('\r\n');
+  const text = next.startsWith(`-ERR unknown command '${WITHHELD_COMMAND}'`)
+    ? 'EXECABORT Transaction discarded because the server rejected MULTI'
+    : 'ERR the server rejected MULTI, the commands may have been executed individually';
+  return errorReply(`${text}: ${cause}`);
 }
 
 /** Translates a peer's non-array reply to UMCTL TRANSACTION into the reply for the client. */

@@ -398,7 +398,7 @@ class ServerPart extends BufferingSink implements Redirected {
     if (reply[0] === ARRAY_MARKER) this.#handleExecArray(reply);
     else if (reply[0] === NULL_MARKER) this.#exec.abort();
     else if (error !== null && isError(replies))
-      this.reject(createMultiRejectedReply(error.toString('utf8', 1)));
+      this.reject(createMultiRejectedReply(replies.toString('utf8', 1, pos)));
     else {
       const { kind } = source.options;
       const redirection = kind.redirects ? parseRedirection(error ?? reply, kind) : null;
