@@ -66,18 +66,19 @@ by sending \`COMMAND INFO\` to its servers on first use. If that does not locate
 - Discovered commands are routed like any other, including \`MOVED\`, \`CROSSSLOT\` and \`MULTI\`. Blocking commands get a dedicated
   connection.
 - The data commands of Redis 8.8 and Valkey 9.1, such as \`HEXPIRE\`, \`DELEX\` and \`VADD\`, work in every database and for
-  tenants, though not in a tenant's scripts. The commands of modules other than vector sets work only in database 0, and not for
-  tenants.
+  tenants, also in scripts. The commands of modules other than vector sets work only in database 0, and not for tenants. A module
+  can treat any argument as a key, so none of their arguments can start with \`undermoon:\`.
 - Across slots, \`MSETEX\` is split like \`MSET\`. With \`NX\` or \`XX\` it is emulated like \`MSETNX\`: on the standalone port,
-  outside transactions, and not atomically.
-- Newer options of the commands in the tables work too, such as \`SET IFEQ\`, \`XREADGROUP CLAIM\` and \`CLIENT KILL MAXAGE\`. The
-  proxy lacks Valkey's additional filters for \`CLIENT LIST\` and \`CLIENT KILL\`, \`CLIENT CAPA\` and \`SCRIPT SHOW\`.
+  outside transactions, without compression, and not atomically.
+- Newer options of the commands in the tables work too, such as \`SET IFEQ\`, \`XREADGROUP CLAIM\` and \`CLIENT KILL MAXAGE\`.
+  \`CLIENT LIST\` and \`CLIENT KILL\` accept Valkey's filters with any server.
+- The proxy lacks Valkey's \`CLUSTERSCAN\` and \`CLIENT IMPORT-SOURCE\`, and the newer \`CLUSTER\` subcommands that migrate slots.
 - Admin commands, commands that change connection state, and writes without keys are rejected. Reads without keys go to the
   first server.
 - If the servers differ, a command is routed as long as one of them knows it. The server that owns the keys may still reject it.
 - The cache is cleared when a backend connection is lost. An unknown name is looked up again after 10 seconds.
 - With Redis 7 or later, \`COMMAND\` and its subcommands \`COUNT\`, \`INFO\` and \`LIST\` include the servers' commands.
-- With [compression](../guides/compression.md), discovered commands see the compressed bytes.`;
+- With [compression](../guides/compression.md), module commands see the compressed bytes.`;
 }
 
 function cells(row, reasons) {

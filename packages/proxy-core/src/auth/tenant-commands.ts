@@ -16,7 +16,7 @@ const FAMILIES: ReadonlySet<number | undefined> = new Set([
 ]);
 
 const OWN_CONNECTION = `auth hello reset quit ping echo time select unwatch wait waitaof acl|whoami
-  client|id client|info client|getname client|setname client|setinfo client|reply client|no-touch
+  client|capa client|id client|info client|getname client|setname client|setinfo client|reply client|no-touch
   client|maint_notifications script|load script|exists`;
 
 const LIMITED_TO_TENANT = `keys scan dbsize randomkey flushdb flushall info client|list

@@ -6,10 +6,12 @@
 // replica therefore needs no reconciliation. If AUTH fails anyway, the script refuses to run (`confined-script.ts`).
 import { randomBytes } from 'node:crypto';
 import { type AclUser, hashPassword, parseDefinition, type UserDefinition } from '@undermoon/acl';
-import { omitEchoedArguments } from '@undermoon/resp';
+import { NEWER_KEY_COMMANDS } from '@undermoon/commands';
+import { omitEchoedArguments, ValueDecoder } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import { compileRules } from '../auth/grant.ts';
 import type { UserTable } from '../auth/user-table.ts';
+import { type DiscoveredCommand, parseCommandInfo } from '../protocol/discovered-command.ts';
 import { type DatabaseOptions, getDatabasePrefix } from '../protocol/key-namespace.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { hideMirrorName, MIRROR_PREFIX, parseUserTag } from '../protocol/script-user.ts';
@@ -33,6 +35,7 @@ const MIRRORS_MAX = 1000;
 const LIFETIME_MS = 10 * 60_000;
 /** Another proxy's mirror of this age was left behind. The margin allows for clocks that differ. */
 const ABANDONED_MS = 60 * 60_000;
+const NEWER_COMMANDS = [...NEWER_KEY_COMMANDS, 'msetex'];
 
 /** The user on the servers for one version of a user's permissions in one database. */
 interface Mirror extends MirrorScope {
@@ -44,6 +47,8 @@ interface Mirror extends MirrorScope {
   readonly rules: readonly string[];
   /** The rules are part of the tag, so they never change. */
   readonly isGranted: boolean;
+  /** For a tenant, the number of newer commands that were known when the rules were built. Otherwise `null`. */
+  newerCount: number | null;
   /** The user that the rules were last compared with. */
   acl: AclUser;
 }
@@ -73,6 +78,8 @@ export class MirroredUsers {
   readonly #mirrors = new Map<string, Mirror>();
   /** The outcome for each client that has waited, until its command is dispatched again. */
   readonly #outcomes = new WeakMap<object, Outcome>();
+  /** Those of `NEWER_COMMANDS` that any server has had. */
+  readonly #newer = new Map<string, DiscoveredCommand>();
   #needsCleanup = false;
   /** The next cleanup, and the mirrors that have been current since it was scheduled. */
   #cleanup: { readonly atMs: number; readonly kept: string[] } | null = null;
@@ -114,10 +121,20 @@ export class MirroredUsers {
       this.#outcomes.set(client, toOutcome(reply));
       client.unpark();
     };
-    const isSent = this.#create(connection, mirror, mirror.rules, (reply) => {
-      if (isUnknownName(reply)) this.#createForOlder(connection, mirror, resume);
-      else resume(reply);
-    });
+    const create = (current: Mirror): boolean =>
+      this.#create(connection, current, current.rules, (reply) => {
+        if (isUnknownName(reply)) this.#createForOlder(connection, current, resume);
+        else resume(reply);
+      });
+    // A tenant's mirror lists its commands, and a server rejects a rule for one that it does not have.
+    const isSent =
+      mirror.newerCount === null
+        ? create(mirror)
+        : sendOnce(connection, ['COMMAND', 'INFO', ...NEWER_COMMANDS], (reply) => {
+            this.#addNewerCommands(reply);
+            const current = reply === null ? null : this.#find(tag);
+            if (current === null || !create(current)) resume(null);
+          });
     if (!isSent) return null;
     client.park();
     return 'parked';
@@ -174,6 +191,19 @@ export class MirroredUsers {
     for (const server of getServers()) this.#deleteStale(server, kept);
   }
 
+  /** Reads a reply to COMMAND INFO. After an error, tenants' scripts are limited to the commands known so far. */
+  #addNewerCommands(reply: string | null): void {
+    if (reply === null) return;
+    const decoder = new ValueDecoder();
+    decoder.push(Buffer.from(`${reply}\r\n`, 'latin1'));
+    const value = decoder.next();
+    for (const command of value === undefined ? [] : parseCommandInfo(value)) {
+      // A renamed command has its original name here.
+      if (command !== null && NEWER_COMMANDS.includes(command.name))
+        this.#newer.set(command.name, command);
+    }
+  }
+
   /** Drops the oldest mirrors if there are too many, or their lifetime is over. */
   #evict(): void {
     const oldestMs = this.#options.clock.monotonicMs() - LIFETIME_MS;
@@ -195,24 +225,26 @@ export class MirroredUsers {
   /** Returns the mirror with the current permissions of a tag's user, or `null` if there is no such user. */
   #find(tag: string): Mirror | null {
     const existing = this.#mirrors.get(tag);
-    if (existing?.isGranted === true) return existing;
+    const isCurrent = (existing?.newerCount ?? this.#newer.size) === this.#newer.size;
+    if (isCurrent && existing?.isGranted === true) return existing;
     const parsed = parseUserTag(tag);
     const granted = parsed?.rules ?? null;
     const acl =
       granted === null ? this.#options.users.get(parsed?.name ?? '')?.acl : compileRules(granted);
-    if (existing !== undefined && existing.acl === acl) return existing;
+    if (isCurrent && existing !== undefined && existing.acl === acl) return existing;
     this.#mirrors.delete(tag);
     const definition = acl === undefined ? null : parseDefinition(acl.definition);
     if (parsed === null || acl === undefined || definition?.ok !== true) return null;
     const { database, tenant } = parsed;
     const keyPrefix = getDatabasePrefix(database, this.#options) + (tenant?.keyPrefix ?? '');
     const scope = { tag, keyPrefix, channelPrefix: tenant?.channelPrefix ?? '' };
-    const user = tenant === null ? definition.value : restrictToTenant(definition.value);
+    const user = tenant === null ? definition.value : restrictToTenant(definition.value, [...this.#newer.values()]);
+    const newerCount = tenant === null ? null : this.#newer.size;
     const rules = buildMirrorRules(user, scope);
     // A change of passwords keeps the mirror.
     const mirror =
       existing?.rules.join(' ') === rules.join(' ')
-        ? Object.assign(existing, { acl })
+        ? Object.assign(existing, { acl, newerCount })
         : {
             ...scope,
             name: this.#createName(parsed.name),
@@ -221,6 +253,7 @@ export class MirroredUsers {
             user,
             isGranted: granted !== null,
             rules,
+            newerCount,
             acl,
           };
     this.#mirrors.set(tag, mirror);

@@ -29,6 +29,9 @@ import { waitsForSlots } from '../forwarding/waits-for-table.ts';
 import { planDiscoveredSplit } from '../commands/fan-out/fan-out-commands.ts';
 import { findSplitRule } from '../protocol/split-command.ts';
 import { canPrefix, prefixDiscoveredCommand } from './prefix-command.ts';
+import { runWithValues, waitsForCodec } from './to-server.ts';
+import { getValueUse } from '../protocol/compressed-arguments.ts';
+import { getCompression } from '../forwarding/compressed-values.ts';
 import { rejectCommand } from './validate-command.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
 import {
@@ -90,6 +93,8 @@ export function runDiscoveredCommand(
   const originalArgs = isBlocking ? copyArgs(scanner, original.bytes) : null;
   const span = addNamespace(client, scanner, original, command);
   if (Buffer.isBuffer(span)) return rejectDiscovered(client, span);
+  const use = getValueUse(NO_ID, span.bytes, scanner);
+  if (use !== null && waitsForCodec(client)) return 'parked';
   const route = findRoute(client, scanner, span, command);
   if (route === 'waits') return 'parked';
   if (Buffer.isBuffer(route)) return rejectDiscovered(client, route);
@@ -98,11 +103,16 @@ export function runDiscoveredCommand(
   const error = runInParts === null ? checkRouting(client, command, slot, isWrite) : null;
   if (error !== null) return rejectDiscovered(client, error);
   if (deferIfPaused(client, original, isWrite, rerun)) return 'paused';
-  if (runInParts !== null) runInParts();
-  else if (session.transaction !== null) {
+  if (session.transaction !== null) {
     session.transaction.isWriting ||= isWrite;
     session.transaction.needsMaster ||= isWrite;
     session.transaction.noteSlots(slots ?? []);
+  }
+  if (runInParts !== null) runInParts();
+  else if (use !== null && slot >= 0 && getCompression(context, slot) !== null) {
+    runWithValues(client, { scanner, span, id: NO_ID, slot }, use);
+  } else if (session.transaction !== null) {
+    if (use !== null) session.transaction.noteValues(null, false);
     queueForwarded(client, NO_ID, span, slot);
   } else if (isBlocking) {
     session.delayedCommand = originalArgs;

@@ -14,7 +14,7 @@ import {
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { usesStringValues } from '../protocol/compressed-arguments.ts';
+import { getValueUse, usesStringValues, type ValueUse } from '../protocol/compressed-arguments.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { runBlocking } from '../commands/blocking/blocking-commands.ts';
 import { runSplit } from '../commands/fan-out/fan-out-commands.ts';
@@ -96,7 +96,7 @@ export function runAtServer(
   const maySpanSlots = commonSlot === SLOTS_DIFFER && isForShard(client, id);
   const slots = maySpanSlots ? getKeySlots(context, scanner, span.bytes) : null;
   const slot = slots === null ? commonSlot : pickShardSlot(client, id, slots);
-  if (waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id)) return 'parked';
+  if (waitsForSlots(client, slots ?? [slot]) || (usesStringValues(id) && waitsForCodec(client))) return 'parked';
   if (waitsForKeyOrder(client, scanner, span.bytes, commonSlot)) return 'parked';
   if (slot === SLOTS_DIFFER && !isQueued && subscriberError === null) {
     const outcome = runSplit(client, { scanner, span, id }, rerun);
@@ -119,11 +119,12 @@ export function runAtServer(
   const probeResult = isQueued ? checkServerAcceptsWrites(client, scanner, span, id) : null;
   if (probeResult !== null) return probeResult;
   session.transaction?.noteSlots(slots ?? []);
-  if (!usesStringValues(id) || getCompression(context, slot) === null) {
+  const use = getCompression(context, slot) === null ? null : getValueUse(id, span.bytes, scanner);
+  if (use === null) {
     const isBlocking = isDedicated(id) || keyCount === BLOCKS;
     return send(client, { scanner, span, id, slot }, { isKeyless, isForMaster, isBlocking });
   }
-  runWithValues(client, { scanner, span, id, slot });
+  runWithValues(client, { scanner, span, id, slot }, use);
   return 'done';
 }
 
@@ -179,23 +180,23 @@ function send(
   return 'done';
 }
 
-/** Parks the client if its command needs the compression codec and this event loop is still loading it. */
-function waitsForCodec(client: Client, id: number): boolean {
+/** Parks the client if this event loop is still loading the compression codec. */
+export function waitsForCodec(client: Client): boolean {
   const { compression } = client.context;
   const isLoading =
     compression !== null && compression.codec === null && compression.failure === null;
-  if (!isLoading || !usesStringValues(id)) return false;
+  if (!isLoading) return false;
   client.context.park(client);
   return true;
 }
 
 /** Forwards or queues a command that reads or writes values in a cluster with compression enabled. */
-function runWithValues(client: Client, { scanner, span, id, slot }: RoutedCommand): void {
+export function runWithValues(client: Client, { scanner, span, id, slot }: RoutedCommand, use: ValueUse): void {
   const { context, session } = client;
   const compression = context.compression!;
-  const rejection = checkCompressionSupport(compression, id);
+  const rejection = checkCompressionSupport(compression, use);
   if (rejection !== null) return rejectCommand(client, id, rejection);
-  const form = compressCommand(compression.codec!, scanner, span, id);
+  const form = compressCommand(compression.codec!, scanner, span, use);
   if (session.transaction !== null) {
     session.transaction.noteValues(compression, form.codec !== null);
     queueForwarded(client, id, form.span, slot);

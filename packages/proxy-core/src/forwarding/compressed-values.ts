@@ -3,9 +3,8 @@ import {
   type Compression,
   decompressReply,
   encodeValues,
-  accessesPartialValue,
   type ValueCodec,
-  getValueUse,
+  type ValueUse,
 } from '../protocol/compressed-arguments.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { SLOT_UNCOVERED } from '../routing/routing-table.ts';
@@ -40,10 +39,10 @@ export interface CompressedCommand {
 /** Returns the error for a command that cannot run while compression is enabled, or `null` if it can. */
 export function checkCompressionSupport(
   { strategy, failure }: Compression,
-  id: number,
+  use: ValueUse,
 ): Buffer | null {
   if (failure !== null) return errorReply(`ERR compression is not available: ${failure}`);
-  return strategy === 'set_get_only' && accessesPartialValue(id) ? REPLY_PARTIAL : null;
+  return strategy === 'set_get_only' && use.isPartial ? REPLY_PARTIAL : null;
 }
 
 /** Compresses the values of a command. */
@@ -51,12 +50,11 @@ export function compressCommand(
   codec: ValueCodec,
   frame: CommandFrame,
   span: Span,
-  id: number,
+  use: ValueUse,
 ): CompressedCommand {
-  const use = getValueUse(id, span.bytes, frame);
-  if (use === null || use.isPartial) return { span, codec: null };
+  if (use.isPartial) return { span, codec: null };
   const forReply = use.isRead ? codec : null;
-  if (use.first === 0) return { span, codec: forReply };
+  if (use.first === 0 && use.compared === undefined) return { span, codec: forReply };
   const bytes = encodeValues(span.bytes, frame, use, codec);
   return { span: { bytes, start: 0, end: bytes.length }, codec: forReply };
 }

@@ -11,7 +11,7 @@ import {
 } from '@undermoon/commands';
 import {
   type Compression,
-  usesStringValues,
+  getValueUse,
   decompressReply,
   type ValueCodec,
 } from '../protocol/compressed-arguments.ts';
@@ -115,7 +115,7 @@ class FollowedCommand extends BufferingSink implements Redirected {
       const { scanner } = client.context.loop;
       ensureScriptLoaded(client, group, backend, readLowerCaseArg(this.#command, scanner, 1));
     }
-    const compression = usesStringValues(id) ? getCompression(client.context, this.slots[0]) : null;
+    const compression = getCompression(client.context, this.slots[0]);
     const isStoredHere = !backend.options.kind.decompressesValues && compression !== null;
     const form = isStoredHere ? this.#storedForm(id, compression) : this.#uncompressedForm();
     if (form === null) return;
@@ -186,9 +186,11 @@ class FollowedCommand extends BufferingSink implements Redirected {
   #storedForm(id: number, compression: Compression): CompressedCommand | null {
     const { span } = this.#uncompressedForm();
     const { scanner } = this.client.context.loop;
-    const error = checkCompressionSupport(compression, id);
+    const use = getValueUse(id, span.bytes, scanner);
+    if (use === null) return this.#uncompressedForm();
+    const error = checkCompressionSupport(compression, use);
     const { codec } = compression;
-    if (error === null && codec !== null) return compressCommand(codec, scanner, span, id);
+    if (error === null && codec !== null) return compressCommand(codec, scanner, span, use);
     this.#onReply(error ?? NO_CODEC_YET, false);
     return null;
   }

@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer';
 import type { CompressionStrategy } from '@undermoon/cluster-meta';
-import { argumentIs, COMMAND_ID, COMMAND_NAMES, type CommandFrame } from '@undermoon/commands';
+import { argumentIs, COMMAND_ID, COMMAND_NAMES, type CommandFrame, readLowerCaseArg } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
-import { splitElements } from './split-command.ts';
+import { parseMsetex, splitElements } from './split-command.ts';
 import { errorReply, isError } from './replies.ts';
 
 /** Compresses and decompresses values. */
@@ -30,6 +30,10 @@ export interface ValueUse {
   /** The index of the first value, or 0 if there is none, and the step to the next one. */
   readonly first: number;
   readonly step: number;
+  /** The index after the last value. Default: the number of arguments. */
+  readonly end?: number;
+  /** The index of a value that the server compares with the stored one. */
+  readonly compared?: number;
   readonly isRead: boolean;
   /** Set if the command reads or modifies part of a value, which is impossible on compressed data. */
   readonly isPartial: boolean;
@@ -74,6 +78,14 @@ const USES: ReadonlyMap<number, ValueUse> = new Map<number, ValueUse>([
 
 const HAS_USE: Uint8Array = Uint8Array.from(COMMAND_NAMES, (_, id) => (USES.has(id) ? 1 : 0));
 
+/**
+ * Runs a command that compares a value. ARGV has the index of that value in the command, its compressed form, and the
+ * command. The stored value is not compressed if it was written by INCR or a script, or before compression was enabled.
+ */
+const COMPARE = `local args,at={unpack(ARGV,3)},ARGV[1]+1
+if redis.pcall('GET',KEYS[1])~=args[at] then args[at]=ARGV[2] end
+return redis.pcall(unpack(args))`;
+
 const ARRAY_MARKER = 0x2a;
 const BULK_MARKER = 0x24;
 const MINUS = 0x2d;
@@ -88,36 +100,60 @@ export function usesStringValues(id: number): boolean {
   return HAS_USE[id] === 1;
 }
 
-/** Checks whether the command reads or modifies part of a value. */
-export function accessesPartialValue(id: number): boolean {
-  return USES.get(id)?.isPartial === true;
+/**
+ * Returns how a command uses values, or `null` if compression does not affect it.
+ * @param id Negative for a discovered command.
+ */
+export function getValueUse(id: number, bytes: Buffer, frame: CommandFrame): ValueUse | null {
+  if (id < 0) return getNewerValueUse(bytes, frame);
+  if (id !== COMMAND_ID.SET || frame.argc <= 3) return USES.get(id) ?? null;
+  return { ...write(2), ...parseOptions(bytes, frame, 3) };
 }
 
-/** Returns how a command uses values, or `null` if compression does not affect it. */
-export function getValueUse(id: number, bytes: Uint8Array, frame: CommandFrame): ValueUse | null {
-  const use = USES.get(id) ?? null;
-  if (id !== COMMAND_ID.SET || use === null) return use;
-  for (let i = 3; i < frame.argc; i++) {
-    if (argumentIs('GET', bytes, frame, i)) return { ...use, isRead: true };
+function getNewerValueUse(bytes: Buffer, frame: CommandFrame): ValueUse | null {
+  switch (readLowerCaseArg(bytes, frame, 0)) {
+    case 'msetex':
+      return { ...write(3, 2), end: parseMsetex(bytes, frame)?.optionsAt ?? 0 };
+    case 'delex':
+      return { ...write(0), ...parseOptions(bytes, frame, 2) };
+    case 'delifeq':
+      return { ...write(0), compared: 2 };
+    case 'increx':
+      return PARTIAL;
+    default:
+      return null;
   }
-  return use;
+}
+
+/** Reads the options of SET or DELEX. */
+function parseOptions(bytes: Buffer, frame: CommandFrame, start: number): Partial<ValueUse> {
+  const found: { isRead?: boolean; compared?: number } = {};
+  for (let i = start; i < frame.argc; i++) {
+    if (argumentIs('GET', bytes, frame, i)) found.isRead = true;
+    else if (argumentIs('IFEQ', bytes, frame, i) || argumentIs('IFNE', bytes, frame, i))
+      found.compared = ++i;
+  }
+  return found;
 }
 
 /** Re-encodes the command with its values compressed. */
 export function encodeValues(
   bytes: Uint8Array,
   frame: CommandFrame,
-  { first, step }: ValueUse,
+  { first, step, end = frame.argc, compared = frame.argc }: ValueUse,
   codec: ValueCodec,
 ): Buffer {
   const args: Uint8Array[] = [];
   let next = first;
   for (let i = 0; i < frame.argc; i++) {
     const arg = bytes.subarray(frame.argStart[i], frame.argEnd[i]);
-    args.push(i === next && i > 0 ? codec.encode(arg) : arg);
+    args.push(i === next && i > 0 && i < end ? codec.encode(arg) : arg);
     if (i === next) next += step;
   }
-  return encodeCommand(args);
+  const value = args[compared];
+  if (value === undefined) return encodeCommand(args);
+  const scriptArgs = [String(compared), codec.encode(value), ...args];
+  return encodeCommand(['EVAL', COMPARE, '1', args[1] ?? '', ...scriptArgs]);
 }
 
 /** Decompresses the values in a bulk string or array reply. Returns an error reply on failure. */

@@ -65,7 +65,8 @@ export function renderClient(info: ClientInfo): string {
   return fields.map(([name, value]) => `${name}=${value}`).join(' ');
 }
 
-function formatFlags(info: ClientInfo): string {
+/** Returns the letters of the `flags` field. */
+export function formatFlags(info: ClientInfo): string {
   const { session, tracking } = info;
   const letters: readonly (readonly [boolean, string])[] = [
     [session.isMonitor, 'O'],

@@ -1,6 +1,6 @@
 // The wire format of UMCTL CLIENTS, with which one proxy queries the clients of another: see docs/reference/protocols.md.
 import { RespWriter, type RespValue, ValueDecoder } from '@undermoon/resp';
-import { type ClientFilter, parseKillFilter, parseListFilter } from './client-filter.ts';
+import { type ClientFilter, formatClientFilter, parseClientFilter } from './client-filter.ts';
 import { EMPTY_RESPONSE, type LoopResponse, type LoopRequest } from './loop-request.ts';
 import type { TopicKind } from './subscriptions.ts';
 
@@ -34,12 +34,12 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
   switch (name.toLowerCase()) {
     case 'list': {
       const tenant = first === 'TENANT' ? (rest[0] ?? '') : null;
-      const filter = parseListFilter(tenant === null ? args : args.slice(2));
+      const filter = parseClientFilter('list', tenant === null ? args : args.slice(2));
       if (!filter.ok) return null;
       return { kind: 'list', filter: { ...filter.value, tenant, port: 'standalone' } };
     }
     case 'kill': {
-      const filter = parseKillFilter(args);
+      const filter = parseClientFilter('kill', args);
       if (!filter.ok) return null;
       return { kind: 'kill', filter: { ...filter.value, port: 'standalone' }, callerId: NO_CLIENT };
     }
@@ -123,16 +123,8 @@ function formatArguments(query: ClientQuery): readonly string[] {
 }
 
 function formatFilter(filter: ClientFilter): readonly string[] {
-  const { tenant, ids, type, user, address, localAddress, ageSecondsMin } = filter;
-  return [
-    ...(tenant === null ? [] : ['TENANT', tenant]),
-    ...(ids === null ? [] : ['ID', ...ids.map(String)]),
-    ...(type === null ? [] : ['TYPE', type]),
-    ...(user === null ? [] : ['USER', user]),
-    ...(address === null ? [] : ['ADDR', address]),
-    ...(localAddress === null ? [] : ['LADDR', localAddress]),
-    ...(ageSecondsMin === 0 ? [] : ['MAXAGE', String(ageSecondsMin)]),
-  ];
+  const { tenant } = filter;
+  return [...(tenant === null ? [] : ['TENANT', tenant]), ...formatClientFilter(filter)];
 }
 
 function parseStrings(value: RespValue): string[] | null {

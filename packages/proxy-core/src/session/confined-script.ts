@@ -6,6 +6,7 @@ import type { Buffer } from 'node:buffer';
 import { compileUser, describeSelector, type Selector, type UserDefinition } from '@undermoon/acl';
 import { commandName } from '@undermoon/commands';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
+import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { MIRROR_PREFIX } from '../protocol/script-user.ts';
 import { buildSandbox, prependCode, skipCode } from './script-sandbox.ts';
@@ -105,14 +106,17 @@ export function buildMirrorRules(user: UserDefinition, scope: MirrorScope): read
 /**
  * Lists the commands of a tenant's scripts one by one. A category could include commands that only the server knows,
  * and that reach keys without naming them.
+ * @param newer The commands beyond the command table that the servers have and that scripts may call.
  */
-export function restrictToTenant(user: UserDefinition): UserDefinition {
+export function restrictToTenant(user: UserDefinition, newer: readonly DiscoveredCommand[]): UserDefinition {
   const nameOnly = { argc: 1, argStart: new Int32Array(2), argEnd: new Int32Array(2) };
   const restrict = (selector: Selector): Selector => {
     const acl = compileUser(`~* &* ${describeSelector(selector).commands}`);
-    const commandRules = TENANT_SCRIPT_COMMANDS.filter(
-      (id) => acl.check(id, new Uint8Array(0), nameOnly) === null,
-    ).map((id) => ({ isAllowed: true, name: commandName(id) }));
+    const bytes = new Uint8Array(0);
+    const commandRules = [
+      ...TENANT_SCRIPT_COMMANDS.filter((id) => acl.check(id, bytes, nameOnly) === null).map((id) => commandName(id)),
+      ...newer.filter((command) => acl.checkDiscovered(command, null, bytes, nameOnly) === null).map(({ name }) => name),
+    ].map((name) => ({ isAllowed: true, name }));
     return { ...selector, allCommands: false, commandRules };
   };
   return { ...user, root: restrict(user.root), selectors: user.selectors.map(restrict) };

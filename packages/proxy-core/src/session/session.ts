@@ -53,6 +53,7 @@ export interface SessionSnapshot {
   readonly principal: Principal;
   readonly isNoEvict: boolean;
   readonly isNoTouch: boolean;
+  readonly capabilities: string;
   readonly wantsMigrationNotifications: boolean;
   readonly database: number;
   readonly databasePrefix: string;
@@ -76,6 +77,8 @@ export class Session {
   isReadonly = false;
   isNoEvict = false;
   isNoTouch = false;
+  /** What the client has declared with CLIENT CAPA, as letters. It only serves as a filter for CLIENT LIST and KILL. */
+  capabilities = '';
   /** Set if the client opted in to slot migration notifications instead of redirects. */
   wantsMigrationNotifications = false;
   /** The selected database. */
@@ -262,10 +265,10 @@ export class Session {
   snapshot(): SessionSnapshot {
     const { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch } = this;
     const { wantsMigrationNotifications, database, databasePrefix, lastCommand } = this;
-    const { name, libraryName, libraryVersion } = this;
+    const { name, libraryName, libraryVersion, capabilities } = this;
     const modes = { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch };
     const routing = { wantsMigrationNotifications, database, databasePrefix };
-    return { ...modes, ...routing, lastCommand, name, libraryName, libraryVersion };
+    return { ...modes, ...routing, lastCommand, name, libraryName, libraryVersion, capabilities };
   }
 
   /** Restores a snapshot into a new session. */

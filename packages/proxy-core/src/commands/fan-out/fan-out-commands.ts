@@ -2,6 +2,7 @@ import { copyArgs, COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import {
+  getValueUse,
   usesStringValues,
   decompressReply,
   type ValueCodec,
@@ -108,13 +109,14 @@ export function planDiscoveredSplit(
   scanner: RequestScanner,
   span: Span,
 ): (() => void) | null {
-  const { isStandalone, keys, splitBy } = client.context;
+  const { isStandalone, keys, splitBy, compression } = client.context;
   const rule = findSplitRule(span.bytes, scanner, keys);
   if (rule !== null && splitBy !== null) {
     return () => runParts(client, scanner, span, { ...rule, id: -1, by: splitBy, hopsMax: null });
   }
   const { optionsAt = 0, condition = null } = parseMsetex(span.bytes, scanner) ?? {};
-  if (condition === null || !isStandalone) return null;
+  // The emulation does not compress values.
+  if (condition === null || !isStandalone || compression !== null) return null;
   return () => setConditionally(client, copyArgs(scanner, span.bytes), optionsAt, condition);
 }
 
@@ -185,8 +187,9 @@ function runParts(
   }
   const { slots, groups } = by;
   const { peerStart } = by.table;
-  const compression = usesStringValues(id) ? context.compression : null;
-  const error = compression === null ? null : checkCompressionSupport(compression, id);
+  const use = context.compression === null ? null : getValueUse(id, span.bytes, scanner);
+  const compression = use === null ? null : context.compression;
+  const error = use && compression && checkCompressionSupport(compression, use);
   if (error !== null) {
     client.reply(error);
     return;

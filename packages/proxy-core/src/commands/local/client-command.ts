@@ -1,10 +1,8 @@
 import { parseRedisInteger } from '@undermoon/commands';
-import type { Outcome } from '@undermoon/runtime';
 import {
   createAddressFilter,
   type ClientFilter,
-  parseKillFilter,
-  parseListFilter,
+  parseClientFilter,
 } from '../../session/client-filter.ts';
 import { renderClient } from '../../session/client-line.ts';
 import { formatClientList, type LoopResponse } from '../../session/loop-request.ts';
@@ -49,6 +47,7 @@ const HANDLERS: ReadonlyMap<string, Handler> = new Map<string, Handler>([
   ['caching', caching],
   ['setname', setName],
   ['setinfo', setInfo],
+  ['capa', declareCapabilities],
   ['info', info],
   ['list', list],
   ['kill', kill],
@@ -111,18 +110,35 @@ function setInfo(
   }
 }
 
+/** A Valkey command. Its only capability concerns redirects from replicas, which the proxy never sends. */
+function declareCapabilities(client: LocalClient, names: readonly string[]): void {
+  if (names.some((name) => name.toLowerCase() === 'redirect')) client.session.capabilities = 'r';
+  client.reply(REPLY_OK);
+}
+
 function info(client: LocalClient): void {
   const line = `${renderClient(getClientInfo(client.underlying))}\n`;
   client.reply(encodeClientReply(client, (writer) => writer.verbatim('txt', line)));
 }
 
 /** Returns the parsed filter, or replies with the parse error and returns `null`. */
-function unwrapFilter(
+function readFilter(
   client: LocalClient,
-  outcome: Outcome<ClientFilter, 'REFUSED'>,
+  command: 'list' | 'kill',
+  args: readonly string[],
 ): ClientFilter | null {
-  if (outcome.ok) return outcome.value;
-  client.reply(errorReply(outcome.message));
+  const outcome = parseClientFilter(command, args);
+  if (!outcome.ok) {
+    client.reply(errorReply(outcome.message));
+    return null;
+  }
+  const { users } = client.context.options;
+  const unknown = outcome.value.conditions.find(
+    ([option, name]) => option.endsWith('user') && users.get(name) === null,
+  );
+  // A tenant must not learn which users exist.
+  if (unknown === undefined || client.session.tenant !== null) return outcome.value;
+  client.reply(errorReply(`ERR No such user '${unknown[1]}'`));
   return null;
 }
 
@@ -135,12 +151,14 @@ function getVisiblePort({ session }: LocalClient): PortKind | null {
 }
 
 function list(client: LocalClient, args: readonly string[]): void {
-  const requested = unwrapFilter(client, parseListFilter(args));
+  const requested = readFilter(client, 'list', args);
   if (requested === null) return;
   const { ownPort, addresses } = client.context;
   const localAddress = ownPort === null ? null : getPortAddress(addresses, ownPort);
   const tenant = client.session.tenant?.keyPrefix ?? null;
-  const filter = { ...requested, tenant, localAddress, port: getVisiblePort(client) };
+  const excludedIds = new Set(requested.excludedIds);
+  if (requested.skipsCaller) excludedIds.add(client.session.id);
+  const filter = { ...requested, excludedIds, tenant, localAddress, port: getVisiblePort(client) };
   queryClients(client, { kind: 'list', filter }, ({ lines }) => {
     const text = formatClientList(lines, filter.ids);
     return encodeClientReply(client, (writer) => writer.verbatim('txt', text));
@@ -155,11 +173,8 @@ function kill(client: LocalClient, args: readonly string[]): void {
     );
     return;
   }
-  const filter = unwrapFilter(client, parseKillFilter(args));
-  if (filter === null) return;
-  if (filter.user !== null && client.context.options.users.get(filter.user) === null) {
-    client.reply(errorReply(`ERR No such user '${filter.user}'`));
-  } else killAll(client, filter, ({ count }) => integerReply(client, count));
+  const filter = readFilter(client, 'kill', args);
+  if (filter !== null) killAll(client, filter, ({ count }) => integerReply(client, count));
 }
 
 function killAll(

@@ -69,6 +69,11 @@ function scriptCommand(client: Client, args: readonly Buffer[]): void {
       }
       sendToAll(client, args, unlessError(createExistsMerge(client, args.slice(2))));
       break;
+    case 'show':
+      loadEverywhere(client, args.slice(2));
+      // EVAL caches a script only on the server that ran it.
+      sendToAll(client, args, (parts, replies) => replies.find((reply) => reply[0] === DOLLAR) ?? MERGE_IDENTICAL(parts, replies));
+      break;
     case 'flush':
       flushScripts(client, args, getPeerAddresses(client.context.owners));
       break;
