@@ -26,6 +26,8 @@ jobs:
             broker-faults,
             proxy-faults,
             differential,
+            redis8,
+            valkey,
             frameworks,
             kubernetes,
             compose,

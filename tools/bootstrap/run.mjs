@@ -10,7 +10,7 @@ import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
-import { fetchFromConda } from './conda.mjs';
+import { fetchFromConda, findFetchedServer } from './conda.mjs';
 import { fetchEtcd } from './etcd.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
@@ -78,11 +78,12 @@ async function runSteps(steps, env, checks = []) {
   /** @type {string[]} */
   const summary = [];
   /** @param {Step} step @param {number} status */
-  const record = ({ title, args, tier }, status) => {
+  const record = ({ title, args, tier, server }, status) => {
     if (status === SKIPPED_EXIT_CODE) summary.push(`skipped: ${title}`);
     else if (status !== 0) {
       const variable = tier === undefined ? '' : `UNDERMOON_TEST_TIERS=${tier} `;
-      summary.push(`FAILED: ${title} (to rerun: ${variable}pnpm ${args.join(' ')})`);
+      const engine = server === undefined ? '' : `UNDERMOON_ENGINE=${findFetchedServer(server, root, env)} `;
+      summary.push(`FAILED: ${title} (to rerun: ${engine}${variable}pnpm ${args.join(' ')})`);
       process.exitCode = 1;
     }
   };
@@ -97,7 +98,9 @@ async function runSteps(steps, env, checks = []) {
   for (const step of steps) {
     note(step.title);
     const stepEnv = { ...env, UNDERMOON_TEST_BUILT: '1', UNDERMOON_TEST_TIERS: step.tier };
-    record(step, run('pnpm', ['--silent', ...step.args], stepEnv));
+    const engine = step.server ? findFetchedServer(step.server, root, env) : env.UNDERMOON_ENGINE;
+    if (engine === null) record(step, SKIPPED_EXIT_CODE);
+    else record(step, run('pnpm', ['--silent', ...step.args], { ...stepEnv, UNDERMOON_ENGINE: engine }));
   }
   for (const line of summary) note(line);
   note(process.exitCode === 1 ? 'failed' : 'passed');
@@ -134,7 +137,7 @@ function installTestTools(env) {
 /** @param {readonly string[]} names Steps to run; all if empty. */
 function selectLongSteps(names) {
   const known = Object.keys(LONG_STEPS);
-  return (names.length === 0 ? known : names).map(
+  return (names.length === 0 ? known : names).flatMap(
     (name) => LONG_STEPS[name] ?? fail(`Unknown step "${name}". Use ${known.join(', ')}.`),
   );
 }

@@ -5,6 +5,7 @@
  * @property {string} title
  * @property {string[]} args Arguments for pnpm.
  * @property {string} [tier] Value of UNDERMOON_TEST_TIERS.
+ * @property {'redis8' | 'valkey'} [server] The server for UNDERMOON_ENGINE, instead of the installed one.
  */
 
 /** A step exits with this code when it cannot run or cannot judge on this machine (the Automake convention). */
@@ -32,7 +33,25 @@ export const STATIC_CHECKS = [
 /** The rest of `npm run test:full`: at most 20 minutes on two cores in total. @type {Step[]} */
 export const FULL_STEPS = [vitestStep('full')];
 
-/** `npm run test:long [-- NAME...]`: hours. @type {Record<string, Step>} */
+/** The packages whose behavior depends on the server's version. */
+const SERVER_PACKAGES = ['proxy-core', 'migration', 'replication-stream'];
+
+/** Runs the integration and differential tests on a newer server. @param {'redis8' | 'valkey'} server @returns {Step[]} */
+const listServerSteps = (server) => [
+  {
+    title: `integration tests on ${server}`,
+    args: ['exec', 'vitest', 'run', ...SERVER_PACKAGES.map((name) => `packages/${name}/test/`)],
+    tier: 'smoke,full',
+    server,
+  },
+  ...[[], ['--standalone']].map((flags) => ({
+    title: ['differential test on', server, ...flags].join(' '),
+    args: ['run', 'diff-test', '--minutes', '5', ...flags],
+    server,
+  })),
+];
+
+/** `npm run test:long [-- NAME...]`: hours. @type {Record<string, Step | Step[]>} */
 export const LONG_STEPS = {
   tests: vitestStep('long'),
   guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
@@ -42,6 +61,8 @@ export const LONG_STEPS = {
   'broker-faults': { title: 'broker faults', args: ['run', 'fault-test', 'broker'] },
   'proxy-faults': { title: 'proxy faults', args: ['run', 'fault-test', 'proxy'] },
   differential: { title: 'differential test', args: ['run', 'diff-test', '--minutes', '10'] },
+  redis8: listServerSteps('redis8'),
+  valkey: listServerSteps('valkey'),
   frameworks: { title: 'frameworks', args: ['run', 'framework-test'] },
   kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'kubernetes-test'] },
   compose: { title: 'Docker Compose', args: ['run', 'compose-test'] },

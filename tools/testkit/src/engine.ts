@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { isExecutable } from './find-program.ts';
 
@@ -25,6 +26,17 @@ export function findEngine(env: NodeJS.ProcessEnv = process.env): Engine {
   throw new Error(
     `no Redis server found: set UNDERMOON_ENGINE to one, or put one of ${ENGINE_NAMES.join(', ')} in PATH`,
   );
+}
+
+/** The servers that tests tell apart. */
+export type EngineKind = 'redis7' | 'redis8' | 'valkey';
+
+/** Returns the kind of the server that `findEngine` finds. Throws if it cannot be run. */
+export function getEngineKind(): EngineKind {
+  const { path: file, argv0 } = findEngine();
+  const { stdout } = spawnSync(file, ['--version'], { argv0, encoding: 'utf8' });
+  if (stdout.startsWith('Valkey')) return 'valkey';
+  return / v=[67]\./.test(stdout) ? 'redis7' : 'redis8';
 }
 
 /** Describes the binary at `enginePath`, with the `argv0` that runs it as a server. */

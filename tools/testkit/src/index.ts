@@ -1,5 +1,5 @@
-export { findEngine } from './engine.ts';
-export type { Engine } from './engine.ts';
+export { findEngine, getEngineKind } from './engine.ts';
+export type { Engine, EngineKind } from './engine.ts';
 export { createAuthority, createTestTls, readTlsFiles, findOpenssl } from './certificates.ts';
 export type { IssuedCertificate, TestAuthority, TestTls } from './certificates.ts';
 export { findKubernetes, startControlPlane } from './control-plane.ts';

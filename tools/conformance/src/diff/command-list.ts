@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import type { Form } from './grammar-parser.ts';
 
 /** A command that the proxy supports. */
 export interface SupportedCommand {
@@ -19,6 +20,10 @@ export interface CommandList {
   readonly changedArity: ReadonlySet<string>;
   /** Arity by command, including the command name. A negative value is a minimum. */
   readonly arities: ReadonlyMap<string, number>;
+  /** The forms of the commands that only the server knows. */
+  readonly serverForms: readonly Form[];
+  /** True if the reference is Valkey. Some requests have another effect there than on Redis, and are left out. */
+  readonly isValkey: boolean;
 }
 
 const DATA = new URL('../../../codegen/data/', import.meta.url);
@@ -56,6 +61,8 @@ export function readCommandList(): CommandList {
   }
   return {
     supported,
+    serverForms: [],
+    isValkey: false,
     conditional: new Set(Object.keys(objectAt(policy, 'conditions'))),
     unknownToServer: new Set(Object.keys(added)),
     changedArity: new Set(

@@ -218,7 +218,7 @@ export class CommandMaker {
 function groupForms(list: CommandList): Map<string, Form[]> {
   const supported = new Set(list.supported.map(({ name }) => name));
   const forms = new Map<string, Form[]>();
-  for (const form of parseGrammar(GRAMMAR)) {
+  for (const form of [...parseGrammar(GRAMMAR), ...list.serverForms]) {
     if (!supported.has(form.command)) continue;
     if (form.isUnconditional && list.conditional.has(form.command)) continue;
     const existing = forms.get(form.command);

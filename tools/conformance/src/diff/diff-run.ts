@@ -5,6 +5,7 @@ import { getKnownDifferences } from './known-differences.ts';
 import type { Port } from './port.ts';
 import { type Batch, formatProgram } from './program.ts';
 import { type Difference, Runner } from './runner.ts';
+import { addServerCommands } from './server-commands.ts';
 import { startServers } from './servers.ts';
 import { shrink } from './shrink.ts';
 
@@ -43,8 +44,8 @@ const SHRINK_TRIES_MAX = 200;
 
 /** Runs random programs on both sides until `hasMore` returns `false`. */
 export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
-  const list = readCommandList();
   const servers = await startServers(options.port);
+  const list = await addServerCommands(readCommandList(), servers.theirs.address, options.port);
   const runner = new Runner(servers.ours, servers.theirs, getKnownDifferences(options.port));
   const coverage = new CoverageCounter(list);
   const known: Record<string, number> = {};

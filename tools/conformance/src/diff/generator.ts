@@ -17,6 +17,7 @@ const RARE_NAMES: ReadonlySet<string> = new Set([
   'function|flush',
 ]);
 
+const BLOCKING_COMMAND = /^(?:b[lrz]|xread|wait)/;
 const DIGEST_COMMANDS: ReadonlySet<string> = new Set(['evalsha', 'evalsha_ro', 'script|exists']);
 
 /** Generates an endless random program, determined by the seed and the command list. */
@@ -24,9 +25,11 @@ export class ProgramGenerator {
   readonly #random: SeededRandom;
   readonly #maker: CommandMaker;
   readonly #names: ReadonlySet<string>;
+  readonly #isValkey: boolean;
 
   constructor(seed: number, list: CommandList, port: Port = 'cluster') {
     this.#random = seededRandom(seed);
+    this.#isValkey = list.isValkey;
     this.#maker = new CommandMaker(this.#random.fork('commands'), list, port);
     this.#names = new Set(list.supported.map(({ name }) => name));
   }
@@ -36,12 +39,17 @@ export class ProgramGenerator {
     const connection = random.int(CONNECTIONS);
     const count = random.chance(0.3) ? 1 : 1 + random.int(UNITS_MAX);
     const units: Unit[] = [];
-    while (units.length < count && !units.some(endsBatch)) {
+    while (units.length < count && !units.some((unit) => endsBatch(unit) || this.#mayStall(unit))) {
       units.push(
         random.chance(SCENE_CHANCE) ? this.#scene(connection) : this.#singleCommand(connection),
       );
     }
     return { units, cutSeed: random.int(2 ** 31) };
+  }
+
+  /** Valkey 9.1 does not run a large command that arrived behind a blocked one until it receives more input. */
+  #mayStall({ names }: Unit): boolean {
+    return this.#isValkey && names.some((name) => BLOCKING_COMMAND.test(name));
   }
 
   #singleCommand(connection: number): Unit {
@@ -56,7 +64,7 @@ export class ProgramGenerator {
   #scene(connection: number): Unit {
     const random = this.#random;
     const scene = random.pick(scenesFor(this.#names));
-    return scene.make({ random, maker: this.#maker, names: this.#names, connection });
+    return scene.make({ random, maker: this.#maker, names: this.#names, connection, isValkey: this.#isValkey });
   }
 }
 

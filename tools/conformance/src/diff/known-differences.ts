@@ -1,3 +1,4 @@
+import { type EngineKind, getEngineKind } from '@undermoon/testkit';
 import type { Port } from './port.ts';
 
 /** An intentional difference from the reference server. */
@@ -5,6 +6,8 @@ export interface KnownDifference {
   readonly name: string;
   /** Justification for the difference. */
   readonly reason: string;
+  /** The servers to which it applies. Default: all. */
+  readonly servers?: readonly EngineKind[];
   /** Matches the text of the requests. */
   readonly request: RegExp;
   /** Matches our reply. */
@@ -15,12 +18,42 @@ export interface KnownDifference {
   readonly example: readonly (readonly string[])[];
 }
 
+const LIKE_REDIS_7 = 'The proxy replies like Redis 7.2, whichever servers it has.';
+
 /** Differences that apply to both ports. */
 const COMMON_DIFFERENCES: readonly KnownDifference[] = [
+  {
+    name: 'an unknown command without arguments',
+    reason: LIKE_REDIS_7,
+    servers: ['redis8'],
+    request: /./,
+    ours: /^-ERR unknown command '.*', with args beginning with: \r\n$/,
+    theirs: /^-ERR unknown command '.*'\r\n$/,
+    example: [['nosuch']],
+  },
+  {
+    name: 'the flags of a user',
+    reason: 'The users of a proxy have no payload or database rules.',
+    servers: ['redis8', 'valkey'],
+    request: /acl"? "?(?:list|getuser)/i,
+    ours: /nopass/,
+    theirs: /sanitize-payload/,
+    example: [['ACL', 'LIST']],
+  },
+  {
+    name: 'the error for a command that a transaction cannot contain',
+    reason: LIKE_REDIS_7,
+    servers: ['valkey'],
+    request: /multi/i,
+    ours: /^-ERR Command not allowed inside a transaction/,
+    theirs: /^-ERR Command '.+' not allowed inside a transaction/,
+    example: [['MULTI'], ['SYNC']],
+  },
   {
     name: 'COMMAND GETKEYS and GETKEYSANDFLAGS with a bare command name',
     reason:
       'Redis 7.2 requires one argument fewer than 7.0 and reports an error about the given command instead.',
+    servers: ['redis7'],
     request: /^\[\d\] "?command"? "?getkeys/i,
     ours: /^-ERR (?:Invalid|The command has no key)/,
     theirs: /^-ERR wrong number of arguments for 'command\|getkeys/,
@@ -29,6 +62,7 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
   {
     name: 'XREAD and XREADGROUP with an odd list of streams',
     reason: 'Redis 7.2 names the command and the id to use in this error, 7.0 says XREAD and $.',
+    servers: ['redis7'],
     request: /\[\d\] "?xread/i,
     ours: /^(?:\*\d+\r\n[^]*)?-ERR Unbalanced 'xread/,
     theirs: /^(?:\*\d+\r\n[^]*)?-ERR Unbalanced XREAD list/,
@@ -56,6 +90,24 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
 const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
   ...COMMON_DIFFERENCES,
   {
+    name: 'the error for another database',
+    reason: LIKE_REDIS_7,
+    servers: ['redis8', 'valkey'],
+    request: /select|copy/i,
+    ours: /-ERR (?:SELECT|Copying to another database) is not allowed in cluster mode/,
+    theirs: /-ERR DB index is out of range/,
+    example: [['COPY', '{a}1', '{a}2', 'DB', '1']],
+  },
+  {
+    name: 'the id of a shard',
+    reason: LIKE_REDIS_7,
+    servers: ['valkey'],
+    request: /cluster"? "?shards/i,
+    ours: /slots\r\n/,
+    theirs: /\*1\r\n(?:\*6|%3)\r\n\$5\r\nslots\r\n/,
+    example: [['CLUSTER', 'SHARDS']],
+  },
+  {
     name: 'new subscriptions in a transaction',
     reason:
       'Redis emits several confirmations or pushes for one array element, which no client can parse.',
@@ -77,6 +129,7 @@ const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
     name: 'SORT of non-integers after a key count above 2^63',
     reason:
       'Redis Cluster reads the count with atoi, which leaves ERANGE in errno. The next SORT misreads that as its own error.',
+    servers: ['redis7'],
     request: /\bsort/i,
     ours: /^/,
     theirs: /^(?:\*\d+\r\n[^]*)?-ERR One or more scores can't be converted into double/,
@@ -91,6 +144,15 @@ const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
 const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
   ...COMMON_DIFFERENCES,
   {
+    name: 'READONLY and READWRITE without cluster mode',
+    reason: LIKE_REDIS_7,
+    servers: ['valkey'],
+    request: /read(?:only|write)/i,
+    ours: /-ERR This instance has cluster support disabled/,
+    theirs: /\+OK/,
+    example: [['READWRITE']],
+  },
+  {
     name: 'keys in different slots',
     reason: 'Commands that cannot be split or emulated per key require all keys in one slot.',
     request: /./,
@@ -103,6 +165,7 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     reason:
       'A script that may access undeclared keys is wrapped in a guard, which changes its SHA1.',
     request: /eval/i,
+    servers: ['redis7', 'redis8'],
     ours: /script: [0-9a-f]{40}, on @user_script/,
     theirs: /script: [0-9a-f]{40}, on @user_script/,
     example: [['EVAL', "return redis.call('GET')", '0']],
@@ -118,9 +181,11 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
   },
 ];
 
-/** Returns the differences allowed on a port. */
+/** Returns the differences allowed on a port, with the server that the tests use. */
 export function getKnownDifferences(port: Port): readonly KnownDifference[] {
-  return port === 'standalone' ? STANDALONE_DIFFERENCES : CLUSTER_DIFFERENCES;
+  const kind = getEngineKind();
+  const list = port === 'standalone' ? STANDALONE_DIFFERENCES : CLUSTER_DIFFERENCES;
+  return list.filter(({ servers }) => servers?.includes(kind) ?? true);
 }
 
 /** Returns the known difference that explains two replies to a request, or `null` if there is none. */

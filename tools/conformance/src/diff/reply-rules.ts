@@ -1,4 +1,4 @@
-import { type RespValue, ValueDecoder } from '@undermoon/resp';
+import { getReplyText, type RespValue, ValueDecoder } from '@undermoon/resp';
 
 const SIMPLE_RULES = [
   /** Byte by byte. */
@@ -21,7 +21,7 @@ const SIMPLE_RULES = [
   'idle',
   /** Ignores node IDs and addresses. */
   'ids',
-  /** Ignores the version and client ID in a HELLO reply. */
+  /** Ignores the server's name, version and modules, and the client ID, in a HELLO reply. */
   'hello',
   /** Accepts any reply. */
   'none',
@@ -193,7 +193,11 @@ function withoutIds(value: RespValue): string {
 }
 
 function withoutNumbers(value: RespValue): string {
-  return mapTexts(value, (text) => text.replace(/^\d+\.\d+\.\d+$/, '<version>')).replaceAll(
+  const fields = getItems(value);
+  const modulesAt = fields.findIndex((item) => getReplyText(item) === 'modules');
+  const kept = modulesAt < 0 ? value : { type: 'array' as const, items: fields.slice(0, modulesAt) };
+  const text = mapTexts(kept, (part) => part.replace(/^(?:\d+\.\d+\.\d+|redis|valkey)$/, '<server>'));
+  return value.type + text.replaceAll(
     /("value":"id"\},?\]?,?\[?\{"type":"integer","value":)\d+/g,
     '$1<number>',
   );

@@ -21,6 +21,8 @@ export interface SceneContext {
   readonly names: ReadonlySet<string>;
   /** Index of the scene's main connection. */
   readonly connection: number;
+  /** See `CommandList.isValkey`. */
+  readonly isValkey: boolean;
 }
 
 /** A scene generator and the commands it requires. */
@@ -116,8 +118,10 @@ function closing(connection: number, request: Request, names: readonly string[])
   };
 }
 
-function protocolError({ random, connection }: SceneContext): Unit {
-  return closing(connection, rawRequest(random.pick(MALFORMED_REQUESTS)), []);
+function protocolError({ random, connection, isValkey }: SceneContext): Unit {
+  // Valkey accepts text after a closing quote.
+  const requests = MALFORMED_REQUESTS.filter((text) => !isValkey || !text.includes("'"));
+  return closing(connection, rawRequest(random.pick(requests)), []);
 }
 
 function emptyRequest({ random, connection }: SceneContext): Unit {
@@ -156,12 +160,13 @@ function innerNames({ maker }: SceneContext): string[] {
 }
 
 function transaction(context: SceneContext, end: 'exec' | 'discard'): Unit {
-  const { random, maker } = context;
+  const { random, maker, isValkey } = context;
   const inner = innerCommands(context, innerNames(context), maker.pickTransactionTags());
   const pairs: [Request, ReplyRule][] = [[command('MULTI'), 'exact']];
   for (const { request } of inner) pairs.push([request, 'exact']);
-  if (random.chance(0.05)) pairs.push([command('MULTI'), 'exact']);
-  if (random.chance(0.05)) pairs.push([command('WATCH', 'key'), 'exact']);
+  // Valkey aborts the transaction after these errors. The proxy continues it, like Redis.
+  if (!isValkey && random.chance(0.05)) pairs.push([command('MULTI'), 'exact']);
+  if (!isValkey && random.chance(0.05)) pairs.push([command('WATCH', 'key'), 'exact']);
   const rule: ReplyRule = end === 'exec' ? { items: inner.map((made) => made.rule) } : 'exact';
   pairs.push([command(end), rule]);
   const names = ['multi', end, ...inner.flatMap(({ name }) => name ?? [])];
