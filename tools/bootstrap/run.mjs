@@ -82,7 +82,8 @@ async function runSteps(steps, env, checks = []) {
     if (status === SKIPPED_EXIT_CODE) summary.push(`skipped: ${title}`);
     else if (status !== 0) {
       const variable = tier === undefined ? '' : `UNDERMOON_TEST_TIERS=${tier} `;
-      const engine = server === undefined ? '' : `UNDERMOON_ENGINE=${findFetchedServer(server, root, env)} `;
+      const engine =
+        server === undefined ? '' : `UNDERMOON_ENGINE=${findFetchedServer(server, root, env)} `;
       summary.push(`FAILED: ${title} (to rerun: ${engine}${variable}pnpm ${args.join(' ')})`);
       process.exitCode = 1;
     }
@@ -100,7 +101,11 @@ async function runSteps(steps, env, checks = []) {
     const stepEnv = { ...env, UNDERMOON_TEST_BUILT: '1', UNDERMOON_TEST_TIERS: step.tier };
     const engine = step.server ? findFetchedServer(step.server, root, env) : env.UNDERMOON_ENGINE;
     if (engine === null) record(step, SKIPPED_EXIT_CODE);
-    else record(step, run('pnpm', ['--silent', ...step.args], { ...stepEnv, UNDERMOON_ENGINE: engine }));
+    else
+      record(
+        step,
+        run('pnpm', ['--silent', ...step.args], { ...stepEnv, UNDERMOON_ENGINE: engine }),
+      );
   }
   for (const line of summary) note(line);
   note(process.exitCode === 1 ? 'failed' : 'passed');

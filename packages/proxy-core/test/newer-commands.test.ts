@@ -2,7 +2,13 @@
 // They are generated from COMMAND DOCS, so a newer server adds its own.
 import { getUnsupportedError, NEWER_KEY_COMMANDS } from '@undermoon/commands';
 import { decodeReply } from '@undermoon/resp';
-import { findEngine, findRedis8, findValkey, type RedisServer, startRedis } from '@undermoon/testkit';
+import {
+  findEngine,
+  findRedis8,
+  findValkey,
+  type RedisServer,
+  startRedis,
+} from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { findCommandId } from '../src/protocol/command-names.ts';
 import { expandArguments, getField, toText } from './command-forms.ts';
@@ -64,7 +70,9 @@ let cachedBaseline: ReadonlyMap<string, readonly Form[]> | undefined;
 async function listNewerForms(address: string): Promise<readonly Form[]> {
   if (cachedBaseline === undefined) {
     // UNDERMOON_ENGINE may be the server under test.
-    await using redis = await startRedis({ engine: findEngine({ PATH: process.env['PATH'] }).path });
+    await using redis = await startRedis({
+      engine: findEngine({ PATH: process.env['PATH'] }).path,
+    });
     cachedBaseline = await readForms(redis.address);
   }
   const baseline = cachedBaseline;
@@ -221,13 +229,22 @@ describe.each([
       const commands = [A, C].flatMap((key) => lines.replaceAll('@', key).split(/,\s*/));
       commands.push(`MSETEX 2 ${B} h ${D} i EX 1000`, `MGET ${B} ${D}`);
       expect(await pipeline(client, ...commands)).toEqual(await pipeline(direct, ...commands));
-      for (const [i, keys] of [[A, B], [C, D]].entries()) {
+      for (const [i, keys] of [
+        [A, B],
+        [C, D],
+      ].entries()) {
         const server = await connect(shards.redis[i]?.address ?? null);
-        expect(await pipeline(server, ...keys.map((key) => `GETRANGE ${key} 0 0`))).toEqual(['(', '(']);
+        expect(await pipeline(server, ...keys.map((key) => `GETRANGE ${key} 0 0`))).toEqual([
+          '(',
+          '(',
+        ]);
       }
       if (engine === findValkey()) return;
       const digest = await send(client, 'DIGEST', A);
-      expect(await pipeline(client, `SET ${A} j IFDEQ ${digest} GET`, `INCREX ${A}`)).toEqual(['f', expect.stringMatching(/^ERR unsupported string command/)]);
+      expect(await pipeline(client, `SET ${A} j IFDEQ ${digest} GET`, `INCREX ${A}`)).toEqual([
+        'f',
+        expect.stringMatching(/^ERR unsupported string command/),
+      ]);
     });
 
     test('only the keys of a newer command can be reserved names', async () => {
@@ -235,41 +252,82 @@ describe.each([
       const name = 'undermoon:x';
       const allowed = [`HSETEX ${A} FIELDS 1 ${name} ${name}`, `MSETEX 1 ${C} ${name}`];
       expect(await pipeline(client, ...allowed)).toEqual(['1', '1']);
-      const denied = [`HSETEX ${name} FIELDS 1 f v`, `MSETEX 2 ${A} v ${name} v`, `MY.SET ${A} ${name}`];
+      const denied = [
+        `HSETEX ${name} FIELDS 1 f v`,
+        `MSETEX 2 ${A} v ${name} v`,
+        `MY.SET ${A} ${name}`,
+      ];
       for (const reply of await pipeline(client, ...denied)) expect(reply).toMatch(/^NOPERM/);
     });
 
     test("a tenant's rules apply to newer commands in its scripts", async () => {
-      const client = await connect(getAddress(), { keyPrefix: 'a:', rules: '~key:* +@all -@write' });
-      const call = (line: string) => [...CALL, A, ...line.split(' ')];
-      const lines = [`HTTL ${A} FIELDS 1 f`, `HPERSIST ${A} FIELDS 1 f`, `HTTL other{${A}} FIELDS 1 f`];
+      const client = await connect(getAddress(), {
+        keyPrefix: 'a:',
+        rules: '~key:* +@all -@write',
+      });
+      const call = (line: string) => [...CALL, 'key:{x}', ...line.split(' ')];
+      const lines = [
+        'HTTL key:{x} FIELDS 1 f',
+        'HPERSIST key:{x} FIELDS 1 f',
+        'HTTL other{x} FIELDS 1 f',
+      ];
       const denied: unknown = expect.stringMatching(/ACL|NOPERM/);
       expect(await pipeline(client, ...lines.map(call))).toEqual(['[-2]', denied, denied]);
     });
 
     test.skipIf(engine !== findValkey())('CLIENT LIST has the filters of Valkey', async () => {
-      const filters = `NAME one,NOT-NAME one,DB 3,NOT-DB 3,LIB-NAME lib,NOT-LIB-NAME lib,LIB-VER 1,NOT-LIB-VER 1,CAPA r,
+      const filters =
+        `NAME one,NOT-NAME one,DB 3,NOT-DB 3,LIB-NAME lib,NOT-LIB-NAME lib,LIB-VER 1,NOT-LIB-VER 1,CAPA r,
         NOT-CAPA r,FLAGS r,NOT-FLAGS e,FLAGS e,FLAGS Ne,IP 127.0.0.1,NOT-IP 127.0.0.1,TYPE primary,NOT-TYPE pubsub,
         NOT-ADDR x,NOT-LADDR x,ID @ NAME one,NOT-ID @ 9999999,SKIPME yes,IDLE 100000,MAXAGE 100000,DB 3 DB 0,
-        NOT-USER default ID 9999999,USER nobody,IDLE 0,DB x,FLAGS z,NOT-CAPA z,NOT-TYPE x,NOT-ID 0,NAME`.split(/,\s*/);
-      const run = async (first: string | null, second: string | null, grant?: { rules: string }) => {
+        NOT-USER default ID 9999999,USER nobody,IDLE 0,DB x,FLAGS z,NOT-CAPA z,NOT-TYPE x,NOT-ID 0,NAME`.split(
+          /,\s*/,
+        );
+      const run = async (
+        first: string | null,
+        second: string | null,
+        grant?: { rules: string },
+      ) => {
         const [one, two] = [await connect(first, grant), await connect(second, grant)];
-        const setup = ['SETNAME one', 'SETINFO LIB-NAME lib', 'SETINFO LIB-VER 1', 'CAPA redirect', 'NO-EVICT on'];
+        const setup = [
+          'SETNAME one',
+          'SETINFO LIB-NAME lib',
+          'SETINFO LIB-VER 1',
+          'CAPA redirect',
+          'NO-EVICT on',
+        ];
         await pipeline(one, 'SELECT 3', ...setup.map((line) => `CLIENT ${line}`));
         await send(two, 'CLIENT', 'SETNAME', 'two');
         const id = await send(one, 'CLIENT', 'ID');
-        const lists = await pipeline(two, ...filters.map((line) => `CLIENT LIST ${line.replace('@', id)}`));
-        const names = lists.map((list) => /^ERR.*/.exec(list)?.[0] ?? list.match(/ name=(?:one|two)/g)?.toSorted().join(''));
-        return [...names.map((text, i) => `${filters[i]}: ${text}`), await send(two, 'CLIENT', 'KILL', 'NAME', 'one', 'NOT-DB', '0')];
+        const lists = await pipeline(
+          two,
+          ...filters.map((line) => `CLIENT LIST ${line.replace('@', id)}`),
+        );
+        const names = lists.map(
+          (list) =>
+            /^ERR.*/.exec(list)?.[0] ??
+            list
+              .match(/ name=(?:one|two)/g)
+              ?.toSorted()
+              .join(''),
+        );
+        return [
+          ...names.map((text, i) => `${filters[i]}: ${text}`),
+          await send(two, 'CLIENT', 'KILL', 'NAME', 'one', 'NOT-DB', '0'),
+        ];
       };
       const other = shards.proxies[1]?.standaloneAddress ?? null;
-      expect(await run(other, getAddress(), { rules: '~* &* +@all' })).toEqual(await run(redis.address, redis.address));
+      expect(await run(other, getAddress(), { rules: '~* &* +@all' })).toEqual(
+        await run(redis.address, redis.address),
+      );
     });
 
     test.skipIf(engine !== findValkey())('SCRIPT SHOW returns the source', async () => {
       const client = await connect(getAddress(), { rules: '~* &* +@all' });
       const sha = await send(client, 'SCRIPT', 'LOAD', 'return 1');
-      expect(await pipeline(client, `SCRIPT SHOW ${sha}`, `SCRIPT SHOW ${'0'.repeat(40)}`)).toEqual(['return 1', expect.stringMatching(/^NOSCRIPT/)]);
+      expect(await pipeline(client, `SCRIPT SHOW ${sha}`, `SCRIPT SHOW ${'0'.repeat(40)}`)).toEqual(
+        ['return 1', expect.stringMatching(/^NOSCRIPT/)],
+      );
     });
 
     test.skipIf(engine !== findRedis8())(

@@ -61,7 +61,8 @@ export function checkDiscoveredRules(
   // A custom command reaches data only through the gate.
   if (command.isCustom === true) return denial;
   // A renamed EVAL would run its script with the rights of the proxy's own user.
-  if (command.categories.includes('@scripting')) return { reason: 'command', command: command.name, index: 0 };
+  if (command.categories.includes('@scripting'))
+    return { reason: 'command', command: command.name, index: 0 };
   // A command such as FT.SEARCH finds its keys itself. Its module would check them against the proxy's own user.
   if (denial !== null || count !== 0 || acl.readsKeyPrefix(ALL_KEYS)) return denial;
   return { reason: 'key', command: command.name, index: 0 };

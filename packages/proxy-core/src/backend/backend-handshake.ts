@@ -49,7 +49,15 @@ export class BackendHandshake {
     logins: readonly BackendCredentials[],
     last: readonly string[] | null = null,
     isLastOptional = false,
-    { run, database = 0, checksMulti = false }: { run?: string | null | undefined; database?: number | undefined; checksMulti?: boolean } = {},
+    {
+      run,
+      database = 0,
+      checksMulti = false,
+    }: {
+      run?: string | null | undefined;
+      database?: number | undefined;
+      checksMulti?: boolean;
+    } = {},
   ) {
     const commands: (readonly string[])[] = logins.map(({ username, password }) =>
       username === null ? ['AUTH', password] : ['AUTH', username, password],

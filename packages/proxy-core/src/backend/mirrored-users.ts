@@ -238,7 +238,10 @@ export class MirroredUsers {
     const { database, tenant } = parsed;
     const keyPrefix = getDatabasePrefix(database, this.#options) + (tenant?.keyPrefix ?? '');
     const scope = { tag, keyPrefix, channelPrefix: tenant?.channelPrefix ?? '' };
-    const user = tenant === null ? definition.value : restrictToTenant(definition.value, [...this.#newer.values()]);
+    const user =
+      tenant === null
+        ? definition.value
+        : restrictToTenant(definition.value, [...this.#newer.values()]);
     const newerCount = tenant === null ? null : this.#newer.size;
     const rules = buildMirrorRules(user, scope);
     // A change of passwords keeps the mirror.

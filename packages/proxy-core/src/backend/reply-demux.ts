@@ -54,7 +54,8 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       if (fence.follows === 'auth' || fence.follows === 'multi') {
         const missing = fences.check(buffer[pos]!);
         if (missing === null) return false;
-        if (this.#distribute(source, missing, 0, missing.length, Infinity) === MALFORMED) return false;
+        if (this.#distribute(source, missing, 0, missing.length, Infinity) === MALFORMED)
+          return false;
         continue;
       }
       const fenced = fences.read(buffer.subarray(pos, length), this.pushes !== null);

@@ -94,7 +94,7 @@ export function runDiscoveredCommand(
   const span = addNamespace(client, scanner, original, command);
   if (Buffer.isBuffer(span)) return rejectDiscovered(client, span);
   const use = getValueUse(NO_ID, span.bytes, scanner);
-  if (use !== null && waitsForCodec(client)) return 'parked';
+  if (use !== null && waitsForCodec(client, NO_ID)) return 'parked';
   const route = findRoute(client, scanner, span, command);
   if (route === 'waits') return 'parked';
   if (Buffer.isBuffer(route)) return rejectDiscovered(client, route);

@@ -96,7 +96,7 @@ export function runAtServer(
   const maySpanSlots = commonSlot === SLOTS_DIFFER && isForShard(client, id);
   const slots = maySpanSlots ? getKeySlots(context, scanner, span.bytes) : null;
   const slot = slots === null ? commonSlot : pickShardSlot(client, id, slots);
-  if (waitsForSlots(client, slots ?? [slot]) || (usesStringValues(id) && waitsForCodec(client))) return 'parked';
+  if (waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id)) return 'parked';
   if (waitsForKeyOrder(client, scanner, span.bytes, commonSlot)) return 'parked';
   if (slot === SLOTS_DIFFER && !isQueued && subscriberError === null) {
     const outcome = runSplit(client, { scanner, span, id }, rerun);
@@ -180,18 +180,25 @@ function send(
   return 'done';
 }
 
-/** Parks the client if this event loop is still loading the compression codec. */
-export function waitsForCodec(client: Client): boolean {
+/**
+ * Parks the client if its command needs the compression codec and this event loop is still loading it.
+ * @param id Negative for a discovered command that needs the codec.
+ */
+export function waitsForCodec(client: Client, id: number): boolean {
   const { compression } = client.context;
   const isLoading =
     compression !== null && compression.codec === null && compression.failure === null;
-  if (!isLoading) return false;
+  if (!isLoading || (id >= 0 && !usesStringValues(id))) return false;
   client.context.park(client);
   return true;
 }
 
 /** Forwards or queues a command that reads or writes values in a cluster with compression enabled. */
-export function runWithValues(client: Client, { scanner, span, id, slot }: RoutedCommand, use: ValueUse): void {
+export function runWithValues(
+  client: Client,
+  { scanner, span, id, slot }: RoutedCommand,
+  use: ValueUse,
+): void {
   const { context, session } = client;
   const compression = context.compression!;
   const rejection = checkCompressionSupport(compression, use);

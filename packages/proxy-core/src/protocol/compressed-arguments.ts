@@ -1,6 +1,12 @@
 import { Buffer } from 'node:buffer';
 import type { CompressionStrategy } from '@undermoon/cluster-meta';
-import { argumentIs, COMMAND_ID, COMMAND_NAMES, type CommandFrame, readLowerCaseArg } from '@undermoon/commands';
+import {
+  argumentIs,
+  COMMAND_ID,
+  COMMAND_NAMES,
+  type CommandFrame,
+  readLowerCaseArg,
+} from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { parseMsetex, splitElements } from './split-command.ts';
 import { errorReply, isError } from './replies.ts';

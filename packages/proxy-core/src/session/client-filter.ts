@@ -88,7 +88,9 @@ function createLetterCriterion(
     matches: (info, letters) => Array.from(letters).every((each) => read(info).includes(each)),
     validate(letters, option) {
       const filter = option === name ? 'provided' : option.toUpperCase();
-      return valid.test(letters) ? null : `Unknown ${name} found in the ${filter} filter: ${letters}`;
+      return valid.test(letters)
+        ? null
+        : `Unknown ${name} found in the ${filter} filter: ${letters}`;
     },
   };
 }
@@ -111,12 +113,15 @@ export function createAddressFilter(address: string): ClientFilter {
 }
 
 /** Parses the options of CLIENT LIST or CLIENT KILL: those of Valkey, which include those of Redis. */
-export function parseClientFilter(command: 'list' | 'kill', args: readonly string[]): FilterOutcome {
+export function parseClientFilter(
+  command: 'list' | 'kill',
+  args: readonly string[],
+): FilterOutcome {
   const filter = { ...ALL_CLIENTS, skipsCaller: command === 'kill' };
   const excludedIds = new Set<number>();
   // The last value of a repeated option applies.
   const conditions = new Map<string, string>();
-  for (let i = 0; i < args.length; ) {
+  for (let i = 0; i < args.length;) {
     const option = (args[i++] ?? '').toLowerCase();
     const value = args[i++];
     if (value === undefined) return SYNTAX;
@@ -125,7 +130,8 @@ export function parseClientFilter(command: 'list' | 'kill', args: readonly strin
       while (!Number.isNaN(parseInteger(args[i] ?? ''))) ids.push(Number(args[i++]));
       if (command === 'list' && option === 'id') {
         // A single last argument is no option.
-        if (Number.isNaN(ids[0]) || i === args.length - 1) return err('REFUSED', 'ERR Invalid client ID');
+        if (Number.isNaN(ids[0]) || i === args.length - 1)
+          return err('REFUSED', 'ERR Invalid client ID');
       } else if (!ids.every((id) => id > 0)) return INVALID_ID;
       if (option === 'id') filter.ids = ids;
       else for (const id of ids) excludedIds.add(id);

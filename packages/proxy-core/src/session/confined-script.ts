@@ -108,14 +108,21 @@ export function buildMirrorRules(user: UserDefinition, scope: MirrorScope): read
  * and that reach keys without naming them.
  * @param newer The commands beyond the command table that the servers have and that scripts may call.
  */
-export function restrictToTenant(user: UserDefinition, newer: readonly DiscoveredCommand[]): UserDefinition {
+export function restrictToTenant(
+  user: UserDefinition,
+  newer: readonly DiscoveredCommand[],
+): UserDefinition {
   const nameOnly = { argc: 1, argStart: new Int32Array(2), argEnd: new Int32Array(2) };
   const restrict = (selector: Selector): Selector => {
     const acl = compileUser(`~* &* ${describeSelector(selector).commands}`);
     const bytes = new Uint8Array(0);
     const commandRules = [
-      ...TENANT_SCRIPT_COMMANDS.filter((id) => acl.check(id, bytes, nameOnly) === null).map((id) => commandName(id)),
-      ...newer.filter((command) => acl.checkDiscovered(command, null, bytes, nameOnly) === null).map(({ name }) => name),
+      ...TENANT_SCRIPT_COMMANDS.filter((id) => acl.check(id, bytes, nameOnly) === null).map((id) =>
+        commandName(id),
+      ),
+      ...newer
+        .filter((command) => acl.checkDiscovered(command, null, bytes, nameOnly) === null)
+        .map(({ name }) => name),
     ].map((name) => ({ isAllowed: true, name }));
     return { ...selector, allCommands: false, commandRules };
   };

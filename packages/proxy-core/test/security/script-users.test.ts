@@ -311,7 +311,11 @@ describe.each([
       // Redis 8 leaves out the reply to a failed AUTH that follows another command.
       await send(server, 'ACL', 'DELUSER', ...(await listMirrors(server)));
       const exists = ['EXISTS', `app:none${NEAR}`];
-      expect(await pipeline(client, [exists, steal, exists])).toEqual(['0', expect.stringMatching(/^TRYAGAIN/), '0']);
+      expect(await pipeline(client, [exists, steal, exists])).toEqual([
+        '0',
+        expect.stringMatching(/^TRYAGAIN/),
+        '0',
+      ]);
     });
 
     test('rules for commands that the server lacks are left out', async () => {

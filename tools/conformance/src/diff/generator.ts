@@ -64,7 +64,13 @@ export class ProgramGenerator {
   #scene(connection: number): Unit {
     const random = this.#random;
     const scene = random.pick(scenesFor(this.#names));
-    return scene.make({ random, maker: this.#maker, names: this.#names, connection, isValkey: this.#isValkey });
+    return scene.make({
+      random,
+      maker: this.#maker,
+      names: this.#names,
+      connection,
+      isValkey: this.#isValkey,
+    });
   }
 }
 

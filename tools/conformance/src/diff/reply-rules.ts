@@ -195,11 +195,14 @@ function withoutIds(value: RespValue): string {
 function withoutNumbers(value: RespValue): string {
   const fields = getItems(value);
   const modulesAt = fields.findIndex((item) => getReplyText(item) === 'modules');
-  const kept = modulesAt < 0 ? value : { type: 'array' as const, items: fields.slice(0, modulesAt) };
-  const text = mapTexts(kept, (part) => part.replace(/^(?:\d+\.\d+\.\d+|redis|valkey)$/, '<server>'));
-  return value.type + text.replaceAll(
-    /("value":"id"\},?\]?,?\[?\{"type":"integer","value":)\d+/g,
-    '$1<number>',
+  const kept =
+    modulesAt < 0 ? value : { type: 'array' as const, items: fields.slice(0, modulesAt) };
+  const text = mapTexts(kept, (part) =>
+    part.replace(/^(?:\d+\.\d+\.\d+|redis|valkey)$/, '<server>'),
+  );
+  return (
+    value.type +
+    text.replaceAll(/("value":"id"\},?\]?,?\[?\{"type":"integer","value":)\d+/g, '$1<number>')
   );
 }
 

@@ -32,7 +32,11 @@ const RELATIVE_TIME = /^(?:seconds|milliseconds)$|duration/;
 const COUNT = /^num(?:keys|fields|ids)$/;
 
 /** Adds the server's data commands that the command table lacks, with forms generated from COMMAND DOCS. */
-export async function addServerCommands(list: CommandList, address: string, port: Port): Promise<CommandList> {
+export async function addServerCommands(
+  list: CommandList,
+  address: string,
+  port: Port,
+): Promise<CommandList> {
   const connection = await ReplyConnection.open(address);
   const requests = ['HELLO 3', 'COMMAND DOCS', 'MULTI', 'PING', 'AUTH nobody x', 'EXEC', 'PING'];
   await connection.send(Buffer.concat(requests.map((line) => encodeCommand(line.split(' ')))));
@@ -83,9 +87,11 @@ function convertSequence(list: unknown, key: string): Part[] | null {
     }
     const value = convertValue(argument, key);
     const flags = getField(argument, 'flags');
-    const isOptional = flags instanceof Set && [...flags].some((flag) => toText(flag) === 'optional');
+    const isOptional =
+      flags instanceof Set && [...flags].some((flag) => toText(flag) === 'optional');
     if (value === null && !isOptional) return null;
-    if (value !== null) parts.push(...(isOptional ? [{ kind: 'optional', parts: value } as const] : value));
+    if (value !== null)
+      parts.push(...(isOptional ? [{ kind: 'optional', parts: value } as const] : value));
   }
   return parts;
 }
@@ -102,7 +108,9 @@ function convertValue(argument: unknown, key: string): Part[] | null {
     return parts && [...token, ...parts];
   }
   if (type === 'oneof' && Array.isArray(children)) {
-    const options = children.map((child) => convertValue(child, key)).filter((each) => each !== null);
+    const options = children
+      .map((child) => convertValue(child, key))
+      .filter((each) => each !== null);
     return [...token, { kind: 'choice', options }];
   }
   const word = type === 'key' ? key : (WORDS[name] ?? (type === 'string' ? 'm' : 'u'));
@@ -120,5 +128,7 @@ function getField(map: unknown, name: string): unknown {
 }
 
 function toText(reply: unknown): string {
-  return reply instanceof Uint8Array || typeof reply === 'string' ? Buffer.from(reply).toString() : '';
+  return reply instanceof Uint8Array || typeof reply === 'string'
+    ? Buffer.from(reply).toString()
+    : '';
 }

@@ -72,7 +72,12 @@ function scriptCommand(client: Client, args: readonly Buffer[]): void {
     case 'show':
       loadEverywhere(client, args.slice(2));
       // EVAL caches a script only on the server that ran it.
-      sendToAll(client, args, (parts, replies) => replies.find((reply) => reply[0] === DOLLAR) ?? MERGE_IDENTICAL(parts, replies));
+      sendToAll(
+        client,
+        args,
+        (parts, replies) =>
+          replies.find((reply) => reply[0] === DOLLAR) ?? MERGE_IDENTICAL(parts, replies),
+      );
       break;
     case 'flush':
       flushScripts(client, args, getPeerAddresses(client.context.owners));
