@@ -144,12 +144,12 @@ const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
 const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
   ...COMMON_DIFFERENCES,
   {
-    name: 'READONLY and READWRITE without cluster mode',
+    name: 'READONLY, READWRITE and CLUSTER KEYSLOT without cluster mode',
     reason: LIKE_REDIS_7,
     servers: ['valkey'],
-    request: /read(?:only|write)/i,
+    request: /read(?:only|write)|keyslot/i,
     ours: /-ERR This instance has cluster support disabled/,
-    theirs: /\+OK/,
+    theirs: /\+OK|:\d+/,
     example: [['READWRITE']],
   },
   {
