@@ -214,10 +214,10 @@ export const CRASHES: readonly Schedule[] = [
       }
       await testbed.queryServer(0, 'SET', newName(), 'x');
       await untilReplicated(testbed, 0);
-      ensure(
-        textOfReply(await testbed.queryServer(1, 'DBSIZE')) === '1',
-        'the replica has other data',
-      );
+      // At offset 0, the master reports the replica as caught up while it is still loading the snapshot.
+      const hasKey = async (): Promise<boolean> =>
+        textOfReply(await testbed.queryServer(1, 'DBSIZE')) === '1';
+      await until('the replica has exactly the one key', hasKey, { timeoutMs: 30_000 });
     },
   },
 ];

@@ -1,5 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { type CheckedWriter, findValkey, RawClient, until } from '@undermoon/testkit';
+import { type CheckedWriter, findRedis8, findValkey, RawClient, until } from '@undermoon/testkit';
 import { fetchDigests, assertUnchanged } from '../key-digests.ts';
 import {
   type MigrationTestbed,
@@ -21,6 +21,7 @@ const LATE_MS = 30_000;
 const QUEUED_CLIENTS = 40;
 const QUEUED_COMMANDS = 500;
 const valkey = findValkey();
+const redis8 = findRedis8();
 
 /** Schedules with slow, unresponsive or broken links, and with a destination that rejects writes. */
 export const LINKS: readonly Schedule[] = [
@@ -109,10 +110,10 @@ export const LINKS: readonly Schedule[] = [
   {
     name: 'T18',
     title: "the destination cannot load the source's RDB version",
-    ...(valkey === null ? {} : { testbed: { engines: { 0: valkey } } }),
+    ...(valkey && redis8 ? { testbed: { engines: { 0: valkey, 1: redis8 } } } : {}),
     run:
-      valkey === null
-        ? 'requires a Valkey server'
+      valkey === null || redis8 === null
+        ? 'requires a Valkey and a Redis 8 server'
         : async (testbed) => {
             await underLoad(testbed, async (writers) => {
               const tag = `{${newName()}}`;
