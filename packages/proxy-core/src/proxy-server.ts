@@ -14,6 +14,8 @@ import {
 import manifest from '../package.json' with { type: 'json' };
 import { buildConfigSource } from './control/config-command.ts';
 import type { ProxyControlOptions, ReplicationSettings } from './control/control-state.ts';
+import { fetchMoveTargets, findStandaloneEndpoint } from './control/move-targets.ts';
+import { ClientMover } from './serving/client-mover.ts';
 import { LocalAdmin } from './control/local-admin.ts';
 import { createProxyControl, type ProxyControl } from './control/proxy-control.ts';
 import { chooseTransports } from './sockets/choose-transports.ts';
@@ -47,6 +49,8 @@ import { UpstreamWatcher } from './upstream/upstream-watcher.ts';
 import { NO_DEDICATED, NO_PUBSUB, type StatsSource } from './stats/proxy-stats.ts';
 
 const DEFAULT_DRAIN_MS = 5000;
+/** The longest time that a shutdown waits for clients to follow `MOVING`. */
+const MOVING_WAIT_MS = 1000;
 
 /** The components that `listen` creates. */
 interface Running {
@@ -54,6 +58,8 @@ interface Running {
   readonly loops: LoopGroup;
   readonly functions: FunctionCopy;
   readonly readyPort: ReadyPort | null;
+  /** `null` if there are no standalone clients. */
+  readonly mover: ClientMover | null;
 }
 
 /**
@@ -89,6 +95,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   readonly #standaloneIdOffset = randomInt(2 ** 32, 2 ** 48);
   #isStarted = false;
   #isClosed = false;
+  #isAccepting = true;
   #closing: Promise<void> | null = null;
   /** Set by `destroy`. Resolves when the worker threads have exited. */
   #ended: Promise<void> | null = null;
@@ -317,8 +324,10 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     for (const thread of threads) thread.send({ kind: 'listening', ...addresses });
     const functions = new FunctionCopy(this.#options, (address) => mainLoop.control(address));
     const readyPort = this.#createReadyPort(control);
-    this.#running = { control, loops, functions, readyPort };
+    const mover = this.#createMover(loops);
+    this.#running = { control, loops, functions, readyPort, mover };
     control.onTableChange((table) => loops.useTable(table));
+    if (this.#upstream === null) control.onTableChange((table) => mover?.onTable(table));
     if (this.#upstream === null) control.onTableChange((table) => functions.onTable(table));
     control.onTableChange((table) => hub.onTable(table));
     control.start();
@@ -328,6 +337,18 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     }
     this.#ports.begin();
     readyPort?.start();
+  }
+
+  #createMover(loops: LoopGroup): ClientMover | null {
+    const { clock, standaloneAddress, upstream, announceStandaloneAddress } = this.#options;
+    if (standaloneAddress === null && upstream === null) return null;
+    return new ClientMover({
+      clock,
+      queryLoops: (request, callback) => loops.query(request, callback),
+      fetchTargets: (table, timeoutMs) =>
+        fetchMoveTargets(table, timeoutMs, clock, this.#network.peers),
+      announced: announceStandaloneAddress,
+    });
   }
 
   #createReadyPort(control: ProxyControl): ReadyPort | null {
@@ -356,6 +377,10 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       ...this.#network,
       announceAddress,
       announceReplicaAddress,
+      getStandaloneEndpoint: () =>
+        this.#closing === null
+          ? findStandaloneEndpoint(options, listening.standaloneAddress, this.#network.tls.mode)
+          : null,
       clientHost: options.clientHost,
       metadataWaitMs: options.metadataWaitMs,
       config: buildConfigSource(
@@ -424,7 +449,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   #accept(connection: AcceptedConnection, port: PortKind): void {
     this.#hub.onAccept();
     this.#connectionsReceived++;
-    const isRejected = this.#closing !== null || this.clientCount >= this.#options.clientsMax;
+    const isRejected = !this.#isAccepting || this.clientCount >= this.#options.clientsMax;
     if (isRejected) this.#connectionsRejected++;
     if (isRejected) this.#running?.loops.rejectClient(connection);
     else {
@@ -434,10 +459,17 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   }
 
   async #drain(drainTimeoutMs: number): Promise<void> {
-    this.#ports.close();
-    this.#running?.readyPort?.stop();
-    this.#running?.loops.endClients();
     const deadline = this.#options.clock.monotonicMs() + drainTimeoutMs;
+    this.#running?.readyPort?.stop();
+    const mover = this.#running?.mover ?? null;
+    if (mover !== null && drainTimeoutMs > 0) {
+      // The cluster port stays open meanwhile, so that its clients and the coordinators notice no delay.
+      this.#ports.closeListener(this.#upstream === null ? 'standalone' : 'cluster');
+      await mover.moveAndWait(Math.min(MOVING_WAIT_MS, drainTimeoutMs / 2));
+    }
+    this.#isAccepting = false;
+    this.#ports.close();
+    this.#running?.loops.endClients();
     await new Promise<void>((resolve) => {
       const check = (): void => {
         const isDone = this.clientCount === 0 || this.#options.clock.monotonicMs() >= deadline;

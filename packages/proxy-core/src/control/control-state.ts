@@ -27,6 +27,8 @@ export interface ProxyControlOptions extends Connectors {
   readonly announceAddress: NodeAddress;
   /** The address at which clients reach the replica port, or `null` if it is disabled. */
   readonly announceReplicaAddress: NodeAddress | null;
+  /** Returns the address at which clients reach the standalone port, or `null` if that is unknown or closed. */
+  readonly getStandaloneEndpoint?: () => NodeAddress | null;
   readonly clientHost?: string | null | undefined;
   /** Maximum time after the start that requests for the slot map wait for metadata, in milliseconds. Default: 0. */
   readonly metadataWaitMs?: number;

@@ -1,6 +1,7 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
+import { findLocalRanges } from '../routing/departures.ts';
 import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { ProxyCalls } from '../node/lease/proxy-calls.ts';
 import type { Connector } from '../sockets/connector.ts';
@@ -10,6 +11,8 @@ const CHECK_INTERVAL_MS = 1000;
 const FAILED_POLLS_MAX = 60;
 /** Limits the polling traffic when a large cluster is deleted. */
 const MEMBERS_MAX = 8;
+/** Time for standalone clients and load balancers to leave a freed proxy. Its routes and users are no longer updated. */
+const FORWARDING_MS = 10_000;
 
 /** The cluster that a coordinator suggests to a spare, and one of its members. */
 export interface Seed {
@@ -37,6 +40,7 @@ interface Membership {
 export class FormerCluster {
   /** The redirection target, or `null` if this proxy is in a cluster or knows no member of its former one. */
   member: NodeAddress | null = null;
+  #routes: RoutingTable | null = null;
   readonly #clock: Clock;
   readonly #calls: ProxyCalls;
   readonly #onChange: () => void;
@@ -45,6 +49,7 @@ export class FormerCluster {
   /** The last cluster that this proxy was in. Its clients must never be sent to another one. */
   #lastName: ClusterName | null = null;
   #cancelTimer: CancelTimer = () => undefined;
+  #cancelForwarding: CancelTimer = () => undefined;
 
   constructor(clock: Clock, peers: Connector, onChange: () => void) {
     this.#clock = clock;
@@ -52,8 +57,15 @@ export class FormerCluster {
     this.#onChange = onChange;
   }
 
-  /** `partners` are the other proxies of the chunk, which the table lists only if they own slots. */
-  onTable(table: RoutingTable, partners: readonly NodeAddress[]): void {
+  get tableFields(): Pick<RoutingTable, 'formerPeer' | 'formerRoutes'> {
+    return { formerPeer: this.member, formerRoutes: this.#routes };
+  }
+
+  /**
+   * @param previous The table that was in force until now.
+   * @param partners The other proxies of the chunk, which the table lists only if they own slots.
+   */
+  onTable(table: RoutingTable, previous: RoutingTable, partners: readonly NodeAddress[]): void {
     const { clusterName } = table;
     if (clusterName !== null) {
       this.stop();
@@ -68,6 +80,10 @@ export class FormerCluster {
     this.#former = former;
     // A proxy without slots was already redirecting all clients. Keep doing so until the first poll completes.
     if (!former.hasSlots) this.member = former.members[0] ?? null;
+    if (findLocalRanges(previous).length === 0) {
+      this.#routes = { ...previous, localNodes: [], peerStart: 0, shared: [] };
+      this.#cancelForwarding = this.#clock.after(FORWARDING_MS, () => this.#stopForwarding());
+    }
     void this.#watch(former, 0);
   }
 
@@ -75,7 +91,7 @@ export class FormerCluster {
   onSeed(seed: Seed | null): void {
     if (this.#current !== null) return;
     if (this.#lastName === null) this.#withdrawUnless(seed);
-    if (seed === null || this.member !== null) return;
+    if (seed === null || this.member !== null || this.#routes !== null) return;
     const { clusterName, member } = seed;
     if (clusterName !== (this.#lastName ?? clusterName)) return;
     const known = this.#former?.members ?? [];
@@ -102,9 +118,17 @@ export class FormerCluster {
 
   stop(): void {
     this.member = null;
+    this.#routes = null;
     this.#former = null;
     this.#cancelTimer();
+    this.#cancelForwarding();
     this.#calls.retain([]);
+  }
+
+  #stopForwarding(): void {
+    if (this.#routes === null) return;
+    this.#routes = null;
+    this.#onChange();
   }
 
   async #watch(former: Membership, previousFailures: number): Promise<void> {
@@ -125,12 +149,16 @@ export class FormerCluster {
 
   async #find(former: Membership): Promise<NodeAddress | null> {
     const { clusterName, members } = former;
+    let isDeleted = true;
     for (const proxy of new Set([this.member ?? [], ...members].flat())) {
       const reply = await this.#calls.call(proxy, ['UMCTL', 'LISTCLUSTER']);
-      if (this.#former !== former) break;
+      if (this.#former !== former) return null;
+      if (reply === 'silent') isDeleted = false;
       const [name] = typeof reply === 'object' && reply.type === 'array' ? reply.items : [];
       if (name !== undefined && getReplyText(name) === clusterName) return proxy;
     }
+    // The proxies of a deleted cluster may soon serve another one.
+    if (isDeleted) this.#stopForwarding();
     return null;
   }
 }

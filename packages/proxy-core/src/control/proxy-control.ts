@@ -139,7 +139,7 @@ function createState(
     latest = table;
     const masters = new Set([...replication.awaited(), ...yielded.under(table.epoch)]);
     const served = { ...awaited.tableOf(table, masters), runs: replication.runs() };
-    onTable(migrator.buildRoutes({ ...served, formerPeer: former.member }));
+    onTable(migrator.buildRoutes({ ...served, ...former.tableFields }));
   };
   const onProgress = (): void => {
     state.table = migrator.applyProgress(state.metadata);
@@ -177,7 +177,8 @@ function createState(
       replication.setRedisSettings(table.config.redis ?? {});
       replication.onTable(table.config.durability, table.epoch >= state.replicationEpoch);
       migrator.onTable(table);
-      former.onTable(table, listPartners(replication.statuses().map(({ desired }) => desired)));
+      const partners = listPartners(replication.statuses().map(({ desired }) => desired));
+      former.onTable(table, state.table, partners);
       state.table = migrator.applyProgress(table);
       routes.setTable(table);
     },

@@ -57,6 +57,8 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
     case 'READY':
       writer.integer(isReady(state) ? 1 : 0);
       return;
+    case 'ENDPOINT':
+      return writeEndpoint(state, writer);
     case 'INFO':
       return writeInfo(state, call);
     case 'INFOREPL':
@@ -109,6 +111,14 @@ export function handleInfoUsers(state: ControlState): Promise<Buffer> | null {
   const writer = new RespWriter();
   writeUsersInfo(state, writer);
   return Promise.all(due.map((server) => server.apply())).then(() => writer.take());
+}
+
+/** Handles UMCTL ENDPOINT: replies with the standalone address to which another proxy may move its clients, or null. */
+function writeEndpoint(state: ControlState, writer: RespWriter): void {
+  const isStaying = state.table.localNodes.length > 0 && isReady(state);
+  const address = isStaying ? (state.options.getStandaloneEndpoint?.() ?? null) : null;
+  if (address === null) writer.null();
+  else writer.bulk(address);
 }
 
 function writeDatabasePrefix({ options }: ControlState, { args, writer }: ControlCall): void {

@@ -57,6 +57,14 @@ export const PROXY_OPTIONS = {
     unset: 'the value of `replica_address`',
     doc: 'Address at which clients reach `replica_address`. It is registered with the broker.',
   },
+  announce_standalone_address: {
+    option: 'announceStandaloneAddress',
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: '`standalone_address`, if it has a specific host and no TLS',
+    doc: 'Address at which clients reach the standalone port, for `MOVING` notifications. Behind a load balancer, set it to the address of the load balancer.',
+  },
   client_host: {
     option: 'clientHost',
     type: 'string',

@@ -206,6 +206,10 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   if (table.announceReplicaAddress !== null && table.replicaAddress === null) {
     throw invalid('announceReplicaAddress', 'requires replicaAddress');
   }
+  const hasStandaloneClients = table.standaloneAddress !== null || table.upstream !== null;
+  if (table.announceStandaloneAddress !== null && !hasStandaloneClients) {
+    throw invalid('announceStandaloneAddress', 'requires standaloneAddress or upstream');
+  }
   if (table.tlsAuthClientsUser !== 'off' && (input.tls?.authClients ?? 'no') === 'no') {
     throw invalid('tlsAuthClientsUser', 'requires tls_auth_clients "optional" or "yes"');
   }

@@ -1,8 +1,16 @@
 import { COMMAND_ID } from '@undermoon/commands';
+import type { Notification } from '../session/session.ts';
 import type { Client } from './proxy-context.ts';
 
 /** Client libraries that read their sockets continuously, so that they handle a push as soon as it arrives. */
 const EVENT_DRIVEN_LIBRARY = /^node-redis(?:$|\()/;
+
+/** Clients send these while they route a pipeline: to find keys, or in the handshake of a new connection. */
+const ROUTING_COMMANDS: readonly number[] = [
+  COMMAND_ID.COMMAND,
+  COMMAND_ID.CLIENT,
+  COMMAND_ID.READONLY,
+];
 
 /**
  * Sends a push that changes the client's slot map.
@@ -12,18 +20,24 @@ const EVENT_DRIVEN_LIBRARY = /^node-redis(?:$|\()/;
  * then go to different nodes, and the GET returns the old value. The push is therefore sent in front of the next
  * reply, which is also where Redis Cluster's MOVED changes a slot map.
  */
-export function notifyClient(client: Client, push: Buffer): void {
-  if (EVENT_DRIVEN_LIBRARY.test(client.session.libraryName)) client.push(push);
-  else client.session.deferNotification(push);
+export function notifyClient(client: Client, notification: Notification): void {
+  if (EVENT_DRIVEN_LIBRARY.test(client.session.libraryName)) send(client, notification);
+  else client.session.deferNotification(notification);
 }
 
 /** Sends the deferred notifications in front of the reply to the current command, whose container id is `container`. */
 export function sendDeferredNotifications(client: Client, container: number): void {
-  // Clients send COMMAND GETKEYS while they route a pipeline.
-  if (container === COMMAND_ID.COMMAND) return;
+  if (ROUTING_COMMANDS.includes(container)) return;
   const { session } = client;
   const notifications = session.drainNotifications();
   if (!session.wantsMigrationNotifications || session.protocol === 2) return;
-  for (const push of notifications) client.push(push);
+  for (const notification of notifications) send(client, notification);
   client.flushPushes();
+}
+
+/** Starts and ends must alternate, because node-redis counts them. */
+function send(client: Client, { push, isStart }: Notification): void {
+  if (isStart && client.session.isRelaxed) return;
+  client.session.isRelaxed = isStart;
+  client.push(push);
 }

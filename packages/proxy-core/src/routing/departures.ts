@@ -1,29 +1,52 @@
-import { Buffer } from 'node:buffer';
-import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
-import type { SlotRanges } from '@undermoon/slots';
+// Finds the slots that leave this proxy, through a slot migration or because a replica on another proxy takes over.
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { SlotRange, SlotRanges } from '@undermoon/slots';
+import { type RoutingTable, SLOT_UNCOVERED, toPeerIndex } from './routing-table.ts';
+import { getSlotRuns } from './slot-runs.ts';
 
-/** Slots that have migrated from this proxy to another one, before the metadata reflects it. */
+/** Slots that have moved from this proxy to another one. */
 export interface Departure {
-  /** Unique for each migration in the cluster, regardless of which proxy reports it. */
-  readonly id: number;
   readonly ranges: SlotRanges;
   readonly to: NodeAddress;
 }
 
-/**
- * Encodes the `SMIGRATED` push message: a sequence number and a list of (source, destination, slots) entries.
- * @param clientHost The host name that clients use for all proxies, or `null` if they use the proxies' addresses.
- */
-export function encodeMigratedPush(
-  { id, ranges, to }: Departure,
-  from: NodeAddress,
-  clientHost: string | null,
-): Buffer {
-  const formatAddress = (address: NodeAddress): string =>
-    `${clientHost ?? getAddressHost(address)}:${getAddressPort(address)}`;
-  const slots = ranges.map(([start, end]) => (start === end ? `${start}` : `${start}-${end}`));
-  const texts = [formatAddress(from), formatAddress(to), slots.join(',')].map(
-    (text) => `$${Buffer.byteLength(text)}\r\n${text}\r\n`,
-  );
-  return Buffer.from(`>3\r\n$9\r\nSMIGRATED\r\n:${id}\r\n*1\r\n*3\r\n${texts.join('')}`);
+/** Lists the slots that `before` serves locally and `after` assigns to other proxies, with one entry per proxy. */
+export function findDepartures(before: RoutingTable, after: RoutingTable): readonly Departure[] {
+  if (before.slots === after.slots || before.clusterName !== after.clusterName) return [];
+  const byPeer = new Map<NodeAddress, SlotRange[]>();
+  const served = findLocalRanges(before);
+  for (const { start, end, value } of getSlotRuns(after.slots)) {
+    const to = value < SLOT_UNCOVERED ? after.peers[toPeerIndex(value)]?.address : undefined;
+    if (to === undefined) continue;
+    const ranges = intersect(served, [start, end - 1]);
+    if (ranges.length > 0) byPeer.set(to, [...(byPeer.get(to) ?? []), ...ranges]);
+  }
+  return [...byPeer].map(([to, ranges]) => ({ to, ranges }));
+}
+
+/** Lists the local slots that are migrating, or that belong to one of the masters in `yielding`. */
+export function findLeavingSlots(
+  table: RoutingTable,
+  yielding: readonly NodeAddress[],
+): SlotRanges {
+  const served = findLocalRanges(table);
+  const migrating = table.migrating.flatMap((range) => intersect(served, range));
+  return [...migrating, ...findLocalRanges(table, yielding)];
+}
+
+/** Lists the slots that the given local servers serve. By default, those of all local servers. */
+export function findLocalRanges(
+  { slots, localNodes }: RoutingTable,
+  servers: readonly NodeAddress[] = localNodes,
+): SlotRanges {
+  const indexes = servers.map((server) => localNodes.indexOf(server));
+  return getSlotRuns(slots)
+    .filter(({ value }) => value >= 0 && indexes.includes(value))
+    .map(({ start, end }) => [start, end - 1]);
+}
+
+function intersect(ranges: SlotRanges, [first, last]: SlotRange): SlotRange[] {
+  return ranges
+    .filter(([start, end]) => start <= last && end >= first)
+    .map(([start, end]) => [Math.max(start, first), Math.min(end, last)]);
 }

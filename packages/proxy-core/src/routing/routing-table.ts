@@ -13,7 +13,6 @@ import {
   type SetCluster,
 } from '@undermoon/cluster-meta';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
-import type { Departure } from './departures.ts';
 import { withValues } from './slot-runs.ts';
 import type { BackendKinds } from './backend-kind.ts';
 
@@ -61,6 +60,8 @@ export interface RoutingTable extends BackendKinds {
   readonly clusterName: ClusterName | null;
   /** After this proxy has left a cluster, a remaining member to which its clients are redirected. Otherwise `null`. */
   readonly formerPeer: NodeAddress | null;
+  /** For a short time after a scale-in has freed this proxy, its last table, by which standalone clients are served. */
+  readonly formerRoutes: RoutingTable | null;
   /** For each slot, an index into `localNodes`, or `SLOT_UNCOVERED`, or -2 minus an index into `peers`. */
   readonly slots: Int16Array;
   readonly localNodes: readonly NodeAddress[];
@@ -78,8 +79,8 @@ export interface RoutingTable extends BackendKinds {
    * is in progress.
    */
   readonly handoverSlots: Uint8Array | null;
-  /** Slots that have just migrated from this proxy to others. */
-  readonly departures: readonly Departure[];
+  /** The slots that the metadata lists as migrating away from local servers. */
+  readonly migrating: SlotRanges;
   /** Set if local servers may contain keys of slots that they do not serve, because of a slot migration. */
   readonly hasStrayKeys: boolean;
   readonly shared: readonly SharedServer[];
@@ -98,6 +99,7 @@ export const EMPTY_TABLE: RoutingTable = {
   epoch: EPOCH_ZERO,
   clusterName: null,
   formerPeer: null,
+  formerRoutes: null,
   slots: new Int16Array(SLOT_COUNT).fill(SLOT_UNCOVERED),
   localNodes: [],
   serverKind: 'server',
@@ -109,7 +111,7 @@ export const EMPTY_TABLE: RoutingTable = {
   runs: new Map(),
   awaitedMasters: new Set(),
   handoverSlots: null,
-  departures: [],
+  migrating: [],
   hasStrayKeys: false,
   shared: [],
   isSingleServer: false,
@@ -183,6 +185,9 @@ export function buildRoutingTable(meta: SetCluster, self: NodeAddress | null = n
     localNodes,
     peerStart: localNodes.length,
     peers: claims.peers,
+    migrating: local.flatMap(({ slots }) =>
+      slots.flatMap(({ ranges, tag }) => (tag.kind === 'migrating' ? ranges : [])),
+    ),
     config: meta.config,
     listed: isMember ? meta.replicas : null,
     meta,

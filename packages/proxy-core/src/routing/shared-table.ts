@@ -2,7 +2,11 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { createPeerTarget, type RoutingTable } from './routing-table.ts';
 
 /** A routing table that can be posted to other threads. Its slot arrays are in shared memory and are never modified. */
-export interface SharedTable extends Omit<RoutingTable, 'peers' | 'listed' | 'meta'> {
+export interface SharedTable extends Omit<
+  RoutingTable,
+  'peers' | 'listed' | 'meta' | 'formerRoutes'
+> {
+  readonly formerRoutes: SharedTable | null;
   readonly peers: readonly NodeAddress[];
 }
 
@@ -14,7 +18,8 @@ export function shareTable(table: RoutingTable): SharedTable {
     table.replicas === null
       ? null
       : { ...table.replicas, slots: copyToSharedMemory(table.replicas.slots) };
-  return { ...rest, slots: copyToSharedMemory(table.slots), peers, replicas };
+  const formerRoutes = table.formerRoutes && shareTable(table.formerRoutes);
+  return { ...rest, slots: copyToSharedMemory(table.slots), peers, replicas, formerRoutes };
 }
 
 function copyToSharedMemory(slots: Int16Array): Int16Array {
@@ -25,5 +30,12 @@ function copyToSharedMemory(slots: Int16Array): Int16Array {
 
 /** Rebuilds a routing table in a worker thread. The raw metadata stays on the control loop. */
 export function fromSharedTable(table: SharedTable): RoutingTable {
-  return { ...table, peers: table.peers.map(createPeerTarget), listed: null, meta: null };
+  const formerRoutes = table.formerRoutes && fromSharedTable(table.formerRoutes);
+  return {
+    ...table,
+    peers: table.peers.map(createPeerTarget),
+    formerRoutes,
+    listed: null,
+    meta: null,
+  };
 }

@@ -13,6 +13,7 @@ import { encodeInvalidation } from '../commands/tracking/invalidation.ts';
 import type { AllLoops, Client, ProxyContext } from '../request/proxy-context.ts';
 import { clearScriptCache, recordScriptLoaded } from '../commands/scripts/script-broadcast.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
+import { countMovableClients, moveClients } from './move-clients.ts';
 
 /** Handles broadcast requests on one event loop. If the proxy has a single event loop, commands call it directly. */
 export class LoopRequestHandler implements AllLoops {
@@ -62,6 +63,12 @@ export class LoopRequestHandler implements AllLoops {
           ),
         });
         break;
+      case 'movable':
+        callback({ ...EMPTY_RESPONSE, count: countMovableClients(this.#clients.all()) });
+        break;
+      case 'move':
+        callback({ ...EMPTY_RESPONSE, count: moveClients(this.#clients.all(), request) });
+        break;
       default:
         callback({ ...EMPTY_RESPONSE, ...handleSync(context, this.#clients, request) });
     }
@@ -72,7 +79,7 @@ export class LoopRequestHandler implements AllLoops {
 function handleSync(
   context: ProxyContext,
   clients: LoopClients,
-  request: Exclude<LoopRequest, { kind: 'unblock' | 'settle' | 'leave' }>,
+  request: Exclude<LoopRequest, { kind: 'unblock' | 'settle' | 'leave' | 'movable' | 'move' }>,
 ): Partial<LoopResponse> {
   const { clock, denialLog, loop, monitor, scripts, slowLog } = context;
   switch (request.kind) {

@@ -89,10 +89,11 @@ export class PortContexts {
     // A proxy without a local server publishes through other proxies.
     const hasPeerServers =
       this.#hasStandaloneClients || isSplitting || table.localNodes.length === 0;
-    const fullTable = hasPeerServers || this.isForwarding ? buildForwardingTable(table) : table;
+    const routes = (this.#hasStandaloneClients ? table.formerRoutes : null) ?? table;
+    const fullTable = hasPeerServers || this.isForwarding ? buildForwardingTable(routes) : table;
     const standaloneTable = hasPeerServers ? fullTable : table;
     // Must be set before connections to the peers are created.
-    this.peers = new Set(getPeerAddresses(table));
+    this.peers = new Set(getPeerAddresses(routes));
     this.serverKind = getServerKind(table);
     const addresses = [...fullTable.localNodes, ...(table.replicas?.nodes ?? [])];
     const groups = retain(addresses);

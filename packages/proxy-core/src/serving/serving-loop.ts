@@ -285,6 +285,7 @@ export class ServingLoop {
    */
   useTable(table: RoutingTable): void {
     const { clock, loop, admin } = this.#contexts.cluster;
+    const servedCluster = this.#contexts.standalone.table.clusterName;
     this.#cancelMetadataWait?.();
     loop.arriving =
       table.shared.length === 0
@@ -307,7 +308,17 @@ export class ServingLoop {
     this.#contexts.standalone.redirects.wake();
     this.#pubsub.useTable(table, this.#contexts.standalone.table, this.#contexts.standalone.groups);
     this.#waiting.retry();
+    if (servedCluster !== null && servedCluster !== this.#contexts.standalone.table.clusterName) {
+      this.#endStandaloneClients();
+    }
     loop.latency.recordSince('table-swap', startMs);
+  }
+
+  /** Makes the clients of a former cluster reconnect, so that a load balancer can send them to a member. */
+  #endStandaloneClients(): void {
+    for (const client of this.#clients.all()) {
+      if (client.session.port === 'standalone') client.endAfterReplies();
+    }
   }
 
   /**

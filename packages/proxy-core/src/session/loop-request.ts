@@ -19,6 +19,9 @@ export type LoopRequest =
   | { readonly kind: 'kill'; readonly filter: ClientFilter; readonly callerId: number }
   /** Closes a client after its pending replies. */
   | { readonly kind: 'end'; readonly client: number }
+  /** Counts the standalone clients that can follow `MOVING`. */
+  | { readonly kind: 'movable' }
+  | MoveRequest
   | { readonly kind: 'pause'; readonly isForAll: boolean; readonly forMs: number }
   | { readonly kind: 'unpause' }
   | {
@@ -100,6 +103,16 @@ export type LoopRequest =
       readonly channels: readonly string[];
       readonly shardChannels: readonly string[];
     };
+
+/** Sends `MOVING` to standalone clients. `count` is the number of those that have been sent it and are still connected. */
+export interface MoveRequest {
+  readonly kind: 'move';
+  readonly id: number;
+  /** The standalone addresses that clients may be sent to. */
+  readonly targets: readonly NodeAddress[];
+  /** Set if the standalone port no longer accepts connections. */
+  readonly isClosing: boolean;
+}
 
 /** The settings that CONFIG SET can change at runtime. */
 export interface LiveSettings extends SlowLogSettings {

@@ -45,6 +45,16 @@ export const SLOW_PATH = {
   KEY_ORDER: 65_536,
 } as const;
 
+/** An `SMIGRATING` or `SMIGRATED` push. */
+export interface Notification {
+  readonly push: Buffer;
+  /** Set for `SMIGRATING`. */
+  readonly isStart: boolean;
+}
+
+/** Whether a client wants `MOVING` with an address, wants it without one, has been sent it, or does not want it. */
+export type MovingState = 'address' | 'reconnect' | 'sent' | 'off';
+
 /** The session state that is transferred when a client moves to another event loop. */
 export interface SessionSnapshot {
   readonly protocol: 2 | 3;
@@ -55,6 +65,9 @@ export interface SessionSnapshot {
   readonly isNoTouch: boolean;
   readonly capabilities: string;
   readonly wantsMigrationNotifications: boolean;
+  readonly isRelaxed: boolean;
+  readonly moving: MovingState;
+  readonly isStateful: boolean;
   readonly database: number;
   readonly databasePrefix: string;
   readonly lastCommand: number;
@@ -81,6 +94,11 @@ export class Session {
   capabilities = '';
   /** Set if the client opted in to slot migration notifications instead of redirects. */
   wantsMigrationNotifications = false;
+  /** Set while the client uses longer timeouts: it has been sent `SMIGRATING`, but not `SMIGRATED`. */
+  isRelaxed = false;
+  moving: MovingState = 'off';
+  /** Set once the client has used WATCH or a database other than 0, and may do so again at any moment. */
+  isStateful = false;
   /** The selected database. */
   database = 0;
   /** The key prefix of the selected database. See `key-namespace.ts`. */
@@ -119,7 +137,7 @@ export class Session {
   delayedCommand: readonly Buffer[] | null = null;
   /** The `data` of the grant that the client logged in with. */
   data: unknown = undefined;
-  #notifications: Buffer[] | null = null;
+  #notifications: Notification[] | null = null;
   #principal: Principal;
   /** Where this connection is counted. */
   #usage: UserUsage | null = null;
@@ -229,13 +247,17 @@ export class Session {
   }
 
   /** Keeps a maintenance notification until the client sends its next command. */
-  deferNotification(push: Buffer): void {
-    (this.#notifications ??= []).push(push);
+  deferNotification(notification: Notification): void {
+    (this.#notifications ??= []).push(notification);
     this.slowPath |= SLOW_PATH.NOTIFICATIONS;
   }
 
+  get hasNotifications(): boolean {
+    return this.#notifications !== null;
+  }
+
   /** Removes and returns the deferred maintenance notifications. */
-  drainNotifications(): readonly Buffer[] {
+  drainNotifications(): readonly Notification[] {
     const notifications = this.#notifications ?? [];
     this.#notifications = null;
     this.slowPath &= ~SLOW_PATH.NOTIFICATIONS;
@@ -265,10 +287,11 @@ export class Session {
   snapshot(): SessionSnapshot {
     const { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch } = this;
     const { wantsMigrationNotifications, database, databasePrefix, lastCommand } = this;
-    const { name, libraryName, libraryVersion, capabilities } = this;
+    const { name, libraryName, libraryVersion, capabilities, isRelaxed, moving, isStateful } = this;
     const modes = { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch };
     const routing = { wantsMigrationNotifications, database, databasePrefix };
-    return { ...modes, ...routing, lastCommand, name, libraryName, libraryVersion, capabilities };
+    const identity = { name, libraryName, libraryVersion, capabilities };
+    return { ...modes, ...routing, ...identity, lastCommand, isRelaxed, moving, isStateful };
   }
 
   /** Restores a snapshot into a new session. */
@@ -282,6 +305,7 @@ export class Session {
   /** Selects a database and its key prefix. */
   select(database: number, databasePrefix: string): void {
     this.database = database;
+    if (database !== 0) this.isStateful = true;
     this.databasePrefix = databasePrefix;
     this.keyPrefix = databasePrefix + (this.tenant?.keyPrefix ?? '');
     if (this.keyPrefix === '') this.slowPath &= ~SLOW_PATH.NAMESPACE;
@@ -304,6 +328,7 @@ export class Session {
     this.isNoEvict = false;
     this.isNoTouch = false;
     this.wantsMigrationNotifications = false;
+    this.moving = 'off';
     this.isMonitor = false;
     this.name = '';
     this.isPeerLink = false;

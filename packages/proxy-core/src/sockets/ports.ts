@@ -79,6 +79,10 @@ export class Ports {
     for (const { connection, port } of early) this.#onAccepted(connection, port);
   }
 
+  closeListener(port: PortKind): void {
+    this.#listeners[port].close();
+  }
+
   close(): void {
     for (const listener of Object.values(this.#listeners)) listener.close();
     const early = this.#early?.splice(0) ?? [];

@@ -178,14 +178,16 @@ test('gives a client that enabled migration notifications time to follow before 
   expect(getReplyValue(await client.command('CLIENT', ...args))).toBe('OK');
   await client.command('CLIENT', 'SETINFO', 'LIB-NAME', 'node-redis');
   client.forgetReceived();
-  const pushed = client.reply();
+  const pushed = Promise.all([client.reply(), client.reply()]);
   const plan = { range: '8192-16383', from: 0, to: 1, epoch: fixture.epoch + 1 };
   await fixture.sendMetadata(['0-8191', null], [plan]);
-  expect((await pushed).type).toBe('push');
+  await pushed;
+  const id = plan.epoch * 16_384 + 8192;
   const [from = '', to = ''] = fixture.proxies.map(({ address }) => address);
   const ends = [from, to].map((address) => `$${address.length}\r\n${address}\r\n`).join('');
   expect(client.receivedBytes.toString()).toBe(
-    `>3\r\n$9\r\nSMIGRATED\r\n:${plan.epoch * 16_384 + 8192}\r\n*1\r\n*3\r\n${ends}$10\r\n8192-16383\r\n`,
+    `>3\r\n$10\r\nSMIGRATING\r\n:${id}\r\n$10\r\n8192-16383\r\n` +
+      `>3\r\n$9\r\nSMIGRATED\r\n:${id}\r\n*1\r\n*3\r\n${ends}$10\r\n8192-16383\r\n`,
   );
   expect(getReplyValue(await client.command('GET', KEY))).toBe('old');
   await client.command('MULTI');
@@ -206,12 +208,13 @@ test('sends SMIGRATED to an idle client only before a reply, never while it rout
   await client.command('CLIENT', 'MAINT_NOTIFICATIONS', 'ON');
   await migrate(0);
   expect((await client.command('COMMAND', 'GETKEYS', 'GET', KEY)).type).toBe('array');
-  const [push, set, get] = await Promise.all([
+  const [start, end, set, get] = await Promise.all([
     client.command('SET', KEY, 'new'),
     client.command('GET', KEY),
     client.reply(),
+    client.reply(),
   ]);
-  expect(push.type).toBe('push');
+  expect([start.type, end.type]).toEqual(['push', 'push']);
   expect([getReplyValue(set), getReplyValue(get)]).toEqual(['OK', 'new']);
   expect(getReplyValue(await client.command('PING'))).toBe('PONG');
 });

@@ -62,6 +62,7 @@ it('also redirects a client whose commands the freed proxy was still forwarding'
   await fixture.sendMetadata([null, '4096-8191', '8192-16383'], [move]);
   await expect.poll(() => fetchReply(0), SOON).toMatch(/^MOVED/);
   expect(await client.command('GET', KEY)).toMatchObject({ type: 'push' });
+  expect(await client.reply()).toMatchObject({ type: 'push' });
   expect(await client.reply()).toMatchObject({ type: 'null' });
   await fixture.sendMetadata([null, '0-8191', '8192-16383']);
   await fixture.query(0, ...buildArgs(''));

@@ -90,6 +90,7 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
     }
     client.watching = watching;
     session.slowPath |= SLOW_PATH.WATCH;
+    session.isStateful = true;
     watching.begin(reservation, keys, slots);
   }
 }

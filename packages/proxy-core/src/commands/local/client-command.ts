@@ -232,16 +232,20 @@ function noTouch(client: LocalClient, [mode = '']: readonly string[]): void {
 }
 
 /**
- * A Redis Enterprise command that clients such as node-redis send automatically. The requested endpoint type is
- * ignored, because each proxy has one address.
+ * A Redis Enterprise command that clients such as node-redis send automatically. All endpoint types but `none` are
+ * treated alike, because each proxy announces one address.
  */
-function maintenanceNotifications(client: LocalClient, [mode = '']: readonly string[]): void {
+function maintenanceNotifications(client: LocalClient, args: readonly string[]): void {
+  const [mode = '', , endpointType = ''] = args;
   if (client.session.protocol === 2) {
     client.reply(errorReply('ERR CLIENT MAINT_NOTIFICATIONS needs RESP3: send HELLO 3 first'));
     return;
   }
   const isOn = handleOnOff(client, mode);
-  if (isOn !== null) client.session.wantsMigrationNotifications = isOn;
+  if (isOn === null) return;
+  client.session.wantsMigrationNotifications = isOn;
+  const wanted = endpointType.toLowerCase() === 'none' ? 'reconnect' : 'address';
+  client.session.moving = isOn ? wanted : 'off';
 }
 
 /** Parses ON or OFF and replies OK. For anything else, replies with a syntax error and returns `null`. */

@@ -8,7 +8,6 @@ import {
 import type { RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { type CancelTimer, type Outcome, err } from '@undermoon/runtime';
-import { SLOT_COUNT } from '@undermoon/slots';
 import type { MovedSlots } from './task-routes.ts';
 import type { TaskEnd } from './task-end.ts';
 import { withRecordEntry } from './task-record.ts';
@@ -90,9 +89,8 @@ export class MigrationSource {
   /** Overrides the owner of the slots, or `null` to follow the metadata. */
   get owner(): MovedSlots['owner'] | null {
     if (isBlocking(this.#state)) return { kind: this.#isWaitOver ? 'unknown' : 'open' };
-    const { dstProxyAddress: address, epoch } = this.end.meta;
-    const id = epoch * SLOT_COUNT + (this.end.ranges[0]?.[0] ?? 0);
-    return this.#state.phase === 'handed-over' ? { kind: 'proxy', address, id } : null;
+    const address = this.end.meta.dstProxyAddress;
+    return this.#state.phase === 'handed-over' ? { kind: 'proxy', address } : null;
   }
 
   /** The migration status as one line of `name=value` pairs. */

@@ -1,6 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
-import type { Departure } from '../../routing/departures.ts';
 import {
   createPeerTarget,
   type RoutingTable,
@@ -13,8 +12,7 @@ export interface MovedSlots {
   readonly ranges: SlotRanges;
   readonly owner:
     | { readonly kind: 'server'; readonly address: NodeAddress }
-    /** See `Departure` for `id`. */
-    | { readonly kind: 'proxy'; readonly address: NodeAddress; readonly id: number }
+    | { readonly kind: 'proxy'; readonly address: NodeAddress }
     /** A handover is in progress, so commands are blocked. */
     | { readonly kind: 'open' }
     /** The owner has been unknown for too long, so commands are rejected. */
@@ -31,7 +29,6 @@ export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]
   const localNodes = [...table.localNodes];
   const peers = [...table.peers];
   let handedOver: Uint8Array | null = null;
-  const departures: Departure[] = [];
   for (const { ranges, owner } of moved) {
     if (owner.kind === 'open') {
       handedOver ??= new Uint8Array(SLOT_COUNT);
@@ -39,7 +36,6 @@ export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]
     } else if (owner.kind === 'unknown') route(ranges, SLOT_UNCOVERED);
     else if (owner.kind === 'server') route(ranges, findOrAppend(localNodes, owner.address));
     else {
-      departures.push({ id: owner.id, ranges, to: owner.address });
       let index = peers.findIndex(({ address }) => address === owner.address);
       if (index < 0) index = peers.push(createPeerTarget(owner.address)) - 1;
       route(ranges, -2 - index);
@@ -52,7 +48,6 @@ export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]
     peerStart: localNodes.length,
     peers,
     handoverSlots: handedOver,
-    departures,
   };
 }
 

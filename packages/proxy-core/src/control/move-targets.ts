@@ -1,0 +1,51 @@
+// Finds the standalone ports to which `MOVING` can send this proxy's clients.
+import {
+  getAddressHost,
+  getAddressPort,
+  type NodeAddress,
+  parseNodeAddress,
+} from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import type { Clock, TlsMode } from '@undermoon/runtime';
+import { ProxyCalls } from '../node/lease/proxy-calls.ts';
+import type { ProxyOptions } from '../options/options.ts';
+import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
+import type { Connector } from '../sockets/connector.ts';
+
+const PEERS_MAX = 8;
+
+/**
+ * Returns the address at which clients reach this proxy's standalone port, or `null` if that is unknown. It is never
+ * guessed, because node-redis stops working if `MOVING` names an address that it cannot connect to.
+ */
+export function findStandaloneEndpoint(
+  { announceStandaloneAddress, clientHost }: ProxyOptions,
+  listening: NodeAddress | null,
+  tlsMode: TlsMode,
+): NodeAddress | null {
+  if (announceStandaloneAddress !== null) return announceStandaloneAddress;
+  if (listening === null) return null;
+  if (clientHost !== null) return parseNodeAddress(`${clientHost}:${getAddressPort(listening)}`);
+  // Certificates are usually issued for names, and a wildcard listener is often behind address translation.
+  const isWildcard = ['0.0.0.0', '::'].includes(getAddressHost(listening));
+  return isWildcard || tlsMode !== 'disabled' ? null : listening;
+}
+
+/** Asks some other proxies of the cluster for their standalone addresses. Omits those that cannot take clients. */
+export async function fetchMoveTargets(
+  table: RoutingTable,
+  timeoutMs: number,
+  clock: Clock,
+  peers: Connector,
+): Promise<readonly NodeAddress[]> {
+  const all = getPeerAddresses(table.formerRoutes ?? table);
+  const first = Math.floor(Math.random() * all.length);
+  const sample = [...all.slice(first), ...all.slice(0, first)].slice(0, PEERS_MAX).toSorted();
+  const calls = new ProxyCalls(clock, timeoutMs, peers);
+  const replies = await Promise.all(sample.map((peer) => calls.call(peer, ['UMCTL', 'ENDPOINT'])));
+  calls.retain([]);
+  return replies.flatMap((reply) => {
+    const isAddress = typeof reply === 'object' && reply.type === 'bulk';
+    return (isAddress ? parseNodeAddress(getReplyText(reply) ?? '') : null) ?? [];
+  });
+}

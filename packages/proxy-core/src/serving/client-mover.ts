@@ -1,0 +1,81 @@
+import { randomInt } from 'node:crypto';
+import { once } from 'node:events';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { Clock } from '@undermoon/runtime';
+import type { LoopRequest, LoopResponse } from '../session/loop-request.ts';
+import { findLocalRanges } from '../routing/departures.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
+
+const POLL_INTERVAL_MS = 20;
+/** Time limits for other proxies to name their addresses. */
+const LOOKUP_MS = 3000;
+const CLOSING_LOOKUP_MS = 500;
+
+export interface ClientMoverOptions {
+  readonly clock: Clock;
+  readonly queryLoops: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
+  readonly fetchTargets: (
+    table: RoutingTable,
+    timeoutMs: number,
+  ) => Promise<readonly NodeAddress[]>;
+  /** The configured address of this proxy's standalone port, which may be a load balancer. */
+  readonly announced: NodeAddress | null;
+}
+
+/** Decides when standalone clients get `MOVING`: when the proxy loses its last slot, and when it shuts down. */
+export class ClientMover {
+  readonly #options: ClientMoverOptions;
+  #table = EMPTY_TABLE;
+  #hasSlots = false;
+
+  constructor(options: ClientMoverOptions) {
+    this.#options = options;
+  }
+
+  /** Moves the clients if the proxy has been drained or is being removed, since its host is likely to go down next. */
+  onTable(table: RoutingTable): void {
+    const hasSlots = findLocalRanges(table).length > 0;
+    const isFreed = table.formerRoutes !== null && this.#table.formerRoutes === null;
+    const isEmptied = this.#hasSlots && !hasSlots;
+    this.#table = table;
+    this.#hasSlots = hasSlots;
+    if (isEmptied || isFreed) void this.#move(false);
+  }
+
+  /** Moves the clients and waits until they have left, for at most `waitMs`. Idle ones may not notice in time. */
+  async moveAndWait(waitMs: number): Promise<void> {
+    const { clock } = this.#options;
+    const expired = new AbortController();
+    // An event loop that is stuck or destroyed never responds, and must not delay the shutdown.
+    const cancelTimer = clock.after(waitMs, () => expired.abort());
+    await Promise.race([once(expired.signal, 'abort'), this.#moveUntilGone(expired.signal)]);
+    cancelTimer();
+  }
+
+  async #moveUntilGone(signal: AbortSignal): Promise<void> {
+    const request = await this.#move(true);
+    if (request === null) return;
+    // Repeating the request also reaches connections that were still in their handshake.
+    while (!signal.aborted && (await this.#count(request)) > 0) {
+      await new Promise<void>((resolve) => {
+        this.#options.clock.after(POLL_INTERVAL_MS, resolve);
+      });
+    }
+  }
+
+  async #move(isClosing: boolean): Promise<LoopRequest | null> {
+    const { fetchTargets, announced } = this.#options;
+    if ((await this.#count({ kind: 'movable' })) === 0) return null;
+    const others = await fetchTargets(this.#table, isClosing ? CLOSING_LOOKUP_MS : LOOKUP_MS);
+    const targets = others.length === 0 && isClosing && announced !== null ? [announced] : others;
+    const request = { kind: 'move', id: randomInt(1, 2 ** 31), targets, isClosing } as const;
+    await this.#count(request);
+    return request;
+  }
+
+  #count(request: LoopRequest): Promise<number> {
+    return new Promise((resolve) =>
+      this.#options.queryLoops(request, ({ count }) => resolve(count)),
+    );
+  }
+}

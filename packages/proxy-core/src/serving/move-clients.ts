@@ -1,0 +1,68 @@
+import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
+import { encodeMovingPush } from '../protocol/maintenance-pushes.ts';
+import { getPortAddress } from '../routing/port-addresses.ts';
+import type { Client } from '../request/proxy-context.ts';
+import type { MoveRequest } from '../session/loop-request.ts';
+
+/** For this long, redis-py opens its new connections to the named host too. That should outlast a restart. */
+const MOVING_SECONDS = 120;
+/** A client that gets no address reconnects after half of this time, which must come before a shutdown closes it. */
+const RECONNECT_SECONDS = 1;
+
+/**
+ * Sends `MOVING` to the standalone clients that can follow it, at most once per connection.
+ * @returns The number of open connections that have been sent it, now or earlier.
+ */
+export function moveClients(clients: Iterable<Client>, request: MoveRequest): number {
+  let count = 0;
+  for (const client of clients) {
+    const push = canMove(client) ? findPush(client, request) : null;
+    if (push !== null) {
+      client.session.moving = 'sent';
+      client.push(push);
+    }
+    if (client.session.moving === 'sent') count++;
+  }
+  return count;
+}
+
+/** Counts the connections that have been sent `MOVING` or can be. */
+export function countMovableClients(clients: Iterable<Client>): number {
+  return [...clients].filter((client) => canMove(client) || client.session.moving === 'sent')
+    .length;
+}
+
+/**
+ * After `MOVING`, node-redis swaps its socket without restoring the connection's state, which it does restore when the
+ * connection is closed. It would silently lose subscriptions, or write to the wrong database.
+ */
+function canMove({ session, tracking }: Client): boolean {
+  const { moving, port, protocol, subscriptions, transaction, isMonitor } = session;
+  if (port !== 'standalone' || protocol === 2) return false;
+  if (moving !== 'address' && moving !== 'reconnect') return false;
+  const hasState = subscriptions !== null || transaction !== null || tracking !== null || isMonitor;
+  return !hasState && !session.isStateful;
+}
+
+function findPush(client: Client, { id, targets, isClosing }: MoveRequest): Buffer | null {
+  // Until this proxy stops listening, a client that reconnects to its configured address may only come back.
+  if (client.session.moving === 'reconnect') {
+    return isClosing ? encodeMovingPush(id, RECONNECT_SECONDS, null) : null;
+  }
+  const usable = targets.filter((target) => canReach(client, target));
+  // Spread the clients, but send all connections of a pool to the same proxy.
+  const host = client.peer.slice(0, client.peer.lastIndexOf(':'));
+  const target = usable[Buffer.from(host).reduce((sum, byte) => sum + byte, 0) % usable.length];
+  return target === undefined ? null : encodeMovingPush(id, MOVING_SECONDS, target);
+}
+
+function canReach({ session, context }: Client, target: NodeAddress): boolean {
+  // node-redis and Lettuce split the address at its first colon.
+  if (getAddressHost(target).includes(':')) return false;
+  // redis-py takes only the host and keeps its port, where another cluster may be listening.
+  const own =
+    context.options.announceStandaloneAddress ?? getPortAddress(context.addresses, 'standalone');
+  return (
+    getAddressPort(target) === getAddressPort(own) || !session.libraryName.startsWith('redis-py')
+  );
+}

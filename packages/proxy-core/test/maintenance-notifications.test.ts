@@ -1,0 +1,149 @@
+import type { RespValue } from '@undermoon/resp';
+import { RawClient } from '@undermoon/testkit';
+import { createClient } from 'redis';
+import { expect, it, onTestFinished } from 'vitest';
+import type { ProxyServerOptions } from '../src/index.ts';
+import { getReplyValue, MigrationFixture } from './migration/migration-fixture.ts';
+
+/** Hashes to slot 3300, which the first proxy owns at the start. */
+const KEY = 'b';
+const SOON = { timeout: 10_000, interval: 10 };
+const DRAINED = [null, '0-16383'];
+const ANY_ID = expect.any(Number) as number;
+
+let fixture: MigrationFixture;
+
+async function start(options: ProxyServerOptions = {}): Promise<void> {
+  fixture = await MigrationFixture.start(2, { standaloneAddress: '127.0.0.1:0', ...options });
+  onTestFinished(() => fixture.stop());
+  await fixture.sendMetadata(['0-8191', '8192-16383']);
+}
+
+const getCluster = (index: number): string => fixture.proxies[index]!.address;
+const getStandalone = (index: number): string => fixture.proxies[index]!.standaloneAddress!;
+const toPlain = (reply: RespValue): unknown =>
+  'items' in reply ? reply.items.map(toPlain) : getReplyValue(reply);
+const nextPush = async (client: RawClient): Promise<unknown> => toPlain(await client.reply());
+const query = async (client: RawClient, line: string): Promise<unknown> =>
+  toPlain(await client.command(...line.split(' ')));
+
+/** Connects as a client that asks for notifications and reads them while it is idle. */
+async function connect(address: string, ...lines: readonly string[]): Promise<RawClient> {
+  const client = await RawClient.connect(address);
+  onTestFinished(() => client.close());
+  await client.command('HELLO', '3');
+  await query(client, 'CLIENT SETINFO LIB-NAME node-redis');
+  await query(client, 'CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type internal-ip');
+  for (const line of lines) await query(client, line);
+  return client;
+}
+
+function leaveCluster(): Promise<RespValue> {
+  return fixture.query(0, 'UMCTL', 'SETCLUSTER', 'v2', `${++fixture.epoch}`, 'NOFLAG', '');
+}
+
+it.each([1, 2])(
+  'announces a change of master on the cluster port (%i threads)',
+  async (threads) => {
+    await start({ threads });
+    const clients = [await connect(getCluster(0)), await connect(getCluster(0))];
+    await fixture.sendMetadata(DRAINED);
+    const id = fixture.epoch * 16_384;
+    for (const client of clients) {
+      expect(await nextPush(client)).toEqual(['SMIGRATING', id, '0-8191']);
+      expect(await nextPush(client)).toEqual([
+        'SMIGRATED',
+        id,
+        [[getCluster(0), getCluster(1), '0-8191']],
+      ]);
+    }
+    expect(getReplyValue(await fixture.query(0, 'GET', KEY))).toBe(`MOVED 3300 ${getCluster(1)}`);
+  },
+);
+
+it('announces a running migration to a new client, and its end if it is cancelled', async () => {
+  await start();
+  // The destination does not learn of the migration, so it cannot complete.
+  const migration = { range: '4096-8191', from: 0, to: 1, epoch: fixture.epoch + 1 };
+  await fixture.sendMetadata(['0-4095', '8192-16383'], [migration], [0]);
+  const client = await connect(getCluster(0));
+  expect(await nextPush(client)).toEqual(['SMIGRATING', ANY_ID, '4096-8191']);
+  await fixture.sendMetadata(['0-8191', '8192-16383']);
+  expect(await nextPush(client)).toEqual(['SMIGRATED', 0, [[getCluster(0), getCluster(0), '0']]]);
+});
+
+it('moves only those standalone clients of a drained proxy that can follow', async () => {
+  await start();
+  const staying = await Promise.all(
+    [
+      ['CLIENT MAINT_NOTIFICATIONS OFF'],
+      ['CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none'],
+      ['CLIENT SETINFO LIB-NAME redis-py'],
+      ['SELECT 1'],
+      [`WATCH ${KEY}`, 'UNWATCH'],
+      ['SUBSCRIBE news'],
+      ['CLIENT TRACKING ON'],
+    ].map((lines) => connect(getStandalone(0), ...lines)),
+  );
+  const client = await connect(getStandalone(0));
+  await fixture.sendMetadata(DRAINED);
+  expect(await nextPush(client)).toEqual(['MOVING', ANY_ID, 120, getStandalone(1)]);
+  expect(await query(client, `SET ${KEY} 1`)).toBe('OK');
+  for (const other of staying) {
+    // The tracking client gets invalidations first.
+    let reply = await query(other, 'PING');
+    while (reply !== 'PONG') reply = await nextPush(other);
+    expect(other.receivedBytes.toString()).not.toContain('MOVING');
+  }
+});
+
+it('names the load balancer at shutdown, or no address if the client wants none', async () => {
+  await start({ announceStandaloneAddress: 'redis.example.com:6379' });
+  // Without peers to ask, the result does not depend on the time limit of the shutdown.
+  await fixture.sendMetadata(['0-16383', null]);
+  const named = await connect(getStandalone(0));
+  const unnamed = await connect(
+    getStandalone(0),
+    'CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none',
+  );
+  const closed = fixture.proxies[0]!.close();
+  expect(await nextPush(named)).toEqual(['MOVING', ANY_ID, 120, 'redis.example.com:6379']);
+  expect(await nextPush(unnamed)).toEqual(['MOVING', ANY_ID, 1, null]);
+  await Promise.all([named.close(), unnamed.close(), closed]);
+});
+
+it.each([
+  [{ standaloneAddress: '0.0.0.0:0' }, null],
+  [
+    { standaloneAddress: '0.0.0.0:0', clientHost: 'localhost' },
+    expect.stringMatching(/^localhost:\d+$/),
+  ],
+])('does not guess the address of a wildcard listener: %j', async (options, expected) => {
+  await start({ ...options, protectedMode: false, allowUnauthenticatedControl: true });
+  expect(toPlain(await fixture.query(1, 'UMCTL', 'ENDPOINT'))).toEqual(expected);
+});
+
+it('lets node-redis outlive the drained proxy that it was configured with', async () => {
+  await start();
+  const client = createClient({ url: `redis://${getStandalone(0)}` });
+  await client.connect();
+  onTestFinished(() => client.destroy());
+  await fixture.sendMetadata(DRAINED);
+  await expect.poll(() => client.clientInfo(), SOON).toMatchObject({ laddr: getStandalone(1) });
+  fixture.proxies[0]!.destroy();
+  expect(await client.set(KEY, '1')).toBe('OK');
+});
+
+it.each([1, 2])(
+  'serves standalone clients after a scale-in, but never from another cluster (%i threads)',
+  async (threads) => {
+    await start({ threads });
+    const client = await connect(getStandalone(0), 'CLIENT MAINT_NOTIFICATIONS OFF');
+    await fixture.sendMetadata(DRAINED);
+    await leaveCluster();
+    expect(await query(client, `SET ${KEY} 1`)).toBe('OK');
+    expect(getReplyValue(await fixture.query(1, 'GET', KEY))).toBe('1');
+    await fixture.query(0, 'UMCTL', 'SETCLUSTER', 'v2', `${++fixture.epoch}`, 'NOFLAG', 'other');
+    await client.closed;
+  },
+);
