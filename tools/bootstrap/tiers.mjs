@@ -58,6 +58,11 @@ export const LONG_STEPS = {
   simulation: { title: 'cluster simulation', args: ['run', 'sim', '--hours', '2000'] },
   chaos: { title: 'host and network faults', args: ['run', 'chaos'] },
   migration: { title: 'slot migration under faults', args: ['run', 'migration-test'] },
+  maintenance: { title: 'clients during maintenance', args: ['run', 'maintenance-test'] },
+  'maintenance-balanced': {
+    title: 'clients behind a load balancer during maintenance',
+    args: ['run', 'maintenance-test', '--load-balancer', '--threads', '2'],
+  },
   'broker-faults': { title: 'broker faults', args: ['run', 'fault-test', 'broker'] },
   'proxy-faults': { title: 'proxy faults', args: ['run', 'fault-test', 'proxy'] },
   differential: { title: 'differential test', args: ['run', 'diff-test', '--minutes', '10'] },

@@ -57,3 +57,4 @@ export type { Operation, Violation } from './checked-writer/history.ts';
 export { ClusterClient, CommandError } from './cluster-client.ts';
 export { keySlot, SLOT_COUNT, slotTags } from './key-slot.ts';
 export { until, within } from './until.ts';
+export { installOnce } from './install-once.ts';

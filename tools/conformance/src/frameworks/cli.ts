@@ -2,7 +2,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { installOnce } from '../install-once.ts';
+import { installOnce } from '@undermoon/testkit';
 import { startStandalonePort, startPlainRedis, type Target } from '../targets.ts';
 
 const CHECKS = fileURLToPath(new URL('checks', import.meta.url));

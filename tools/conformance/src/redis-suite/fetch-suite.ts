@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { installOnce } from '../install-once.ts';
+import { installOnce } from '@undermoon/testkit';
 
 /** Distributions that publish a Redis source package. */
 const ORIGINS = ['Debian', 'Ubuntu'];
