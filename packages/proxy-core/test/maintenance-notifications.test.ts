@@ -61,6 +61,15 @@ it.each([1, 2])(
   },
 );
 
+it('redirects go-redis after SMIGRATED, in case it reloads an outdated slot map', async () => {
+  await start();
+  const client = await connect(getCluster(0), 'CLIENT SETINFO LIB-NAME go-redis(,go1.26)');
+  await fixture.sendMetadata(DRAINED);
+  expect(await query(client, `GET ${KEY}`)).toContain('SMIGRATING');
+  expect(await nextPush(client)).toContain('SMIGRATED');
+  expect(await nextPush(client)).toBe(`MOVED 3300 ${getCluster(1)}`);
+});
+
 it('announces a running migration to a new client, and its end if it is cancelled', async () => {
   await start();
   // The destination does not learn of the migration, so it cannot complete.

@@ -59,7 +59,8 @@ export interface AdminCommands {
 
 /** The session state that determines how commands are routed. */
 export type SessionMode = Readonly<
-  Pick<Session, 'port' | 'isReadonly' | 'isRedirected' | 'wantsMigrationNotifications'>
+  Pick<Session, 'port' | 'isReadonly' | 'isRedirected' | 'wantsMigrationNotifications'> &
+    Partial<Pick<Session, 'libraryName'>>
 >;
 
 /** Moves clients between event loops. Only the loop that accepts clients has one. */

@@ -57,12 +57,15 @@ export class PortContexts {
     for (const context of this.#all()) context.addresses = addresses;
   }
 
-  of({ port, isReadonly, isRedirected, wantsMigrationNotifications }: SessionMode): ProxyContext {
+  of(mode: SessionMode): ProxyContext {
+    const { port, isReadonly, isRedirected, wantsMigrationNotifications, libraryName = '' } = mode;
     if (port === 'standalone') return this.standalone;
     if (isRedirected && this.cluster.isStandalone) return this.#redirecting;
     if (port === 'replica') return isReadonly ? this.#replicaPortReadonly : this.#replicaPort;
     if (isReadonly) return this.#readonly;
-    return wantsMigrationNotifications && this.isForwarding ? this.#forwarding : this.cluster;
+    if (!wantsMigrationNotifications || !this.isForwarding) return this.cluster;
+    // After SMIGRATED, go-redis reloads its slot map once, from any proxy. If that one is behind, only MOVED corrects it.
+    return libraryName.startsWith('go-redis') ? this.cluster : this.#forwarding;
   }
 
   /** Allows the balancer to move clients to other event loops. */
