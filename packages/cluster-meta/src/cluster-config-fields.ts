@@ -7,7 +7,9 @@ import {
 import { quote } from './quote.ts';
 import {
   EXPECTED_VALUE,
+  findLockReason,
   findRedisSettingName,
+  formatLockedSettings,
   isRedisSettingValue,
   REDIS_FIELD_PREFIX,
   REDIS_UNSET_FIELD,
@@ -25,6 +27,7 @@ export type ClusterConfigFieldName =
   | 'migration_bytes_per_second'
   | 'migration_fixed_bytes_per_second'
   | 'migration_paused'
+  | 'redis_locked'
   | `redis.${string}`;
 
 /** Describes one configuration field for both the flat and the JSON encoding. */
@@ -62,6 +65,22 @@ export const MIGRATION_FIELDS: readonly ConfigField[] = [
   migrationField('migration_scan_count', 'scanCount', 1),
 ];
 
+/** Locking a parameter also removes its stored value. */
+const LOCKED_FIELD: ConfigField = {
+  name: 'redis_locked',
+  expected: 'at most 4096 characters of parameter names separated by spaces',
+  getValue: ({ redisLocked }) => redisLocked ?? '',
+  withValue: ({ redisLocked: _previous, ...config }, value) => {
+    if (typeof value !== 'string' || !/^[\w .-]{0,4096}$/.test(value)) return null;
+    const redisLocked = formatLockedSettings(value.split(' ').filter((name) => name !== ''));
+    if (redisLocked === '') return config;
+    const kept = Object.entries(config.redis ?? {}).filter(
+      ([name]) => findLockReason(redisLocked, name) === null,
+    );
+    return withRedisSettings({ ...config, redisLocked }, kept);
+  },
+};
+
 /** Fields added after undermoon 0.6.2. They are encoded only if they differ from their defaults. */
 export const ADDED_FIELDS: readonly ConfigField[] = [
   field('split_commands', 'splitCommands', BOOLEAN),
@@ -69,6 +88,7 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
   field('migration_bytes_per_second', 'migrationBytesPerSecond', integerFrom(0)),
   field('migration_fixed_bytes_per_second', 'migrationFixedBytesPerSecond', integerFrom(0)),
   field('migration_paused', 'isMigrationPaused', BOOLEAN),
+  LOCKED_FIELD,
 ];
 
 /** Returns the added fields that have a non-default value. */
@@ -94,13 +114,13 @@ export function clusterConfigFields(
 /**
  * Returns a copy of the configuration with one field changed. Names, enum values and booleans are case-insensitive.
  * Numbers are decimal and at most `Number.MAX_SAFE_INTEGER`; the scan count must not be 0. Fails with
- * `FIELD_NOT_FOUND` or `INVALID_VALUE`. See `REDIS_FIELD_PREFIX` and `REDIS_UNSET_FIELD` for Redis settings.
+ * `FIELD_NOT_FOUND`, `INVALID_VALUE` or `LOCKED`. See `REDIS_FIELD_PREFIX` and `REDIS_UNSET_FIELD` for Redis settings.
  */
 export function applyConfigField(
   config: ClusterConfig,
   name: string,
   value: string,
-): Outcome<ClusterConfig, 'FIELD_NOT_FOUND' | 'INVALID_VALUE'> {
+): Outcome<ClusterConfig, 'FIELD_NOT_FOUND' | 'INVALID_VALUE' | 'LOCKED'> {
   if (name.toLowerCase() === REDIS_UNSET_FIELD) return unsetRedisSettings(config, value.split(' '));
   if (name.toLowerCase().startsWith(REDIS_FIELD_PREFIX)) {
     return applyRedisSetting(config, name.slice(REDIS_FIELD_PREFIX.length), value);
@@ -120,7 +140,9 @@ export function applyRedisSetting(
   config: ClusterConfig,
   name: string,
   value: unknown,
-): Outcome<ClusterConfig, 'FIELD_NOT_FOUND' | 'INVALID_VALUE'> {
+): Outcome<ClusterConfig, 'FIELD_NOT_FOUND' | 'INVALID_VALUE' | 'LOCKED'> {
+  const lockReason = findLockReason(config.redisLocked, name);
+  if (lockReason !== null) return err('LOCKED', lockReason);
   const canonical = findRedisSettingName(name);
   if (canonical === null) {
     return err('FIELD_NOT_FOUND', `${quote(name)}: not a Redis setting that a cluster can store`);
@@ -171,7 +193,7 @@ function parseValue(text: string): string | number | boolean {
   return word === 'true' || word === 'false' ? word === 'true' : text;
 }
 
-function field<K extends Exclude<keyof ClusterConfig, 'migration' | 'redis'>>(
+function field<K extends Exclude<keyof ClusterConfig, 'migration' | 'redis' | 'redisLocked'>>(
   name: ClusterConfigFieldName,
   key: K,
   { expected, parse }: Domain<ClusterConfig[K]>,

@@ -30,6 +30,11 @@ export interface ClusterConfig {
   readonly isMigrationPaused: boolean;
   /** Parameters that proxies apply to every Redis server of the cluster. Absent if there are none. */
   readonly redis?: RedisSettings;
+  /**
+   * Parameters that the servers get from their deployment, and that neither `redis` nor CONFIG SET may override. The
+   * names are canonical, sorted and separated by spaces. Absent if there are none.
+   */
+  readonly redisLocked?: string;
 }
 
 /** Pacing of the undermoon 0.6.2 migration protocol. */

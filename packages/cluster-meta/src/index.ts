@@ -31,7 +31,9 @@ export { getAddressHost, joinHostPort, parseNodeAddress, getAddressPort } from '
 export type { NodeAddress } from './node-address.ts';
 export type { NodeMeta, ReplPeer, Role } from './node.ts';
 export {
+  findLockReason,
   findRedisSettingName,
+  formatLockedSettings,
   formatRedisSettingProblems,
   isRedisSettingValue,
   parseRedisSettingProblems,

@@ -26,6 +26,22 @@ it('stores settings under their canonical names, in both encodings', () => {
   ).toStrictEqual(DEFAULT_CLUSTER_CONFIG);
 });
 
+it('drops and rejects the settings that are locked, under any of their names', () => {
+  const config = applyAll([
+    ['redis.hz', '20'],
+    ['redis.busy-reply-threshold', '7'],
+    ['redis_locked', 'LUA-time-limit appendonly'],
+  ]);
+  expect(config.redis).toEqual({ hz: '20' });
+  expect(config.redisLocked).toBe('appendonly busy-reply-threshold');
+  expect(applyConfigField(config, 'redis.lua-time-limit', '1')).toMatchObject({ code: 'LOCKED' });
+  expect(applyAll(clusterConfigFields(config))).toEqual(config);
+  expect(parseClusterConfigJson(clusterConfigToJson(config))).toEqual({ ok: true, value: config });
+  expect(
+    applyAll([...clusterConfigFields(config), ['redis_locked', '']]).redisLocked,
+  ).toBeUndefined();
+});
+
 it.each([
   ...['dir', 'requirepass', 'replicaof', 'appendonly', 'min-replicas-to-write', '__proto__'].map(
     (name) => [name, '1'],

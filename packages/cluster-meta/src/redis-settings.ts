@@ -50,6 +50,20 @@ export function findRedisSettingName(name: string): string | null {
   return CANONICAL_NAMES.get(name.toLowerCase()) ?? null;
 }
 
+/** Formats parameter names as a value of `ClusterConfig.redisLocked`. */
+export function formatLockedSettings(names: readonly string[]): string {
+  return [...new Set(names.map(toCanonicalName))].toSorted().join(' ');
+}
+
+/** Explains why a parameter cannot be set, or returns `null` unless it is in `locked`, a `ClusterConfig.redisLocked`. */
+export function findLockReason(locked: string | undefined, name: string): string | null {
+  const canonical = toCanonicalName(name);
+  if (locked?.split(' ').includes(canonical) !== true) return null;
+  return `${canonical} is locked because the deployment sets it; on Kubernetes, change the spec of the Undermoon resource`;
+}
+
+const toCanonicalName = (name: string): string => findRedisSettingName(name) ?? name.toLowerCase();
+
 /** Checks that a value can be stored: at most 256 printable ASCII characters. Only a server knows if it is valid. */
 export function isRedisSettingValue(value: unknown): value is string {
   return typeof value === 'string' && /^[ -~]{0,256}$/.test(value);

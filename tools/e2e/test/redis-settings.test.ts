@@ -78,5 +78,17 @@ it(
     await cluster.scale(8);
     expect(await listServers()).toHaveLength(8);
     await untilSetEverywhere('maxmemory', String(777 * 2 ** 20));
+
+    await cluster.brokerClient.changeClusterConfig(cluster.name, [
+      ['redis_locked', 'hz appendonly'],
+    ]);
+    await expect(changeRedisSettings({ ...admin, settings: { hz: '5' } })).rejects.toThrow(
+      'hz is locked',
+    );
+    const [member] = await cluster.getMembers();
+    const isLocked = async (): Promise<boolean> =>
+      (await send(member!.address, 'CONFIG SET appendonly maybe')).includes('appendonly is locked');
+    await until('the proxy has the lock', isLocked, { timeoutMs: WAIT_MS });
+    expect(await send(member!.address, 'CONFIG SET maxmemory 1gb HZ 5')).toMatch('hz is locked');
   },
 );

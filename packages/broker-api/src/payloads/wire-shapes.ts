@@ -64,6 +64,9 @@ export const clusterConfigShape: z.ZodType = z
       .optional()
       .meta({ description: 'True while the slot migrations of the cluster are paused.' }),
     redis: redisSettingsShape,
+    redis_locked: z.string().optional().meta({
+      description: 'Redis parameters that cannot be set through the cluster, separated by spaces.',
+    }),
   })
   .meta({ id: 'ClusterConfig' });
 

@@ -68,6 +68,7 @@ const MIGRATION_RATE_FIELDS: ReadonlySet<string> = new Set<ClusterConfigFieldNam
 ]);
 
 const PAUSE_FIELD: ClusterConfigFieldName = 'migration_paused';
+const LOCKED_FIELD: ClusterConfigFieldName = 'redis_locked';
 
 /** Besides the rates, these are what a migration may be waiting for: a longer pause, or a higher `maxmemory`. */
 function canChangeDuringMigration(key: string): boolean {
@@ -75,6 +76,7 @@ function canChangeDuringMigration(key: string): boolean {
     MIGRATION_RATE_FIELDS.has(key) ||
     key === 'migration_max_blocking_time' ||
     key === REDIS_UNSET_FIELD ||
+    key === LOCKED_FIELD ||
     key.startsWith(REDIS_FIELD_PREFIX)
   );
 }
@@ -99,7 +101,8 @@ export function changeConfig(
     const isSettable = key.toLowerCase() !== PAUSE_FIELD;
     const changed = isSettable ? applyConfigField(config, key, value) : err('FIELD_NOT_FOUND', '');
     if (!changed.ok) {
-      const { code: message } = changed;
+      // undermoon 0.6.2 has the other two codes, and sends them as the message.
+      const message = changed.code === 'LOCKED' ? changed.message : changed.code;
       const outcome = { ok: false, code: 'INVALID_CONFIG', message, key, value } as const;
       return { state, events: [], outcome };
     }

@@ -1,4 +1,4 @@
-import { findRedisSettingName } from '@undermoon/cluster-meta';
+import { findLockReason, findRedisSettingName } from '@undermoon/cluster-meta';
 import { COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import {
@@ -7,7 +7,7 @@ import {
   type Merge,
   unlessError,
 } from '../../protocol/split-command.ts';
-import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import { errorReply, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import {
   findReadableName,
   findWritableName,
@@ -44,6 +44,7 @@ export function handleServerConfig(
   if (id !== COMMAND_ID.CONFIG_SET) return false;
   const args = readServerArgs(scanner, span, findWritableName);
   if (args !== null) {
+    if (rejectIfLocked(client, args)) return true;
     const isStored = args.some(
       (arg) => typeof arg === 'string' && findRedisSettingName(arg) !== null,
     );
@@ -55,6 +56,7 @@ export function handleServerConfig(
   const shared = readServerArgs(scanner, span, findSharedName);
   const groups = getConfigTargets(client);
   if (shared === null || groups.length === 0) return false;
+  if (rejectIfLocked(client, shared)) return true;
   const parts = groups.map((_, target) => ({ target, command: encodeConfigSet(shared), keys: [] }));
   queryServersFirst(client, scanner, span, { groups, parts });
   return true;
@@ -99,6 +101,20 @@ function readServerArgs(
     args.push(given.toLowerCase() === name ? given : name, getArgBytes(scanner, span, i + 1));
   }
   return args;
+}
+
+/** Replies with an error and returns `true` if the cluster has locked one of the parameters. */
+function rejectIfLocked(client: Client, args: ConfigArgs): boolean {
+  const { redisLocked } = client.context.table.config;
+  for (const name of args.filter((arg) => typeof arg === 'string')) {
+    const reason = findLockReason(redisLocked, name);
+    if (reason === null) continue;
+    client.reply(
+      errorReply(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`),
+    );
+    return true;
+  }
+  return false;
 }
 
 function encodeConfigSet(args: ConfigArgs): Buffer {
