@@ -7,6 +7,7 @@ import { runScenarios } from '../src/kubernetes/suite.ts';
 
 const SHORT = [
   'invalid specs are rejected',
+  'objects of others',
   'metadata is restored',
   'brokers and coordinators start',
   'users are reconciled',

@@ -5,7 +5,8 @@ import {
   type KubernetesObject,
   type RemoveOptions,
 } from '@undermoon/kubernetes-client';
-import { getObjectNames, MANAGER, SIDES, storageSetName } from '../core/names.ts';
+import { getObjectNames, getOwnerLabels, SIDES, storageSetName } from '../core/names.ts';
+import { isSubset } from '../core/objects/desired.ts';
 import { UNDERMOON, type Undermoon } from '../core/resource.ts';
 import { listOwned } from './object-sync.ts';
 
@@ -66,7 +67,7 @@ export async function deleteCluster(
     await removeIfOwned(KINDS.configMap, metadata);
     // A Secret of the user may have the name of the generated one.
     const secret = await kubernetes.get(KINDS.secret, passwords, namespace);
-    if (secret?.metadata.labels?.['app.kubernetes.io/managed-by'] === MANAGER) {
+    if (isSubset(getOwnerLabels(resource.name), secret?.metadata.labels)) {
       await remove(KINDS.secret, passwords);
     }
   }

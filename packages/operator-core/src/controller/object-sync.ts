@@ -6,7 +6,7 @@ import {
   KubernetesError,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
-import { getOwnerLabels } from '../core/names.ts';
+import { getOwnerLabels, hasClusterName } from '../core/names.ts';
 import { isSubset } from '../core/objects/desired.ts';
 import type { Undermoon } from '../core/resource.ts';
 
@@ -61,7 +61,7 @@ export async function listOwned(
   for (const kind of OWNED_KINDS) {
     objects.push(...(await kubernetes.list(kind, { namespace, labelSelector })).items);
   }
-  return new OwnedObjects(objects);
+  return new OwnedObjects(objects.filter((object) => hasClusterName({ name }, object)));
 }
 
 /** An object that a resource needs already exists and belongs to something else. */
@@ -70,8 +70,8 @@ export class NameConflictError extends Error {
 }
 
 /**
- * Throws `NameConflictError` if applying the objects would overwrite one that the resource does not own. Otherwise the
- * name of a resource would be enough to take over a Service or a ServiceAccount with the operator's permissions.
+ * Throws `NameConflictError` if one of the objects exists and the resource does not own it. Otherwise the name of a
+ * resource would be enough to take over a Service, a ServiceAccount or a volume with the operator's permissions.
  */
 export async function checkNamesAreFree(
   kubernetes: KubernetesClient,

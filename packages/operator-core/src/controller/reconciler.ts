@@ -7,7 +7,6 @@ import {
 } from '@undermoon/broker-api/client';
 import {
   type ClusterName,
-  REDIS_UNSET_FIELD,
   type Durability,
   parseClusterName,
   parseNodeAddress,
@@ -28,7 +27,7 @@ import {
   readSecretLines,
   type SecretValues,
 } from '../core/objects/secrets.ts';
-import { buildDesiredObjects } from '../core/objects/desired.ts';
+import { buildDesiredObjects, listDerivedObjects } from '../core/objects/desired.ts';
 import {
   parseClaim,
   isNodeReady,
@@ -99,8 +98,10 @@ export class Reconciler {
     }
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
-    const desired = buildDesiredObjects(state.resource, computeStorageReplicas(state));
-    await checkNamesAreFree(this.#kubernetes, resource, desired, owned);
+    const replicas = computeStorageReplicas(state);
+    const desired = buildDesiredObjects(state.resource, replicas);
+    const needed = [...desired, ...listDerivedObjects(resource, replicas)];
+    await checkNamesAreFree(this.#kubernetes, resource, needed, owned);
     const credentials = await this.#generateCredentials(state, secrets);
     // Once storage pods exist, credentials are no longer generated, so create nothing without them.
     const { changed, rejection } =
@@ -332,8 +333,8 @@ async function executeBrokerStep(
       return setDurability(broker, name, resource.spec.durability);
     case 'set-durability':
       return setDurability(broker, name, step.durability);
-    case 'unset-redis-settings':
-      return broker.changeClusterConfig(name, [[REDIS_UNSET_FIELD, step.names.join(' ')]]);
+    case 'lock-redis-settings':
+      return broker.changeClusterConfig(name, [['redis_locked', step.names]]);
     case 'scale':
       return broker.scaleCluster(name, step.nodes);
     case 'remove-free':

@@ -20,7 +20,7 @@ export const PORTS = {
 } as const;
 
 /** Value of the `app.kubernetes.io/managed-by` label of every object that the operator creates. */
-export const MANAGER = 'undermoon-operator';
+const MANAGER = 'undermoon-operator';
 
 /** Names of the Kubernetes objects of a cluster. */
 export interface Names {
@@ -51,6 +51,33 @@ export function getObjectNames({ name }: Pick<Undermoon, 'name'>): Names {
 /** Returns the name of one side's StatefulSet. */
 export const storageSetName = ({ name }: Pick<Undermoon, 'name'>, side: Side): string =>
   `${name}-${side}`;
+
+/** Name of the volume with a storage pod's data. Its claim is named `<volume>-<pod>`. */
+export const DATA_VOLUME = 'data';
+
+/**
+ * Checks whether a workload, pod or claim has a name that the cluster uses. Labels do not prove that, because clones and
+ * backups inherit them. Returns `true` for other kinds, which are only ever looked up by name or by owner.
+ */
+export function hasClusterName(
+  { name }: Pick<Undermoon, 'name'>,
+  { kind, metadata }: KubernetesObject,
+): boolean {
+  const matches = (prefix: string, rest: RegExp): boolean =>
+    metadata.name.startsWith(prefix) && rest.test(metadata.name.slice(prefix.length));
+  switch (kind) {
+    case 'StatefulSet':
+      return matches(name, /^-(?:a|b|broker)$/);
+    case 'Deployment':
+      return matches(name, /^-coordinator$/);
+    case 'Pod':
+      return matches(name, /^-(?:(?:a|b|broker)-\d+$|coordinator-)/);
+    case 'PersistentVolumeClaim':
+      return matches(`${DATA_VOLUME}-${name}`, /^-[ab]-\d+$/);
+    default:
+      return true;
+  }
+}
 
 /** Returns the fully qualified DNS name of a Service. */
 export const serviceHost = ({ namespace, spec }: Undermoon, service: string): string =>

@@ -1,4 +1,5 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
+import { buildObject, DATA_VOLUME, getObjectNames, SIDES, storageSetName } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { buildControlObjects } from './control.ts';
 import { buildProtectionObjects } from './protection.ts';
@@ -13,6 +14,24 @@ export function buildDesiredObjects(
     ...buildControlObjects(resource),
     ...buildStorageObjects(resource, replicas),
     ...buildProtectionObjects(resource, replicas),
+  ];
+}
+
+/** Lists the pods and claims of the StatefulSets, by kind and name only. A StatefulSet mounts any claim that has the name. */
+export function listDerivedObjects(
+  resource: Undermoon,
+  replicas: number,
+): readonly KubernetesObject[] {
+  const listPods = (set: string, length: number): string[] =>
+    Array.from({ length }, (_, n) => `${set}-${n}`);
+  const storage = SIDES.flatMap((side) => listPods(storageSetName(resource, side), replicas));
+  const brokers = listPods(getObjectNames(resource).broker, resource.spec.brokers);
+  const claims = resource.spec.persistence.enabled
+    ? storage.map((pod) => `${DATA_VOLUME}-${pod}`)
+    : [];
+  return [
+    ...[...storage, ...brokers].map((name) => buildObject('v1', 'Pod', { name }, {})),
+    ...claims.map((name) => buildObject('v1', 'PersistentVolumeClaim', { name }, {})),
   ];
 }
 

@@ -3,6 +3,7 @@ import { z } from 'zod';
 import {
   getObjectNames,
   buildObject,
+  DATA_VOLUME,
   ownedMeta,
   PORTS,
   proxyHost,
@@ -31,7 +32,6 @@ type Json = Readonly<Record<string, unknown>>;
 const DRAIN_SECONDS = 100;
 const GRACE_SECONDS = DRAIN_SECONDS + 20;
 const EXTERNAL_PORT = 6379;
-const VOLUME = 'data';
 const REDIS_SECRETS_VOLUME = 'redis-secrets';
 const SOCKET_VOLUME = 'sockets';
 
@@ -105,7 +105,7 @@ function claimTemplate({ spec }: Undermoon): Json {
   return {
     apiVersion: 'v1',
     kind: 'PersistentVolumeClaim',
-    metadata: { name: VOLUME },
+    metadata: { name: DATA_VOLUME },
     spec: {
       accessModes: ['ReadWriteOnce'],
       resources: { requests: { storage: size } },
@@ -133,7 +133,7 @@ function podSpec(resource: Undermoon): Json {
       ]),
       buildSecretVolume(resource, ['redis-password'], REDIS_SECRETS_VOLUME),
       { name: SOCKET_VOLUME, emptyDir: { medium: 'Memory' } },
-      ...(persistence.enabled ? [] : [{ name: VOLUME, emptyDir: {} }]),
+      ...(persistence.enabled ? [] : [{ name: DATA_VOLUME, emptyDir: {} }]),
     ],
   };
 }
@@ -217,16 +217,26 @@ export function readMaxMemory(set: KubernetesObject): number | null {
   return argv.includes('--maxmemory') && Number.isInteger(size) ? size : null;
 }
 
+const buildDataFlags = ({ spec }: Undermoon): Readonly<Record<string, string>> => ({
+  maxmemory: `${spec.maxMemory}mb`,
+  'maxmemory-policy': spec.maxMemoryPolicy,
+  appendonly: spec.persistence.enabled ? 'yes' : 'no',
+  save: '',
+});
+
+/** Lists the Redis parameters that the resource owns, and that clients therefore must not change. */
+export const listRedisParameters = (resource: Undermoon): readonly string[] => [
+  ...Object.keys(buildDataFlags(resource)),
+  ...resource.spec.redisArgs.flatMap((arg) => /^--([\w.-]+)/.exec(arg)?.[1] ?? []),
+];
+
 function redisContainer(resource: Undermoon, port: number, number: number): Json {
-  const { maxMemory, maxMemoryPolicy, persistence, redisArgs, tls } = resource.spec;
+  const { redisArgs, tls } = resource.spec;
   const name = `redis-${number}`;
   const flags = {
     ...(tls === undefined ? { port: String(port) } : buildRedisTlsFlags(port)),
     dir: `/data/${name}`,
-    maxmemory: `${maxMemory}mb`,
-    'maxmemory-policy': maxMemoryPolicy,
-    appendonly: persistence.enabled ? 'yes' : 'no',
-    save: '',
+    ...buildDataFlags(resource),
   };
   const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
   return {
@@ -237,7 +247,7 @@ function redisContainer(resource: Undermoon, port: number, number: number): Json
     args: [...argv, ...redisArgs],
     ports: [{ name, containerPort: port }],
     volumeMounts: [
-      { name: VOLUME, mountPath: '/data' },
+      { name: DATA_VOLUME, mountPath: '/data' },
       { name: SOCKET_VOLUME, mountPath: SOCKET_DIRECTORY },
       mountSecrets(REDIS_SECRETS_VOLUME),
     ],

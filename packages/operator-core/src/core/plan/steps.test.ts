@@ -67,6 +67,7 @@ function createStore({ chunks, known, roles, drained, failed, free = 0 }: StoreO
     name: 'demo',
     config: {
       durability: 'replicated',
+      redis_locked: 'appendonly maxmemory maxmemory-policy save',
       compression_strategy: 'disabled',
       migration_config: {
         max_migration_time: 10_800,
@@ -171,20 +172,13 @@ describe('cluster creation', () => {
     expect(planSteps(createState({}))).toEqual([]);
   });
 
-  test('removes the stored Redis settings that the resource owns', () => {
-    const { resource, store } = createState({});
-    assert(store !== null);
-    const redis = { 'busy-reply-threshold': '1', hz: '20', maxmemory: '1gb' };
-    const clusters = new Map(
-      [...store.clusters].map(([name, each]) => [
-        name,
-        { ...each, config: { ...each.config, redis } },
-      ]),
-    );
+  test('locks the Redis parameters that the resource sets', () => {
+    const resource = createResource(1);
     const spec = { ...resource.spec, redisArgs: ['--lua-time-limit', '2'] };
-    expect(
-      planSteps(createState({ resource: { ...resource, spec }, store: { ...store, clusters } })),
-    ).toEqual([{ kind: 'unset-redis-settings', names: ['busy-reply-threshold', 'maxmemory'] }]);
+    const names = 'appendonly busy-reply-threshold maxmemory maxmemory-policy save';
+    expect(planSteps(createState({ resource: { ...resource, spec } }))).toEqual([
+      { kind: 'lock-redis-settings', names },
+    ]);
   });
 
   test('does not recreate a cluster whose metadata was lost', () => {

@@ -1,10 +1,6 @@
-import {
-  findRedisSettingName,
-  type Durability,
-  type NodeAddress,
-  type RedisSettings,
-} from '@undermoon/cluster-meta';
+import { type Durability, formatLockedSettings, type NodeAddress } from '@undermoon/cluster-meta';
 import { storageSetName } from '../names.ts';
+import { listRedisParameters } from '../objects/storage.ts';
 import { findCluster, hasFreeChunks, isMigrating, type Member, listMembers } from './members.ts';
 import { needsMemoryFirst } from './capacity.ts';
 import type { ObservedState } from './observed-state.ts';
@@ -16,7 +12,7 @@ export type ReconcileStep =
   | { readonly kind: 'unregister' | 'drain' | 'undrain'; readonly address: NodeAddress }
   | { readonly kind: 'create-cluster' | 'scale'; readonly nodes: number }
   | { readonly kind: 'set-durability'; readonly durability: Durability }
-  | { readonly kind: 'unset-redis-settings'; readonly names: readonly string[] }
+  | { readonly kind: 'lock-redis-settings'; readonly names: string }
   | { readonly kind: 'remove-free' }
   | {
       readonly kind: 'delete-pod' | 'delete-claim';
@@ -154,18 +150,6 @@ export function mayHoldOnlyCopy(state: ObservedState, member: Member): boolean {
 const findPartner = (members: readonly Member[], { pod, index }: Member): Member | undefined =>
   members.find((other) => other.pod.ordinal === pod.ordinal && other.index !== index);
 
-/** Lists the stored Redis settings that would override what the resource puts on the servers' command line. */
-function listOwnedSettings({ resource }: ObservedState, stored: RedisSettings = {}): string[] {
-  const flags = resource.spec.redisArgs.flatMap((arg) => /^--(\S+)/.exec(arg)?.[1] ?? []);
-  const owned = new Set([
-    'maxmemory',
-    'maxmemory-policy',
-    'save',
-    ...flags.map(findRedisSettingName),
-  ]);
-  return Object.keys(stored).filter((name) => owned.has(name));
-}
-
 /** Creates the cluster, or scales it out or in to the requested number of chunks. */
 function planScaling(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
   const { chunkNumber, durability } = state.resource.spec;
@@ -179,8 +163,8 @@ function planScaling(state: ObservedState, members: readonly Member[]): readonly
     // Never recreate a cluster: the broker rebuilds lost metadata from the proxies once they are registered.
     return isComplete && !wasCreated(state) ? [{ kind: 'create-cluster', nodes }] : [];
   }
-  const names = listOwnedSettings(state, cluster.config.redis);
-  if (names.length > 0) return [{ kind: 'unset-redis-settings', names }];
+  const names = formatLockedSettings(listRedisParameters(state.resource));
+  if (cluster.config.redisLocked !== names) return [{ kind: 'lock-redis-settings', names }];
   if (isMigrating(cluster)) return [];
   if (cluster.config.durability !== durability) return [{ kind: 'set-durability', durability }];
   if (cluster.chunks.length < chunkNumber) return isComplete ? [{ kind: 'scale', nodes }] : [];

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import {
@@ -61,6 +62,37 @@ export const OBJECTS: readonly Scenario[] = [
       const outcome = await fixed.apply({ clusterName: 'other' }).catch(String);
       if (!String(outcome).includes('cannot be changed')) throw new Error(String(outcome));
       await fixed.remove();
+    },
+  },
+  {
+    name: 'objects of others are neither adopted nor deleted',
+    needs: STUB,
+    run: async (scene) => {
+      const { namespace, target } = scene;
+      const { kubernetes } = target;
+      const create = (kind: Kind, name: string, labels = {}): Promise<KubernetesObject> => {
+        const metadata = { name, namespace, labels };
+        return kubernetes.create(kind, { apiVersion: kind.apiVersion, kind: kind.kind, metadata });
+      };
+      const claim = KINDS.persistentVolumeClaim;
+      const backup = await create(claim, 'backup-taken-a-7', {
+        'app.kubernetes.io/name': 'undermoon',
+        'app.kubernetes.io/instance': 'taken',
+        'app.kubernetes.io/managed-by': 'undermoon-operator',
+      });
+      const foreign = await create(claim, 'data-taken-b-0');
+      const cluster = scene.cluster('taken', { deletionPolicy: 'Delete' });
+      await cluster.apply();
+      const isReported = async (): Promise<boolean> =>
+        JSON.stringify(await cluster.object()).includes('data-taken-b-0 already exists');
+      await until('the conflict is reported', isReported, { timeoutMs: STEP_MS });
+      await cluster.remove();
+      await cluster.untilGone(STEP_MS);
+      for (const { metadata } of [backup, foreign]) {
+        const found = await kubernetes.get(claim, metadata.name, namespace);
+        assert.deepEqual(found?.metadata, metadata);
+        await kubernetes.remove(claim, metadata.name, namespace);
+      }
     },
   },
   {
