@@ -46,7 +46,7 @@ export function findNodesBlocker(): string | null {
 }
 
 /**
- * Starts a control plane and three nodes, preloaded with an image of this checkout. The Kubernetes binaries come
+ * Starts a control plane and three nodes, preloaded with UNDERMOON_IMAGE or an image of this checkout. The Kubernetes binaries come
  * from KUBEBUILDER_ASSETS or are fetched from conda-forge.
  */
 export async function startRealKubernetes(): Promise<RealKubernetes> {
@@ -105,8 +105,7 @@ function makeImages(): readonly string[] {
   const podman = (...args: readonly string[]): void => {
     execFileSync('podman', args, { stdio: ['ignore', 'ignore', 'inherit'] });
   };
-  console.info('building the image of undermoon');
-  const built = buildImage('podman');
+  const built = process.env['UNDERMOON_IMAGE'] ?? buildImage('podman');
   const images = [...TAGS, built.slice(built.lastIndexOf(':') + 1)].map(
     (tag) => `${UNDERMOON}:${tag}`,
   );
