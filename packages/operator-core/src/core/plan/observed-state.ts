@@ -18,6 +18,8 @@ export interface ObservedPod {
   /** True once all containers have passed their startup probes. */
   readonly isRunning: boolean;
   readonly isReady: boolean;
+  /** True if a storage pod's proxy and Redis servers are ready, and only a container from `spec.sidecars` is not. */
+  readonly isWaitingForSidecar: boolean;
   /** End of the deletion grace period in Unix milliseconds, or `null` if the pod is not terminating. */
   readonly deletionDeadline: number | null;
   /** Revision hash of the template that the pod was created from. */
@@ -95,6 +97,7 @@ const containersSchema = z
     z.object({
       name: z.string(),
       started: z.boolean().optional(),
+      ready: z.boolean().default(false),
       restartCount: z.number().default(0),
       lastState: z.object({ terminated: terminatedSchema }).default({}),
       state: z
@@ -144,6 +147,17 @@ function findContainerProblem(container: ContainerStatus): string | null {
   return `${name}: ${waiting?.reason ?? terminated?.reason ?? ''} ${waiting?.message ?? ''}`.trim();
 }
 
+function isWaitingForSidecar({
+  containerStatuses,
+  initContainerStatuses,
+}: z.infer<typeof podSchema>['status']): boolean {
+  return (
+    initContainerStatuses.every(({ ready }) => ready) &&
+    containerStatuses.some(({ name, ready }) => name === 'proxy' && ready) &&
+    containerStatuses.some(({ ready }) => !ready)
+  );
+}
+
 /** Extracts the state of a pod. `parseTime` converts a timestamp to Unix milliseconds. */
 export function parsePod(
   object: KubernetesObject,
@@ -169,6 +183,7 @@ export function parsePod(
       status.phase === 'Running' &&
       status.containerStatuses.every(({ started }) => started === true),
     isReady: condition('Ready')?.status === 'True',
+    isWaitingForSidecar: isWaitingForSidecar(status),
     deletionDeadline: deletionTimestamp === undefined ? null : parseTime(deletionTimestamp),
     revision: labels?.['controller-revision-hash'],
     problem: problem ?? unscheduled,

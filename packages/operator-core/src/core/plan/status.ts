@@ -175,12 +175,18 @@ function getLastChunkCount({ status }: Undermoon): number {
 function describeProblem(state: ObservedState, pod: ObservedPod): string {
   const member = listMembers(state).find((each) => each.pod === pod);
   const isKept =
-    member !== undefined && isOutdated(state, member) && mayHoldOnlyCopy(state, member);
+    member !== undefined &&
+    !pod.isWaitingForSidecar &&
+    isOutdated(state, member) &&
+    mayHoldOnlyCopy(state, member);
   const choice = isKept
     ? '; it is not updated because it may hold the only copy of its data; delete the pod to accept the loss'
     : '';
   return `pod ${pod.name}: ${pod.problem}${choice}`;
 }
+
+const describeUnready = (pod: ObservedPod | undefined): string =>
+  `${pod?.isWaitingForSidecar === true ? 'a sidecar of ' : ''}${pod?.name ?? 'a storage pod'} is not ready`;
 
 function summarize(
   state: ObservedState,
@@ -222,19 +228,19 @@ function summarize(
       message: isMigrating(cluster) ? `slot migration in progress${errorSuffix}` : message,
     };
   }
+  const unready = members.find(({ pod }) => !pod.isReady);
   const outdated = members.filter((member) => isOutdated(state, member)).length;
   if (outdated > 0) {
-    return { phase: 'Upgrading', message: `outdated pods remaining: ${outdated}${errorSuffix}` };
+    const message = `outdated pods remaining: ${outdated}${unready === undefined ? '' : `; ${describeUnready(unready.pod)}`}`;
+    return { phase: 'Upgrading', message: `${message}${errorSuffix}` };
   }
   const replaced = state.sets.find(({ isUpdated }) => !isUpdated);
   if (hasChanged || replaced !== undefined) {
     const what = replaced === undefined ? 'objects' : `pods of ${replaced.name}`;
     return { phase: 'Upgrading', message: `updating ${what}${errorSuffix}` };
   }
-  const unready = members.find(({ pod }) => !pod.isReady);
   if (unready !== undefined || members.length < 2 * chunkNumber) {
-    const name = unready?.pod.name ?? 'a storage pod';
-    return { phase: 'Degraded', message: `${name} is not ready${errorSuffix}` };
+    return { phase: 'Degraded', message: `${describeUnready(unready?.pod)}${errorSuffix}` };
   }
   if (tooSmall !== null) return { phase: 'TooSmall', message: tooSmall };
   return { phase: 'Ready', message: stepError ?? '' };

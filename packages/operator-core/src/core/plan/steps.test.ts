@@ -123,6 +123,7 @@ function createPod(name: string, more: Partial<ObservedPod> = {}): ObservedPod {
     problem: null,
     hasStarted: true,
     oomKilled: [],
+    isWaitingForSidecar: false,
     ...more,
   };
 }
@@ -311,6 +312,16 @@ describe('rolling upgrade', () => {
     expect(planSteps(createState({ pods: back, store: used }))).toEqual([
       { kind: 'drain', address: partner },
     ]);
+  });
+
+  test('waits for a new sidecar, but not for an old one', () => {
+    const stuck = { isReady: false, isWaitingForSidecar: true };
+    for (const problem of [null, 'exporter: CrashLoopBackOff']) {
+      const pods = TWO.map((name) => old(name, { ...stuck, problem }));
+      expect(planStepKinds(createState({ pods }))).toEqual(['drain']);
+    }
+    const pods = [old('um-a-0'), createPod('um-b-0', stuck)];
+    expect(planStepKinds(createState({ pods }))).toEqual([]);
   });
 
   test('waits for the brokers to be upgraded first', () => {

@@ -116,7 +116,8 @@ function planLostPodRemoval(
 function planRepair(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
   const isRepairable = (member: Member): boolean => {
     const { pod, hasMasters } = member;
-    if (pod.problem === null || pod.deletionDeadline !== null) return false;
+    if (pod.problem === null || pod.isWaitingForSidecar || pod.deletionDeadline !== null)
+      return false;
     if (!isOutdated(state, member) || mayHoldOnlyCopy(state, member)) return false;
     if (hasMasters === false) return true;
     // One of its masters may still be serving, so do not trade it for a template that fails elsewhere.
@@ -215,7 +216,10 @@ function planUpgrade(state: ObservedState, members: readonly Member[]): readonly
   );
   const broken = free.find((member) => !member.pod.isReady && !mayHoldOnlyCopy(state, member));
   if (broken !== undefined) return [replacePod(broken)];
-  const isStable = members.every(({ pod }) => pod.isReady && pod.deletionDeadline === null);
+  // The new template may be the fix for an old sidecar, whereas a new one that is not ready must stop the rollout.
+  const isUp = (member: Member): boolean =>
+    member.pod.isReady || (member.pod.isWaitingForSidecar && outdated.includes(member));
+  const isStable = members.every((member) => isUp(member) && member.pod.deletionDeadline === null);
   if (!isStable || !isControlSettled(state)) return [];
   const drained = free.find(({ proxy }) => proxy?.isDrained === true);
   if (drained !== undefined) return [replacePod(drained)];

@@ -1,5 +1,6 @@
+import assert from 'node:assert/strict';
 import { UNDERMOON } from '@undermoon/operator-core';
-import { until } from '@undermoon/testkit';
+import { RawClient, until } from '@undermoon/testkit';
 import { z } from 'zod';
 import { underLoad } from '../load.ts';
 import type { Scenario } from '../scenario.ts';
@@ -140,6 +141,34 @@ export const PLANNED: readonly Scenario[] = [
         await cluster.apply({ redisImage: spec.redisImage });
         await cluster.untilReady(STEP_MS);
       });
+    },
+  },
+  {
+    name: 'a sidecar that is never ready is removed, and CONFIG SET cannot override the resource',
+    needs: NEEDS,
+    run: async (scene) => {
+      const sidecar = {
+        name: 'exporter',
+        image: 'docker.io/valkey/valkey:8',
+        command: ['sh', '-c', 'trap exit TERM; sleep infinity & wait'],
+        readinessProbe: { tcpSocket: { port: 1 } },
+      };
+      const cluster = scene.cluster('sidecar', { persistence: { enabled: false } });
+      await cluster.apply({ sidecars: [sidecar] });
+      try {
+        await cluster.untilStatus('the status names the sidecar', STEP_MS, ({ message }) =>
+          message.includes('a sidecar of'),
+        );
+        await cluster.apply({ sidecars: [] });
+        await cluster.untilReady(STEP_MS);
+        await using client = await RawClient.connect(cluster.service);
+        await client.command('AUTH', await cluster.readCredential('password'));
+        const reply = await client.command('CONFIG', 'SET', 'maxmemory', '1gb');
+        assert.match(JSON.stringify(reply), /maxmemory is locked/);
+      } finally {
+        await cluster.remove();
+        await cluster.untilGone(STEP_MS);
+      }
     },
   },
   {
