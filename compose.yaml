@@ -98,11 +98,12 @@ services:
       - sh
       - -euc
       - |
-        until undermoon proxy list > /dev/null; do sleep 1; done
-        ! undermoon cluster info demo > /dev/null 2>&1 || exit 0
+        until proxies=$$(undermoon proxy list); do sleep 1; done
+        # The spare is added last, so without it a previous attempt was interrupted.
+        case $$proxies in *proxy-c:*) exit 0 ;; esac
         undermoon proxy add proxy-a:7001 --redis redis-a1:6379,redis-a2:6379
         undermoon proxy add proxy-b:7002 --redis redis-b1:6379,redis-b2:6379
-        undermoon cluster create demo --nodes 4 --durability replicated
+        undermoon cluster info demo > /dev/null 2>&1 || undermoon cluster create demo --nodes 4 --durability replicated
         undermoon proxy add proxy-c:7003 --redis redis-c1:6379,redis-c2:6379
 
   proxy-a:
