@@ -57,7 +57,8 @@ export class ComposeProject {
 
   /** Runs a command in a service's container and returns its output. Throws if it fails. */
   run(service: string, ...command: readonly string[]): string {
-    return this.#compose('exec', '-T', service, ...command);
+    // podman-compose 1.0 mixes its own messages into the output, and exits with 0 if the command fails.
+    return this.#call([this.#tool.engine, 'exec', this.#findContainer(service), ...command]);
   }
 
   logs(): string {
@@ -75,15 +76,16 @@ export class ComposeProject {
 
   // Use the engine directly: some podman-compose versions lack `kill`, and it handles services one at a time.
   #onContainers(what: string, services: readonly string[]): void {
-    const { engine } = this.#tool;
-    const ids = services.map((service) => {
-      const labels = [`project=${this.#name}`, `service=${service}`];
-      const filters = labels.flatMap((label) => ['--filter', `label=com.docker.compose.${label}`]);
-      const id = this.#call([engine, 'ps', '--all', '--quiet', ...filters]).trim();
-      if (!/^\w+$/.test(id)) throw new Error(`${service} has no container: ${id}`);
-      return id;
-    });
-    this.#call([engine, what, ...ids]);
+    const ids = services.map((service) => this.#findContainer(service));
+    this.#call([this.#tool.engine, what, ...ids]);
+  }
+
+  #findContainer(service: string): string {
+    const labels = [`project=${this.#name}`, `service=${service}`];
+    const filters = labels.flatMap((label) => ['--filter', `label=com.docker.compose.${label}`]);
+    const id = this.#call([this.#tool.engine, 'ps', '--all', '--quiet', ...filters]).trim();
+    if (!/^\w+$/.test(id)) throw new Error(`${service} has no container: ${id}`);
+    return id;
   }
 
   #compose(...args: readonly string[]): string {

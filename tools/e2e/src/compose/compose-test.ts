@@ -69,7 +69,9 @@ async function runSteps(project: ComposeProject): Promise<void> {
     },
   );
   const password = project.run('broker-c', 'cat', '/credentials/password').trim();
-  await runStep('ioredis writes and reads', () => useIoredis(password));
+  await runStep('ioredis writes and reads with any one proxy as its seed', async () => {
+    for (const seed of PROXIES) await useIoredis(seed, password);
+  });
   await using preloaded = new PreloadedKeys(PROXIES, 0, { password });
   await preloaded.fill(READ_MS);
   await using writers = startHostFaultWriter(PROXIES, 0, password);
@@ -138,8 +140,8 @@ function fetchStatus(project: ComposeProject): Status {
   return JSON.parse(text) as Status;
 }
 
-async function useIoredis(password: string): Promise<void> {
-  const client = await openIoredis({ nodes: PROXIES, protocol: 2, password });
+async function useIoredis(seed: string, password: string): Promise<void> {
+  const client = await openIoredis({ nodes: [seed], protocol: 2, password });
   try {
     for (let n = 0; n < 100; n++) {
       await client.send(`key:${n}`, ['SET', `key:${n}`, `${n}`]);
