@@ -141,6 +141,40 @@ it('imports an RDB file only if it is intact, and verifies it', { timeout: 60_00
   });
 });
 
+/** Encodes a key with a value that is one short string. */
+const encodeEntry = (type: number, key: string, value: string): string =>
+  String.fromCharCode(type, key.length) + key + String.fromCharCode(value.length) + value;
+
+it('imports an old RDB file only if the servers accept all of its values', async () => {
+  const run = (name: string, ...items: string[]): ReturnType<Sandbox['run']> => {
+    // Before version 5, a file has no checksum.
+    writeFileSync(path.join(sandbox.directory, name), `REDIS0003${items.join('')}\xff`, 'latin1');
+    return sandbox.run(['import', 'demo', name, '--broker', sandbox.broker]);
+  };
+  const zipmap = encodeEntry(9, 'hash', '\x01\x01f\x01\x00v\xff');
+  const texts = Array.from({ length: 2000 }, (_, i) => encodeEntry(0, `text:${i}`, 'value'));
+  expect(await run('corrupt.rdb', ...texts, encodeEntry(13, 'odd', 'no ziplist'))).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/"odd".*Nothing was written/) as string,
+  });
+  const expired = `\xfd\x01\x00\x00\x00${encodeEntry(0, 'expired', 'value')}`;
+  expect(await run('backup', encodeEntry(250, 'aof-base', '1'), expired, zipmap)).toMatchObject({
+    code: 0,
+    stdout: 'cluster demo imported 1 keys (1 more had expired)\n',
+    stderr: expect.stringContaining('.incr.aof files are not imported') as string,
+  });
+  const cluster = new Cluster([{ host: '127.0.0.1', port: sandbox.port }]);
+  const hash = await cluster.hgetall('hash').finally(() => cluster.disconnect());
+  expect(hash).toEqual({ f: 'v' });
+});
+
+it('rejects a proxy, or the target itself, as the source', async () => {
+  const run = async (url: string): Promise<string> =>
+    (await sandbox.run(['import', 'demo', url, '--cut-over', '--broker', sandbox.broker])).stderr;
+  expect(await run(`redis://127.0.0.1:${sandbox.port}`)).toContain('through its broker');
+  expect(await run(`${sandbox.broker}/demo`)).toContain('into itself');
+});
+
 it('exits on a second Ctrl-C if the source is frozen', async () => {
   await using server = await startRedis();
   const args = ['import', 'demo', `redis://${server.address}`, '--broker', sandbox.broker];
@@ -174,6 +208,12 @@ it('reports evictions when importing into a smaller cache', async () => {
     const { code, stdout } = await sandbox.run([...args, '--broker', sandbox.broker]);
     expect(code).toBe(0);
     expect(stdout).toMatch(/has all writes, but evicted \d+ keys because it ran out of memory\. /);
+    // A file does not say whether its server was a cache.
+    await onAllMasters((node) => node.flushall());
+    await source.save();
+    const file = path.join(server.dataDir, 'dump.rdb');
+    const loaded = await sandbox.run(['import', 'demo', file, '--broker', sandbox.broker]);
+    expect([loaded.code, loaded.stderr]).toEqual([1, expect.stringMatching(/evicted \d+ keys/)]);
   } finally {
     await onAllMasters((node) => node.config('SET', 'maxmemory', '0'));
     await onAllMasters((node) => node.config('SET', 'maxmemory-policy', 'noeviction'));

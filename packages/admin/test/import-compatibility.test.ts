@@ -38,8 +38,8 @@ interface Server {
   readonly client: Redis;
 }
 
-async function startServer(engine = ENGINES.default): Promise<Server> {
-  const server = await startRedis({ engine, args: ['--repl-diskless-sync-delay', '0'] });
+async function startServer(engine = ENGINES.default, ...args: string[]): Promise<Server> {
+  const server = await startRedis({ engine, args: ['--repl-diskless-sync-delay', '0', ...args] });
   const client = new Redis({ host: server.host, port: server.port });
   onTestFinished(async () => {
     client.disconnect();
@@ -62,7 +62,7 @@ async function createTarget(...servers: readonly Server[]): Promise<ImportTarget
     access: { credentials: null, tls: null },
     masters: () => Promise.resolve(nodes),
   };
-  return { ...target, keyPrefixes: PREFIXES, rdbVersions: await checkTargets(target) };
+  return { ...target, keyPrefixes: PREFIXES, formats: await checkTargets(target) };
 }
 
 async function importAll(
@@ -134,6 +134,7 @@ describe.skipIf(ENGINES.redis8 === null || ENGINES.valkey === null)('another pro
   it.each([
     ['ARSET odd 0 value', /"odd".*array/],
     ['XADD odd IDMP producer id * field value', /"odd".*XADD IDMP/],
+    ['VADD odd VALUES 2 1 2 element', /"odd".*needs a module/],
   ])('names the key of %s, which Valkey cannot represent', async (command, message) => {
     const source = await startServer(ENGINES.redis8!);
     const target = await createTarget(await startServer(ENGINES.valkey!));
@@ -141,6 +142,81 @@ describe.skipIf(ENGINES.redis8 === null || ENGINES.valkey === null)('another pro
     await source.client.call(name, ...args);
     await expect(importAll(`redis://${source.address}`, target)).rejects.toThrow(message);
   });
+
+  it.each([
+    ['redis8', 'default'],
+    ['default', 'valkey'],
+    ['valkey', 'redis8'],
+  ] as const)('converts listpack elements of any size from %s for %s', async (from, to) => {
+    const types = from === 'default' ? ['hash', 'zset'] : ['hash', 'zset', 'set'];
+    const limits = types.flatMap((type) => [`--${type}-max-listpack-value`, '3000000']);
+    const [source, target] = [
+      await startServer(ENGINES[from]!, ...limits),
+      await startServer(ENGINES[to]!),
+    ];
+    const { client } = source;
+    // The versions disagree on what follows an element that takes exactly 2^14 - 1 or 2^21 - 1 bytes.
+    const items = [125, 126, 16_377, 16_378, 16_379, 1].map((size) => 'v'.repeat(size));
+    await client.rpush('list', ...items);
+    await client.sadd('set', ...items);
+    await client.hset('hash', ...items);
+    await client.zadd('zset', ...items.flatMap((item, score) => [score, item]));
+    await client.xadd('stream', '1-1', ...items);
+    await client.rpush('larger', 'v'.repeat(2_097_146));
+    await importAll(`redis://${source.address}`, await createTarget(target), async () =>
+      client.restore('restored', 0, await client.dumpBuffer('larger')),
+    );
+    expect(await target.client.lrange('list', 0, -1)).toEqual(items);
+  });
+
+  it('compares vector sets by their elements', async () => {
+    const [source, copy] = [await startServer(ENGINES.redis8!), await startServer(ENGINES.redis8!)];
+    const [url, target] = [`redis://${source.address}`, await createTarget(copy)];
+    for (let i = 0; i < 50; i++) await source.client.call('VADD', 'v', 'VALUES', 2, i, 2, `e${i}`);
+    await importAll(url, target);
+    await copy.client.call('VSETATTR', 'v', 'e7', '{"a":1}');
+    expect((await compare(url, target)).differences).toMatchObject([{ key: 'v' }]);
+  });
+
+  it('reports a field TTL that the target cannot have', async () => {
+    const [source, copy] = [await startServer(ENGINES.redis8!), await startServer()];
+    for (const { client } of [source, copy]) await client.hset('hash', 'field', 1);
+    await source.client.call('HPEXPIREAT', 'hash', FUTURE, 'FIELDS', 1, 'field');
+    const { differences } = await compare(`redis://${source.address}`, await createTarget(copy));
+    expect(differences).toMatchObject([{ key: 'hash' }]);
+  });
+});
+
+it('imports changes to consumer groups from a source that rejects replicas', async () => {
+  const source = await startServer(ENGINES.default, '--rename-command', 'PSYNC', '');
+  const target = await startServer();
+  await source.client.eval(FILL, 0, ...MEMBERS);
+  await importAll(`redis://${source.address}`, await createTarget(target), async () => {
+    await source.client.xack('stream', 'group', '1-1');
+    await source.client.xgroup('CREATE', 'large', 'group', '$');
+  });
+  expect(await readAll(target)).toEqual(await readAll(source));
+});
+
+it('imports keys with the latest possible expiry', async () => {
+  const [source, target] = [await startServer(), await startServer()];
+  await source.client.eval(FILL, 0, ...MEMBERS);
+  for (const key of ['text', 'set', 'large'])
+    await source.client.pexpireat(key, `${2n ** 63n - 1n}`);
+  await importAll(`redis://${source.address}`, await createTarget(target));
+});
+
+it('compares expiry times on a source without PEXPIRETIME', async () => {
+  const source = await startServer(ENGINES.default, '--rename-command', 'PEXPIRETIME', '');
+  const copy = await startServer();
+  await source.client
+    .pipeline()
+    .set('same', 1, 'PXAT', FUTURE)
+    .set('key', 1, 'PXAT', FUTURE)
+    .exec();
+  await copy.client.pipeline().set('same', 1, 'PXAT', FUTURE).set('key', 1, 'EX', 3600).exec();
+  const { differences } = await compare(`redis://${source.address}`, await createTarget(copy));
+  expect(differences).toEqual([{ database: 0, key: 'key', reason: 'expiry' }]);
 });
 
 it('imports with the user that the guide documents', async () => {
@@ -213,6 +289,10 @@ it('reports every kind of difference between the two sides', async () => {
   const [url, target] = [`redis://${source.address}`, await createTarget(copy)];
   await source.client.eval(FILL, 0, ...MEMBERS);
   await source.client.pipeline().select(3).mset('gone', 1, 'retyped', 1, 'changed', 1).exec();
+  await source.client.function(
+    'LOAD',
+    "#!lua name=lib\nredis.register_function('f', function() return 1 end)",
+  );
   await importAll(url, target);
   const changes = [
     ['PEXPIREAT text 4000000000001', 0, 'text', 'expiry'],
@@ -226,6 +306,7 @@ it('reports every kind of difference between the two sides', async () => {
     ['DEL db:3:gone', 3, 'gone', 'missing'],
     ['SUNIONSTORE db:3:retyped set', 3, 'retyped', 'type'],
     ['SET db:3:added 1', 3, 'added', 'extra'],
+    ['FUNCTION DELETE lib', 0, 'lib', 'function'],
   ] as const;
   for (const [command] of changes) {
     const [name = '', ...args] = command.split(' ');

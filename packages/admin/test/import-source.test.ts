@@ -24,6 +24,13 @@ it('does not mistake a stalled cluster node for a standalone server', async () =
   await expect(findClusterMasters(server)).rejects.toMatchObject({ code: 'SOURCE_SLOW' });
 });
 
+it.each([
+  ['redis://10.0.0.9:6379/3', 'includes all databases'],
+  ['redis://:100%sure@10.0.0.9:6379', '"%25"'],
+])('explains what is wrong with %s', (url, advice) => {
+  expect(() => parseImportSource(url)).toThrow(advice);
+});
+
 const valkey = findValkey();
 
 it.skipIf(valkey === null)(

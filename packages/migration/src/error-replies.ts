@@ -26,6 +26,10 @@ const ADVICE: readonly (readonly [error: RegExp, advice: string])[] = [
     'The server is older than the source, or a different product, and cannot read its values; use the same version.',
   ],
   [
+    /^ERR Bad data format/,
+    'The value needs a module that the server lacks, or is corrupt or empty. Load the module, or delete the key.',
+  ],
+  [
     /^ERR Protocol error/,
     'Check that "proto-max-bulk-len" and "client-query-buffer-limit" allow values of this size.',
   ],
@@ -39,12 +43,13 @@ export function describeError(operation: string, address: string, error: string)
   return `${operation} failed on ${address}: ${error.replace(/[.\s]+$/, '')}. ${advice}`;
 }
 
-/** Returns the name of the command at `index` in a pipeline. Arguments are left out, as they may be secret. */
+/** Returns the name of the command at `index` in a pipeline. Arguments are left out, as they may be secret, except for the key of RESTORE. */
 export function getCommandName(pipeline: Buffer, index = 0): string {
   const args = new ReplyReader(pipeline, 0);
   args.raw(index);
   const argc = args.header();
   const name = args.text().toUpperCase();
+  if (name === 'RESTORE') return `${name} ${quoteKey(args.text())}`;
   return argc > 1 && CONTAINER_COMMANDS.test(name) ? `${name} ${args.text().toUpperCase()}` : name;
 }
 

@@ -16,4 +16,5 @@ export { MARK_CHANNEL_PREFIX } from './source-tail.ts';
 export { NOOP_WRITE } from './stream-effect.ts';
 export { sweepSlots } from './sweep-slots.ts';
 export type { SlotSweep, SweepErrorCode, SweepOptions } from './sweep-slots.ts';
-export type { WriteTranslation } from './write-translator.ts';
+export { detectDumpFormat, FORMAT_SAMPLE_BYTES } from './write-translator.ts';
+export type { DumpFormat, WriteTranslation } from './write-translator.ts';

@@ -11,6 +11,9 @@ export interface KeyTrackerOptions extends Omit<LinkOptions, 'onPush'> {
 }
 
 const UNDERSCORE = 95;
+/** The statistics of commands that change a stream, mostly its consumer groups, without an invalidation message. */
+const UNTRACKED_STREAM_WRITES =
+  /^cmdstat_x(?!(?:add|del|trim|len|range|revrange|read|pending):|info)[^:]*:calls=\d+/gm;
 
 /**
  * Reports modified keys using client tracking in broadcast mode. This is the fallback for servers that reject
@@ -21,6 +24,7 @@ export class KeyTracker {
   readonly #onKeys: KeyTrackerOptions['onKeys'];
   readonly #detectSwapDb: boolean;
   #initialSwapCount = 0;
+  #streamWrites = '';
 
   constructor({ onKeys, detectSwapDb, ...options }: KeyTrackerOptions) {
     this.#onKeys = onKeys;
@@ -48,27 +52,40 @@ export class KeyTracker {
       const { address } = this.#link;
       return err('REFUSED', describeError(command.join(' '), address, reply.message));
     }
-    this.#initialSwapCount = await this.#countSwaps();
+    const stats = await this.#fetchStats();
+    this.#initialSwapCount = countSwaps(stats);
+    this.#streamWrites = listStreamWrites(stats);
     return ok(null);
   }
 
   /**
    * Resolves once every write acknowledged before this call has been reported. The server sends invalidations at
    * the end of an event loop iteration, so the first PING reply can overtake them.
+   * @returns `true` if streams may have changed without being reported since the last call.
    */
-  async settle(): Promise<void> {
+  async settle(): Promise<boolean> {
     for (let round = 1; round <= 2; round++) await this.#link.call(['PING']);
-    if ((await this.#countSwaps()) !== this.#initialSwapCount) this.#onKeys(null);
+    const stats = await this.#fetchStats();
+    if (this.#detectSwapDb && countSwaps(stats) !== this.#initialSwapCount) this.#onKeys(null);
+    const previous = this.#streamWrites;
+    this.#streamWrites = listStreamWrites(stats);
+    return this.#streamWrites !== previous || !stats.includes('cmdstat_');
   }
 
-  /** SWAPDB sends no invalidation message, so only the command statistics reveal it. */
-  async #countSwaps(): Promise<number> {
-    if (!this.#detectSwapDb) return 0;
-    const stats = await this.#link.call(['INFO', 'commandstats']);
-    return Number(/^cmdstat_swapdb:calls=(\d+)/m.exec(stats)?.[1] ?? 0);
+  /** Only the command statistics reveal writes that send no invalidation message. */
+  #fetchStats(): Promise<string> {
+    return this.#link.call(['INFO', 'commandstats']);
   }
 
   close(): void {
     this.#link.destroy();
   }
+}
+
+function countSwaps(stats: string): number {
+  return Number(/^cmdstat_swapdb:calls=(\d+)/m.exec(stats)?.[1] ?? 0);
+}
+
+function listStreamWrites(stats: string): string {
+  return (stats.match(UNTRACKED_STREAM_WRITES) ?? []).toSorted().join();
 }

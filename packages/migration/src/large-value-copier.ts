@@ -175,7 +175,7 @@ export class LargeValueCopier {
     this.#noteAdded();
     const writes = this.#writeElements(this.kind, reply, bytes);
     if (writes === null || !this.isEnded || !setsExpiry) return writes;
-    const when = `${this.#capabilities.hasExpireTime ? ttl : now + ttl}`;
+    const when = `${Math.min(this.#capabilities.hasExpireTime ? ttl : now + ttl, Number.MAX_SAFE_INTEGER)}`;
     return [
       ...writes,
       encodeCommand(ttl < 0 ? ['PERSIST', this.key] : ['PEXPIREAT', this.key, when]),
@@ -290,7 +290,7 @@ export class LargeValueCopier {
     this.#fields = [];
     this.isEnded = this.#cursor === '0';
     const count = Math.max(0, reply.header());
-    return Array.from({ length: count }, () => reply.integer()).flatMap((expiry, index) => {
+    return Array.from({ length: count }, () => reply.expiryMs()).flatMap((expiry, index) => {
       const field = fields[index];
       if (expiry < 0 || field === undefined) return [];
       this.hasExpiringFields = true;
@@ -300,7 +300,7 @@ export class LargeValueCopier {
 
   #staleFieldsPart(reply: ReplyReader): Buffer[] | null {
     const values = readList(reply, () => reply.raw(1));
-    const expiries = readList(reply, () => reply.integer());
+    const expiries = readList(reply, () => reply.expiryMs());
     // Reading the last fields may have expired them, and the key with them.
     if (expiries.length !== values.length) return null;
     this.isEnded = true;

@@ -151,6 +151,7 @@ export class LargeValues {
     if (copier.kind === 'groups') return writes ?? [];
     for (const { length } of writes ?? []) this.#currentBytesLeft -= length;
     if (copier.hasExpiringFields) sequencer.hasExpiringFields = true;
+    if (copier.kind === 'stream') sequencer.trackedStreams?.add(name);
     if (isFirst) recopies.startPartialCopy(name, copier.tracker);
     this.#isInFlight = false;
     if (copier.indivisibleReason !== null) this.#indivisible.set(name, copier.indivisibleReason);

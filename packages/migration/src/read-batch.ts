@@ -51,6 +51,7 @@ const EXPIRES = /^db0:.*\bexpires=([1-9])/m;
 /** The range of RDB types for hashes with field TTLs (Redis 7.4, Valkey 9). */
 const EXPIRING_HASH_MIN = 22;
 const EXPIRING_HASH_MAX = 25;
+const STREAM_TYPES: ReadonlySet<number> = new Set([15, 19, 21]);
 const MINUS = 45;
 const CR = 13;
 
@@ -100,7 +101,7 @@ export function readBatch(
   const offset = readRole(reply);
   if (offset === null) return { error: 'replica' };
   let now = 0;
-  if (plan.expiry === 'in') now = readTime(reply);
+  if (plan.expiry === 'in') now = reply.timeMs();
   else if (plan.expiry === 'none' && EXPIRES.test(reply.text())) return { error: 'expiring' };
   const { count } = frames;
   const starts = new Int32Array(count);
@@ -116,23 +117,27 @@ export function readBatch(
   const expiries =
     plan.expiry === 'none'
       ? null
-      : Float64Array.from({ length: count }, () => {
-          const expiry = reply.integer();
-          return expiry < 0 ? -1 : now + expiry;
-        });
+      : Float64Array.from({ length: count }, () => Math.max(-1, reply.expiryMs(now)));
   const hasExpiringFields = plan.form === 'dumps' && starts.some((at) => isExpiringHash(bytes, at));
   return { form: plan.form, offset, frames, bytes, starts, ends, hasExpiringFields, expiries };
 }
 
+/** Returns the keys of a batch that are streams, or of a type that is too new to tell. */
+export function listStreams({ form, frames, bytes, starts }: BatchValues): string[] {
+  if (form === 'strings') return [];
+  return [...starts].flatMap((at, index) => {
+    const type = getDumpType(bytes, at);
+    return STREAM_TYPES.has(type) || type > EXPIRING_HASH_MAX ? [frames.key(index)] : [];
+  });
+}
+
 /** Checks whether the DUMP payload at `at` is a hash with field TTLs. */
 function isExpiringHash(bytes: Buffer, at: number): boolean {
-  if (at < 0) return false;
-  const type = bytes[bytes.indexOf(CR, at) + 2] ?? 0;
+  const type = getDumpType(bytes, at);
   return type >= EXPIRING_HASH_MIN && type <= EXPIRING_HASH_MAX;
 }
 
-function readTime(reply: ReplyReader): number {
-  reply.header();
-  const seconds = Number(reply.text());
-  return seconds * 1000 + Math.floor(Number(reply.text()) / 1000);
+/** Returns the RDB type of the DUMP payload at `at`, or -1 for a missing value. */
+function getDumpType(bytes: Buffer, at: number): number {
+  return at < 0 ? -1 : (bytes[bytes.indexOf(CR, at) + 2] ?? 0);
 }

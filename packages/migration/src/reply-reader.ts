@@ -55,9 +55,18 @@ export class ReplyReader {
     const isNegative = bytes[at] === MINUS;
     if (isNegative) at++;
     let value = 0;
-    for (; bytes[at] !== CR; at++) value = value * 10 + (bytes[at] ?? 0) - 48;
+    for (; bytes[at] !== CR; at++) value = value * 10 + ((bytes[at] ?? 0) - 48);
     this.at = at + 2;
     return isNegative ? -value : value;
+  }
+
+  /**
+   * Reads an expiry and adds `baseMs`, unless it is negative. Times after the year 287,000 are clamped, because
+   * rounding them could exceed what a server accepts.
+   */
+  expiryMs(baseMs = 0): number {
+    const time = this.integer();
+    return time < 0 ? time : Math.min(baseMs + time, Number.MAX_SAFE_INTEGER);
   }
 
   /** Reads a bulk or simple string as latin1. */

@@ -107,7 +107,7 @@ type ResolvedOptions = SlotTransferOptions &
 export function startSlotTransfer(options: SlotTransferOptions): SlotTransfer {
   rejectUnknownOptions(options, OPTION_NAMES);
   rejectUnknownOptions(options.limits ?? {}, DEFAULT_TRANSFER_LIMITS, 'limits');
-  rejectUnknownOptions(options.translation ?? {}, { rdbVersion: 0, keyPrefix: 0 }, 'translation');
+  rejectUnknownOptions(options.translation ?? {}, { format: 0, keyPrefix: 0 }, 'translation');
   validateEndpoint(options.source, 'source');
   validateEndpoint(options.destination, 'destination');
   const { taskId = randomUUID(), clock = systemClock, logger = silentLogger } = options;

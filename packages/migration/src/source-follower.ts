@@ -153,7 +153,12 @@ export class SourceFollower {
 
   /** With client tracking, resolves once the sequencer knows of every write acknowledged before this call. */
   async settle(): Promise<void> {
-    await this.#tracker?.settle();
+    if ((await this.#tracker?.settle()) !== true) return;
+    // A stream whose first read is still in flight is known only after the reply.
+    await this.#options.link.call(['PING']);
+    const streams = [...(this.#sequencer?.trackedStreams ?? [])];
+    this.#sequencer?.trackedStreams?.clear();
+    this.#onKeys(streams);
   }
 
   close(): void {

@@ -5,7 +5,13 @@ import { quoteKey, UNAVAILABLE_ERROR } from './error-replies.ts';
 import { KeyFrames } from './key-frames.ts';
 import { ScannedKeys } from './scanned-keys.ts';
 import type { ValuePart } from './large-value-copier.ts';
-import { buildBatchRead, readBatch, type BatchValues, type ReadPlan } from './read-batch.ts';
+import {
+  buildBatchRead,
+  listStreams,
+  readBatch,
+  type BatchValues,
+  type ReadPlan,
+} from './read-batch.ts';
 import { ReplyReader } from './reply-reader.ts';
 import { LargeValues, type LargeValuesOptions } from './large-values.ts';
 import type { ServerLink } from './server-link.ts';
@@ -335,6 +341,8 @@ export class SourceReader {
       return;
     }
     this.#updateEstimates(values);
+    if (sequencer.trackedStreams !== null)
+      for (const key of listStreams(values)) sequencer.trackedStreams.add(key);
     sequencer.onBatch(frames, values.offset, values);
     if (sequencer.bufferedBatchCount > 0) link.keepBytes();
   }

@@ -137,6 +137,8 @@ export class WriteSequencer<Values> {
   hasExpiringKeys = false;
   /** Streams that consumer groups have read from. Redis 7.0 does not replicate a group's `entries-read` counter. */
   readonly claimedStreams: Set<string> = new Set();
+  /** With client tracking, the streams that have been read. It is `null` otherwise. */
+  readonly trackedStreams: Set<string> | null;
 
   readonly #options: SequencerOptions<Values>;
   readonly #hasStream: boolean;
@@ -161,6 +163,7 @@ export class WriteSequencer<Values> {
     this.receivedOffset = offset ?? 0;
     this.#safeOffset = this.receivedOffset;
     this.#hasStream = offset !== null;
+    this.trackedStreams = this.#hasStream ? null : new Set();
     this.#options = options;
   }
 

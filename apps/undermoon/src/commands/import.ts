@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+
 import {
   importData,
   importRdbFile,
@@ -31,7 +33,7 @@ export const IMPORT_COMMAND: Command = {
     'The target cluster must be empty and receive no other writes. The source stays online and reports additional replicas.\n' +
     'To import a Redis Cluster, pass any of its nodes.\n' +
     'To import an undermoon cluster, pass http[s]://broker:port/cluster. Do not scale it during the import.\n' +
-    'To import an RDB file, pass its path, which must end with .rdb.\n' +
+    'To import an RDB file, pass its path.\n' +
     'Set UNDERMOON_SOURCE_PASSWORD if the source has a password, and UNDERMOON_SOURCE_TOKEN if its broker has a token.\n' +
     'With rediss://, the source certificate must be trusted. For a private CA, set NODE_EXTRA_CA_CERTS.\n' +
     'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data.\n' +
@@ -65,7 +67,8 @@ export const IMPORT_COMMAND: Command = {
 async function runImport(call: Call): Promise<void> {
   const { invocation } = call;
   const source = invocation.args[1] ?? '';
-  if (source.endsWith('.rdb') && !source.includes('://')) return runFileImport(call, source);
+  const isFile = !source.includes('://') && (source.includes('.rdb') || existsSync(source));
+  if (isFile) return runFileImport(call, source);
   const options = {
     ...call.admin,
     cluster: readClusterName(invocation),
@@ -82,16 +85,16 @@ async function runFileImport({ admin, invocation }: Call, path: string): Promise
   if (flag !== undefined)
     throw new CommandError('USAGE', `--${flag} needs a running source, not an RDB file`);
   const cluster = readClusterName(invocation);
-  const { keys, expiredKeys, evictedKeys } = await withStopSignals(({ signal }) =>
-    importRdbFile({ ...admin, signal, cluster, path }),
+  const { keys, expiredKeys } = await withStopSignals(({ signal }) =>
+    importRdbFile({ ...admin, signal, cluster, path, onWarning: printWarning }),
   );
   const skipped = expiredKeys === 0 ? '' : ` (${expiredKeys} more had expired)`;
-  if (invocation.has('json'))
-    printJson({ event: 'loaded', cluster, keys, expired: expiredKeys, evicted: evictedKeys });
-  else
-    printText(
-      `cluster ${cluster} imported ${keys} keys${skipped}${describeEvictions(evictedKeys)}`,
-    );
+  if (invocation.has('json')) printJson({ event: 'loaded', cluster, keys, expired: expiredKeys });
+  else printText(`cluster ${cluster} imported ${keys} keys${skipped}`);
+}
+
+function printWarning(message: string): void {
+  process.stderr.write(`undermoon: ${message}\n`);
 }
 
 const DIFFERENCES: Record<KeyDifference['reason'], string> = {
@@ -100,6 +103,7 @@ const DIFFERENCES: Record<KeyDifference['reason'], string> = {
   type: 'has a different type',
   value: 'has a different value',
   expiry: 'has a different expiry',
+  function: 'is a function library that is missing or different in the cluster',
 };
 
 async function runVerify({ invocation }: Call, options: VerifyOptions): Promise<void> {
@@ -114,9 +118,12 @@ async function runVerify({ invocation }: Call, options: VerifyOptions): Promise<
       printText(`db${database} ${JSON.stringify(key)} ${DIFFERENCES[reason]}`);
   }
   if (differenceCount === 0) return;
+  const advice = invocation.has('cut-over')
+    ? 'Do not switch clients. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"'
+    : '--verify alone imports nothing. If clients wrote to either side, stop them and verify again';
   throw new CommandError(
     'FAILED',
-    `cluster ${cluster} differs from the source in ${differenceCount} ${differenceCount === 1 ? 'key' : 'keys'}. If clients wrote to either side, stop them and verify again`,
+    `cluster ${cluster} differs from the source in ${differenceCount} ${differenceCount === 1 ? 'key' : 'keys'}. ${advice}`,
   );
 }
 
@@ -131,7 +138,7 @@ async function runLiveImport(call: Call, options: VerifyOptions): Promise<void> 
     else printText(MESSAGES[event](cluster, describeEvictions(evictedKeys)));
   };
   const onProgress = (event: ImportEvent): void => {
-    if (event.type === 'warning') process.stderr.write(`undermoon: ${event.message}\n`);
+    if (event.type === 'warning') printWarning(event.message);
     else if (event.type !== 'progress') print(event.type, event);
     else if (isJson) printJson({ event: 'progress', transfers: event.transfers });
     else screen?.draw(formatTable(HEAD, event.transfers.map(formatRow)).split('\n'));

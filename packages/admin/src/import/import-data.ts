@@ -93,13 +93,15 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
       countEvictedKeys(target.nodes, target.access);
     const evictedBefore = await countEvicted();
     const prepare = async (servers: readonly SourceServer[]): Promise<ImportTarget> => {
+      if (servers.some((server) => target.nodes.some(({ address }) => address === server.address)))
+        throw new AdminError('IMPORT', `cannot import cluster ${target.name} into itself`);
       await Promise.all(servers.map((server) => checkSource(server, options.cutOver === true)));
       const keyPrefixes = await fetchKeyPrefixes(
         target,
         context.access.proxies,
         listDatabases(servers),
       );
-      return { ...target, keyPrefixes, rdbVersions: await checkTargets(target) };
+      return { ...target, keyPrefixes };
     };
     const session = await startSession(source, target, prepare, signal);
     const createReport = async (): Promise<ImportReport> => {
@@ -151,14 +153,15 @@ export async function resolveTarget(context: Context, name: ClusterName): Promis
   return { name, nodes, access, masters };
 }
 
-/** Like `resolveTarget`, but also requires the cluster to be empty. */
+/** Like `resolveTarget`, but also checks the cluster's servers and requires them to be empty. */
 export async function resolveEmptyTarget(
   context: Context,
   name: ClusterName,
-): Promise<ImportTarget> {
+): Promise<ImportTarget & Required<Pick<ImportTarget, 'formats'>>> {
   const target = await resolveTarget(context, name);
+  const formats = await unlessAborted(context.signal, INCOMPLETE, () => checkTargets(target));
   const keys = await countKeys(target.nodes, target.access);
-  if (keys === 0) return target;
+  if (keys === 0) return { ...target, formats };
   const reason =
     keys === null
       ? 'cannot verify this because a Redis server is unreachable'

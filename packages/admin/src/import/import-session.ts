@@ -4,7 +4,12 @@ import { setTimeout as wait } from 'node:timers/promises';
 
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
-import { SharedSource, startSlotTransfer, type SlotTransfer } from '@undermoon/migration';
+import {
+  SharedSource,
+  startSlotTransfer,
+  type DumpFormat,
+  type SlotTransfer,
+} from '@undermoon/migration';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges } from '@undermoon/slots';
@@ -23,8 +28,8 @@ export interface ImportTarget {
   /** Its masters when the import started. */
   readonly nodes: readonly NodeMeta[];
   readonly access: NodeAccess;
-  /** The RDB version of each master. Default: values are not converted. */
-  readonly rdbVersions?: ReadonlyMap<NodeAddress, number>;
+  /** The DUMP format of each master. Default: values are not converted. */
+  readonly formats?: ReadonlyMap<NodeAddress, DumpFormat>;
   /** The key prefix of each database that is imported. Default: there is only database 0. */
   readonly keyPrefixes?: ReadonlyMap<number, string>;
   /**
@@ -63,6 +68,10 @@ interface Transfer {
   readonly database: number;
   readonly copy: SlotTransfer;
 }
+
+/** The advice after an import has failed partway. */
+export const INCOMPLETE_TARGET =
+  'The cluster may be incomplete, so do not switch clients. To try again, flush it first.';
 
 const POLL_INTERVAL_MS = 500;
 const FINISH_MS_MAX = 8000;
@@ -123,7 +132,7 @@ export class ImportSession {
           },
           slots,
           database,
-          translation: { keyPrefix, rdbVersion: target.rdbVersions?.get(node.address) },
+          translation: { keyPrefix, format: target.formats?.get(node.address) },
           taskId: `${taskId}-${database}`,
           clock: systemClock,
           logger: silentLogger,
@@ -309,7 +318,8 @@ export class ImportSession {
     code: AdminErrorCode = 'IMPORT',
   ): Promise<AdminError> {
     await checkTargetOwners(this.#target).catch(ignoreTransientError);
-    return new AdminError(code, `the transfer from ${from} to ${to} failed: ${reason}`);
+    const problem = `the transfer from ${from} to ${to} failed: ${reason.replace(/\.$/, '')}`;
+    return new AdminError(code, `${problem}. ${INCOMPLETE_TARGET}`);
   }
 }
 

@@ -55,9 +55,11 @@ export function parseImportSource(text: string, login: SourceLogin = {}): Import
   const create = isBroker ? createClusterSource : createServerSource;
   const source = url === null ? null : create(url, login);
   if (source !== null) return source;
+  const hasDatabase = !isBroker && /^\/\d+$/.test(url?.pathname ?? '');
+  const advice = hasDatabase ? '. Leave out the number: an import includes all databases' : '';
   throw new AdminError(
     'INVALID_ARGUMENT',
-    `source: expected ${FORMS}, got ${JSON.stringify(redactUrl(text))}`,
+    `source: expected ${FORMS}, got ${JSON.stringify(redactUrl(text))}${advice}`,
   );
 }
 
@@ -152,7 +154,16 @@ function getServerName({ hostname }: URL): string {
 }
 
 function readCredentials(url: URL, login: SourceLogin): Credentials | null {
-  const username = decodeURIComponent(url.username);
-  const password = decodeURIComponent(url.password) || login.password;
+  const username = decodeLogin(url.username);
+  const password = decodeLogin(url.password) || login.password;
   return password ? { username: username || null, password } : null;
+}
+
+function decodeLogin(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    const message = 'source: write "%" as "%25" in a URL, or set UNDERMOON_SOURCE_PASSWORD';
+    throw new AdminError('INVALID_ARGUMENT', message);
+  }
 }

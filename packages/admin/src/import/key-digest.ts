@@ -1,14 +1,14 @@
 import { Buffer } from 'node:buffer';
 import { createHash } from 'node:crypto';
 
-import type { RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 
 import { AdminError } from '../errors.ts';
 import type { Command, ImportClient } from './import-client.ts';
 
-/** The features that both compared servers have. */
+/** The commands that a server has. */
 export interface DigestFeatures {
-  /** True if PEXPIRETIME exists. Otherwise only the presence of a TTL is compared. */
+  /** True if PEXPIRETIME exists. Otherwise an expiry is known only approximately. */
   readonly hasExpireTime: boolean;
   readonly hasFieldExpiry: boolean;
 }
@@ -17,7 +17,8 @@ export interface DigestFeatures {
 export interface KeyDigest {
   /** As reported by TYPE: `none` if the key does not exist. */
   readonly type: string;
-  readonly expiry: string;
+  /** Unix milliseconds, or negative if the key does not expire. */
+  readonly expiresAt: number;
   readonly value: string;
 }
 
@@ -33,14 +34,37 @@ export async function digestKey(
   key: Buffer,
   features: DigestFeatures,
 ): Promise<KeyDigest> {
-  const [type, ttl] = await Promise.all([
+  const [type, ttl, now] = await Promise.all([
     client.callText('TYPE', key),
     client.callText(features.hasExpireTime ? 'PEXPIRETIME' : 'PTTL', key),
+    features.hasExpireTime ? 0 : fetchTimeMs(client),
   ]);
   const hash = createHash('sha256');
   for await (const part of readValue(client, key, type, features)) hash.update(part);
-  const expiry = features.hasExpireTime ? ttl : `${Number(ttl) >= 0}`;
-  return { type, expiry, value: hash.digest('hex') };
+  const expiresAt = clampTime(Number(ttl) < 0 ? -1 : now + Number(ttl));
+  return { type, expiresAt, value: hash.digest('hex') };
+}
+
+async function fetchTimeMs(client: ImportClient): Promise<number> {
+  const [seconds, micros] = getItems(await client.call('TIME'));
+  return Number(getBytes(seconds).toString()) * 1000 + Number(getBytes(micros).toString()) / 1000;
+}
+
+/** An import shortens later times to this one. */
+function clampTime(time: number): number {
+  return Math.min(time, Number.MAX_SAFE_INTEGER);
+}
+
+/** Returns the source code of a server's function libraries by name. */
+export async function fetchLibraries(client: ImportClient): Promise<ReadonlyMap<string, string>> {
+  if (!/^number_of_libraries:[1-9]/m.test(await client.callText('INFO', 'memory')))
+    return new Map();
+  return new Map(
+    getItems(await client.call('FUNCTION', 'LIST', 'WITHCODE')).map((library) => [
+      getBytes(getField(library, 'library_name')).toString(),
+      getBytes(getField(library, 'library_code')).toString('latin1'),
+    ]),
+  );
 }
 
 /** Calls SCAN or one of its relatives until the cursor is 0. A page may repeat elements of an earlier one. */
@@ -85,6 +109,8 @@ async function* readValue(
       return yield* await digestElements(client, key, type, features);
     case 'stream':
       return yield* readStream(client, key);
+    case 'vectorset':
+      return yield* readVectorSet(client, key);
     default: {
       const payload = await client.call('DUMP', key);
       if (payload.type !== 'null') yield getBytes(payload).subarray(0, -DUMP_FOOTER_BYTES);
@@ -111,11 +137,28 @@ async function digestElements(
       const text = type === 'set' ? '' : (page[2 * i + 1]?.toString('latin1') ?? '');
       // Versions format the same score differently.
       const value = type === 'zset' ? `${Number(text.replace('inf', 'Infinity'))}` : text;
-      const element = [name.toString('latin1'), value, serialize(expiries.slice(i, i + 1))];
+      const expiry = expiries[i];
+      const expiresAt = expiry === undefined ? -1 : clampTime(Number(getReplyText(expiry)));
+      const element = [name.toString('latin1'), value, expiresAt];
       digests.add(createHash('sha256').update(JSON.stringify(element)).digest('base64'));
     }
   }
   return [...digests].toSorted();
+}
+
+/** Yields each element with its vector and attributes. DUMP would include the search graph, which RESTORE renumbers. */
+async function* readVectorSet(client: ImportClient, key: Buffer): AsyncGenerator<string, void> {
+  const count = await client.callText('VCARD', key);
+  const names = getItems(await client.call('VRANDMEMBER', key, count))
+    .map(getBytes)
+    .toSorted((a, b) => a.compare(b));
+  const read = async (name: Buffer): Promise<string> =>
+    serialize([
+      { type: 'bulk', value: name },
+      ...(await Promise.all([client.call('VEMB', key, name), client.call('VGETATTR', key, name)])),
+    ]);
+  for (let at = 0; at < names.length; at += PAGE_ITEMS)
+    yield* await Promise.all(names.slice(at, at + PAGE_ITEMS).map(read));
 }
 
 /** Yields the entries and the last ID, then each group's position and the owners of its pending entries. */
@@ -146,6 +189,7 @@ async function* readIdRange(
 function serialize(values: readonly RespValue[]): string {
   const parts = values.map((value) => {
     if (value.type === 'array') return serialize(value.items);
+    if (value.type === 'null') return 'null';
     if (value.type === 'integer') return `${value.value}`;
     return JSON.stringify(getBytes(value).toString('latin1'));
   });

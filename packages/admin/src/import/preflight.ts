@@ -1,7 +1,12 @@
 import { randomUUID } from 'node:crypto';
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { UNAVAILABLE_ERROR } from '@undermoon/migration';
+import {
+  detectDumpFormat,
+  FORMAT_SAMPLE_BYTES,
+  UNAVAILABLE_ERROR,
+  type DumpFormat,
+} from '@undermoon/migration';
 
 import { AdminError } from '../errors.ts';
 import type { NodeAccess } from '../node-probe.ts';
@@ -12,10 +17,6 @@ import { listDatabases, type SourceServer } from './source-server.ts';
 const SOURCE_MAJOR_MIN = 5;
 /** `SET … PXAT` was added in Redis 6.2. */
 const TARGET_VERSION_MIN = [6, 2] as const;
-/** The RDB version of Redis 5 and 6, which cannot report it. */
-const REDIS_6_RDB_VERSION = 9;
-/** A DUMP payload ends with a 2-byte RDB version and an 8-byte checksum. */
-const DUMP_FOOTER_BYTES = 10;
 
 // In these lists, `$` stands for a key. Lower-case arguments are left out of messages.
 const SOURCE_COMMANDS = [
@@ -52,6 +53,8 @@ const TARGET_COMMANDS = [
   'SET $ value',
   'MSET $ value',
   'RESTORE $ 0 value',
+  'DUMP $',
+  'XADD $ * field value',
   'UNLINK $',
   'PTTL $',
   'PEXPIREAT $ 0',
@@ -91,28 +94,30 @@ export function checkSource(server: SourceServer, isCutOver: boolean): Promise<v
 
 /**
  * Checks the versions of the target's masters and the permissions of their user, without changing anything.
- * @returns The RDB version of each master.
+ * @returns The DUMP format of each master.
  * @throws AdminError IMPORT with every missing permission
  */
 export async function checkTargets({
   nodes,
   access,
-}: ImportTarget): Promise<ReadonlyMap<NodeAddress, number>> {
-  const versions = new Map<NodeAddress, number>();
-  for (const { address } of nodes) versions.set(address, await checkTarget(address, access));
-  return versions;
+}: ImportTarget): Promise<ReadonlyMap<NodeAddress, DumpFormat>> {
+  const formats = new Map<NodeAddress, DumpFormat>();
+  for (const { address } of nodes) {
+    await checkTarget(address, access);
+    formats.set(address, await withClient(address, access, fetchDumpFormat));
+  }
+  return formats;
 }
 
-function checkTarget(address: string, access: NodeAccess): Promise<number> {
+function checkTarget(address: string, access: NodeAccess): Promise<void> {
   return withClient(address, access, async (client) => {
     const [major, minor] = await fetchVersion(client);
     if ((major - TARGET_VERSION_MIN[0] || minor - TARGET_VERSION_MIN[1]) < 0) {
       const message = `Cannot import into ${address}: it runs Redis ${major}.${minor}. Upgrade it to Redis ${TARGET_VERSION_MIN.join('.')} or later.`;
       throw new AdminError('IMPORT', message);
     }
-    const rdbVersion = major < 7 ? REDIS_6_RDB_VERSION : await fetchRdbVersion(client);
     const denied = await findDenied(client, TARGET_COMMANDS);
-    if (denied.length === 0) return rdbVersion;
+    if (denied.length === 0) return;
     throw new AdminError(
       'IMPORT',
       `Cannot import into ${address}: it denies ${denied.join(', ')}. Allow all commands on all keys with ACL SETUSER. Nothing was written.`,
@@ -128,12 +133,17 @@ async function fetchVersion(client: ImportClient): Promise<readonly [number, num
   throw new AdminError('IMPORT', `${client.address} does not report a redis_version in INFO`);
 }
 
-/** FUNCTION DUMP is the only way to get a DUMP payload from a server without keys. */
-async function fetchRdbVersion(client: ImportClient): Promise<number> {
-  const reply = await client.call('FUNCTION', 'DUMP');
-  if (reply.type === 'bulk' && reply.value.length >= DUMP_FOOTER_BYTES)
-    return reply.value.readUInt16LE(reply.value.length - DUMP_FOOTER_BYTES);
-  throw new AdminError('IMPORT', `${client.address} sent an unexpected reply to FUNCTION DUMP`);
+/** Dumps a sample value, which exists only within a transaction. */
+async function fetchDumpFormat(client: ImportClient): Promise<DumpFormat> {
+  const key = randomUUID();
+  await client.call('MULTI');
+  await client.call('XADD', key, '*', 'field', 'v'.repeat(FORMAT_SAMPLE_BYTES));
+  await client.call('DUMP', key);
+  await client.call('UNLINK', key);
+  const reply = await client.call('EXEC');
+  const sample = reply.type === 'array' ? reply.items[1] : undefined;
+  if (sample?.type === 'bulk') return detectDumpFormat(sample.value);
+  throw new AdminError('IMPORT', `${client.address} sent an unexpected reply to DUMP`);
 }
 
 /**

@@ -84,13 +84,18 @@ export async function retryWhileStalled<T>(operation: () => Promise<T>): Promise
 /**
  * Checks that a server can be imported.
  * @returns The databases that have keys, and always database 0.
- * @throws AdminError IMPORT if it is a replica, or SOURCE_SLOW if it does not reply
+ * @throws AdminError IMPORT if it is a replica or a proxy, or SOURCE_SLOW if it does not reply
  */
 export async function checkSourceServer(server: SourceServer): Promise<readonly number[]> {
   const { address } = server;
   const probe = createProbe(server);
   const info = getReplyText(await querySource(address, probe, 'INFO').finally(() => probe.close()));
   if (info === null) throw new AdminError('IMPORT', `the source ${address} sent no INFO`);
+  if (/^undermoon_version:/m.test(info)) {
+    // A proxy shows one database at a time, and hides the failovers of its servers.
+    const message = `the source ${address} is an undermoon proxy. Import through its broker instead, with http://broker:port/cluster`;
+    throw new AdminError('IMPORT', message);
+  }
   if (/^role:slave/m.test(info)) {
     const message = `the source ${address} is a replica. Import from its master instead`;
     throw new AdminError('IMPORT', message);

@@ -22,7 +22,7 @@ export async function fetchKeyPrefixes(
         if (reply.type !== 'bulk') {
           throw new AdminError(
             'IMPORT',
-            `Cannot import database ${database} into "${name}": the proxy ${address} does not have it. Set "databases" to at least ${Math.max(...others) + 1} on all proxies.`,
+            `Cannot import database ${database} into "${name}": the proxy ${address} does not have it. Set "databases" to at least ${Math.max(...others) + 1} on all proxies, and "standalone_address" so that clients can select it.`,
           );
         }
         const prefix = reply.value.toString('latin1');

@@ -1,4 +1,4 @@
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 
 import { keySlot } from '@undermoon/slots';
 
@@ -8,7 +8,7 @@ import { withClient, type ImportClient } from './import-client.ts';
 import { resolveTarget, type ImportOptions } from './import-data.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
 import { parseImportSource } from './import-source.ts';
-import { digestKey, scanPages, type DigestFeatures } from './key-digest.ts';
+import { digestKey, fetchLibraries, scanPages, type DigestFeatures } from './key-digest.ts';
 import { listDatabases, retryWhileStalled, type SourceServer } from './source-server.ts';
 import { formatKey, TargetClients } from './target-clients.ts';
 import { fetchKeyPrefixes } from './target-databases.ts';
@@ -24,8 +24,8 @@ export interface KeyDifference {
   readonly database: number;
   /** The first 100 bytes of the key. */
   readonly key: string;
-  /** `missing`: only the source has the key. `extra`: only the cluster has it. Otherwise, what differs. */
-  readonly reason: 'missing' | 'extra' | 'type' | 'value' | 'expiry';
+  /** `missing`: only the source has the key. `extra`: only the cluster has it. `function`: `key` is the name of a function library that a master lacks or has in another version. Otherwise, what differs. */
+  readonly reason: 'missing' | 'extra' | 'type' | 'value' | 'expiry' | 'function';
 }
 
 /** The result of `verifyImport`. SCAN can return a key twice, which is then counted twice. */
@@ -38,11 +38,13 @@ export interface VerifyReport {
 }
 
 const DIFFERENCES_MAX = 20;
+/** The allowed error of an expiry that was computed from PTTL and TIME. */
+const EXPIRY_TOLERANCE_MS = 1000;
 /** Bounds the memory for pages of large values. */
 const CONCURRENT_KEYS_MAX = 64;
 
 /**
- * Compares the type, value and expiry of every key in a source and a cluster, and changes neither. A key that is
+ * Compares the type, value and expiry of every key in a source and a cluster, as well as the source's function libraries, and changes neither. A key that is
  * written meanwhile can be reported as different.
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED if the comparison could not be completed
  */
@@ -74,6 +76,7 @@ export async function compareKeys(
       for (const database of listDatabases([server])) {
         await withClient(server.address, server, async (source) => {
           if (database !== 0) await source.call('SELECT', `${database}`);
+          else await comparison.findChangedLibraries(source);
           await comparison.findChanged(source, server, database);
           await comparison.findExtra(source, server, database);
         });
@@ -90,6 +93,8 @@ class Comparison {
   readonly target: TargetClients;
   readonly #prefixes: readonly (readonly [database: number, prefix: string])[];
   readonly #signal: AbortSignal;
+  readonly #features = new Map<string, Promise<DigestFeatures>>();
+  readonly #comparedLibraries = new Set<string>();
 
   constructor(target: TargetClients, prefixes: ReadonlyMap<number, string>, signal: AbortSignal) {
     this.target = target;
@@ -97,14 +102,23 @@ class Comparison {
     this.#signal = signal;
   }
 
+  async findChangedLibraries(source: ImportClient): Promise<void> {
+    const copies = await Promise.all(this.target.all.map(fetchLibraries));
+    for (const [name, code] of await fetchLibraries(source)) {
+      if (this.#comparedLibraries.has(code)) continue;
+      this.#comparedLibraries.add(code);
+      if (copies.some((copy) => copy.get(name) !== code))
+        this.#add(0, Buffer.from(name), 'function');
+    }
+  }
+
   /** Compares each key of a source database with the target. */
   async findChanged(source: ImportClient, server: SourceServer, database: number): Promise<void> {
-    const features = await fetchFeatures([source, ...this.target.all]);
     await this.#forEachKey(source, async (key) => {
       if (!ownsKey(server, key)) return;
       this.report.keys += 1;
       const compare = (): Promise<KeyDifference['reason'] | null> =>
-        this.#compare(source, database, key, features);
+        this.#compare(source, database, key);
       // The key or one of its fields may have expired between the two reads.
       const reason = (await compare()) && (await compare());
       if (reason !== null) this.#add(database, key, reason);
@@ -129,19 +143,29 @@ class Comparison {
     source: ImportClient,
     database: number,
     key: Buffer,
-    features: DigestFeatures,
   ): Promise<KeyDifference['reason'] | null> {
     const stored = this.target.locate(database, key);
+    const [from, to] = await Promise.all([
+      this.#getFeatures(source),
+      this.#getFeatures(stored.client),
+    ]);
     const [expected, actual] = await Promise.all([
-      digestKey(source, key, features),
-      digestKey(stored.client, stored.key, features),
+      digestKey(source, key, from),
+      digestKey(stored.client, stored.key, to),
     ]);
     // `findExtra` reports keys that the source no longer has.
     if (expected.type === 'none') return null;
     if (actual.type === 'none') return 'missing';
-    return (
-      (['type', 'value', 'expiry'] as const).find((part) => expected[part] !== actual[part]) ?? null
-    );
+    if (expected.type !== actual.type) return 'type';
+    if (expected.value !== actual.value) return 'value';
+    const toleranceMs = from.hasExpireTime && to.hasExpireTime ? 0 : EXPIRY_TOLERANCE_MS;
+    return Math.abs(expected.expiresAt - actual.expiresAt) > toleranceMs ? 'expiry' : null;
+  }
+
+  #getFeatures(client: ImportClient): Promise<DigestFeatures> {
+    const features = this.#features.get(client.address) ?? fetchFeatures(client);
+    this.#features.set(client.address, features);
+    return features;
   }
 
   async #forEachKey(client: ImportClient, callback: (key: Buffer) => Promise<void>): Promise<void> {
@@ -164,13 +188,11 @@ function ownsKey({ slots }: SourceServer, key: Buffer): boolean {
   return slots.some(([start, end]) => slot >= start && slot <= end);
 }
 
-async function fetchFeatures(clients: readonly ImportClient[]): Promise<DigestFeatures> {
+async function fetchFeatures(client: ImportClient): Promise<DigestFeatures> {
   const isSupported = async (name: string): Promise<boolean> => {
     // Without arguments, a command that exists fails with another error, whatever the user's permissions.
-    const replies = await Promise.all(clients.map((client) => client.callRaw(name)));
-    return !replies.some(
-      (reply) => reply.type === 'error' && reply.value.startsWith('ERR unknown command'),
-    );
+    const reply = await client.callRaw(name);
+    return reply.type !== 'error' || !reply.value.startsWith('ERR unknown command');
   };
   return {
     hasExpireTime: await isSupported('PEXPIRETIME'),

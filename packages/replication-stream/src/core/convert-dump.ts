@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { Crc64 } from './crc64.ts';
 import { REDIS_TYPES, VALKEY_TYPES } from './rdb-format.ts';
-import { lengthBytes, readLength, stringEnd } from './rdb-length.ts';
+import { lengthBytes, LZF, readLength, stringEnd } from './rdb-length.ts';
 import { copyString } from './rdb-string.ts';
 
 /** The result of `convertDump`: a payload for RESTORE, or what the value has that the server cannot represent. */
@@ -15,6 +15,7 @@ const VERSION = { redis7: 10, shared: 11, fieldExpiry: 12, valkey: 80 } as const
 const TYPE = {
   set: 2,
   hash: 4,
+  quicklist: 18,
   setListpack: 20,
   valkeyExpiringHash: 22,
   expiringHash: 24,
@@ -22,6 +23,11 @@ const TYPE = {
 } as const;
 /** The RDB types of the stream formats 1 to 5. */
 const STREAM_TYPES: readonly number[] = [15, 19, 21, 26, 27];
+/** The RDB types whose value is one listpack. */
+const LISTPACK_TYPES: readonly number[] = [16, 17, 20, 23, 25];
+/** The other kind of list node is a single large element. */
+const PACKED_NODE = 2;
+const PADDED_SIZE_MIN = 2 ** 14 - 1;
 /** Redis stores field TTLs in 48 bits. */
 const FIELD_EXPIRY_MAX = 2n ** 48n - 1n;
 
@@ -39,8 +45,27 @@ interface HashField {
  *
  * @param payload The reply to DUMP. It is trusted: its checksum is not verified.
  * @param rdbVersion The RDB version of the server that will run RESTORE, as in the footer of its own payloads.
+ * @param isListpackPadded True if that server writes one more byte after a listpack element of exactly 2^14 - 1,
+ * 2^21 - 1 or 2^28 - 1 bytes. Redis 7.0 does, but Redis 8.8 and Valkey 9.1 do not. The RDB version does not show it, and
+ * a server crashes when it reads the other form. Default: such elements are not changed.
  */
-export function convertDump(payload: Buffer, rdbVersion: number): DumpConversion {
+export function convertDump(
+  payload: Buffer,
+  rdbVersion: number,
+  isListpackPadded?: boolean,
+): DumpConversion {
+  try {
+    const converted = convertPayload(payload, rdbVersion);
+    if (isListpackPadded === undefined || !('payload' in converted)) return converted;
+    return convertListpacks(converted.payload, isListpackPadded);
+  } catch (error) {
+    // Thrown by a read past the end, and by BigInt for a time that is not a number.
+    if (!(error instanceof RangeError || error instanceof SyntaxError)) throw error;
+    return { unsupported: 'a malformed value' };
+  }
+}
+
+function convertPayload(payload: Buffer, rdbVersion: number): DumpConversion {
   const valueEnd = payload.length - FOOTER_BYTES;
   const version = payload.readUInt16LE(valueEnd);
   if (canRead(rdbVersion, version)) return { payload };
@@ -62,6 +87,56 @@ export function convertDump(payload: Buffer, rdbVersion: number): DumpConversion
   if (type === TYPE.expiringHash) return buildHash(readRedisHash(reader), rdbVersion);
   if (type === TYPE.expiringHashListpack) return buildHash(readListpackHash(reader), rdbVersion);
   return { unsupported: `a value of the type ${known.kind} in RDB version ${known.since}` };
+}
+
+/** Rewrites the listpacks of a payload that have an element with the wrong padding. */
+function convertListpacks(payload: Buffer, isPadded: boolean): DumpConversion {
+  const type = payload[0] ?? 0;
+  const isStream = STREAM_TYPES.includes(type);
+  const hasNodes = isStream || type === TYPE.quicklist;
+  if (!hasNodes && !LISTPACK_TYPES.includes(type)) return { payload };
+  const value = payload.subarray(1, -FOOTER_BYTES);
+  const reader = new ValueReader(value);
+  const parts: Buffer[] = [];
+  let unchangedFrom = 0;
+  if (type === TYPE.expiringHashListpack) reader.fixed(TIME_BYTES);
+  for (let left = hasNodes ? reader.length() : 1; left > 0; left--) {
+    if (isStream) reader.strings(1);
+    const isListpack = type !== TYPE.quicklist || reader.length() === PACKED_NODE;
+    const start = reader.at;
+    const encoded = reader.strings(1);
+    const listpack = isListpack ? padListpack(encoded, isPadded) : null;
+    if (listpack === null) continue;
+    parts.push(value.subarray(unchangedFrom, start), encodeString(listpack));
+    unchangedFrom = reader.at;
+  }
+  if (parts.length === 0) return { payload };
+  const version = payload.readUInt16LE(payload.length - FOOTER_BYTES);
+  return buildPayload(type, [...parts, value.subarray(unchangedFrom)], version);
+}
+
+/** Takes a listpack as an RDB string. Returns the listpack with the given padding, or `null` if it has that already. */
+function padListpack(encoded: Buffer, isPadded: boolean): Buffer | null {
+  const isCompressed = encoded[0] === LZF;
+  const length = isCompressed
+    ? readLength(encoded, 1 + lengthBytes(encoded[1] ?? 0), encoded.length)
+    : encoded.length;
+  if (length < PADDED_SIZE_MIN) return null;
+  const bytes = decodeString(encoded);
+  const parts: Buffer[] = [];
+  let unchangedFrom = 0;
+  for (const { size, sizeAt, end } of readListpack(bytes)) {
+    const groups = countGroups(size);
+    const isAmbiguous = size >= PADDED_SIZE_MIN && size === 2 ** (7 * groups) - 1;
+    if (!isAmbiguous || (bytes[sizeAt] === 0) === isPadded) continue;
+    const head = isPadded ? Buffer.of(0, 0xff) : Buffer.of(0x7f);
+    parts.push(bytes.subarray(unchangedFrom, sizeAt), head, Buffer.alloc(groups - 1, 0xff));
+    unchangedFrom = end;
+  }
+  if (parts.length === 0) return null;
+  const listpack = Buffer.concat([...parts, bytes.subarray(unchangedFrom)]);
+  listpack.writeUInt32LE(listpack.length);
+  return listpack;
 }
 
 function canRead(reader: number, version: number): boolean {
@@ -186,6 +261,10 @@ class ValueReader {
     this.#bytes = bytes;
   }
 
+  get at(): number {
+    return this.#at;
+  }
+
   length(): number {
     const length = readLength(this.#bytes, this.#at, this.#bytes.length);
     this.lengths(1);
@@ -212,21 +291,40 @@ class ValueReader {
 
   /** Reads a string that contains a listpack, and returns its elements. Integers are formatted as decimal text. */
   listpack(): Buffer[] {
-    const bytes = copyString(this.strings(1), 0);
-    if (bytes === null) throw malformed();
-    const items: Buffer[] = [];
-    // The header has the total size and the element count.
-    for (let at = 6; bytes.readUInt8(at) !== 0xff;) {
-      const [item, size] = readListpackItem(bytes, at);
-      items.push(typeof item === 'object' ? item : Buffer.from(String(item)));
-      // Each element is followed by its size, in groups of 7 bits.
-      at += size + 1 + BACK_LENGTH_STEPS.filter((step) => size >= step).length;
-    }
-    return items;
+    return Array.from(readListpack(decodeString(this.strings(1))), ({ item }) =>
+      typeof item === 'object' ? item : Buffer.from(String(item)),
+    );
   }
 }
 
-const BACK_LENGTH_STEPS = [128, 16_383, 2_097_151, 268_435_455];
+function decodeString(encoded: Buffer): Buffer {
+  const bytes = copyString(encoded, 0);
+  if (bytes === null) throw malformed();
+  return bytes;
+}
+
+/** An element of a listpack is followed by its `size` in `[sizeAt, end)`, which may be padded with a leading zero. */
+interface ListpackElement {
+  readonly item: Buffer | number | bigint;
+  readonly size: number;
+  readonly sizeAt: number;
+  readonly end: number;
+}
+
+function* readListpack(bytes: Buffer): Generator<ListpackElement> {
+  // The header has the total size and the element count.
+  for (let at = 6; bytes.readUInt8(at) !== 0xff;) {
+    const [item, size] = readListpackItem(bytes, at);
+    const sizeAt = at + size;
+    at = sizeAt + countGroups(size) + (bytes[sizeAt] === 0 ? 1 : 0);
+    yield { item, size, sizeAt, end: at };
+  }
+}
+
+/** Returns the number of 7-bit groups in which a size is written. */
+function countGroups(size: number): number {
+  return Math.ceil((32 - Math.clz32(size)) / 7);
+}
 
 /** Returns an element and its encoded size. See https://github.com/antirez/listpack/blob/master/listpack.md. */
 function readListpackItem(bytes: Buffer, at: number): readonly [Buffer | number | bigint, number] {

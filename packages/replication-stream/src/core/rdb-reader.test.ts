@@ -163,7 +163,7 @@ it('treats a zero checksum as disabled and rejects a wrong one', () => {
 
 it.each([
   ['no header', 'REDIS00x1', [], 'CORRUPT_SNAPSHOT'],
-  ['an old version', 'REDIS0005', [], 'UNKNOWN_FORMAT'],
+  ['version 0', 'REDIS0000', [], 'UNKNOWN_FORMAT'],
   ['an unknown type', 'REDIS0012', [key(str('a'), 99)], 'UNKNOWN_FORMAT'],
   ['a type of Redis in a snapshot of Valkey', 'VALKEY080', [key(str('a'), 24)], 'UNKNOWN_FORMAT'],
   ['functions of a release candidate', 'REDIS0010', [byte(246)], 'UNKNOWN_FORMAT'],

@@ -37,7 +37,8 @@ export interface RdbLimits {
 
 const HEADER_BYTES = 9;
 const HEADER = /^(?:REDIS0|(VALKEY))(\d{3})$/;
-const REDIS_VERSION_MIN = 6;
+const REDIS_VERSION_MIN = 1;
+const CHECKSUM_VERSION_MIN = 5;
 const VALKEY_VERSION_MIN = 80;
 const CHECKSUM_BYTES = 8;
 const EXPIRY_BYTES = 8;
@@ -53,6 +54,8 @@ export class RdbReader {
   readonly metadata: SnapshotMetadata = new SnapshotMetadata(this.entry);
   /** Number of bytes consumed as of the last `more` or `end`. */
   bytesRead = 0;
+  /** True once data that a module keeps outside of values has been skipped. */
+  hasSkippedModuleData = false;
 
   readonly #input: InputBuffer;
   readonly #limits: RdbLimits;
@@ -61,6 +64,7 @@ export class RdbReader {
   readonly #sum = new Crc64();
   #types: readonly (RdbType | undefined)[] = REDIS_TYPES;
   #isValkey = false;
+  #hasChecksum = true;
   #task: Task = 'header';
   /** Start of the consumed bytes that are not yet in the checksum, or -1 if there are none. */
   #summedTo = -1;
@@ -244,6 +248,7 @@ export class RdbReader {
     if (Number(version) < versionMin) throw unknown(`the header ${text}`);
     this.#types = isValkey ? VALKEY_TYPES : REDIS_TYPES;
     this.#isValkey = isValkey;
+    this.#hasChecksum = Number(version) >= CHECKSUM_VERSION_MIN;
     this.#input.start = start + HEADER_BYTES;
     this.#task = 'items';
     return null;
@@ -261,6 +266,7 @@ export class RdbReader {
     if (steps === undefined) throw unknown(`type or opcode ${code}`);
     this.#walker.begin(code === ITEM.meta && this.#isValkey ? VALKEY_META_STEPS : steps);
     if (code === ITEM.meta || code === ITEM.moduleAux) {
+      if (code === ITEM.moduleAux || !this.#isValkey) this.hasSkippedModuleData = true;
       this.#input.start = start + 1;
       this.#walkFrom = 0;
       this.#task = 'skip';
@@ -286,6 +292,7 @@ export class RdbReader {
   #readChecksum(): RdbEvent {
     const { bytes, start, end } = this.#input;
     this.flushChecksum();
+    if (!this.#hasChecksum) return 'end';
     if (end - start < CHECKSUM_BYTES) return 'more';
     const isOff = readInt32(bytes, start) === 0 && readInt32(bytes, start + 4) === 0;
     if (!isOff && !this.#sum.equals(bytes, start)) throw corruptSnapshot('its checksum is wrong');

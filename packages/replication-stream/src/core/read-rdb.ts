@@ -4,10 +4,15 @@ import { InputBuffer } from './input-buffer.ts';
 import type { RdbEntry } from './rdb-entry.ts';
 import { RdbReader } from './rdb-reader.ts';
 
-/** A key or a function library of an RDB file. An entry is valid only until the next item is requested. */
+/**
+ * An item of an RDB file. An entry is valid only until the next item is requested. `field` is an auxiliary field such
+ * as `redis-ver`. `module-data` comes last, if the file has data that modules keep outside of values, which is skipped.
+ */
 export type RdbItem =
   | { readonly type: 'key'; readonly entry: RdbEntry }
-  | { readonly type: 'function'; readonly library: Buffer };
+  | { readonly type: 'function'; readonly library: Buffer }
+  | { readonly type: 'field'; readonly name: string; readonly value: string }
+  | { readonly type: 'module-data' };
 
 const MIB = 1024 * 1024;
 /** The default `proto-max-bulk-len`, above which RESTORE would reject a value. */
@@ -36,10 +41,18 @@ export async function* readRdb(chunks: AsyncIterable<Uint8Array>): AsyncGenerato
         if (event === 'more') break;
         if (event === 'entry') yield { type: 'key', entry: reader.entry };
         if (event === 'function') yield { type: 'function', library: reader.metadata.library };
+        if (event === 'field')
+          yield {
+            type: 'field',
+            name: reader.metadata.fieldName,
+            value: reader.metadata.fieldValue,
+          };
         isComplete = event === 'end';
       }
-      if (isComplete && input.start < input.end) throw corruptSnapshot('data follows its end');
+      if (isComplete && input.start < input.end)
+        throw corruptSnapshot('data follows its end, as in an append-only file');
     }
   }
   if (!isComplete) throw corruptSnapshot('it is truncated');
+  if (reader.hasSkippedModuleData) yield { type: 'module-data' };
 }
