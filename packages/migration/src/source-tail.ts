@@ -77,6 +77,8 @@ export class SourceTail {
       for (let attempt = 1; ; attempt++) {
         const result = await this.#attach('now');
         if (typeof result === 'number') {
+          // The marker never arrives if the tail is closed meanwhile.
+          helper.stop();
           return ok(publish === null ? result : await this.#awaitMark(publish));
         }
         if (result.code !== 'NO_BACKLOG' || attempt === BACKLOG_ATTEMPTS_MAX || this.#isClosed) {
