@@ -158,7 +158,7 @@ type Milestone = 'in-sync' | 'stopping' | 'stopped' | 'verifying' | 'cut-over';
 
 const MESSAGES: Record<Milestone, (cluster: string, evictions: string) => string> = {
   'in-sync': (cluster, evictions) =>
-    `cluster ${cluster} is in sync${evictions}; replicating writes from the source`,
+    `cluster ${cluster} is in sync: every key was copied${evictions}; replicating writes from the source`,
   stopping: () => 'waiting for the last writes; press Ctrl-C again to exit immediately',
   stopped: (cluster, evictions) =>
     `cluster ${cluster} has all writes so far${evictions}; replication stopped`,
