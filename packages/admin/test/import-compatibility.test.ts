@@ -204,6 +204,7 @@ it('imports keys with the latest possible expiry', async () => {
   for (const key of ['text', 'set', 'large'])
     await source.client.pexpireat(key, `${2n ** 63n - 1n}`);
   await importAll(`redis://${source.address}`, await createTarget(target));
+  expect(await target.client.pttl('set')).toBeGreaterThan(FUTURE);
 });
 
 it('compares expiry times on a source without PEXPIRETIME', async () => {
