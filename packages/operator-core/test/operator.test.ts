@@ -58,6 +58,7 @@ describe.skipIf(findKubernetes() === null)(
       [{ clusterName: 'demo', chunkNumber: 0 }, 'chunkNumber'],
       [{ clusterName: 'not a name' }, 'clusterName'],
       [{ clusterName: 'demo', port: 7001 }, 'reserved for internal use'],
+      [{ clusterName: 'demo', redisArgs: ['--appendonly', 'no'] }, 'use maxMemory'],
       [{}, 'clusterName'],
     ])('the API server rejects %o', async (spec, message) => {
       await expect(apply('refused', spec)).rejects.toThrow(message);

@@ -200,7 +200,18 @@ const programSchemas = (): Schema => ({
   redisArgs: {
     type: 'array',
     description: 'Additional command-line arguments for the Redis servers, such as --io-threads 2.',
-    items: { type: 'string' },
+    maxItems: 100,
+    items: {
+      type: 'string',
+      maxLength: 1024,
+      'x-kubernetes-validations': [
+        {
+          // The operator decides from these fields whether the data fits, and whether it survives a restart.
+          rule: "!self.matches('(?i)^--(maxmemory|maxmemory-policy|appendonly|dir)( |$)')",
+          message: 'use maxMemory, maxMemoryPolicy or persistence to set this parameter',
+        },
+      ],
+    },
   },
   clusterDomain: stringField('DNS domain of the Kubernetes cluster.', {
     default: 'cluster.local',

@@ -413,8 +413,16 @@
                   "redisArgs": {
                     "type": "array",
                     "description": "Additional command-line arguments for the Redis servers, such as --io-threads 2.",
+                    "maxItems": 100,
                     "items": {
-                      "type": "string"
+                      "type": "string",
+                      "maxLength": 1024,
+                      "x-kubernetes-validations": [
+                        {
+                          "rule": "!self.matches('(?i)^--(maxmemory|maxmemory-policy|appendonly|dir)( |$)')",
+                          "message": "use maxMemory, maxMemoryPolicy or persistence to set this parameter"
+                        }
+                      ]
                     }
                   },
                   "clusterDomain": {
