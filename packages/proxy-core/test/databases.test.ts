@@ -53,6 +53,13 @@ const PIPELINES: readonly (readonly Line[])[] = [
   ['SELECT 0', 'SET a 0', 'KEYS *', 'DBSIZE', 'RANDOMKEY', 'SELECT 3', 'GET a', 'DBSIZE', 'KEYS *'],
   ['SELECT 0', 'SET a 0', 'FLUSHDB', 'KEYS *', 'SET b 1', 'RESET', 'GET b', 'COPY b b DB 1'],
   ['SET b 1', 'RESET', 'GET b', 'DBSIZE', 'SELECT 1', 'DBSIZE', 'FLUSHDB', 'SELECT 2', 'FLUSHDB'],
+  [
+    'MSET a 1 b 1 c 1',
+    'SELECT 0',
+    ['MULTI', 'DBSIZE', 'RANDOMKEY', 'SET d 1', 'RANDOMKEY', 'SET e 1', 'DBSIZE', 'EXEC'],
+    ['MULTI', 'FLUSHDB x', 'DBSIZE', 'FLUSHDB ASYNC', 'DBSIZE', 'SET f 1', 'EXEC', 'KEYS *'],
+    ['SELECT 1', 'DBSIZE', 'SELECT 2', 'DBSIZE'],
+  ].flat(),
   ['SET a 1', 'FLUSHALL', 'GET a', 'SET {a}b 1', 'KEYS *'],
   [
     script('return KEYS[1]', '1', 'a'),
@@ -278,15 +285,21 @@ describe.each([
     );
     const errors = refused.filter((reply) => reply !== 'OK');
     // The server appends the SHA-1 of the rewritten script.
-    expect(errors.map((error) => error.replace(/ script: .*/, ''))).toMatchInlineSnapshot(`
+    expect(
+      errors.map((error) =>
+        error
+          .replace(/ script: .*/, '')
+          .replace(`MULTI in database ${database}`, 'MULTI in database N'),
+      ),
+    ).toMatchInlineSnapshot(`
       [
         "ERR 'move' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
         "ERR 'swapdb' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
         "ERR CLIENT TRACKING is available in database 0 only",
-        "ERR 'a subscription to key events' is not available through this proxy: keyspace notifications are published only for database 0, with prefixed key names; subscribe there",
+        "ERR 'a subscription to key events' is not available through this proxy: for databases other than 0, use PSUBSCRIBE with a pattern for all databases, such as __keyevent@*__:expired",
         "ERR 'KEYS' in a script is available in database 0 only",
         "ERR 'SELECT in MULTI' is not available through this proxy: the following commands would still run in the current database; send it before MULTI or after EXEC",
-        "ERR 'dbsize in MULTI with several databases' is not available through this proxy: it has to scan the keys of all servers; send it outside MULTI, or set databases = 1",
+        "ERR 'dbsize in MULTI in database N' is not available through this proxy: it has to scan the keys of all servers; send it outside MULTI",
         "ERR CLIENT TRACKING is available in database 0 only",
       ]
     `);

@@ -1,6 +1,7 @@
 // The databases of a standalone port with default settings: 0 is sharded, and 1 to 15 are in one slot each.
 import { RawClient } from '@undermoon/testkit';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { TextClient } from './shards.ts';
 import { replyToString, type StandalonePair, startStandalonePair } from './standalone-fixture.ts';
 
 let pair: StandalonePair;
@@ -61,16 +62,134 @@ test('lists the databases of clients in INFO keyspace, and no internal keys', as
   expect(await listDatabases(other)).toEqual(expected);
 });
 
-test('samples a large keyspace for DBSIZE in database 0', async () => {
-  const populate = async (count: string, prefix: string): Promise<void> => {
+/** Adds keys on every server, whatever their slots. */
+async function populate(count: number, prefix: string): Promise<void> {
+  for (const { address } of pair.redis) {
+    await using server = await RawClient.connect(address);
+    await server.command('DEBUG', 'POPULATE', `${count}`, prefix);
+  }
+}
+
+async function countSearches(): Promise<number> {
+  const stats = await send('INFO', 'commandstats');
+  const calls = [...stats.matchAll(/cmdstat_(?:scan|keys):calls=(\d+)/g)];
+  return calls.reduce((sum, [, count]) => sum + Number(count), 0);
+}
+
+async function fillOtherDatabases(): Promise<void> {
+  for (let database = 1; database < 16; database++) {
+    await send('SELECT', `${database}`);
+    await send('SET', 'kept', '1');
+  }
+  await send('SELECT', '0');
+}
+
+test('counts a large database 0 exactly, and searches it only after the others have changed', async () => {
+  await populate(3000, 'key');
+  for (const change of [fillOtherDatabases, () => populate(2000, 'undermoon:db:{1}')]) {
+    await change();
+    expect(await send('DBSIZE')).toBe('6000');
+    await expect
+      .poll(async () => {
+        const before = await countSearches();
+        expect(await send('DBSIZE')).toBe('6000');
+        const replies = await new TextClient(client).query('MULTI', 'DBSIZE', 'EXEC');
+        expect(replies).toContain('[6000]');
+        return (await countSearches()) - before;
+      })
+      .toBe(0);
+  }
+});
+
+test('counts a large database 0 exactly while another one changes', async () => {
+  await populate(3000, 'key');
+  await using writer = await pair.connect();
+  await writer.command('SELECT', '1');
+  for (let i = 0; i < 5; i++) {
+    await writer.command('SET', `job:${i}`, '1');
+    expect(await send('DBSIZE')).toBe('6000');
+    await writer.command('SET', `lock:${i}`, '1');
+    expect(await new TextClient(client).query('MULTI', 'DBSIZE', 'EXEC')).toContain('[6000]');
+  }
+});
+
+test.each([
+  ['alone', ['FLUSHDB']],
+  ['in a transaction', ['MULTI', 'FLUSHDB', 'EXEC']],
+  ['in a script', ["EVAL redis.call('flushdb') 0"]],
+  ['in a script that catches errors', ["EVAL redis.pcall('FLUSHDB','async') 0"]],
+])('keeps the other databases after FLUSHDB %s, on every port', async (_, commands) => {
+  await fillOtherDatabases();
+  const before = await listDatabases(client);
+  for (const address of pair.proxies.flatMap((one) => [one.address, one.standaloneAddress])) {
+    await send('MSET', 'a', '1', 'b', '1');
+    await using caller = await RawClient.connect(address ?? '');
+    await new TextClient(caller).query(...commands);
+    expect(Number(await send('DBSIZE'))).toBeLessThan(2);
+    const others = (await listDatabases(client)).filter((line) => !line.startsWith('db0:'));
+    expect(others).toEqual(before);
+  }
+});
+
+test('flushes a large database 0 in steps, and finds its only key among many others', async () => {
+  await send('SELECT', '1');
+  await send('MSET', ...Array.from({ length: 22_000 }, (_, i) => `${i}`));
+  await send('SELECT', '0');
+  await send('MSET', 'a', '1', 'b', '1');
+  expect(await send('FLUSHDB')).toBe('OK');
+  await send('SET', '{1}', '1');
+  expect(await send('RANDOMKEY')).toBe('{1}');
+  expect(await new TextClient(client).query('DBSIZE', 'SELECT 1', 'DBSIZE')).toEqual([
+    '1',
+    'OK',
+    '11000',
+  ]);
+});
+
+test('scans if the servers do not allow scripts', async () => {
+  const setRule = async (rule: string): Promise<void> => {
     for (const { address } of pair.redis) {
       await using server = await RawClient.connect(address);
-      await server.command('DEBUG', 'POPULATE', count, prefix);
+      await server.command('ACL', 'SETUSER', 'default', rule);
     }
   };
-  await populate('51000', 'key');
-  expect(await send('DBSIZE')).toBe('102000');
-  await populate('51000', 'undermoon:db:{1}');
-  // The tolerance is about nine standard deviations.
-  expect(Math.abs(Number(await send('DBSIZE')) - 102_000)).toBeLessThan(20_000);
+  await fillOtherDatabases();
+  await setRule('-eval');
+  onTestFinished(() => setRule('+@all'));
+  const commands = ['SET a 1', 'DBSIZE', 'RANDOMKEY', 'FLUSHDB', 'DBSIZE', 'SELECT 1', 'DBSIZE'];
+  const replies = await new TextClient(client).query(...commands);
+  expect(replies).toEqual(['OK', '1', 'a', 'OK', '0', 'OK', '1']);
+});
+
+test('hides the other databases from scripts and from the cluster port', async () => {
+  await fillOtherDatabases();
+  const script =
+    "return {redis.call('dbsize'),#redis.call('keys','*'),#redis.pcall('scan',0)[2],redis.call('randomkey')}";
+  for (const { address } of pair.proxies) {
+    await using caller = await RawClient.connect(address);
+    const commands = ['DBSIZE', 'RANDOMKEY', ['EVAL', script, '0'], 'MULTI', 'DBSIZE', 'EXEC'];
+    const replies = await new TextClient(caller).query(...commands);
+    expect(replies).toEqual(['0', '(nil)', '[0 0 0 (nil)]', 'OK', 'QUEUED', '[0]']);
+  }
+});
+
+test('reports changes in other databases only to those who ask for them', async () => {
+  await send('CONFIG', 'SET', 'notify-keyspace-events', 'KE$');
+  onTestFinished(async () => void (await send('CONFIG', 'SET', 'notify-keyspace-events', '')));
+  await using listener = await pair.connect();
+  await listener.command('HELLO', '3');
+  await listener.command('CLIENT', 'TRACKING', 'ON', 'BCAST');
+  await listener.send('SUBSCRIBE __keyevent@0__:set\r\nPSUBSCRIBE *@0__:* __key*__:*\r\n');
+  await listener.command('PING');
+  const start = listener.receivedBytes.length;
+  // Both keys are in one slot, so their messages arrive in order.
+  await new TextClient(client).query('SELECT 1', 'SET job 1', 'SELECT 0', 'SET {1}last 1');
+  const getText = (): string => listener.receivedBytes.toString('latin1', start);
+  // One invalidation, one message, and two for each pattern.
+  await expect.poll(() => getText().split('{1}last').length - 1).toBe(6);
+  expect(getText().match(/\S+\r\n\$\d+\r\n\S+\r\n\$\d+\r\njob|\S+\r\n\$\d+\r\n\S+:job/g)).toEqual([
+    '__key*__:*\r\n$18\r\n__keyspace@1__:job',
+    '__key*__:*\r\n$18\r\n__keyevent@1__:set\r\n$3\r\njob',
+  ]);
+  expect(getText()).not.toContain('undermoon');
 });

@@ -104,7 +104,12 @@ describe.each([
     const getAddress = (): string | null => shards.proxies[0]?.standaloneAddress ?? null;
 
     beforeAll(async () => {
-      const options = { databases: 4, authenticate: grantFromPassword, controlPassword: 'control' };
+      const options = {
+        databases: 4,
+        databasesInOneSlot: '',
+        authenticate: grantFromPassword,
+        controlPassword: 'control',
+      };
       [redis, shards] = await Promise.all([
         startRedis({ engine: engine ?? '' }),
         Shards.start(2, options, {}, engine ?? undefined),

@@ -41,9 +41,6 @@ export class Shards {
         ...RELAXED_TIMEOUTS,
         address: '127.0.0.1:0',
         standaloneAddress: '127.0.0.1:0',
-        // With several databases, DBSIZE, FLUSHDB and RANDOMKEY are rejected in transactions.
-        databases: 1,
-        databasesInOneSlot: '',
         ...proxyOptions,
       }),
     );

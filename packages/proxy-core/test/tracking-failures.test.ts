@@ -291,10 +291,7 @@ test('replies to a multi-server command before sending its invalidations', async
 test.each(['FLUSHALL', 'MULTI|FLUSHDB|EXEC'])(
   'sends one invalidation when the client or another one flushes all servers: %s',
   async (emptying) => {
-    const fixture = await start({ standaloneAddress: '127.0.0.1:0', databases: 1 }, [
-      '0-8191',
-      '8192-16383',
-    ]);
+    const fixture = await start({ standaloneAddress: '127.0.0.1:0' }, ['0-8191', '8192-16383']);
     const standalone = fixture.proxy.standaloneAddress ?? '';
     const client = await connect(standalone);
     const writer = await connect(standalone);

@@ -7,6 +7,7 @@ import {
   resolveCommand,
 } from '@undermoon/commands';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { DEFAULT_DATABASE_SCRIPT } from '../protocol/default-database.ts';
 
 const KEY_NOT_MIGRATED = 'TRYAGAIN key has not been migrated from the undermoon 0.6 proxy yet';
 const NO_FLUSH = 'TRYAGAIN cannot flush during a slot migration with an undermoon 0.6 proxy';
@@ -35,7 +36,7 @@ export class NeededKeys {
       if (id === COMMAND_ID.EXEC || id === COMMAND_ID.DISCARD) this.#isInTransaction = false;
       const isInTransaction = this.#isInTransaction;
       // A flush would miss keys that arrive later, or delete the other proxy's keys too.
-      const isFlush = id === COMMAND_ID.FLUSHALL || id === COMMAND_ID.FLUSHDB;
+      const isFlush = this.#isFlush(id, bytes);
       commands.push({
         bytes: isFlush
           ? encodeFailingCommand(NO_FLUSH, isInTransaction)
@@ -46,6 +47,12 @@ export class NeededKeys {
       start = end;
     }
     return commands;
+  }
+
+  #isFlush(id: number, bytes: Buffer): boolean {
+    if (id !== COMMAND_ID.EVAL) return id === COMMAND_ID.FLUSHALL || id === COMMAND_ID.FLUSHDB;
+    const [, script, , name] = getArgViews(this.#scanner, bytes);
+    return String(name) === 'flushdb' && String(script) === DEFAULT_DATABASE_SCRIPT;
   }
 
   /** For an unknown command, such as a module's, every argument is treated as a key. */

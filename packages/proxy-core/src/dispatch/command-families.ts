@@ -18,6 +18,7 @@ import { handleLocalCommand } from '../commands/local/local-commands.ts';
 import { handleServerConfig } from '../commands/fan-out/server-config.ts';
 import { runInDatabase } from '../commands/fan-out/database-commands.ts';
 import { runOnAll } from '../commands/fan-out/fan-out-commands.ts';
+import { isForOneDatabase } from '../commands/fan-out/server-commands.ts';
 import { handleInfo } from '../commands/fan-out/info-command.ts';
 import {
   getChannelSlot,
@@ -51,7 +52,7 @@ import {
 } from '../forwarding/waits-for-table.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 import { isReplicaNode } from '../request/routes.ts';
-import { checkDatabaseSupport, isForOneDatabase } from './databases.ts';
+import { checkDatabaseSupport } from './databases.ts';
 import { rejectCommand } from './validate-command.ts';
 import { runAtServer } from './to-server.ts';
 import { handleUmctl } from './umctl.ts';
@@ -67,13 +68,17 @@ type FamilyHandler = (
 ) => Progress;
 
 const forwardToControlTimed = withTiming(forwardToControl);
+const runInDatabaseTimed = withTiming((client, scanner, { bytes }, id) =>
+  runInDatabase(client, id, copyArgs(scanner, bytes)),
+);
 
 const BY_NUMBER: Readonly<Record<(typeof FAMILY)[keyof typeof FAMILY], FamilyHandler>> = {
   [FAMILY.KEYS]: runAtServer,
   [FAMILY.CHANNELS]: runPubsubCommand,
   [FAMILY.UMFORWARD]: runForwarded,
-  [FAMILY.ALL_SERVERS]: withoutKeys((client, scanner, { bytes }, id) => {
-    (isForOneDatabase(client, id) ? runInDatabase : runOnAll)(client, id, copyArgs(scanner, bytes));
+  [FAMILY.ALL_SERVERS]: withoutKeys((client, scanner, span, id) => {
+    if (isForOneDatabase(client, id)) runInDatabaseTimed(client, scanner, span, id);
+    else runOnAll(client, id, copyArgs(scanner, span.bytes));
   }),
   // Commands that fan out to all servers are timed where they are sent.
   [FAMILY.SCRIPTS]: withoutKeys(handleScriptCommand),

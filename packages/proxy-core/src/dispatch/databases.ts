@@ -12,7 +12,7 @@ import {
   readLowerCaseArg,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { isDatabaseCommand } from '../commands/fan-out/database-commands.ts';
+import { isForOneDatabase, usesDatabaseScript } from '../commands/fan-out/server-commands.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { findScriptSource } from '../commands/scripts/script-source.ts';
 import { hashScript } from '../commands/scripts/script-lookup.ts';
@@ -37,16 +37,6 @@ export function hasNamespace(client: Client): boolean {
 /** Checks whether the client can select a database. Cluster clients have only database 0. */
 function hasDatabases(client: Client): boolean {
   return client.context.options.databases > 1 && !isInCluster(client);
-}
-
-/**
- * Checks whether a command for all servers has to be limited to the client's namespace. On the cluster port DBSIZE is
- * not, because that needs a scan, and other proxies need the commands as they are.
- */
-export function isForOneDatabase(client: Client, id: number): boolean {
-  if (client.session.tenant !== null) return isDatabaseCommand(id) || id === COMMAND_ID.FLUSHALL;
-  if (client.context.options.databases === 1 || !isDatabaseCommand(id)) return false;
-  return !isInCluster(client) || (id !== COMMAND_ID.DBSIZE && !seesInternalKeys(client));
 }
 
 /**
@@ -134,9 +124,9 @@ export function getReplyTransform(
 
 const OTHER_SELECT =
   'the following commands would still run in the current database; send it before MULTI or after EXEC';
-const READS_ALL = 'it has to scan the keys of all servers';
+const READS_ALL = 'it has to scan the keys of all servers; send it outside MULTI';
 const NO_EVENTS =
-  'keyspace notifications are published only for database 0, with prefixed key names; subscribe there';
+  'for databases other than 0, use PSUBSCRIBE with a pattern for all databases, such as __keyevent@*__:expired';
 const EVENTS_ELSEWHERE = /^__key(?:space|event)@(?!0__)\d+__:/;
 
 /**
@@ -150,11 +140,9 @@ export function checkDatabaseSupport(
   { bytes }: Span,
 ): Buffer | null {
   const { context, session } = client;
-  if (session.transaction !== null && isForOneDatabase(client, id)) {
-    const scope = session.tenant === null ? 'with several databases' : 'for a tenant';
-    const feature = `${commandName(id)} in MULTI ${scope}`;
-    const fix = session.tenant === null ? '; send it outside MULTI, or set databases = 1' : '';
-    return errorReply(formatUnsupportedError(feature, READS_ALL + fix));
+  if (session.transaction !== null && isForOneDatabase(client, id) && !usesDatabaseScript(client)) {
+    const scope = session.tenant === null ? `in database ${session.database}` : 'for a tenant';
+    return errorReply(formatUnsupportedError(`${commandName(id)} in MULTI ${scope}`, READS_ALL));
   }
   if (!hasDatabases(client)) return null;
   if (id === COMMAND_ID.SUBSCRIBE || id === COMMAND_ID.PSUBSCRIBE) {

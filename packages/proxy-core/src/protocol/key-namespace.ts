@@ -28,6 +28,14 @@ export function getDatabasePrefix(database: number, options: DatabaseOptions): s
   return `${NAMESPACE_PREFIX}${isInOneSlot ? `{${database}}` : database}:`;
 }
 
+const DATABASE_PREFIX = new RegExp(String.raw`^${NAMESPACE_PREFIX}\{?(\d+)\}?:`);
+
+/** Splits a stored key into its database and the name that clients use. Returns `null` if it has no database prefix. */
+export function parseNamespacedKey(stored: string): { database: number; key: string } | null {
+  const found = DATABASE_PREFIX.exec(stored);
+  return found && { database: Number(found[1]), key: stored.slice(found[0].length) };
+}
+
 /** Parses a comma-separated list of database numbers, such as "1, 2". */
 export function parseDatabaseList(list: string): readonly number[] {
   return list.trim() === '' ? [] : list.split(',').map((item) => Number(item.trim() || Number.NaN));

@@ -7,6 +7,7 @@ import {
   singleKeyIndex,
 } from '@undermoon/commands';
 import { SLOT_COUNT } from '@undermoon/slots';
+import { DEFAULT_DATABASE_FUNCTION } from '../protocol/default-database.ts';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { skipConfinement } from './confined-script.ts';
@@ -39,8 +40,26 @@ const UNAVAILABLE = ` ${COMMAND_NAMES.filter((name, id) => getUnsupportedError(i
 /** Commands that show the arguments of other commands, including writes to reserved keys. */
 const COMMAND_LOGS = 'slowlog commandlog ';
 
+const KEYSPACE_COMMANDS = ' flushall flushdb dbsize randomkey keys scan ';
+
 const OTHER_DATABASE = 'Script attempted to access another database';
 const RESERVED_NAME = 'Script attempted to access a reserved key or channel';
+
+/** Defines `safe(run, ...)`, which calls a command with `call` or `try` and keeps it away from other databases. */
+const RUN_IN_DATABASE = `local function safe(run,c,...)
+local name=type(c)=='string' and string.lower(c)
+if not name or not string.find('${KEYSPACE_COMMANDS}',' '..name..' ',1,true) then return run(c,...) end
+local function denied(...) return R.acl_check_cmd and select(2,pcall(R.acl_check_cmd,...))==false end
+if denied(c,...) then return run(c,...) end
+if name=='flushall' then return run('flushdb',...) end
+if name=='dbsize' and (select('#',...)>0 or denied('keys','*') or denied('scan','0')) then return run(c,...) end
+${DEFAULT_DATABASE_FUNCTION}
+if run==call then return db0(call,name,false,...) end
+local failure
+local function strict(...) local r=try(...) if type(r)=='table' and r.err then failure=r error(r.err) end return r end
+local _,reply=pcall(db0,strict,name,false,...)
+return failure or reply
+end`;
 
 /**
  * Builds the Lua guard that is prepended to a script. It rejects access to other databases, to reserved names, and
@@ -48,7 +67,8 @@ const RESERVED_NAME = 'Script attempted to access a reserved key or channel';
  * for keys that share the hash tag of a declared key. If a script has no declared keys and its first key is on
  * another server, it aborts without side effects, so that it can be retried there.
  *
- * FLUSHALL becomes FLUSHDB, which keeps the migration record, unless the server is going to deny it anyway.
+ * FLUSHALL becomes FLUSHDB, which keeps the migration record, and other commands on the whole keyspace are limited to
+ * database 0, unless the server is going to deny them anyway.
  *
  * Servers compare names and options only up to a NUL byte, so options are matched by prefix.
  *
@@ -116,12 +136,9 @@ if done or #K>0 then return '${NON_LOCAL_KEY}; ${NON_LOCAL_HINT}' end
 lost=s
 error('${NON_LOCAL_KEY} (slot '..(s-1)..')',0)
 end
-local function safe(c,...)
-if type(c)=='string' and #c==8 and string.lower(c)=='flushall' and (not R.acl_check_cmd or R.acl_check_cmd(c)) then return 'flushdb',... end
-return c,...
-end
-return function(...) local s=check(...) if s then error(refuse(s),0) end done=true return call(safe(...)) end,
-function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=true return try(safe(...)) end`);
+${RUN_IN_DATABASE}
+return function(...) local s=check(...) if s then error(refuse(s),0) end done=true return safe(call,...) end,
+function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=true return safe(try,...) end`);
 
 const GUARD = buildGuard(false);
 const NAMESPACED_GUARD = buildGuard(true);

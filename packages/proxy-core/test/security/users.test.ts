@@ -466,7 +466,7 @@ test('the cluster port shows and flushes only database 0', async () => {
   expect(formatReply(await subscriber.reply())).toBe('[message __keyevent@0__:set {b}]');
   expect((await send(client, 'MULTI', 'KEYS *', 'EXEC')).at(-1)).toBe('[[{b}]]');
   expect((await send(client, 'SLOWLOG GET -1'))[0]).not.toContain('undermoon:');
-  expect((await send(client, 'MULTI', 'FLUSHDB', 'EXEC')).at(-1)).toMatch(/^EXECABORT/);
+  expect((await send(client, 'MULTI', 'FLUSHDB', 'EXEC')).at(-1)).toBe('[OK]');
   expect(await send(client, 'FLUSHDB', 'GET {b}')).toEqual(['OK', 'null']);
   expect(await send(standalone, 'GET {b}')).toEqual(['other']);
 });

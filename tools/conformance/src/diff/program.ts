@@ -46,6 +46,7 @@ export interface Batch {
 
 /** Commands that touch random keys, scan only one of several servers, or that the proxy implements with a scan. */
 const SWEPT_AFTER: ReadonlySet<string> = new Set([
+  'info',
   'randomkey',
   'scan',
   'cluster|countkeysinslot',

@@ -266,7 +266,8 @@ const MAKERS: ReadonlyMap<string, ArgMaker> = new Map<string, ArgMaker>([
     'dbindex',
     mostly(
       oneOf('0'),
-      oneOf('1', '15', '16', '-1', 'x', '', '99999999999', '2147483648', '00', '+0'),
+      // The comparison of the data covers database 0 only.
+      oneOf('17', '100', '16', '-1', 'x', '', '99999999999', '2147483648', '00', '+0'),
       0.6,
     ),
   ],

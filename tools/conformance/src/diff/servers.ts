@@ -19,7 +19,7 @@ export interface Servers {
 export async function startServers(port: Port): Promise<Servers> {
   const targets = await Promise.all(
     port === 'standalone'
-      ? [startStandalonePort({ databases: 1 }), startPlainRedis(['--databases', '1'])]
+      ? [startStandalonePort(), startPlainRedis()]
       : [startClusterPort(), startClusterRedis()],
   );
   const [ours, theirs] = await Promise.all([openSide(targets[0]), openSide(targets[1])]);

@@ -52,7 +52,7 @@ const PAIRS: Readonly<Record<string, Pair>> = {
     flags: ['--singledb', ...FLAGS],
     skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
-    startPort: () => startStandalonePort({ databases: 1 }),
+    startPort: startStandalonePort,
   },
   databases: {
     flags: FLAGS,

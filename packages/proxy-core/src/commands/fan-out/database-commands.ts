@@ -15,74 +15,64 @@ import type { Client } from '../../request/proxy-context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { replyAsync, sendEachByKey, pause } from './send-by-key.ts';
 import { planOnAll } from './fan-out-commands.ts';
-import { countOtherDatabases, planInfo } from './keyspace-info.ts';
+import { hasValidFlushMode, REPLY_COUNTING, usesDatabaseScript } from './server-commands.ts';
+import { PEER_USER } from '../../auth/principal.ts';
+import { REPLY_NEEDS_SCAN, TEMPORARY_PREFIXES } from '../../protocol/default-database.ts';
+import { startsWith } from '../../protocol/reserved-names.ts';
 import { fetchReplies } from './fan-out-call.ts';
 
 const KEYS_PER_PAGE = '1000';
 /** RANDOMKEY stops scanning once it has this many candidates. */
 const RANDOM_CANDIDATES = 100;
-/** In database 0, RANDOMKEY asks the servers this many times before it scans. */
-const RANDOM_TRIES = 4;
-/** DBSIZE in database 0 is exact up to this number of keys in all databases. */
-const SCANNED_KEYS_MAX = 100_000;
-const INFO_KEYSPACE = encodeCommand(['INFO', 'keyspace']);
 const BLOCKED_RETRY_MS = 5;
-/** Temporary keys of cross-slot commands in flight, which may belong to a client of another database. */
-const TEMPORARY = /^undermoon:(?:moving|reading):/;
+const COUNTING_RETRY_MS = 10;
+/** Kvrocks does not allow FLUSHDB in scripts, and a server may have disabled EVAL or KEYS. */
+const SCRIPT_REJECTED =
+  /not allowed from script|^-NOPERM |unknown (?:Redis )?command|can't run this command/i;
 
-/**
- * Database-wide commands. All databases share one keyspace on the servers, so these cannot be forwarded as they
- * are.
- */
-const DATABASE_HANDLERS: ReadonlyMap<number, (client: Client) => Promise<Buffer>> = new Map([
+/** The emulations of database-wide commands that scan all servers. */
+const SCANS: ReadonlyMap<number, (client: Client) => Promise<Buffer>> = new Map([
   [COMMAND_ID.DBSIZE, countKeys],
+  [COMMAND_ID.FLUSHALL, flushTenant],
   [COMMAND_ID.FLUSHDB, flushDatabase],
   [COMMAND_ID.RANDOMKEY, pickRandomKey],
 ]);
 
-export function isDatabaseCommand(id: number): boolean {
-  return DATABASE_HANDLERS.has(id);
+/**
+ * Runs DBSIZE, FLUSHDB, RANDOMKEY or a tenant's FLUSHALL. All databases share one keyspace on the servers, so these
+ * cannot be forwarded as they are.
+ */
+export function runInDatabase(client: Client, id: number, args: readonly Buffer[]): void {
+  const scan = SCANS.get(id);
+  if (scan === undefined || !hasValidFlushMode(args)) client.reply(REPLY_SYNTAX);
+  else if (!usesDatabaseScript(client)) replyAsync(client, scan(client));
+  else replyAsync(client, runScriptOrScan(client, id, args, scan));
 }
 
-/** Emulates DBSIZE, FLUSHDB, RANDOMKEY or a tenant's FLUSHALL by scanning all servers. */
-export function runInDatabase(client: Client, id: number, args: readonly Buffer[]): void {
-  const run = id === COMMAND_ID.FLUSHALL ? flushTenant : DATABASE_HANDLERS.get(id);
-  const isValid = args.length === 1 || (args.length === 2 && /^a?sync$/i.test(String(args[1])));
-  if (run === undefined || !isValid) client.reply(REPLY_SYNTAX);
-  else replyAsync(client, run(client));
+async function runScriptOrScan(
+  client: Client,
+  id: number,
+  args: readonly Buffer[],
+  scan: (client: Client) => Promise<Buffer>,
+): Promise<Buffer> {
+  for (;;) {
+    const reply = await sendToAll(client, id, args);
+    // Another proxy waits and scans itself, because its connection is shared by many clients.
+    if (client.session.principal.user === PEER_USER) return reply;
+    const isRejected = isError(reply) && SCRIPT_REJECTED.test(reply.toString('latin1'));
+    if (isRejected || reply.equals(REPLY_NEEDS_SCAN)) return scan(client);
+    if (!reply.equals(REPLY_COUNTING) || client.isClosed) return reply;
+    await pause(client, COUNTING_RETRY_MS);
+  }
 }
 
 async function countKeys(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
-  const count =
-    keyPrefix === '' ? await countDefaultDatabase(client) : await countByScan(client, keyPrefix);
-  return Buffer.isBuffer(count)
-    ? count
-    : encodeClientReply(client, (writer) => writer.integer(count));
-}
-
-/** Subtracts the other databases from the servers' DBSIZE. A large keyspace is sampled instead of scanned. */
-async function countDefaultDatabase(client: Client): Promise<number | Buffer> {
-  const reply = await sendToAll(client, COMMAND_ID.DBSIZE, ['DBSIZE']);
-  if (isError(reply)) return reply;
-  const total = Number(reply.toString('latin1', 1));
-  const isScanned = total <= SCANNED_KEYS_MAX || client.context.options.upstream !== null;
-  const others = await (isScanned ? countByScan(client, NAMESPACE_PREFIX) : countBySample(client));
-  return Buffer.isBuffer(others) ? others : Math.max(0, total - others);
-}
-
-async function countByScan(client: Client, prefix: string): Promise<number | Buffer> {
   let count = 0;
-  const error = await scanPages(client, prefix, (keys) => {
-    count += keys.length;
+  const error = await scanPages(client, keyPrefix, (keys) => {
+    count += keys.filter((key) => isInNamespace(getBulkPayload(key), keyPrefix)).length;
   });
-  return error ?? count;
-}
-
-async function countBySample(client: Client): Promise<number | Buffer> {
-  const { parts, toTexts } = planInfo(client.context, INFO_KEYSPACE, true);
-  const replies = await fetchReplies(client, parts);
-  return replies.find((reply) => isError(reply)) ?? countOtherDatabases(toTexts(replies));
+  return error ?? encodeClientReply(client, (writer) => writer.integer(count));
 }
 
 async function flushDatabase(client: Client): Promise<Buffer> {
@@ -113,23 +103,13 @@ function deleteKeys(
 ): Promise<Buffer | null> {
   const isOwn = (key: Buffer): boolean =>
     prefixes.some((prefix) => isInNamespace(key, prefix)) &&
-    !TEMPORARY.test(key.toString('latin1'));
+    !TEMPORARY_PREFIXES.some((prefix) => startsWith(prefix, key, 0, key.length));
   return scanPages(client, head, (keys) => unlink(client, keys.map(getBulkPayload).filter(isOwn)));
 }
 
-/**
- * Returns a random key of the servers if it is in database 0. Otherwise picks one of the first keys found, so only in
- * a small database can every key be returned.
- */
+/** Picks one of the first keys found, so only in a small database can every key be returned. */
 async function pickRandomKey(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
-  const tries = keyPrefix === '' ? RANDOM_TRIES : 0;
-  for (let i = 0; i < tries; i++) {
-    const reply = await sendToAll(client, COMMAND_ID.RANDOMKEY, ['RANDOMKEY']);
-    if (isError(reply)) return reply;
-    const isKey = /^\$\d/.test(reply.toString('latin1', 0, 2));
-    if (isKey && isInNamespace(getBulkPayload(reply), '')) return reply;
-  }
   const found: Buffer[] = [];
   const end = await scanPages(client, keyPrefix, (keys) => {
     found.push(...keys.filter((key) => isInNamespace(getBulkPayload(key), keyPrefix)));
@@ -162,7 +142,11 @@ async function scanPages(
   return null;
 }
 
-async function sendToAll(client: Client, id: number, args: readonly string[]): Promise<Buffer> {
+async function sendToAll(
+  client: Client,
+  id: number,
+  args: readonly (string | Buffer)[],
+): Promise<Buffer> {
   // The owner of a blocked slot is unknown until the handover ends.
   while (client.context.slots !== client.context.table.slots) await pause(client, BLOCKED_RETRY_MS);
   const plan = planOnAll(

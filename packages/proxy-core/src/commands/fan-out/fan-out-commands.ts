@@ -11,6 +11,7 @@ import {
   concatReplies,
   splitElements,
   type FanOutPart,
+  getBulkPayload,
   pickFirstReply,
   type Merge,
   type SplitRule,
@@ -41,6 +42,8 @@ import { moveAcross, MOVE_COMMANDS } from './move-across.ts';
 import { setConditionally, setIfNone } from './set-if-none.ts';
 import { isPop, runPopCommand } from './pop-across.ts';
 import { isStreamRead, readStreams } from './read-streams.ts';
+import { encodeForServer, subtractOtherKeys } from './server-commands.ts';
+import { isInNamespace } from '../../protocol/key-namespace.ts';
 import { sortAcross } from './sort-across.ts';
 import { getPartConnections, sendParts } from './fan-out-call.ts';
 import { deferIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
@@ -245,23 +248,32 @@ export function runOnAll(client: Client, id: number, args: readonly Buffer[]): v
 }
 
 /**
- * Encodes a command for all servers. FLUSHALL becomes FLUSHDB: all client keys are in database 0, and FLUSHALL
- * would also delete the migration record.
+ * Plans a command that runs on all servers. Returns the reply itself if no server needs to be queried.
+ * @param isQueued Set in a transaction, whose commands are encoded for their server only when they are sent.
  */
-export function encodeForServers(id: number, args: readonly Buffer[]): Buffer {
-  return encodeCommand(id === COMMAND_ID.FLUSHALL ? ['FLUSHDB', ...args.slice(1)] : args);
-}
-
-/** Plans a command that runs on all servers. Returns the reply itself if no server needs to be queried. */
-export function planOnAll(client: Client, id: number, args: readonly Buffer[]): Plan | Buffer {
-  const { servers } = client.context;
+export function planOnAll(
+  client: Client,
+  id: number,
+  args: readonly Buffer[],
+  isQueued = false,
+): Plan | Buffer {
+  const { servers, table } = client.context;
   if (servers.length === 0) return REPLY_SLOT_DOWN;
   if (id === COMMAND_ID.SCAN) return planScan(client, args);
-  const command = encodeForServers(id, args);
-  const parts = servers.map((_, target): FanOutPart => ({ target, command, keys: [] }));
+  const parts = servers.map(({ address }, target): FanOutPart => {
+    const server = { address, kind: getBackendKind(table, target) };
+    const command = isQueued ? encodeCommand(args) : encodeForServer(client, { id, args }, server);
+    return { target, command, keys: [] };
+  });
+  const merge = id === COMMAND_ID.DEBUG ? mergeDebugReplies : unlessError(getMerge(client, id));
+  const mergeCounts: Merge = (sent, replies) =>
+    merge(
+      sent,
+      replies.map((reply, i) => subtractOtherKeys(client, sent[i]?.target ?? 0, reply)),
+    );
   return {
-    parts: client.context.table.hasStrayKeys ? addStrayKeyProbes(client, id, parts) : parts,
-    merge: id === COMMAND_ID.DEBUG ? mergeDebugReplies : unlessError(getMerge(client, id)),
+    parts: table.hasStrayKeys ? addStrayKeyProbes(client, id, parts) : parts,
+    merge: id === COMMAND_ID.DBSIZE ? mergeCounts : merge,
   };
 }
 
@@ -318,7 +330,8 @@ function countServedKeys(
   return replies.flatMap((reply, i) => {
     if (parts[i]?.command === SAMPLE) return [];
     const page = parts[i + 1]?.command === SAMPLE ? replies[i + 1] : undefined;
-    const keys = page === undefined ? [] : splitElements(splitElements(page)[1] ?? page);
+    const sample = page === undefined ? [] : splitElements(splitElements(page)[1] ?? page);
+    const keys = sample.filter((key) => isInNamespace(getBulkPayload(key), ''));
     if (keys.length === 0) return [reply];
     const own = keys.filter((key) => isServedKey(client, parts[i]?.target ?? 0, key)).length;
     const count = Number(reply.toString('latin1', 1)) * (own / keys.length);

@@ -2,7 +2,7 @@
 // turns their Keyspace section into the databases that clients see.
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import { NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
+import { NAMESPACE_PREFIX, parseNamespacedKey } from '../../protocol/key-namespace.ts';
 import { isError } from '../../protocol/replies.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { type FanOutPart, getBulkPayload, splitElements } from '../../protocol/split-command.ts';
@@ -11,7 +11,6 @@ import type { ProxyContext } from '../../request/proxy-context.ts';
 /** Returns about 1000 keys in hash order, which is unrelated to their names. */
 const SAMPLE = encodeCommand(['SCAN', '0', 'COUNT', '1000']);
 const DATABASE_LINE = /^db(\d+):keys=(\d+),expires=(\d+)(.*)\r\n/gm;
-const DATABASE_PREFIX = new RegExp(String.raw`^${NAMESPACE_PREFIX}\{?(\d+)\}?:`);
 
 /** An INFO command for all servers, and the function that turns the replies into one INFO text per server. */
 export interface InfoPlan {
@@ -73,13 +72,5 @@ function splitKeyspace(info: Buffer, page: Buffer | undefined): Buffer {
 function findDatabase(element: Buffer): number | null {
   const name = getBulkPayload(element).toString('latin1', 0, NAMESPACE_PREFIX.length + 8);
   if (!name.startsWith(RESERVED_KEY_PREFIX)) return 0;
-  const index = DATABASE_PREFIX.exec(name)?.[1];
-  return index === undefined ? null : Number(index);
-}
-
-/** Sums the keys of the databases other than 0 in the texts of an `InfoPlan`. */
-export function countOtherDatabases(texts: readonly Buffer[]): number {
-  return texts
-    .flatMap((text) => [...text.toString('latin1').matchAll(DATABASE_LINE)])
-    .reduce((sum, [, index, keys]) => (index === '0' ? sum : sum + Number(keys)), 0);
+  return parseNamespacedKey(name)?.database ?? null;
 }

@@ -4,6 +4,7 @@ import { PushFrames } from '../../backend/push-frames.ts';
 import { BackendHandshake } from '../../backend/backend-handshake.ts';
 import { type BackendOptions, getConnectTarget } from '../../backend/backend-connection.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
+import { DEFAULT_DATABASE_SCRIPT } from '../../protocol/default-database.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 
 const MONITOR = encodeCommand(['MONITOR']);
@@ -11,6 +12,8 @@ const SET_NAME = ['CLIENT', 'SETNAME', 'undermoon-monitor'];
 /** Matches the start of a MONITOR line for a command called by a script. */
 const SCRIPT_LINE = /^\+[\d.]+ \[\d+ lua\] /;
 const HEAD_BYTES = 48;
+/** Follows the client's address in the line of a script that the proxy runs in place of a command. */
+const OWN_SCRIPT = `] "EVAL" "${DEFAULT_DATABASE_SCRIPT}" `;
 
 export interface ScriptMonitorOptions {
   readonly server: BackendOptions;
@@ -31,6 +34,7 @@ export class ScriptMonitor implements ConnectHandler {
   readonly #transport: Transport;
   readonly #handshake: BackendHandshake;
   readonly #lines: PushFrames;
+  #isOwnScript = false;
 
   constructor(loop: DataLoop, options: ScriptMonitorOptions) {
     this.#options = options;
@@ -79,9 +83,10 @@ export class ScriptMonitor implements ConnectHandler {
   }
 
   #onLine(line: Buffer): void {
-    if (this.isOn && SCRIPT_LINE.test(line.toString('latin1', 0, HEAD_BYTES))) {
-      this.#options.onLine(line);
-    }
+    if (!SCRIPT_LINE.test(line.toString('latin1', 0, HEAD_BYTES))) {
+      const start = Math.max(0, line.indexOf('] "'));
+      this.#isOwnScript = line.toString('latin1', start, start + OWN_SCRIPT.length) === OWN_SCRIPT;
+    } else if (this.isOn && !this.#isOwnScript) this.#options.onLine(line);
     this.isOn = true;
   }
 }

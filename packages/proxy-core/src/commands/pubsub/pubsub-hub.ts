@@ -11,7 +11,7 @@ import { getEventKey, isClusterWide, isKeyspaceChannel, isServedKey } from './pu
 import { errorReply } from '../../protocol/replies.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { type Tenant, toClientChannel } from '../../protocol/tenant.ts';
-import { isHiddenKey } from '../../request/internal-keys.ts';
+import { seesInternalKeys } from '../../request/internal-keys.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
 import { Subscriptions, type TopicKind } from '../../session/subscriptions.ts';
 import { type Topic, TopicRegistry } from '../../session/topic-registry.ts';
@@ -20,8 +20,9 @@ import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import { PUBSUB_LINKS_LOST, PUBSUB_MESSAGES_DROPPED } from '../../stats/loop-counters.ts';
 import type { Client, PublishRoute, Pubsub } from '../../request/proxy-context.ts';
-import { isReplicatedHere } from '../../request/routes.ts';
+import { isInCluster, isReplicatedHere } from '../../request/routes.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
+import { toDatabaseEvent } from './database-event.ts';
 import { toTenantMessage } from './tenant-message.ts';
 import type { MessageSpan, UpstreamLink } from './upstream-link.ts';
 import { Upstreams, type UpstreamsListener, type UpstreamsOptions } from './upstreams.ts';
@@ -196,22 +197,25 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const { address } = link.options;
     const isPeer = link.options.kind.speaksUmctl;
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
-    const key = isEvent
-      ? getEventKey(channel, readMessagePayload(bytes, parts, end), link.options.database)
-      : null;
+    const payload = isEvent ? readMessagePayload(bytes, parts, end) : '';
+    const key = isEvent ? getEventKey(channel, payload, link.options.database) : null;
     const { sharesMessages } = link.options.kind;
     if (sharesMessages && !isEvent && kind !== 'shard' && !this.#isBusSource(link)) return;
     // During a migration, a Redis Cluster node executes commands for slots that it does not own yet.
     const isServed = key !== null && (sharesMessages || isServedKey(key, address, this.#table));
     if (isEvent && !isPeer && !isServed) return;
-    const internal =
-      key?.startsWith(RESERVED_KEY_PREFIX) === true ? Buffer.from(key, 'latin1') : null;
     const frames = new SharedFrame(bytes, start, end);
+    const isInternal = key?.startsWith(RESERVED_KEY_PREFIX) === true;
+    const event =
+      isInternal && kind === 'pattern' ? toDatabaseEvent(name, { channel, payload, key }) : null;
+    const inDatabase = event === null ? null : new SharedFrame(event, 0, event.length);
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
-      if (internal !== null && isHiddenKey(client, internal, 0, internal.length)) continue;
       if (isForeignEvent && !client.context.isStandalone) continue;
-      const frame = frames.viewAs(client.session.tenant)?.encodeFor(client);
+      const isHidden = isInternal && !seesInternalKeys(client);
+      if (isHidden && isInCluster(client)) continue;
+      const view = isHidden ? inDatabase : frames;
+      const frame = view?.viewAs(client.session.tenant)?.encodeFor(client);
       if (frame !== undefined) client.push(frame);
     }
     if (isPeer) return;

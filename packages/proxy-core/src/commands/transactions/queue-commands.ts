@@ -8,11 +8,11 @@ import {
   formatUnsupportedError,
   SLOT_NONE,
 } from '@undermoon/commands';
-import type { RequestScanner } from '@undermoon/resp';
+import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { buildServerConfigGet } from '../fan-out/server-config.ts';
-import { encodeForServers } from '../fan-out/fan-out-commands.ts';
+import { hasValidFlushMode, isForOneDatabase } from '../fan-out/server-commands.ts';
 import { recordQueuedScripts } from '../scripts/script-calls.ts';
-import { errorReply, REPLY_QUEUED } from '../../protocol/replies.ts';
+import { errorReply, REPLY_QUEUED, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
 import type { QueuedReply } from '../../session/transaction.ts';
 import { getTransactionLimits } from './transaction-commands.ts';
@@ -105,12 +105,15 @@ export function queueKeyless(
   id: number,
 ): void {
   const configGet = buildServerConfigGet(scanner, span, id);
+  const args = copyArgs(scanner, span.bytes);
   if (configGet !== null) queueForwarded(client, id, configGet, SLOT_NONE);
+  else if (isForOneDatabase(client, id) && !hasValidFlushMode(args))
+    queueLocal(client, args, REPLY_SYNTAX);
   else if (isForServer(client, id)) {
     recordQueuedScripts(client, id, scanner, span.bytes);
-    const bytes = encodeForServers(id, copyArgs(scanner, span.bytes));
+    const bytes = encodeCommand(args);
     queueForwarded(client, id, { bytes, start: 0, end: bytes.length }, SLOT_NONE);
-  } else queueLocal(client, copyArgs(scanner, span.bytes), findExecError(id));
+  } else queueLocal(client, args, findExecError(id));
 }
 
 /** Checks whether a keyless command in a transaction is forwarded rather than run by the proxy. */

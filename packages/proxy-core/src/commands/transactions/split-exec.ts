@@ -15,7 +15,6 @@ import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
-import { guardLate } from '../../forwarding/late-guard.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import { startExecTimer } from '../../forwarding/timed-call.ts';
@@ -26,6 +25,7 @@ import type { Client, RetryBudget, Redirected, Watching } from '../../request/pr
 import { BufferingSink, createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
 import type { Routes } from '../../request/routes.ts';
 import { createMultiRejectedReply, finishReply, translatePackedError } from './exec-call.ts';
+import { encodeQueued } from './send-transaction.ts';
 import {
   collectReplies,
   findFirstSlot,
@@ -254,7 +254,7 @@ function planSplit(client: Client, { command }: QueuedForwarded): Plan | Buffer 
   const { keys, table, secondScanner: scanner } = client.context;
   scanner.scan(command, 0, command.length);
   const id = resolveCommand(command, scanner);
-  if (isFannedOut(id)) return planOnAll(client, id, copyArgs(scanner, command));
+  if (isFannedOut(id)) return planOnAll(client, id, copyArgs(scanner, command), true);
   const split = findSplitRule(command, scanner, keys);
   if (split === null) return null;
   const { argumentsPerKey, merge } = split;
@@ -340,11 +340,13 @@ class ServerPart extends BufferingSink implements Redirected {
     this.#isPacked = backend.options.kind.speaksUmctl && commands.length > 0;
     this.awaitedCount = this.#isPacked ? 1 : commands.length + 2;
     this.unitSize = this.awaitedCount;
-    const queued = this.#isPacked
+    const bytes = this.#isPacked
       ? packCommands(commands)
-      : Buffer.concat([MULTI, ...commands, EXEC]);
-    const { hasUnguardedScript } = this.#exec.transaction;
-    const bytes = hasUnguardedScript ? guardLate(client.context, backend, queued) : queued;
+      : Buffer.concat([
+          MULTI,
+          encodeQueued(client, this.#exec.transaction, backend, commands),
+          EXEC,
+        ]);
     for (const digest of this.#exec.transaction.scripts)
       ensureScriptLoaded(client, group, backend, digest);
     const write = (): boolean => {
