@@ -400,6 +400,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       version: manifest.version,
       permits,
       databaseOptions: this.#options,
+      hasStandalonePort: this.#options.standaloneAddress !== null,
       hasControlPassword: (options.controlPassword ?? options.controlPasswordFile) !== null,
       getDefaultRules: () => options.users.defaultUser.rules,
       onShutdown: () => this.#onShutdown(),

@@ -10,6 +10,7 @@ import { decodeArg, writeError } from './command-args.ts';
 /** A server that is down for longer counts as failed. Matches the default of `backend_wait_timeout`. */
 const OUTAGE_MS = 1500;
 const QUOTED_BYTES_MAX = 512;
+const RELAYED: readonly string[] = ['SLOTS', 'SHARDS', 'NODES', 'INFO'];
 const NO_CLUSTER = 'CLUSTERDOWN This proxy is not part of a cluster; try another node';
 
 /** Executes CLUSTER. The subcommand and its arity have already been validated against the command table. */
@@ -37,19 +38,29 @@ export function getCachedReply(
 }
 
 /**
- * Starts CLUSTER SLOTS or CLUSTER SHARDS on a spare that knows a member, by relaying that member's reply. Returns
+ * Starts CLUSTER SLOTS, SHARDS, NODES or INFO on a spare that knows a member, by relaying that member's reply. Returns
  * `null` in all other cases.
  */
 export function relayTopology(
-  { former }: ControlState,
+  { former, clusterReplies, table }: ControlState,
   { args, session }: Pick<ControlCall, 'args' | 'session'>,
 ): Promise<Buffer> | null {
-  const name = decodeArg(args, 1)?.toUpperCase();
-  if (former.member === null || (name !== 'SLOTS' && name !== 'SHARDS')) return null;
+  const name = decodeArg(args, 1)?.toUpperCase() ?? '';
+  if (former.member === null || !RELAYED.includes(name)) return null;
+  const view = clusterReplies.getView(table);
+  const selfId = clusterReplies.getSelfId(table, false);
   return former.query(['CLUSTER', name]).then((reply) => {
     const writer = new RespWriter(session.protocol);
+    const text = reply === null || reply.type === 'error' ? null : getReplyText(reply);
     if (reply?.type === 'array') writeRelayed(writer, reply, name === 'SHARDS' ? [1, 3] : [3], 0);
-    else writeError(writer, NO_CLUSTER);
+    else if (text === null) writeError(writer, NO_CLUSTER);
+    else if (name === 'INFO') writer.verbatim('txt', text);
+    else {
+      // Clients expect to find the node that they are connected to, so it is listed as a master without slots.
+      const self = view.members.filter(({ nodeId }) => nodeId === selfId);
+      const lines = self.map((member) => `${formatNodeLine(view, member, selfId)}\n`);
+      writer.verbatim('txt', lines.join('') + text.replace(' myself,', ' '));
+    }
     return writer.take();
   });
 }

@@ -18,6 +18,7 @@ import type {
 import type { ServerPermits } from '../event-loop/server-permits.ts';
 import type { StatsSource } from '../stats/proxy-stats.ts';
 import type { FormerCluster } from './former-cluster.ts';
+import type { SlotlessPeers } from './slotless-peers.ts';
 import type { UserChanges } from './user-changes.ts';
 import type { Connectors } from '../sockets/connector.ts';
 
@@ -54,6 +55,8 @@ export interface ProxyControlOptions extends Connectors {
   readonly getDefaultRules?: () => string;
   /** Reported by UMCTL INFOUSERS. Default: false. */
   readonly hasControlPassword?: boolean;
+  /** Default: false. */
+  readonly hasStandalonePort?: boolean;
   /** Used by UMCTL DBPREFIX. Default: only database 0. */
   readonly databaseOptions?: DatabaseOptions;
 }
@@ -78,6 +81,7 @@ export interface ControlState {
   readonly migrator: SlotMigrator;
   readonly yielded: YieldedMasters;
   readonly former: FormerCluster;
+  readonly slotless: SlotlessPeers;
   readonly users: UserChanges;
   readonly clusterReplies: ClusterReplies;
   /** The routing table exactly as the metadata defines it. */

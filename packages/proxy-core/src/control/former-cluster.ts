@@ -48,6 +48,7 @@ export class FormerCluster {
   #former: Membership | null = null;
   /** The last cluster that this proxy was in. Its clients must never be sent to another one. */
   #lastName: ClusterName | null = null;
+  #seedName: ClusterName | null = null;
   #cancelTimer: CancelTimer = () => undefined;
   #cancelForwarding: CancelTimer = () => undefined;
 
@@ -55,6 +56,13 @@ export class FormerCluster {
     this.#clock = clock;
     this.#calls = new ProxyCalls(clock, CHECK_INTERVAL_MS, peers);
     this.#onChange = onChange;
+  }
+
+  /** The cluster of `member`, if the last heartbeat suggested it. Otherwise `null`. */
+  get suggested(): ClusterName | null {
+    return this.member !== null && this.#former?.clusterName === this.#seedName
+      ? this.#seedName
+      : null;
   }
 
   get tableFields(): Pick<RoutingTable, 'formerPeer' | 'formerRoutes'> {
@@ -70,6 +78,7 @@ export class FormerCluster {
     if (clusterName !== null) {
       this.stop();
       this.#lastName = clusterName;
+      this.#seedName = null;
       const members = [...getPeerAddresses(table).slice(0, MEMBERS_MAX), ...partners];
       this.#current = { clusterName, members, hasSlots: table.localNodes.length > 0 };
       return;
@@ -90,6 +99,9 @@ export class FormerCluster {
   /** Applies the suggestion in a heartbeat. `null` means that there is none, for example with several clusters. */
   onSeed(seed: Seed | null): void {
     if (this.#current !== null) return;
+    const before = this.suggested;
+    this.#seedName = seed?.clusterName ?? null;
+    if (this.suggested !== before) this.#onChange();
     if (this.#lastName === null) this.#withdrawUnless(seed);
     if (seed === null || this.member !== null || this.#routes !== null) return;
     const { clusterName, member } = seed;

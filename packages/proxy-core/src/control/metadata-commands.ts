@@ -1,5 +1,4 @@
 import {
-  NO_USERS,
   parseSetCluster,
   parseSetRepl,
   type SetCluster,
@@ -42,10 +41,8 @@ function installCluster(state: ControlState, command: SetCluster, writer: RespWr
   // Users go first, so that no event loop serves the cluster without them. Their hashes stay out of the table.
   const { users: _users, ...routing } = command;
   state.users.onMetadata(command);
-  // An empty user set tells the event loops that a coordinator relays changes to a broker. See `hasBroker`.
-  const isManaged = state.users.info.cluster !== null && state.heartbeatAt !== null;
-  const meta = isManaged ? { ...routing, users: NO_USERS } : routing;
-  state.setTable(buildRoutingTable(meta, announceAddress));
+  const hasBroker = state.users.info.cluster !== null && state.heartbeatAt !== null;
+  state.setTable({ ...buildRoutingTable(routing, announceAddress), hasBroker });
   logger.info({ epoch, clusterName, force }, 'accepted cluster metadata');
   if (command.configWarning === null) writer.simple('OK');
   else {

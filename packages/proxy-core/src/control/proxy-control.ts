@@ -7,6 +7,8 @@ import { getCachedReply, relayTopology, executeCluster } from './cluster-command
 import { handleAclChange } from './acl-changes.ts';
 import { executeConfig } from './config-command.ts';
 import { FormerCluster } from './former-cluster.ts';
+import { SlotlessPeers } from './slotless-peers.ts';
+import { SpareRoutes } from './spare-routes.ts';
 import { StartupWait } from './startup-wait.ts';
 import { executeInfo } from './proxy-info.ts';
 import { isHealthy } from './readiness.ts';
@@ -139,7 +141,7 @@ function createState(
     latest = table;
     const masters = new Set([...replication.awaited(), ...yielded.under(table.epoch)]);
     const served = { ...awaited.tableOf(table, masters), runs: replication.runs() };
-    onTable(migrator.buildRoutes({ ...served, ...former.tableFields }));
+    onTable(extend(migrator.buildRoutes({ ...served, ...former.tableFields })));
   };
   const onProgress = (): void => {
     state.table = migrator.applyProgress(state.metadata);
@@ -154,7 +156,7 @@ function createState(
     onChange: republish,
   });
   const routes = new ReplicaRoutes({ ...settings, onTable: publish });
-  const former = new FormerCluster(options.clock, options.peers, republish);
+  const { former, slotless, spare, extend } = trackProxies(options, () => state.users, republish);
   const state: ControlState = {
     options,
     config: options.config,
@@ -164,6 +166,7 @@ function createState(
     migrator,
     yielded,
     former,
+    slotless,
     users: createUserChanges(settings, () => state),
     clusterReplies: createClusterReplies(options),
     table: EMPTY_TABLE,
@@ -174,11 +177,10 @@ function createState(
     isShuttingDown: false,
     setTable(table) {
       state.metadata = table;
-      replication.setRedisSettings(table.config.redis ?? {});
+      replication.setRedisSettings(table.clusterName, table.config.redis ?? {});
       replication.onTable(table.config.durability, table.epoch >= state.replicationEpoch);
       migrator.onTable(table);
-      const partners = listPartners(replication.statuses().map(({ desired }) => desired));
-      former.onTable(table, state.table, partners);
+      former.onTable(table, state.table, listOwnPartners(replication));
       state.table = migrator.applyProgress(table);
       routes.setTable(table);
     },
@@ -189,7 +191,28 @@ function createState(
       routes.setSyncedReplicas(replication.replicas());
     },
   };
-  return { state, routes, watchers: [awaited, former] };
+  return { state, routes, watchers: [awaited, former, slotless, spare] };
+}
+
+/** Creates the trackers for proxies that the metadata does not name. `extend` adds their findings to a table. */
+function trackProxies(
+  options: ProxyControlOptions,
+  getUsers: () => UserChanges,
+  onChange: () => void,
+) {
+  const { clock, peers } = options;
+  const former: FormerCluster = new FormerCluster(clock, peers, () => {
+    spare.reconcile();
+    onChange();
+  });
+  const spare = new SpareRoutes({ clock, former, getUsers, onChange });
+  const slotless = new SlotlessPeers(options, onChange);
+  const extend = (own: RoutingTable): RoutingTable => {
+    if (own.clusterName !== null) spare.stop();
+    const table = { ...own, ...spare.routes };
+    return { ...table, slotlessPeers: slotless.useTable(table) };
+  };
+  return { former, slotless, spare, extend };
 }
 
 function createUserChanges(
@@ -204,10 +227,13 @@ function createUserChanges(
     // Other proxies without slots are unknown here, but coordinators update them first.
     listPeers: () => {
       const { metadata, replication } = getState();
-      const partners = listPartners(replication.statuses().map(({ desired }) => desired));
-      return [...new Set([...getPeerAddresses(metadata), ...partners])];
+      return [...new Set([...getPeerAddresses(metadata), ...listOwnPartners(replication)])];
     },
   });
+}
+
+function listOwnPartners(replication: ReplicationRunner): readonly NodeAddress[] {
+  return listPartners(replication.statuses().map(({ desired }) => desired));
 }
 
 function createClusterReplies(options: ProxyControlOptions): ClusterReplies {
@@ -274,15 +300,16 @@ function begin(
   onReply: ReplyCallback,
 ): Buffer | null {
   const name = decodeArg(args, 0)?.toUpperCase();
-  const cached = name === 'CLUSTER' ? getCachedReply(state, { args, session }) : null;
+  const relayed = name === 'CLUSTER' ? relayTopology(state, { args, session }) : null;
+  const isOwn = name === 'CLUSTER' && relayed === null;
+  const cached = isOwn ? getCachedReply(state, { args, session }) : null;
   if (cached !== null && cached.length < DEFERRED_REPLY_BYTES_MIN) return cached;
   if (cached !== null) {
     setImmediate(onReply, cached);
     return null;
   }
-  let reply: Promise<Buffer> | null = null;
+  let reply = relayed;
   if (name === 'UMCTL') reply = startUmctl(state, args);
-  else if (name === 'CLUSTER') reply = relayTopology(state, { args, session });
   else if (name === 'ACL') reply = handleAclChange(state, args);
   else if (name === STORE_SETTINGS) reply = storeRedisSettings(state, args);
   if (reply !== null) {

@@ -11,6 +11,7 @@ import { getDatabasePrefix, isDatabase } from '../protocol/key-namespace.ts';
 import { writeNodeSlots } from '../routing/replica-slots.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { getAssignmentEpoch, handleHeartbeat } from './failover-commands.ts';
+import { writeClusterForSpare } from './spare-routes.ts';
 import { isReady } from './readiness.ts';
 import { setCluster, setRepl } from './metadata-commands.ts';
 import { decodeArg, decodeArgs, writeError } from './command-args.ts';
@@ -68,6 +69,10 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
     case 'GETUSERS':
       writer.bulk(encodeUserSet(state.users.stored));
       return;
+    case 'GETCLUSTER':
+      return writeClusterForSpare(state, call);
+    case 'ATTACH':
+      return state.slotless.attach(args, writer);
     case 'REPLUSER':
       return writeReplicationUser(state, call);
     case 'SERVE':

@@ -154,6 +154,15 @@ export class UserChanges {
     this.#startNext();
   }
 
+  /** Enforces the users of a cluster that this proxy serves as a spare, or with `null`, stops doing so. */
+  borrow(from: Pick<SetCluster, 'clusterName' | 'users'> | null): void {
+    if (this.#cluster !== null) return;
+    this.#cancelExpiry();
+    // Open connections stay logged in for a while, because the cluster is usually unreachable only briefly.
+    if (from === null) this.#expireUsers();
+    else this.#install(from.users ?? NO_USERS, `broker:${from.clusterName}`);
+  }
+
   stop(): void {
     this.#cancelExpiry();
     this.#failAll('the proxy is shutting down');
@@ -166,18 +175,18 @@ export class UserChanges {
     this.#source = NO_SOURCE;
     this.#failAll('this proxy has left its cluster');
     this.#cancelExpiry();
-    if (cluster === null && this.stored.users.length > 0) {
-      this.#cancelExpiry = this.#options.clock.after(FORMER_USERS_MS, () =>
-        this.#install(NO_USERS),
-      );
-    }
+    if (cluster === null && this.stored.users.length > 0) this.#expireUsers();
   }
 
-  #install(users: UserSet): void {
+  #expireUsers(): void {
+    this.#cancelExpiry = this.#options.clock.after(FORMER_USERS_MS, () => this.#install(NO_USERS));
+  }
+
+  #install(users: UserSet, borrowedRealm: string | null = null): void {
     const { set, remove } = diffUsers(this.stored.users, users.users);
     // A client that logged in as a local user must not inherit the rights of a cluster user with that name.
     const origin = this.#source.cluster === null ? 'local' : 'broker';
-    const realm = this.#cluster === null ? null : `${origin}:${this.#cluster}`;
+    const realm = this.#cluster === null ? borrowedRealm : `${origin}:${this.#cluster}`;
     const isChanged = set.length + remove.length > 0 || realm !== this.#realm;
     this.stored = users;
     this.#realm = realm;

@@ -14,6 +14,10 @@ import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ProxyContext, Client } from '../request/proxy-context.ts';
 import { isForShard, checkSameShard } from './shard-slots.ts';
 
+const REPLY_SPARE = errorReply(
+  'CLUSTERDOWN this proxy is a spare, which serves clients only while the broker has exactly one cluster; connect to a member (see "undermoon proxy list")',
+);
+
 /**
  * Returns MOVED if another node serves the slot, an error if none does, or `null` if it is served here. With
  * `needsMaster`, a local replica does not count.
@@ -39,7 +43,9 @@ function checkSlotInTable(
   const former =
     isStandalone || table.formerPeer === null ? undefined : createPeerTarget(table.formerPeer);
   const peer = owner === SLOT_UNCOVERED ? former : table.peers[toPeerIndex(owner)];
-  if (peer === undefined) return REPLY_SLOT_DOWN;
+  const isSpare = isStandalone && table.clusterName === null && table.epoch > 0;
+  if (peer === undefined)
+    return isSpare && options.standaloneAddress !== null ? REPLY_SPARE : REPLY_SLOT_DOWN;
   const { clientHost } = options;
   if (clientHost === null) return movedReply(slot, peer.movedSuffix);
   return movedReply(slot, Buffer.from(` ${clientHost}:${getAddressPort(peer.address)}\r\n`));

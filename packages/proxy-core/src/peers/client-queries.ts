@@ -18,7 +18,7 @@ import {
   parseClientQuery,
   parseClientResult,
 } from '../session/client-query.ts';
-import { type LoopResponse, mergeResponses } from '../session/loop-request.ts';
+import { EMPTY_RESPONSE, type LoopResponse, mergeResponses } from '../session/loop-request.ts';
 
 /** The merged result of all proxies, or the reason why there is none. */
 export type QueryOutcome = LoopResponse | { readonly failure: string };
@@ -36,7 +36,7 @@ export function queryClients(
   query: ClientQuery,
   createReply: (result: LoopResponse) => Buffer,
 ): void {
-  if (isInCluster(client) || getPeerAddresses(client.context.owners).length === 0) {
+  if (isInCluster(client) || listOtherProxies(client).length === 0) {
     queryLoops(client, query, createReply);
     return;
   }
@@ -64,8 +64,8 @@ export function queryPeers(
   own: LoopResponse,
   callback: (outcome: QueryOutcome) => void,
 ): void {
-  const { dedicated, owners } = client.context;
-  const peers = getPeerAddresses(owners);
+  const { dedicated } = client.context;
+  const peers = listOtherProxies(client);
   const command = encodeCommand(['UMCTL', 'CLIENTS', ...encodeClientQuery(query)]);
   const results = [own];
   let failed: QueryOutcome | null = null;
@@ -79,9 +79,13 @@ export function queryPeers(
     const sink = new PeerResultSink(client, peer, collect);
     // The connections that clients share may be blocked by CLIENT PAUSE or by a slot handover.
     const isSent = dedicated.control(peer).request(sink, 1, false, command, 0, command.length);
-    if (!isSent) sink.fail(LOSS_REASONS.unreachable);
+    if (!isSent) sink.lose('unreachable');
   }
   if (peers.length === 0) callback(own);
+}
+
+function listOtherProxies({ context: { owners } }: LocalClient): readonly NodeAddress[] {
+  return [...getPeerAddresses(owners), ...owners.slotlessPeers];
 }
 
 /** Handles UMCTL CLIENTS, which returns this proxy's share of the result. It never queries a third proxy. */
@@ -119,6 +123,14 @@ class PeerResultSink extends BufferingSink {
   }
 
   protected onLoss(_source: BackendConnection, _count: number, loss: BackendLoss): void {
-    this.fail(LOSS_REASONS[loss]);
+    this.lose(loss);
+  }
+
+  /** A proxy without slots may be shut down at any time, and its registration outlasts it by a few seconds. */
+  lose(loss: BackendLoss): void {
+    const isGone =
+      loss !== 'timeout' && this.client.context.owners.slotlessPeers.includes(this.#peer);
+    if (isGone) this.#callback(EMPTY_RESPONSE);
+    else this.fail(LOSS_REASONS[loss]);
   }
 }

@@ -66,6 +66,8 @@ export interface RoutingTable extends BackendKinds {
   readonly slots: Int16Array;
   readonly localNodes: readonly NodeAddress[];
   readonly peers: readonly PeerTarget[];
+  /** Other proxies that own no slots but have standalone clients. See `SlotlessPeers`. */
+  readonly slotlessPeers: readonly NodeAddress[];
   readonly config: ClusterConfig;
   /** The addresses to list as replicas, or `null` if the metadata does not include them. */
   readonly listed: readonly ListedReplica[] | null;
@@ -91,6 +93,8 @@ export interface RoutingTable extends BackendKinds {
    * table lists them without a fence, or discarded once it no longer lists them.
    */
   readonly fenced: readonly NodeAddress[];
+  /** True if this proxy can store changes in a broker. It cannot in upstream mode, or under undermoon 0.6.2. */
+  readonly hasBroker: boolean;
   /** The metadata that the table was built from, or `null` before the first metadata. */
   readonly meta: SetCluster | null;
 }
@@ -105,6 +109,7 @@ export const EMPTY_TABLE: RoutingTable = {
   serverKind: 'server',
   peerStart: 0,
   peers: [],
+  slotlessPeers: [],
   config: DEFAULT_CLUSTER_CONFIG,
   listed: null,
   replicas: null,
@@ -116,6 +121,7 @@ export const EMPTY_TABLE: RoutingTable = {
   shared: [],
   isSingleServer: false,
   fenced: [],
+  hasBroker: false,
   meta: null,
 };
 
@@ -130,11 +136,6 @@ export function buildForwardingTable(table: RoutingTable): RoutingTable {
   );
   const peers = table.peers.map(({ address }) => address);
   return { ...table, slots, localNodes: [...table.localNodes, ...peers], peers: [] };
-}
-
-/** Checks whether this proxy can store changes in a broker. It cannot in upstream mode, or under undermoon 0.6.2. */
-export function hasBroker({ meta }: RoutingTable): boolean {
-  return meta?.users !== undefined;
 }
 
 /** Returns the addresses of the other proxies. Also accepts a table from `buildForwardingTable`. */

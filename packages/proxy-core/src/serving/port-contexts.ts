@@ -96,7 +96,7 @@ export class PortContexts {
     const fullTable = hasPeerServers || this.isForwarding ? buildForwardingTable(routes) : table;
     const standaloneTable = hasPeerServers ? fullTable : table;
     // Must be set before connections to the peers are created.
-    this.peers = new Set(getPeerAddresses(routes));
+    this.peers = new Set([...getPeerAddresses(routes), ...table.slotlessPeers]);
     this.serverKind = getServerKind(table);
     const addresses = [...fullTable.localNodes, ...(table.replicas?.nodes ?? [])];
     const groups = retain(addresses);
@@ -115,7 +115,7 @@ export class PortContexts {
       setServers(cluster, table, replicaGroups);
     this.#updateReplicaPort(table, replicaGroups);
     this.#splitByStandalone(isSplitting);
-    return addresses;
+    return [...addresses, ...table.slotlessPeers];
   }
 
   /**

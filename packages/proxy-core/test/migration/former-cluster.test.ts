@@ -135,6 +135,9 @@ it('works as a seed node while a coordinator suggests a cluster', async () => {
       await expect.poll(() => client.command('CLUSTER', command), SOON).toEqual(expected);
     }
   }
+  const nodes = String(getReplyValue(await client.command('CLUSTER', 'NODES')));
+  expect(nodes.match(/ connected \d+-\d+$/gm)).toHaveLength(3);
+  expect(nodes.match(/\S+(?=@\d+ myself)/g)).toEqual([spare.address]);
   await client.command('UMCTL', 'HEARTBEAT');
   expect(await get()).toBe(DOWN);
 });

@@ -17,7 +17,6 @@ import {
 } from '../../control/server-parameters.ts';
 import { STORE_SETTINGS } from '../../control/redis-settings.ts';
 import { startFanOutTimer } from '../../forwarding/timed-call.ts';
-import { hasBroker } from '../../routing/routing-table.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { getPartConnections, FanOutCall, sendParts } from './fan-out-call.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
@@ -48,7 +47,7 @@ export function handleServerConfig(
     const isStored = args.some(
       (arg) => typeof arg === 'string' && findRedisSettingName(arg) !== null,
     );
-    if (isStored && hasBroker(client.context.table)) storeInBroker(client, args);
+    if (isStored && client.context.table.hasBroker) storeInBroker(client, args);
     else setOnServers(client, encodeConfigSet(args));
     return true;
   }

@@ -39,6 +39,8 @@ export class ReplicationRunner {
   #leaseMs: number | null = null;
   #durability: Durability | null = null;
   #redisSettings: RedisSettings = {};
+  /** The last cluster whose settings were applied. */
+  #settingsOwner: string | null = null;
   #isRunning = false;
 
   constructor(options: ReplicationRunnerOptions) {
@@ -80,9 +82,13 @@ export class ReplicationRunner {
   }
 
   /** Sets the cluster's Redis settings, and starts to apply those that have changed. */
-  setRedisSettings(settings: RedisSettings): void {
+  setRedisSettings(cluster: string | null, settings: RedisSettings): void {
     this.#redisSettings = settings;
+    // A free server keeps its settings, because it may have the only copy of its keys, and may rejoin.
+    const isOtherCluster = cluster !== null && cluster !== (this.#settingsOwner ?? cluster);
+    this.#settingsOwner = cluster ?? this.#settingsOwner;
     for (const server of this.listServerSettings()) {
+      if (isOtherCluster) void server.restore();
       server.setDesired(settings);
       if (server.isDue) void server.apply();
     }

@@ -27,6 +27,8 @@ export class ServerSettings {
   readonly #options: { readonly clock: Clock; readonly logger: Logger };
   #desired: RedisSettings = {};
   readonly #attempts = new Map<string, Attempt>();
+  /** The values that the server had before this proxy first changed them. */
+  readonly #originals = new Map<string, string>();
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -73,6 +75,22 @@ export class ServerSettings {
     });
   }
 
+  /** Restores the server's own values, so that another cluster does not inherit an eviction policy, for example. */
+  async restore(): Promise<void> {
+    this.forget();
+    await this.#enqueue(async () => {
+      // Settings that were in flight have been recorded since.
+      this.forget();
+      if (this.#originals.size === 0) return;
+      const reply = await this.#client.request(['CONFIG', 'SET', ...[...this.#originals].flat()]);
+      if (reply.ok && reply.value.type !== 'error') this.#originals.clear();
+      else {
+        const fields = { node: this.#client.address, names: [...this.#originals.keys()].join(' ') };
+        this.#options.logger.warn(fields, 'cannot revert the Redis settings of the former cluster');
+      }
+    });
+  }
+
   /** Reads the current values, in order to detect drift. */
   async refresh(): Promise<void> {
     if (this.#attempts.size === 0) return;
@@ -86,8 +104,9 @@ export class ServerSettings {
   }
 
   /** Runs a client's CONFIG SET. Resolves to the server's error, `null` on success, or `undefined` without a reply. */
-  set(args: readonly string[]): Promise<string | null | undefined> {
+  set(args: readonly string[], names: readonly string[]): Promise<string | null | undefined> {
     return this.#enqueue(async () => {
+      await this.#saveOriginals(names);
       const reply = await this.#client.request(['CONFIG', 'SET', ...args]);
       if (!reply.ok) return undefined;
       return reply.value.type === 'error' ? reply.value.value : null;
@@ -110,6 +129,7 @@ export class ServerSettings {
 
   /** Resolves to false if the server did not reply. */
   async #send(settings: readonly Setting[]): Promise<boolean> {
+    await this.#saveOriginals(settings.map(([name]) => name));
     // One atomic command, so that a new `maxmemory` never meets the old eviction policy.
     const reply = await queryServer(this.#client, ['CONFIG', 'SET', ...settings.flat()]);
     if (!reply.ok) return false;
@@ -132,6 +152,13 @@ export class ServerSettings {
       this.#attempts.set(name, { value, at, error, expected, actual: expected });
     }
     return true;
+  }
+
+  async #saveOriginals(names: readonly string[]): Promise<void> {
+    const missing = names.filter((name) => !this.#originals.has(name));
+    for (const [index, value] of (await this.#read(missing)).entries()) {
+      if (value !== null) this.#originals.set(missing[index] ?? '', value);
+    }
   }
 
   #read(names: readonly string[]): Promise<(string | null)[]> {

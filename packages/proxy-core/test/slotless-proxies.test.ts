@@ -1,0 +1,122 @@
+// Proxies that own no slots but have standalone clients: members without a master, and spares.
+import { hashPassword } from '@undermoon/acl';
+import { encodeUserSet } from '@undermoon/cluster-meta';
+import { RawClient, startRedis } from '@undermoon/testkit';
+import { Cluster, Redis } from 'ioredis';
+import { createCluster } from 'redis';
+import { expect, onTestFinished, test } from 'vitest';
+import type { ProxyServer } from '../src/index.ts';
+import { RELAXED_TIMEOUTS } from './fixture.ts';
+import { createProxyServer } from './program-proxy.ts';
+import { TextClient } from './shards.ts';
+
+const SOON = { timeout: 20_000, interval: 10 };
+
+async function startProxy(): Promise<ProxyServer> {
+  const addresses = { address: '127.0.0.1:0', standaloneAddress: '127.0.0.1:0' };
+  const options = { ...RELAXED_TIMEOUTS, ...addresses };
+  const proxy = await createProxyServer(options).listen();
+  onTestFinished(() => proxy.destroy());
+  return proxy;
+}
+
+async function connect(address: string | null): Promise<TextClient> {
+  const client = await RawClient.connect(address ?? '');
+  onTestFinished(() => client.close());
+  return new TextClient(client);
+}
+
+async function control(proxy: ProxyServer, ...args: readonly string[]): Promise<void> {
+  await using client = await RawClient.connect(proxy.address);
+  expect((await client.command('UMCTL', ...args)).type).not.toBe('error');
+}
+
+function encodeUsers(names: readonly string[]): string[] {
+  const rules = `on #${hashPassword(Buffer.from('secret'))} ~app:* resetchannels +@all`;
+  const users = names.map((name) => ({ name, rules, maxConnections: 0, maxCommandsPerSecond: 0 }));
+  return ['USERS', encodeUserSet({ version: 1, requestIds: [], users })];
+}
+
+/** Starts a cluster whose only master is behind `owner`, and a spare to which a coordinator suggests it. */
+async function startCluster() {
+  const redis = await startRedis();
+  onTestFinished(() => redis.stop());
+  const [owner, spare] = [await startProxy(), await startProxy()];
+  const setUsers = (epoch: number, names: readonly string[]): Promise<void> => {
+    const slots = [redis.address, '1', '0-16383'];
+    return control(
+      owner,
+      'SETCLUSTER',
+      'v2',
+      `${epoch}`,
+      'NOFLAG',
+      'demo',
+      ...slots,
+      ...encodeUsers(names),
+    );
+  };
+  await control(owner, 'HEARTBEAT');
+  await setUsers(1, ['app']);
+  await control(spare, 'SETCLUSTER', 'v2', '1', 'NOFLAG', '');
+  await control(spare, 'HEARTBEAT', 'SEED', 'demo', owner.address);
+  const client = await connect(spare.standaloneAddress);
+  await expect.poll(() => client.query('SET app:1 one'), SOON).toEqual(['OK']);
+  return { owner, spare, setUsers };
+}
+
+test('a spare serves stock clients on both ports, with the users of the cluster', async () => {
+  const { spare, setUsers } = await startCluster();
+  const login = { username: 'app', password: 'secret' };
+  const standalone = new Redis(`redis://app:secret@${spare.standaloneAddress}/1`);
+  const ioredis = new Cluster([`redis://${spare.address}`], { redisOptions: login });
+  const nodeRedis = createCluster({
+    rootNodes: [{ url: `redis://${spare.address}` }],
+    defaults: login,
+  });
+  try {
+    await nodeRedis.connect();
+    expect([await ioredis.get('app:1'), await nodeRedis.get('app:1')]).toEqual(['one', 'one']);
+    expect(await standalone.incr('app:1')).toBe(1);
+    await expect(standalone.get('other')).rejects.toThrow('NOPERM');
+  } finally {
+    standalone.disconnect();
+    ioredis.disconnect();
+    nodeRedis.destroy();
+  }
+
+  await setUsers(2, []);
+  const logIn = async (): Promise<string[]> => {
+    await using one = await RawClient.connect(spare.address);
+    return await new TextClient(one).query('AUTH app secret');
+  };
+  await expect.poll(logIn, SOON).toEqual([expect.stringMatching(/^WRONGPASS/)]);
+
+  // Coordinators suggest nothing once there is a second cluster.
+  await control(spare, 'HEARTBEAT');
+  const later = await connect(spare.standaloneAddress);
+  expect(await later.query('GET app:1')).toEqual([
+    expect.stringMatching(/^CLUSTERDOWN this proxy is a spare.* exactly one cluster/),
+  ]);
+});
+
+test('counts the clients of proxies without slots on every standalone port', async () => {
+  const { owner, spare } = await startCluster();
+  const member = await startProxy();
+  const peers = ['PEER', owner.address, '1', '0-16383'];
+  await control(member, 'SETCLUSTER', 'v2', '1', 'NOFLAG', 'demo', ...peers);
+  for (const proxy of [spare, member]) {
+    const subscriber = await connect(proxy.standaloneAddress);
+    await subscriber.query('CLIENT SETNAME listener');
+    await subscriber.client.send('SUBSCRIBE news\r\n');
+  }
+  for (const proxy of [owner, spare, member]) {
+    const client = await connect(proxy.standaloneAddress);
+    await expect.poll(() => client.query('PUBSUB NUMSUB news'), SOON).toEqual(['[news 2]']);
+    const [channels, list] = await client.query('PUBSUB CHANNELS', 'CLIENT LIST');
+    expect(channels).toBe('[news]');
+    expect(list?.match(/name=listener/g)).toHaveLength(2);
+  }
+  member.destroy();
+  const client = await connect(owner.standaloneAddress);
+  await expect.poll(() => client.query('PUBSUB NUMSUB news'), SOON).toEqual(['[news 1]']);
+});
