@@ -2,12 +2,14 @@ export { createCluster, DURABILITIES } from './clusters/create-cluster.ts';
 export type { CreateClusterOptions, CreatedCluster } from './clusters/create-cluster.ts';
 export {
   checkScaleIn,
+  planRebalance,
   rebalanceCluster,
   removeFreeNodes,
   scaleCluster,
 } from './clusters/scale-cluster.ts';
 export type {
   RebalanceOptions,
+  RebalancePlanOptions,
   ScaleOptions,
   ScalingOptions,
   ScalingResult,

@@ -128,6 +128,7 @@ export {
 export {
   clusterMemorySchema,
   clusterMemoryToJson,
+  getFreeBytes,
   fitsInMemory,
 } from './payloads/cluster-memory.ts';
 export type { ClusterMemory, ClusterMemoryPayload } from './payloads/cluster-memory.ts';
@@ -153,3 +154,19 @@ export type { ProxyReplies, RelayedReply } from './payloads/proxy-replies.ts';
 export type { BrokersPayload } from './payloads/brokers.ts';
 export type { RestoreOptions } from './payloads/meta-store.ts';
 export type { JsonShape } from './payloads/parse-payload.ts';
+export {
+  moveSlotsSchema,
+  REBALANCE_LIMITS,
+  rebalancePlanToJson,
+  rebalanceQuerySchema,
+  slotMovesSchema,
+} from './payloads/rebalance.ts';
+export type {
+  MasterLoad,
+  RebalanceMetric,
+  RebalancePlan,
+  RebalanceQuery,
+  RebalanceWarning,
+  SlotLoad,
+  SlotMove,
+} from './payloads/rebalance.ts';

@@ -162,6 +162,18 @@ export const BROKER_ROUTES = {
     role: 'operate',
     scope: 'cluster',
   },
+  planRebalance: {
+    method: 'GET',
+    path: '/api/v3/clusters/rebalance_plan/:name',
+    role: 'operate',
+    scope: 'cluster',
+  },
+  moveSlots: {
+    method: 'POST',
+    path: '/api/v3/clusters/migrations/move/:name',
+    role: 'operate',
+    scope: 'cluster',
+  },
   migrations: {
     method: 'GET',
     path: '/api/v3/clusters/migrations/:name',

@@ -47,6 +47,7 @@ export const OPTION_NAMES = {
   fetchUsersInfo: 0,
   requestCancel: 0,
   fetchMemory: 0,
+  fetchSlotStats: 0,
   relayStatus: 0,
   scaleSyncTimeoutMs: 0,
   routes: 0,

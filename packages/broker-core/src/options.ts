@@ -18,6 +18,7 @@ import { OPTION_NAMES } from './option-names.ts';
 import { AuditFile } from './persistence/audit-file.ts';
 import { fetchRoles, type FetchRoles } from './proxies/fetch-roles.ts';
 import { fetchMemory, type FetchMemory } from './proxies/fetch-memory.ts';
+import { fetchSlotStats, type FetchSlotStats } from './proxies/sample-cluster.ts';
 import { fetchStatus, type FetchStatus } from './proxies/fetch-status.ts';
 import { fetchUsersInfo, type FetchUsersInfo } from './proxies/fetch-users.ts';
 import { createRejectionLog } from './proxies/proxy-command.ts';
@@ -170,6 +171,8 @@ export interface BrokerOptions extends SecurityOptions {
   readonly requestCancel?: RequestCancel;
   /** Fetches the memory usage of a proxy's masters. Defaults to `INFO memory` with a one-second timeout. */
   readonly fetchMemory?: FetchMemory;
+  /** Fetches a proxy's memory or traffic per slot. Defaults to `UMCTL SLOTSTATS` with a ten-second timeout. */
+  readonly fetchSlotStats?: FetchSlotStats;
   /** Queries a proxy for `GET /proxies/status`. Defaults to sending the commands with a one-second timeout. */
   readonly relayStatus?: RelayStatus;
 
@@ -274,6 +277,8 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     fetchRoles: options.fetchRoles ?? ((proxy) => fetchRoles(proxy, access)),
     requestCancel: options.requestCancel ?? ((task) => requestCancel(task, access)),
     fetchMemory: options.fetchMemory ?? ((proxy) => fetchMemory(proxy, access)),
+    fetchSlotStats:
+      options.fetchSlotStats ?? ((proxy, args) => fetchSlotStats(proxy, args, access)),
     fetchUsersInfo: options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, access)),
     relayStatus: options.relayStatus ?? ((proxy) => relayStatus(proxy, access)),
     scaleSyncTimeoutMs: requireInteger(

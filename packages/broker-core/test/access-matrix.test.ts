@@ -50,6 +50,8 @@ const OPERATE_ONE: Routes = [
   'shrinkCluster',
   'scaleCluster',
   'rebalanceCluster',
+  'planRebalance',
+  'moveSlots',
   'pauseMigrations',
   'resumeMigrations',
   'cancelMigrations',

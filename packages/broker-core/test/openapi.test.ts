@@ -6,6 +6,8 @@ import {
   routePath,
   type BrokerRouteName,
 } from '@undermoon/broker-api';
+import { encodeSlotMemoryStep } from '@undermoon/cluster-meta';
+import { ok } from '@undermoon/runtime';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { describe, expect, test } from 'vitest';
 import { addProxies, startBroker, type TestResponse, type RunningBroker } from './http-fixture.ts';
@@ -160,6 +162,17 @@ const CALLS: readonly Call[] = [
   ['shrinkCluster', 409, { ...DEMO, nodeNumber: 4 }],
   ['scaleCluster', 200, { ...DEMO, nodeNumber: 8 }, undefined, { dry_run: 'true' }],
   ['rebalanceCluster', 404, { name: 'nobody' }],
+  ['planRebalance', 200, DEMO, undefined, { by: 'memory' }],
+  ['planRebalance', 404, { name: 'nobody' }, undefined, { by: 'memory' }],
+  ['planRebalance', 400, DEMO, undefined, { by: 'memory', sample_seconds: '0' }],
+  [
+    'moveSlots',
+    200,
+    DEMO,
+    { moves: [{ from: '10.0.0.1:7001', to: '10.0.0.2:7001', ranges: [[0, 1]] }] },
+    { dry_run: 'true' },
+  ],
+  ['moveSlots', 400, DEMO, { moves: [{ from: 'a:1', to: 'b:1', ranges: [[0, 1]] }] }],
   ['deleteFreeNodes', 200, DEMO],
   ['deleteFreeNodes', 404, DEMO],
   ['reportFailure', 200, { address: '10.0.0.1:6001', reporterId: 'c1' }],
@@ -248,6 +261,16 @@ describe('the OpenAPI document', () => {
       token: 'secret',
       // Leaves a queued migration to cancel.
       migrationLimit: 1,
+      fetchSlotStats: async () => {
+        const sizes = { datasetBytes: 2e7, usedBytes: 2e7, maxBytes: 0, isEvicting: false };
+        const slots = [
+          [0, 1e7],
+          [1, 1e7],
+        ] as const;
+        return ok(
+          encodeSlotMemoryStep({ cursor: '0', scannedKeys: 2, keyCount: 2, slots, ...sizes }),
+        );
+      },
       fetchEpoch: () => Promise.resolve(null),
       fetchStatus: (proxy) => {
         const statuses = isPartnerDown ? [] : buildStatuses(running.broker.state());

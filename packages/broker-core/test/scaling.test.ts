@@ -42,7 +42,10 @@ describe('nodes and migrations', () => {
       });
       expect(broker.state()).toBe(before);
     };
+    const [from, , to] = (await client.cluster(DEMO))!.nodes.map(({ address }) => address);
     lacksRunId = true;
+    await expectRejected(client.planRebalance(DEMO, { by: 'memory' }));
+    await expectRejected(client.moveSlots(DEMO, [{ from: from!, to: to!, ranges: [[0, 0]] }]));
     await expectRejected(client.scaleCluster(DEMO, 12));
     await expectRejected(client.scaleCluster(DEMO, 4));
     await expectRejected(client.shrinkCluster(DEMO, 4));

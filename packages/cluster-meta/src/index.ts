@@ -67,6 +67,14 @@ export { buildSetCluster, buildSetRepl } from './umctl/build-commands.ts';
 export type { CommandOptions } from './umctl/build-commands.ts';
 export { encodeSetCluster, parseSetCluster } from './umctl/set-cluster.ts';
 export { encodeSetRepl, parseSetRepl } from './umctl/set-repl.ts';
+export {
+  encodeSlotMemoryStep,
+  encodeSlotTraffic,
+  parseSlotMemoryStep,
+  parseSlotTraffic,
+  toSlotValues,
+} from './umctl/slot-stats.ts';
+export type { SlotMemoryStep, SlotTraffic, SlotValues } from './umctl/slot-stats.ts';
 export type { UmctlErrorCode } from './umctl/arg-cursor.ts';
 export { applyUserChange, diffUsers, isSameUser, NO_USERS, USER_LIMITS } from './users.ts';
 export type {

@@ -4,6 +4,7 @@ import {
   checkScaleIn,
   countTaggedSlots,
   formatSlots,
+  planRebalance,
   rebalanceCluster,
   removeFreeNodes,
   scaleCluster,
@@ -12,19 +13,23 @@ import {
 } from '@undermoon/admin';
 import {
   BrokerClientError,
+  REBALANCE_LIMITS,
   type BrokerClient,
   type ClusterChange,
+  type RebalancePlan,
 } from '@undermoon/broker-api/client';
 import type { ClusterName, MigrationTask } from '@undermoon/cluster-meta';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 import { formatWarning, printJson, printText } from '../output/print.ts';
+import { formatRebalancePlan } from '../output/rebalance-plan.ts';
 import { ScalingPrinter } from '../output/scaling-printer.ts';
 import { formatTable } from '../output/status-table.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readClusterName, readNodeCount, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
+import { confirm } from './confirm.ts';
 
 const DRY_RUN = { name: 'dry-run', doc: 'Show the plan without changing anything' } as const;
 const DETACH = {
@@ -85,9 +90,32 @@ export const SCALE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster rebalance',
     args: ['name'],
-    summary: 'Rebalance slots across the masters according to their weights.',
-    flags: [DRY_RUN, DETACH, ...BROKER_FLAGS],
-    examples: ['undermoon cluster rebalance demo --dry-run'],
+    summary: 'Even out the slots, memory or traffic of the masters.',
+    details:
+      'Each master gets a share according to its weight. The cluster stays online.\n' +
+      'With --by memory or --by traffic, the command measures every slot, shows the plan and asks for confirmation.',
+    flags: [
+      { name: 'by', value: 'metric', doc: 'What to even out: slots (default), memory or traffic' },
+      {
+        name: 'threshold',
+        value: 'percent',
+        doc: `How far a master may exceed its share of memory or traffic (default: ${REBALANCE_LIMITS.thresholdPercent.default})`,
+      },
+      {
+        name: 'sample',
+        value: 'seconds',
+        doc: `Time to measure traffic, and time limit for scanning keys (default: ${REBALANCE_LIMITS.sampleSeconds.default})`,
+      },
+      DRY_RUN,
+      { name: 'yes', doc: 'Do not ask for confirmation' },
+      DETACH,
+      ...BROKER_FLAGS,
+    ],
+    examples: [
+      'undermoon cluster rebalance demo --dry-run',
+      'undermoon cluster rebalance demo --by memory',
+      'undermoon cluster rebalance demo --by traffic --sample 60 --yes',
+    ],
     run: (invocation) => runWithBroker(invocation, rebalance),
   },
   {
@@ -240,21 +268,52 @@ async function removeFree(call: Call): Promise<void> {
 async function rebalance(call: Call): Promise<void> {
   const { invocation } = call;
   const name = readClusterName(invocation);
+  const plan = await previewLoad(call);
   if (invocation.has('dry-run')) {
-    await preview(call, { kind: 'rebalanceCluster', name });
+    if (plan === undefined) await preview(call, { kind: 'rebalanceCluster', name });
     return;
+  }
+  if (plan?.moves.length === 0) return printDone(invocation, name);
+  if (plan !== undefined && !invocation.has('yes') && !(await confirm('Migrate these slots?'))) {
+    throw new CommandError('FAILED', 'cancelled; nothing was changed');
   }
   const detach = invocation.has('detach');
   await runScaling(
     call,
-    { afterCancel: `rebalance ${name}` },
-    (options) => rebalanceCluster({ ...options, detach }),
+    { afterCancel: `rebalance ${name}${plan === undefined ? '' : ` --by ${plan.by}`}` },
+    (options) => rebalanceCluster({ ...options, detach, plan }),
     ({ migrationCount }) => {
       if (invocation.has('json')) printJson({ rebalanced: name, migrations: migrationCount });
       else printText(formatPlanned(name, migrationCount));
     },
   );
   if (!detach) printDone(invocation, name);
+}
+
+/** Measures the cluster and prints the plan. Returns `undefined` for a rebalance by slots, which needs neither. */
+async function previewLoad({ admin, invocation }: Call): Promise<RebalancePlan | undefined> {
+  const by = invocation.text('by') ?? 'slots';
+  if (by === 'slots') {
+    const flag = ['threshold', 'sample'].find((name) => invocation.has(name));
+    if (flag !== undefined) throw usage(`--${flag} needs --by memory or --by traffic`);
+    return undefined;
+  }
+  if (by !== 'memory' && by !== 'traffic') {
+    throw usage(`--by: expected slots, memory or traffic, got ${JSON.stringify(by)}`);
+  }
+  const read = (flag: string, limits: { min: number; max: number; default: number }): number =>
+    readInteger(invocation, flag, { ...limits, otherwise: limits.default });
+  const thresholdPercent = read('threshold', REBALANCE_LIMITS.thresholdPercent);
+  const sampleSeconds = read('sample', REBALANCE_LIMITS.sampleSeconds);
+  const cluster = readClusterName(invocation);
+  const isJson = invocation.has('json');
+  if (!isJson)
+    printText(`measuring ${by} for ${by === 'memory' ? 'up to ' : ''}${sampleSeconds} s`);
+  const plan = await planRebalance({ ...admin, cluster, by, thresholdPercent, sampleSeconds });
+  const { clusterName, ...details } = plan;
+  if (isJson) printJson({ plan: clusterName, ...details });
+  else printText(formatRebalancePlan(plan));
+  return plan;
 }
 
 /** Prints the final event in JSON mode. */

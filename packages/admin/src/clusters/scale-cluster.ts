@@ -1,4 +1,11 @@
-import { BrokerClientError, fitsInMemory, type BrokerClient } from '@undermoon/broker-api/client';
+import {
+  BrokerClientError,
+  fitsInMemory,
+  REBALANCE_LIMITS,
+  type BrokerClient,
+  type RebalancePlan,
+  type RebalanceQuery,
+} from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import { throwIfAborted } from '../abort.ts';
@@ -23,14 +30,19 @@ export interface ScalingOptions extends ClusterOptions {
   readonly onProgress?: ((event: ScalingEvent) => void) | undefined;
 }
 
+/** Options of `planRebalance`. */
+export interface RebalancePlanOptions extends ClusterOptions, RebalanceQuery {}
+
 /** Options of `rebalanceCluster`. */
 export interface RebalanceOptions extends ScalingOptions {
   /** Resolves as soon as the migrations are planned. They continue on their own. */
   readonly detach?: boolean | undefined;
+  /** A result of `planRebalance` to carry out. By default, the number of slots is evened out. */
+  readonly plan?: RebalancePlan | undefined;
 }
 
 /** Options of `scaleCluster`. */
-export interface ScaleOptions extends RebalanceOptions {
+export interface ScaleOptions extends Omit<RebalanceOptions, 'plan'> {
   /** The desired number of Redis servers, a multiple of 4. */
   readonly nodes: number;
   /** Scales in even if the data does not fit into `maxmemory` of the remaining masters. */
@@ -87,14 +99,41 @@ export function checkScaleIn(options: ClusterOptions & Pick<ScaleOptions, 'nodes
 }
 
 /**
- * Migrates slots until every master has its share.
+ * Measures the memory or traffic of every slot, and returns the migrations that would even it out across the masters.
+ * It changes nothing. Pass the result to `rebalanceCluster`.
+ * @throws AdminError INVALID_ARGUMENT or INTERRUPTED
+ */
+export function planRebalance(options: RebalancePlanOptions): Promise<RebalancePlan> {
+  return runScaling(options, ['by', 'thresholdPercent', 'sampleSeconds'], async (context) => {
+    const { by, thresholdPercent, sampleSeconds } = options;
+    if (by !== 'memory' && by !== 'traffic') {
+      throw new AdminError('INVALID_ARGUMENT', 'by: expected "memory" or "traffic"');
+    }
+    for (const name of ['thresholdPercent', 'sampleSeconds'] as const) {
+      const { min, max } = REBALANCE_LIMITS[name];
+      const value = options[name] ?? min;
+      if (Number.isInteger(value) && value >= min && value <= max) continue;
+      throw new AdminError(
+        'INVALID_ARGUMENT',
+        `${name}: expected an integer from ${min} to ${max}`,
+      );
+    }
+    return context.broker.planRebalance(context.cluster, { by, thresholdPercent, sampleSeconds });
+  });
+}
+
+/**
+ * Migrates slots until every master has its share of them, or as `plan` says.
  * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
  */
 export function rebalanceCluster(options: RebalanceOptions): Promise<ScalingResult> {
-  return runScaling(options, ['detach'], async (context) => {
+  return runScaling(options, ['detach', 'plan'], async (context) => {
     const { broker, cluster } = context;
-    await broker.rebalanceCluster(cluster);
-    const migrationCount = (await broker.migrations(cluster)).migrations.length;
+    const { plan } = options;
+    if (plan === undefined) await broker.rebalanceCluster(cluster);
+    else if (plan.moves.length > 0) await broker.moveSlots(cluster, plan.moves);
+    const migrationCount =
+      plan?.moves.length ?? (await broker.migrations(cluster)).migrations.length;
     context.emit({ type: 'planned', migrationCount, surplusNodes: 0 });
     if (options.detach !== true && migrationCount > 0) await followMigrations(context);
     return { migrationCount };

@@ -18,6 +18,7 @@ import type { ClusterMigrations } from '../payloads/migration.ts';
 import type { AddProxyRequest } from '../payloads/proxy.ts';
 import type { ProxyReplies } from '../payloads/proxy-replies.ts';
 import type { ClusterMemory } from '../payloads/cluster-memory.ts';
+import type { RebalancePlan, RebalanceQuery, SlotMove } from '../payloads/rebalance.ts';
 import type { ResourceCheck } from '../payloads/resource-check.ts';
 import type { ClusterPlan } from '../payloads/scale.ts';
 import type { TokenInfo, TokenRole } from '../payloads/tokens.ts';
@@ -137,6 +138,17 @@ export interface ClusterCalls {
   scaleCluster(name: string, nodeNumber: number): Promise<void>;
   /** Plans slot migrations that give every master its share of the slots. */
   rebalanceCluster(name: string): Promise<void>;
+  /**
+   * Measures memory or traffic per slot and returns the moves that would even it out. It changes nothing, and the
+   * timeout is extended by the sampling time. Rejects with MIGRATION_RUNNING, or with STATS_UNAVAILABLE if a proxy
+   * or master cannot be measured.
+   */
+  planRebalance(name: string, query: RebalanceQuery): Promise<RebalancePlan>;
+  /**
+   * Plans the given slot migrations. Rejects with INVALID_MIGRATION_TASK if a source does not own the slots or would
+   * be left without any, or if the moves form a cycle.
+   */
+  moveSlots(name: string, moves: readonly SlotMove[]): Promise<void>;
   /**
    * Returns the plan for a change without applying it. Rejects with ROUTE_NOT_FOUND before sending the change to a
    * 0.6.2 broker, which would ignore `dry_run` and apply it.

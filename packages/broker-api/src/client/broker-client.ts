@@ -16,6 +16,7 @@ import { watchChangesSchema } from '../payloads/watch.ts';
 import { syncRequestToJson, userRequestToJson } from '@undermoon/cluster-meta';
 import { failoversSchema } from '../payloads/failovers.ts';
 import { syncResultSchema } from '../payloads/shard-sync.ts';
+import { REBALANCE_LIMITS, rebalancePlanSchema } from '../payloads/rebalance.ts';
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
 import { addNodesToJson, clusterPlanSchema, nodesSchema } from '../payloads/scale.ts';
 import {
@@ -68,6 +69,9 @@ const WATCH_WAIT_MS = 10_000;
 
 // undermoon 0.6.2 waits up to 31 seconds for an unresponsive proxy.
 const SCALE_WAIT_MS = 35_000;
+
+// The broker waits up to ten seconds for a proxy, before and after sampling.
+const SAMPLE_WAIT_MS = 20_000;
 
 const CERTIFICATE_TIMEOUT_MS = 1000;
 
@@ -196,6 +200,16 @@ function clusterCalls(api: Requests): ClusterCalls {
     scaleCluster: (name, nodeNumber) =>
       api.execute('scaleCluster', { params: { name, nodeNumber }, waitMs: SCALE_WAIT_MS }),
     rebalanceCluster: (name) => api.execute('rebalanceCluster', { params: { name } }),
+    planRebalance: (name, query) => {
+      const { by, thresholdPercent = REBALANCE_LIMITS.thresholdPercent.default } = query;
+      const { sampleSeconds = REBALANCE_LIMITS.sampleSeconds.default } = query;
+      return api.read('planRebalance', rebalancePlanSchema, {
+        params: { name },
+        query: { by, threshold_percent: thresholdPercent, sample_seconds: sampleSeconds },
+        waitMs: 1000 * sampleSeconds + SAMPLE_WAIT_MS,
+      });
+    },
+    moveSlots: (name, moves) => api.execute('moveSlots', { params: { name }, body: { moves } }),
     previewChange: async (change) => {
       // A 0.6.2 broker would ignore dry_run and apply the change. It has no health route, so this request fails
       // first.

@@ -34,3 +34,13 @@ export { parseTokenName, TOKEN_NAME_RULE, TOKEN_ROLES } from '../payloads/tokens
 export type { TokenGrant, TokenInfo, TokenRole } from '../payloads/tokens.ts';
 export { createConnector, toBrokerUrl } from './connector.ts';
 export type { ProxyReplies, RelayedReply } from '../payloads/proxy-replies.ts';
+export { REBALANCE_LIMITS } from '../payloads/rebalance.ts';
+export type {
+  MasterLoad,
+  RebalanceMetric,
+  RebalancePlan,
+  RebalanceQuery,
+  RebalanceWarning,
+  SlotLoad,
+  SlotMove,
+} from '../payloads/rebalance.ts';

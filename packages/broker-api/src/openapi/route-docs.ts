@@ -11,6 +11,11 @@ import { clusterMigrationsSchema, migrationTaskSchema } from '../payloads/migrat
 import { addProxySchema, proxySchema } from '../payloads/proxy.ts';
 import { proxyRepliesSchema } from '../payloads/proxy-replies.ts';
 import { clusterMemorySchema } from '../payloads/cluster-memory.ts';
+import {
+  moveSlotsSchema,
+  rebalancePlanSchema,
+  rebalanceQuerySchema,
+} from '../payloads/rebalance.ts';
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
 import {
   addNodesSchema,
@@ -316,6 +321,21 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     query: dryRunSchema,
     response: planOrEmpty,
     codes: [...MIGRATE_CODES, 'SLOTS_ALREADY_EVEN'],
+  },
+  planRebalance: {
+    tag: 'migrations',
+    summary: 'Measures memory or traffic per slot and returns the moves that would even it out.',
+    query: rebalanceQuerySchema,
+    response: json(rebalancePlanSchema),
+    codes: [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'MIGRATION_UNSUPPORTED', 'STATS_UNAVAILABLE'],
+  },
+  moveSlots: {
+    tag: 'migrations',
+    summary: 'Plans the given slot migrations, such as the moves of a rebalance plan.',
+    query: dryRunSchema,
+    body: moveSlotsSchema,
+    response: planOrEmpty,
+    codes: [...MIGRATE_CODES, 'INVALID_MIGRATION_TASK'],
   },
   migrations: {
     tag: 'migrations',

@@ -20,6 +20,11 @@ export function fitsInMemory({ usedBytes, isEvicting }: ClusterMemory, maxBytes:
   return isEvicting || usedBytes <= MAX_FILL_RATIO * maxBytes;
 }
 
+/** Returns how many more bytes fit into 90% of `maxBytes`. */
+export function getFreeBytes(usedBytes: number, maxBytes: number): number {
+  return Math.max(0, MAX_FILL_RATIO * maxBytes - usedBytes);
+}
+
 /** Response of the cluster memory route. `memory` is `null` if any master does not report its usage. */
 export interface ClusterMemoryPayload {
   readonly memory: ClusterMemory | null;

@@ -156,7 +156,8 @@ const slotSchema = z
   .min(0)
   .max(SLOT_COUNT - 1);
 
-const rangesSchema: z.ZodType<SlotRanges> = z
+/** Parses and normalizes a list of `[first, last]` slots. */
+export const rangesSchema: z.ZodType<SlotRanges> = z
   .array(z.tuple([slotSchema, slotSchema]))
   .max(SLOT_COUNT)
   .transform((ranges: SlotRange[]) => normalizeRanges(ranges) ?? []);

@@ -12,7 +12,7 @@ import { handleClientError, toApiError, sendError } from './http-errors.ts';
 import { HIDDEN_CONFLICTS, ROUTES } from './http-routes.ts';
 import { addBodyReplay } from './mount.ts';
 import { getOrigin, getRequestId } from './request-origin.ts';
-import type { ServerContext, RouteDefinition } from './route-definition.ts';
+import type { ServerContext, RouteDefinition, RouteReply } from './route-definition.ts';
 import { sendReply } from './send-reply.ts';
 import { acceptTls } from './tls-listener.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
@@ -101,9 +101,21 @@ function addRoute(app: FastifyInstance, context: ServerContext, row: RouteDefini
       const perRequest = { ...context, caller, origin: getOrigin(request, caller.actor) };
       const { params, query } = request;
       const body = row.body === undefined ? undefined : decodeBody(request);
-      const call = { params, query, body, isAdmin: caller.role === 'admin' };
+      const { socket } = request.raw;
+      const { timeout = 0 } = socket;
+      const isAbandoned = (): boolean => socket.destroyed;
+      const call = { params, query, body, isAdmin: caller.role === 'admin', isAbandoned };
+      const handle = async (): Promise<RouteReply> => {
+        if (row.isLongRunning !== true) return row.handle(perRequest, call);
+        socket.setTimeout(0);
+        try {
+          return await row.handle(perRequest, call);
+        } finally {
+          socket.setTimeout(timeout);
+        }
+      };
       try {
-        return await sendReply(request, reply, await row.handle(perRequest, call));
+        return await sendReply(request, reply, await handle());
       } catch (error) {
         const isConflict = error instanceof BrokerError && error.code === 'ROLES_DIFFER';
         if (!isConflict || caller.clusters === null) throw error;

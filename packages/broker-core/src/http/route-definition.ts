@@ -59,6 +59,8 @@ export interface RouteCall {
   readonly body: unknown;
   /** True if the caller may see secrets, such as the password hashes of ACL users. */
   readonly isAdmin: boolean;
+  /** Checks whether the caller has closed the connection. */
+  readonly isAbandoned: () => boolean;
 }
 
 /** The result of a route handler. An error is sent with the status that belongs to its code. */
@@ -74,6 +76,8 @@ export interface RouteDefinition {
   readonly route: BrokerRouteName;
   /** Omit for routes without a body. `dump` raises the size limit to `dumpBytesMax`. */
   readonly body?: 'json' | 'dump';
+  /** Set if the handler may take longer than the idle timeout of a connection. */
+  readonly isLongRunning?: true;
   /** A thrown `BrokerError` is sent as an error response. The helpers below rely on that. */
   handle(context: RouteContext, call: RouteCall): RouteReply | Promise<RouteReply>;
 }

@@ -4,15 +4,23 @@ import {
   clusterMigrationsToJson,
   clusterPlanToJson,
   dryRunSchema,
+  moveSlotsSchema,
   nodesToJson,
+  REBALANCE_LIMITS,
+  rebalancePlanToJson,
+  rebalanceQuerySchema,
 } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { apply } from '../core/operations/apply.ts';
+import { buildRebalancePlan } from '../core/operations/rebalance-plan.ts';
+import { isMigrating } from '../core/state/model.ts';
 import type { StoreCommand } from '../core/state/command.ts';
 import { BrokerError } from '../errors.ts';
 import { planBetween } from '../core/placement/preview.ts';
 import { clusterMigrations, clusterView } from '../core/state/query.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
+import { sampleCluster } from '../proxies/sample-cluster.ts';
+import { checkServersCanMigrate } from '../store/migration-support.ts';
 import {
   parseBody,
   requireCluster,
@@ -36,6 +44,8 @@ export const SCALE_ROUTES: readonly RouteDefinition[] = [
   { route: 'shrinkCluster', handle: shrinkCluster },
   { route: 'scaleCluster', handle: scaleCluster },
   { route: 'rebalanceCluster', handle: createChangeHandler('rebalance') },
+  { route: 'planRebalance', isLongRunning: true, handle: planRebalance },
+  { route: 'moveSlots', body: 'json', handle: moveSlots },
   { route: 'migrations', handle: migrations },
   { route: 'pauseMigrations', handle: createControlHandler('pause-migrations') },
   { route: 'resumeMigrations', handle: createControlHandler('resume-migrations') },
@@ -52,6 +62,7 @@ type ScaleCommand = Extract<
       | 'expand'
       | 'shrink'
       | 'rebalance'
+      | 'move-slots'
       | 'scale';
   }
 >;
@@ -83,6 +94,36 @@ async function scaleCluster(context: RouteContext, call: RouteCall): Promise<Rou
   }
   const outcome = await context.scaleJobs.scale(name, nodeNumber, context.origin);
   return outcome.ok ? EMPTY : outcome;
+}
+
+async function planRebalance(context: RouteContext, call: RouteCall): Promise<RouteReply> {
+  const {
+    by,
+    thresholdPercent = REBALANCE_LIMITS.thresholdPercent.default,
+    sampleSeconds = REBALANCE_LIMITS.sampleSeconds.default,
+  } = parseQuery(call, rebalanceQuerySchema);
+  const { state } = context.runner;
+  const cluster = requireCluster(context, call);
+  if (isMigrating(cluster)) {
+    const message = `cluster ${cluster.name} has a slot migration in progress`;
+    return { ok: false, code: 'MIGRATION_RUNNING', message };
+  }
+  const unsupported = await checkServersCanMigrate(state, cluster, context.options.fetchStatus);
+  if (unsupported !== null) return unsupported;
+  const sample = await sampleCluster(cluster, {
+    by,
+    durationMs: 1000 * sampleSeconds,
+    failedProxies: state.failedProxies,
+    fetchSlotStats: context.options.fetchSlotStats,
+    clock: context.options.clock,
+    isCancelled: () => call.isAbandoned() || context.isStopping(),
+  });
+  return json(rebalancePlanToJson(buildRebalancePlan(state, cluster, sample, thresholdPercent)));
+}
+
+function moveSlots(context: RouteContext, call: RouteCall): Promise<RouteReply> {
+  const name = parseNameParam(call);
+  return change(context, call, { kind: 'move-slots', name, ...parseBody(call, moveSlotsSchema) });
 }
 
 function createChangeHandler(

@@ -62,6 +62,7 @@ export function createProxyClient(
   address: NodeAddress,
   { controlPassword, tls }: ProxyAccess,
   connectTimeoutMs: number = TIMEOUT_MS,
+  commandTimeoutMs: number = TIMEOUT_MS,
 ): RedisControlClient {
   const password = controlPassword?.current ?? null;
   return new RedisControlClient({
@@ -70,7 +71,7 @@ export function createProxyClient(
     tls: tls?.peerOptions,
     // The time limit includes the handshake, which a busy proxy may be slow to complete.
     connectTimeoutMs: tls?.peerOptions ? Math.max(connectTimeoutMs, TIMEOUT_MS) : connectTimeoutMs,
-    commandTimeoutMs: TIMEOUT_MS,
+    commandTimeoutMs,
     replyBytesMax: REPLY_BYTES_MAX,
   });
 }

@@ -1,3 +1,4 @@
+import type { StoredCluster } from '@undermoon/broker-api';
 import { listProxies } from '../core/placement/allocate.ts';
 import type { StoreError, StoreStep } from '../core/state/command.ts';
 import type { StoreState } from '../core/state/model.ts';
@@ -16,12 +17,19 @@ export function checkMigrationSupport(
   const event = events.find(({ kind }) => kind === 'migrations-planned' || kind === 'nodes-added');
   const cluster =
     event !== undefined && 'name' in event ? before.clusters.get(event.name) : undefined;
-  if (cluster === undefined) return null;
-  const proxies = listProxies(cluster.chunks).filter((proxy) => !before.failedProxies.has(proxy));
-  return collectStatuses(proxies, fetchStatus).then((statuses) => {
-    const server = statuses.flatMap(({ servers }) => servers ?? []).find((each) => each.lacksRunId);
-    if (server === undefined) return null;
-    const message = `cannot migrate the slots of cluster ${cluster.name}: server ${server.node} reports no run_id in INFO, as is the case with Kvrocks. Slot migration needs Redis or Valkey. Create a cluster of the desired size and copy the data to it`;
-    return { ok: false, code: 'MIGRATION_UNSUPPORTED', message };
-  });
+  return cluster === undefined ? null : checkServersCanMigrate(before, cluster, fetchStatus);
+}
+
+/** Resolves to MIGRATION_UNSUPPORTED if a server of the cluster cannot migrate slots, and otherwise to `null`. */
+export async function checkServersCanMigrate(
+  { failedProxies }: StoreState,
+  cluster: StoredCluster,
+  fetchStatus: FetchStatus,
+): Promise<StoreError | null> {
+  const proxies = listProxies(cluster.chunks).filter((proxy) => !failedProxies.has(proxy));
+  const statuses = await collectStatuses(proxies, fetchStatus);
+  const server = statuses.flatMap(({ servers }) => servers ?? []).find((each) => each.lacksRunId);
+  if (server === undefined) return null;
+  const message = `cannot migrate the slots of cluster ${cluster.name}: server ${server.node} reports no run_id in INFO, as is the case with Kvrocks. Slot migration needs Redis or Valkey. Create a cluster of the desired size and copy the data to it`;
+  return { ok: false, code: 'MIGRATION_UNSUPPORTED', message };
 }

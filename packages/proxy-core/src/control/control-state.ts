@@ -10,6 +10,7 @@ import type { ClusterReplies } from './cluster-replies.ts';
 import type { DownSlotReports } from '../node/lease/down-slots.ts';
 import type { YieldedMasters } from '../node/lease/yielded-masters.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
+import type { MemoryScanner } from '../node/memory-scanner.ts';
 import type { SlotMigrator } from '../node/slot-migrator.ts';
 import type {
   ReplicationRunner,
@@ -79,6 +80,7 @@ export interface ControlState {
   /** Identifies this process to coordinators. See `SetRepl.bootId`. */
   readonly bootId: string;
   readonly migrator: SlotMigrator;
+  readonly memoryScanner: MemoryScanner;
   readonly yielded: YieldedMasters;
   readonly former: FormerCluster;
   readonly slotless: SlotlessPeers;

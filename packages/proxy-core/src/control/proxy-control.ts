@@ -14,6 +14,7 @@ import { executeInfo } from './proxy-info.ts';
 import { isHealthy } from './readiness.ts';
 import { STORE_SETTINGS, storeRedisSettings } from './redis-settings.ts';
 import { executeRole } from './role-command.ts';
+import { handleSlotStats } from './slot-stats-command.ts';
 import { executeUmctl, handleInfoUsers } from './umctl-command.ts';
 import { UserChanges } from './user-changes.ts';
 import { getNewestEpoch, handleLease, handleYield } from './failover-commands.ts';
@@ -31,6 +32,7 @@ import type {
   ReplyCallback,
 } from './control-state.ts';
 import { EMPTY_RESPONSE, type LoopResponse, type LoopRequest } from '../session/loop-request.ts';
+import { MemoryScanner } from '../node/memory-scanner.ts';
 import { SlotMigrator } from '../node/slot-migrator.ts';
 import { AwaitedMasters, type AwaitedMastersOptions } from '../node/lease/awaited-masters.ts';
 import { YieldedMasters, type YieldedMastersOptions } from '../node/lease/yielded-masters.ts';
@@ -164,6 +166,7 @@ function createState(
     replication,
     bootId: randomBytes(16).toString('hex'),
     migrator,
+    memoryScanner: new MemoryScanner(options.servers, options.clock),
     yielded,
     former,
     slotless,
@@ -342,6 +345,7 @@ function startUmctl(state: ControlState, args: readonly Buffer[]): Promise<Buffe
   if (name === 'LEASE') return handleLease(state, args);
   if (name === 'YIELD') return handleYield(state, args);
   if (name === 'INFOUSERS') return handleInfoUsers(state);
+  if (name === 'SLOTSTATS') return handleSlotStats(state, args);
   if (name === 'FETCH') return handleFetch(state, args);
   return isMigrationCommand(args) ? handleMigrationCommand(state, args) : null;
 }

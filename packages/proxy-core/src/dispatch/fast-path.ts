@@ -29,6 +29,7 @@ import { leavesDatabase } from './validate-command.ts';
 import { authorize, isAllowed } from './gate.ts';
 import { passesPlugins, runWithPlugins, usesPlugins } from './plugin-path.ts';
 import { waitsForRate } from './rate-limit.ts';
+import { sampleCommand } from './sample-command.ts';
 import { handleSlowPath, deny } from './slow-path.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { delayLogin } from '../request/login-delay.ts';
@@ -43,7 +44,7 @@ import { needsOrderChecks } from '../forwarding/command-order.ts';
  */
 // oxlint-disable-next-line max-lines-per-function -- the hot loop keeps its state in local variables
 export function dispatch(client: Client, bytes: Buffer, start: number, length: number): number {
-  const { signal, loop, monitor } = client.context;
+  const { signal, loop, monitor, sampler } = client.context;
   if (signal.sequence[0] !== signal.seen) signal.drain();
   const { scanner, heads } = loop;
   const { session } = client;
@@ -85,30 +86,29 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
         target = -1;
       }
     }
-    if (isBatchable && target >= 0 && target === runTarget) {
-      runCount++;
-      pos = end;
-      continue;
+    if (isBatchable && target >= 0 && target === runTarget) runCount++;
+    else {
+      // An inline command is dispatched again as a RESP array, and reported to MONITOR then.
+      const line =
+        monitor.isOn && !scanner.isInline ? monitor.formatLine(client, scanner, bytes) : null;
+      if (target < 0 || target !== runTarget) {
+        if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount, mayRunLua);
+        runStart = pos;
+        runCount = 0;
+        runTarget = target;
+      }
+      if (target >= 0) runCount++;
+      else if (target === SLOT_BLOCKED) {
+        client.context.park(client);
+        break;
+      } else if (!dispatchSlow(client, scanner, { bytes, start: pos, end })) break;
+      if (line !== null) monitor.show(client, line);
+      isBatchable = canBatch(client);
+      isHooked = usesPlugins(client);
+      isAccepting = client.isAccepting;
     }
-    // An inline command is dispatched again as a RESP array, and reported to MONITOR then.
-    const line =
-      monitor.isOn && !scanner.isInline ? monitor.formatLine(client, scanner, bytes) : null;
-    if (target < 0 || target !== runTarget) {
-      if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount, mayRunLua);
-      runStart = pos;
-      runCount = 0;
-      runTarget = target;
-    }
-    if (target >= 0) runCount++;
-    else if (target === SLOT_BLOCKED) {
-      client.context.park(client);
-      break;
-    } else if (!dispatchSlow(client, scanner, { bytes, start: pos, end })) break;
-    if (line !== null) monitor.show(client, line);
+    if (--sampler.countdown === 0) sampleCommand(client, bytes, pos, end);
     pos = end;
-    isBatchable = canBatch(client);
-    isHooked = usesPlugins(client);
-    isAccepting = client.isAccepting;
   }
   if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount, mayRunLua);
   if (isByHead) session.lastCommand = heads.id;

@@ -17,6 +17,7 @@ import type { Session } from '../session/session.ts';
 import type { TopicKind } from '../session/subscriptions.ts';
 import type { TopicRegistry } from '../session/topic-registry.ts';
 import type { SlowLog } from '../stats/slow-log.ts';
+import type { TrafficSampler } from '../stats/traffic-sampler.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { Backpressure } from '../backend/backpressure.ts';
@@ -156,6 +157,7 @@ export interface ProxyContext extends Routes {
   readonly monitor: Monitoring;
   readonly loginThrottle: LoginThrottle;
   readonly slowLog: SlowLog;
+  readonly sampler: TrafficSampler;
   readonly denialLog: DenialLog;
   readonly replyTimeout: ReplyTimeout;
   /** A scanner for re-parsing commands while `loop.scanner` is in use. */

@@ -96,6 +96,8 @@ function handleSync(
     }
     case 'slow-log':
       return { slow: slowLog.newest(request.count) };
+    case 'slot-traffic':
+      return { counts: Array.from(context.sampler.slotAccesses) };
     case 'latency':
       return { latency: loop.latency.events };
     case 'latency-reset':

@@ -18,6 +18,7 @@ import { PluginHost } from '../plugins/plugin-host.ts';
 import { ScriptCache } from '../session/script-cache.ts';
 import { Session } from '../session/session.ts';
 import { SlowLog } from '../stats/slow-log.ts';
+import { TrafficSampler } from '../stats/traffic-sampler.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { findServerCredentials } from '../options/upstream-option.ts';
 import { BackendConnection, type BackendEndpoint } from '../backend/backend-connection.ts';
@@ -507,6 +508,7 @@ function createInitialContext(
     mirrors: new MirroredUsers(options, parts),
     redirects: new Redirects(),
     slowLog: new SlowLog(options.slowLog, numbers),
+    sampler: new TrafficSampler(),
     denialLog: new DenialLog(options.aclLogEntriesMax, numbers),
     loginThrottle: new LoginThrottle(options.clock, options.loginDelayMs),
     secondScanner: new RequestScanner(options.limits),

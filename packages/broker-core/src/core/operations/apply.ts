@@ -22,6 +22,7 @@ import {
   addNodesUpTo,
   deleteFreeNodes,
   expand,
+  moveSlots,
   rebalance,
   scale,
   shrink,
@@ -90,6 +91,8 @@ function applyCommand(state: StoreState, command: StoreCommand, context: ApplyCo
       return shrink(state, command, context);
     case 'rebalance':
       return rebalance(state, command.name, context);
+    case 'move-slots':
+      return moveSlots(state, command, context);
     case 'scale':
       return scale(state, command, context);
     case 'pause-migrations':

@@ -2,6 +2,7 @@
 // the cluster's migration limit.
 //
 // - With a per-host limit, new migrations are queued and released when both of their hosts have capacity.
+// - A migration stays queued while its destination has slots to give up, so no master imports and exports at once.
 // - Pause queues the migrations that are not visible yet and suspends the running ones.
 // - Resume releases the queued migrations and continues the suspended ones.
 // - Cancel drops the migrations that are not visible yet, and the running ones whose source has confirmed that it
@@ -175,13 +176,16 @@ function nextToRelease(
   const entries = sourceEntries(cluster);
   const isReleased = (entry: StoredMigration): boolean =>
     !entry.isQueued || released.has(taskKey(entry));
-  if (context.hostMigrationLimit === 0) return entries.find((entry) => !isReleased(entry)) ?? null;
+  const sources = new Set(entries.map(sourceKey));
+  const isReady = (entry: StoredMigration): boolean =>
+    !isReleased(entry) && !sources.has(`${entry.meta.dstChunkIndex}.${entry.meta.dstChunkPart}`);
+  if (context.hostMigrationLimit === 0) return entries.find(isReady) ?? null;
   const running = entries.filter(isReleased);
   const { migrationLimit } = context;
   if (migrationLimit > 0 && running.length >= migrationLimit) return null;
   const busy = new Set(migrationLimit > 0 ? running.map(sourceKey) : []);
   const isNext = (entry: StoredMigration): boolean =>
-    !isReleased(entry) && !busy.has(sourceKey(entry)) && capacity.has(cluster, entry);
+    isReady(entry) && !busy.has(sourceKey(entry)) && capacity.has(cluster, entry);
   return entries.find(isNext) ?? null;
 }
 

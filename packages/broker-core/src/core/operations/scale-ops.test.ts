@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { StoredCluster } from '@undermoon/broker-api';
 import type { MigrationTask } from '@undermoon/cluster-meta';
-import { countSlots } from '@undermoon/slots';
+import { countSlots, type SlotRange } from '@undermoon/slots';
 import { describe, expect, test } from 'vitest';
 import {
   addProxyCommand,
@@ -9,6 +9,7 @@ import {
   clusterName,
   DEMO,
   EXPANDING_DUMP,
+  forceFailover,
   proxyAt,
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
@@ -16,6 +17,7 @@ import { NODE_NUMBER_MAX } from '../state/node-number.ts';
 import { emptyStore } from '../state/model.ts';
 import { clusterView } from '../state/query.ts';
 import { parseDump } from '../state/restore.ts';
+import { listShards } from '../state/shard.ts';
 
 const addNodes = (nodeNumber: number, name = DEMO) =>
   ({ kind: 'add-nodes', name, nodeNumber }) as const;
@@ -201,6 +203,61 @@ describe('shrink', () => {
     const counts = slotCounts(store).slice(0, 182);
     expect(Math.max(...counts) - Math.min(...counts)).toBe(1);
     expect(slotCounts(store).slice(182)).toEqual([0, 0]);
+  });
+});
+
+describe('move-slots', () => {
+  function moveSlots(store: CheckedStore, ...list: [from: number, to: number, SlotRange][]) {
+    const masters = demo(store)
+      .chunks.flatMap(listShards)
+      .map(({ master }) => master);
+    const moves = list.map(([from, to, range]) => ({
+      from: masters[from]!,
+      to: masters[to]!,
+      ranges: [range],
+    }));
+    return { kind: 'move-slots', name: DEMO, moves } as const;
+  }
+
+  test('rejects foreign slots, overlaps, cycles and emptying a master', () => {
+    const store = storeWithCluster(4, 8);
+    for (const command of [
+      moveSlots(store, [0, 1, [4000, 4096]]),
+      moveSlots(store, [0, 1, [0, 9]], [0, 2, [9, 19]]),
+      moveSlots(store, [0, 0, [0, 9]]),
+      moveSlots(store, [0, 1, [0, 9]], [1, 0, [4096, 4099]]),
+      moveSlots(store, [0, 1, [0, 4095]]),
+    ]) {
+      expect(store.code(command)).toBe('INVALID_MIGRATION_TASK');
+    }
+  });
+
+  test.each([0, 2])('lets a master export before it imports (host limit %i)', (limit) => {
+    const store = new CheckedStore(storeWithCluster(4, 8).state, { hostMigrationLimit: limit });
+    store.must(moveSlots(store, [0, 1, [0, 95]], [1, 2, [4096, 5095]]));
+    commitAll(store);
+    expect(slotCounts(store)).toEqual([4000, 3096, 5096, 4096]);
+    commitAll(store);
+    expect(slotCounts(store)).toEqual([4000, 3192, 5096, 4096]);
+  });
+
+  test('leaves a layout that failover, cancel and scaling can work with', () => {
+    const store = storeWithCluster(8, 8);
+    const command = moveSlots(store, [0, 1, [1, 4095]], [1, 3, [5000, 5999]]);
+    store.must(command);
+    store.must({ kind: 'cancel-migrations', name: DEMO, agreed: listTasks(store) });
+    expect(slotCounts(store)).toEqual([4096, 4096, 4096, 4096]);
+    store.must(command);
+    store.must(forceFailover(proxyAt(1)));
+    commitAll(store);
+    commitAll(store);
+    // The Kubernetes operator may repeat this request.
+    store.must(scale(8));
+    expect(store.code(EXPAND)).toBe('SLOTS_ALREADY_EVEN');
+    expect(slotCounts(store)).toEqual([1, 7191, 4096, 5096]);
+    store.must(scale(4));
+    commitAll(store);
+    expect(slotCounts(store)).toEqual([8192, 8192, 0, 0]);
   });
 });
 

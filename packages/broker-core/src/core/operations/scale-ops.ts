@@ -18,6 +18,7 @@ import {
   done,
   rejected,
   type ApplyContext,
+  type StoreCommands,
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
@@ -32,6 +33,7 @@ import {
   withMembership,
   type StoreState,
 } from '../state/model.ts';
+import { listShards } from '../state/shard.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
 import {
   planMigrations,
@@ -102,6 +104,45 @@ export function expand(state: StoreState, name: ClusterName, context: ApplyConte
 /** Plans migrations that give every master its share of the slots. */
 export function rebalance(state: StoreState, name: ClusterName, context: ApplyContext): StoreStep {
   return planAll(state, name, { context, isDone: () => false });
+}
+
+/**
+ * Plans the given migrations. Either server of a shard identifies it, so that a plan survives a failover. Every source
+ * must keep a slot, because a master without slots looks like an unfinished scale-out, which `scale` would complete.
+ */
+export function moveSlots(
+  state: StoreState,
+  { name, moves }: StoreCommands['move-slots'],
+  context: ApplyContext,
+): StoreStep {
+  const cluster = state.clusters.get(name);
+  if (cluster === undefined) return clusterNotFound(state, name);
+  if (isMigrating(cluster)) return migrationRunning(state, name);
+  const invalid = (reason: string): StoreStep =>
+    rejected(state, 'INVALID_MIGRATION_TASK', `cannot move slots of cluster ${name}: ${reason}`);
+  const indexes = new Map(
+    cluster.chunks.flatMap(listShards).flatMap(({ master, replica }, index) => [
+      [master, index],
+      [replica, index],
+    ]),
+  );
+  const left = cluster.chunks.flatMap((chunk) => chunk.stableSlots.map((ranges) => ranges ?? []));
+  const planned: SlotMigrationPlan[] = [];
+  for (const { from, to, ranges } of moves) {
+    const [source, destination] = [indexes.get(from), indexes.get(to)];
+    if (source === undefined || destination === undefined) {
+      return invalid(`${source === undefined ? from : to} is not one of its servers`);
+    }
+    if (ranges.length === 0) return invalid(`a move from ${from} has no slots`);
+    if (subtractRanges(ranges, left[source]!).length > 0) {
+      return invalid(`${from} does not own all of the slots; make a new plan`);
+    }
+    left[source] = subtractRanges(left[source]!, ranges);
+    if (left[source].length === 0) return invalid(`${from} would be left without slots`);
+    planned.push({ source, destination, ranges });
+  }
+  if (hasCycle(planned)) return invalid('the moves form a cycle');
+  return planMoves(state, cluster, planned, hasHostLimit(context));
 }
 
 /** Plans migrations that leave all slots on the first `nodeNumber` nodes. */
@@ -214,16 +255,34 @@ function planEven(state: StoreState, cluster: StoredCluster, plan: EvenPlan): St
       `the slots of cluster ${name} are already balanced`,
     );
   }
-  const planned = withMigrations(cluster, moves, {
-    epoch: nextEpoch(state.globalEpoch),
-    isQueued: plan.isQueued,
-  });
+  return planMoves(state, cluster, moves, plan.isQueued);
+}
+
+function planMoves(
+  state: StoreState,
+  cluster: StoredCluster,
+  moves: readonly SlotMigrationPlan[],
+  isQueued: boolean,
+): StoreStep {
+  const planned = withMigrations(cluster, moves, { epoch: nextEpoch(state.globalEpoch), isQueued });
+  const { name } = cluster;
   const event: StoreEvent = { kind: 'migrations-planned', name, taskCount: moves.length };
   return done(bumpCluster(state, planned), [event]);
 }
 
+/** A migration waits for those from its destination, so the migrations of a cycle would never start. */
+function hasCycle(moves: readonly SlotMigrationPlan[]): boolean {
+  for (let waiting = moves; waiting.length > 0;) {
+    const sources = new Set(waiting.map(({ source }) => source));
+    const next = waiting.filter(({ destination }) => sources.has(destination));
+    if (next.length === waiting.length) return true;
+    waiting = next;
+  }
+  return false;
+}
+
 /** Returns the lower weight of the two proxies, because each of them stores all of the chunk's data. */
-function getChunkWeight(state: StoreState, { proxyAddresses }: Chunk): number {
+export function getChunkWeight(state: StoreState, { proxyAddresses }: Chunk): number {
   const weights = proxyAddresses.map((address) => state.proxies.get(address)?.weight);
   return Math.min(...weights.map((weight) => weight ?? DEFAULT_WEIGHT));
 }
@@ -232,11 +291,13 @@ function getChunkWeight(state: StoreState, { proxyAddresses }: Chunk): number {
 function withMigrations(
   cluster: StoredCluster,
   moves: readonly SlotMigrationPlan[],
-  { epoch, isQueued }: { readonly epoch: Epoch; readonly isQueued: boolean },
+  { epoch, isQueued: areAllQueued }: { readonly epoch: Epoch; readonly isQueued: boolean },
 ): StoredCluster {
   const stable = cluster.chunks.flatMap((chunk) => [...chunk.stableSlots]);
   const tasks = cluster.chunks.flatMap((): StoredMigration[][] => [[], []]);
+  const sources = new Set(moves.map(({ source }) => source));
   for (const { source, destination, ranges } of moves) {
+    const isQueued = areAllQueued || sources.has(destination);
     const from = locateMaster(source);
     const to = locateMaster(destination);
     const meta = {

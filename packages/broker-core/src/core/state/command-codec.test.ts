@@ -23,6 +23,11 @@ const STORE = storeWithCluster(2, 4);
 const SHARD = listShards(STORE.chunk())[0]!;
 
 test.each<StoreCommand>([
+  {
+    kind: 'move-slots',
+    name: DEMO,
+    moves: [{ from: address('a:1'), to: address('b:1'), ranges: [[0, 9]] }],
+  },
   { kind: 'cancel-migrations', name: DEMO },
   { kind: 'cancel-migrations', name: DEMO, agreed: [] },
   { kind: 'cancel-migrations', name: DEMO, agreed: [AGREED] },

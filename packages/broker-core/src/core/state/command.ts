@@ -3,6 +3,7 @@ import type {
   ConfigChanges,
   BlockedReason,
   BlockedReasonCode,
+  SlotMove,
   StoredToken,
 } from '@undermoon/broker-api';
 import type {
@@ -56,6 +57,7 @@ export interface StoreCommands {
   expand: { name: ClusterName };
   shrink: { name: ClusterName; nodeNumber: number };
   rebalance: { name: ClusterName };
+  'move-slots': { name: ClusterName; moves: readonly SlotMove[] };
   /** Performs the first step of scaling to `nodeNumber` nodes. New nodes get their slots from a later `expand`. */
   scale: { name: ClusterName; nodeNumber: number };
   'pause-migrations': { name: ClusterName };

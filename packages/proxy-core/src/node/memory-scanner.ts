@@ -1,0 +1,109 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type NodeAddress, type SlotMemoryStep, toSlotValues } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
+import { keySlot, SLOT_COUNT } from '@undermoon/slots';
+import type { Connector } from '../sockets/connector.ts';
+import { CheckedClient, type CheckedFailure } from './migration/checked-client.ts';
+
+/**
+ * Measures one batch of keys, without touching their access time. By default, MEMORY USAGE extrapolates a collection
+ * from five elements, which is too coarse for a large one.
+ */
+const MEASURE = `
+  local page = redis.call('SCAN', ARGV[1], 'COUNT', 400)
+  local sizes = {}
+  for i, key in ipairs(page[2]) do
+    local size = redis.call('MEMORY', 'USAGE', key) or 0
+    if size > 65536 then size = redis.call('MEMORY', 'USAGE', key, 'SAMPLES', 100) or 0 end
+    sizes[i] = size
+  end
+  return {page[1], page[2], sizes}`;
+
+const STEP_MS = 250;
+/** After each batch, the scan pauses for this multiple of its duration, which leaves 75% of the time to clients. */
+const PAUSE_FACTOR = 3;
+const TIMEOUT_MS = 5000;
+/** Fields of INFO that count towards `used_memory`, but not towards the keys. */
+const OVERHEAD_FIELDS = [
+  'used_memory_startup',
+  'used_memory_scripts',
+  'mem_replication_backlog',
+  'mem_clients_slaves',
+  'mem_clients_normal',
+  'mem_aof_buffer',
+];
+
+type StepOutcome = Outcome<SlotMemoryStep, CheckedFailure>;
+
+/** Measures the memory usage per slot of the local servers, in short steps that the caller chains with a cursor. */
+export class MemoryScanner {
+  readonly #connector: Connector;
+  readonly #clock: Clock;
+  /** The last step of each server. Steps take turns, so that concurrent scans do not add up to more load. */
+  readonly #tails = new Map<NodeAddress, Promise<unknown>>();
+
+  constructor(connector: Connector, clock: Clock) {
+    this.#connector = connector;
+    this.#clock = clock;
+  }
+
+  /** Scans a server from `cursor` for about 250 ms. Never rejects. */
+  async step(address: NodeAddress, cursor: string): Promise<StepOutcome> {
+    const timeouts = { connectTimeoutMs: TIMEOUT_MS, commandTimeoutMs: TIMEOUT_MS };
+    const client = new CheckedClient(this.#connector, { address, ...timeouts });
+    const step = Promise.resolve(this.#tails.get(address)).then(() => this.#scan(client, cursor));
+    this.#tails.set(address, step);
+    const outcome = await step;
+    client.destroy();
+    if (this.#tails.get(address) === step) this.#tails.delete(address);
+    return outcome;
+  }
+
+  async #scan(client: CheckedClient, from: string): Promise<StepOutcome> {
+    const bytes = new Float64Array(SLOT_COUNT);
+    const endMs = this.#clock.monotonicMs() + STEP_MS;
+    let cursor = from;
+    let scannedKeys = 0;
+    do {
+      const startMs = this.#clock.monotonicMs();
+      const reply = await client.call(['EVAL', MEASURE, '0', cursor]);
+      if (!reply.ok) return reply;
+      const [next, keys, sizes] = reply.value.type === 'array' ? reply.value.items : [];
+      if (next?.type !== 'bulk' || keys?.type !== 'array' || sizes?.type !== 'array') {
+        return err('REFUSED', 'unexpected reply to SCAN');
+      }
+      for (const [index, key] of keys.items.entries()) {
+        const size = sizes.items[index];
+        if (key.type !== 'bulk' || size?.type !== 'integer') continue;
+        bytes[keySlot(key.value, 0, key.value.length)]! += Number(size.value);
+      }
+      cursor = next.value.toString();
+      scannedKeys += keys.items.length;
+      await sleep(Math.min(PAUSE_FACTOR * (this.#clock.monotonicMs() - startMs), STEP_MS));
+    } while (cursor !== '0' && this.#clock.monotonicMs() < endMs);
+    const totals = await readTotals(client);
+    if (!totals.ok) return totals;
+    return ok({ cursor, scannedKeys, slots: toSlotValues(bytes), ...totals.value });
+  }
+}
+
+async function readTotals(
+  client: CheckedClient,
+): Promise<Outcome<Omit<SlotMemoryStep, 'cursor' | 'scannedKeys' | 'slots'>, CheckedFailure>> {
+  const size = await client.call(['DBSIZE']);
+  if (!size.ok) return size;
+  const reply = await client.call(['INFO', 'memory']);
+  if (!reply.ok) return reply;
+  const info = getReplyText(reply.value) ?? '';
+  const read = (name: string): number =>
+    Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(info)?.[1] ?? 0);
+  const overhead = OVERHEAD_FIELDS.reduce((sum, name) => sum + read(name), 0);
+  return ok({
+    keyCount: Number(getReplyText(size.value)),
+    datasetBytes: Math.max(0, read('used_memory') - overhead),
+    usedBytes: Math.max(0, read('used_memory') - read('mem_not_counted_for_evict')),
+    maxBytes: read('maxmemory'),
+    isEvicting: info.includes('maxmemory_policy:allkeys-'),
+  });
+}
