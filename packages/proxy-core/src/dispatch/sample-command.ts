@@ -26,7 +26,8 @@ const PARTS_MAX = 64;
  */
 export function sampleCommand(client: Client, bytes: Buffer, start: number, end: number): void {
   const { sampler, loop } = client.context;
-  recordCommand(client, bytes.subarray(start, end), sampler.takeSample(loop.nowMs), true);
+  const weight = sampler.takeSample(loop.nowMs);
+  if (weight > 0) recordCommand(client, bytes.subarray(start, end), weight, true);
 }
 
 function recordCommand(client: Client, command: Buffer, weight: number, mayUnwrap: boolean): void {

@@ -97,6 +97,7 @@ function handleSync(
     case 'slow-log':
       return { slow: slowLog.newest(request.count) };
     case 'slot-traffic':
+      context.sampler.measure(loop.nowMs, request.durationMs);
       return { counts: Array.from(context.sampler.slotAccesses) };
     case 'latency':
       return { latency: loop.latency.events };

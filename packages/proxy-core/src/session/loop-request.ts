@@ -46,8 +46,8 @@ export type LoopRequest =
   /** SLOWLOG GET: returns the newest entries. */
   | { readonly kind: 'slow-log'; readonly count: number }
   | { readonly kind: 'slow-log-clear' }
-  /** UMCTL SLOTSTATS TRAFFIC: `counts` has the key accesses of each slot. */
-  | { readonly kind: 'slot-traffic' }
+  /** UMCTL SLOTSTATS TRAFFIC: samples commands for this long. `counts` has the key accesses of each slot so far. */
+  | { readonly kind: 'slot-traffic'; readonly durationMs: number }
   /** Applies the settings after CONFIG SET. */
   | { readonly kind: 'settings'; readonly settings: LiveSettings }
   /** LATENCY: returns all events. */
