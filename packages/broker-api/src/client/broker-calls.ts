@@ -146,7 +146,7 @@ export interface ClusterCalls {
   planRebalance(name: string, query: RebalanceQuery): Promise<RebalancePlan>;
   /**
    * Plans the given slot migrations. Rejects with INVALID_MIGRATION_TASK if a source does not own the slots or would
-   * be left without any, or if the moves form a cycle.
+   * be left without any, if two moves have the same source and destination, or if the moves form a cycle.
    */
   moveSlots(name: string, moves: readonly SlotMove[]): Promise<void>;
   /**

@@ -219,11 +219,12 @@ describe('move-slots', () => {
     return { kind: 'move-slots', name: DEMO, moves } as const;
   }
 
-  test('rejects foreign slots, overlaps, cycles and emptying a master', () => {
+  test('rejects foreign slots, overlaps, repeated pairs, cycles and emptying a master', () => {
     const store = storeWithCluster(4, 8);
     for (const command of [
       moveSlots(store, [0, 1, [4000, 4096]]),
       moveSlots(store, [0, 1, [0, 9]], [0, 2, [9, 19]]),
+      moveSlots(store, [0, 1, [0, 9]], [0, 1, [20, 29]]),
       moveSlots(store, [0, 0, [0, 9]]),
       moveSlots(store, [0, 1, [0, 9]], [1, 0, [4096, 4099]]),
       moveSlots(store, [0, 1, [0, 4095]]),

@@ -109,6 +109,7 @@ export function rebalance(state: StoreState, name: ClusterName, context: ApplyCo
 /**
  * Plans the given migrations. Either server of a shard identifies it, so that a plan survives a failover. Every source
  * must keep a slot, because a master without slots looks like an unfinished scale-out, which `scale` would complete.
+ * Two masters have at most one move, because each migration scans all keys and takes an entry in the servers' records.
  */
 export function moveSlots(
   state: StoreState,
@@ -128,11 +129,16 @@ export function moveSlots(
   );
   const left = cluster.chunks.flatMap((chunk) => chunk.stableSlots.map((ranges) => ranges ?? []));
   const planned: SlotMigrationPlan[] = [];
+  const pairs = new Set<string>();
   for (const { from, to, ranges } of moves) {
     const [source, destination] = [indexes.get(from), indexes.get(to)];
     if (source === undefined || destination === undefined) {
-      return invalid(`${source === undefined ? from : to} is not one of its servers`);
+      return invalid(`${source === undefined ? from : to} is not one of its servers; make a new plan`);
     }
+    if (source === destination) return invalid(`${from} and ${to} are in the same shard`);
+    const pair = `${source} ${destination}`;
+    if (pairs.has(pair)) return invalid(`combine the moves from ${from} to ${to} into one`);
+    pairs.add(pair);
     if (ranges.length === 0) return invalid(`a move from ${from} has no slots`);
     if (subtractRanges(ranges, left[source]!).length > 0) {
       return invalid(`${from} does not own all of the slots; make a new plan`);
