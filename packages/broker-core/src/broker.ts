@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { openApiDocument, type MetaSnapshot } from '@undermoon/broker-api';
+import type { ClusterName } from '@undermoon/cluster-meta';
 import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
 import type { FastifyInstance } from 'fastify';
 import type { ApplyContext } from './core/state/command.ts';
@@ -344,6 +345,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       cache,
       replicator,
       scaleJobs,
+      measuredClusters: new Set<ClusterName>(),
       reporters,
       recovery,
       metrics,

@@ -1,5 +1,6 @@
 import { encodeSlotMemoryStep, encodeSlotTraffic } from '@undermoon/cluster-meta';
 import { err, ok } from '@undermoon/runtime';
+import { EventEmitter, once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
 import { createBroker, type FetchSlotStats } from '../src/index.ts';
 
@@ -62,4 +63,25 @@ test('never takes a proxy that fails for an idle one', async () => {
     code: 'STATS_UNAVAILABLE',
     message: expect.stringContaining('10.0.0.2:6001: timed out'),
   });
+});
+
+test('measures once at a time, and discards a measurement of an outdated layout', async () => {
+  const events = new EventEmitter();
+  const [started, released] = [once(events, 'started'), once(events, 'released')];
+  const client = await startWith(async (proxy) => {
+    events.emit('started');
+    await released;
+    return reportMemory(proxy, 0);
+  });
+  const plan = () => client.planRebalance('demo', { by: 'memory' }).catch((error: unknown) => error);
+  const first = plan();
+  await started;
+  expect(await plan()).toMatchObject({ message: expect.stringContaining('already being measured') });
+  const { nodes } = (await client.cluster('demo'))!;
+  const [from, to] = nodes.filter(({ role }) => role === 'master').map(({ address }) => address);
+  await client.moveSlots('demo', [{ from: from!, to: to!, ranges: [[0, 0]] }]);
+  events.emit('released');
+  expect(await first).toMatchObject({ message: expect.stringContaining('changed during') });
+  await client.commitMigration((await client.migrations('demo')).migrations[0]!.task);
+  expect(await plan()).toMatchObject({ by: 'memory' });
 });

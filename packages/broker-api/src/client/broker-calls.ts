@@ -141,7 +141,7 @@ export interface ClusterCalls {
   /**
    * Measures memory or traffic per slot and returns the moves that would even it out. It changes nothing, and the
    * timeout is extended by the sampling time. Rejects with MIGRATION_RUNNING, or with STATS_UNAVAILABLE if a proxy
-   * or master cannot be measured.
+   * or master cannot be measured, if another measurement is running, or if the masters or slots change meanwhile.
    */
   planRebalance(name: string, query: RebalanceQuery): Promise<RebalancePlan>;
   /**

@@ -28,6 +28,8 @@ export interface ServerContext {
   readonly cache: DocumentCache;
   readonly replicator: Replicator;
   readonly scaleJobs: ScaleJobs;
+  /** The clusters that are being measured for a rebalance plan. Each has one measurement at a time. */
+  readonly measuredClusters: Set<ClusterName>;
   readonly reporters: ReporterRegistry;
   readonly recovery: RoleRecovery;
   readonly metrics: BrokerMetrics;

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import {
   addNodesSchema,
   addNodesUpToSchema,
@@ -9,6 +10,7 @@ import {
   REBALANCE_LIMITS,
   rebalancePlanToJson,
   rebalanceQuerySchema,
+  type StoredCluster,
 } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { apply } from '../core/operations/apply.ts';
@@ -18,6 +20,7 @@ import type { StoreCommand } from '../core/state/command.ts';
 import { BrokerError } from '../errors.ts';
 import { planBetween } from '../core/placement/preview.ts';
 import { clusterMigrations, clusterView } from '../core/state/query.ts';
+import { listShards } from '../core/state/shard.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
 import { sampleCluster } from '../proxies/sample-cluster.ts';
 import { checkServersCanMigrate } from '../store/migration-support.ts';
@@ -108,17 +111,35 @@ async function planRebalance(context: RouteContext, call: RouteCall): Promise<Ro
     const message = `cluster ${cluster.name} has a slot migration in progress`;
     return { ok: false, code: 'MIGRATION_RUNNING', message };
   }
-  const unsupported = await checkServersCanMigrate(state, cluster, context.options.fetchStatus);
-  if (unsupported !== null) return unsupported;
-  const sample = await sampleCluster(cluster, {
-    by,
-    durationMs: 1000 * sampleSeconds,
-    failedProxies: state.failedProxies,
-    fetchSlotStats: context.options.fetchSlotStats,
-    clock: context.options.clock,
-    isCancelled: () => call.isAbandoned() || context.isStopping(),
-  });
-  return json(rebalancePlanToJson(buildRebalancePlan(state, cluster, sample, thresholdPercent)));
+  if (context.measuredClusters.has(cluster.name)) {
+    const message = `cluster ${cluster.name} is already being measured for another plan; try again afterwards`;
+    return { ok: false, code: 'STATS_UNAVAILABLE', message };
+  }
+  context.measuredClusters.add(cluster.name);
+  try {
+    const unsupported = await checkServersCanMigrate(state, cluster, context.options.fetchStatus);
+    if (unsupported !== null) return unsupported;
+    const sample = await sampleCluster(cluster, {
+      by,
+      durationMs: 1000 * sampleSeconds,
+      failedProxies: state.failedProxies,
+      fetchSlotStats: context.options.fetchSlotStats,
+      clock: context.options.clock,
+      isCancelled: () => call.isAbandoned() || context.isStopping(),
+    });
+    // Load that went to a new master was not measured, so its slots would look idle.
+    if (!isDeepStrictEqual(getLayout(cluster), getLayout(requireCluster(context, call)))) {
+      const message = `the masters or slots of cluster ${cluster.name} changed during the measurement; try again`;
+      return { ok: false, code: 'STATS_UNAVAILABLE', message };
+    }
+    return json(rebalancePlanToJson(buildRebalancePlan(state, cluster, sample, thresholdPercent)));
+  } finally {
+    context.measuredClusters.delete(cluster.name);
+  }
+}
+
+function getLayout({ chunks }: StoredCluster): unknown {
+  return chunks.map((chunk) => [listShards(chunk).map(({ master }) => master), chunk.stableSlots]);
 }
 
 function moveSlots(context: RouteContext, call: RouteCall): Promise<RouteReply> {

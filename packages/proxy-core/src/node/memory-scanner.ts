@@ -24,6 +24,8 @@ const STEP_MS = 250;
 /** After each batch, the scan pauses for this multiple of its duration, which leaves 75% of the time to clients. */
 const PAUSE_FACTOR = 3;
 const TIMEOUT_MS = 5000;
+/** Maximum number of running and waiting steps per server. A step runs even if its caller has gone. */
+const STEPS_MAX = 4;
 /** Fields of INFO that count towards `used_memory`, but not towards the keys. */
 const OVERHEAD_FIELDS = [
   'used_memory_startup',
@@ -40,8 +42,8 @@ type StepOutcome = Outcome<SlotMemoryStep, CheckedFailure>;
 export class MemoryScanner {
   readonly #connector: Connector;
   readonly #clock: Clock;
-  /** The last step of each server. Steps take turns, so that concurrent scans do not add up to more load. */
-  readonly #tails = new Map<NodeAddress, Promise<unknown>>();
+  /** The unfinished steps of each server. They take turns, so that concurrent scans do not add up to more load. */
+  readonly #queues = new Map<NodeAddress, Promise<unknown>[]>();
 
   constructor(connector: Connector, clock: Clock) {
     this.#connector = connector;
@@ -50,13 +52,17 @@ export class MemoryScanner {
 
   /** Scans a server from `cursor` for about 250 ms. Never rejects. */
   async step(address: NodeAddress, cursor: string): Promise<StepOutcome> {
+    const queue = this.#queues.get(address) ?? [];
+    if (queue.length >= STEPS_MAX) return err('REFUSED', 'too many scans are in progress');
     const timeouts = { connectTimeoutMs: TIMEOUT_MS, commandTimeoutMs: TIMEOUT_MS };
     const client = new CheckedClient(this.#connector, { address, ...timeouts });
-    const step = Promise.resolve(this.#tails.get(address)).then(() => this.#scan(client, cursor));
-    this.#tails.set(address, step);
+    const step = Promise.resolve(queue.at(-1)).then(() => this.#scan(client, cursor));
+    this.#queues.set(address, queue);
+    queue.push(step);
     const outcome = await step;
     client.destroy();
-    if (this.#tails.get(address) === step) this.#tails.delete(address);
+    void queue.shift();
+    if (queue.length === 0) this.#queues.delete(address);
     return outcome;
   }
 
