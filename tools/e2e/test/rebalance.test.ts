@@ -1,5 +1,6 @@
 import { planRebalance, rebalanceCluster } from '@undermoon/admin';
 import { keySlot, startProgram, until } from '@undermoon/testkit';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
@@ -62,10 +63,11 @@ it('evens out memory', TIMEOUT, async () => {
   const fill = `for _, key in ipairs(ARGV) do redis.call('SET', key, string.rep('x', 8000)) end return 1`;
   await queryText(first!.address, 'EVAL', fill, '0', ...SKEWED_KEYS);
   expect(await measureSkew(readMemory)).toBeGreaterThan(3);
+  const preview = await runCli('--by', 'memory', '--dry-run');
+  console.info(preview.stdout);
+  expect(preview.stdout).toMatch(/ 4096 -> \d+ .*slots to migrate: \d+, with about/s);
   const unconfirmed = await runCli('--by', 'memory');
-  console.info(unconfirmed.stdout);
-  expect(unconfirmed.stdout).toMatch(/ 4096 -> \d+ .*slots to migrate: \d+, with about/s);
-  expect([unconfirmed.code, unconfirmed.stderr]).toEqual([2, expect.stringContaining('--yes')]);
+  expect(unconfirmed).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining('--yes') });
   await underLoad('memory', async () => {
     const { code, stdout } = await runCli('--by', 'memory', '--yes', '--json');
     expect([code, stdout]).toEqual([0, expect.stringMatching(/^\{"plan".*"done"/s)]);
@@ -120,6 +122,24 @@ it('moves slots through a master that gives up others', TIMEOUT, async () => {
     await broker.moveSlots(name, moves);
     const isDone = async () => (await broker.migrations(name)).migrations.length === 0;
     await until('the migrations have finished', isDone, WAIT);
+  });
+});
+
+it('moves every other slot, and moves them back during the cleanup', TIMEOUT, async () => {
+  const { brokerClient: broker, name } = running();
+  const [a, b] = await listMasters();
+  const ranges = a!.slots[0]!.ranges.flatMap(([start, end]) =>
+    Array.from({ length: (end - start) >> 1 }, (_, i) => [start + 2 * i, start + 2 * i] as const),
+  );
+  const isDone = async () => (await broker.migrations(name)).migrations.length === 0;
+  await underLoad('return', async () => {
+    // The source deletes the keys of migrated slots after a grace period of two seconds.
+    for (const [round, delayMs] of [0, 2100, 0, 0].entries()) {
+      const [from, to] = round % 2 === 0 ? [a!, b!] : [b!, a!];
+      await sleep(delayMs);
+      await broker.moveSlots(name, [{ from: from.address, to: to.address, ranges }]);
+      await until('the migration has finished', isDone, WAIT);
+    }
   });
 });
 

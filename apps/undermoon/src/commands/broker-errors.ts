@@ -90,6 +90,8 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
         cause: error,
       });
     case 'MIGRATION_UNSUPPORTED':
+    case 'INVALID_MIGRATION_TASK':
+    case 'STATS_UNAVAILABLE':
     case 'INVALID_USER':
     case 'USER_NOT_FOUND':
     case 'USER_LIMIT_EXCEEDED':

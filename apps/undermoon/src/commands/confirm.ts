@@ -3,13 +3,21 @@ import { createInterface } from 'node:readline/promises';
 import { usage } from '../command-line.ts';
 
 /**
+ * Checks that `confirm` can prompt.
+ * @throws CommandError USAGE if stdin is not a terminal
+ */
+export function requireTerminal(advice = 'Pass --yes'): void {
+  if (process.stdin.isTTY) return;
+  throw usage(`cannot prompt for confirmation: stdin is not a terminal. ${advice}`);
+}
+
+/**
  * Prompts for confirmation. Only "y" and "yes" confirm.
  * @throws CommandError USAGE if stdin is not a terminal
  */
 export async function confirm(question: string): Promise<boolean> {
   const { stdin, stderr } = process;
-  if (!stdin.isTTY)
-    throw usage('cannot prompt for confirmation: stdin is not a terminal. Pass --yes');
+  requireTerminal();
   // Prompt on stderr, so that stdout contains only the result.
   const terminal = createInterface({ input: stdin, output: stderr });
   // End of input counts as "no".

@@ -29,7 +29,7 @@ import { formatTable } from '../output/status-table.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readClusterName, readNodeCount, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { confirm } from './confirm.ts';
+import { confirm, requireTerminal } from './confirm.ts';
 
 const DRY_RUN = { name: 'dry-run', doc: 'Show the plan without changing anything' } as const;
 const DETACH = {
@@ -306,6 +306,8 @@ async function previewLoad({ admin, invocation }: Call): Promise<RebalancePlan |
   const thresholdPercent = read('threshold', REBALANCE_LIMITS.thresholdPercent);
   const sampleSeconds = read('sample', REBALANCE_LIMITS.sampleSeconds);
   const cluster = readClusterName(invocation);
+  // A script should fail at once, not after the measurement and only on the day when there are slots to move.
+  if (!invocation.has('yes') && !invocation.has('dry-run')) requireTerminal('Pass --yes or --dry-run');
   const isJson = invocation.has('json');
   if (!isJson)
     printText(`measuring ${by} for ${by === 'memory' ? 'up to ' : ''}${sampleSeconds} s`);

@@ -15,7 +15,9 @@ export function formatRebalancePlan(plan: RebalancePlan): string {
     return [address, ...old.map((text, i) => (isChanged ? `${text} -> ${planned[i]}` : text))];
   });
   const lines = [formatTable(['MASTER', ...head], masterRows), ''];
-  if (moves.length === 0) {
+  if (moves.length === 0 && masters.every(({ before }) => before.traffic === 0)) {
+    lines.push(`cluster ${clusterName} had no traffic; measure it under typical load`);
+  } else if (moves.length === 0) {
     const isBlocked = warnings.some(({ code }) => code !== 'INCOMPLETE_SAMPLE');
     const state = isBlocked ? 'cannot be balanced any further' : 'is balanced';
     lines.push(`the ${by} of cluster ${clusterName} ${state}; nothing to migrate`);
@@ -32,6 +34,11 @@ export function formatRebalancePlan(plan: RebalancePlan): string {
       `slots to migrate: ${slotCount}, with about ${formatMegabytes(bytes)}`,
       formatTable(['FROM', 'TO', ...head, 'RANGES'], rows),
     );
+  }
+  const emptyCount = masters.filter(({ after }) => after.slotCount === 0).length;
+  if (emptyCount > 0) {
+    const advice = `Run "undermoon cluster rebalance ${clusterName}" to give every master its share of the slots`;
+    lines.push(formatWarning({ message: `masters that stay without slots: ${emptyCount}. ${advice}` }));
   }
   return [...lines, ...warnings.map(formatWarning)].join('\n');
 }
