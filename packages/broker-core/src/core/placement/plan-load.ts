@@ -158,22 +158,30 @@ function relieve(problem: LoadProblem, masters: readonly Master[], index: number
 
 /** Step 1: moves runs of slots to masters that stay within their share. Modifies `masters`. */
 function shedRuns(problem: LoadProblem, masters: readonly Master[], source: Master): void {
-  const full = new Set<Master>();
-  for (let runs = 0; runs < RUNS_PER_SOURCE_MAX;) {
-    const target = getTarget(problem, source);
-    const excess = source.load - target;
-    // Stopping well within the tolerance keeps the next measurement from finding the master overloaded again.
-    const slack = getTolerance(problem, target) / 4;
-    const destination = listDestinations(masters, source).find((master) => !full.has(master));
-    if (excess <= slack || destination === undefined) return;
-    const loadMax = Math.min(excess, destination.share - destination.load);
-    const run = findRun(problem, source.slots, { loadMax, bytesMax: destination.freeBytes, slack });
-    if (run.length === 0) full.add(destination);
-    else {
-      move(problem, source, destination, run);
-      runs++;
-    }
+  for (let runs = 0; runs < RUNS_PER_SOURCE_MAX; runs++) {
+    if (!shedRun(problem, masters, source)) return;
   }
+}
+
+/** Moves one run to the first destination that can take one. Returns `false` if none can, or none is needed. */
+function shedRun(problem: LoadProblem, masters: readonly Master[], source: Master): boolean {
+  const target = getTarget(problem, source);
+  const excess = source.load - target;
+  // Stopping well within the tolerance keeps the next measurement from finding the master overloaded again.
+  const slack = getTolerance(problem, target) / 4;
+  if (excess <= slack) return false;
+  let triedBytes = -Infinity;
+  for (const destination of listDestinations(masters, source)) {
+    // It has no more capacity than the previous ones, so only more memory can make a difference.
+    if (destination.freeBytes <= triedBytes) continue;
+    triedBytes = destination.freeBytes;
+    const loadMax = Math.min(excess, destination.share - destination.load);
+    const run = findRun(problem, source.slots, { loadMax, bytesMax: triedBytes, slack });
+    if (run.length === 0) continue;
+    move(problem, source, destination, run);
+    return true;
+  }
+  return false;
 }
 
 /**
