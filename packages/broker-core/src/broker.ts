@@ -338,7 +338,6 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       syncTimeoutMs: options.scaleSyncTimeoutMs,
     });
     const servers = [{ url: options.basePath || '/' }];
-    const apiDocument = new JsonDocument({ ...openApiDocument(), servers });
     const context = {
       options,
       runner,
@@ -350,7 +349,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       recovery,
       metrics,
       audit,
-      apiDocument,
+      apiDocument: new JsonDocument({ ...openApiDocument(), servers }),
       applyContext,
       onMutation,
       getAdvertisedUrl: () => this.#advertisedUrl,

@@ -227,7 +227,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
   const address = toAddress('address', options.address ?? '127.0.0.1:7799');
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
-  const { logger = silentLogger, clock = systemClock } = options;
+  const { logger = silentLogger, clock = systemClock, failureQuorum: quorum = null } = options;
   const security = resolveSecurityOptions(options, host, logger);
   const access = { ...security, onFailure: createRejectionLog(logger, clock) };
   return {
@@ -237,10 +237,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     authorizeTimeoutMs: requireInteger('authorizeTimeoutMs', options.authorizeTimeoutMs ?? 5000, 1),
     registry: options.registry ?? null,
     failureTtl: requireInteger('failureTtl', options.failureTtl ?? 60, 1),
-    failureQuorum:
-      (options.failureQuorum ?? null) === null
-        ? null
-        : requireInteger('failureQuorum', options.failureQuorum ?? 1, 0),
+    failureQuorum: quorum === null ? null : requireInteger('failureQuorum', quorum, 0),
     migrationLimit: requireInteger('migrationLimit', options.migrationLimit ?? 16, 0),
     hostMigrationLimit: requireInteger('hostMigrationLimit', options.hostMigrationLimit ?? 0, 0),
     ...security,

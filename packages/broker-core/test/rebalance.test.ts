@@ -7,7 +7,11 @@ import { createBroker, type FetchSlotStats } from '../src/index.ts';
 const MB = 1_000_000;
 
 async function startWith(fetchSlotStats: FetchSlotStats) {
-  const broker = createBroker({ fetchSlotStats, fetchRoles: async () => null, fetchStatus: async () => null });
+  const broker = createBroker({
+    fetchSlotStats,
+    fetchRoles: async () => null,
+    fetchStatus: async () => null,
+  });
   onTestFinished(() => broker.close());
   const { client } = await broker.start();
   for (const n of [1, 2]) {
@@ -61,7 +65,7 @@ test('never takes a proxy that fails for an idle one', async () => {
   );
   await expect(client.planRebalance('demo', { by: 'memory' })).rejects.toMatchObject({
     code: 'STATS_UNAVAILABLE',
-    message: expect.stringContaining('10.0.0.2:6001: timed out'),
+    message: expect.stringContaining('10.0.0.2:6001: timed out') as string,
   });
 });
 
@@ -73,15 +77,20 @@ test('measures once at a time, and discards a measurement of an outdated layout'
     await released;
     return reportMemory(proxy, 0);
   });
-  const plan = () => client.planRebalance('demo', { by: 'memory' }).catch((error: unknown) => error);
+  const plan = () =>
+    client.planRebalance('demo', { by: 'memory' }).catch((error: unknown) => error);
   const first = plan();
   await started;
-  expect(await plan()).toMatchObject({ message: expect.stringContaining('already being measured') });
+  expect(await plan()).toMatchObject({
+    message: expect.stringContaining('already being measured') as string,
+  });
   const { nodes } = (await client.cluster('demo'))!;
   const [from, to] = nodes.filter(({ role }) => role === 'master').map(({ address }) => address);
   await client.moveSlots('demo', [{ from: from!, to: to!, ranges: [[0, 0]] }]);
   events.emit('released');
-  expect(await first).toMatchObject({ message: expect.stringContaining('changed during') });
+  expect(await first).toMatchObject({
+    message: expect.stringContaining('changed during') as string,
+  });
   await client.commitMigration((await client.migrations('demo')).migrations[0]!.task);
   expect(await plan()).toMatchObject({ by: 'memory' });
 });

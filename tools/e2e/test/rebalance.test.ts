@@ -1,6 +1,5 @@
 import { planRebalance, rebalanceCluster } from '@undermoon/admin';
 import { keySlot, startProgram, until } from '@undermoon/testkit';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
@@ -67,7 +66,11 @@ it('evens out memory', TIMEOUT, async () => {
   console.info(preview.stdout);
   expect(preview.stdout).toMatch(/ 4096 -> \d+ .*slots to migrate: \d+, with about/s);
   const unconfirmed = await runCli('--by', 'memory');
-  expect(unconfirmed).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining('--yes') });
+  expect(unconfirmed).toMatchObject({
+    code: 2,
+    stdout: '',
+    stderr: expect.stringContaining('--yes') as string,
+  });
   await underLoad('memory', async () => {
     const { code, stdout } = await runCli('--by', 'memory', '--yes', '--json');
     expect([code, stdout]).toEqual([0, expect.stringMatching(/^\{"plan".*"done"/s)]);
@@ -123,25 +126,29 @@ it('moves slots through a master that gives up others', TIMEOUT, async () => {
     const isDone = async () => (await broker.migrations(name)).migrations.length === 0;
     await until('the migrations have finished', isDone, WAIT);
   });
+  expect((await listMasters())[2]!.slots).not.toEqual(c!.slots);
 });
 
-it('moves every other slot, and moves them back during the cleanup', TIMEOUT, async () => {
-  const { brokerClient: broker, name } = running();
-  const [a, b] = await listMasters();
-  const ranges = a!.slots[0]!.ranges.flatMap(([start, end]) =>
-    Array.from({ length: (end - start) >> 1 }, (_, i) => [start + 2 * i, start + 2 * i] as const),
-  );
-  const isDone = async () => (await broker.migrations(name)).migrations.length === 0;
-  await underLoad('return', async () => {
-    // The source deletes the keys of migrated slots after a grace period of two seconds.
-    for (const [round, delayMs] of [0, 2100, 0, 0].entries()) {
-      const [from, to] = round % 2 === 0 ? [a!, b!] : [b!, a!];
-      await sleep(delayMs);
-      await broker.moveSlots(name, [{ from: from.address, to: to.address, ranges }]);
-      await until('the migration has finished', isDone, WAIT);
-    }
-  });
-});
+it(
+  'moves every other slot, and moves them back before the source has deleted their keys',
+  TIMEOUT,
+  async () => {
+    const { brokerClient: broker, name } = running();
+    const [a, b] = await listMasters();
+    const ranges = a!.slots[0]!.ranges.flatMap(([start, end]) =>
+      Array.from({ length: (end - start) >> 1 }, (_, i) => [start + 2 * i, start + 2 * i] as const),
+    );
+    const isDone = async () => (await broker.migrations(name)).migrations.length === 0;
+    await underLoad('return', async () => {
+      for (let round = 0; round < 4; round++) {
+        const [from, to] = round % 2 === 0 ? [a!, b!] : [b!, a!];
+        await broker.moveSlots(name, [{ from: from.address, to: to.address, ranges }]);
+        await until('the migration has finished', isDone, WAIT);
+      }
+    });
+    expect((await listMasters())[0]!.slots).toEqual(a!.slots);
+  },
+);
 
 it('restarts the broker, scales and fails over on the uneven layout', TIMEOUT, async () => {
   const layout = (await listMasters()).map(({ slots }) => slots);

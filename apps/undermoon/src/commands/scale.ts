@@ -307,7 +307,8 @@ async function previewLoad({ admin, invocation }: Call): Promise<RebalancePlan |
   const sampleSeconds = read('sample', REBALANCE_LIMITS.sampleSeconds);
   const cluster = readClusterName(invocation);
   // A script should fail at once, not after the measurement and only on the day when there are slots to move.
-  if (!invocation.has('yes') && !invocation.has('dry-run')) requireTerminal('Pass --yes or --dry-run');
+  if (!invocation.has('yes') && !invocation.has('dry-run'))
+    requireTerminal('Pass --yes or --dry-run');
   const isJson = invocation.has('json');
   if (!isJson)
     printText(`measuring ${by} for ${by === 'memory' ? 'up to ' : ''}${sampleSeconds} s`);

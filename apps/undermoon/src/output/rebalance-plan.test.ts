@@ -9,6 +9,12 @@ test('does not call an idle cluster balanced, and mentions masters without slots
     return { address: parseNodeAddress(`10.0.0.${n}:7001`)!, before: load, after: load };
   });
   const clusterName = parseClusterName('demo')!;
-  const text = formatRebalancePlan({ clusterName, by: 'traffic', masters, moves: [], warnings: [] });
+  const text = formatRebalancePlan({
+    clusterName,
+    by: 'traffic',
+    masters,
+    moves: [],
+    warnings: [],
+  });
   expect(text).toMatch(/demo had no traffic.*\n.*masters that stay without slots: 1\./);
 });

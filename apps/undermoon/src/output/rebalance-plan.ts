@@ -38,7 +38,9 @@ export function formatRebalancePlan(plan: RebalancePlan): string {
   const emptyCount = masters.filter(({ after }) => after.slotCount === 0).length;
   if (emptyCount > 0) {
     const advice = `Run "undermoon cluster rebalance ${clusterName}" to give every master its share of the slots`;
-    lines.push(formatWarning({ message: `masters that stay without slots: ${emptyCount}. ${advice}` }));
+    lines.push(
+      formatWarning({ message: `masters that stay without slots: ${emptyCount}. ${advice}` }),
+    );
   }
   return [...lines, ...warnings.map(formatWarning)].join('\n');
 }

@@ -101,7 +101,7 @@ async function measureTraffic(
     mapInBatches(proxies, async (proxy) => {
       const args = ['TRAFFIC', `${sampleSeconds}`];
       const { bootId, slots } = await query(proxy, args, parseSlotTraffic, options);
-      for (const [slot, count] of slots) accesses[slot]! += sign * count;
+      for (const [slot, count] of slots) accesses[slot] = (accesses[slot] ?? 0) + sign * count;
       return bootId;
     });
   const startMs = clock.monotonicMs();

@@ -125,6 +125,15 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
   };
 }
 
+const INITIAL_STATE = {
+  table: EMPTY_TABLE,
+  metadata: EMPTY_TABLE,
+  replicationEpoch: EPOCH_ZERO,
+  heartbeatAt: null,
+  downSlots: NO_SLOTS_DOWN,
+  isShuttingDown: false,
+} satisfies Partial<ControlState>;
+
 function createState(
   options: ProxyControlOptions,
   onTable: (table: RoutingTable) => void,
@@ -172,12 +181,7 @@ function createState(
     slotless,
     users: createUserChanges(settings, () => state),
     clusterReplies: createClusterReplies(options),
-    table: EMPTY_TABLE,
-    metadata: EMPTY_TABLE,
-    replicationEpoch: EPOCH_ZERO,
-    heartbeatAt: null,
-    downSlots: NO_SLOTS_DOWN,
-    isShuttingDown: false,
+    ...INITIAL_STATE,
     setTable(table) {
       state.metadata = table;
       replication.setRedisSettings(table.clusterName, table.config.redis ?? {});

@@ -5,7 +5,9 @@ import { errorReply } from '../protocol/replies.ts';
 import { decodeArg } from './command-args.ts';
 import type { ControlState } from './control-state.ts';
 
-const SYNTAX = errorReply('ERR expected UMCTL SLOTSTATS TRAFFIC <seconds>, or MEMORY <master> <cursor>');
+const SYNTAX = errorReply(
+  'ERR expected UMCTL SLOTSTATS TRAFFIC <seconds>, or MEMORY <master> <cursor>',
+);
 
 /** Handles `UMCTL SLOTSTATS TRAFFIC seconds` and `UMCTL SLOTSTATS MEMORY master cursor`. Never rejects. */
 export async function handleSlotStats(
@@ -27,7 +29,10 @@ export async function handleSlotStats(
   return new RespWriter().bulk(encodeSlotMemoryStep(step.value)).take();
 }
 
-async function reportTraffic({ options: { queryLoops }, bootId }: ControlState, durationMs: number): Promise<Buffer> {
+async function reportTraffic(
+  { options: { queryLoops }, bootId }: ControlState,
+  durationMs: number,
+): Promise<Buffer> {
   const counts = await new Promise<readonly number[]>((resolve) => {
     if (queryLoops === undefined) resolve([]);
     else queryLoops({ kind: 'slot-traffic', durationMs }, (response) => resolve(response.counts));

@@ -82,7 +82,8 @@ export class MemoryScanner {
       for (const [index, key] of keys.items.entries()) {
         const size = sizes.items[index];
         if (key.type !== 'bulk' || size?.type !== 'integer') continue;
-        bytes[keySlot(key.value, 0, key.value.length)]! += Number(size.value);
+        const slot = keySlot(key.value, 0, key.value.length);
+        bytes[slot] = (bytes[slot] ?? 0) + Number(size.value);
       }
       cursor = next.value.toString();
       scannedKeys += keys.items.length;

@@ -89,11 +89,8 @@ function handleSync(
       return clients.kill(request.filter, request.callerId);
     case 'invalidate':
       return { count: pushInvalidation(clients.find(request.client), request) };
-    case 'script-body': {
-      const body = scripts.getBody(request.digest);
-      // Copy the bytes: a small Buffer is a view of the pool, which would be cloned in full between threads.
-      return { body: body === null ? null : new Uint8Array(body) };
-    }
+    case 'script-body':
+      return { body: copyBytes(scripts.getBody(request.digest)) };
     case 'slow-log':
       return { slow: slowLog.newest(request.count) };
     case 'slot-traffic':
@@ -148,6 +145,11 @@ function handleSync(
       break;
   }
   return {};
+}
+
+/** A small Buffer is a view of the pool, which would be cloned in full between threads. */
+function copyBytes(bytes: Uint8Array | null): Uint8Array | null {
+  return bytes === null ? null : new Uint8Array(bytes);
 }
 
 function applySettings(context: ProxyContext, clients: LoopClients, settings: LiveSettings): void {

@@ -508,7 +508,7 @@ function createInitialContext(
     mirrors: new MirroredUsers(options, parts),
     redirects: new Redirects(),
     slowLog: new SlowLog(options.slowLog, numbers),
-    sampler: new TrafficSampler(),
+    sampler: new TrafficSampler(Math.random),
     denialLog: new DenialLog(options.aclLogEntriesMax, numbers),
     loginThrottle: new LoginThrottle(options.clock, options.loginDelayMs),
     secondScanner: new RequestScanner(options.limits),

@@ -27,7 +27,7 @@ test('estimates heavy, periodic traffic from a bounded number of samples', () =>
 });
 
 test('samples only until the longest measurement has ended', () => {
-  const sampler = new TrafficSampler();
+  const sampler = new TrafficSampler(() => 0.5);
   expect(sampler.countdown).toBeGreaterThan(1e9);
   sampler.measure(0, 500);
   sampler.measure(100, 0);

@@ -25,7 +25,7 @@ export class TrafficSampler {
   #untilMs = -Infinity;
 
   /** @param random Returns a number in [0, 1). */
-  constructor(random: () => number = Math.random) {
+  constructor(random: () => number) {
     this.#random = random;
   }
 

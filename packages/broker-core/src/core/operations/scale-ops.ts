@@ -133,17 +133,20 @@ export function moveSlots(
   for (const { from, to, ranges } of moves) {
     const [source, destination] = [indexes.get(from), indexes.get(to)];
     if (source === undefined || destination === undefined) {
-      return invalid(`${source === undefined ? from : to} is not one of its servers; make a new plan`);
+      return invalid(
+        `${source === undefined ? from : to} is not one of its servers; make a new plan`,
+      );
     }
     if (source === destination) return invalid(`${from} and ${to} are in the same shard`);
     const pair = `${source} ${destination}`;
     if (pairs.has(pair)) return invalid(`combine the moves from ${from} to ${to} into one`);
     pairs.add(pair);
     if (ranges.length === 0) return invalid(`a move from ${from} has no slots`);
-    if (subtractRanges(ranges, left[source]!).length > 0) {
+    const owned = left[source] ?? [];
+    if (subtractRanges(ranges, owned).length > 0) {
       return invalid(`${from} does not own all of the slots; make a new plan`);
     }
-    left[source] = subtractRanges(left[source]!, ranges);
+    left[source] = subtractRanges(owned, ranges);
     if (left[source].length === 0) return invalid(`${from} would be left without slots`);
     planned.push({ source, destination, ranges });
   }
