@@ -146,6 +146,22 @@ test('flushes a large database 0 in steps, and finds its only key among many oth
   ]);
 });
 
+test('rejects FLUSHDB with an unknown option in a script', async () => {
+  await fillOtherDatabases();
+  await send('MSET', 'a', '1', 'b', '1');
+  expect(await send('EVAL', "return redis.call('flushdb','no')", '0')).toMatch('syntax error');
+  expect(await send('DBSIZE')).toBe('2');
+});
+
+test('frees a large database 0 in the background', async () => {
+  await using server = await RawClient.connect(pair.redis[0]?.address ?? '');
+  await server.command('DEBUG', 'POPULATE', '100001');
+  await server.command('CONFIG', 'RESETSTAT');
+  expect(await send('FLUSHDB')).toBe('OK');
+  const getInfo = async (): Promise<string> => replyToString(await server.command('INFO'));
+  await expect.poll(getInfo, { timeout: 20_000 }).toMatch(/lazyfreed_objects:\d{6}/);
+});
+
 test('scans if the servers do not allow scripts', async () => {
   const setRule = async (rule: string): Promise<void> => {
     for (const { address } of pair.redis) {
@@ -154,7 +170,7 @@ test('scans if the servers do not allow scripts', async () => {
     }
   };
   await fillOtherDatabases();
-  await setRule('-eval');
+  await setRule('-@scripting');
   onTestFinished(() => setRule('+@all'));
   const commands = ['SET a 1', 'DBSIZE', 'RANDOMKEY', 'FLUSHDB', 'DBSIZE', 'SELECT 1', 'DBSIZE'];
   const replies = await new TextClient(client).query(...commands);

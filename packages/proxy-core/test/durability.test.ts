@@ -57,6 +57,15 @@ test("acknowledges a restricted user's script like any other write", async () =>
   expect(await write.done).toBe('2');
 });
 
+test("does not wait for the replica to answer another proxy's DBSIZE and RANDOMKEY", async () => {
+  const { client, replica } = await startShard(replicated, 'replicated');
+  expect(await query(client, 'AUTH undermoon-peer any')).toBe('OK');
+  await query(client, 'FLUSHDB');
+  await query(client, 'SET a 1');
+  freeze(replica);
+  expect([await query(client, 'DBSIZE'), await query(client, 'RANDOMKEY')]).toEqual(['1', 'a']);
+});
+
 test('acknowledges writes without the replica only while the master is solo', async () => {
   const shard = await startShard(replicated, 'replicated');
   const { client, direct, setPermit } = shard;

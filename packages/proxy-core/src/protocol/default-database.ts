@@ -17,8 +17,10 @@ export const REPLY_NEEDS_SCAN: Buffer = errorReply(NEEDS_SCAN);
 const COUNTED_MAX = 1000;
 /** The number of keys on a server up to which they are deleted one by one in one step. */
 const DELETED_MAX = 10_000;
-/** The number of keys on a server up to which their names are searched in one step before a real FLUSHDB. */
+/** The number of keys on a server up to which their names are searched in one step, which takes about 0.1 s. */
 const SEARCHED_MAX = 1_000_000;
+/** Above this number of keys, FLUSHDB defaults to ASYNC. Redis 8 frees them in the background too, but not in scripts. */
+const FREED_MAX = 100_000;
 const RANDOM_TRIES = 100;
 
 const IS_KEPT = [NAMESPACE_PREFIX, ...TEMPORARY_PREFIXES]
@@ -29,7 +31,7 @@ const IS_KEPT = [NAMESPACE_PREFIX, ...TEMPORARY_PREFIXES]
  * Defines the Lua function `db0(run, name, isBounded, ...)`, which runs the command `name` (in lower case) on the keys
  * of database 0, using `run` to call the server. If `isBounded` and the server has too many keys, DBSIZE returns the
  * negated total, and the others fail with `REPLY_NEEDS_SCAN`. DBSIZE takes the number of keys of the other databases
- * as an optional argument.
+ * as an optional argument. Without it, their share on a very large server is estimated from a sample.
  *
  * SCAN is preferred to KEYS because it reclaims expired keys, which DBSIZE would count. FLUSHDB always deletes the
  * witness key of a slot migration, which is how the migration notices the flush.
@@ -63,11 +65,21 @@ if total<=${COUNTED_MAX} then
 cursor,keys=scan(cursor,internal)
 if cursor=='0' or total==0 then return math.max(0,run(name)-#keys) end
 end
-return isBounded and -total or math.max(0,total-(tonumber((...) or '') or #run('KEYS',internal)))
+if isBounded then return -total end
+local others=tonumber((...) or '')
+if not others and total>${SEARCHED_MAX} then
+cursor,keys=scan('0','*')
+others=math.floor(total*(#keys-#filter(keys,own))/math.max(1,#keys))
 end
-if name~='flushdb' then return run(name,...) end
+return math.max(0,total-(others or #run('KEYS',internal)))
+end
+local mode=string.lower(tostring((...) or total>${FREED_MAX} and 'async' or 'sync'))
+if select('#',...)>1 or mode~='sync' and mode~='async' then return {err='ERR syntax error'} end
 if isBounded and total>${SEARCHED_MAX} then return {err='${NEEDS_SCAN}'} end
-if #filter(select(2,scan('0',internal)),kept)==0 and #filter(run('KEYS',internal),kept)==0 then return run(name,...) end
+if #filter(select(2,scan('0',internal)),kept)==0 and #filter(run('KEYS',internal),kept)==0 then
+if mode=='async' then return run(name,mode) end
+return run(name,...)
+end
 if isBounded and total>${DELETED_MAX} then return {err='${NEEDS_SCAN}'} end
 repeat
 cursor,keys=scan(cursor,'*')

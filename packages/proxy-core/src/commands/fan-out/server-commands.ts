@@ -56,12 +56,16 @@ export function encodeForServer(
   const { context } = client;
   if (kind.speaksUmctl) return encodeCommand(args);
   if (id === COMMAND_ID.FLUSHALL) return encodeCommand(['FLUSHDB', ...args.slice(1)]);
-  if (!isForOneDatabase(client, id) || !usesDatabaseScript(client)) return encodeCommand(args);
+  // Only database 0 gets here. A transaction may be resent after its client has selected another one.
+  if (!isForOneDatabase(client, id) || context.options.upstream !== null)
+    return encodeCommand(args);
   const call = [commandName(id), isAtomic ? 'atomic' : 'bounded', ...args.slice(1)];
   const server = context.groups.find((group) => group.address === address);
   if (isAtomic && id === COMMAND_ID.DBSIZE && server !== undefined)
     call.push(String(countOtherKeys(context, server)));
-  return encodeCommand(['EVAL', DEFAULT_DATABASE_SCRIPT, '0', ...call]);
+  // The reply to EVAL waits for the replica, and the command is not repeated after a lost connection.
+  const name = isAtomic || id === COMMAND_ID.FLUSHDB ? 'EVAL' : 'EVAL_RO';
+  return encodeCommand([name, DEFAULT_DATABASE_SCRIPT, '0', ...call]);
 }
 
 /** Completes a server's reply to DBSIZE if the script has left it to the proxy to subtract the other databases. */

@@ -13,7 +13,7 @@ const SET_NAME = ['CLIENT', 'SETNAME', 'undermoon-monitor'];
 const SCRIPT_LINE = /^\+[\d.]+ \[\d+ lua\] /;
 const HEAD_BYTES = 48;
 /** Follows the client's address in the line of a script that the proxy runs in place of a command. */
-const OWN_SCRIPT = `] "EVAL" "${DEFAULT_DATABASE_SCRIPT}" `;
+const OWN_SCRIPTS = ['EVAL', 'EVAL_RO'].map((name) => `] "${name}" "${DEFAULT_DATABASE_SCRIPT}" `);
 
 export interface ScriptMonitorOptions {
   readonly server: BackendOptions;
@@ -85,7 +85,9 @@ export class ScriptMonitor implements ConnectHandler {
   #onLine(line: Buffer): void {
     if (!SCRIPT_LINE.test(line.toString('latin1', 0, HEAD_BYTES))) {
       const start = Math.max(0, line.indexOf('] "'));
-      this.#isOwnScript = line.toString('latin1', start, start + OWN_SCRIPT.length) === OWN_SCRIPT;
+      this.#isOwnScript = OWN_SCRIPTS.some(
+        (own) => line.toString('latin1', start, start + own.length) === own,
+      );
     } else if (this.isOn && !this.#isOwnScript) this.#options.onLine(line);
     this.isOn = true;
   }
