@@ -31,10 +31,15 @@ async function control(proxy: ProxyServer, ...args: readonly string[]): Promise<
   expect((await client.command('UMCTL', ...args)).type).not.toBe('error');
 }
 
-function encodeUsers(names: readonly string[]): string[] {
-  const rules = `on #${hashPassword(Buffer.from('secret'))} ~app:* resetchannels +@all`;
+function encodeUsers(names: readonly string[], password = 'secret'): string[] {
+  const rules = `on #${hashPassword(Buffer.from(password))} ~app:* resetchannels +@all`;
   const users = names.map((name) => ({ name, rules, maxConnections: 0, maxCommandsPerSecond: 0 }));
   return ['USERS', encodeUserSet({ version: 1, requestIds: [], users })];
+}
+
+async function logIn(proxy: ProxyServer, password = 'secret'): Promise<string[]> {
+  await using client = await RawClient.connect(proxy.address);
+  return await new TextClient(client).query(`AUTH app ${password}`);
 }
 
 /** Starts a cluster whose only master is behind `owner`, and a spare to which a coordinator suggests it. */
@@ -42,7 +47,7 @@ async function startCluster() {
   const redis = await startRedis();
   onTestFinished(() => redis.stop());
   const [owner, spare] = [await startProxy(), await startProxy()];
-  const setUsers = (epoch: number, names: readonly string[]): Promise<void> => {
+  const setUsers = (epoch: number, names: readonly string[], password?: string): Promise<void> => {
     const slots = [redis.address, '1', '0-16383'];
     return control(
       owner,
@@ -52,7 +57,7 @@ async function startCluster() {
       'NOFLAG',
       'demo',
       ...slots,
-      ...encodeUsers(names),
+      ...encodeUsers(names, password),
     );
   };
   await control(owner, 'HEARTBEAT');
@@ -85,11 +90,7 @@ test('a spare serves stock clients on both ports, with the users of the cluster'
   }
 
   await setUsers(2, []);
-  const logIn = async (): Promise<string[]> => {
-    await using one = await RawClient.connect(spare.address);
-    return await new TextClient(one).query('AUTH app secret');
-  };
-  await expect.poll(logIn, SOON).toEqual([expect.stringMatching(/^WRONGPASS/)]);
+  await expect.poll(() => logIn(spare), SOON).toEqual([expect.stringMatching(/^WRONGPASS/)]);
 
   // Coordinators suggest nothing once there is a second cluster.
   await control(spare, 'HEARTBEAT');
@@ -97,6 +98,40 @@ test('a spare serves stock clients on both ports, with the users of the cluster'
   expect(await later.query('GET app:1')).toEqual([
     expect.stringMatching(/^CLUSTERDOWN this proxy is a spare.* exactly one cluster/),
   ]);
+});
+
+test('a spare leaves a member that gets no more metadata for the one that coordinators name', async () => {
+  const { owner, spare } = await startCluster();
+  const member = await startProxy();
+  const peers = ['PEER', owner.address, '1', '0-16383', ...encodeUsers(['app'], 'new')];
+  await control(member, 'SETCLUSTER', 'v2', '2', 'NOFLAG', 'demo', ...peers);
+  await control(spare, 'HEARTBEAT', 'SEED', 'demo', member.address);
+  await expect.poll(() => logIn(spare), SOON).toEqual([expect.stringMatching(/^WRONGPASS/)]);
+  const client = await connect(spare.standaloneAddress);
+  expect(await client.query('AUTH app new', 'GET app:1')).toEqual(['OK', 'one']);
+});
+
+test('a spare ends a login with a password that was revoked while it did not follow the cluster', async () => {
+  const { owner, spare, setUsers } = await startCluster();
+  await control(spare, 'HEARTBEAT');
+  await setUsers(2, ['app'], 'new');
+  const client = await connect(spare.standaloneAddress);
+  expect(await client.query('AUTH app secret')).toEqual(['OK']);
+  await control(spare, 'HEARTBEAT', 'SEED', 'demo', owner.address);
+  await expect.poll(() => logIn(spare, 'new'), SOON).toEqual(['OK']);
+  await client.client.closed;
+});
+
+test("a spare that joins another cluster hides that one's clients from the first", async () => {
+  const { owner, spare } = await startCluster();
+  const admin = await connect(owner.standaloneAddress);
+  await control(spare, 'SETCLUSTER', 'v2', '2', 'NOFLAG', 'other');
+  const client = await connect(spare.standaloneAddress);
+  await client.query('CLIENT SETNAME foreign');
+  await control(owner, 'ATTACH', spare.address);
+  const [list] = await admin.query('CLIENT LIST');
+  expect(list).toContain('id=');
+  expect(list).not.toContain('foreign');
 });
 
 test('counts the clients of proxies without slots on every standalone port', async () => {

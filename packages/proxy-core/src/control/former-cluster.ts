@@ -40,6 +40,8 @@ interface Membership {
 export class FormerCluster {
   /** The redirection target, or `null` if this proxy is in a cluster or knows no member of its former one. */
   member: NodeAddress | null = null;
+  /** Further members to try if the redirection target stops responding. */
+  alternatives: readonly NodeAddress[] = [];
   #routes: RoutingTable | null = null;
   readonly #clock: Clock;
   readonly #calls: ProxyCalls;
@@ -48,7 +50,7 @@ export class FormerCluster {
   #former: Membership | null = null;
   /** The last cluster that this proxy was in. Its clients must never be sent to another one. */
   #lastName: ClusterName | null = null;
-  #seedName: ClusterName | null = null;
+  #seed: Seed | null = null;
   #cancelTimer: CancelTimer = () => undefined;
   #cancelForwarding: CancelTimer = () => undefined;
 
@@ -60,9 +62,8 @@ export class FormerCluster {
 
   /** The cluster of `member`, if the last heartbeat suggested it. Otherwise `null`. */
   get suggested(): ClusterName | null {
-    return this.member !== null && this.#former?.clusterName === this.#seedName
-      ? this.#seedName
-      : null;
+    const name = this.#seed?.clusterName ?? null;
+    return this.member !== null && this.#former?.clusterName === name ? name : null;
   }
 
   get tableFields(): Pick<RoutingTable, 'formerPeer' | 'formerRoutes'> {
@@ -78,7 +79,7 @@ export class FormerCluster {
     if (clusterName !== null) {
       this.stop();
       this.#lastName = clusterName;
-      this.#seedName = null;
+      this.#seed = null;
       const members = [...getPeerAddresses(table).slice(0, MEMBERS_MAX), ...partners];
       this.#current = { clusterName, members, hasSlots: table.localNodes.length > 0 };
       return;
@@ -100,9 +101,9 @@ export class FormerCluster {
   onSeed(seed: Seed | null): void {
     if (this.#current !== null) return;
     const before = this.suggested;
-    this.#seedName = seed?.clusterName ?? null;
+    this.#seed = seed;
     if (this.suggested !== before) this.#onChange();
-    if (this.#lastName === null) this.#withdrawUnless(seed);
+    if (this.#lastName === null) this.withdrawUnless(seed?.clusterName);
     if (seed === null || this.member !== null || this.#routes !== null) return;
     const { clusterName, member } = seed;
     if (clusterName !== (this.#lastName ?? clusterName)) return;
@@ -114,10 +115,10 @@ export class FormerCluster {
     void this.#watch(this.#former, 0);
   }
 
-  /** Stops redirecting to a suggested cluster unless `seed` still names it. */
-  #withdrawUnless(seed: Seed | null): void {
-    if (this.#former?.clusterName === seed?.clusterName) return;
-    const wasRedirecting = this.member !== null;
+  /** Stops redirecting and forwarding to any cluster but this one. */
+  withdrawUnless(clusterName: ClusterName | undefined): void {
+    if (this.#former?.clusterName === clusterName) return;
+    const wasRedirecting = this.member !== null || this.#routes !== null;
     this.stop();
     if (wasRedirecting) this.#onChange();
   }
@@ -130,6 +131,7 @@ export class FormerCluster {
 
   stop(): void {
     this.member = null;
+    this.alternatives = [];
     this.#routes = null;
     this.#former = null;
     this.#cancelTimer();
@@ -162,7 +164,10 @@ export class FormerCluster {
   async #find(former: Membership): Promise<NodeAddress | null> {
     const { clusterName, members } = former;
     let isDeleted = true;
-    for (const proxy of new Set([this.member ?? [], ...members].flat())) {
+    // A replaced proxy may get no more metadata but still consider itself a member, so the coordinators' choice wins.
+    const suggested = this.#seed?.clusterName === clusterName ? this.#seed.member : [];
+    const others = [...members, ...this.alternatives.slice(0, MEMBERS_MAX)];
+    for (const proxy of new Set([suggested, this.member ?? [], ...others].flat())) {
       const reply = await this.#calls.call(proxy, ['UMCTL', 'LISTCLUSTER']);
       if (this.#former !== former) return null;
       if (reply === 'silent') isDeleted = false;

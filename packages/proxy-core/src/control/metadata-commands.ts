@@ -38,6 +38,9 @@ function installCluster(state: ControlState, command: SetCluster, writer: RespWr
     { epoch: state.table.epoch, announceAddress, bootId: state.bootId },
   );
   if (error !== null) return rejectMetadata(state, error, writer);
+  // No event loop may apply the users of one cluster to the routes of another.
+  if (clusterName !== null && clusterName !== state.table.clusterName)
+    state.former.withdrawUnless(clusterName);
   // Users go first, so that no event loop serves the cluster without them. Their hashes stay out of the table.
   const { users: _users, ...routing } = command;
   state.users.onMetadata(command);

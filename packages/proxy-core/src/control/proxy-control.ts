@@ -207,12 +207,12 @@ function trackProxies(
   getUsers: () => UserChanges,
   onChange: () => void,
 ) {
-  const { clock, peers } = options;
+  const { clock, peers, announceAddress } = options;
   const former: FormerCluster = new FormerCluster(clock, peers, () => {
     spare.reconcile();
     onChange();
   });
-  const spare = new SpareRoutes({ clock, former, getUsers, onChange });
+  const spare = new SpareRoutes({ clock, announceAddress, former, getUsers, onChange });
   const slotless = new SlotlessPeers(options, onChange);
   const extend = (own: RoutingTable): RoutingTable => {
     if (own.clusterName !== null) spare.stop();
@@ -231,7 +231,7 @@ function createUserChanges(
     logger: options.logger,
     peers: options.peers,
     installUsers: options.installUsers ?? (() => Promise.resolve()),
-    // Other proxies without slots are unknown here, but coordinators update them first.
+    // Other members without slots are unknown here, but coordinators update them first.
     listPeers: () => {
       const { metadata, replication } = getState();
       return [...new Set([...getPeerAddresses(metadata), ...listOwnPartners(replication)])];

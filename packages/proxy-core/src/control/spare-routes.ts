@@ -4,7 +4,9 @@ import {
   encodeSetCluster,
   type Epoch,
   EPOCH_ZERO,
+  type NodeAddress,
   parseEpoch,
+  parseNodeAddress,
   parseSetCluster,
   type SetCluster,
 } from '@undermoon/cluster-meta';
@@ -13,10 +15,9 @@ import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { buildRoutingTable, type RoutingTable } from '../routing/routing-table.ts';
 import { decodeArg, writeError } from './command-args.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
+import { SPARE_POLL_INTERVAL_MS } from './following-spares.ts';
 import type { FormerCluster } from './former-cluster.ts';
 import type { UserChanges } from './user-changes.ts';
-
-const POLL_INTERVAL_MS = 250;
 
 /** The parts of a routing table that a spare takes from the cluster. */
 type Routes = Pick<RoutingTable, 'clusterName' | 'slots' | 'peers' | 'config'>;
@@ -27,8 +28,10 @@ type Routes = Pick<RoutingTable, 'clusterName' | 'slots' | 'peers' | 'config'>;
  */
 export function writeClusterForSpare(state: ControlState, { args, writer }: ControlCall): void {
   const known = parseEpoch(decodeArg(args, 2) ?? '');
-  if (known === null)
-    return writeError(writer, 'ERR syntax error, expected UMCTL GETCLUSTER <epoch>');
+  const spare = parseNodeAddress(decodeArg(args, 3));
+  if (known === null || (spare === null && args.length > 3))
+    return writeError(writer, 'ERR syntax error, expected UMCTL GETCLUSTER <epoch> [<spare>]');
+  if (spare !== null) state.users.spares.record(spare, known);
   const { meta } = state.metadata;
   // Local users come from no broker, so a spare could not enforce what the other members do.
   if (meta === null || meta.epoch <= known || state.users.info.cluster === null) {
@@ -50,6 +53,7 @@ export function writeClusterForSpare(state: ControlState, { args, writer }: Cont
 
 interface SpareRoutesOptions {
   readonly clock: Clock;
+  readonly announceAddress: NodeAddress;
   readonly former: FormerCluster;
   readonly getUsers: () => UserChanges;
   readonly onChange: () => void;
@@ -77,7 +81,7 @@ export class SpareRoutes {
       this.stop();
       if (routes !== null) {
         onChange();
-        getUsers().borrow(null);
+        void getUsers().borrow(null);
       }
     }
     if (former.suggested !== null && this.#run === null) void this.#poll((this.#run = {}));
@@ -94,21 +98,27 @@ export class SpareRoutes {
     const { clock, former, getUsers, onChange } = this.#options;
     const meta = await this.#fetch();
     if (this.#run !== run) return;
-    if (meta !== null && meta.clusterName === former.suggested) {
-      // Users go first, so that no event loop serves the cluster without them.
-      getUsers().borrow(meta);
-      const { clusterName, slots, peers, config } = buildRoutingTable(meta);
-      this.routes = { clusterName, slots, peers, config };
-      this.#epoch = meta.epoch;
-      onChange();
+    if (meta === null || meta.clusterName !== former.suggested) {
+      this.#cancelTimer = clock.after(SPARE_POLL_INTERVAL_MS, () => void this.#poll(run));
+      return;
     }
-    this.#cancelTimer = clock.after(POLL_INTERVAL_MS, () => void this.#poll(run));
+    // Users go first, so that no event loop serves the cluster without them.
+    const installed = getUsers().borrow(meta);
+    const { clusterName, slots, peers, config } = buildRoutingTable(meta);
+    this.routes = { clusterName, slots, peers, config };
+    this.#epoch = meta.epoch;
+    former.alternatives = peers.map(({ address }) => address);
+    onChange();
+    await installed;
+    // The next poll tells the member that the users are in force.
+    if (this.#run === run) void this.#poll(run);
   }
 
   async #fetch(): Promise<SetCluster | null> {
-    const reply = await this.#options.former.query(['UMCTL', 'GETCLUSTER', `${this.#epoch}`]);
+    const { former, announceAddress } = this.#options;
+    const reply = await former.query(['UMCTL', 'GETCLUSTER', `${this.#epoch}`, announceAddress]);
     if (reply?.type !== 'array') return null;
     const parsed = parseSetCluster(reply.items.map((item) => getReplyText(item) ?? ''));
-    return parsed.ok ? parsed.value : null;
+    return parsed.ok && parsed.value.epoch > this.#epoch ? parsed.value : null;
   }
 }

@@ -107,15 +107,17 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
 }
 
 /**
- * Delays the reply to UMCTL INFOUSERS while Redis settings are being applied, because another proxy takes it as the
- * confirmation of a client's CONFIG SET. Returns `null` if there is nothing to wait for.
+ * Delays the reply to UMCTL INFOUSERS while Redis settings are being applied or spares are copying the users, because
+ * the caller takes it as the confirmation of a change. Returns `null` if there is nothing to wait for.
  */
 export function handleInfoUsers(state: ControlState): Promise<Buffer> | null {
   const due = state.replication.listServerSettings().filter(({ isDue }) => isDue);
-  if (due.length === 0) return null;
+  const { spares, info } = state.users;
+  if (due.length === 0 && !spares.isAnyBehind(info.epoch)) return null;
   const writer = new RespWriter();
   writeUsersInfo(state, writer);
-  return Promise.all(due.map((server) => server.apply())).then(() => writer.take());
+  const applied = due.map((server) => server.apply());
+  return Promise.all([...applied, spares.awaitEpoch(info.epoch)]).then(() => writer.take());
 }
 
 /** Handles UMCTL ENDPOINT: replies with the standalone address to which another proxy may move its clients, or null. */

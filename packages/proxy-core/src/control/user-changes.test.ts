@@ -29,7 +29,7 @@ const add =
 class Fixture {
   installed: readonly ClusterUser[] = [];
   readonly changes = new UserChanges({
-    clock: systemClock,
+    clock: { ...systemClock, monotonicMs: () => Date.now() },
     logger: silentLogger,
     peers: new Connector({ tls: null, logger: silentLogger }),
     installUsers: async (users) => void (this.installed = users),
@@ -87,6 +87,26 @@ test('withdraws requests that time out, and limits how many can wait', async () 
     expect(outcome).toHaveProperty('message', expect.stringContaining('did not confirm'));
   }
   expect(changes.request).toBeUndefined();
+});
+
+test('confirms a change only after the spares have it or have gone silent', async () => {
+  const proxy = new Fixture().push('demo', {});
+  const { changes } = proxy;
+  const spare = parseNodeAddress('127.0.0.1:6002')!;
+  for (const end of [
+    () => changes.spares.record(spare, parseEpoch(1)!),
+    () => vi.advanceTimersByTime(250),
+  ]) {
+    changes.spares.record(spare, parseEpoch(0)!);
+    const onDone = vi.fn<() => void>();
+    void changes.changeUsers(add('a')).then(onDone);
+    proxy.push('demo', { version: changes.stored.version + 1, requestIds: [changes.request!.id] });
+    await vi.advanceTimersByTimeAsync(500);
+    expect(onDone).not.toHaveBeenCalled();
+    end();
+    await vi.advanceTimersByTimeAsync(10);
+    expect(onDone).toHaveBeenCalled();
+  }
 });
 
 test('applies a change locally only in a cluster whose metadata has no users', async () => {

@@ -29,6 +29,7 @@ import {
 } from '@undermoon/runtime';
 import { ProxyCalls } from '../node/lease/proxy-calls.ts';
 import type { Connector } from '../sockets/connector.ts';
+import { FollowingSpares } from './following-spares.ts';
 
 /**
  * Computes the new users from the stored ones, which include `default` only if it has been set. It is called again
@@ -80,6 +81,7 @@ export class UserChanges {
   stored: UserSet = NO_USERS;
   /** The request for the first pending change. */
   request: UserRequest | undefined;
+  readonly spares: FollowingSpares;
   readonly #options: UserChangesOptions;
   #cluster: ClusterName | null = null;
   /** The metadata that `stored` came with. */
@@ -93,6 +95,7 @@ export class UserChanges {
 
   constructor(options: UserChangesOptions) {
     this.#options = options;
+    this.spares = new FollowingSpares(options.clock);
   }
 
   get info(): Omit<UsersInfo, 'hasControlPassword'> {
@@ -154,13 +157,20 @@ export class UserChanges {
     this.#startNext();
   }
 
-  /** Enforces the users of a cluster that this proxy serves as a spare, or with `null`, stops doing so. */
-  borrow(from: Pick<SetCluster, 'clusterName' | 'users'> | null): void {
-    if (this.#cluster !== null) return;
+  /**
+   * Enforces the users of a cluster that this proxy serves as a spare, or with `null`, stops doing so. Resolves when
+   * every event loop has the change.
+   */
+  borrow(from: Pick<SetCluster, 'clusterName' | 'users'> | null): Promise<void> {
+    if (this.#cluster !== null) return this.#installed;
     this.#cancelExpiry();
-    // Open connections stay logged in for a while, because the cluster is usually unreachable only briefly.
-    if (from === null) this.#expireUsers();
-    else this.#install(from.users ?? NO_USERS, `broker:${from.clusterName}`);
+    if (from === null) {
+      // Logins last for a while, because the cluster is usually unreachable only briefly. A password may be revoked
+      // meanwhile, so they lose their realm and are verified again when the cluster is back.
+      this.#install(this.stored);
+      this.#expireUsers();
+    } else this.#install(from.users ?? NO_USERS, `broker:${from.clusterName}`);
+    return this.#installed;
   }
 
   stop(): void {
@@ -277,7 +287,7 @@ export class UserChanges {
         await new Promise<void>((resolve) => clock.after(PEER_POLL_INTERVAL_MS, resolve));
       }
     };
-    await Promise.all(listPeers().map(awaitPeer));
+    await Promise.all([...listPeers().map(awaitPeer), this.spares.awaitEpoch(this.#source.epoch)]);
     this.#peerCalls.delete(calls);
     calls.retain([]);
     return ok(undefined);

@@ -64,9 +64,10 @@ export function queryPeers(
   own: LoopResponse,
   callback: (outcome: QueryOutcome) => void,
 ): void {
-  const { dedicated } = client.context;
+  const { dedicated, owners } = client.context;
   const peers = listOtherProxies(client);
-  const command = encodeCommand(['UMCTL', 'CLIENTS', ...encodeClientQuery(query)]);
+  const scope = owners.clusterName === null ? [] : ['IN', owners.clusterName];
+  const command = encodeCommand(['UMCTL', 'CLIENTS', ...scope, ...encodeClientQuery(query)]);
   const results = [own];
   let failed: QueryOutcome | null = null;
   let remaining = peers.length;
@@ -90,19 +91,27 @@ function listOtherProxies({ context: { owners } }: LocalClient): readonly NodeAd
 
 /** Handles UMCTL CLIENTS, which returns this proxy's share of the result. It never queries a third proxy. */
 export function handlePeerQuery(client: Client, args: readonly Buffer[]): void {
-  const query = parseClientQuery(args.slice(2).map((arg) => arg.toString('latin1')));
+  const texts = args.slice(2).map((arg) => arg.toString('latin1'));
+  const cluster = texts[0] === 'IN' ? texts.splice(0, 2)[1] : undefined;
+  const query = parseClientQuery(texts);
+  const { clusterName } = client.context.table;
   if (query === null) client.reply(INVALID_QUERY);
+  // A spare that has joined a cluster stays registered with its previous one for a few seconds.
+  else if (cluster !== undefined && clusterName !== null && cluster !== clusterName)
+    client.reply(encodeClientResult(EMPTY_RESPONSE));
   else queryLoops(client, query, encodeClientResult);
 }
 
 class PeerResultSink extends BufferingSink {
   readonly isPart = true;
   readonly #peer: NodeAddress;
+  readonly #isSlotless: boolean;
   readonly #callback: (outcome: QueryOutcome) => void;
 
   constructor(client: Client, peer: NodeAddress, callback: (outcome: QueryOutcome) => void) {
     super(client);
     this.#peer = peer;
+    this.#isSlotless = client.context.owners.slotlessPeers.includes(peer);
     this.#callback = callback;
   }
 
@@ -129,7 +138,8 @@ class PeerResultSink extends BufferingSink {
   /** A proxy without slots may be shut down at any time, and its registration outlasts it by a few seconds. */
   lose(loss: BackendLoss): void {
     const isGone =
-      loss !== 'timeout' && this.client.context.owners.slotlessPeers.includes(this.#peer);
+      this.#isSlotless &&
+      (loss !== 'timeout' || !listOtherProxies(this.client).includes(this.#peer));
     if (isGone) this.#callback(EMPTY_RESPONSE);
     else this.fail(LOSS_REASONS[loss]);
   }
