@@ -1,4 +1,6 @@
 import type { RespValue } from '@undermoon/resp';
+import type { Clock } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { RawClient } from '@undermoon/testkit';
 import { createClient } from 'redis';
 import { expect, it, onTestFinished } from 'vitest';
@@ -129,7 +131,7 @@ it.each([
   ],
 ])('does not guess the address of a wildcard listener: %j', async (options, expected) => {
   await start({ ...options, protectedMode: false, allowUnauthenticatedControl: true });
-  expect(toPlain(await fixture.query(1, 'UMCTL', 'ENDPOINT'))).toEqual(expected);
+  expect(toPlain(await fixture.query(1, 'UMCTL', 'ENDPOINT', 'test'))).toEqual(expected);
 });
 
 it('lets node-redis outlive the drained proxy that it was configured with', async () => {
@@ -156,3 +158,53 @@ it.each([1, 2])(
     await client.closed;
   },
 );
+
+/** Makes a proxy the only member of another cluster. */
+async function joinOtherCluster(index: number): Promise<void> {
+  const [epoch, server] = [`${++fixture.epoch}`, fixture.redis[index]!.address];
+  await fixture.query(index, 'UMCTL', 'SETREPL', epoch, 'NOFLAG', 'master', 'other', server, '0');
+  const metadata = ['v2', epoch, 'NOFLAG', 'other', server, '1', '0-16383'];
+  expect(toPlain(await fixture.query(index, 'UMCTL', 'SETCLUSTER', ...metadata))).toBe('OK');
+}
+
+it('does not move clients to a proxy that has joined another cluster', async () => {
+  await start();
+  const client = await connect(getStandalone(0));
+  await joinOtherCluster(1);
+  await Promise.all([fixture.proxies[0]!.close(), client.closed]);
+  expect(client.receivedBytes.toString()).not.toContain('MOVING');
+});
+
+it.each(['redirects', 'is down'])(
+  'does not run a waiting command in the next cluster if its owner %s',
+  async (state) => {
+    await start();
+    const client = await connect(getStandalone(0), 'CLIENT MAINT_NOTIFICATIONS OFF');
+    if (state === 'is down') fixture.proxies[1]!.destroy();
+    // Only the first proxy learns of the drain, so each of them considers the other the owner.
+    await fixture.sendMetadata(DRAINED, [], [0]);
+    await client.send(`SET ${KEY} 1\r\n`);
+    await expect
+      .poll(async () => toPlain(await fixture.query(0, 'CLIENT', 'LIST')), SOON)
+      .toContain('cmd=set');
+    await joinOtherCluster(0);
+    await client.closed;
+    expect(getReplyValue(await fixture.query(0, 'EXISTS', KEY))).toBe(0);
+  },
+);
+
+it('stops forwarding after a scale-in once a former peer serves another cluster', async () => {
+  // Forwarding must not end by its time limit.
+  const after: Clock['after'] = (ms, callback) =>
+    systemClock.after(ms < 10_000 ? ms : 100 * ms, callback);
+  const clock = { ...systemClock, after };
+  fixture = await MigrationFixture.start(3, { standaloneAddress: '127.0.0.1:0', clock });
+  onTestFinished(() => fixture.stop());
+  await fixture.sendMetadata([null, '0-8191', '8192-16383']);
+  const client = await connect(getStandalone(0), 'CLIENT MAINT_NOTIFICATIONS OFF');
+  await joinOtherCluster(1);
+  await leaveCluster();
+  await client.closed;
+  await using later = await RawClient.connect(getStandalone(0));
+  expect(await query(later, `SET ${KEY} 1`)).toMatch(/^CLUSTERDOWN /);
+});

@@ -172,7 +172,10 @@ export class FormerCluster {
       if (this.#former !== former) return null;
       if (reply === 'silent') isDeleted = false;
       const [name] = typeof reply === 'object' && reply.type === 'array' ? reply.items : [];
-      if (name !== undefined && getReplyText(name) === clusterName) return proxy;
+      if (name === undefined) continue;
+      if (getReplyText(name) === clusterName) return proxy;
+      // The routes may lead to this proxy, which would run the commands in its new cluster.
+      this.#stopForwarding();
     }
     // The proxies of a deleted cluster may soon serve another one.
     if (isDeleted) this.#stopForwarding();

@@ -9,7 +9,7 @@ import { getReplyText } from '@undermoon/resp';
 import type { Clock, TlsMode } from '@undermoon/runtime';
 import { ProxyCalls } from '../node/lease/proxy-calls.ts';
 import type { ProxyOptions } from '../options/options.ts';
-import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
+import { getPeerAddresses, getServedCluster, type RoutingTable } from '../routing/routing-table.ts';
 import type { Connector } from '../sockets/connector.ts';
 
 const PEERS_MAX = 8;
@@ -42,7 +42,9 @@ export async function fetchMoveTargets(
   const first = Math.floor(Math.random() * all.length);
   const sample = [...all.slice(first), ...all.slice(0, first)].slice(0, PEERS_MAX).toSorted();
   const calls = new ProxyCalls(clock, timeoutMs, peers);
-  const replies = await Promise.all(sample.map((peer) => calls.call(peer, ['UMCTL', 'ENDPOINT'])));
+  // The table may be outdated, and list proxies that serve another cluster by now.
+  const command = ['UMCTL', 'ENDPOINT', getServedCluster(table) ?? ''];
+  const replies = await Promise.all(sample.map((peer) => calls.call(peer, command)));
   calls.retain([]);
   return replies.flatMap((reply) => {
     const isAddress = typeof reply === 'object' && reply.type === 'bulk';

@@ -59,7 +59,7 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
       writer.integer(isReady(state) ? 1 : 0);
       return;
     case 'ENDPOINT':
-      return writeEndpoint(state, writer);
+      return writeEndpoint(state, call);
     case 'INFO':
       return writeInfo(state, call);
     case 'INFOREPL':
@@ -120,9 +120,10 @@ export function handleInfoUsers(state: ControlState): Promise<Buffer> | null {
   return Promise.all([...applied, spares.awaitEpoch(info.epoch)]).then(() => writer.take());
 }
 
-/** Handles UMCTL ENDPOINT: replies with the standalone address to which another proxy may move its clients, or null. */
-function writeEndpoint(state: ControlState, writer: RespWriter): void {
-  const isStaying = state.table.localNodes.length > 0 && isReady(state);
+/** Handles UMCTL ENDPOINT: replies with the standalone address to which the named cluster's clients may move, or null. */
+function writeEndpoint(state: ControlState, { args, writer }: ControlCall): void {
+  const { clusterName, localNodes } = state.table;
+  const isStaying = clusterName === decodeArg(args, 2) && localNodes.length > 0 && isReady(state);
   const address = isStaying ? (state.options.getStandaloneEndpoint?.() ?? null) : null;
   if (address === null) writer.null();
   else writer.bulk(address);

@@ -138,6 +138,11 @@ export function buildForwardingTable(table: RoutingTable): RoutingTable {
   return { ...table, slots, localNodes: [...table.localNodes, ...peers], peers: [] };
 }
 
+/** Returns the cluster that serves standalone clients, which may be one that this proxy has just left. */
+export function getServedCluster(table: RoutingTable): ClusterName | null {
+  return (table.formerRoutes ?? table).clusterName;
+}
+
 /** Returns the addresses of the other proxies. Also accepts a table from `buildForwardingTable`. */
 export function getPeerAddresses(table: RoutingTable): readonly NodeAddress[] {
   const { localNodes, peerStart, peers } = table;

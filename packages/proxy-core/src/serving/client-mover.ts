@@ -4,7 +4,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import type { LoopRequest, LoopResponse } from '../session/loop-request.ts';
 import { findLocalRanges } from '../routing/departures.ts';
-import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
+import { EMPTY_TABLE, getServedCluster, type RoutingTable } from '../routing/routing-table.ts';
 
 const POLL_INTERVAL_MS = 20;
 /** Time limits for other proxies to name their addresses. */
@@ -66,7 +66,10 @@ export class ClientMover {
   async #move(isClosing: boolean): Promise<LoopRequest | null> {
     const { fetchTargets, announced } = this.#options;
     if ((await this.#count({ kind: 'movable' })) === 0) return null;
-    const others = await fetchTargets(this.#table, isClosing ? CLOSING_LOOKUP_MS : LOOKUP_MS);
+    const table = this.#table;
+    const others = await fetchTargets(table, isClosing ? CLOSING_LOOKUP_MS : LOOKUP_MS);
+    // The clients that are connected now belong to another cluster.
+    if (getServedCluster(table) !== getServedCluster(this.#table)) return null;
     const targets = others.length === 0 && isClosing && announced !== null ? [announced] : others;
     const request = { kind: 'move', id: randomInt(1, 2 ** 31), targets, isClosing } as const;
     await this.#count(request);

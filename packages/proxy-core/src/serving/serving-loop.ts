@@ -1,4 +1,4 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { KeyPositions } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
 import { type CancelTimer, type Logger, LoginThrottle } from '@undermoon/runtime';
@@ -12,7 +12,7 @@ import { getPeerLogins } from '../auth/proxy-logins.ts';
 import { findBlockedSlots, type SlotMarks } from '../routing/blocked-slots.ts';
 import { BACKEND_KINDS, type BackendKind } from '../routing/backend-kind.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
-import { EMPTY_TABLE, getOwnServers, type RoutingTable } from '../routing/routing-table.ts';
+import { EMPTY_TABLE, getOwnServers, getServedCluster, type RoutingTable } from '../routing/routing-table.ts';
 import type { Plugin } from '../plugins/parse-plugin.ts';
 import { PluginHost } from '../plugins/plugin-host.ts';
 import { ScriptCache } from '../session/script-cache.ts';
@@ -286,7 +286,7 @@ export class ServingLoop {
    */
   useTable(table: RoutingTable): void {
     const { clock, loop, admin } = this.#contexts.cluster;
-    const servedCluster = this.#contexts.standalone.table.clusterName;
+    this.#disconnectFormerClients(getServedCluster(table));
     this.#cancelMetadataWait?.();
     loop.arriving =
       table.shared.length === 0
@@ -309,16 +309,20 @@ export class ServingLoop {
     this.#contexts.standalone.redirects.wake();
     this.#pubsub.useTable(table, this.#contexts.standalone.table, this.#contexts.standalone.groups);
     this.#waiting.retry();
-    if (servedCluster !== null && servedCluster !== this.#contexts.standalone.table.clusterName) {
-      this.#endStandaloneClients();
-    }
     loop.latency.recordSince('table-swap', startMs);
   }
 
-  /** Makes the clients of a former cluster reconnect, so that a load balancer can send them to a member. */
-  #endStandaloneClients(): void {
+  /**
+   * Makes the standalone clients of a former cluster reconnect, so that a load balancer can send them to a member.
+   * Waiting commands are routed by the next table, so they are dropped if that belongs to another cluster.
+   */
+  #disconnectFormerClients(next: ClusterName | null): void {
+    const served = this.#contexts.standalone.table.clusterName;
+    if (served === null || served === next) return;
     for (const client of this.#clients.all()) {
-      if (client.session.port === 'standalone') client.endAfterReplies();
+      if (client.session.port !== 'standalone') continue;
+      if (next === null) client.endAfterReplies();
+      else client.destroy();
     }
   }
 
