@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { randomBytes } from 'node:crypto';
 import { encodeCommand } from '@undermoon/resp';
 import { PartialList } from './partial-list.ts';
 import { PartialSortedSet } from './partial-sorted-set.ts';
@@ -43,6 +44,9 @@ export const PART_BYTES: number = 256 * 1024;
 const COUNT_MAX = 4096;
 /** To keep up with client writes, a part of a list or stream may grow by up to this multiple of its size. */
 const CATCH_UP_MAX = 16;
+const NEGATIVE_ZERO = Buffer.from('$2\r\n-0\r\n');
+/** Far above `zset-max-listpack-value`, which defaults to 64. */
+const LONG_MEMBER_BYTES = 8192;
 
 /**
  * Copies one large value in parts, each read at a known replication offset. Source writes are replayed between
@@ -266,7 +270,7 @@ export class LargeValueCopier {
     const count = reply.header();
     if (count === 0) return [];
     const start = reply.at;
-    if (kind === 'zset') return [this.#scores(reply, bytes, count)];
+    if (kind === 'zset') return this.#scores(reply, bytes, count);
     for (let i = 0; i < count; i++) {
       if (kind === 'hash' && i % 2 === 0 && this.#capabilities.hasFieldExpiry) {
         this.#fields.push(Buffer.from(reply.text(), 'latin1'));
@@ -318,18 +322,32 @@ export class LargeValueCopier {
   }
 
   /** ZSCAN returns member then score, but ZADD expects score then member. */
-  #scores(reply: ReplyReader, bytes: Buffer, count: number): Buffer {
+  #scores(reply: ReplyReader, bytes: Buffer, count: number): Buffer[] {
     const start = reply.at;
     const parts: Buffer[] = [];
+    const negativeZeros: Buffer[] = [];
     for (let i = 0; i < count; i += 2) {
       const member = reply.at;
       reply.skip();
       const score = reply.at;
       reply.skip();
       parts.push(bytes.subarray(score, reply.at), bytes.subarray(member, score));
+      const isNegativeZero =
+        reply.at - score === NEGATIVE_ZERO.length &&
+        NEGATIVE_ZERO.compare(bytes, score, reply.at) === 0;
+      if (isNegativeZero) negativeZeros.push(bytes.subarray(member, score));
     }
     this.#adapt(count, reply.at - start);
-    return Buffer.concat(this.#buildCommand('ZADD', count, Buffer.concat(parts)));
+    const add = this.#buildCommand('ZADD', count, Buffer.concat(parts));
+    if (negativeZeros.length === 0) return add;
+    // A listpack stores -0 as 0, so a long member first converts the set for good. ZADD would not replace 0 with -0.
+    const long = randomBytes(LONG_MEMBER_BYTES);
+    return [
+      encodeCommand(['ZADD', this.key, '0', long]),
+      ...this.#buildCommand('ZREM', negativeZeros.length, Buffer.concat(negativeZeros)),
+      ...add,
+      encodeCommand(['ZREM', this.key, long]),
+    ];
   }
 
   #stringPart(reply: ReplyReader, bytes: Buffer): Buffer[] {

@@ -20,3 +20,11 @@ it.each([
   const trim = encodeFrame(['ZREMRANGEBYSCORE', 'key', '0', '5']);
   expect(set.classifyWrite(COMMAND_ID.ZREMRANGEBYSCORE, trim)).toBe(action);
 });
+
+it.each([
+  ['-0.0', 'recopy'],
+  ['-0.5', 'forward'],
+])('the action for a ZADD with the score %s is %s', (score, action) => {
+  const frame = encodeFrame(['ZADD', 'key', score, 'a']);
+  expect(new PartialSortedSet().classifyWrite(COMMAND_ID.ZADD, frame)).toBe(action);
+});

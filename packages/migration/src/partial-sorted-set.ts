@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
+import { decodeArgs } from './command-rewrites.ts';
 import type { PartialValue, WriteAction } from './recopy-queue.ts';
 import { ReplyReader } from './reply-reader.ts';
 
@@ -16,6 +17,8 @@ export class PartialSortedSet implements PartialValue {
         return 'forward';
       case COMMAND_ID.ZADD:
       case COMMAND_ID.ZINCRBY:
+        // The copy may still be a listpack, which stores -0 as 0.
+        if (hasNegativeZero(frame)) return 'recopy';
         // A member that has not been copied yet gets a wrong score until its part arrives.
         if (id === COMMAND_ID.ZINCRBY || dependsOnScore(frame)) this.#areScoresInSync = false;
         return 'forward';
@@ -25,6 +28,10 @@ export class PartialSortedSet implements PartialValue {
         return 'recopy';
     }
   }
+}
+
+function hasNegativeZero(frame: Buffer): boolean {
+  return frame.includes('\r\n-0') && decodeArgs(frame).some((arg) => Object.is(Number(arg), -0));
 }
 
 /** Checks whether the result of a ZADD depends on the previous score. */

@@ -288,6 +288,7 @@ const NO_PROGRESS: Omit<TransferProgress, 'restarts'> = {
   lagBytes: 0,
   recopies: 0,
   largeValues: 0,
+  deferredValues: 0,
   largeBytesLeft: 0,
   follows: 'writes',
   unresponsive: null,

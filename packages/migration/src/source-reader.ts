@@ -61,6 +61,8 @@ const GENTLE: ReadProfile = { batchBytes: 128 * 1024, pageKeys: 512, batches: 2,
 interface Postponed {
   readonly frames: KeyFrames;
   readonly form: ReadPlan['form'];
+  /** Set for the DUMP of a large value. */
+  readonly isLarge: boolean;
 }
 
 /** Scanning pauses while this many batches of keys are queued. */
@@ -121,6 +123,9 @@ export class SourceReader {
     // Received values stay in memory until the stream reaches their offset.
     if (this.#batchesInFlight >= batches || this.#options.sequencer.bufferedBatchCount >= batches)
       return false;
+    // Large values are dumped one at a time, because each takes several times its size in memory until it is written.
+    const unwritten = this.#batchesInFlight + this.#options.sequencer.bufferedBatchCount;
+    if (unwritten > 0 && this.#postponed[0]?.isLarge === true) return false;
     if (this.#nextPostponed()) return true;
     // Alternate between scanned keys and recopies so that neither starves.
     this.#batchCount += 1;
@@ -157,9 +162,9 @@ export class SourceReader {
     return true;
   }
 
-  #postpone(frames: KeyFrames, form: ReadPlan['form']): void {
+  #postpone(frames: KeyFrames, form: ReadPlan['form'], isLarge = false): void {
     this.#options.sequencer.postpone(frames.kind);
-    this.#postponed.push({ frames, form });
+    this.#postponed.push({ frames, form, isLarge });
   }
 
   #nextRecopy(): boolean {
@@ -274,7 +279,11 @@ export class SourceReader {
     let partBytes = 0;
     for (const [index, size] of sizes.entries()) {
       const key = frames.key(index);
-      if (size > valueBytesMax && this.large.add(key, size)) continue;
+      if (size > valueBytesMax) {
+        if (!this.large.add(key, size))
+          this.#postpone(frames.slice(index, index + 1), 'dumps', true);
+        continue;
+      }
       if (partBytes > 0 && partBytes + size > DUMP_BYTES_MAX) {
         this.#postpone(part, 'dumps');
         part = new KeyFrames(frames.kind);

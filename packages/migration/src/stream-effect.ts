@@ -1,4 +1,4 @@
-import { COMMAND_FLAG, COMMAND_FLAGS, COMMAND_ID, type CommandFrame } from '@undermoon/commands';
+import { argumentIs, COMMAND_FLAG, COMMAND_FLAGS, COMMAND_ID, type CommandFrame } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 
 /**
@@ -54,7 +54,6 @@ const POSITIONAL: readonly Name[] = [
   'ZMPOP',
   'ZPOPMAX',
   'ZPOPMIN',
-  'ZREMRANGEBYLEX',
   'ZREMRANGEBYRANK',
   'ZREMRANGEBYSCORE',
 ];
@@ -127,6 +126,17 @@ export function classifyCommand(id: number, keyCount: number): StreamEffect {
   // The key argument of SPUBLISH is a channel.
   if (keyCount === 0 || (COMMAND_FLAGS[id] ?? 0) & COMMAND_FLAG.PUBSUB) return 'none';
   return effect ?? (keyCount === 1 ? 'elementwise' : 'multi-key');
+}
+
+/**
+ * Checks whether the command selects a lexicographical range. If scores differ, its result depends on the encoding of
+ * the sorted set and on the random levels of its skip list, so it cannot be replayed.
+ */
+export function usesLexRange(id: number, bytes: Buffer, frame: CommandFrame): boolean {
+  if (id !== COMMAND_ID.ZRANGESTORE) return id === COMMAND_ID.ZREMRANGEBYLEX;
+  for (let index = 5; index < frame.argc; index++)
+    if (argumentIs('BYLEX', bytes, frame, index)) return true;
+  return false;
 }
 
 /** Checks whether the command derives a hash field's new value from its old one. */

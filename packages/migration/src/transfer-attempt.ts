@@ -59,7 +59,7 @@ export interface AttemptEnd {
 interface Finishing {
   readonly offset: number;
   readonly settle: () => void;
-  /** Called when only deferred values are left. Returns `false` if there is no time to copy them. */
+  /** Called when only deferred values are left. Ends the call and returns `false` if no time is left. */
   readonly extend: () => boolean;
   /** Each deferred value is copied once per call, in case clients are still writing to it. */
   readonly released: Set<string>;
@@ -201,6 +201,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       follows,
       recopies: this.#recopies,
       largeValues: this.#reader?.large.copiedCount ?? 0,
+      deferredValues: sequencer?.recopies.deferred.size ?? 0,
       largeBytesLeft: this.#reader?.large.bytesLeft ?? 0,
       unresponsive: findUnresponsive([this.#source, this.#destination]),
     };
@@ -243,17 +244,19 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   }: FinishOptions): Promise<Outcome<void, TransferErrorCode>> {
     const { clock } = this.#options;
     const startedAt = clock.monotonicMs();
-    const longestMs = Math.max(timeoutMs, deferredTimeoutMs);
     let settle: (isDone: boolean) => void = () => undefined;
     const done = new Promise<boolean>((resolve) => (settle = resolve));
     let cancel = clock.after(timeoutMs, () => settle(false));
     const state = { isAwaited: true, isExtended: false };
     const extend = (): boolean => {
-      if (state.isExtended || deferredTimeoutMs === 0) return state.isExtended;
-      cancel();
-      const leftMs = Math.max(0, startedAt + longestMs - clock.monotonicMs());
-      cancel = clock.after(leftMs, () => settle(false));
-      return (state.isExtended = true);
+      const leftMs = startedAt + deferredTimeoutMs - clock.monotonicMs();
+      if (leftMs <= 0) settle(false);
+      else if (!state.isExtended) {
+        cancel();
+        cancel = clock.after(leftMs, () => settle(false));
+      }
+      state.isExtended = true;
+      return leftMs > 0;
     };
     this.#fetchFinalOffset((offset) => {
       if (state.isAwaited)
@@ -271,7 +274,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     const value = key === undefined ? 'a large value' : quoteKey(key);
     return err(
       'VALUE_TOO_BUSY',
-      `Cannot copy ${value} within ${longestMs} ms: its writes cannot be replayed, so it has to be copied while they are blocked. Stop writing to it for a while, or make it smaller.`,
+      `Cannot copy ${value} in time: its writes cannot be replayed, so it has to be copied while they are blocked. Stop writing to it for a while, or make it smaller.`,
     );
   }
 

@@ -39,6 +39,8 @@ export interface TransferProgress {
   readonly recopies: number;
   /** Number of values copied in parts. */
   readonly largeValues: number;
+  /** Large values that are out of sync and that `ready` does not wait for, because writes keep invalidating them. */
+  readonly deferredValues: number;
   /** Estimated remaining size of the large values found so far. */
   readonly largeBytesLeft: number;
   readonly restarts: number;
@@ -55,8 +57,8 @@ export interface TransferProgress {
 export interface FinishOptions {
   readonly timeoutMs: number;
   /**
-   * Replaces a shorter `timeoutMs` once only deferred values are left: large values that writes kept invalidating,
-   * which `finish` has to copy. With 0, it does not start to copy them. Default: `timeoutMs`.
+   * Replaces `timeoutMs` once only deferred values are left: large values that writes kept invalidating,
+   * which `finish` has to copy. With 0, it gives up at that point instead of waiting. Default: `timeoutMs`.
    */
   readonly deferredTimeoutMs?: number;
 }

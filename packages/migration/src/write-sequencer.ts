@@ -24,6 +24,7 @@ import {
   readsField,
   setsExpiry,
   type StreamEffect,
+  usesLexRange,
 } from './stream-effect.ts';
 
 /** A command from the source's replication stream. Valid only during the call that receives it. */
@@ -342,6 +343,7 @@ export class WriteSequencer<Values> {
     if (end - start > this.#options.frameBytesMax) return 'unreplayable';
     // Replaying COPY with the DB option would write to another database of the destination.
     if (id === COMMAND_ID.COPY && argc > 4) return 'unreplayable';
+    if (usesLexRange(id, bytes, command)) return 'unreplayable';
     if (setsExpiry(id, argc)) this.hasExpiringKeys = true;
     if (id !== COMMAND_ID.SET) return effect;
     if (argc === 3) return 'overwrite';

@@ -9,8 +9,6 @@ console.log(`documented-writes.test.ts: TRANSFER_SEED=${seed}`);
 
 const DONE = { ok: true, value: undefined };
 const LONG = { timeoutMs: 30_000 };
-/** The result of a lexicographical range is unspecified unless all scores are equal. */
-const LEXICOGRAPHICAL = /^(?:zremrangebylex|zrangestore)$/;
 /** Runs a command and then restores the first key if it is no longer large. */
 const KEEP_LARGE = `
 redis.pcall(unpack(ARGV))
@@ -31,7 +29,6 @@ describe.for([
       expect(writes.length).toBeGreaterThan(90);
       for (const [group, add] of Object.entries(ADD))
         await fill(source, 200, (index) => add(`${group}:{b}`, `${index + 1}`));
-      await fill(source, 400, (index) => ['ZADD', 'lex:{b}', '0', `${index}`]);
       await source.command('XGROUP', 'CREATE', 'stream:{b}', 'group', '0');
       const random = seededRandom(seed);
       let count = 0;
@@ -39,10 +36,9 @@ describe.for([
         const write = writes[count++ % writes.length]!;
         const { name, group } = write;
         const type = group === 'bitmap' ? 'string' : group in ADD ? group : 'sorted-set';
-        const template = LEXICOGRAPHICAL.test(name) ? 'lex' : type;
         const [large, other] = [`${name}:{b}`, `${name}:other:{b}`];
         const args = write.generate(random, [large, large, large, other]);
-        return ['EVAL', KEEP_LARGE, '2', large, `${template}:{b}`, ...args];
+        return ['EVAL', KEEP_LARGE, '2', large, `${type}:{b}`, ...args];
       };
       await fill(source, writes.length, next);
       await using transfer = await startUnderWrites(fixture, next);

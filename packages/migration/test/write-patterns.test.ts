@@ -65,6 +65,55 @@ describe.skipIf(redis8 === null)(
       expect(await countDumps()).toBeLessThanOrEqual(2 + quietPeriods);
     });
 
+    it('keeps the score -0 when it is copied in parts', async () => {
+      const add = (index: number): string[] => ['ZADD', KEY, '-0', `${index}`.padEnd(100)];
+      await fill(fixture.source, 50, add);
+      // Short members fit in a listpack.
+      await fill(fixture.source, 200, (index) => ['ZADD', KEY, '-0', `${index}`]);
+      await fill(fixture.source, 50, (index) => ['ZREM', KEY, `${index}`.padEnd(100)]);
+      await using transfer = fixture.startTransfer({ limits });
+      expect(await transfer.ready).toEqual(DONE);
+      expect(await transfer.finish(LONG)).toEqual(DONE);
+      const range = ['ZRANGE', KEY, '0', '-1', 'WITHSCORES'];
+      const expected = await fixture.source.command(...range);
+      expect(await fixture.destination.command(...range)).toEqual(expected);
+      expect(await countDumps()).toBe(0);
+    });
+
+    it('stays exact under lexicographical ranges of members with different scores', async () => {
+      await fillValue('sorted-set');
+      await using transfer = fixture.startTransfer({ limits });
+      expect(await transfer.ready).toEqual(DONE);
+      for (const write of [
+        (min: string, max: string) => ['ZRANGESTORE', `${KEY}${min}`, KEY, min, max, 'BYLEX'],
+        (min: string, max: string) => ['ZREMRANGEBYLEX', KEY, min, max],
+      ]) {
+        await fill(fixture.source, 80, (index) => write(`[${index + 10}`, `[${index + 10}5`));
+        expect(await transfer.finish(LONG)).toEqual(DONE);
+        expect(await fixture.findMismatches()).toEqual([]);
+        transfer.resume();
+      }
+    });
+
+    it('is not dumped while the destination has yet to restore another one', async () => {
+      const keys = ['1{b}', '2{b}', '3{b}'];
+      for (const key of keys)
+        await fill(fixture.source, 200, (index) => ADD['module']!(key, `${index + 1}`));
+      await using transfer = fixture.startTransfer({ limits: { ...limits, windowBytes: 1000 } });
+      expect(await transfer.ready).toEqual(DONE);
+      expect(await transfer.finish(LONG)).toEqual(DONE);
+      transfer.resume();
+      const before = await countDumps();
+      await fixture.destination.command('CLIENT', 'PAUSE', '60000', 'WRITE');
+      await fill(fixture.source, keys.length, (index) => ['VREM', keys[index]!, '1']);
+      const finished = transfer.finish(LONG);
+      await expect.poll(countDumps, { timeout: 30_000 }).toBeGreaterThan(before);
+      expect(await countDumps()).toBe(before + 1);
+      await fixture.destination.command('CLIENT', 'UNPAUSE');
+      expect(await finished).toEqual(DONE);
+      expect(await fixture.findMismatches()).toEqual([]);
+    });
+
     it('is copied again without a cut-over once the writes stop', async () => {
       await fillValue('module');
       const transfer = fixture.startTransfer({ limits });

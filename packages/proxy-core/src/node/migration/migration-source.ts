@@ -347,13 +347,9 @@ export class MigrationSource {
     const { attempt, failures } = this.#state;
     const longAt = this.#longHandoverAt + LONG_HANDOVER_BACKOFF * this.#maxBlockingMs;
     const isLong = failures >= SHORT_HANDOVERS && clock.monotonicMs() >= longAt;
-    const finished = await this.#catchUp(
-      transfer,
-      ms,
-      isLong ? Math.max(1, this.#maxBlockingMs) : 0,
-    );
+    const finished = await this.#catchUp(transfer, ms, isLong ? this.#maxBlockingMs : 0);
     const isTooBusy = !finished.ok && finished.code === 'VALUE_TOO_BUSY';
-    if (isTooBusy) {
+    if (isTooBusy && isLong) {
       this.#longHandoverAt = clock.monotonicMs();
       const advice = 'To allow more time, raise migration_max_blocking_time of the cluster.';
       this.#context.reportStall(this.end, `${finished.message} ${advice}`);
@@ -374,15 +370,17 @@ export class MigrationSource {
   async #catchUp(
     transfer: SlotTransfer,
     ms: number,
-    deferredTimeoutMs: number,
+    deferredMs: number,
   ): Promise<Outcome<void, TransferErrorCode>> {
     const { clock } = this.#context;
-    const until = clock.monotonicMs() + ms;
+    const startedAt = clock.monotonicMs();
     const isSettled = await new Promise<boolean>((resolve) => {
       clock.after(ms, () => resolve(false));
       void this.#context.settle(this.end.meta.srcNodeAddress).then(resolve);
     });
-    const timeoutMs = until - clock.monotonicMs();
+    const elapsedMs = clock.monotonicMs() - startedAt;
+    const timeoutMs = ms - elapsedMs;
+    const deferredTimeoutMs = Math.max(0, deferredMs - elapsedMs);
     if (isSettled && timeoutMs > 0) return transfer.finish({ timeoutMs, deferredTimeoutMs });
     return err('TIMED_OUT', 'the source still has commands in flight');
   }
