@@ -135,7 +135,10 @@ async function runLiveImport(call: Call, options: VerifyOptions): Promise<void> 
   const screen = process.stdout.isTTY && !isJson ? new LiveScreen(process.stdout) : null;
   const print = (event: Milestone, { evictedKeys, transfers }: ImportReport): void => {
     if (isJson) printJson({ event, cluster, evicted: evictedKeys, transfers });
-    else printText(MESSAGES[event](cluster, describeEvictions(evictedKeys)));
+    else {
+      const deferred = transfers.reduce((sum, { deferredValues }) => sum + deferredValues, 0);
+      printText(MESSAGES[event](cluster, describeEvictions(evictedKeys), deferred));
+    }
   };
   const onProgress = (event: ImportEvent): void => {
     if (event.type === 'warning') printWarning(event.message);
@@ -156,9 +159,11 @@ async function runLiveImport(call: Call, options: VerifyOptions): Promise<void> 
 
 type Milestone = 'in-sync' | 'stopping' | 'stopped' | 'verifying' | 'cut-over';
 
-const MESSAGES: Record<Milestone, (cluster: string, evictions: string) => string> = {
-  'in-sync': (cluster, evictions) =>
-    `cluster ${cluster} is in sync: every key was copied${evictions}; replicating writes from the source`,
+const MESSAGES: Record<Milestone, (cluster: string, evictions: string, deferred: number) => string> = {
+  'in-sync': (cluster, evictions, deferred) =>
+    deferred === 0
+      ? `cluster ${cluster} is in sync: every key was copied${evictions}; replicating writes from the source`
+      : `cluster ${cluster} is in sync except for ${deferred} large ${deferred === 1 ? 'value' : 'values'} that can be copied only while writes pause${evictions}; replicating writes from the source`,
   stopping: () => 'waiting for the last writes; press Ctrl-C again to exit immediately',
   stopped: (cluster, evictions) =>
     `cluster ${cluster} has all writes so far${evictions}; replication stopped`,

@@ -29,7 +29,7 @@ export interface ImportReport {
 export type ImportEvent =
   /** Twice a second. */
   | { readonly type: 'progress'; readonly transfers: readonly ImportProgress[] }
-  /** `in-sync`: every key was copied and writes are being replicated. `stopping`: the last writes are awaited. */
+  /** `in-sync`: every key was copied or deferred, and writes are being replicated. `stopping`: the last writes are awaited. */
   | ({ readonly type: 'in-sync' | 'stopping' } & ImportReport)
   /** Rolling back a failed cut-over is taking longer, or has succeeded after all. */
   | { readonly type: 'warning'; readonly message: string };

@@ -51,6 +51,8 @@ export interface ImportProgress {
   readonly keys: number;
   readonly bytes: number;
   readonly lagBytes: number;
+  /** Large values that are copied only when their writes pause, or at the end of the import. */
+  readonly deferredValues: number;
 }
 
 /** Options of `ImportSession.cutOver`. */
@@ -169,7 +171,7 @@ export class ImportSession {
 
   get progress(): readonly ImportProgress[] {
     return this.#transfers.map(({ from, to, database, copy }) => {
-      const { phase, keysCopied, bytesSent, lagBytes } = copy.progress;
+      const { phase, keysCopied, bytesSent, lagBytes, deferredValues } = copy.progress;
       const done = this.#copying.has(copy) ? estimateCopiedFraction(copy.progress) : 1;
       return {
         from,
@@ -180,6 +182,7 @@ export class ImportSession {
         keys: keysCopied,
         bytes: bytesSent,
         lagBytes,
+        deferredValues,
       };
     });
   }
@@ -232,7 +235,8 @@ export class ImportSession {
       this.#transfers.map(async (transfer) => {
         const outcome = await transfer.copy.finish({ timeoutMs });
         if (outcome.ok) return;
-        const code = outcome.code === 'TIMED_OUT' ? 'SOURCE_SLOW' : 'IMPORT';
+        const isRunning = outcome.code === 'TIMED_OUT' || outcome.code === 'VALUE_TOO_BUSY';
+        const code = isRunning ? 'SOURCE_SLOW' : 'IMPORT';
         throw await this.#createTransferError(transfer, outcome.message, code);
       }),
     );
