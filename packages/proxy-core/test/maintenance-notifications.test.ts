@@ -72,6 +72,17 @@ it('redirects go-redis after SMIGRATED, in case it reloads an outdated slot map'
   expect(await nextPush(client)).toBe(`MOVED 3300 ${getCluster(1)}`);
 });
 
+it('keeps commands for the whole node on this node after SMIGRATED', async () => {
+  await start();
+  const client = await connect(getCluster(0), `SET ${KEY} 1`);
+  await fixture.query(1, 'SET', 'a', '1');
+  await fixture.sendMetadata(['0-4095', '4096-16383']);
+  await client.replies(2);
+  expect(await query(client, 'SCAN 0 COUNT 1000')).toEqual(['0', [KEY]]);
+  expect(await query(client, 'FLUSHDB')).toBe('OK');
+  expect(getReplyValue(await fixture.query(1, 'GET', 'a'))).toBe('1');
+});
+
 it('announces a running migration to a new client, and its end if it is cancelled', async () => {
   await start();
   // The destination does not learn of the migration, so it cannot complete.

@@ -2,6 +2,7 @@ import {
   copyArgs,
   COMMAND_FAMILY,
   COMMAND_ID,
+  isFannedOut,
   lookupCommand,
   resolveCommand,
   resolveSubcommand,
@@ -16,7 +17,7 @@ import { runDiscoveredCommand, lookupDiscoveredCommand } from './discovered-path
 import { isUnservedName } from '../forwarding/discovered-lookup.ts';
 import { endSkipAfterReplies } from '../forwarding/paused-commands.ts';
 import { seesInternalKeys } from '../request/internal-keys.ts';
-import { sendDeferredNotifications } from '../request/maintenance-notifications.ts';
+import { sendDeferredNotifications, stopForwarding } from '../request/maintenance-notifications.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 import { endCaching } from '../commands/tracking/tracking-commands.ts';
 import { waitsForTable } from '../forwarding/waits-for-table.ts';
@@ -108,7 +109,7 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
     if (discovered === 'waits') return 'parked';
     if (discovered !== null) return runDiscoveredCommand(client, scanner, span, discovered, rerun);
     if (isUnservedName(client, scanner, bytes, container) && waitsForTable(client)) return 'parked';
-  }
+  } else if (client.session.wantsMigrationNotifications && isFannedOut(id)) stopForwarding(client);
   const error = validateCommand(client, scanner, bytes, container, id);
   if (error !== null) {
     // Redis reports this error at execution time, not when queueing.

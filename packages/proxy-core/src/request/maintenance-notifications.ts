@@ -35,6 +35,16 @@ export function sendDeferredNotifications(client: Client, container: number): vo
   client.flushPushes();
 }
 
+/**
+ * Ends the grace period after `SMIGRATED` for one client. While its commands are forwarded, FLUSHDB, KEYS or SCAN would
+ * apply to the whole cluster instead of this node, and a SCAN cursor would change its meaning.
+ */
+export function stopForwarding(client: Client): void {
+  const { port, isReadonly, isRedirected } = client.session;
+  const mode = { port, isReadonly, isRedirected, wantsMigrationNotifications: false };
+  client.context = client.context.getContext(mode);
+}
+
 /** Starts and ends must alternate, because node-redis counts them. */
 function send(client: Client, { push, isStart }: Notification): void {
   if (isStart && client.session.isRelaxed) return;
