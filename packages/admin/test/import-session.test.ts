@@ -92,6 +92,43 @@ it('includes writes that arrive after CLIENT PAUSE expired', async () => {
   }
 });
 
+it('reports a deferred value, and can finish after a timeout on it', async () => {
+  await using source = await startRedis();
+  await using target = await startRedis();
+  await using client = await RawClient.connect(source.address);
+  await using copy = await RawClient.connect(target.address);
+  const getMember = (index: number): string => `${index}`.padStart(9, '0').padEnd(10_000);
+  const members = Array.from({ length: 200 }, (_, index) => ['0', getMember(index)]);
+  await client.command('ZADD', 'index', ...members.flat());
+  const stop = new AbortController();
+  const rotate = async (): Promise<void> => {
+    for (let index = 0; !stop.signal.aborted; index++) {
+      await client.command('ZADD', 'index', '0', getMember(members.length + index));
+      await client.command('ZREMRANGEBYLEX', 'index', '-', `[${getMember(index)}`);
+    }
+  };
+  const nodes = [masterAt(target.address)];
+  const session = await ImportSession.start(
+    parseImportSource(`redis://${source.address}`),
+    parseTarget(nodes, () => Promise.resolve(nodes)),
+  );
+  const rotating = rotate();
+  try {
+    await session.ready();
+    await expect.poll(() => session.progress[0]?.deferredValues, { timeout: 30_000 }).toBe(1);
+    await expect(session.catchUp(200)).rejects.toMatchObject({ code: 'SOURCE_SLOW' });
+    stop.abort();
+    await rotating;
+    await session.catchUp(30_000);
+    const first = ['ZRANGE', 'index', '0', '0'];
+    expect(await copy.command(...first)).toEqual(await client.command(...first));
+  } finally {
+    stop.abort();
+    await rotating;
+    await session.stop();
+  }
+}, 60_000);
+
 it('restores the source settings on rollback', async () => {
   const settings = ['min-replicas-max-lag', '0', 'min-replicas-to-write', '2'];
   await using source = await startRedis();

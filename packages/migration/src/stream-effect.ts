@@ -1,4 +1,10 @@
-import { argumentIs, COMMAND_FLAG, COMMAND_FLAGS, COMMAND_ID, type CommandFrame } from '@undermoon/commands';
+import {
+  argumentIs,
+  COMMAND_FLAG,
+  COMMAND_FLAGS,
+  COMMAND_ID,
+  type CommandFrame,
+} from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 
 /**

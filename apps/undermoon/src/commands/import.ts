@@ -159,7 +159,10 @@ async function runLiveImport(call: Call, options: VerifyOptions): Promise<void> 
 
 type Milestone = 'in-sync' | 'stopping' | 'stopped' | 'verifying' | 'cut-over';
 
-const MESSAGES: Record<Milestone, (cluster: string, evictions: string, deferred: number) => string> = {
+const MESSAGES: Record<
+  Milestone,
+  (cluster: string, evictions: string, deferred: number) => string
+> = {
   'in-sync': (cluster, evictions, deferred) =>
     deferred === 0
       ? `cluster ${cluster} is in sync: every key was copied${evictions}; replicating writes from the source`

@@ -12,7 +12,12 @@ import { getPeerLogins } from '../auth/proxy-logins.ts';
 import { findBlockedSlots, type SlotMarks } from '../routing/blocked-slots.ts';
 import { BACKEND_KINDS, type BackendKind } from '../routing/backend-kind.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
-import { EMPTY_TABLE, getOwnServers, getServedCluster, type RoutingTable } from '../routing/routing-table.ts';
+import {
+  EMPTY_TABLE,
+  getOwnServers,
+  getServedCluster,
+  type RoutingTable,
+} from '../routing/routing-table.ts';
 import type { Plugin } from '../plugins/parse-plugin.ts';
 import { PluginHost } from '../plugins/plugin-host.ts';
 import { ScriptCache } from '../session/script-cache.ts';

@@ -45,5 +45,7 @@ it('stalls on a deferred value until clients may be blocked for it', async () =>
   const [error] = await Promise.all([writeUntilMoved(), migrate()]);
   expect(error).toMatch(/^MOVED /);
   expect(getReplyValue(await fixture.query(1, 'ZCARD', KEY))).toBe(MEMBERS);
-  expect(getReplyValue(await fixture.query(1, 'ZRANK', KEY, getMember(count - 1)))).toBe(MEMBERS - 1);
+  expect(getReplyValue(await fixture.query(1, 'ZRANK', KEY, getMember(count - 1)))).toBe(
+    MEMBERS - 1,
+  );
 }, 60_000);
