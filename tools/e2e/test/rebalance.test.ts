@@ -150,6 +150,36 @@ it(
   },
 );
 
+it(
+  'applies an earlier plan after both of its masters have moved to one proxy',
+  TIMEOUT,
+  async () => {
+    const { brokerClient: broker, name } = running();
+    const [a, b] = await listMasters();
+    const [start, end] = a!.slots[0]!.ranges[0]!;
+    const ranges = [[start, Math.floor((start + end) / 2)]] as const;
+    const isDrained = () =>
+      broker.drainProxy(a!.proxyAddress).then(
+        () => true,
+        () => false,
+      );
+    await until('the proxy is drained', isDrained, WAIT);
+    await untilHealthy(running(), WAIT.timeoutMs);
+    await underLoad('one proxy', async () => {
+      await broker.moveSlots(name, [{ from: a!.address, to: b!.address, ranges }]);
+      const isDone = async () => (await broker.migrations(name)).migrations.length === 0;
+      await until('the migration has finished', isDone, WAIT);
+    });
+    const local = (await listMasters()).filter(
+      ({ proxyAddress }) => proxyAddress === b!.proxyAddress,
+    );
+    expect(local).toHaveLength(2);
+    expect(local.find(({ address }) => address === b!.address)!.slots).not.toEqual(b!.slots);
+    await broker.undrainProxy(a!.proxyAddress);
+    await untilHealthy(running(), WAIT.timeoutMs);
+  },
+);
+
 it('restarts the broker, scales and fails over on the uneven layout', TIMEOUT, async () => {
   const layout = (await listMasters()).map(({ slots }) => slots);
   await running().broker.restart({ keepData: true });
