@@ -48,7 +48,8 @@ export async function fetchIdentity(
   const info = await client.call(['INFO']);
   if (!info.ok) return info;
   const text = getReplyText(info.value) ?? '';
-  const mode = /^redis_mode:(\w+)/m.exec(text)?.[1] ?? 'standalone';
+  // Valkey calls the field server_mode.
+  const mode = /^(?:redis|server)_mode:(\w+)/m.exec(text)?.[1] ?? 'standalone';
   return { ok: true, value: { mode, isMaster: /^role:master/m.test(text) } };
 }
 
