@@ -464,6 +464,22 @@ describe('one server', () => {
     expect(replies).toEqual([refusal, 'OK', refusal, expect.stringMatching(/^EXECABORT/), 'OK']);
   });
 
+  test('a restricted user cannot run a script command that the server has renamed', async () => {
+    const { proxy, client } = await start(['--rename-command', 'EVAL', 'my.eval']);
+    const write = ['my.eval', CALL, '1', 'app:1', 'set', 'other', 'x'];
+    // The first attempt makes the proxy discover the command. The others find it in the cache.
+    expect(await send(client, ...write)).toMatch(DENIED);
+    expect(await pipeline(client, [write, ['MULTI'], write, ['EXEC']])).toEqual([
+      A_DENIAL,
+      'OK',
+      A_DENIAL,
+      expect.stringMatching(/^EXECABORT/),
+    ]);
+    const admin = await logIn(proxy.standaloneAddress);
+    expect(await send(admin, 'EXISTS', 'other')).toBe('0');
+    expect(await pipeline(admin, [write, ['GET', 'other']])).toEqual(['OK', 'x']);
+  });
+
   test('a connection that cannot leave the mirror is closed', async () => {
     const { redis, client } = await start();
     const server = await logIn(redis.address);
