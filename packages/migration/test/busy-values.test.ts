@@ -2,9 +2,10 @@ import { getReplyText, type RespValue } from '@undermoon/resp';
 import {
   chooseSeed,
   findValkey,
-  seededRandom,
+  getEngineKind,
   type RawClient,
   type SeededRandom,
+  seededRandom,
 } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
 import { TransferFixture, fill } from './transfer-fixture.ts';
@@ -19,7 +20,7 @@ const ENTRIES = 6000;
 const GROUPS = ['one', 'zwölf', 'brief'];
 /** Redis 7.0 reads the clock for each command of a transaction and may be descheduled in between. */
 const CLOCK_STEP_MS = 100;
-/** Servers do not replicate a consumer that was created by an empty read or, in Valkey, an empty claim. */
+/** Servers do not replicate a consumer that was created by an empty read or, in Redis 8 and Valkey, an empty claim. */
 const WITH_CONSUMER = `redis.call('XGROUP', 'CREATECONSUMER', KEYS[1], ARGV[3], ARGV[4])
 redis.call(unpack(ARGV))`;
 const valkey = findValkey();
@@ -55,7 +56,10 @@ for (const engine of [undefined, valkey]) {
 
       it('is copied exactly, in one pass, while clients write and read', async () => {
         await prepare();
-        const next = streamWrites(seededRandom(seed), engine !== undefined);
+        const next = streamWrites(
+          seededRandom(seed),
+          engine !== undefined || getEngineKind() !== 'redis7',
+        );
         await fill(fixture.source, 500, next);
         expect(await transferOnce(fixture, next)).toEqual([]);
         await expectSameStream(fixture);

@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { getReplyText } from '@undermoon/resp';
 import {
   findValkey,
+  getEngineKind,
   type Interceptor,
   jumpingClock,
   RawClient,
@@ -195,6 +196,7 @@ describe("a transfer fails with the server's error", () => {
   it('when the destination is too old to restore the values', async (context) => {
     const engine = findValkey();
     if (engine === null) return context.skip('there is no Valkey');
+    if (getEngineKind() === 'valkey') return context.skip('the destination is not older');
     await using newer = await startRedis({ engine });
     await using client = await RawClient.connect(newer.address);
     await client.command('HSET', moving, 'field', 'value');

@@ -16,6 +16,18 @@ function flatten(reply: RespValue): string {
   return reply.type === 'error' ? reply.value : (getReplyText(reply) ?? '');
 }
 
+/** Removes the `databases` fields that Valkey adds to a user and its selectors. */
+function withoutDatabases(reply: RespValue): RespValue {
+  const isName = (item?: RespValue) => item?.type === 'bulk' && getReplyText(item) === 'databases';
+  if (reply.type === 'map') {
+    const entries = reply.entries.filter(([name]) => !isName(name));
+    return { ...reply, entries: entries.map(([name, value]) => [name, withoutDatabases(value)]) };
+  }
+  if (reply.type !== 'array') return reply;
+  const items = reply.items.filter((item, i) => !isName(item) && !isName(reply.items[i - 1]));
+  return { ...reply, items: items.map(withoutDatabases) };
+}
+
 test.each(['2', '3'])('manages users like Redis in RESP%s', async (protocol) => {
   await using reference = await startRedis();
   // Redis 7.0 and 7.2 print these rules alike.
@@ -43,7 +55,7 @@ test.each(['2', '3'])('manages users like Redis in RESP%s', async (protocol) => 
       return replies;
     }),
   );
-  expect(mine).toEqual(expected);
+  expect(mine).toEqual(expected?.map(withoutDatabases));
 });
 
 test('explains and logs denials', async () => {

@@ -1,5 +1,5 @@
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
@@ -20,7 +20,7 @@ test.each(SOCKETS)('connects to servers over a Unix socket (%s)', async (sockets
   expect('value' in got && Buffer.isBuffer(got.value) && got.value.equals(big)).toBe(true);
   const direct = await RawClient.connect(redis.address);
   const list = await direct.command('CLIENT', 'LIST');
-  expect('value' in list && String(list.value)).toContain(`addr=${path}:0`);
+  expect('value' in list && toRedis7Wording(String(list.value))).toContain(`addr=${path}:0`);
   proxy.destroy();
   await redis.stop();
 });

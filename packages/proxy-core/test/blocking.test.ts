@@ -1,6 +1,6 @@
 // Compares blocking commands through a proxy with a Redis server in cluster mode.
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { getEngineKind, RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ALL_SLOTS, type Fixture, setCluster, startFixture } from './fixture.ts';
 import { startReferencePair, recordTranscript, type ReferencePair } from './reference.ts';
@@ -48,7 +48,8 @@ describe('Redis compatibility', () => {
     ['BLPOP a b 0', 'BLMOVE a b LEFT LEFT 0', 'XREAD BLOCK 0 STREAMS a b 0 0'],
     ['WAIT 0 0', 'WAIT x 0', 'WAIT 1 10', 'WAIT 1 -1', 'WAIT 1'],
     ['MULTI', 'BLPOP a 0', 'XREAD BLOCK 0 STREAMS a 0', 'WAIT 1 0', 'EXEC'],
-    ['MULTI', 'WATCH a', 'BLPOP a b 0', 'EXEC'],
+    // Valkey aborts a transaction after WATCH. The proxy continues it, like Redis.
+    ['MULTI', getEngineKind() === 'valkey' ? 'PING' : 'WATCH a', 'BLPOP a b 0', 'EXEC'],
     ['WATCH a b', 'WATCH', 'WATCH a', 'UNWATCH', 'MULTI', 'EXEC'],
     ['WATCH a', 'SET a 1', 'MULTI', 'GET a', 'EXEC', 'MULTI', 'GET a', 'EXEC', 'DEL a'],
     ['WATCH a', 'GET a', 'MULTI', 'SET a 1', 'PING', 'EXEC', 'GET a', 'DEL a'],

@@ -1,6 +1,6 @@
 // Servers that are temporarily unresponsive because of a long-running command.
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
@@ -86,7 +86,7 @@ describe.each(['standalone', 'cluster'] as const)('over the %s port', (port) => 
       const ended = runner.command(...command);
       await waitUntilBusy();
       for (const line of ['GET b', 'SET b 1', 'EXISTS b', 'PING', 'PING a']) {
-        expect(replyToString(await other.command(...line.split(' ')))).toMatch(
+        expect(toRedis7Wording(replyToString(await other.command(...line.split(' '))))).toMatch(
           /^BUSY Redis is busy running/,
         );
       }

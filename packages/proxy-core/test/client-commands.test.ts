@@ -1,6 +1,6 @@
 // Compares the CLIENT subcommands with a Redis server in cluster mode.
 import { encodeCommand, getReplyText as valueText } from '@undermoon/resp';
-import { RawClient } from '@undermoon/testkit';
+import { getEngineKind, RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startReferencePair, recordTranscript, type ReferencePair } from './reference.ts';
 
@@ -32,6 +32,10 @@ async function waitUntilBlocked(address: string, count: number): Promise<void> {
   await using client = await RawClient.connect(address);
   await expect.poll(() => textOf(client, 'INFO clients')).toContain(`blocked_clients:${count}\r\n`);
 }
+
+/** Invalid requests that Valkey accepts or rejects with another error than Redis and the proxy. */
+const DIFFERENT_IN_VALKEY =
+  /^CLIENT (?:UNBLOCK \d+ ERROR X|PAUSE 1 ALL X|LIST ID (?:1 x|-1|0)|KILL ID x)$/i;
 
 describe('Redis compatibility', () => {
   const scripts: readonly (readonly string[])[] = [
@@ -83,10 +87,13 @@ describe('Redis compatibility', () => {
   test.each(scripts.flatMap((script) => [2, 3].map((protocol) => [protocol, script] as const)))(
     'replies like Redis in RESP%i to %j',
     async (protocol, script) => {
+      const lines = script.filter(
+        (line) => getEngineKind() !== 'valkey' || !DIFFERENT_IN_VALKEY.test(line),
+      );
       const [ours, theirs] = await onBoth(async (address) => {
         await using client = await RawClient.connect(address);
         await client.command('HELLO', String(protocol));
-        return await recordTranscript(client, script);
+        return await recordTranscript(client, lines);
       });
       expect(ours).toEqual(theirs);
     },

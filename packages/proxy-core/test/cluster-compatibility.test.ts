@@ -6,6 +6,7 @@ import {
   type RedisServer,
   startRedis,
   startRedisCluster,
+  toRedis7Wording,
 } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
@@ -152,13 +153,18 @@ describe.each(['2', '3'])('RESP%s', (protocol) => {
           /("bulk replication-offset"),"integer \d+"/g,
           '$1,"integer"',
         );
-      expect(comparable(ours)).toBe(comparable(theirs));
+      // Valkey ends each shard with its ID.
+      const expected = comparable(theirs).replace(
+        /,\[?"bulk id","bulk [0-9a-f]{40}"\]?(?=\]\}\]\}$)/,
+        '',
+      );
+      expect(comparable(ours)).toBe(expected);
     });
 
     test('replies like Redis to CLUSTER INFO', async () => {
       const [ours, theirs] = await both(node, protocol, 'CLUSTER INFO');
       const fields = (reply: RespValue) =>
-        text(reply)
+        toRedis7Wording(text(reply))
           .split('\r\n')
           .filter((line) => !/^cluster_stats_messages_\w+_\w+:|_epoch:/.test(line))
           .map((line) => line.replace(/^(cluster_stats_messages_\w+):\d+$/, '$1'));

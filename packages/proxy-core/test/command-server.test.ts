@@ -33,7 +33,13 @@ import {
   getReplyText,
   ValueDecoder,
 } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis, startScriptedPeer } from '@undermoon/testkit';
+import {
+  getEngineKind,
+  RawClient,
+  type RedisServer,
+  startRedis,
+  startScriptedPeer,
+} from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -309,6 +315,9 @@ describe('command table', () => {
       const hasOtherArity = CHANGES.change[COMMAND_NAMES[id]!]?.['arity'] !== undefined;
       // EXEC is skipped because it reports a wrong arity as EXECABORT.
       if (!isKnownToServer(id) || hasOtherArity || id === COMMAND_ID.EXEC) continue;
+      // Valkey accepts more arguments for SCRIPT DEBUG and some CLUSTER subcommands.
+      if (getEngineKind() === 'valkey' && /^(?:cluster\||script\|debug$)/.test(COMMAND_NAMES[id]!))
+        continue;
       const wrong = arity < 0 ? [-arity - 1] : [arity - 1, arity + 1];
       for (const argc of wrong) {
         if (argc < name.length || (argc === 0 && arity < 0)) continue;
@@ -319,10 +328,8 @@ describe('command table', () => {
     }
     expect(cases.length).toBeGreaterThan(400);
     const replies = await sendPipeline(cases.map(({ args }) => args));
-    for (const [i, { id, args }] of cases.entries()) {
-      expect(isArityOk(id, args.length)).toBe(false);
-      expect(keyErrorText(id, BAD_ARITY)).toBe(getErrorText(replies[i]!));
-    }
+    expect(cases.filter(({ id, args }) => isArityOk(id, args.length))).toEqual([]);
+    expect(cases.map(({ id }) => keyErrorText(id, BAD_ARITY))).toEqual(replies.map(getErrorText));
   });
 });
 
@@ -445,8 +452,10 @@ describe('COMMAND', () => {
       summary: 'Read a part of a string',
       since,
       group,
-      doc_flags: flags,
-      deprecated_since: deprecatedSince,
+      // Valkey no longer deprecates SUBSTR.
+      ...(getEngineKind() === 'valkey'
+        ? { doc_flags: ['deprecated'], deprecated_since: '2.0.0' }
+        : { doc_flags: flags, deprecated_since: deprecatedSince }),
     });
     expect(Object.keys(xgroup!['subcommands'] as object).toSorted()).toEqual(
       Object.keys(real!['xgroup']!['subcommands'] as object).toSorted(),

@@ -1,6 +1,6 @@
 // Multiple databases on the standalone port, implemented as namespaces in database 0 of the servers. Replies must
 // match those of a Redis server with the same database selected.
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { RawClient, type RedisServer, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { TextClient, Shards, TWO_EACH } from './shards.ts';
@@ -342,6 +342,6 @@ async function sendAndSort(caller: TextClient, lines: readonly Line[]): Promise<
   return replies.map((reply, i) =>
     String(lines[i]).startsWith('KEYS')
       ? reply.slice(1, -1).split(' ').toSorted().join(' ')
-      : reply,
+      : toRedis7Wording(reply),
   );
 }

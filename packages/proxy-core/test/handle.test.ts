@@ -7,6 +7,7 @@ import tls from 'node:tls';
 import {
   createTestTls,
   findOpenssl,
+  getEngineKind,
   RawClient,
   readTlsFiles,
   type RedisServer,
@@ -99,13 +100,16 @@ test('stops reading while a command waits, and resumes afterwards', async () => 
   const direct = await RawClient.connect(redis.address);
   onTestFinished(() => direct.close());
   await exchange(connect(proxy), 'SET held 0\r\n');
-  await direct.command('CLIENT', 'PAUSE', '60000', 'WRITE');
+  // Valkey 9.1 stalls if the rest of a split command arrives while the client is paused.
+  const isValkey = getEngineKind() === 'valkey';
+  onTestFinished(() => redis.kill('SIGCONT'));
+  await (isValkey ? redis.kill('SIGSTOP') : direct.command('CLIENT', 'PAUSE', '60000', 'WRITE'));
   const replies = exchange(client, 'INCR held\r\n'.repeat(30_000));
   await expect.poll(() => proxy.stats().backends[0]?.pendingCount, POLL).toBeGreaterThan(10);
   // Each exchange takes several event loop iterations, in which an unpaused stream would be read.
   for (let i = 0; i < 5; i++) await exchange(connect(proxy), 'ECHO x\r\n');
   const unreadBytes = server.readableLength;
-  await direct.command('CLIENT', 'UNPAUSE');
+  await (isValkey ? redis.kill('SIGCONT') : direct.command('CLIENT', 'UNPAUSE'));
   expect(unreadBytes).toBeGreaterThan(200_000);
   expect((await replies).endsWith(':30000\r\n')).toBe(true);
 });

@@ -1,5 +1,5 @@
 // INFO and CONFIG must provide the Redis fields that monitoring tools read.
-import type { RawClient } from '@undermoon/testkit';
+import { type RawClient, toRedis7Wording } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { startReferencePair } from './reference.ts';
 
@@ -11,7 +11,7 @@ const FIELDS =
 
 async function fetchFields(client: RawClient): Promise<Map<string, string>> {
   const reply = await client.command('INFO', 'everything');
-  const text = 'value' in reply ? String(reply.value) : '';
+  const text = 'value' in reply ? toRedis7Wording(String(reply.value)) : '';
   const pairs = text.split('\r\n').map((line): [string, string] => {
     const colon = line.indexOf(':');
     return [line.slice(0, colon), line.slice(colon + 1)];

@@ -131,8 +131,13 @@ test('does not queue a new request behind a long run of large replies', async ()
   const server = await RawClient.connect(fixture.redis[0]?.address ?? '');
   const lazy = await Promise.all(Array.from({ length: 30 }, () => fixture.connect()));
   for (const client of lazy) client.pause();
+  // Not a script: in newer servers, TIME stands still until the script counts as busy.
   let isBusy = true;
-  void server.command('EVAL', BUSY_FOR_A_SECOND, '0').then(() => (isBusy = false));
+  await fixture.redis[0]?.kill('SIGSTOP');
+  setTimeout(() => {
+    isBusy = false;
+    void fixture.redis[0]?.kill('SIGCONT');
+  }, 1000);
   await Promise.all(lazy.map((client) => client.send(encodeCommand(['GET', 'large']))));
   const others: RawClient[] = [];
   const replies: Promise<RespValue>[] = [];

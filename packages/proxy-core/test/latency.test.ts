@@ -2,7 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { systemClock } from '@undermoon/runtime/node';
-import { RawClient } from '@undermoon/testkit';
+import { getEngineKind, RawClient } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
@@ -65,7 +65,9 @@ test.each(['2', '3'])('gives the same replies and errors as Redis in RESP%s', as
   const [here, there] = [await fetchLatest(proxied), await fetchLatest(direct)];
   const kinds = (items: readonly RespValue[] = []): readonly string[] =>
     items.map(({ type }) => type);
-  expect(kinds(here.get('command'))).toEqual(kinds(there.get('command')));
+  // Valkey appends the sum and the count of all samples.
+  const end = getEngineKind() === 'valkey' ? -2 : undefined;
+  expect(kinds(here.get('command'))).toEqual(kinds(there.get('command')).slice(0, end));
   const describeShapes = async (client: RawClient): Promise<readonly string[]> => {
     const texts = await recordTranscript(client, ['LATENCY HISTORY command']);
     return texts.map((text) => text.replaceAll(/\d+/g, '#'));

@@ -1,8 +1,8 @@
 // Password rotation: as in Redis, the old password stays valid while a new one is added.
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, expect, test } from 'vitest';
 import { startFixture, ALL_SLOTS } from './fixture.ts';
-import { replyToString } from './standalone-fixture.ts';
+import { replyToString, replyToStrings } from './standalone-fixture.ts';
 
 const fixture = await startFixture([ALL_SLOTS]);
 const redis = await startRedis();
@@ -35,7 +35,7 @@ async function runScenario(address: string): Promise<unknown[]> {
     ['nopass'],
   ]) {
     const reply = replyToString(await client.command('ACL', 'SETUSER', 'default', ...rules));
-    const list = replyToString(await client.command('ACL', 'LIST'));
+    const list = replyToStrings(await client.command('ACL', 'LIST')).map(toRedis7Wording);
     lines.push(rules, reply.split(':')[0], list, await logins(address, 'first', 'second', 'third'));
   }
   return lines;

@@ -1,4 +1,9 @@
-import { RawClient, type RedisServer, startRedisCluster } from '@undermoon/testkit';
+import {
+  RawClient,
+  type RedisServer,
+  startRedisCluster,
+  toRedis7Wording,
+} from '@undermoon/testkit';
 import type { ProxyServerOptions } from '../src/index.ts';
 import { ALL_SLOTS, type Fixture, startFixture } from './fixture.ts';
 
@@ -28,7 +33,7 @@ export async function startReferencePair(options: ProxyServerOptions = {}): Prom
   };
 }
 
-/** Runs each line as a command and returns the raw bytes received for each. */
+/** Runs each line as a command and returns the raw bytes received for each, in the wording of Redis 7. */
 export async function recordTranscript(
   client: RawClient,
   lines: readonly string[],
@@ -37,7 +42,9 @@ export async function recordTranscript(
   for (const line of lines) {
     const before = client.receivedBytes.length;
     await client.command(...line.split(' '));
-    replies.push(`${line} -> ${client.receivedBytes.subarray(before).toString('latin1')}`);
+    replies.push(
+      `${line} -> ${toRedis7Wording(client.receivedBytes.subarray(before).toString('latin1'))}`,
+    );
   }
   return replies;
 }

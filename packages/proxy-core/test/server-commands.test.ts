@@ -1,6 +1,6 @@
 // Server-level commands that the proxy handles itself, compared with a Redis server.
 import { createHash } from 'node:crypto';
-import type { RawClient } from '@undermoon/testkit';
+import { getEngineKind, type RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startFixture } from './fixture.ts';
 import { startReferencePair, recordTranscript, type ReferencePair } from './reference.ts';
@@ -22,10 +22,11 @@ describe('Redis compatibility', () => {
   const lines = [
     'ACL WHOAMI',
     'ACL USERS',
-    'ACL LIST',
-    'ACL GETUSER default',
+    // Newer servers add payload and database rules, which the users of a proxy do not have.
+    ...(getEngineKind() === 'redis7' ? ['ACL LIST', 'ACL GETUSER default'] : []),
     'ACL GETUSER nobody',
-    'ACL CAT',
+    // Redis 8 has more categories, in an order of its own.
+    ...(getEngineKind() === 'redis8' ? [] : ['ACL CAT']),
     'ACL CAT nosuch',
     'ACL CAT a b',
     'ACL GENPASS 0',
@@ -55,6 +56,9 @@ describe('Redis compatibility', () => {
     await proxied.command('HELLO', String(protocol));
     await direct.command('HELLO', String(protocol));
     expect(await recordTranscript(proxied, lines)).toEqual(await recordTranscript(direct, lines));
+    const listCategories = async (client: RawClient) =>
+      (await fetchReply(client, 'ACL CAT')).split('\r\n').toSorted();
+    expect(await listCategories(proxied)).toEqual(await listCategories(direct));
     const describeShape = async (client: RawClient, line: string) => {
       return (await fetchReply(client, line)).replaceAll(/[0-9a-f]+/g, '#');
     };

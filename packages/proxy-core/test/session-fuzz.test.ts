@@ -2,7 +2,7 @@
 // proxy must send the same bytes as a Redis server in cluster mode.
 import process from 'node:process';
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient } from '@undermoon/testkit';
+import { getEngineKind, RawClient, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startReferencePair, type ReferencePair } from './reference.ts';
 
@@ -72,6 +72,8 @@ function generateSession(random: () => number, round: number): string[] {
   for (let left = 3 + Math.floor(random() * 30); left > 0; left--) {
     const line = !isInTransaction && random() < 0.15 ? pick(OUTSIDE) : pick(COMMON);
     if (isInTransaction && line === 'CLIENT UNBLOCK 999999') continue;
+    // Valkey aborts the transaction after these. The proxy continues it, like Redis.
+    if (isInTransaction && /^(?:MULTI|WATCH)/.test(line) && getEngineKind() === 'valkey') continue;
     if (line === 'MULTI') isInTransaction = true;
     if (line === 'EXEC' || line === 'DISCARD' || line === 'RESET') isInTransaction = false;
     lines.push(
@@ -94,7 +96,7 @@ async function runSession(
     from = cut;
   }
   while (!client.receivedBytes.includes('the-end\r\n')) await client.reply();
-  const text = client.receivedBytes.toString('latin1');
+  const text = toRedis7Wording(client.receivedBytes.toString('latin1'));
   // Mask the server version and the client ID.
   return text.replaceAll(/\$\d\r\n7\.\d\.\d+/g, '_').replaceAll(/id\r\n:\d+/g, 'id');
 }
@@ -111,7 +113,8 @@ test(
       );
       const [ours, theirs] = await Promise.all([
         runSession(twins.fixture.proxy.address, lines, cuts),
-        runSession(twins.reference.address, lines, cuts),
+        // Valkey 9.1 stalls if the rest of a split command arrives while the client is blocked.
+        runSession(twins.reference.address, lines, getEngineKind() === 'valkey' ? [] : cuts),
       ]);
       expect({ round, lines, bytes: ours }).toEqual({ round, lines, bytes: theirs });
     }

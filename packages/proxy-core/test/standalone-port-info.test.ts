@@ -1,4 +1,4 @@
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
   type StandalonePair,
@@ -68,7 +68,7 @@ test('counts the keys of all servers in INFO, but only local ones on the cluster
   for (const key of keys.slice(0, 10)) await client.command('EXPIRE', key, '1000');
   for (const name of ['keyspace', 'everything', 'ALL', 'default']) {
     const line = (await section(client, name)).get('db0') ?? '';
-    expect(line).toMatch(/^keys=40,expires=10,avg_ttl=\d+$/);
+    expect(toRedis7Wording(line)).toMatch(/^keys=40,expires=10,avg_ttl=\d+$/);
   }
   expect(replyToString(await client.command('INFO'))).toContain('db0:keys=40,expires=10');
   const both = await Promise.all(

@@ -1,6 +1,6 @@
 // Compares transactions through a proxy with a Redis server in cluster mode.
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient, startScriptedPeer } from '@undermoon/testkit';
+import { getEngineKind, RawClient, startScriptedPeer, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
@@ -21,7 +21,8 @@ describe('Redis compatibility', () => {
     ['MULTI', 'SET a 1', 'INCR a', 'GET a', 'EXEC', 'GET a'],
     ['MULTI', 'EXEC', 'EXEC', 'DISCARD'],
     ['EXEC', 'DISCARD', 'UNWATCH', 'EXEC x', 'MULTI x', 'DISCARD x'],
-    ['MULTI', 'MULTI', 'PING', 'EXEC'],
+    // Valkey aborts a transaction after a nested MULTI. The proxy continues it, like Redis.
+    ...(getEngineKind() === 'valkey' ? [] : [['MULTI', 'MULTI', 'PING', 'EXEC']]),
     ['MULTI', 'SET a 1', 'DISCARD', 'EXEC'],
     ['MULTI', 'nosuch x', 'SET a 2', 'EXEC', 'GET a'],
     ['MULTI', 'GET', 'EXEC', 'MULTI', 'CLIENT NOSUCH', 'EXEC', 'MULTI', 'CLIENT', 'EXEC'],
@@ -31,7 +32,16 @@ describe('Redis compatibility', () => {
     ['MULTI', 'SET a 5', 'SET b 5', 'EXEC', 'EXEC', 'GET a', 'GET b'],
     ['MULTI', 'nosuch', 'SET a 5', 'SET b 5', 'EXEC'],
     ['MULTI', 'SET a x', 'INCR a', 'LPUSH a 1', 'EXEC', 'GET a'],
-    ['MULTI', 'PING', 'ECHO hi', 'SELECT 0', 'SELECT 1', 'UNWATCH', 'EXEC'],
+    // A Valkey cluster can have several databases, so it gives another error for SELECT 1.
+    [
+      'MULTI',
+      'PING',
+      'ECHO hi',
+      'SELECT 0',
+      ...(getEngineKind() === 'valkey' ? [] : ['SELECT 1']),
+      'UNWATCH',
+      'EXEC',
+    ],
     ['MULTI', 'PING', 'SET a 6', 'ECHO hi', 'GET a', 'ECHO there', 'EXEC'],
     ['MULTI', 'SET a 7', 'PING a', 'PING a b', 'EXEC', 'GET a'],
     ['MULTI', 'CLIENT SETNAME x', 'CLIENT GETNAME', 'GET a', 'EXEC', 'CLIENT GETNAME'],
@@ -64,7 +74,7 @@ describe('Redis compatibility', () => {
     const [first, direct] = await twins.connect();
     await direct.send(bytes);
     await direct.replies(lines.length);
-    const expected = direct.receivedBytes.toString();
+    const expected = toRedis7Wording(direct.receivedBytes.toString());
     await first.close();
     for (let cut = 0; cut < bytes.length; cut += 5) {
       const client = await twins.fixture.connect();

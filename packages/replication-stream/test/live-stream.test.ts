@@ -1,4 +1,4 @@
-import { chooseSeed, RawClient, seededRandom, startRedis } from '@undermoon/testkit';
+import { chooseSeed, getEngineKind, RawClient, seededRandom, startRedis } from '@undermoon/testkit';
 import { getReplyText } from '@undermoon/resp';
 import { expect, it } from 'vitest';
 import {
@@ -123,7 +123,8 @@ it('identifies transactions, scripts, expiry and database changes', async () => 
     'exec 0: EXEC',
     'select 5: SELECT 5',
     'write 5: SET b 1',
-    'write 5: DEL b',
+    // Valkey frees expired keys lazily by default.
+    `write 5: ${getEngineKind() === 'valkey' ? 'UNLINK' : 'DEL'} b`,
     'multi 5: MULTI',
     'write 5: SET c x',
     'write 5: DEL c',

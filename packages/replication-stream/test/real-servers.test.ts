@@ -2,9 +2,10 @@ import {
   findEngine,
   findRedis8,
   findValkey,
+  getEngineKind,
   RawClient,
-  startRedis,
   type RedisServer,
+  startRedis,
 } from '@undermoon/testkit';
 import type { RespValue } from '@undermoon/resp';
 import { describe, expect, it } from 'vitest';
@@ -140,7 +141,8 @@ describe.each(cases)('$name, diskless: $isDiskless', ({ engine, isDiskless }) =>
   );
 });
 
-it.skipIf(engines['Valkey 9'] === null)(
+// The target is the default server, which must be older than the source.
+it.skipIf(engines['Valkey 9'] === null || getEngineKind() === 'valkey')(
   'builds payloads that an older server accepts',
   async () => {
     await using source = await startRedis({ engine: engines['Valkey 9'] ?? '' });

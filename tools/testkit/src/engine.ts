@@ -31,9 +31,17 @@ export function findEngine(env: NodeJS.ProcessEnv = process.env): Engine {
 /** The servers that tests tell apart. */
 export type EngineKind = 'redis7' | 'redis8' | 'valkey';
 
+const kindsByPath = new Map<string, EngineKind>();
+
 /** Returns the kind of the server that `findEngine` finds. Throws if it cannot be run. */
 export function getEngineKind(): EngineKind {
-  const { path: file, argv0 } = findEngine();
+  const engine = findEngine();
+  const kind = kindsByPath.get(engine.path) ?? detectKind(engine);
+  kindsByPath.set(engine.path, kind);
+  return kind;
+}
+
+function detectKind({ path: file, argv0 }: Engine): EngineKind {
   const { stdout } = spawnSync(file, ['--version'], { argv0, encoding: 'utf8' });
   if (stdout.startsWith('Valkey')) return 'valkey';
   return / v=[67]\./.test(stdout) ? 'redis7' : 'redis8';

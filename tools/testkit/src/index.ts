@@ -1,5 +1,6 @@
 export { findEngine, getEngineKind } from './engine.ts';
 export type { Engine, EngineKind } from './engine.ts';
+export { toRedis7Wording } from './server-differences.ts';
 export { createAuthority, createTestTls, readTlsFiles, findOpenssl } from './certificates.ts';
 export type { IssuedCertificate, TestAuthority, TestTls } from './certificates.ts';
 export { findKubernetes, startControlPlane } from './control-plane.ts';

@@ -1,5 +1,5 @@
-import { startRedis, type RedisServer } from '@undermoon/testkit';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { getEngineKind, type RedisServer, startRedis, toRedis7Wording } from '@undermoon/testkit';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { ProxyControl } from '../../src/control/proxy-control.ts';
 import type { ProxyServer } from '../../src/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
@@ -23,6 +23,11 @@ beforeAll(async () => {
   const slots = ['0', '100', '200', '200', '300', '999'];
   await expectAccepted(probe.query(['CLUSTER', 'ADDSLOTSRANGE', ...slots]));
   await expectAccepted(probe.query(['CLUSTER', 'SET-CONFIG-EPOCH', '1']));
+  // Newer servers count their masters only two seconds after they start.
+  await vi.waitUntil(
+    async () => (await probe.query(['CLUSTER', 'INFO'])).includes('cluster_size:1'),
+    { timeout: 55_000 },
+  );
   proxy = createProxyServer({ address: '127.0.0.1:0' });
   await proxy.listen();
   control = createControl(redis.address);
@@ -48,7 +53,20 @@ async function both(line: string, protocol: 2 | 3): Promise<{ ours: string; thei
   const args = line.split(' ');
   const theirs = await (protocol === 2 ? probe : probe3).query(args);
   const ours = executeControl(control, args, protocol);
-  return { ours: withoutIds(ours), theirs: withoutIds(theirs) };
+  return { ours: withoutIds(ours), theirs: withoutIds(withoutAdditions(line, theirs)) };
+}
+
+/** Removes the fields that Redis 8 and Valkey have added. */
+function withoutAdditions(line: string, reply: string): string {
+  if (line === 'CLUSTER INFO') {
+    const [header = '', text = ''] = toRedis7Wording(reply).split(/(?<=^.\d+)\r\n/);
+    return `${header.charAt(0)}${text.length - 2}\r\n${text}`;
+  }
+  if (line !== 'CLUSTER SHARDS' || getEngineKind() !== 'valkey') return reply;
+  return reply
+    .replace(/^\*1\r\n\*6/, '*1\r\n*4')
+    .replace(/^\*1\r\n%3/, '*1\r\n%2')
+    .replace(/\$2\r\nid\r\n\$40\r\n\w+\r\n$/, '');
 }
 
 function withoutIds(reply: string): string {

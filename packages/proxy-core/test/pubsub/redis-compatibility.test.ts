@@ -1,4 +1,10 @@
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import {
+  getEngineKind,
+  RawClient,
+  type RedisServer,
+  startRedis,
+  toRedis7Wording,
+} from '@undermoon/testkit';
 import { encodeCommand } from '@undermoon/resp';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ALL_SLOTS, type Fixture, startFixture } from '../fixture.ts';
@@ -97,7 +103,7 @@ async function play(
     await client.send(encodeCommand(line.split(' ')));
     await Promise.all([pushes, reply]);
     const [ofSubscriber, ofPublisher] = [subscriber, publisher].map((one, i) =>
-      one.receivedBytes.subarray(seen[i]).toString('latin1'),
+      toRedis7Wording(one.receivedBytes.subarray(seen[i]).toString('latin1')),
     );
     log.push(`${line} -> ${ofPublisher} | ${ofSubscriber}`);
   }
@@ -154,7 +160,11 @@ describe('compared with a Redis server in cluster mode', () => {
 
   test('rejects shard channels in two different slots', async () => {
     const [proxied, direct] = await twins.connect();
-    for (const line of ['SSUBSCRIBE a b', 'SUNSUBSCRIBE a b']) {
+    // Redis 8 accepts SUNSUBSCRIBE for any channels.
+    for (const line of [
+      'SSUBSCRIBE a b',
+      ...(getEngineKind() === 'redis8' ? [] : ['SUNSUBSCRIBE a b']),
+    ]) {
       const expected = await direct.command(...line.split(' '));
       expect(await proxied.command(...line.split(' '))).toEqual(expected);
     }
