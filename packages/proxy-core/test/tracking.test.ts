@@ -64,7 +64,7 @@ class Trio {
       );
       for (const [owner, id] of this.#ids) {
         text = text
-          .replaceAll(`:${id}\r\n`, `:$${owner}\r\n`)
+          .replaceAll(new RegExp(`(?<!proto\r\n):${id}\r\n`, 'g'), `:$${owner}\r\n`)
           .replaceAll(`redir=${id} `, `redir=$${owner} `);
       }
       return `${name}: ${text}`;

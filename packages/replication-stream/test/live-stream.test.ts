@@ -114,7 +114,9 @@ it('identifies transactions, scripts, expiry and database changes', async () => 
   ]);
   await until((all) => all.at(-1) === 'PUBLISH channel message');
   await stream.close();
-  expect(seen.map((command, index) => `${kinds[index]}: ${command}`)).toEqual([
+  const lines = seen.map((command, index) => `${kinds[index]}: ${command}`);
+  // The server pings its replicas on a timer.
+  expect(lines.filter((line) => !line.startsWith('ping '))).toEqual([
     'select 0: SELECT 0',
     'write 0: SET a 1',
     'multi 0: MULTI',
