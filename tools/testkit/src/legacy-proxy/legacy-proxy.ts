@@ -102,6 +102,8 @@ class SimulatedProxy implements LegacyProxy {
 
   async #run(name: string, args: readonly Buffer[]): Promise<RespValue> {
     if (name === 'PING' || name === 'ASKING') return OK;
+    // Like 0.6.2, never forwards AUTH. Redis 8 would leave out the reply in a pipeline.
+    if (name === 'AUTH') return errorReply('no password configured');
     if (name === 'UMCTL') return this.#control(args.slice(1).map(String));
     const key = args[name.startsWith('EVAL') ? 3 : 1];
     if (key === undefined) return errorReply('missing key');
