@@ -51,6 +51,8 @@ export async function measureAllocation(plan: AllocationPlan): Promise<readonly 
       cores: cores.proxy,
       redisPorts: [redis.port],
       nodeFlags: PROBE_FLAGS,
+      // Commands are still timed, but a busy machine must not add slow log entries to the measurement.
+      args: ['--slowlog-log-slower-than', '60000000'],
       hasChannel: true,
     });
     try {
