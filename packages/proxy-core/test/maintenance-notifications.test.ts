@@ -204,7 +204,7 @@ it.each(['redirects', 'is down'])(
   },
 );
 
-it('stops forwarding after a scale-in once a former peer serves another cluster', async () => {
+it.each([1, 2])('stops forwarding once former peer %i serves another cluster', async (peer) => {
   // Forwarding must not end by its time limit.
   const after: Clock['after'] = (ms, callback) =>
     systemClock.after(ms < 10_000 ? ms : 100 * ms, callback);
@@ -213,7 +213,7 @@ it('stops forwarding after a scale-in once a former peer serves another cluster'
   onTestFinished(() => fixture.stop());
   await fixture.sendMetadata([null, '0-8191', '8192-16383']);
   const client = await connect(getStandalone(0), 'CLIENT MAINT_NOTIFICATIONS OFF');
-  await joinOtherCluster(1);
+  await joinOtherCluster(peer);
   await leaveCluster();
   await client.closed;
   await using later = await RawClient.connect(getStandalone(0));

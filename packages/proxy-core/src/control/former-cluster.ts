@@ -13,6 +13,7 @@ const FAILED_POLLS_MAX = 60;
 const MEMBERS_MAX = 8;
 /** Time for standalone clients and load balancers to leave a freed proxy. Its routes and users are no longer updated. */
 const FORWARDING_MS = 10_000;
+const LIST_CLUSTER = ['UMCTL', 'LISTCLUSTER'];
 
 /** The cluster that a coordinator suggests to a spare, and one of its members. */
 export interface Seed {
@@ -146,7 +147,8 @@ export class FormerCluster {
   }
 
   async #watch(former: Membership, previousFailures: number): Promise<void> {
-    const member = await this.#find(former);
+    if (this.#routes !== null) await this.#checkRoutes(former);
+    const member = this.#former === former ? await this.#find(former) : null;
     if (this.#former !== former) return;
     this.#calls.retain(member === null ? [] : [member]);
     if (member !== this.member) {
@@ -161,6 +163,17 @@ export class FormerCluster {
     );
   }
 
+  /** Stops forwarding once a former member serves another cluster, in which it would run the commands. */
+  async #checkRoutes(former: Membership): Promise<void> {
+    const replies = await Promise.all(
+      former.members.map((proxy) => this.#calls.call(proxy, LIST_CLUSTER)),
+    );
+    const hasJoinedOther = replies
+      .map(readClusterName)
+      .some((name) => name !== '' && name !== former.clusterName);
+    if (hasJoinedOther && this.#former === former) this.#stopForwarding();
+  }
+
   async #find(former: Membership): Promise<NodeAddress | null> {
     const { clusterName, members } = former;
     let isDeleted = true;
@@ -168,17 +181,19 @@ export class FormerCluster {
     const suggested = this.#seed?.clusterName === clusterName ? this.#seed.member : [];
     const others = [...members, ...this.alternatives.slice(0, MEMBERS_MAX)];
     for (const proxy of new Set([suggested, this.member ?? [], ...others].flat())) {
-      const reply = await this.#calls.call(proxy, ['UMCTL', 'LISTCLUSTER']);
+      const reply = await this.#calls.call(proxy, LIST_CLUSTER);
       if (this.#former !== former) return null;
       if (reply === 'silent') isDeleted = false;
-      const [name] = typeof reply === 'object' && reply.type === 'array' ? reply.items : [];
-      if (name === undefined) continue;
-      if (getReplyText(name) === clusterName) return proxy;
-      // The routes may lead to this proxy, which would run the commands in its new cluster.
-      this.#stopForwarding();
+      if (readClusterName(reply) === clusterName) return proxy;
     }
     // The proxies of a deleted cluster may soon serve another one.
     if (isDeleted) this.#stopForwarding();
     return null;
   }
+}
+
+/** Returns an empty string if the proxy is in no cluster or did not reply. */
+function readClusterName(reply: RespValue | string): string {
+  const [name] = typeof reply === 'object' && reply.type === 'array' ? reply.items : [];
+  return (name && getReplyText(name)) ?? '';
 }
