@@ -1,6 +1,7 @@
+import { getReplyText } from '@undermoon/resp';
 import { until } from '@undermoon/testkit';
 import { clusterDocument, type ClusterDocument } from './broker-http.ts';
-import { queryFields, proxyEpoch } from './query-node.ts';
+import { queryFields, queryNode, proxyEpoch } from './query-node.ts';
 
 /** Identifies a cluster, however it was started. */
 interface ClusterLocation {
@@ -38,9 +39,12 @@ export async function untilHealthy(
 
 /** Waits until a proxy has received metadata that makes it a member of no cluster. */
 export async function untilDismissed(address: string, timeoutMs: number): Promise<void> {
-  const isDismissed = async (): Promise<boolean> =>
-    (await proxyEpoch(address)) > 0 &&
-    (await queryFields(address, 'CLUSTER', 'INFO')).get('cluster_slots_assigned') === '0';
+  const isDismissed = async (): Promise<boolean> => {
+    if ((await proxyEpoch(address)) === 0) return false;
+    // CLUSTER INFO cannot tell, because a spare reports the slots of the cluster that it redirects to.
+    const reply = await queryNode(address, 'UMCTL', 'LISTCLUSTER');
+    return reply.type === 'array' && reply.items.every((name) => getReplyText(name) === '');
+  };
   await until(`${address} knows that it was replaced`, isDismissed, { timeoutMs });
 }
 

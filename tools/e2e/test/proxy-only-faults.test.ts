@@ -10,7 +10,7 @@ import {
 } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { queryNode, queryFields } from '../src/query-node.ts';
+import { queryNode } from '../src/query-node.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
 import { getProxy, killAll, pauseAll, startTestCluster } from '../src/test-cluster.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
@@ -75,9 +75,6 @@ describe('a proxy fails while its Redis servers keep running', { timeout: 120_00
       expect(await queryNode(proxy.address, 'GET', key)).toMatchObject({ type: 'error' });
       await untilDismissed(proxy.address, DISMISS_MS_MAX);
       expect(await queryNode(proxy.address, 'GET', key)).toMatchObject({ type: 'error' });
-      expect((await queryFields(proxy.address, 'CLUSTER', 'INFO')).get('cluster_state')).toBe(
-        'fail',
-      );
       await expectUsableFrom([proxy.address, ...servingAddresses(report.document)]);
       const isFree = async (): Promise<boolean> =>
         (await failedProxies(cluster.brokerUrl)).length === 0;
