@@ -18,6 +18,8 @@ export interface KubernetesStub {
   onRequest: (method: string, path: string) => StubApiError | null;
   /** Number of mutating requests, excluding those for leases. */
   readonly writes: number;
+  /** Bearer tokens whose role lacks the verb `create`. */
+  readonly cannotCreate: Set<string>;
   /** Closes all open watches. */
   dropWatches(): void;
   [Symbol.asyncDispose](): Promise<void>;
@@ -41,6 +43,7 @@ class StubServer implements KubernetesStub {
   readonly store: ObjectStore = new ObjectStore(Date.now);
   onRequest: (method: string, path: string) => StubApiError | null = () => null;
   writes = 0;
+  readonly cannotCreate = new Set<string>();
   readonly #watches = new Set<ServerResponse>();
   readonly #server = createServer((request, response) => {
     void this.#respond(request, response);
@@ -73,6 +76,7 @@ class StubServer implements KubernetesStub {
       const injected = this.onRequest(method, url);
       if (injected !== null) throw injected;
       const route = parseRoute(url);
+      this.#authorize(request, route);
       if (method !== 'GET' && route.plural !== 'leases') this.writes += 1;
       if (route.query.get('watch') === 'true') return this.#watch(route, response);
       send(response, method === 'POST' ? 201 : 200, this.#handle(method, route, body));
@@ -82,6 +86,13 @@ class StubServer implements KubernetesStub {
       const content = { apiVersion: 'v1', kind: 'Status', status: 'Failure', metadata: {} };
       send(response, status, { ...content, code: status, reason, message });
     }
+  }
+
+  #authorize({ method, headers }: IncomingMessage, route: Route): void {
+    if (!this.cannotCreate.has(headers.authorization?.replace('Bearer ', '') ?? '')) return;
+    // A server-side apply creates an object that is missing.
+    if (method === 'POST' || (method === 'PATCH' && this.store.get(route) === null))
+      throw new StubApiError(403, 'Forbidden', `cannot create resource "${route.plural}"`);
   }
 
   #handle(method: string, route: Route, body: Fields): Fields {

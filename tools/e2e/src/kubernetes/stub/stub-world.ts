@@ -18,6 +18,7 @@ import { mountSecretVolumes } from './secret-volumes.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 import { type Workload, expandWorkload } from './workloads.ts';
 
+const BROKER_TOKEN = 'broker';
 const parsePod = once(
   z.object({
     spec: z.object({
@@ -229,7 +230,7 @@ class StubWorld {
       },
       configMap: `${cluster}-metadata`,
       namespace,
-      connection: { server: this.stub.server, token: null, ca: null },
+      connection: { server: this.stub.server, token: () => BROKER_TOKEN, ca: null },
     });
     try {
       await broker.start();
@@ -299,6 +300,8 @@ function buildStatus(
 /** Starts an in-process Kubernetes stub. */
 export async function stubTarget(): Promise<Target> {
   const stub = await startKubernetesStub();
+  // As in the brokers' Role. Only the operator creates the metadata ConfigMap, with its labels.
+  stub.cannotCreate.add(BROKER_TOKEN);
   const world = new StubWorld(stub);
   const connect = (): KubernetesClient =>
     createKubernetesClient({ server: stub.server, token: null, ca: null });
