@@ -2,30 +2,42 @@ import { appendFileSync } from 'node:fs';
 
 /**
  * Prints one closing line: "N passed, N failed[, N skipped]". If UNDERMOON_TEST_TALLY names a file, the three counts
- * are also appended to it, so that CI can add up several runs.
+ * and one line per failure are also appended to it, so that CI can summarize several runs at the end of its log.
  */
 export default class TallyReporter {
   /**
    * @param {ReadonlyArray<import('vitest/node').TestModule>} modules
-   * @param {ReadonlyArray<unknown>} unhandledErrors
+   * @param {ReadonlyArray<import('vitest/node').SerializedError>} unhandledErrors
    */
   onTestRunEnd(modules, unhandledErrors) {
+    const failures = unhandledErrors.map((error) => describeFailure('unhandled error', error));
     let passed = 0;
-    let failed = unhandledErrors.length;
     let skipped = 0;
     for (const module of modules) {
-      if (module.state() === 'failed' && module.errors().length > 0) failed += 1;
+      const file = `${module.project.name} ${module.relativeModuleId}`;
+      for (const suite of [module, ...module.children.allSuites()]) {
+        const [error] = suite.errors();
+        if (error !== undefined) failures.push(describeFailure(file, error));
+      }
       for (const test of module.children.allTests()) {
-        const { state } = test.result();
+        const { state, errors } = test.result();
         if (state === 'passed') passed += 1;
-        else if (state === 'failed') failed += 1;
-        else skipped += 1;
+        else if (state !== 'failed') skipped += 1;
+        else failures.push(describeFailure(`${file} > ${test.fullName}`, errors[0]));
       }
     }
     const tallyFile = process.env['UNDERMOON_TEST_TALLY'];
-    if (tallyFile) appendFileSync(tallyFile, `${passed} ${failed} ${skipped}\n`);
+    const lines = [`${passed} ${failures.length} ${skipped}`, ...failures];
+    if (tallyFile) appendFileSync(tallyFile, `${lines.join('\n')}\n`);
     const skips = skipped > 0 ? `, ${skipped} skipped` : '';
     // Print on exit, so that this line follows the default reporter's summary.
-    process.on('exit', () => console.log(`${passed} passed, ${failed} failed${skips}`));
+    process.on('exit', () => console.log(`${passed} passed, ${failures.length} failed${skips}`));
   }
+}
+
+/** @param {string} name @param {import('vitest/node').SerializedError | undefined} error */
+function describeFailure(name, error) {
+  const frames = (error?.stacks ?? []).slice(0, 3).map(({ file, line }) => ` at ${file}:${line}`);
+  const message = `${error?.message.slice(0, 500)}${frames.join('')}`;
+  return `FAIL ${name}: ${message}`.replaceAll(/\s+/g, ' ');
 }
