@@ -93,3 +93,15 @@ export type { WatchClusterOptions } from './status/watch-cluster.ts';
 export type { CertificateStatus, CertificateWarning } from './status/certificates.ts';
 export type { ClusterEvents } from './status/cluster-events.ts';
 export type { NodeProbe } from './node-probe.ts';
+export { findProblems } from './status/problems.ts';
+export type { Problem, Severity } from './status/problems.ts';
+export { ClusterMonitor } from './monitor/cluster-monitor.ts';
+export type { MonitorOptions } from './monitor/cluster-monitor.ts';
+export type {
+  ClusterView,
+  MigrationView,
+  MonitorView,
+  ShardMember,
+  ShardView,
+  Traffic,
+} from './monitor/view.ts';

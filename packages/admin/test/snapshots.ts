@@ -49,6 +49,10 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
     isOutOfSync: false,
     hasDataLoss: false,
     mode: null,
+    memoryBytes: 1_000_000,
+    maxMemoryBytes: null,
+    keyCount: 10,
+    lagBytes: 0,
     slotCount: slots === undefined ? 0 : slots[1] - slots[0] + 1,
     replication:
       role === 'master'
@@ -65,6 +69,10 @@ function proxy(
 ): ProxyStatus {
   return {
     address: address(`h:${port}`),
+    host: `host-${port}`,
+    zone: null,
+    version: '0.1.0',
+    clientCount: 1,
     replicaAddress: null,
     isReplicaAddressUp: null,
     coordinatorSeenMs: 200,

@@ -1,6 +1,7 @@
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   findBackendInfo,
+  getAddressHost,
   parseRedisSettingProblems,
   type BackendInfo,
   type NodeAddress,
@@ -103,6 +104,10 @@ export class Inspector {
     const settingProblems = own === null ? [] : parseRedisSettingProblems(own);
     return {
       address: meta.address,
+      host: getAddressHost(meta.address),
+      zone: null,
+      version: null,
+      clientCount: null,
       replicaAddress,
       isReplicaAddressUp,
       cluster: meta.clusterName,
@@ -153,6 +158,10 @@ export class Inspector {
       hasSaveError: hasSaveError(saving),
       isFull: isMemoryFull(memory),
       replication: report === null ? parseReplication(replication) : toReplication(report, peer),
+      memoryBytes: null,
+      maxMemoryBytes: null,
+      keyCount: null,
+      lagBytes: null,
       ...shard,
     };
   }

@@ -49,11 +49,26 @@ export interface NodeStatus {
   readonly mode: ServingMode | null;
   /** `null` if the server did not reply. */
   readonly replication: Replication | null;
+  /** Its `used_memory`; `null` if unknown. */
+  readonly memoryBytes: number | null;
+  /** Its `maxmemory`; `null` if it has no limit or the limit is unknown. */
+  readonly maxMemoryBytes: number | null;
+  /** The number of keys in all databases; `null` if unknown. */
+  readonly keyCount: number | null;
+  /** The replication lag of its shard, in bytes of the replication stream; `null` if unknown. */
+  readonly lagBytes: number | null;
 }
 
 /** The desired and the observed state of a proxy. */
 export interface ProxyStatus {
   readonly address: NodeAddress;
+  /** Its failure domain. */
+  readonly host: string;
+  readonly zone: string | null;
+  /** Its undermoon version; `null` if unknown. */
+  readonly version: string | null;
+  /** The number of connected clients; `null` if unknown. */
+  readonly clientCount: number | null;
   /** The address under which clients see it as a replica, if it has one. */
   readonly replicaAddress: NodeAddress | null;
   /** `null` if it has no replica address. */

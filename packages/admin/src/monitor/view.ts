@@ -1,0 +1,65 @@
+import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+
+import type { Problem } from '../status/problems.ts';
+import type { NodeStatus, RunningMigration, Snapshot } from '../status/snapshot.ts';
+
+/** Rates and latencies between the last two polls of the proxies. */
+export interface Traffic {
+  readonly opsPerSecond: number;
+  readonly errorsPerSecond: number;
+  /** The median latency in milliseconds, estimated from a histogram; `null` if no command was timed. */
+  readonly p50Ms: number | null;
+  readonly p99Ms: number | null;
+}
+
+/** A Redis server and where it runs. */
+export interface ShardMember extends NodeStatus {
+  readonly proxy: NodeAddress;
+  readonly host: string;
+  readonly zone: string | null;
+}
+
+/** A master and its replica. */
+export interface ShardView {
+  /** From 1, in slot order. */
+  readonly number: number;
+  /** It has the shard's slots, memory, key count and replication lag. */
+  readonly master: ShardMember;
+  readonly replica: ShardMember | null;
+  /** The commands that both servers executed; `null` until one of their proxies has reported twice. */
+  readonly traffic: Traffic | null;
+}
+
+/** A running slot migration. */
+export interface MigrationView extends RunningMigration {
+  /** Estimated from its recent progress; `null` while there is none. */
+  readonly secondsLeft: number | null;
+}
+
+/** The load and the shards of one cluster. Totals leave out servers that do not report. */
+export interface ClusterView {
+  readonly name: ClusterName;
+  /** `null` until a proxy has reported twice. */
+  readonly traffic: Traffic | null;
+  /** The total of the masters, like `keyCount`. */
+  readonly memoryBytes: number;
+  readonly keyCount: number;
+  readonly clientCount: number;
+  readonly shards: readonly ShardView[];
+  readonly migrations: readonly MigrationView[];
+}
+
+/** Everything that a `ClusterMonitor` knows at one point in time. It is plain data and never changes. */
+export interface MonitorView {
+  /** Unix milliseconds. */
+  readonly time: number;
+  /** Why the broker cannot be queried, or `null`. The proxies are then polled with the last known metadata. */
+  readonly brokerError: string | null;
+  /** How often each proxy is polled. It grows with the number of proxies. */
+  readonly pollIntervalMs: number;
+  /** `null` until the broker has responded once. */
+  readonly snapshot: Snapshot | null;
+  /** The result of `findProblems`, plus `BROKER_UNREACHABLE` while `brokerError` is set. */
+  readonly problems: readonly Problem[];
+  readonly clusters: readonly ClusterView[];
+}
