@@ -500,6 +500,31 @@ importers:
         specifier: 'catalog:'
         version: 4.10.2
 
+  packages/console:
+    dependencies:
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../admin
+      '@undermoon/broker-api':
+        specifier: workspace:*
+        version: link:../broker-api
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../cluster-meta
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../runtime
+      zod:
+        specifier: 'catalog:'
+        version: 4.6.7
+    devDependencies:
+      '@undermoon/broker-core':
+        specifier: workspace:*
+        version: link:../broker-core
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../../tools/testkit
+
   packages/failover:
     dependencies:
       '@undermoon/broker-api':

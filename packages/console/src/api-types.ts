@@ -1,0 +1,375 @@
+// The contract between the console's server and its page. It has no imports, so that the browser can share it.
+//
+// - URLs are relative to the page, because the console can be mounted under any path.
+// - The page sends its token as `Authorization: Bearer <token>`. There are no cookies.
+// - The page polls the views that it shows, once per second. Responses have an `ETag`; with `If-None-Match`, an
+//   unchanged view is a 304. Every request is authorized, so the next poll after a revocation is a 401.
+// - Every API response has the header `X-Undermoon-Time`, the server's clock.
+// - Times are Unix milliseconds. `null` means unknown, never zero.
+// - Key names, prefixes, user names and slow log arguments come from clients. Render them as text.
+
+/** The routes of the console's API. `:name` is a cluster. A failure has the body `ApiError`. */
+export interface ConsoleRoutes {
+  /** 401 means that the page must ask for a token. Without broker tokens, it succeeds without one. */
+  'GET api/session': { response: Session };
+  'GET api/overview': { response: Overview };
+  /** `cluster` limits it to the members of one cluster. */
+  'GET api/topology': { query: { cluster?: string }; response: Topology };
+  'GET api/events': { query: { cluster?: string }; response: Timeline };
+  'GET api/clusters/:name': { response: ClusterView };
+  /** Without `shard`: the cluster's totals and its busiest shards. With it: the totals and that shard. */
+  'GET api/clusters/:name/history': {
+    query: { range?: HistoryRange; shard?: number };
+    response: History;
+  };
+  'GET api/clusters/:name/heat': { response: SlotHeat };
+  /** Needs `Session.canSeeKeys`. */
+  'GET api/clusters/:name/keys': { response: KeysView };
+  /** Needs `Session.canSeeKeys`. */
+  'GET api/clusters/:name/slowlog': { response: SlowLog };
+  /** Changes nothing. A rebalance by traffic takes several seconds, because it measures first. */
+  'POST api/previews': { body: Action; response: Preview };
+  /** Starts the previewed action, which continues if the page closes. Follow it in `Overview.operations`. */
+  'POST api/operations': { body: Confirmation; response: Operation };
+}
+
+/** The body of a response with a status of 400 or above. */
+export interface ApiError {
+  /**
+   * A stable code, such as `UNAUTHORIZED` (401), `FORBIDDEN` (403), `CLUSTER_NOT_FOUND` (404), `PREVIEW_EXPIRED` (409)
+   * or `STANDBY` (503: this broker is not the active one).
+   */
+  readonly error: string;
+  /** What failed, why, and what to do. */
+  readonly message: string;
+}
+
+/** The caller and its rights. */
+export interface Session {
+  /** The name in the timeline, such as `token:alice`. */
+  readonly actor: string;
+  readonly role: string;
+  /** The clusters that the token is limited to, or `null` for all. */
+  readonly clusters: readonly string[] | null;
+  /** `false` if the broker has no tokens, so that there is no login. */
+  readonly isAuthenticated: boolean;
+  /** The actions to offer. Empty for a `read` token. */
+  readonly actions: readonly ActionKind[];
+  /** Hot keys, big keys and the slow log are available. */
+  readonly canSeeKeys: boolean;
+}
+
+/** How urgent a problem or an event is. */
+export type Severity = 'critical' | 'warning' | 'info';
+
+/** The worst severity among some problems. Those with `info` do not count. */
+export type Health = 'ok' | 'warning' | 'critical';
+
+/** Something that is wrong, and its fix. */
+export interface ProblemView {
+  readonly code: string;
+  readonly severity: Severity;
+  readonly cluster: string | null;
+  /** What it is about, such as the address of a proxy. */
+  readonly subject: string;
+  readonly message: string;
+  /** What to do. Commands are in double quotes. */
+  readonly fix: string;
+  /** The fix as an action, if there is one. Offer it only if `Session.actions` has its kind. */
+  readonly action: Action | null;
+}
+
+/** Current traffic. All fields are `null` until two samples exist. */
+export interface Traffic {
+  readonly opsPerSecond: number | null;
+  readonly errorsPerSecond: number | null;
+  readonly p50Ms: number | null;
+  readonly p99Ms: number | null;
+}
+
+/** Stored data. For a shard or a cluster, only masters count. */
+export interface Usage {
+  readonly keys: number | null;
+  readonly memoryBytes: number | null;
+  /** `null` also if there is no limit. */
+  readonly maxMemoryBytes: number | null;
+}
+
+/** A cluster in one line. */
+export interface ClusterSummary extends Traffic, Usage {
+  readonly name: string;
+  readonly health: Health;
+  readonly shardCount: number;
+  /** The number of Redis servers, which is the unit of `create` and `scale`. */
+  readonly nodeCount: number;
+  readonly proxyCount: number;
+  /** `null` if no slots are migrating. */
+  readonly migration: MigrationSummary | null;
+  /** Up to 60 recent values of `opsPerSecond`, oldest first. */
+  readonly sparkline: readonly (number | null)[];
+}
+
+/** The answer to "is everything all right?". */
+export interface Overview {
+  /** When the data was collected. */
+  readonly time: number;
+  readonly health: Health;
+  /** The most severe first, at most 100. */
+  readonly problems: readonly ProblemView[];
+  readonly problemCount: number;
+  /** Why data is missing or stale, such as a missing password for the proxies, with the fix. */
+  readonly notices: readonly string[];
+  readonly clusters: readonly ClusterSummary[];
+  readonly proxies: {
+    readonly total: number;
+    readonly healthy: number;
+    readonly spare: number;
+    readonly failed: number;
+  };
+  readonly hostCount: number;
+  /** Running and recent actions of this console, newest first. */
+  readonly operations: readonly Operation[];
+}
+
+/** A Redis server. */
+export interface ServerView extends Usage {
+  readonly address: string;
+  readonly proxy: string;
+  readonly host: string;
+  readonly zone: string | null;
+  readonly role: 'master' | 'replica';
+  /** From 1 in slot order; `null` outside a cluster. */
+  readonly shard: number | null;
+  /** `syncing`: a replica that cannot be promoted yet. `waiting`: a master that is not serving. */
+  readonly state: 'ok' | 'down' | 'syncing' | 'waiting' | 'full' | 'unknown';
+  /** Replication lag of a replica. */
+  readonly lagBytes: number | null;
+}
+
+/** A proxy and its Redis servers. */
+export interface ProxyView {
+  readonly address: string;
+  readonly host: string;
+  readonly zone: string | null;
+  /** `null` for a spare, and for a failed proxy that was replaced. */
+  readonly cluster: string | null;
+  readonly health: Health;
+  /** A few words, as in `undermoon status`: `ok`, `unreachable`, `failed`, `drained`, `Redis down`, … */
+  readonly status: string;
+  readonly isSpare: boolean;
+  readonly isDrained: boolean;
+  readonly isFailed: boolean;
+  readonly servers: readonly ServerView[];
+}
+
+/** All proxies, sorted by address. */
+export interface Topology {
+  readonly time: number;
+  readonly proxies: readonly ProxyView[];
+}
+
+/** A master and its replica. */
+export interface ShardView extends Traffic, Usage {
+  readonly shard: number;
+  /** Slot ranges, such as `0-8191`. */
+  readonly slots: string;
+  readonly slotCount: number;
+  readonly health: Health;
+  readonly master: ServerView;
+  readonly replica: ServerView | null;
+}
+
+/** The progress of all migrations of a cluster, since the first of them was planned. */
+export interface MigrationSummary {
+  /** From 0 to 1. */
+  readonly done: number;
+  readonly slotsLeft: number;
+  /** An estimate from the rate so far; `null` while there is none. */
+  readonly remainingMs: number | null;
+  readonly isPaused: boolean;
+}
+
+/** A planned or running slot migration. */
+export interface MigrationView {
+  readonly slots: string;
+  readonly slotCount: number;
+  /** The addresses of the Redis servers. */
+  readonly from: string;
+  readonly to: string;
+  /** `pending`, `starting`, or the phase that the proxy reports. */
+  readonly state: string;
+  /** From 0 to 1. */
+  readonly done: number;
+  readonly keys: number;
+  readonly bytes: number;
+  /** The latest problem that delayed it. */
+  readonly problem: string | null;
+}
+
+/** One cluster in detail. */
+export interface ClusterView {
+  readonly time: number;
+  readonly summary: ClusterSummary;
+  readonly problems: readonly ProblemView[];
+  readonly shards: readonly ShardView[];
+  /** Running ones first, at most 100. */
+  readonly migrations: readonly MigrationView[];
+}
+
+/** How far back a history goes. Default: `5m`. */
+export type HistoryRange = '5m' | '1h';
+
+/** Columns with one value per entry of `History.times`. `null` is a gap. */
+export interface Series {
+  readonly opsPerSecond: readonly (number | null)[];
+  readonly errorsPerSecond: readonly (number | null)[];
+  readonly p50Ms: readonly (number | null)[];
+  readonly p99Ms: readonly (number | null)[];
+  readonly memoryBytes: readonly (number | null)[];
+}
+
+/** Traffic and memory over time, with at most 360 points. The points are not evenly spaced. */
+export interface History {
+  /** Ascending. */
+  readonly times: readonly number[];
+  readonly total: Series;
+  /** At most 8, in shard order. */
+  readonly shards: readonly (Series & { readonly shard: number })[];
+}
+
+/** Key accesses by slot over the last hour. */
+export interface SlotHeat {
+  /** Bucket `i` covers the slots from `i * slotsPerBucket`. */
+  readonly slotsPerBucket: number;
+  /** Ascending, at most 120, and not evenly spaced. */
+  readonly times: readonly number[];
+  /** One row per time, with the estimated accesses per second of each bucket. */
+  readonly rows: readonly (readonly number[])[];
+  /** The current owners, in slot order. */
+  readonly owners: readonly {
+    readonly start: number;
+    readonly end: number;
+    readonly shard: number;
+  }[];
+}
+
+/** A key. Bytes that are not printable are escaped as `\xNN`. */
+export interface KeyView {
+  readonly key: string;
+  readonly slot: number;
+  readonly shard: number | null;
+}
+
+/** The traffic and memory of a user or of a key prefix. */
+export interface GroupUsage {
+  readonly name: string;
+  readonly opsPerSecond: number;
+  readonly memoryBytes: number | null;
+}
+
+/** Estimates from sampling on all proxies of a cluster. Every list is sorted, largest first. */
+export interface KeysView {
+  readonly time: number;
+  /** `share` is the key's part of all accesses, from 0 to 1. */
+  readonly hotKeys: readonly (KeyView & {
+    readonly opsPerSecond: number;
+    readonly share: number;
+  })[];
+  readonly bigKeys: readonly (KeyView & { readonly bytes: number; readonly type: string | null })[];
+  readonly users: readonly GroupUsage[];
+  readonly prefixes: readonly GroupUsage[];
+  /** Why the lists are incomplete, such as proxies that did not reply. */
+  readonly notices: readonly string[];
+}
+
+/** The slow commands of all proxies of a cluster, newest first, at most 200. */
+export interface SlowLog {
+  readonly time: number;
+  readonly entries: readonly {
+    readonly time: number;
+    readonly durationMs: number;
+    /** The command and its arguments, possibly shortened. */
+    readonly args: readonly string[];
+    readonly proxy: string;
+    readonly client: string | null;
+  }[];
+  readonly notices: readonly string[];
+}
+
+/** The latest events of the broker's timeline, newest first, at most 200. */
+export interface Timeline {
+  readonly events: readonly {
+    readonly id: number;
+    readonly time: number;
+    readonly type: string;
+    readonly severity: Severity;
+    readonly cluster: string | null;
+    /** Who caused it, if known. */
+    readonly actor: string | null;
+    readonly message: string;
+  }[];
+}
+
+/** A change to preview and then carry out. `nodes` is a number of Redis servers, a multiple of 4. */
+export type Action =
+  | { readonly kind: 'create'; readonly cluster: string; readonly nodes: number }
+  | { readonly kind: 'scale'; readonly cluster: string; readonly nodes: number }
+  | {
+      readonly kind: 'rebalance';
+      readonly cluster: string;
+      readonly by: 'slots' | 'memory' | 'traffic';
+    }
+  | { readonly kind: 'drain' | 'undrain'; readonly proxy: string }
+  /** With `node`, only that master fails over, and the proxy stays in service. `force` accepts data loss. */
+  | {
+      readonly kind: 'failover';
+      readonly proxy: string;
+      readonly node?: string | undefined;
+      readonly force?: boolean | undefined;
+    }
+  | { readonly kind: 'delete'; readonly cluster: string };
+
+/** The name of an action. */
+export type ActionKind = Action['kind'];
+
+/** What an action would do. An action that is not possible is an `ApiError` instead. */
+export interface Preview {
+  /** Pass it in a `Confirmation` within five minutes. `null` if there is nothing to do. */
+  readonly id: string | null;
+  readonly action: Action;
+  /** One sentence. */
+  readonly summary: string;
+  /** One line per change, at most 50. */
+  readonly steps: readonly string[];
+  readonly warnings: readonly string[];
+  /** The data that the action destroys or may lose. Show it prominently. */
+  readonly dataLoss: string | null;
+  /** The text that the user must type to confirm. It is set whenever `dataLoss` is. */
+  readonly confirmText: string | null;
+  /** The same action in the CLI. */
+  readonly command: string;
+}
+
+/** Confirms a preview. It can be used once, by the caller that requested it. */
+export interface Confirmation {
+  readonly previewId: string;
+  /** What the user typed, if the preview has a `confirmText`. */
+  readonly confirmText?: string | undefined;
+}
+
+/** An action that is running or has ended. */
+export interface Operation {
+  readonly id: string;
+  readonly action: Action;
+  readonly cluster: string | null;
+  /** The `summary` of its preview. */
+  readonly summary: string;
+  readonly actor: string;
+  readonly state: 'running' | 'succeeded' | 'failed';
+  /** The current step, the result, or the error. */
+  readonly message: string;
+  /** From 0 to 1, or `null` if the current step has no measure. */
+  readonly done: number | null;
+  readonly startedAt: number;
+  readonly endedAt: number | null;
+}
