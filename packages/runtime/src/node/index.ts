@@ -6,3 +6,5 @@ export { Secret } from './secret.ts';
 export type { SecretSource } from './secret.ts';
 export { TLS_HANDSHAKE_BYTE, TlsContext } from './tls-context.ts';
 export type { TlsMode, TlsOptions } from '../tls-options.ts';
+export { PROCESS_METRICS, serveMetrics } from './serve-metrics.ts';
+export type { MetricsServer, MetricsServerOptions } from './serve-metrics.ts';

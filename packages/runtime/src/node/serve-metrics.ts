@@ -1,0 +1,121 @@
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { silentLogger, type Logger } from '../logger.ts';
+import { formatMetrics, METRICS_CONTENT_TYPE, type MetricDefinition } from '../metrics.ts';
+import { invalidOption } from './invalid-option.ts';
+
+/** Options for `serveMetrics`. */
+export interface MetricsServerOptions {
+  /** The `host:port` to listen on. Port 0 selects a free port. */
+  readonly address: string;
+  /** Returns the metrics as text, usually from `formatMetrics`. Concurrent scrapes share one call. */
+  readonly collect: () => string | Promise<string>;
+  readonly logger?: Logger | undefined;
+}
+
+/** A running metrics endpoint. */
+export interface MetricsServer {
+  /** The `host:port` with the bound port. */
+  readonly address: string;
+  /** Closes the port and all connections. Idempotent. */
+  close(): Promise<void>;
+}
+
+const CONNECTIONS_MAX = 64;
+// Longer than the usual scrape intervals, so that Prometheus keeps its connection.
+const IDLE_TIMEOUT_MS = 90_000;
+
+/** The metrics of the process as a whole, with the names that the Prometheus client libraries use. */
+export const PROCESS_METRICS: readonly MetricDefinition<undefined>[] = [
+  {
+    name: 'process_cpu_seconds_total',
+    type: 'counter',
+    help: 'User and system CPU time of all threads.',
+    read: () => {
+      const { user, system } = process.cpuUsage();
+      return (user + system) / 1e6;
+    },
+  },
+  {
+    name: 'process_resident_memory_bytes',
+    type: 'gauge',
+    help: 'Resident memory.',
+    read: () => process.memoryUsage.rss(),
+  },
+  {
+    name: 'process_start_time_seconds',
+    type: 'gauge',
+    help: 'Start time of the process, in Unix seconds.',
+    read: () => Math.round(performance.timeOrigin / 1000),
+  },
+  {
+    name: 'nodejs_heap_size_used_bytes',
+    type: 'gauge',
+    help: 'Used JavaScript heap of the main thread.',
+    read: () => process.memoryUsage().heapUsed,
+  },
+  {
+    name: 'nodejs_eventloop_active_seconds_total',
+    type: 'counter',
+    help: 'Time during which the event loop of the main thread was busy. A rate near 1 means that it is saturated.',
+    read: () => performance.eventLoopUtilization().active / 1000,
+  },
+];
+
+/**
+ * Serves `GET /metrics` over HTTP, without authentication: the text from `collect`, followed by `PROCESS_METRICS`.
+ * If `collect` fails, the scrape fails with status 500. Rejects with INVALID_OPTION or LISTEN_FAILED.
+ */
+export async function serveMetrics(options: MetricsServerOptions): Promise<MetricsServer> {
+  const { address, logger = silentLogger } = options;
+  const [, host, port] = /^(.+):(\d{1,5})$/.exec(address) ?? [];
+  if (host === undefined || Number(port) > 65_535) {
+    throw invalidOption(`metrics_address: ${JSON.stringify(address)} is not "host:port"`);
+  }
+  const server = createServer(createHandler(options.collect, logger));
+  server.maxConnections = CONNECTIONS_MAX;
+  server.keepAliveTimeout = IDLE_TIMEOUT_MS;
+  server.timeout = IDLE_TIMEOUT_MS;
+  try {
+    await once(server.listen(Number(port), host.replace(/^\[(.*)\]$/, '$1')), 'listening');
+  } catch (cause) {
+    const reason = cause instanceof Error && 'code' in cause ? cause.code : cause;
+    const message = `cannot listen on ${address} (metrics_address): ${String(reason)}`;
+    throw Object.assign(new Error(message, { cause }), { code: 'LISTEN_FAILED' });
+  }
+  server.on('error', (error) => logger.warn({ error }, 'failed to accept a metrics connection'));
+  const bound = server.address();
+  return {
+    address: typeof bound === 'object' && bound !== null ? `${host}:${bound.port}` : address,
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve());
+        server.closeAllConnections();
+      }),
+  };
+}
+
+function createHandler(
+  collect: MetricsServerOptions['collect'],
+  logger: Logger,
+): (request: IncomingMessage, response: ServerResponse) => void {
+  let inFlight: Promise<string> | null = null;
+  const scrape = async (): Promise<string> =>
+    (await collect()) + formatMetrics(PROCESS_METRICS, undefined);
+  return ({ method, url = '' }, response) => {
+    if (url.split('?')[0] !== '/metrics') {
+      response.writeHead(404).end('Not found. Metrics are at /metrics.\n');
+    } else if (method === 'GET' || method === 'HEAD') {
+      inFlight ??= scrape().finally(() => (inFlight = null));
+      inFlight.then(
+        (text) => response.writeHead(200, { 'content-type': METRICS_CONTENT_TYPE }).end(text),
+        (error: unknown) => {
+          logger.warn({ error }, 'failed to collect metrics');
+          response.writeHead(500).end('Failed to collect metrics. See the log.\n');
+        },
+      );
+    } else {
+      response.writeHead(405, { allow: 'GET, HEAD' }).end();
+    }
+  };
+}
