@@ -102,6 +102,21 @@ export {
   tokenNameSchema,
 } from './payloads/tokens.ts';
 export type { StoredToken, TokenGrant, TokenInfo, TokenRole } from './payloads/tokens.ts';
+export {
+  TIMELINE_EVENT_KINDS,
+  TIMELINE_EVENTS_MAX,
+  timelineEventSchema,
+  timelinePageSchema,
+  timelinePageToJson,
+  timelineQuerySchema,
+} from './payloads/timeline.ts';
+export type {
+  TimelineEvent,
+  TimelineEventKind,
+  TimelinePage,
+  TimelineQuery,
+  TimelineSeverity,
+} from './payloads/timeline.ts';
 export { watchChangesSchema, watchChangesToJson, watchQuerySchema } from './payloads/watch.ts';
 export type { WatchChanges, WatchCursor, WatchQuery } from './payloads/watch.ts';
 export {

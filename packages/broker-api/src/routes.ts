@@ -266,6 +266,7 @@ export const BROKER_ROUTES = {
   recoverEpochs: { method: 'PUT', path: '/api/v3/epoch/recovery', role: 'admin' },
   setEpoch: { method: 'PUT', path: '/api/v3/epoch/:epoch', role: 'admin' },
   watch: { method: 'GET', path: '/api/v3/watch', role: 'read' },
+  events: { method: 'GET', path: '/api/v3/events', role: 'read', scope: 'filtered' },
   audit: { method: 'GET', path: '/api/v3/audit', role: 'read' },
 } as const;
 

@@ -21,6 +21,7 @@ import type { ClusterMemory } from '../payloads/cluster-memory.ts';
 import type { RebalancePlan, RebalanceQuery, SlotMove } from '../payloads/rebalance.ts';
 import type { ResourceCheck } from '../payloads/resource-check.ts';
 import type { ClusterPlan } from '../payloads/scale.ts';
+import type { TimelinePage, TimelineQuery } from '../payloads/timeline.ts';
 import type { TokenInfo, TokenRole } from '../payloads/tokens.ts';
 import type { WatchChanges, WatchCursor } from '../payloads/watch.ts';
 import type { FailoversPayload } from '../payloads/failovers.ts';
@@ -90,6 +91,12 @@ export interface BrokerCalls {
    * broker does not support watching.
    */
   watch(since: WatchCursor | null, options?: WatchOptions): Promise<WatchChanges>;
+  /**
+   * Reads the timeline: failovers, migrations, configuration changes and who made them. A token that is limited to
+   * clusters gets only their events. To follow the timeline, repeat the call with the returned `cursor` and a `waitMs`.
+   * Rejects like `watch`.
+   */
+  events(options?: EventsOptions): Promise<TimelinePage>;
 }
 
 /** Requests that manage tokens. They need an `admin` token that is not limited to clusters. */
@@ -270,6 +277,11 @@ export interface ForceOptions {
 export interface FailoverOptions extends ForceOptions {
   /** Fails over only the shard of this Redis master, and keeps the proxy in service. A 0.6 broker ignores it. */
   readonly node?: string;
+}
+
+/** Options for `BrokerClient.events`. */
+export interface EventsOptions extends TimelineQuery {
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options for `BrokerClient.watch`. `waitMs` defaults to 10,000; 0 returns immediately. */

@@ -12,6 +12,7 @@ import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { addProxyToJson, proxySchema } from '../payloads/proxy.ts';
 import { createdTokenSchema, tokensSchema } from '../payloads/tokens.ts';
 import { proxyRepliesSchema } from '../payloads/proxy-replies.ts';
+import { timelinePageSchema } from '../payloads/timeline.ts';
 import { watchChangesSchema } from '../payloads/watch.ts';
 import { syncRequestToJson, userRequestToJson } from '@undermoon/cluster-meta';
 import { failoversSchema } from '../payloads/failovers.ts';
@@ -143,6 +144,19 @@ function brokerCalls(api: Requests): Omit<BrokerCalls, 'certificateExpiries'> {
         wait_ms: waitMs,
       };
       return api.read('watch', watchChangesSchema, { query, waitMs, signal });
+    },
+    events: ({ cursor, cluster, since, limit, waitMs, signal } = {}) => {
+      const query: Record<string, string> = {};
+      for (const [name, value] of Object.entries({
+        cursor,
+        cluster,
+        since,
+        limit,
+        wait_ms: waitMs,
+      })) {
+        if (value !== undefined && value !== null) query[name] = encodeURIComponent(value);
+      }
+      return api.read('events', timelinePageSchema, { query, waitMs: waitMs ?? 0, signal });
     },
   };
 }

@@ -4,6 +4,7 @@ export type {
   BrokerCalls,
   BrokerClient,
   ClusterCalls,
+  EventsOptions,
   FailoverOptions,
   ForceOptions,
   NewProxy,
@@ -32,6 +33,14 @@ export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts
 export type { BrokerClientOptions, BrokerHeaders, BrokerTransportOptions } from './options.ts';
 export { parseTokenName, TOKEN_NAME_RULE, TOKEN_ROLES } from '../payloads/tokens.ts';
 export type { TokenGrant, TokenInfo, TokenRole } from '../payloads/tokens.ts';
+export { TIMELINE_EVENTS_MAX } from '../payloads/timeline.ts';
+export type {
+  TimelineEvent,
+  TimelineEventKind,
+  TimelinePage,
+  TimelineQuery,
+  TimelineSeverity,
+} from '../payloads/timeline.ts';
 export { createConnector, toBrokerUrl } from './connector.ts';
 export type { ProxyReplies, RelayedReply } from '../payloads/proxy-replies.ts';
 export { REBALANCE_LIMITS } from '../payloads/rebalance.ts';

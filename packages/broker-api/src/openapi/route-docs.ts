@@ -26,6 +26,7 @@ import {
   nodesSchema,
 } from '../payloads/scale.ts';
 import { createdTokenSchema, tokenGrantSchema, tokensSchema } from '../payloads/tokens.ts';
+import { timelinePageSchema, timelineQuerySchema } from '../payloads/timeline.ts';
 import { watchChangesSchema, watchQuerySchema } from '../payloads/watch.ts';
 import { failoverQuerySchema, failoversSchema } from '../payloads/failovers.ts';
 import { syncRequestsSchema, syncResultSchema } from '../payloads/shard-sync.ts';
@@ -500,6 +501,14 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     summary: 'Waits for changes after an epoch.',
     query: watchQuerySchema,
     response: { kind: 'json-or-events', schema: watchChangesSchema },
+    codes: ['OVERLOADED', 'SHUTTING_DOWN'],
+  },
+  events: {
+    tag: 'broker',
+    summary:
+      'Returns the timeline of failovers, migrations and other changes, or waits for the next event.',
+    query: timelineQuerySchema,
+    response: json(timelinePageSchema),
     codes: ['OVERLOADED', 'SHUTTING_DOWN'],
   },
   audit: {

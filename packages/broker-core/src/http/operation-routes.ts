@@ -23,6 +23,7 @@ export const OPERATION_ROUTES: readonly RouteDefinition[] = [
   { route: 'certificate', handle: certificate },
   { route: 'metrics', handle: metrics },
   { route: 'audit', handle: audit },
+  { route: 'events', handle: () => json({ events: [], cursor: '0', reset: false }) },
   { route: 'openApi', handle: ({ apiDocument }) => document(apiDocument) },
 ];
 
