@@ -63,6 +63,18 @@ export type {
 export { DEFAULT_UMCTL_LIMITS } from './umctl/limits.ts';
 export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';
+export { estimateCopiedFraction, parseMigrationProgress } from './umctl/migration-progress.ts';
+export type { MigrationProgress } from './umctl/migration-progress.ts';
+export { encodeProxyReport, LATENCY_BOUNDS_MS, parseProxyReport } from './umctl/proxy-report.ts';
+export type {
+  BackendTraffic,
+  ErrorClass,
+  LatencyHistogram,
+  ProxyReport,
+  ServerReport,
+  ServerState,
+  ServerUsage,
+} from './umctl/proxy-report.ts';
 export { buildSetCluster, buildSetRepl } from './umctl/build-commands.ts';
 export type { CommandOptions } from './umctl/build-commands.ts';
 export { encodeSetCluster, parseSetCluster } from './umctl/set-cluster.ts';

@@ -15,7 +15,7 @@ import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges } from '@undermoon/slots';
 
 import { AdminError, type AdminErrorCode } from '../errors.ts';
-import { estimateCopiedFraction } from '../migrations/migration-progress.ts';
+import { estimateCopiedFraction } from '@undermoon/cluster-meta';
 import type { NodeAccess } from '../node-probe.ts';
 import { unlessAborted } from '../abort.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 
-import { parseMigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
+import { parseMigrationProgress } from '@undermoon/cluster-meta';
+import { findMigrationProgress } from '../migrations/migration-progress.ts';
 import { findLeaseWarnings } from './redundancy.ts';
 import {
   findBrokerProblem,

@@ -1,0 +1,301 @@
+import type { ClusterName } from '../cluster-name.ts';
+import type { Epoch } from '../epoch.ts';
+import {
+  ADDRESS,
+  arrayOf,
+  BOOLEAN,
+  CLUSTER_NAME,
+  EPOCH,
+  ID,
+  isJsonObject,
+  type JsonCodec,
+  type JsonOutcome,
+  nullable,
+  objectOf,
+  oneOf,
+  readJsonText,
+  scalar,
+} from '../json/form.ts';
+import type { NodeAddress } from '../node-address.ts';
+import type { Role } from '../node.ts';
+import type { RedisSettingProblem } from '../redis-settings.ts';
+import type { SyncState } from '../shard-sync.ts';
+import type { ServingMode } from './info-repl.ts';
+import type { MigrationProgress } from './migration-progress.ts';
+
+/** The inclusive upper bounds of the buckets of a `LatencyHistogram`, in milliseconds. */
+export const LATENCY_BOUNDS_MS: readonly number[] = [
+  0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000,
+];
+
+/** Latencies since the proxy started. Under load they are sampled and weighted, so the counts are estimates. */
+export interface LatencyHistogram {
+  /** Commands per bucket, not cumulative: one for each of `LATENCY_BOUNDS_MS`, then one for slower commands. */
+  readonly counts: readonly number[];
+  readonly sumMs: number;
+}
+
+/**
+ * The class of an error reply.
+ * - `unavailable`: the cluster could not serve the command, as with `CLUSTERDOWN` or a lost backend connection.
+ * - `oom`: the server has reached `maxmemory`.
+ * - `denied`: `NOAUTH`, `WRONGPASS` and `NOPERM`.
+ * - `redirect`: `MOVED` and `ASK`, which cluster clients follow.
+ * - `noscript`: `NOSCRIPT`, after which clients send the script.
+ * - `command`: any other error, such as `WRONGTYPE` or a syntax error.
+ */
+export type ErrorClass = 'unavailable' | 'oom' | 'denied' | 'redirect' | 'noscript' | 'command';
+
+/** Commands that a proxy has sent to a backend since it started. */
+export interface BackendTraffic {
+  readonly requestsTotal: number;
+  /** Error replies, and commands that failed because the backend was unreachable or its connection broke. */
+  readonly errorsTotal: number;
+  /** From queueing a command to delivering its reply. Excludes blocking commands. */
+  readonly latency: LatencyHistogram;
+}
+
+/** Figures from a Redis server's INFO and CONFIG GET. A figure that the server does not report is 0. */
+export interface ServerUsage {
+  /** Such as `redis` or `valkey`. */
+  readonly engine: string;
+  readonly version: string;
+  readonly uptimeSeconds: number;
+  /** Keys in database 0, which has those of all clients. */
+  readonly keyCount: number;
+  /** The memory that counts towards `maxmemory`: `used_memory` without replication and AOF buffers. */
+  readonly usedBytes: number;
+  readonly residentBytes: number;
+  /** `maxmemory`, or 0 for no limit. */
+  readonly maxBytes: number;
+  /** The memory of the server's machine. */
+  readonly systemBytes: number;
+  /** `maxmemory-policy`. */
+  readonly evictionPolicy: string;
+  readonly evictedKeysTotal: number;
+  readonly expiredKeysTotal: number;
+  readonly hitsTotal: number;
+  readonly missesTotal: number;
+  readonly hasAof: boolean;
+  /** The `save` setting, which is empty without snapshots. `null` if CONFIG GET is not allowed. */
+  readonly save: string | null;
+  /** The last AOF write or RDB save failed. */
+  readonly hasSaveError: boolean;
+}
+
+/** A Redis server that a proxy manages, as the proxy last observed it. */
+export interface ServerState {
+  readonly address: NodeAddress;
+  /** The assigned role. The servers of a spare proxy are masters without a peer. */
+  readonly role: Role;
+  /** The other server of its shard. */
+  readonly peer: NodeAddress | null;
+  /** The number of slots that it serves as a master. */
+  readonly slotCount: number;
+  /** `master`, `replica`, `unreachable` or `unknown`. */
+  readonly observedRole: string;
+  /** The state of a replica's link to its master, such as `connected`; otherwise `none`. */
+  readonly link: string;
+  /** `ok` if the server has its assigned role and master, otherwise the problem, such as `link-down` or `data-loss`. */
+  readonly state: string;
+  /** How long the server has been unreachable, or running after data loss; 0 if it is up. */
+  readonly downForMs: number;
+  readonly runId: string | null;
+  /** See `BackendStatus.hasSynced`. */
+  readonly hasSynced: boolean;
+  /** See `BackendStatus.mode`. */
+  readonly mode: ServingMode;
+  /** The broker's record of the shard, as last pushed to the proxy. */
+  readonly sync: SyncState;
+  /**
+   * For a master with a replica, the age of the oldest write that the replica has not confirmed; otherwise `null`.
+   * It is measured a few times per lease, so a shorter lag reads as 0.
+   */
+  readonly lagMs: number | null;
+  /** About a second old. `null` while the server is unreachable. */
+  readonly usage: ServerUsage | null;
+}
+
+/** A Redis server in a `ProxyReport`. */
+export interface ServerReport extends ServerState {
+  /** Includes commands that other proxies have forwarded, so this is the load of the server. */
+  readonly traffic: BackendTraffic;
+}
+
+/** A proxy's reply to `UMCTL REPORT`. It is built from cached values, and contains no key or user names. */
+export interface ProxyReport {
+  /** Identifies the proxy process. The counters of different processes cannot be compared. */
+  readonly bootId: string;
+  /** The version of undermoon. */
+  readonly version: string;
+  /** Time since the start, on a monotonic clock. Divide by its difference between two reports to get a rate. */
+  readonly uptimeMs: number;
+  readonly cluster: ClusterName | null;
+  readonly epoch: Epoch;
+  /** The number of slots whose owner the proxy knows. */
+  readonly coveredSlots: number;
+  /** Time since a coordinator last contacted the proxy, or `null` if none has. */
+  readonly coordinatorSeenMs: number | null;
+  readonly threadCount: number;
+  /** The resident memory of the proxy process. */
+  readonly residentBytes: number;
+  /** The user and system CPU time of the proxy process. */
+  readonly cpuSeconds: number;
+  /** The open file limit, or `null` if it is unknown or unlimited. */
+  readonly openFilesMax: number | null;
+  /** Open connections, including those of coordinators and other proxies. */
+  readonly clientCount: number;
+  readonly clientsMax: number;
+  /** Clients must log in. */
+  readonly hasPassword: boolean;
+  readonly hasControlPassword: boolean;
+  /** The proxy logs in to its Redis servers. */
+  readonly hasBackendPassword: boolean;
+  /** The `tls_mode` in effect, which is `disabled` without TLS. */
+  readonly tlsMode: string;
+  /** When the TLS certificate or one of its CAs expires, in Unix seconds; `null` without TLS. */
+  readonly certificateExpiresAt: number | null;
+  /**
+   * Commands that clients have sent to this proxy, by command family, omitting those with none. UMCTL and commands
+   * forwarded by other proxies are excluded, so the sum over all proxies counts each command once.
+   */
+  readonly requests: Readonly<Record<string, number>>;
+  /** The error replies to those commands, omitting classes with none. */
+  readonly errors: Readonly<Partial<Record<ErrorClass, number>>>;
+  /** From reading those commands to their replies. Excludes blocking commands. */
+  readonly latency: LatencyHistogram;
+  readonly servers: readonly ServerReport[];
+  /** Outgoing slot migrations, and those incoming from undermoon 0.6. */
+  readonly migrations: readonly MigrationProgress[];
+  /** The cluster's Redis settings that are not in effect on a reachable server. */
+  readonly settingProblems: readonly RedisSettingProblem[];
+}
+
+const SERVERS_MAX = 64;
+
+function isAmount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isFinite(value) && value >= 0;
+}
+
+const AMOUNT = scalar((value) => (isAmount(value) ? value : null), 'a number of at least 0');
+
+const TEXT = scalar((value) => (typeof value === 'string' ? value : null), 'a string');
+
+function isCounts(value: unknown): value is Readonly<Record<string, number>> {
+  return isJsonObject(value) && Object.values(value).every(isAmount);
+}
+
+const COUNTS = scalar((value) => (isCounts(value) ? value : null), 'an object of counts');
+
+const BUCKETS: JsonCodec<readonly number[]> = scalar(
+  (value) =>
+    Array.isArray(value) && value.length === LATENCY_BOUNDS_MS.length + 1 && value.every(isAmount)
+      ? value
+      : null,
+  `an array of ${LATENCY_BOUNDS_MS.length + 1} counts`,
+);
+
+const LATENCY = objectOf<LatencyHistogram>({
+  counts: ['counts', BUCKETS],
+  sumMs: ['sum_ms', AMOUNT],
+});
+
+const TRAFFIC = objectOf<BackendTraffic>({
+  requestsTotal: ['requests', AMOUNT],
+  errorsTotal: ['errors', AMOUNT],
+  latency: ['latency', LATENCY],
+});
+
+const USAGE = objectOf<ServerUsage>({
+  engine: ['engine', TEXT],
+  version: ['version', TEXT],
+  uptimeSeconds: ['uptime_seconds', AMOUNT],
+  keyCount: ['keys', AMOUNT],
+  usedBytes: ['used_bytes', AMOUNT],
+  residentBytes: ['resident_bytes', AMOUNT],
+  maxBytes: ['max_bytes', AMOUNT],
+  systemBytes: ['system_bytes', AMOUNT],
+  evictionPolicy: ['eviction_policy', TEXT],
+  evictedKeysTotal: ['evicted_keys', AMOUNT],
+  expiredKeysTotal: ['expired_keys', AMOUNT],
+  hitsTotal: ['hits', AMOUNT],
+  missesTotal: ['misses', AMOUNT],
+  hasAof: ['aof', BOOLEAN],
+  save: ['save', nullable(TEXT)],
+  hasSaveError: ['save_error', BOOLEAN],
+});
+
+const SERVER = objectOf<ServerReport>({
+  address: ['address', ADDRESS],
+  role: ['role', oneOf(['master', 'replica'])],
+  peer: ['peer', nullable(ADDRESS)],
+  slotCount: ['slots', AMOUNT],
+  observedRole: ['observed_role', TEXT],
+  link: ['link', TEXT],
+  state: ['state', TEXT],
+  downForMs: ['down_for_ms', AMOUNT],
+  runId: ['run_id', nullable(ID)],
+  hasSynced: ['has_synced', BOOLEAN],
+  mode: ['mode', oneOf(['lease', 'solo', 'waiting', 'replica', 'unmanaged'])],
+  sync: ['sync', oneOf(['in-sync', 'promoting', 'out-of-sync', 'untracked'])],
+  lagMs: ['lag_ms', nullable(AMOUNT)],
+  usage: ['usage', nullable(USAGE)],
+  traffic: ['traffic', TRAFFIC],
+});
+
+const MIGRATION = objectOf<MigrationProgress>({
+  from: ['from', TEXT],
+  to: ['to', TEXT],
+  state: ['state', TEXT],
+  done: ['done', AMOUNT],
+  keys: ['keys', AMOUNT],
+  bytes: ['bytes', AMOUNT],
+  lagBytes: ['lag_bytes', AMOUNT],
+  legacy: ['legacy', TEXT],
+  problem: ['problem', TEXT],
+});
+
+const SETTING_PROBLEM = objectOf<RedisSettingProblem>({
+  server: ['server', TEXT],
+  name: ['name', TEXT],
+  kind: ['kind', oneOf(['pending', 'rejected', 'drift'])],
+  value: ['value', TEXT],
+  detail: ['detail', TEXT],
+});
+
+const REPORT = objectOf<ProxyReport>({
+  bootId: ['boot_id', ID],
+  version: ['version', TEXT],
+  uptimeMs: ['uptime_ms', AMOUNT],
+  cluster: ['cluster', nullable(CLUSTER_NAME)],
+  epoch: ['epoch', EPOCH],
+  coveredSlots: ['covered_slots', AMOUNT],
+  coordinatorSeenMs: ['coordinator_seen_ms', nullable(AMOUNT)],
+  threadCount: ['threads', AMOUNT],
+  residentBytes: ['resident_bytes', AMOUNT],
+  cpuSeconds: ['cpu_seconds', AMOUNT],
+  openFilesMax: ['open_files_max', nullable(AMOUNT)],
+  clientCount: ['clients', AMOUNT],
+  clientsMax: ['clients_max', AMOUNT],
+  hasPassword: ['has_password', BOOLEAN],
+  hasControlPassword: ['has_control_password', BOOLEAN],
+  hasBackendPassword: ['has_backend_password', BOOLEAN],
+  tlsMode: ['tls_mode', TEXT],
+  certificateExpiresAt: ['certificate_expires_at', nullable(AMOUNT)],
+  requests: ['requests', COUNTS],
+  errors: ['errors', COUNTS],
+  latency: ['latency', LATENCY],
+  servers: ['servers', arrayOf(SERVER, SERVERS_MAX)],
+  migrations: ['migrations', arrayOf(MIGRATION)],
+  settingProblems: ['setting_problems', arrayOf(SETTING_PROBLEM)],
+});
+
+/** Encodes the reply to `UMCTL REPORT`, which is JSON in a bulk string. */
+export function encodeProxyReport(report: ProxyReport): string {
+  return JSON.stringify(REPORT.write(report));
+}
+
+/** Parses the reply to `UMCTL REPORT`. Unknown fields are ignored. */
+export function parseProxyReport(text: string): JsonOutcome<ProxyReport> {
+  return readJsonText(REPORT, text);
+}
