@@ -76,11 +76,25 @@ async function create(path: string, owner: LockOwner): Promise<boolean> {
 
 // Returns `null` if the lock file is missing or invalid.
 async function readOwner(path: string): Promise<LockOwner | null> {
+  const text = await readLockFile(path);
+  return text === null ? null : parseOwner(text);
+}
+
+async function readLockFile(path: string): Promise<string | null> {
   try {
-    const value = JSON.parse(await readFile(path, 'utf8')) as unknown;
+    return await readFile(path, 'utf8');
+  } catch (error) {
+    if (getErrorCode(error) === 'ENOENT') return null;
+    throw error;
+  }
+}
+
+function parseOwner(text: string): LockOwner | null {
+  try {
+    const value = JSON.parse(text) as unknown;
     return isOwner(value) ? value : null;
   } catch (error) {
-    if (error instanceof SyntaxError || getErrorCode(error) === 'ENOENT') return null;
+    if (error instanceof SyntaxError) return null;
     throw error;
   }
 }
@@ -115,12 +129,21 @@ async function removeStale(path: string): Promise<boolean> {
     return false;
   }
   try {
-    const holder = await readOwner(path);
-    if (holder === null || !(await isAlive(holder))) await rm(path, { force: true });
+    if (await isStale(path)) await rm(path, { force: true });
   } finally {
     await rmdir(guard);
   }
   return true;
+}
+
+// A missing lock is not stale: creating one needs no guard, so it could appear at any moment.
+async function isStale(path: string): Promise<boolean> {
+  const text = await readLockFile(path);
+  if (text === null) return false;
+  const holder = parseOwner(text);
+  if (holder !== null && (await isAlive(holder))) return false;
+  // The holder may have released the lock just before it exited.
+  return (await readLockFile(path)) === text;
 }
 
 async function removeOldGuard(guard: string): Promise<void> {
