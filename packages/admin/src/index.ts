@@ -33,6 +33,11 @@ export type { RdbImportOptions, RdbImportReport } from './import/import-rdb-file
 export type { ImportProgress } from './import/import-session.ts';
 export { verifyImport } from './import/verify-import.ts';
 export type { KeyDifference, VerifyOptions, VerifyReport } from './import/verify-import.ts';
+export { getKeyStats } from './keys/key-stats.ts';
+export type { KeyStats, KeyStatsOptions, LocatedHotKey } from './keys/key-stats.ts';
+export type { ProxyFailure } from './keys/query-proxies.ts';
+export { getSlowLog } from './keys/slow-log.ts';
+export type { SlowLog, SlowLogEntry, SlowLogOptions } from './keys/slow-log.ts';
 export type { MigrationStatus, ScalingEvent } from './migrations/follow-migrations.ts';
 export { describeLegacyPeer, describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';

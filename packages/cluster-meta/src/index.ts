@@ -107,3 +107,26 @@ export {
   parseUsersInfo,
   userRequestToJson,
 } from './json/users.ts';
+export {
+  encodeKeyReport,
+  HEAT_BUCKET_COUNT,
+  KEY_SCAN_MS_MAX,
+  mergeKeyMemory,
+  mergeKeyTraffic,
+  parseKeyReport,
+} from './json/key-report.ts';
+export type {
+  AccessRates,
+  BigKey,
+  HotKey,
+  KeyMemory,
+  KeyName,
+  KeyPrefix,
+  KeyReport,
+  KeyTraffic,
+  KeyUsage,
+  PrefixMemory,
+  PrefixTraffic,
+  UserMemory,
+  UserTraffic,
+} from './json/key-report.ts';

@@ -30,3 +30,4 @@ export { decodeReply, encodeReply } from './reply.ts';
 export type { Reply, SimpleString } from './reply.ts';
 export { readCommands } from './read-commands.ts';
 export type { Command, CommandLimits } from './read-commands.ts';
+export { escapeByte, escapeBytes } from './escape-bytes.ts';

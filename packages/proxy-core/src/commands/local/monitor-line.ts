@@ -8,6 +8,7 @@ import {
   getUnsupportedError,
   resolveSubcommand,
 } from '@undermoon/commands';
+import { escapeByte } from '@undermoon/resp';
 import { redactArguments } from '../../auth/redaction.ts';
 
 /** Checks whether MONITOR reports a command. As in Redis, admin commands and rejected commands are omitted. */
@@ -38,31 +39,15 @@ export function formatMonitorLine(
 }
 
 const LINE_END = Buffer.from('\r\n');
-const ESCAPES: ReadonlyMap<number, string> = new Map([
-  [0x5c, '\\\\'],
-  [0x22, '\\"'],
-  [0x0a, '\\n'],
-  [0x0d, '\\r'],
-  [0x09, '\\t'],
-  [0x07, '\\a'],
-  [0x08, '\\b'],
-]);
-
-/** The text for each byte. Like Redis, it escapes everything except printable ASCII. */
-const QUOTED: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
-  const isPrintable = byte >= 0x20 && byte < 0x7f;
-  const hex = `\\x${byte.toString(16).padStart(2, '0')}`;
-  return ESCAPES.get(byte) ?? (isPrintable ? String.fromCharCode(byte) : hex);
-});
 
 /** Quotes an argument and puts a space before it. It builds no string, which a large value would overflow. */
 function quoteBytes(arg: Uint8Array): Buffer {
   let length = 3;
-  for (const byte of arg) length += QUOTED[byte]?.length ?? 0;
+  for (const byte of arg) length += escapeByte(byte).length;
   const quoted = Buffer.alloc(length, '"');
   let at = quoted.write(' "');
   for (const byte of arg) {
-    const text = QUOTED[byte] ?? '';
+    const text = escapeByte(byte);
     for (let i = 0; i < text.length; i++) quoted[at++] = text.charCodeAt(i);
   }
   return quoted;

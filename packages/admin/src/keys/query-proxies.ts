@@ -1,0 +1,90 @@
+import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
+import type { RespValue } from '@undermoon/resp';
+import { RedisControlClient } from '@undermoon/resp/node';
+import { err, explainTlsError, type Outcome } from '@undermoon/runtime';
+
+import { throwIfAborted } from '../abort.ts';
+import { toClusterName, type Context } from '../context.ts';
+import { AdminError } from '../errors.ts';
+
+/** A proxy that is missing from a merged result. */
+export interface ProxyFailure {
+  readonly proxy: NodeAddress;
+  readonly reason: string;
+}
+
+interface Query<T> {
+  readonly command: readonly string[];
+  /** How long the command is expected to run. */
+  readonly durationMs: number;
+  readonly parse: (reply: RespValue, proxy: NodeAddress) => Outcome<T, string>;
+}
+
+interface QueryResults<T> {
+  readonly cluster: ClusterMeta;
+  readonly values: readonly T[];
+  readonly failures: readonly ProxyFailure[];
+}
+
+const CONNECT_TIMEOUT_MS = 2000;
+const REPLY_TIMEOUT_MS = 5000;
+const REPLY_BYTES_MAX = 8 * 1024 * 1024;
+
+/**
+ * Sends a command to all proxies of a cluster at once.
+ * @throws AdminError REFUSED if the cluster does not exist, or if no proxy gives a valid reply
+ */
+export async function queryProxies<T>(
+  context: Context,
+  name: string,
+  query: Query<T>,
+): Promise<QueryResults<T>> {
+  const cluster = await context.broker.cluster(toClusterName(name));
+  if (cluster === null) throw new AdminError('REFUSED', `cluster "${name}" does not exist`);
+  throwIfAborted(context.signal);
+  const values: T[] = [];
+  const failures: ProxyFailure[] = [];
+  const proxies = [...new Set(cluster.nodes.map(({ proxyAddress }) => proxyAddress))];
+  const clients = proxies.map((proxy) => ({
+    proxy,
+    client: new RedisControlClient({
+      address: proxy,
+      credentials: context.access.proxies.credentials,
+      isAuthOptional: true,
+      tls: context.access.proxies.tls,
+      connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      commandTimeoutMs: REPLY_TIMEOUT_MS + query.durationMs,
+      replyBytesMax: REPLY_BYTES_MAX,
+    }),
+  }));
+  const close = (): void => clients.forEach(({ client }) => client.destroy());
+  context.signal.addEventListener('abort', close);
+  try {
+    const results = await Promise.all(
+      clients.map(async ({ proxy, client }) => {
+        const reply = await client.call(query.command);
+        const outcome = reply.ok ? query.parse(reply.value, proxy) : err('FAILED', reply.message);
+        return { proxy, outcome };
+      }),
+    );
+    for (const { proxy, outcome } of results) {
+      if (outcome.ok) values.push(outcome.value);
+      else failures.push({ proxy, reason: explainFailure(outcome.message) });
+    }
+  } finally {
+    context.signal.removeEventListener('abort', close);
+    close();
+  }
+  const [first] = failures;
+  if (first === undefined || values.length > 0) return { cluster, values, failures };
+  const message = `cannot query any proxy of cluster "${name}": ${first.proxy}: ${first.reason}`;
+  throw new AdminError('REFUSED', message);
+}
+
+function explainFailure(message: string): string {
+  if (/\b(?:NOAUTH|NOPERM|WRONGPASS)\b/.test(message)) {
+    return 'the control password is missing or wrong; set control_password';
+  }
+  if (message === 'Invalid sub command') return 'it has no key statistics; upgrade it';
+  return explainTlsError(message) ?? message.replaceAll(/[^ -~]/g, '?');
+}
