@@ -8,6 +8,7 @@ catalog:
   '@bokuweb/zstd-wasm': 0.0.27
   '@fastify/swagger-ui': 5.2.6
   '@peculiar/x509': 3.1.0
+  '@preact/signals': 2.12.0
   '@seriousme/openapi-schema-validator': 2.11.0
   '@types/express': 5.0.3
   ajv: 8.20.0
@@ -24,6 +25,7 @@ catalog:
   light-my-request: 6.6.0
   ora: 9.4.1
   pino: 10.4.0
+  preact: 11.3.0
   prom-client: 15.1.3
   redis: 6.3.1
   reflect-metadata: 0.2.2
@@ -31,6 +33,7 @@ catalog:
   tsx: 4.23.15
   typescript: npm:@typescript/typescript6@6.0.2
   undici: 7.30.2
+  uplot: 1.6.32
   yaml: 2.9.1
   zod: 4.6.7
 

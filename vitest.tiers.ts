@@ -1,6 +1,6 @@
 // Assigns every test file to a tier. See "Tests" in CONTRIBUTING.md.
 //
-//   unit    src/**/*.test.ts: no Redis server                  pnpm test:unit, npm test
+//   unit    {src,web}/**/*.test.ts: no Redis server            pnpm test:unit, npm test
 //   smoke   the files in SMOKE_TESTS                           npm test
 //   full    every other file in test/                          npm run test:full
 //   long    the files in LONG_TESTS and RANDOMIZED_TESTS       npm run test:long
@@ -92,7 +92,7 @@ for (const tier of selectedTiers) {
 export function selectTestFiles(projectDir: string): { include: string[]; exclude: string[] } {
   const include: string[] = [];
   const exclude: string[] = [];
-  if (selectedTiers.includes('unit')) include.push('src/**/*.test.ts');
+  if (selectedTiers.includes('unit')) include.push('{src,web}/**/*.test.ts');
   if (selectedTiers.includes('full')) include.push('test/**/*.test.ts');
   for (const [tier, files] of Object.entries({ smoke: SMOKE_TESTS, long: LONG_TESTS })) {
     (selectedTiers.includes(tier) ? include : exclude).push(...filterOwnFiles(projectDir, files));

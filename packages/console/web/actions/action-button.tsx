@@ -1,0 +1,56 @@
+import { signal } from '@preact/signals';
+import { useContext } from 'preact/hooks';
+
+import type { Action, ActionKind, ClusterSummary } from '../../src/api-types.ts';
+import { SessionContext } from '../api.ts';
+
+export const VERBS: Record<ActionKind, string> = {
+  create: 'Create cluster',
+  scale: 'Scale',
+  rebalance: 'Rebalance',
+  drain: 'Drain',
+  undrain: 'Undrain',
+  failover: 'Fail over',
+  delete: 'Delete',
+};
+
+/** The action whose dialog is open. */
+export const openAction = signal<Action | null>(null);
+
+/** Names an action and its target: `Scale demo`. */
+export function describeAction(action: Action): string {
+  if (action.kind === 'create') return VERBS.create;
+  if (action.kind === 'failover') return `${VERBS.failover} ${action.node ?? action.proxy}`;
+  return `${VERBS[action.kind]} ${'proxy' in action ? action.proxy : action.cluster}`;
+}
+
+/** Opens the dialog of an action. It renders nothing if the token does not allow the action. */
+export function ActionButton({ action, look = '' }: { action: Action; look?: string }) {
+  if (!useContext(SessionContext)?.actions.includes(action.kind)) return null;
+  return (
+    <button
+      type="button"
+      class={`button ${look}`}
+      aria-label={describeAction(action)}
+      aria-haspopup="dialog"
+      onClick={() => (openAction.value = action)}
+    >
+      {VERBS[action.kind]}
+    </button>
+  );
+}
+
+export function CreateButton({ look = '' }: { look?: string }) {
+  return <ActionButton look={look} action={{ kind: 'create', cluster: '', nodes: 4 }} />;
+}
+
+export function ClusterActions({ cluster, look = '' }: { cluster: ClusterSummary; look?: string }) {
+  const { name, nodeCount } = cluster;
+  return (
+    <span class="actions">
+      <ActionButton look={look} action={{ kind: 'scale', cluster: name, nodes: nodeCount + 4 }} />
+      <ActionButton look={look} action={{ kind: 'rebalance', cluster: name, by: 'memory' }} />
+      <ActionButton look={look} action={{ kind: 'delete', cluster: name }} />
+    </span>
+  );
+}

@@ -1,0 +1,201 @@
+import { useSignal } from '@preact/signals';
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
+
+import type { Action, Preview } from '../../src/api-types.ts';
+import { describeError, post } from '../api.ts';
+import { Command, Notice, Segmented } from '../components/basics.tsx';
+import { Message, Warnings } from '../components/shared.tsx';
+import { describeAction, openAction, VERBS } from './action-button.tsx';
+
+const REBALANCE_OPTIONS = [
+  ['memory', 'Memory'],
+  ['traffic', 'Traffic'],
+  ['slots', 'Slot count'],
+] as const;
+
+/** Takes an action through its parameters, its preview and its confirmation. */
+export function ActionDialog() {
+  // The dialog must not reappear after the next login.
+  useEffect(() => () => void (openAction.value = null), []);
+  return openAction.value && <Dialog initial={openAction.value} />;
+}
+
+function useActionSteps(initial: Action, onStarted: () => void) {
+  const action = useSignal(initial);
+  const preview = useSignal<Preview | null>(null);
+  const typed = useSignal('');
+  const error = useSignal<string | null>(null);
+  const isBusy = useSignal(false);
+  const isMistyped = typed.value !== (preview.value?.confirmText ?? '');
+  const isBlocked = isBusy.value || preview.value?.id === null || isMistyped;
+  const advance = async () => {
+    if (isBlocked) return;
+    const previewId = preview.value?.id;
+    isBusy.value = true;
+    error.value = null;
+    try {
+      if (previewId) {
+        await post('POST api/operations', { previewId, confirmText: typed.value || undefined });
+        onStarted();
+      } else preview.value = await post('POST api/previews', action.value);
+    } catch (cause) {
+      // A preview can be confirmed only once, so another attempt needs a new one.
+      error.value = describeError(cause);
+      back();
+    }
+    isBusy.value = false;
+  };
+  const back = () => {
+    preview.value = null;
+    typed.value = '';
+  };
+  return { action, preview, typed, error, isBusy, isBlocked, advance, back };
+}
+
+function Dialog({ initial }: { initial: Action }) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const close = () => dialog.current?.close();
+  const { action, typed, error, isBusy, isBlocked, ...steps } = useActionSteps(initial, close);
+  const preview = steps.preview.value;
+  const hasFields = 'nodes' in initial || 'by' in initial;
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    if (!hasFields) void steps.advance();
+  }, []);
+  // The preview takes the focus, so that it is read out and a repeated Enter confirms nothing.
+  useLayoutEffect(() => dialog.current?.querySelector<HTMLElement>('.preview')?.focus(), [preview]);
+  const submit = (event: Event) => {
+    event.preventDefault();
+    void steps.advance();
+  };
+  return (
+    <dialog ref={dialog} aria-labelledby="dialog-title" onClose={() => (openAction.value = null)}>
+      <form onSubmit={submit}>
+        <h2 id="dialog-title">{describeAction(initial)}</h2>
+        {preview ? (
+          <PreviewDetails preview={preview} onType={(text) => (typed.value = text)} />
+        ) : (
+          <Fields action={action.value} onChange={(next) => (action.value = next)} />
+        )}
+        {error.value !== null && (
+          <Notice tone="critical">
+            <Message text={error.value} />
+          </Notice>
+        )}
+        <footer>
+          <span class="row grow muted" role="status">
+            {isBusy.value && <span class="spinner" />}
+            {isBusy.value && (preview ? 'Starting…' : 'Planning…')}
+          </span>
+          <button type="button" class="button" onClick={close}>
+            Cancel
+          </button>
+          {preview && hasFields && (
+            <button type="button" class="button" onClick={steps.back}>
+              Back
+            </button>
+          )}
+          {/* The second click of a double click on "Preview" must not confirm. */}
+          <button
+            class={preview?.dataLoss ? 'button danger' : 'button primary'}
+            aria-disabled={isBlocked}
+            onClick={(event) => event.detail > 1 && event.preventDefault()}
+          >
+            {preview ? VERBS[initial.kind] : 'Preview'}
+          </button>
+        </footer>
+      </form>
+    </dialog>
+  );
+}
+
+function Fields({ action, onChange }: { action: Action; onChange: (action: Action) => void }) {
+  if (action.kind === 'rebalance') {
+    return (
+      <div class="field">
+        Balance by
+        <Segmented
+          label="Balance by"
+          options={REBALANCE_OPTIONS}
+          value={action.by}
+          onChange={(by) => onChange({ ...action, by })}
+        />
+        <p class="muted">Slots migrate between the shards while clients continue.</p>
+      </div>
+    );
+  }
+  if (!('nodes' in action)) return null;
+  return (
+    <>
+      {action.kind === 'create' && (
+        <label class="field">
+          Name
+          <input
+            required
+            autocomplete="off"
+            autocapitalize="off"
+            value={action.cluster}
+            onInput={({ currentTarget }) => onChange({ ...action, cluster: currentTarget.value })}
+          />
+        </label>
+      )}
+      <label class="field">
+        Nodes
+        <input
+          type="number"
+          required
+          min={4}
+          step={4}
+          aria-describedby="nodes-hint"
+          value={action.nodes || ''}
+          onInput={({ currentTarget }) =>
+            onChange({ ...action, nodes: Number(currentTarget.value) })
+          }
+        />
+      </label>
+      <p id="nodes-hint" class="muted">
+        The number of Redis servers. Every 4 form 2 shards and need 2 proxies.
+      </p>
+    </>
+  );
+}
+
+function PreviewDetails({ preview, onType }: { preview: Preview; onType: (text: string) => void }) {
+  const { summary, steps, warnings, dataLoss, confirmText, command } = preview;
+  return (
+    <section class="preview" aria-label="Preview" tabIndex={-1}>
+      <p>
+        <Message text={summary} />
+      </p>
+      {dataLoss !== null && (
+        <Notice tone="critical">
+          <strong>Data loss.</strong> <Message text={dataLoss} />
+        </Notice>
+      )}
+      <Warnings messages={warnings} />
+      {steps.length > 0 && (
+        <ol class="steps" aria-label="Steps" tabIndex={0}>
+          {steps.map((step) => (
+            <li>{step}</li>
+          ))}
+        </ol>
+      )}
+      <div class="field">
+        <span class="muted">The same in a terminal</span>
+        <Command text={command} />
+      </div>
+      {confirmText !== null && (
+        <label class="field">
+          <span>
+            Type <code>{confirmText}</code> to confirm
+          </span>
+          <input
+            autocomplete="off"
+            autocapitalize="off"
+            onInput={({ currentTarget }) => onType(currentTarget.value)}
+          />
+        </label>
+      )}
+    </section>
+  );
+}

@@ -1,0 +1,49 @@
+import { useSignal } from '@preact/signals';
+
+import type { Operation } from '../../src/api-types.ts';
+import { getServerTime } from '../api.ts';
+import { Badge, IconButton } from '../components/basics.tsx';
+import { Message, Progress } from '../components/shared.tsx';
+import { capitalize } from '../lib/format.ts';
+import { describeAction } from './action-button.tsx';
+
+const TONES = { running: 'info', succeeded: 'ok', failed: 'critical' } as const;
+/** How long an operation stays on screen after it has ended. */
+const LINGER_MS = { running: Infinity, succeeded: 10_000, failed: 600_000 };
+
+export function OperationBadge({ operation: { state } }: { operation: Operation }) {
+  return <Badge tone={TONES[state]}>{capitalize(state)}</Badge>;
+}
+
+/** Follows running actions on every view. One that was dismissed returns with its result. */
+export function OperationToasts({ operations }: { operations: readonly Operation[] }) {
+  const dismissed = useSignal<readonly string[]>([]);
+  const toKey = ({ id, state }: Operation) => `${id} ${state}`;
+  const visible = operations
+    .filter(({ state, endedAt }) => getServerTime() - (endedAt ?? 0) < LINGER_MS[state])
+    .filter((operation) => !dismissed.value.includes(toKey(operation)))
+    .slice(0, 3);
+  return (
+    <section class="toasts" aria-label="Current operations" aria-live="polite">
+      {visible.map((operation) => (
+        <div key={operation.id} class="toast">
+          <div class="row">
+            <strong class="grow">{describeAction(operation.action)}</strong>
+            <OperationBadge operation={operation} />
+            <IconButton
+              icon="close"
+              label="Dismiss"
+              onClick={() => (dismissed.value = [...dismissed.value, toKey(operation)])}
+            />
+          </div>
+          <div class="muted" aria-live={operation.state === 'running' ? 'off' : 'polite'}>
+            <Message text={operation.message} />
+            {operation.state === 'running' && operation.done !== null && (
+              <Progress label="Progress of the operation" done={operation.done} />
+            )}
+          </div>
+        </div>
+      ))}
+    </section>
+  );
+}

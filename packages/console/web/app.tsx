@@ -1,0 +1,168 @@
+import type { ComponentChildren } from 'preact';
+import { useEffect, useRef } from 'preact/hooks';
+
+import type { Overview, Session } from '../src/api-types.ts';
+import { ActionDialog } from './actions/action-dialog.tsx';
+import { OperationToasts } from './actions/operations.tsx';
+import {
+  getServerTime,
+  loginPrompt,
+  type Polled,
+  SessionContext,
+  signOut,
+  usePoll,
+} from './api.ts';
+import { Badge, IconButton, Loading, Notice } from './components/basics.tsx';
+import { Loaded } from './components/shared.tsx';
+import { formatTime, pluralize } from './lib/format.ts';
+import { linkTo, route } from './route.ts';
+import { theme, toggleTheme } from './theme.ts';
+import { ClusterPage } from './views/cluster-page.tsx';
+import { KeysView, SlowLogView } from './views/keys.tsx';
+import { LoginView } from './views/login.tsx';
+import { MigrationsView } from './views/migrations.tsx';
+import { OverviewView } from './views/overview.tsx';
+import { TimelineView } from './views/timeline.tsx';
+import { TopologyView } from './views/topology.tsx';
+import { TrafficView } from './views/traffic.tsx';
+
+/** Three times as long as it takes to poll 1,000 proxies. */
+const STALE_AFTER_MS = 30_000;
+
+const TITLES = {
+  overview: 'Overview',
+  topology: 'Topology',
+  traffic: 'Traffic',
+  keys: 'Keys',
+  slowlog: 'Slow log',
+  migrations: 'Migrations',
+  timeline: 'Timeline',
+};
+const CLUSTER_VIEWS = {
+  traffic: TrafficView,
+  keys: KeysView,
+  slowlog: SlowLogView,
+  migrations: MigrationsView,
+};
+
+type ViewName = keyof typeof TITLES;
+
+function isViewName(name: string | undefined): name is ViewName {
+  return name !== undefined && Object.hasOwn(TITLES, name);
+}
+
+export function App() {
+  return loginPrompt.value === null ? <Connect /> : <LoginView error={loginPrompt.value} />;
+}
+
+function Connect() {
+  const { data: session, error } = usePoll('GET api/session');
+  if (session !== null) return <Shell session={session} />;
+  return (
+    <main class="centered">
+      <h1 class="visually-hidden">undermoon</h1>
+      {error === null ? <Loading /> : <Notice tone="critical">{error} Retrying…</Notice>}
+    </main>
+  );
+}
+
+function Shell({ session }: { session: Session }) {
+  const overview = usePoll('GET api/overview');
+  const main = useRef<HTMLElement>(null);
+  const view = isViewName(route.value.view) ? route.value.view : 'overview';
+  const staleness = describeStaleness(overview);
+  const isStale = staleness !== null;
+  const marker = isStale || (overview.data?.health ?? 'ok') !== 'ok' ? '⚠ ' : '';
+  useEffect(() => {
+    document.title = `${marker}${TITLES[view]} · undermoon`;
+  }, [marker, view]);
+  useEffect(() => scrollTo(0, 0), [view]);
+  return (
+    <SessionContext.Provider value={session}>
+      <Header session={session} view={view} onSkip={() => main.current?.focus()}>
+        {isStale ? <Badge tone="neutral">Not live</Badge> : <Status overview={overview.data} />}
+      </Header>
+      <main ref={main} tabIndex={-1} class={isStale ? 'page stale' : 'page'}>
+        {isStale && <Notice tone="critical">{staleness}</Notice>}
+        <Loaded from={overview}>
+          {(data) => <View view={view} overview={data} isStale={isStale} />}
+        </Loaded>
+        <OperationToasts operations={overview.data?.operations ?? []} />
+      </main>
+      <ActionDialog />
+    </SessionContext.Provider>
+  );
+}
+
+function describeStaleness({ data, error }: Polled<Overview>): string | null {
+  if (data === null) return null;
+  const shown = `This data is from ${formatTime(data.time)}.`;
+  if (error !== null) return `Disconnected. ${error} ${shown} Reconnecting…`;
+  const isOld = getServerTime() - data.time > STALE_AFTER_MS;
+  return isOld ? `The broker has not collected new data. ${shown}` : null;
+}
+
+function View({ view, ...props }: { view: ViewName; overview: Overview; isStale: boolean }) {
+  if (view === 'overview') return <OverviewView {...props} />;
+  if (view === 'topology') return <TopologyView {...props} />;
+  if (view === 'timeline') return <TimelineView />;
+  return <ClusterPage view={view} title={TITLES[view]} content={CLUSTER_VIEWS[view]} {...props} />;
+}
+
+function Status({ overview }: { overview: Overview | null }) {
+  if (overview === null) return null;
+  const { health, problemCount } = overview;
+  return (
+    <a href={linkTo('overview', route.value.cluster)}>
+      <Badge tone={health}>
+        {health === 'ok' ? 'Healthy' : pluralize(problemCount, 'problem')}
+      </Badge>
+    </a>
+  );
+}
+
+function Header(props: {
+  session: Session;
+  view: ViewName;
+  onSkip: () => void;
+  children: ComponentChildren;
+}) {
+  const { actor, role, isAuthenticated } = props.session;
+  const isDark = theme.value === 'dark';
+  return (
+    <header class="top">
+      <button type="button" class="button skip" onClick={props.onSkip}>
+        Skip to content
+      </button>
+      <span class="brand">
+        <img src="icon.svg" alt="" width="24" height="24" />
+        undermoon
+      </span>
+      <nav aria-label="Views">
+        {Object.entries(TITLES).map(([name, title]) => (
+          <a
+            key={name}
+            href={linkTo(name, route.value.cluster)}
+            aria-current={name === props.view ? 'page' : undefined}
+          >
+            {title}
+          </a>
+        ))}
+      </nav>
+      <div class="row">
+        <span role="status">{props.children}</span>
+        {isAuthenticated && (
+          <span class="user muted">
+            {actor} <span class="tag">{role}</span>
+          </span>
+        )}
+        <IconButton
+          icon={isDark ? 'sun' : 'moon'}
+          label={isDark ? 'Use light theme' : 'Use dark theme'}
+          onClick={toggleTheme}
+        />
+        {isAuthenticated && <IconButton icon="exit" label="Sign out" onClick={() => signOut()} />}
+      </div>
+    </header>
+  );
+}

@@ -1,0 +1,41 @@
+const COMMAND = /^(undermoon|redis-cli|valkey-cli|kubectl|sysctl|ulimit) /;
+
+export interface TextPart {
+  readonly kind: 'text' | 'code' | 'command';
+  readonly text: string;
+}
+
+/** Splits a message of the broker at its double quotes, which enclose names and shell commands. */
+export function splitQuoted(message: string): TextPart[] {
+  return message
+    .split(/"([^"]+)"/)
+    .map((text, index): TextPart => {
+      if (index % 2 === 0) return { kind: 'text', text };
+      return { kind: COMMAND.test(text) ? 'command' : 'code', text };
+    })
+    .filter(({ text }) => text !== '');
+}
+
+/** Checks whether every word of a search occurs in one of the fields, ignoring case. */
+export function matchesSearch(search: string, fields: readonly (string | null)[]): boolean {
+  const text = fields.join(' ').toLowerCase();
+  return search
+    .toLowerCase()
+    .split(' ')
+    .every((word) => text.includes(word));
+}
+
+/** Groups items by a label, in the order of first occurrence. */
+export function groupBy<Item>(
+  items: readonly Item[],
+  getLabel: (item: Item) => string,
+): [label: string, items: Item[]][] {
+  const groups = new Map<string, Item[]>();
+  for (const item of items) {
+    const label = getLabel(item);
+    const group = groups.get(label);
+    if (group) group.push(item);
+    else groups.set(label, [item]);
+  }
+  return [...groups];
+}

@@ -1,0 +1,65 @@
+import type { ComponentType } from 'preact';
+
+import type { ClusterSummary, Overview } from '../../src/api-types.ts';
+import { ClusterActions, CreateButton } from '../actions/action-button.tsx';
+import { Empty, PageHeader } from '../components/basics.tsx';
+import { HealthBadge } from '../components/shared.tsx';
+import { linkTo, route } from '../route.ts';
+
+export interface ClusterProps {
+  cluster: ClusterSummary;
+  overview: Overview;
+}
+
+/** Returns the cluster in the URL, or the first one if the URL names none. */
+export function findCurrentCluster({ clusters }: Overview): ClusterSummary | undefined {
+  return clusters.find(({ name }) => name === (route.value.cluster ?? name));
+}
+
+/** The frame of every view of one cluster: the choice of the cluster, and its actions. */
+export function ClusterPage(props: {
+  view: string;
+  title: string;
+  content: ComponentType<ClusterProps>;
+  overview: Overview;
+}) {
+  const { view, title, content: Content, overview } = props;
+  const cluster = findCurrentCluster(overview);
+  return (
+    <>
+      <PageHeader title={title}>
+        {overview.clusters.length > 0 && (
+          <select
+            aria-label="Cluster"
+            value={cluster?.name ?? ''}
+            onChange={({ currentTarget }) => (location.hash = linkTo(view, currentTarget.value))}
+          >
+            {!cluster && <option value="">Choose a cluster</option>}
+            {overview.clusters.map(({ name }) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        )}
+        {cluster && <HealthBadge health={cluster.health} />}
+        <span class="grow" />
+        {cluster && <ClusterActions cluster={cluster} />}
+      </PageHeader>
+      {cluster ? (
+        <Content key={cluster.name} cluster={cluster} overview={overview} />
+      ) : (
+        <div class="card">
+          <NoCluster name={route.value.cluster} />
+        </div>
+      )}
+    </>
+  );
+}
+
+export function NoCluster({ name }: { name?: string | undefined }) {
+  return (
+    <Empty icon="server" title={name ? `There is no cluster named ${name}` : 'No clusters yet'}>
+      A cluster needs at least two spare proxies.
+      <CreateButton look="primary" />
+    </Empty>
+  );
+}

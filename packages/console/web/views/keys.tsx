@@ -1,0 +1,232 @@
+import { useSignal } from '@preact/signals';
+import { useContext } from 'preact/hooks';
+
+import type {
+  GroupUsage,
+  KeysView as Keys,
+  KeyView,
+  SlotHeat,
+  SlowLog,
+} from '../../src/api-types.ts';
+import { SessionContext, usePoll } from '../api.ts';
+import { Bar, Card, Empty } from '../components/basics.tsx';
+import { describeBucket, HeatMap } from '../components/heat-map.tsx';
+import { Loaded, Search, Warnings } from '../components/shared.tsx';
+import { type Column, Table } from '../components/table.tsx';
+import {
+  formatBytes,
+  formatCount,
+  formatLatency,
+  formatPercent,
+  formatTime,
+  UNKNOWN,
+} from '../lib/format.ts';
+import { matchesSearch } from '../lib/text.ts';
+import type { ClusterProps } from './cluster-page.tsx';
+
+const KEY_COLUMNS: Column<KeyView>[] = [
+  { header: 'Key', render: ({ key }) => <Name text={key} /> },
+  { header: 'Slot', isNumeric: true, render: ({ slot }) => slot },
+  { header: 'Shard', isNumeric: true, render: ({ shard }) => shard ?? UNKNOWN },
+];
+
+const HOT_KEY_COLUMNS: Column<Keys['hotKeys'][number]>[] = [
+  ...KEY_COLUMNS,
+  {
+    header: 'Accesses/s',
+    isNumeric: true,
+    render: ({ opsPerSecond }) => formatCount(opsPerSecond),
+  },
+  {
+    header: 'Share',
+    isNumeric: true,
+    render: ({ share }) => <Bar fraction={share}>{formatPercent(share)}</Bar>,
+  },
+];
+
+const BIG_KEY_COLUMNS: Column<Keys['bigKeys'][number]>[] = [
+  ...KEY_COLUMNS,
+  { header: 'Type', render: ({ type }) => type ?? UNKNOWN },
+  { header: 'Size', isNumeric: true, render: ({ bytes }) => formatBytes(bytes) },
+];
+
+const SLOW_LOG_COLUMNS: Column<SlowLog['entries'][number]>[] = [
+  { header: 'Time', render: ({ time }) => formatTime(time) },
+  {
+    header: 'Duration',
+    isNumeric: true,
+    sortBy: ({ durationMs }) => durationMs,
+    render: ({ durationMs }) => formatLatency(durationMs),
+  },
+  { header: 'Command', render: ({ args }) => <Name text={args.join(' ')} /> },
+  { header: 'Proxy', render: ({ proxy }) => <span class="address">{proxy}</span> },
+  { header: 'Client', render: ({ client }) => <span class="address">{client ?? UNKNOWN}</span> },
+];
+
+/** Text that a client chose. `bdi` keeps its direction marks from reordering the text around it. */
+function Name({ text }: { text: string }) {
+  return <bdi class="name">{text}</bdi>;
+}
+
+function Restricted({ title }: { title: string }) {
+  return (
+    <div class="card">
+      <Empty icon="lock" title={title}>
+        Key names can reveal data, so they need a token with the operate role or above.
+      </Empty>
+    </div>
+  );
+}
+
+export function KeysView({ cluster: { name } }: ClusterProps) {
+  const heat = usePoll('GET api/clusters/:name/heat', { name });
+  return (
+    <>
+      <div class="columns wide-first">
+        <Card title="Slot heat" hint="Sampled accesses, up to one hour">
+          <Loaded from={heat}>
+            {(data) =>
+              data.times.length > 0 ? (
+                <HeatMap heat={data} />
+              ) : (
+                <Empty icon="pulse" title="No samples yet" />
+              )
+            }
+          </Loaded>
+        </Card>
+        <Card title="Busiest slots" hint="Now">
+          <Loaded from={heat}>{(data) => <BusiestSlots heat={data} />}</Loaded>
+        </Card>
+      </div>
+      {useContext(SessionContext)?.canSeeKeys ? (
+        <KeyTables cluster={name} />
+      ) : (
+        <Restricted title="Hot keys and big keys are hidden" />
+      )}
+    </>
+  );
+}
+
+function BusiestSlots({ heat }: { heat: SlotHeat }) {
+  const rows = [...(heat.rows.at(-1) ?? []).entries()]
+    .filter(([, rate]) => rate > 0)
+    .toSorted(([, a], [, b]) => b - a)
+    .slice(0, 7);
+  const listShards = (bucket: number) => {
+    const first = bucket * heat.slotsPerBucket;
+    const owners = heat.owners.filter(
+      ({ start, end }) => start < first + heat.slotsPerBucket && end >= first,
+    );
+    return [...new Set(owners.map(({ shard }) => shard))].join(', ');
+  };
+  const columns: Column<[bucket: number, rate: number]>[] = [
+    { header: 'Slots', render: ([bucket]) => describeBucket(heat, bucket) },
+    { header: 'Shard', isNumeric: true, render: ([bucket]) => listShards(bucket) },
+    { header: 'Accesses/s', isNumeric: true, render: ([, rate]) => formatCount(rate) },
+  ];
+  return <Table label="Busiest slots" columns={columns} rows={rows} empty="No traffic" />;
+}
+
+function KeyTables({ cluster }: { cluster: string }) {
+  const keys = usePoll('GET api/clusters/:name/keys', { name: cluster });
+  return (
+    <Loaded from={keys}>
+      {({ hotKeys, bigKeys, users, prefixes, notices }) => (
+        <>
+          <Warnings messages={notices} />
+          <div class="columns">
+            <Card title="Hot keys" hint="Estimated from samples">
+              <Table
+                label="Hot keys"
+                columns={HOT_KEY_COLUMNS}
+                rows={hotKeys}
+                empty="No hot keys"
+              />
+            </Card>
+            <Card title="Big keys" hint="Among the sampled keys">
+              <Table
+                label="Big keys"
+                columns={BIG_KEY_COLUMNS}
+                rows={bigKeys}
+                empty="No big keys"
+              />
+            </Card>
+            <Usage title="Usage by prefix" header="Prefix" groups={prefixes} />
+            <Usage title="Usage by user" header="User" groups={users} />
+          </div>
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function Usage({
+  title,
+  header,
+  groups,
+}: {
+  title: string;
+  header: string;
+  groups: readonly GroupUsage[];
+}) {
+  const busiest = Math.max(1, ...groups.map(({ opsPerSecond }) => opsPerSecond));
+  const columns: Column<GroupUsage>[] = [
+    { header, render: ({ name }) => <Name text={name} /> },
+    {
+      header: 'Commands/s',
+      isNumeric: true,
+      render: ({ opsPerSecond }) => (
+        <Bar fraction={opsPerSecond / busiest}>{formatCount(opsPerSecond)}</Bar>
+      ),
+    },
+    {
+      header: 'Memory',
+      isNumeric: true,
+      sortBy: ({ memoryBytes }) => memoryBytes,
+      render: ({ memoryBytes }) => formatBytes(memoryBytes),
+    },
+  ];
+  return (
+    <Card title={title}>
+      <Table label={title} columns={columns} rows={groups} empty="No traffic" />
+    </Card>
+  );
+}
+
+export function SlowLogView({ cluster: { name } }: ClusterProps) {
+  const canSeeKeys = useContext(SessionContext)?.canSeeKeys;
+  return canSeeKeys ? (
+    <SlowCommands cluster={name} />
+  ) : (
+    <Restricted title="The slow log is hidden" />
+  );
+}
+
+function SlowCommands({ cluster }: { cluster: string }) {
+  const log = usePoll('GET api/clusters/:name/slowlog', { name: cluster });
+  const search = useSignal('');
+  return (
+    <>
+      <Warnings messages={log.data?.notices ?? []} />
+      <Card
+        title="Slow commands"
+        hint="All proxies"
+        aside={<Search label="Filter commands" value={search} />}
+      >
+        <Loaded from={log}>
+          {({ entries }) => (
+            <Table
+              label="Slow commands"
+              columns={SLOW_LOG_COLUMNS}
+              rows={entries.filter(({ args, proxy, client }) =>
+                matchesSearch(search.value, [...args, proxy, client]),
+              )}
+              empty="No slow commands"
+              pageSize={25}
+            />
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}

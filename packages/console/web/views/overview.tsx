@@ -1,0 +1,224 @@
+import type { ClusterSummary, Overview, ProblemView } from '../../src/api-types.ts';
+import { ActionButton, ClusterActions, CreateButton } from '../actions/action-button.tsx';
+import { usePoll } from '../api.ts';
+import { Badge, Card, Stat } from '../components/basics.tsx';
+import { Icon } from '../components/icon.tsx';
+import {
+  describeTimeLeft,
+  HealthBadge,
+  Loaded,
+  Memory,
+  Message,
+  Progress,
+  Warnings,
+} from '../components/shared.tsx';
+import { type Column, Table, usePage } from '../components/table.tsx';
+import {
+  capitalize,
+  formatBytes,
+  formatCount,
+  formatInteger,
+  formatLatency,
+  formatTime,
+  pluralize,
+} from '../lib/format.ts';
+import { toSparklinePath } from '../lib/scales.ts';
+import { linkTo } from '../route.ts';
+import { findCurrentCluster, NoCluster } from './cluster-page.tsx';
+import { EventList } from './timeline.tsx';
+import { TotalChart } from './traffic.tsx';
+
+const CLUSTER_COLUMNS: Column<ClusterSummary>[] = [
+  {
+    header: 'Cluster',
+    render: ({ name }) => (
+      <a class="link strong" href={linkTo('traffic', name)}>
+        {name}
+      </a>
+    ),
+  },
+  { header: 'Health', render: ({ health }) => <HealthBadge health={health} /> },
+  { header: 'Shards', isNumeric: true, render: ({ shardCount }) => formatInteger(shardCount) },
+  {
+    header: 'Commands/s',
+    isNumeric: true,
+    sortBy: ({ opsPerSecond }) => opsPerSecond,
+    render: ({ sparkline, opsPerSecond }) => (
+      <span class="bar-row">
+        <svg class="sparkline" viewBox="0 0 100 20" aria-hidden="true">
+          <path d={toSparklinePath(sparkline)} />
+        </svg>
+        <span class="bar-label">{formatCount(opsPerSecond)}</span>
+      </span>
+    ),
+  },
+  {
+    header: 'p99',
+    isNumeric: true,
+    sortBy: ({ p99Ms }) => p99Ms,
+    render: ({ p99Ms }) => formatLatency(p99Ms),
+  },
+  {
+    header: 'Keys',
+    isNumeric: true,
+    sortBy: ({ keys }) => keys,
+    render: ({ keys }) => formatCount(keys),
+  },
+  {
+    header: 'Memory',
+    isNumeric: true,
+    sortBy: ({ memoryBytes }) => memoryBytes,
+    render: (cluster) => <Memory usage={cluster} />,
+  },
+  {
+    header: 'Actions',
+    isAction: true,
+    render: (cluster) => <ClusterActions cluster={cluster} look="quiet" />,
+  },
+];
+
+export function OverviewView({ overview, isStale }: { overview: Overview; isStale: boolean }) {
+  const { clusters } = overview;
+  const cluster = findCurrentCluster(overview) ?? clusters[0];
+  return (
+    <>
+      <Headline overview={overview} isStale={isStale} />
+      <Warnings messages={overview.notices} />
+      {overview.problems.length > 0 && <Problems overview={overview} />}
+      {clusters.map(
+        ({ name, migration }) =>
+          migration && (
+            <div key={name} class="card migrating">
+              <a class="link strong" href={linkTo('migrations', name)}>
+                {name} is migrating slots
+              </a>
+              <Progress label={`Migration of ${name}`} done={migration.done} />
+              <span class="muted">{describeTimeLeft(migration)}</span>
+            </div>
+          ),
+      )}
+      <Totals overview={overview} />
+      <div class="columns wide-first">
+        {cluster && <TotalChart cluster={cluster.name} />}
+        <RecentEvents />
+      </div>
+      <Card title="Clusters" aside={clusters.length > 0 && <CreateButton look="small" />}>
+        {clusters.length === 0 ? (
+          <NoCluster />
+        ) : (
+          <Table
+            label="Clusters"
+            columns={CLUSTER_COLUMNS}
+            rows={clusters}
+            getKey={({ name }) => name}
+          />
+        )}
+      </Card>
+    </>
+  );
+}
+
+function Headline({ overview, isStale }: { overview: Overview; isStale: boolean }) {
+  const { health, problemCount, clusters, proxies, hostCount, time } = overview;
+  const tone = isStale ? 'neutral' : health;
+  const problems = `${pluralize(problemCount, 'problem')} ${problemCount === 1 ? 'needs' : 'need'}`;
+  const titles = {
+    neutral: 'Status unknown',
+    ok: 'Everything is all right',
+    warning: `${problems} attention`,
+    critical: `${problems} attention now`,
+  };
+  return (
+    <div class={`headline ${tone}`}>
+      <Icon name={tone} />
+      <div>
+        <h1>{titles[tone]}</h1>
+        <p class="muted">
+          {pluralize(clusters.length, 'cluster')} · {pluralize(proxies.total, 'proxy', 'proxies')}{' '}
+          on {pluralize(hostCount, 'host')} · updated {formatTime(time)}
+        </p>
+      </div>
+    </div>
+  );
+}
+
+function Problems({ overview: { problems, problemCount } }: { overview: Overview }) {
+  const { visible, pager } = usePage('Problems', problems, 5);
+  const hint = problemCount > problems.length ? `The ${problems.length} most severe` : '';
+  return (
+    <Card title="Problems" hint={hint}>
+      <ul>
+        {visible.map((problem) => (
+          <Problem key={`${problem.code} ${problem.subject}`} problem={problem} />
+        ))}
+      </ul>
+      {pager}
+    </Card>
+  );
+}
+
+function Problem({
+  problem: { severity, cluster, message, fix, action },
+}: {
+  problem: ProblemView;
+}) {
+  return (
+    <li class="problem">
+      <Badge tone={severity}>{capitalize(severity)}</Badge>
+      <div>
+        <p class="strong">
+          <Message text={message} /> {cluster !== null && <span class="tag">{cluster}</span>}
+        </p>
+        <p class="muted">
+          <Message text={fix} />
+        </p>
+      </div>
+      {action && <ActionButton action={action} />}
+    </li>
+  );
+}
+
+function Totals({ overview: { clusters, proxies } }: { overview: Overview }) {
+  const list = (field: 'opsPerSecond' | 'errorsPerSecond' | 'p99Ms' | 'memoryBytes' | 'keys') =>
+    clusters.flatMap((cluster) => cluster[field] ?? []);
+  const sum = (values: number[]) => (values.length > 0 ? values.reduce((a, b) => a + b) : null);
+  const latencies = list('p99Ms');
+  return (
+    <dl class="stats">
+      <Stat label="Commands per second" value={formatCount(sum(list('opsPerSecond')))}>
+        {formatCount(sum(list('errorsPerSecond')))} errors per second
+      </Stat>
+      <Stat
+        label="Latency"
+        value={formatLatency(latencies.length > 0 ? Math.max(...latencies) : null)}
+      >
+        {clusters.length > 1 ? 'p99 of the slowest cluster' : '99th percentile'}
+      </Stat>
+      <Stat label="Memory" value={formatBytes(sum(list('memoryBytes')))}>
+        {formatCount(sum(list('keys')))} keys
+      </Stat>
+      <Stat
+        label="Healthy proxies"
+        value={`${formatInteger(proxies.healthy)} / ${formatInteger(proxies.total)}`}
+      >
+        {formatInteger(proxies.spare)} spare · {formatInteger(proxies.failed)} failed
+      </Stat>
+    </dl>
+  );
+}
+
+function RecentEvents() {
+  const timeline = usePoll('GET api/events');
+  const link = (
+    <a class="link" href={linkTo('timeline')}>
+      All events
+    </a>
+  );
+  return (
+    <Card title="Recent events" aside={link}>
+      <Loaded from={timeline}>
+        {({ events }) => <EventList events={events.slice(0, 5)} isBrief />}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,167 @@
+import { useSignal } from '@preact/signals';
+import { useMemo } from 'preact/hooks';
+
+import type { Overview, ProxyView, ServerView, Topology } from '../../src/api-types.ts';
+import { ActionButton } from '../actions/action-button.tsx';
+import { usePoll } from '../api.ts';
+import { Badge, Command, Empty, PageHeader, Segmented } from '../components/basics.tsx';
+import { Icon } from '../components/icon.tsx';
+import { Loaded, Memory, Search, ServerState } from '../components/shared.tsx';
+import { usePage } from '../components/table.tsx';
+import { capitalize, formatInteger, pluralize } from '../lib/format.ts';
+import { groupBy, matchesSearch } from '../lib/text.ts';
+
+const FILTERS = {
+  All: () => true,
+  Problems: ({ health }: ProxyView) => health !== 'ok',
+  Spares: ({ isSpare }: ProxyView) => isSpare,
+};
+const { compare } = new Intl.Collator('en', { numeric: true });
+
+const toZoneTitle = ({ zone }: ProxyView) => (zone === null ? 'No zone' : `Zone ${zone}`);
+
+export function TopologyView({ overview }: { overview: Overview }) {
+  const topology = usePoll('GET api/topology');
+  const search = useSignal('');
+  const filter = useSignal<keyof typeof FILTERS>('All');
+  const options = (['All', 'Problems', 'Spares'] as const).map((name) => {
+    const count = topology.data?.proxies.filter(FILTERS[name]).length;
+    return [name, `${name} ${formatInteger(count)}`] as const;
+  });
+  const isShown = (proxy: ProxyView) => {
+    const { address, host, zone, cluster, status, servers } = proxy;
+    const fields = [
+      address,
+      host,
+      zone,
+      cluster,
+      status,
+      ...servers.map((server) => server.address),
+    ];
+    return FILTERS[filter.value](proxy) && matchesSearch(search.value, fields);
+  };
+  return (
+    <>
+      <PageHeader title="Topology">
+        <span class="grow" />
+        <Search label="Filter proxies" value={search} />
+        <Segmented
+          label="Show"
+          options={options}
+          value={filter.value}
+          onChange={(name) => (filter.value = name)}
+        />
+      </PageHeader>
+      {overview.proxies.total === 0 ? (
+        <Empty icon="server" title="No proxies are registered">
+          <Command text="undermoon proxy add HOST:PORT" />
+        </Empty>
+      ) : (
+        <Loaded from={topology}>{(data) => <Zones topology={data} isShown={isShown} />}</Loaded>
+      )}
+    </>
+  );
+}
+
+function Zones(props: { topology: Topology; isShown: (proxy: ProxyView) => boolean }) {
+  const { proxies } = props.topology;
+  const sorted = useMemo(
+    () =>
+      proxies.toSorted((a, b) => compare(a.zone ?? '', b.zone ?? '') || compare(a.host, b.host)),
+    [proxies],
+  );
+  const { visible, pager } = usePage('Topology', sorted.filter(props.isShown), 36);
+  if (visible.length === 0) return <Empty icon="server" title="No matching proxies" />;
+  const zones = groupBy(visible, toZoneTitle).map(([title, ofZone]) => {
+    const all = proxies.filter((proxy) => toZoneTitle(proxy) === title);
+    const hostCount = new Set(all.map(({ host }) => host)).size;
+    return (
+      <section key={title} class="zone" aria-label={title}>
+        <header class="row">
+          <h2>{title}</h2>
+          <span class="muted">
+            {pluralize(hostCount, 'host')} · {pluralize(all.length, 'proxy', 'proxies')} ·{' '}
+            {formatInteger(all.filter(FILTERS.Spares).length)} spare
+          </span>
+        </header>
+        <div class="tiles">
+          {groupBy(ofZone, ({ host }) => host).map(([host, ofHost]) => (
+            <Host key={host} host={host} proxies={ofHost} />
+          ))}
+        </div>
+      </section>
+    );
+  });
+  return (
+    <>
+      {zones}
+      {pager}
+    </>
+  );
+}
+
+function Host({ host, proxies }: { host: string; proxies: readonly ProxyView[] }) {
+  return (
+    <div class={proxies.length > 1 ? 'host wide' : 'host'}>
+      <h3 class="row muted">
+        <Icon name="server" />
+        {host}
+      </h3>
+      <div class="tiles">
+        {proxies.map((proxy) => (
+          <ProxyTile key={proxy.address} proxy={proxy} />
+        ))}
+      </div>
+    </div>
+  );
+}
+
+function ProxyTile({ proxy }: { proxy: ProxyView }) {
+  const { address, cluster, health, status, isSpare, isDrained, isFailed, servers } = proxy;
+  const isServing = cluster !== null && !isFailed;
+  return (
+    <article
+      class={`proxy ${health} ${cluster === null ? 'unused' : ''}`}
+      aria-label={`Proxy ${address}`}
+    >
+      <header class="row">
+        <h4 class="grow">{address}</h4>
+        <Badge tone={health === 'ok' && isDrained ? 'neutral' : health}>
+          {status === 'ok' ? 'Healthy' : capitalize(status)}
+        </Badge>
+      </header>
+      <ul>
+        {servers.map((server) => (
+          <Server key={server.address} server={server} />
+        ))}
+      </ul>
+      <footer class="row">
+        <span class="tag">{cluster ?? (isSpare ? 'Spare' : 'Not in use')}</span>
+        <span class="actions grow">
+          {(isDrained || !isFailed) && (
+            <ActionButton
+              look="quiet"
+              action={{ kind: isDrained ? 'undrain' : 'drain', proxy: address }}
+            />
+          )}
+          {isServing && <ActionButton look="quiet" action={{ kind: 'failover', proxy: address }} />}
+        </span>
+      </footer>
+    </article>
+  );
+}
+
+function Server({ server }: { server: ServerView }) {
+  const { address, role, shard } = server;
+  return (
+    <li class="server">
+      <span class={`role ${shard === null ? '' : role}`}>
+        {shard === null ? 'Idle' : capitalize(role)}
+      </span>
+      <span>{shard !== null && `Shard ${shard}`}</span>
+      <Memory usage={server} />
+      <span class="address muted">{address}</span>
+      <ServerState server={server} />
+    </li>
+  );
+}

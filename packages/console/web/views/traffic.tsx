@@ -1,0 +1,225 @@
+import { useSignal } from '@preact/signals';
+
+import type { History, HistoryRange, Series, ShardView } from '../../src/api-types.ts';
+import { ActionButton } from '../actions/action-button.tsx';
+import { usePoll } from '../api.ts';
+import { Card, Segmented, Stat } from '../components/basics.tsx';
+import { Chart } from '../components/chart.tsx';
+import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
+import { type Column, Table } from '../components/table.tsx';
+import {
+  formatBytes,
+  formatCount,
+  formatInteger,
+  formatLatency,
+  pluralize,
+} from '../lib/format.ts';
+import type { ClusterProps } from './cluster-page.tsx';
+
+const RANGES = [
+  ['5m', '5 minutes'],
+  ['1h', '1 hour'],
+] as const;
+
+const CHARTS: { title: string; hint: string; field: keyof Series; format: typeof formatCount }[] = [
+  { title: 'Throughput', hint: 'Commands per second', field: 'opsPerSecond', format: formatCount },
+  { title: 'Latency', hint: '99th percentile', field: 'p99Ms', format: formatLatency },
+  { title: 'Errors', hint: 'Per second', field: 'errorsPerSecond', format: formatCount },
+  { title: 'Memory', hint: 'Masters', field: 'memoryBytes', format: formatBytes },
+];
+
+const SHARD_COLUMNS: Column<ShardView>[] = [
+  { header: 'Health', render: ({ health }) => <HealthBadge health={health} /> },
+  {
+    header: 'Slots',
+    isNumeric: true,
+    render: ({ slots, slotCount }) => <span title={slots}>{formatInteger(slotCount)}</span>,
+  },
+  {
+    header: 'Master',
+    render: ({ master }) => (
+      <span class="address">
+        {master.address} <ServerState server={master} />
+      </span>
+    ),
+  },
+  {
+    header: 'Replica',
+    render: ({ replica }) =>
+      replica ? (
+        <span class="address">
+          {replica.address} <ServerState server={replica} />
+        </span>
+      ) : (
+        'None'
+      ),
+  },
+  createNumberColumn('Commands/s', 'opsPerSecond', formatCount),
+  createNumberColumn('p50', 'p50Ms', formatLatency),
+  createNumberColumn('p99', 'p99Ms', formatLatency),
+  createNumberColumn('Keys', 'keys', formatCount),
+  {
+    header: 'Memory',
+    isNumeric: true,
+    sortBy: ({ memoryBytes }) => memoryBytes,
+    render: (shard) => <Memory usage={shard} />,
+  },
+  {
+    header: 'Actions',
+    isAction: true,
+    render: ({ master }) => (
+      <ActionButton
+        look="quiet"
+        action={{ kind: 'failover', proxy: master.proxy, node: master.address }}
+      />
+    ),
+  },
+];
+
+function createNumberColumn(
+  header: string,
+  field: 'opsPerSecond' | 'p50Ms' | 'p99Ms' | 'keys',
+  format: typeof formatCount,
+): Column<ShardView> {
+  return {
+    header,
+    isNumeric: true,
+    sortBy: (row) => row[field],
+    render: (row) => format(row[field]),
+  };
+}
+
+export function TrafficView({ cluster }: ClusterProps) {
+  const { name, shardCount } = cluster;
+  const range = useSignal<HistoryRange>('5m');
+  const shard = useSignal<number | undefined>(undefined);
+  const history = usePoll('GET api/clusters/:name/history', {
+    name,
+    range: range.value,
+    shard: shard.value,
+  });
+  const charted = history.data?.shards.length ?? shardCount;
+  return (
+    <>
+      <ClusterStats cluster={cluster} />
+      <div class="row">
+        <Segmented
+          label="Time range"
+          options={RANGES}
+          value={range.value}
+          onChange={(value) => (range.value = value)}
+        />
+        {shard.value === undefined ? (
+          charted > 0 &&
+          charted < shardCount && (
+            <span class="muted">
+              The {charted} busiest of {shardCount} shards
+            </span>
+          )
+        ) : (
+          <button type="button" class="button" onClick={() => (shard.value = undefined)}>
+            Show all shards
+          </button>
+        )}
+      </div>
+      <div class="columns">
+        {CHARTS.map(({ title, hint, field, format }) => (
+          <Card key={title} title={title} hint={hint}>
+            <Loaded from={history}>
+              {(data) => (
+                <Chart
+                  label={title}
+                  times={data.times}
+                  series={toSeries(data, field)}
+                  format={format}
+                />
+              )}
+            </Loaded>
+          </Card>
+        ))}
+      </div>
+      <Shards name={name} onSelect={(selected) => (shard.value = selected)} />
+    </>
+  );
+}
+
+function Shards({ name, onSelect }: { name: string; onSelect: (shard: number) => void }) {
+  const details = usePoll('GET api/clusters/:name', { name });
+  const shardColumn: Column<ShardView> = {
+    header: 'Shard',
+    render: (row) => (
+      <button
+        type="button"
+        class="link strong"
+        title="Chart only this shard"
+        onClick={() => {
+          onSelect(row.shard);
+          scrollTo(0, 0);
+        }}
+      >
+        Shard {row.shard}
+      </button>
+    ),
+  };
+  return (
+    <Card title="Shards">
+      <Loaded from={details}>
+        {({ shards }) => (
+          <Table
+            label="Shards"
+            columns={[shardColumn, ...SHARD_COLUMNS]}
+            rows={shards}
+            getKey={(row) => row.shard}
+            pageSize={16}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function toSeries({ shards }: History, field: keyof Series) {
+  return shards.map((series) => ({ label: `Shard ${series.shard}`, values: series[field] }));
+}
+
+function ClusterStats({ cluster }: Pick<ClusterProps, 'cluster'>) {
+  return (
+    <dl class="stats">
+      <Stat label="Commands per second" value={formatCount(cluster.opsPerSecond)}>
+        {formatCount(cluster.errorsPerSecond)} errors per second
+      </Stat>
+      <Stat label="Latency, p99" value={formatLatency(cluster.p99Ms)}>
+        median {formatLatency(cluster.p50Ms)}
+      </Stat>
+      <Stat label="Memory" value={formatBytes(cluster.memoryBytes)}>
+        {cluster.maxMemoryBytes !== null && `of ${formatBytes(cluster.maxMemoryBytes)} · `}
+        {formatCount(cluster.keys)} keys
+      </Stat>
+      <Stat label="Shards" value={formatInteger(cluster.shardCount)}>
+        {pluralize(cluster.nodeCount, 'node')} · {pluralize(cluster.proxyCount, 'proxy', 'proxies')}
+      </Stat>
+    </dl>
+  );
+}
+
+/** The recent throughput of a whole cluster. */
+export function TotalChart({ cluster }: { cluster: string }) {
+  const history = usePoll('GET api/clusters/:name/history', { name: cluster });
+  return (
+    <Card title="Throughput" hint={`${cluster} · last 5 minutes`}>
+      <Loaded from={history}>
+        {({ times, total }) => (
+          <Chart
+            label="Throughput"
+            times={times}
+            format={formatCount}
+            series={[
+              { label: 'Commands/s', values: total.opsPerSecond },
+              { label: 'Errors/s', values: total.errorsPerSecond, color: 'critical' },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
