@@ -7,6 +7,13 @@ import type { ApiError, ConsoleRoutes, Session } from '../src/api-types.ts';
 const TOKEN_KEY = 'undermoon-token';
 const POLL_INTERVAL_MS = 1000;
 const POLL_TIMEOUT_MS = 8000;
+/** Routes with another interval. Those that show a failover are polled faster than the server collects. */
+const POLL_INTERVALS_MS: Partial<Record<Route, number>> = {
+  'GET api/session': 10_000,
+  'GET api/overview': 500,
+  'GET api/topology': 500,
+  'GET api/events': 500,
+};
 
 type Route = keyof ConsoleRoutes;
 type Reply<R extends Route> = ConsoleRoutes[R]['response'];
@@ -60,7 +67,8 @@ async function send(url: string, init: RequestInit): Promise<Response> {
     signOut(token === null ? '' : 'The broker rejected this token. It may be mistyped or revoked.');
   }
   const body = await readJson<Partial<ApiError>>(response).catch(() => null);
-  throw new Error(body?.message ?? `The broker responded with status ${response.status}.`);
+  const message = body?.message ?? `The broker responded with status ${response.status}.`;
+ throw new Error(message, { cause: body?.error });
 }
 
 /** The server is built from the same contract, so its replies are not validated. */
@@ -86,7 +94,7 @@ function toUrl(route: Route, { name = '', ...query }: Params): string {
 
 /**
  * Polls a route while the component is mounted and the tab is visible. After an error it keeps the last reply and
- * goes on polling, which is how the page reconnects.
+ * continues to poll, which is how the page reconnects.
  * @param params `name` goes into the path, and the others into the query.
  */
 export function usePoll<R extends Extract<Route, `GET ${string}`>>(
@@ -100,21 +108,24 @@ export function usePoll<R extends Extract<Route, `GET ${string}`>>(
     let timer: ReturnType<typeof setTimeout> | undefined;
     let etag: string | null = null;
     let data: Reply<R> | null = null;
+let error: string | null = null;
     const refresh = async () => {
-      let error: string | null = null;
       try {
         const headers = etag === null ? {} : { 'if-none-match': etag };
         const response = await send(url, { headers, signal: AbortSignal.timeout(POLL_TIMEOUT_MS) });
         if (response.status !== 304) data = await readJson<Reply<R>>(response);
         etag = response.headers.get('etag') ?? etag;
-      } catch (cause) {
-        error = describeError(cause);
+error = null;
+} catch (thrown) {
+const isLoading = data === null && thrown instanceof Error && thrown.cause === 'LOADING';
+error = isLoading ? null : describeError(thrown);
       }
       if (!isStopped) setState({ url, data, error });
     };
     const poll = async () => {
       if (!document.hidden || data === null) await refresh();
-      if (!isStopped) timer = setTimeout(() => void poll(), POLL_INTERVAL_MS);
+      const intervalMs = data === null || error !== null ? undefined : POLL_INTERVALS_MS[route];
+if (!isStopped) timer = setTimeout(() => void poll(), intervalMs ?? POLL_INTERVAL_MS);
     };
     void poll();
     return () => {

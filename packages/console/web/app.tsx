@@ -72,11 +72,11 @@ function Shell({ session }: { session: Session }) {
   const view = isViewName(route.value.view) ? route.value.view : 'overview';
   const staleness = describeStaleness(overview);
   const isStale = staleness !== null;
-  const marker = isStale || (overview.data?.health ?? 'ok') !== 'ok' ? '⚠ ' : '';
+  
   useEffect(() => {
-    document.title = `${marker}${TITLES[view]} · undermoon`;
-  }, [marker, view]);
-  useEffect(() => scrollTo(0, 0), [view]);
+    document.title = `${TITLES[view]} · undermoon`;
+scrollTo(0, 0);
+}, [view]);
   return (
     <SessionContext.Provider value={session}>
       <Header session={session} view={view} onSkip={() => main.current?.focus()}>

@@ -4,23 +4,27 @@ import { useContext } from 'preact/hooks';
 import type { Action, ActionKind, ClusterSummary } from '../../src/api-types.ts';
 import { SessionContext } from '../api.ts';
 
-export const VERBS: Record<ActionKind, string> = {
+const VERBS: Record<ActionKind, string> = {
   create: 'Create cluster',
   scale: 'Scale',
   rebalance: 'Rebalance',
   drain: 'Drain',
   undrain: 'Undrain',
   failover: 'Fail over',
-  delete: 'Delete',
+  delete: 'Delete cluster',
 };
 
 /** The action whose dialog is open. */
 export const openAction = signal<Action | null>(null);
 
+export function getVerb(action: Action): string {
+  return action.kind === 'failover' && action.force ? 'Force failover' : VERBS[action.kind];
+}
+
 /** Names an action and its target: `Scale demo`. */
 export function describeAction(action: Action): string {
   if (action.kind === 'create') return VERBS.create;
-  if (action.kind === 'failover') return `${VERBS.failover} ${action.node ?? action.proxy}`;
+  if (action.kind === 'failover') return `${getVerb(action)} ${action.node ?? action.proxy}`;
   return `${VERBS[action.kind]} ${'proxy' in action ? action.proxy : action.cluster}`;
 }
 
@@ -34,8 +38,7 @@ export function ActionButton({ action, look = '' }: { action: Action; look?: str
       aria-label={describeAction(action)}
       aria-haspopup="dialog"
       onClick={() => (openAction.value = action)}
-    >
-      {VERBS[action.kind]}
+    >{getVerb(action)}
     </button>
   );
 }

@@ -5,7 +5,7 @@ import type { Action, Preview } from '../../src/api-types.ts';
 import { describeError, post } from '../api.ts';
 import { Command, Notice, Segmented } from '../components/basics.tsx';
 import { Message, Warnings } from '../components/shared.tsx';
-import { describeAction, openAction, VERBS } from './action-button.tsx';
+import { describeAction, getVerb, openAction } from './action-button.tsx';
 
 const REBALANCE_OPTIONS = [
   ['memory', 'Memory'],
@@ -101,7 +101,7 @@ function Dialog({ initial }: { initial: Action }) {
             aria-disabled={isBlocked}
             onClick={(event) => event.detail > 1 && event.preventDefault()}
           >
-            {preview ? VERBS[initial.kind] : 'Preview'}
+            {preview ? getVerb(initial) : 'Preview'}
           </button>
         </footer>
       </form>

@@ -2,10 +2,10 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import Plot from 'uplot';
 
-import { formatTime } from '../lib/format.ts';
+import { formatBytes, formatTime } from '../lib/format.ts';
 import { readToken, theme } from '../theme.ts';
 
-const HEIGHT_PX = 200;
+const POWERS_OF_TWO = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 
 interface Series {
   readonly label: string;
@@ -39,10 +39,9 @@ export function Chart(props: ChartProps) {
     const element = container.current;
     if (!element) return;
     const options = createOptions(props, single, (index) => (hovered.value = index));
-    const created = new Plot({ ...options, width: element.clientWidth }, undefined, element);
-    const observer = new ResizeObserver(() => {
-      created.setSize({ width: element.clientWidth, height: HEIGHT_PX });
-    });
+    const measure = () => ({ width: element.clientWidth, height: element.clientHeight });
+const created = new Plot({ ...options, ...measure() }, undefined, element);
+    const observer = new ResizeObserver(() => created.setSize(measure()));
     observer.observe(element);
     plot.current = created;
     return () => {
@@ -75,8 +74,7 @@ export function Chart(props: ChartProps) {
             {name} <b>{format(values[index])}</b>
           </button>
         ))}
-        {hovered.value !== null && time !== undefined && <time>{formatTime(time)}</time>}
-      </div>
+        </div>{hovered.value !== null && time !== undefined && <time>{formatTime(time)}</time>}
     </div>
   );
 }
@@ -85,14 +83,14 @@ function createOptions(
   { series, format }: ChartProps,
   single: string | undefined,
   onHover: (index: number | null) => void,
-): Omit<Plot.Options, 'width'> {
+): Omit<Plot.Options, 'width' | 'height'> {
   const axis = {
     stroke: readToken('muted'),
     font: `11px ${readToken('sans')}`,
     ticks: { show: false },
   };
   return {
-    height: HEIGHT_PX,
+    
     ms: 1,
     padding: [10, 16, 0, 0],
     legend: { show: false },
@@ -111,7 +109,8 @@ function createOptions(
       },
       {
         ...axis,
-        size: 58,
+        size: 62,
+...(format === formatBytes && { incrs: POWERS_OF_TWO }),
         space: 36,
         grid: { stroke: readToken('line'), width: 1 },
         values: (_plot, ticks) => ticks.map(format),

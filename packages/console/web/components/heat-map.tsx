@@ -3,11 +3,12 @@ import { useEffect, useMemo, useRef } from 'preact/hooks';
 
 import type { SlotHeat } from '../../src/api-types.ts';
 import { formatCount, formatTime } from '../lib/format.ts';
-import { findHeatCeiling, HEAT_LEVELS, toColumnEdges, toHeatLevel } from '../lib/scales.ts';
+import { findHeatCeiling, findPeaks, HEAT_LEVELS, toColumnEdges, toHeatLevel } from '../lib/scales.ts';
 import { readToken, theme } from '../theme.ts';
 
 const SLOT_COUNT = 16_384;
 const WIDTH_PX = 1200;
+const MAX_BANDS = 64;
 const LEVELS = Array.from({ length: HEAT_LEVELS }, (_, level) => level);
 
 export function describeBucket({ slotsPerBucket }: SlotHeat, bucket: number): string {
@@ -19,7 +20,7 @@ export function HeatMap({ heat }: { heat: SlotHeat }) {
   const { times, rows, owners } = heat;
   const canvas = useRef<HTMLCanvasElement>(null);
   const pointer = useSignal<{ x: number; y: number } | null>(null);
-  const buckets = SLOT_COUNT / heat.slotsPerBucket;
+  const bands = Math.min(MAX_BANDS, SLOT_COUNT / heat.slotsPerBucket);
   const ceiling = useMemo(() => findHeatCeiling(rows), [rows]);
   const edges = toColumnEdges(times);
 
@@ -30,9 +31,10 @@ export function HeatMap({ heat }: { heat: SlotHeat }) {
 
   const describeCell = ({ x, y }: { x: number; y: number }) => {
     const column = edges.findLastIndex((edge) => edge <= x);
-    const bucket = Math.floor(y * buckets);
-    const [time, rate] = [times[column], rows[column]?.[bucket]];
-    if (time === undefined || rate === undefined) return null;
+    const time = times[column];
+const peak = findPeaks(rows[column] ?? [], bands)[Math.floor(y * bands)];
+if (time === undefined || peak === undefined) return null;
+const { bucket, rate } = peak;
     return `${formatTime(time)} · slots ${describeBucket(heat, bucket)} · ${formatCount(rate)}/s`;
   };
   // Labels of narrower ranges would overlap.
@@ -47,7 +49,7 @@ export function HeatMap({ heat }: { heat: SlotHeat }) {
       <canvas
         ref={canvas}
         width={WIDTH_PX}
-        height={buckets}
+        height={bands}
         role="img"
         aria-label="Heat map of accesses by slot over time. The table of busiest slots has the latest values."
         onPointerMove={({ offsetX, offsetY, currentTarget: { clientWidth, clientHeight } }) =>
@@ -95,9 +97,9 @@ function draw(
   const pixels = edges.map((edge) => Math.round(edge * WIDTH_PX));
   for (const [column, row] of rows.entries()) {
     const [left = 0, right = 0] = pixels.slice(column, column + 2);
-    for (const [bucket, rate] of row.entries()) {
+    for (const [band, { rate }] of findPeaks(row, context.canvas.height).entries()) {
       context.fillStyle = colors[toHeatLevel(rate, ceiling)] ?? '';
-      context.fillRect(left, bucket, right - left, 1);
+      context.fillRect(left, band, right - left, 1);
     }
   }
 }

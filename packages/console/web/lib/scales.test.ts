@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 
-import { findHeatCeiling, toColumnEdges, toHeatLevel, toSparklinePath } from './scales.ts';
+import { findHeatCeiling, findPeaks, toColumnEdges, toHeatLevel, toSparklinePath } from './scales.ts';
 
 const toLevels = (row: number[]) => row.map((rate) => toHeatLevel(rate, findHeatCeiling([row])));
 
@@ -8,6 +8,10 @@ it('gives the hottest colour to a hot spot, but not to an even load', () => {
   expect(toLevels([5, 5, 5])).toEqual([3, 3, 3]);
   expect(toLevels([1000, 1, 0, 0, 0, 0, 0, 0, 0]).slice(0, 3)).toEqual([8, 1, 0]);
   expect(toLevels([0, 0])).toEqual([0, 0]);
+});
+
+it('represents a band by its busiest bucket', () => {
+  expect(findPeaks([1, 9, 0, 0], 2)).toEqual([{ bucket: 1, rate: 9 }, { bucket: 2, rate: 0 }]);
 });
 
 it('makes each column as wide as the time it covers', () => {

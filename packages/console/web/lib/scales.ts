@@ -18,6 +18,16 @@ export function toHeatLevel(rate: number, ceiling: number): number {
   return rate > 0 ? Math.ceil(Math.sqrt(rate / ceiling) * (HEAT_LEVELS - 1)) : 0;
 }
 
+/** Splits a row into equal bands and returns the busiest bucket of each, so that a narrow hot spot stays visible. */
+export function findPeaks(row: readonly number[], bands: number): { bucket: number; rate: number }[] {
+  const peaks: { bucket: number; rate: number }[] = [];
+  for (const [bucket, rate] of row.entries()) {
+    const band = Math.floor((bucket * bands) / row.length);
+    if (rate > (peaks[band]?.rate ?? -1)) peaks[band] = { bucket, rate };
+  }
+  return peaks;
+}
+
 /** Returns the edges of the columns, from 0 to 1. A column ends at its time, and the first is as wide as the second. */
 export function toColumnEdges(times: readonly number[]): number[] {
   const [first = 0, second = first + 1] = times;

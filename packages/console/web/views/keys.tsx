@@ -143,7 +143,7 @@ function KeyTables({ cluster }: { cluster: string }) {
                 empty="No hot keys"
               />
             </Card>
-            <Card title="Big keys" hint="Among the sampled keys">
+            <Card title="Big keys" hint="Found by scanning">
               <Table
                 label="Big keys"
                 columns={BIG_KEY_COLUMNS}
