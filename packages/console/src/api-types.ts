@@ -37,7 +37,7 @@ export interface ConsoleRoutes {
 export interface ApiError {
   /**
    * A stable code, such as `UNAUTHORIZED` (401), `FORBIDDEN` (403), `CLUSTER_NOT_FOUND` (404), `PREVIEW_EXPIRED` (409)
-   * or `STANDBY` (503: this broker is not the active one).
+   * or `LOADING` (503: no data has been collected yet).
    */
   readonly error: string;
   /** What failed, why, and what to do. */
@@ -73,6 +73,8 @@ export interface ProblemView {
   /** What it is about, such as the address of a proxy. */
   readonly subject: string;
   readonly message: string;
+  /** What the system is doing about it by itself, if anything. */
+  readonly remediation: string | null;
   /** What to do. Commands are in double quotes. */
   readonly fix: string;
   /** The fix as an action, if there is one. Offer it only if `Session.actions` has its kind. */
@@ -142,8 +144,8 @@ export interface ServerView extends Usage {
   readonly shard: number | null;
   /** `syncing`: a replica that cannot be promoted yet. `waiting`: a master that is not serving. */
   readonly state: 'ok' | 'down' | 'syncing' | 'waiting' | 'full' | 'unknown';
-  /** Replication lag of a replica. */
-  readonly lagBytes: number | null;
+  /** For a replica, the age of the oldest write that it has not confirmed. */
+  readonly lagMs: number | null;
 }
 
 /** A proxy and its Redis servers. */

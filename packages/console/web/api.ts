@@ -68,7 +68,7 @@ async function send(url: string, init: RequestInit): Promise<Response> {
   }
   const body = await readJson<Partial<ApiError>>(response).catch(() => null);
   const message = body?.message ?? `The broker responded with status ${response.status}.`;
- throw new Error(message, { cause: body?.error });
+  throw new Error(message, { cause: body?.error });
 }
 
 /** The server is built from the same contract, so its replies are not validated. */
@@ -108,24 +108,24 @@ export function usePoll<R extends Extract<Route, `GET ${string}`>>(
     let timer: ReturnType<typeof setTimeout> | undefined;
     let etag: string | null = null;
     let data: Reply<R> | null = null;
-let error: string | null = null;
+    let error: string | null = null;
     const refresh = async () => {
       try {
         const headers = etag === null ? {} : { 'if-none-match': etag };
         const response = await send(url, { headers, signal: AbortSignal.timeout(POLL_TIMEOUT_MS) });
         if (response.status !== 304) data = await readJson<Reply<R>>(response);
         etag = response.headers.get('etag') ?? etag;
-error = null;
-} catch (thrown) {
-const isLoading = data === null && thrown instanceof Error && thrown.cause === 'LOADING';
-error = isLoading ? null : describeError(thrown);
+        error = null;
+      } catch (thrown) {
+        const isLoading = data === null && thrown instanceof Error && thrown.cause === 'LOADING';
+        error = isLoading ? null : describeError(thrown);
       }
       if (!isStopped) setState({ url, data, error });
     };
     const poll = async () => {
       if (!document.hidden || data === null) await refresh();
       const intervalMs = data === null || error !== null ? undefined : POLL_INTERVALS_MS[route];
-if (!isStopped) timer = setTimeout(() => void poll(), intervalMs ?? POLL_INTERVAL_MS);
+      if (!isStopped) timer = setTimeout(() => void poll(), intervalMs ?? POLL_INTERVAL_MS);
     };
     void poll();
     return () => {

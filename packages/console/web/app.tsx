@@ -72,11 +72,14 @@ function Shell({ session }: { session: Session }) {
   const view = isViewName(route.value.view) ? route.value.view : 'overview';
   const staleness = describeStaleness(overview);
   const isStale = staleness !== null;
-  
+
   useEffect(() => {
     document.title = `${TITLES[view]} · undermoon`;
-scrollTo(0, 0);
-}, [view]);
+    // On a phone, the links overflow. `scrollIntoView` would also move the start of the tab order.
+    const link = document.querySelector<HTMLElement>('[aria-current]');
+    link?.parentElement?.scrollTo(link.offsetLeft - innerWidth / 3, 0);
+    scrollTo(0, 0);
+  }, [view]);
   return (
     <SessionContext.Provider value={session}>
       <Header session={session} view={view} onSkip={() => main.current?.focus()}>

@@ -38,7 +38,8 @@ export function ActionButton({ action, look = '' }: { action: Action; look?: str
       aria-label={describeAction(action)}
       aria-haspopup="dialog"
       onClick={() => (openAction.value = action)}
-    >{getVerb(action)}
+    >
+      {getVerb(action)}
     </button>
   );
 }

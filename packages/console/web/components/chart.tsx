@@ -40,7 +40,7 @@ export function Chart(props: ChartProps) {
     if (!element) return;
     const options = createOptions(props, single, (index) => (hovered.value = index));
     const measure = () => ({ width: element.clientWidth, height: element.clientHeight });
-const created = new Plot({ ...options, ...measure() }, undefined, element);
+    const created = new Plot({ ...options, ...measure() }, undefined, element);
     const observer = new ResizeObserver(() => created.setSize(measure()));
     observer.observe(element);
     plot.current = created;
@@ -74,7 +74,8 @@ const created = new Plot({ ...options, ...measure() }, undefined, element);
             {name} <b>{format(values[index])}</b>
           </button>
         ))}
-        </div>{hovered.value !== null && time !== undefined && <time>{formatTime(time)}</time>}
+      </div>
+      {hovered.value !== null && time !== undefined && <time>{formatTime(time)}</time>}
     </div>
   );
 }
@@ -90,7 +91,6 @@ function createOptions(
     ticks: { show: false },
   };
   return {
-    
     ms: 1,
     padding: [10, 16, 0, 0],
     legend: { show: false },
@@ -110,7 +110,7 @@ function createOptions(
       {
         ...axis,
         size: 62,
-...(format === formatBytes && { incrs: POWERS_OF_TWO }),
+        ...(format === formatBytes && { incrs: POWERS_OF_TWO }),
         space: 36,
         grid: { stroke: readToken('line'), width: 1 },
         values: (_plot, ticks) => ticks.map(format),

@@ -3,7 +3,13 @@ import { useEffect, useMemo, useRef } from 'preact/hooks';
 
 import type { SlotHeat } from '../../src/api-types.ts';
 import { formatCount, formatTime } from '../lib/format.ts';
-import { findHeatCeiling, findPeaks, HEAT_LEVELS, toColumnEdges, toHeatLevel } from '../lib/scales.ts';
+import {
+  findHeatCeiling,
+  findPeaks,
+  HEAT_LEVELS,
+  toColumnEdges,
+  toHeatLevel,
+} from '../lib/scales.ts';
 import { readToken, theme } from '../theme.ts';
 
 const SLOT_COUNT = 16_384;
@@ -32,9 +38,9 @@ export function HeatMap({ heat }: { heat: SlotHeat }) {
   const describeCell = ({ x, y }: { x: number; y: number }) => {
     const column = edges.findLastIndex((edge) => edge <= x);
     const time = times[column];
-const peak = findPeaks(rows[column] ?? [], bands)[Math.floor(y * bands)];
-if (time === undefined || peak === undefined) return null;
-const { bucket, rate } = peak;
+    const peak = findPeaks(rows[column] ?? [], bands)[Math.floor(y * bands)];
+    if (time === undefined || peak === undefined) return null;
+    const { bucket, rate } = peak;
     return `${formatTime(time)} · slots ${describeBucket(heat, bucket)} · ${formatCount(rate)}/s`;
   };
   // Labels of narrower ranges would overlap.

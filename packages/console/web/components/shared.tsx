@@ -3,7 +3,13 @@ import type { ComponentChildren } from 'preact';
 
 import type { Health, MigrationSummary, ServerView, Usage } from '../../src/api-types.ts';
 import type { Polled } from '../api.ts';
-import { capitalize, formatBytes, formatDuration, formatPercent } from '../lib/format.ts';
+import {
+  capitalize,
+  formatBytes,
+  formatDuration,
+  formatLatency,
+  formatPercent,
+} from '../lib/format.ts';
 import { splitQuoted } from '../lib/text.ts';
 import { Badge, Bar, Command, Loading, Notice, type Tone } from './basics.tsx';
 
@@ -54,10 +60,10 @@ export function HealthBadge({ health }: { health: Health }) {
 }
 
 /** The state of a Redis server if it is unusual, otherwise the lag of a replica. */
-export function ServerState({ server: { state, lagBytes } }: { server: ServerView }) {
+export function ServerState({ server: { state, lagMs } }: { server: ServerView }) {
   if (state !== 'ok')
     return <Badge tone={SERVER_STATES[state][0]}>{SERVER_STATES[state][1]}</Badge>;
-  return lagBytes === null ? null : <span class="muted">lag {formatBytes(lagBytes)}</span>;
+  return lagMs === null ? null : <span class="muted">lag {formatLatency(lagMs)}</span>;
 }
 
 /** Memory in use, with a bar if there is a limit. */

@@ -1,6 +1,12 @@
 import { expect, it } from 'vitest';
 
-import { findHeatCeiling, findPeaks, toColumnEdges, toHeatLevel, toSparklinePath } from './scales.ts';
+import {
+  findHeatCeiling,
+  findPeaks,
+  toColumnEdges,
+  toHeatLevel,
+  toSparklinePath,
+} from './scales.ts';
 
 const toLevels = (row: number[]) => row.map((rate) => toHeatLevel(rate, findHeatCeiling([row])));
 
@@ -11,7 +17,10 @@ it('gives the hottest colour to a hot spot, but not to an even load', () => {
 });
 
 it('represents a band by its busiest bucket', () => {
-  expect(findPeaks([1, 9, 0, 0], 2)).toEqual([{ bucket: 1, rate: 9 }, { bucket: 2, rate: 0 }]);
+  expect(findPeaks([1, 9, 0, 0], 2)).toEqual([
+    { bucket: 1, rate: 9 },
+    { bucket: 2, rate: 0 },
+  ]);
 });
 
 it('makes each column as wide as the time it covers', () => {

@@ -19,7 +19,10 @@ export function toHeatLevel(rate: number, ceiling: number): number {
 }
 
 /** Splits a row into equal bands and returns the busiest bucket of each, so that a narrow hot spot stays visible. */
-export function findPeaks(row: readonly number[], bands: number): { bucket: number; rate: number }[] {
+export function findPeaks(
+  row: readonly number[],
+  bands: number,
+): { bucket: number; rate: number }[] {
   const peaks: { bucket: number; rate: number }[] = [];
   for (const [bucket, rate] of row.entries()) {
     const band = Math.floor((bucket * bands) / row.length);

@@ -7,7 +7,9 @@ export interface TextPart {
 
 /** Splits a message of the broker at its double quotes, which enclose names and shell commands. */
 export function splitQuoted(message: string): TextPart[] {
+  // A final period would be left alone on a line below a long command.
   return message
+    .replace(/"\.$/, '"')
     .split(/"([^"]+)"/)
     .map((text, index): TextPart => {
       if (index % 2 === 0) return { kind: 'text', text };

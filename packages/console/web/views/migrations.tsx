@@ -10,6 +10,10 @@ import type { ClusterProps } from './cluster-page.tsx';
 
 const MIGRATION_COLUMNS: Column<MigrationView>[] = [
   { header: 'Slots', render: ({ slots }) => <span class="name">{slots}</span> },
+  {
+    header: 'Progress',
+    render: ({ slots, done }) => <Progress label={`Slots ${slots}`} done={done} />,
+  },
   { header: 'From', render: ({ from }) => <span class="address">{from}</span> },
   { header: 'To', render: ({ to }) => <span class="address">{to}</span> },
   {
@@ -25,10 +29,6 @@ const MIGRATION_COLUMNS: Column<MigrationView>[] = [
   },
   { header: 'Keys', isNumeric: true, render: ({ keys }) => formatCount(keys) },
   { header: 'Data', isNumeric: true, render: ({ bytes }) => formatBytes(bytes) },
-  {
-    header: 'Progress',
-    render: ({ slots, done }) => <Progress label={`Slots ${slots}`} done={done} />,
-  },
 ];
 
 const OPERATION_COLUMNS: Column<Operation>[] = [
@@ -80,7 +80,7 @@ function Total({ migration }: { migration: MigrationSummary }) {
   return (
     <div class="migration-total">
       <p class="row">
-        <span class="stat-value grow">{describeTimeLeft(migration)}</span>
+        <span class="stat-value">{describeTimeLeft(migration)}</span>
         <span class="muted">{pluralize(migration.slotsLeft, 'slot')} to go</span>
       </p>
       <Progress label="All migrations" done={migration.done} />

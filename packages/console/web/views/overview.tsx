@@ -157,11 +157,8 @@ function Problems({ overview: { problems, problemCount } }: { overview: Overview
   );
 }
 
-function Problem({
-  problem: { severity, cluster, message, fix, action },
-}: {
-  problem: ProblemView;
-}) {
+function Problem({ problem }: { problem: ProblemView }) {
+  const { severity, cluster, message, remediation, fix, action } = problem;
   return (
     <li class="problem">
       <Badge tone={severity}>{capitalize(severity)}</Badge>
@@ -169,8 +166,13 @@ function Problem({
         <p class="strong">
           <Message text={message} /> {cluster !== null && <span class="tag">{cluster}</span>}
         </p>
+        {remediation !== null && (
+          <p class="muted">
+            <b>In progress</b> <Message text={remediation} />
+          </p>
+        )}
         <p class="muted">
-          <Message text={fix} />
+          <b>Fix</b> <Message text={fix} />
         </p>
       </div>
       {action && <ActionButton action={action} />}

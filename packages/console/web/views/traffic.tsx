@@ -215,7 +215,9 @@ export function TotalChart({ cluster }: { cluster: string }) {
             format={formatCount}
             series={[
               { label: 'Commands/s', values: total.opsPerSecond },
-              ...(total.errorsPerSecond.some(Boolean) ? [{ label: 'Errors/s', values: total.errorsPerSecond, color: 'critical' }] : []),
+              ...(total.errorsPerSecond.some(Boolean)
+                ? [{ label: 'Errors/s', values: total.errorsPerSecond, color: 'critical' }]
+                : []),
             ]}
           />
         )}
