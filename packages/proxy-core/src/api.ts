@@ -62,6 +62,8 @@ export interface ProxyServer<Data = unknown>
   readonly standaloneAddress: string | null;
   /** The address of the replica port, or `null` if it is disabled. */
   readonly replicaAddress: string | null;
+  /** The address of the metrics port after `listen`, or `null` if it is disabled. */
+  readonly metricsAddress: string | null;
   /** The number of connected clients. */
   readonly clientCount: number;
   /** The epoch of the routing metadata, or 0 if none has been received. */
@@ -83,8 +85,8 @@ export interface ProxyServer<Data = unknown>
    */
   handle(stream: Duplex, options?: HandleOptions<Data>): void;
   /**
-   * Returns the proxy's own statistics, as in INFO, without querying any server. The gauges of worker threads can be
-   * 100 ms old.
+   * Returns the proxy's statistics without querying any server. The gauges of worker threads can be 100 ms old, and
+   * the figures of the servers about a second. `formatProxyMetrics` turns the result into Prometheus metrics.
    */
   stats(): ProxyStats;
   /**

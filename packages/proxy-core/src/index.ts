@@ -31,4 +31,6 @@ export type { Authenticate, Login } from './session/authenticator.ts';
 export type { SocketKind } from './sockets/transport.ts';
 export type { SlowLogSettings } from './stats/slow-log.ts';
 export type { BackendStats } from './stats/proxy-stats.ts';
-export type { ProxyStats } from './stats/stats-snapshot.ts';
+export { formatProxyMetrics, PROXY_METRICS } from './stats/proxy-metrics.ts';
+export type { BackendLoad, NodeStats, ProxyStats } from './stats/stats-snapshot.ts';
+export type { FamilyStats, RequestStats } from './stats/traffic-counters.ts';

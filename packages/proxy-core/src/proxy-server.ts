@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
+import type { MetricsServer } from '@undermoon/runtime/node';
 import type { ProxyEvents, ProxyServer } from './api.ts';
 import { formatUrl } from './routing/port-addresses.ts';
 import type { PortKind } from './routing/connection-label.ts';
@@ -25,7 +26,9 @@ import { installMetadata, type ProxyMetadata } from './control/set-metadata.ts';
 import { type HandleOptions, parseHandleArguments } from './options/handle-options.ts';
 import { checkOptionNames } from './options/option-names.ts';
 import { LoopObserver } from './serving/loop-observer.ts';
-import { createSnapshot, type ProxyStats } from './stats/stats-snapshot.ts';
+import { getAnnouncedMetricsAddress, openMetricsPort } from './serving/metrics-port.ts';
+import { getInitialPrincipal } from './auth/principal.ts';
+import { createSnapshot, NO_NODE_STATS, type ProxyStats } from './stats/stats-snapshot.ts';
 import { EventHub } from './threads/event-hub.ts';
 import { ControlSignal } from './event-loop/control-signal.ts';
 import { LoopCounters } from './stats/loop-counters.ts';
@@ -87,6 +90,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   #running: Running | null = null;
   #plugins: readonly Plugin[] = [];
   #upstream: UpstreamWatcher | null = null;
+  #metrics: MetricsServer | null = null;
   #nextSessionId = 1;
   /**
    * Clients of the standalone port address each other by id across proxies. A random offset keeps the ids of proxies
@@ -130,6 +134,10 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     return this.#ports.addresses.replicaAddress;
   }
 
+  get metricsAddress(): string | null {
+    return this.#metrics?.address ?? null;
+  }
+
   get clientCount(): number {
     return this.#running?.loops.clientCount ?? 0;
   }
@@ -158,16 +166,17 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       this.#plugins = await loadPlugins(this.#options.plugins);
       dataLoop.transports = await chooseTransports(sockets, dataLoop.arena);
       extra = await this.#startThreads(dataLoop.transports);
+      this.#metrics = await openMetricsPort(this.#options, () => this.stats());
       await this.#ports.listen(dataLoop.transports);
     } catch (error) {
       this.#isStarted = false;
       this.#upstream?.stop();
-      await terminateThreads(extra?.threads ?? []);
+      await Promise.all([this.#metrics?.close(), terminateThreads(extra?.threads ?? [])]);
       throw error;
     }
     if (this.#isClosed || this.#closing !== null) {
       this.#ports.close();
-      await terminateThreads(extra.threads);
+      await Promise.all([this.#metrics?.close(), terminateThreads(extra.threads)]);
       throw new ProxyError('CLOSED', 'the proxy was closed during startup');
     }
     this.#run(dataLoop, extra);
@@ -177,6 +186,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     );
     const logFields = {
       ...Object.fromEntries(enabledPorts),
+      ...(this.#metrics !== null && { metricsAddress: this.#metrics.address }),
       sockets: kind,
       tls: this.#network.tls.mode,
     };
@@ -205,7 +215,13 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   }
 
   stats(): ProxyStats {
-    return createSnapshot(this.#stats(), this.epoch);
+    const { expiresAt } = this.#network.tls;
+    return createSnapshot(this.#stats(), this.#running?.loops.traffic() ?? [], {
+      ...(this.#running?.control.getStats() ?? NO_NODE_STATS),
+      epoch: this.epoch,
+      version: manifest.version,
+      certificateExpiresAt: expiresAt === null ? null : Math.floor(expiresAt / 1000),
+    });
   }
 
   async close(options: { drainTimeoutMs?: number } = {}): Promise<void> {
@@ -236,7 +252,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
 
   /** Emits `close` after all other events, and outside the promise, which a listener that throws must not reject. */
   async #emitClose(threadsEnded: Promise<void> | undefined): Promise<void> {
-    await threadsEnded;
+    await Promise.all([threadsEnded, this.#metrics?.close()]);
     await new Promise<void>((resolve) => {
       process.nextTick(() => {
         resolve();
@@ -405,6 +421,13 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       getDefaultRules: () => options.users.defaultUser.rules,
       onShutdown: () => this.#onShutdown(),
       stats: () => this.#stats(),
+      getReportSource: () => ({
+        stats: this.stats(),
+        traffic: this.#running?.loops.traffic() ?? [],
+        uptimeMs: Math.round(options.clock.monotonicMs() - this.#startedMs),
+        hasPassword: getInitialPrincipal(options).user === null,
+        metricsAddress: getAnnouncedMetricsAddress(this.metricsAddress, announceAddress),
+      }),
       queryLoops: (request, callback) => this.#running?.loops.query(request, callback),
       installUsers: async (users, realm) => this.#running?.loops.installUsers(users, realm),
       resetStats: () => this.#resetStats(),

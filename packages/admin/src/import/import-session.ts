@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import { type ClusterName, estimateCopiedFraction, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 import {
   SharedSource,
   startSlotTransfer,
@@ -15,7 +15,6 @@ import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges } from '@undermoon/slots';
 
 import { AdminError, type AdminErrorCode } from '../errors.ts';
-import { estimateCopiedFraction } from '@undermoon/cluster-meta';
 import type { NodeAccess } from '../node-probe.ts';
 import { unlessAborted } from '../abort.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';

@@ -12,6 +12,7 @@ import {
   type JsonOutcome,
   nullable,
   objectOf,
+  omissible,
   oneOf,
   readJsonText,
   scalar,
@@ -136,6 +137,8 @@ export interface ProxyReport {
   readonly coveredSlots: number;
   /** Time since a coordinator last contacted the proxy, or `null` if none has. */
   readonly coordinatorSeenMs: number | null;
+  /** Where the proxy serves `/metrics`. Absent if it does not. */
+  readonly metricsAddress?: NodeAddress | undefined;
   readonly threadCount: number;
   /** The resident memory of the proxy process. */
   readonly residentBytes: number;
@@ -271,6 +274,7 @@ const REPORT = objectOf<ProxyReport>({
   epoch: ['epoch', EPOCH],
   coveredSlots: ['covered_slots', AMOUNT],
   coordinatorSeenMs: ['coordinator_seen_ms', nullable(AMOUNT)],
+  metricsAddress: ['metrics_address', omissible(ADDRESS)],
   threadCount: ['threads', AMOUNT],
   residentBytes: ['resident_bytes', AMOUNT],
   cpuSeconds: ['cpu_seconds', AMOUNT],

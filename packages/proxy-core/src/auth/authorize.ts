@@ -37,6 +37,7 @@ const UMCTL_PERMISSIONS: ReadonlyMap<string, number> = new Map([
   ['migrations', STATUS],
   ['nodeslots', STATUS],
   ['ready', STATUS],
+  ['report', STATUS],
   ['stats', STATUS],
   ['slowlog', DATA],
   ['clients', PEER],

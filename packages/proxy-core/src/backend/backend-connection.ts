@@ -7,6 +7,8 @@ import { BackendOutput } from './backend-output.ts';
 import type { PushFrames } from './push-frames.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import { COMMANDS_UNREACHABLE } from '../stats/loop-counters.ts';
+import { ALL_PROXIES } from '../stats/traffic-counters.ts';
+import { BackendMeter } from '../stats/traffic-meter.ts';
 import {
   type BackendLoss,
   handleConnectionLoss,
@@ -121,6 +123,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   /** True from a failed connection attempt until a successful one. */
   hasFailedToConnect = false;
   readonly reader: Backpressure;
+  readonly meter: BackendMeter;
   /** The mirrored users that the server has confirmed on the current socket. See `mirrored-users.ts`. */
   mirrors: WeakSet<object> = new WeakSet();
   readonly #loop: DataLoop;
@@ -151,6 +154,8 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     this.#outage = new Outage(options);
     this.reader = new Backpressure(loop.clock, options.readerWaitMs, () => this.#transport);
     this.#output = new BackendOutput(loop, this);
+    const name = options.kind.speaksUmctl ? ALL_PROXIES : options.address;
+    this.meter = new BackendMeter(loop.meter, name, !options.isDedicated);
   }
 
   get state(): State {
@@ -242,11 +247,15 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     mayRunLua = true,
   ): boolean {
     if (!this.#canAccept()) {
-      if (sink.isInternal !== true) this.options.counters[COMMANDS_UNREACHABLE]! += count;
+      if (sink.isInternal === true) return false;
+      this.options.counters[COMMANDS_UNREACHABLE]! += count;
+      this.meter.onRejected(count);
       return false;
     }
     this.#recordRequest(bytes, start, end, count);
-    this.#demux.queue.push(sink, count, canMerge);
+    const { queue, repliedCount } = this.#demux;
+    queue.push(sink, count, canMerge);
+    if (sink.isInternal !== true) this.meter.onRequest(count, repliedCount + queue.total);
     if (this.#state === 'ready') this.#append(bytes, start, end, count, -1, mayRunLua);
     else this.#waiting.add(bytes.subarray(start, end), count, this.#outage.deadlineMs);
     return true;
@@ -289,6 +298,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     this.reader.tick(this.isUnresponsive);
     if (!this.#isAwaitingHandshake && this.#waiting.isLate(nowMs)) {
       this.onLost?.();
+      this.meter.stop();
       failOldest(this, this.#demux.queue, this.#waiting.takeLate(nowMs));
       this.#afterEvent();
     }
@@ -376,7 +386,11 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   }
 
   #dispatch(buffer: Buffer, length: number): void {
-    if (this.#demux.deliver(this, buffer, length)) {
+    const demux = this.#demux;
+    const isValid = demux.deliver(this, buffer, length);
+    this.meter.onReplied(demux.repliedCount, demux.errorCount);
+    demux.errorCount = 0;
+    if (isValid) {
       this.#outage.onReply();
       this.#output.settle(this.#demux.queue.total);
     } else this.#fail('lost');
@@ -545,6 +559,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
     const sorted = planResend(this.#demux.queue.takeAll(), remains, rules);
     // Sinks may send new commands when notified of the loss. Those belong to the next connection.
     this.#demux = this.#demux.next();
+    this.meter.stop();
     this.#output.clear();
     handleConnectionLoss(this, sorted, loss, isCut);
   }

@@ -20,6 +20,7 @@ export interface BackendPoolOptions extends Omit<
 /** The shared connections to one Redis server: a fixed number per protocol version, each opened on first use. */
 export class BackendGroup {
   readonly address: NodeAddress;
+  readonly isProxy: boolean;
   /** True if the server has lost all its slots. Its connections fail as soon as a reply is overdue. */
   isFormerMaster = false;
   /** True once a redirect to the server has been followed. It may then have writes even without owning a slot. */
@@ -44,6 +45,7 @@ export class BackendGroup {
     this.address = address;
     this.#loop = loop;
     const endpoint = options.getEndpoint(address);
+    this.isProxy = endpoint.kind.speaksUmctl;
     this.#shared = {
       ...options,
       ...endpoint,
@@ -203,6 +205,7 @@ export function getBackendStats(group: BackendGroup): BackendStats {
   const unconnected = states.has('connecting') ? 'connecting' : 'idle';
   return {
     address: group.address,
+    isProxy: group.isProxy,
     state: states.has('ready') ? 'up' : isDown ? 'down' : unconnected,
     connectionCount: connections.filter((connection) => connection.state === 'ready').length,
     pendingCount: connections.reduce((sum, connection) => sum + connection.pending, 0),

@@ -6,6 +6,7 @@ import {
   COMMANDS_RETRIED,
   COMMANDS_UNREACHABLE,
 } from '../stats/loop-counters.ts';
+import type { BackendMeter } from '../stats/traffic-meter.ts';
 
 /** The reason why replies will not arrive. */
 export type BackendLoss =
@@ -46,6 +47,7 @@ export interface LossHandler<Source, Sink> extends OrderedSink {
 
 export interface Resender<Sink> {
   readonly options: { readonly counters: Float64Array };
+  readonly meter: Pick<BackendMeter, 'countErrors'>;
   /** Resends lost commands. Returns `false` if the server is unreachable. */
   resend(unit: LostUnit<Sink>): boolean;
 }
@@ -93,7 +95,10 @@ function notifyLoss<Source extends Resender<Sink>, Sink extends LossHandler<Sour
 ): void {
   const { counters } = source.options;
   const counter = loss === 'unreachable' ? COMMANDS_UNREACHABLE : COMMANDS_LOST;
-  if (sink.isInternal !== true) counters[counter] = (counters[counter] ?? 0) + count;
+  if (sink.isInternal !== true) {
+    counters[counter] = (counters[counter] ?? 0) + count;
+    source.meter.countErrors(count);
+  }
   sink.onReplyLoss(source, count, loss, isCut);
 }
 

@@ -7,6 +7,8 @@ const ERROR_MARKER = 0x2d;
 
 /** Receives reply bytes, which are valid only during the call. */
 export interface ReplyReceiver<Source> {
+  /** True for the proxy's own commands, which are not counted in the metrics. */
+  readonly isInternal?: boolean;
   /** `bytes[start, end)` completes `completed` replies and may end with the beginning of the next. */
   onReplyBytes(source: Source, bytes: Buffer, start: number, end: number, completed: number): void;
 }
@@ -19,9 +21,11 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   /** True if the bytes delivered last are an error reply or part of one. An error is always delivered on its own. */
   isError = false;
   readonly fences: ScriptFences = new ScriptFences();
-  readonly #stream = new ReplyStream();
   /** Number of replies delivered completely. */
-  #repliedCount = 0;
+  repliedCount = 0;
+  /** Number of error replies delivered since the caller last reset it. */
+  errorCount = 0;
+  readonly #stream = new ReplyStream();
 
   /** True while a reply is partially delivered. */
   get isCut(): boolean {
@@ -87,7 +91,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
         if (pos === MALFORMED) return MALFORMED;
         continue;
       }
-      const allowed = limit - this.#repliedCount;
+      const allowed = limit - this.repliedCount;
       if (allowed <= 0) return pos;
       const receiver = queue.headSink();
       if (receiver === null) return MALFORMED;
@@ -131,7 +135,8 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
         left--;
       }
       if (completed > 0) queue.take(completed);
-      this.#repliedCount += completed;
+      this.repliedCount += completed;
+      if (this.isError && receiver.isInternal !== true) this.errorCount += completed;
       // The replies before a protocol error are valid, and may complete one that was partially delivered.
       if (pos > start) receiver.onReplyBytes(source, buffer, start, pos, completed);
       if (!isValid) return MALFORMED;

@@ -228,6 +228,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.isClosed = true;
     this.#queryBuffer = null;
     this.discardOutput();
+    this.meter.close();
     this.#afterReplies = null;
     this.tracking?.end();
     this.blocked?.cancel();
@@ -285,12 +286,15 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   #dispatch(bytes: Buffer, length: number): number {
+    let consumed = length;
+    this.meter.beginBatch(this.pendingReplies);
     try {
-      return dispatch(this, bytes, 0, length);
+      consumed = dispatch(this, bytes, 0, length);
     } catch (error) {
       failClient(this, error);
-      return length;
     }
+    this.meter.endBatch(this.pendingReplies, this.#isParked);
+    return consumed;
   }
 
   /** Runs the part of a command that had to wait. */

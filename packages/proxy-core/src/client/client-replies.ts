@@ -122,7 +122,10 @@ export abstract class ClientReplies
 
   reply(bytes: Buffer): void {
     if (this.isClosed) return;
-    if (bytes[0] === ERROR_MARKER) this.context.counters[ERROR_REPLIES]!++;
+    if (bytes[0] === ERROR_MARKER) {
+      this.context.counters[ERROR_REPLIES]!++;
+      this.meter.countError(bytes, 0, bytes.length);
+    }
     if (this.#pendingReplies === 0) {
       this.context.loop.output.appendShared(this, bytes);
       return;
@@ -175,6 +178,10 @@ export abstract class ClientReplies
     if (this.isClosed) return;
     const order = this.#order;
     const isCut = completed === 0 || source.isCut;
+    // An error is always delivered on its own, but the rest of another reply can start with the same byte.
+    if (bytes[start] === ERROR_MARKER && !(order === null ? this.#isCut : order.isCutAt(source))) {
+      this.meter.countError(bytes, start, end);
+    }
     if (order === null) {
       this.context.loop.output.append(this, bytes, start, end);
       this.#isCut = isCut;
@@ -219,6 +226,9 @@ export abstract class ClientReplies
 
   reassign(source: BackendConnection, targets: readonly (BackendConnection | Buffer)[]): void {
     const order = this.#order ?? this.#enterOrder();
+    for (const target of targets) {
+      if (target instanceof Uint8Array) this.meter.countError(target, 0, target.length);
+    }
     this.settle(order.reassign(source, targets, this));
   }
 
@@ -238,8 +248,10 @@ export abstract class ClientReplies
 
   protected settle(completed: number): void {
     this.#pendingReplies -= completed;
+    this.meter.onReplies(completed);
     if (this.#pendingReplies !== 0) return;
     this.#order = null;
+    this.#isCut = false;
     this.onRepliesDrained();
   }
 

@@ -1,6 +1,7 @@
 import { SLOW_PATH, type Session } from '../session/session.ts';
 import { LargeReply, type LargeReplyTarget } from '../event-loop/large-replies.ts';
 import { CLIENTS_OVER_OUTPUT, NET_OUTPUT_BYTES } from '../stats/loop-counters.ts';
+import { ClientMeter } from '../stats/traffic-meter.ts';
 import type { ReplyTap } from '../plugins/reply-tap.ts';
 import type { ProxyContext } from '../request/proxy-context.ts';
 import { ChangedReply } from './changed-reply.ts';
@@ -17,6 +18,7 @@ const MUTED = { OFF: 1, SKIP: 2, CHANGED: 4 } as const;
 export abstract class ClientSending implements LargeReplyTarget {
   context: ProxyContext;
   readonly session: Session;
+  readonly meter: ClientMeter;
   isClosed = false;
   tap: ReplyTap | null = null;
   protected transport: Transport | null = null;
@@ -34,6 +36,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   constructor(context: ProxyContext, session: Session) {
     this.context = context;
     this.session = session;
+    this.meter = new ClientMeter(context.loop.meter, session);
   }
 
   /** Number of bytes queued for the socket or buffered behind earlier replies. */

@@ -57,6 +57,11 @@ export class ReplyOrder<Source> {
     return this.#segments[this.#first]?.isCut === true;
   }
 
+  /** Checks whether the bytes from `source` so far end in the middle of a reply. */
+  isCutAt(source: Source): boolean {
+    return this.#chains.get(source)?.open?.isCut === true;
+  }
+
   /** Starts with the replies already pending from `source`. `isCut` means that the first was partially emitted. */
   begin(source: Source, count: number, isCut: boolean): void {
     this.expect(source, count);

@@ -1,4 +1,4 @@
-import type { ClusterUser, Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import type { ClusterUser, Epoch, NodeAddress, ProxyReport, ReplEntry } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
@@ -18,6 +18,8 @@ import type {
 } from '../node/replication/replication-runner.ts';
 import type { ServerPermits } from '../event-loop/server-permits.ts';
 import type { StatsSource } from '../stats/proxy-stats.ts';
+import type { ProxyStats } from '../stats/stats-snapshot.ts';
+import type { TrafficCounters } from '../stats/traffic-counters.ts';
 import type { FormerCluster } from './former-cluster.ts';
 import type { SlotlessPeers } from './slotless-peers.ts';
 import type { UserChanges } from './user-changes.ts';
@@ -43,6 +45,8 @@ export interface ProxyControlOptions extends Connectors {
   /** Called once, after the reply to UMCTL SHUTDOWN has been written. */
   readonly onShutdown: () => void;
   readonly stats: () => StatsSource;
+  /** Returns what UMCTL REPORT needs from outside the control plane. Omitted if there are no event loops. */
+  readonly getReportSource?: () => ReportSource;
   /** Sets all counters to zero, for CONFIG RESETSTAT. */
   readonly resetStats: () => void;
   readonly replication?: Partial<ReplicationSettings>;
@@ -60,6 +64,11 @@ export interface ProxyControlOptions extends Connectors {
   readonly hasStandalonePort?: boolean;
   /** Used by UMCTL DBPREFIX. Default: only database 0. */
   readonly databaseOptions?: DatabaseOptions;
+}
+
+export interface ReportSource extends Pick<ProxyReport, 'uptimeMs' | 'hasPassword' | 'metricsAddress'> {
+  readonly stats: ProxyStats;
+  readonly traffic: readonly TrafficCounters[];
 }
 
 export interface ReplicationSettings extends Pick<

@@ -10,6 +10,8 @@ import { FormerCluster } from './former-cluster.ts';
 import { SlotlessPeers } from './slotless-peers.ts';
 import { SpareRoutes } from './spare-routes.ts';
 import { StartupWait } from './startup-wait.ts';
+import type { NodeStats } from '../stats/stats-snapshot.ts';
+import { getNodeStats } from './node-report.ts';
 import { executeInfo } from './proxy-info.ts';
 import { isHealthy } from './readiness.ts';
 import { STORE_SETTINGS, storeRedisSettings } from './redis-settings.ts';
@@ -69,6 +71,8 @@ export interface ProxyControl {
   onTableChange(listener: (table: RoutingTable) => void): void;
   /** True if the proxy is ready and each local server is a master or a connected replica. */
   readonly isHealthy: boolean;
+  /** Returns the cached state of the cluster, the local servers and the migrations. */
+  getStats(): NodeStats;
   start(): void;
   /** Stops monitoring. The servers keep their roles. */
   destroy(): void;
@@ -102,6 +106,7 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
     get isHealthy() {
       return isHealthy(state);
     },
+    getStats: () => getNodeStats(state),
     onTableChange(listener) {
       listeners.push(listener);
     },

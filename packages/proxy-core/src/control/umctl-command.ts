@@ -12,6 +12,7 @@ import { writeNodeSlots } from '../routing/replica-slots.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { getAssignmentEpoch, handleHeartbeat } from './failover-commands.ts';
 import { writeClusterForSpare } from './spare-routes.ts';
+import { writeReport } from './node-report.ts';
 import { isReady } from './readiness.ts';
 import { setCluster, setRepl } from './metadata-commands.ts';
 import { decodeArg, decodeArgs, writeError } from './command-args.ts';
@@ -93,6 +94,8 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
       return writeDatabasePrefix(state, call);
     case 'STATS':
       return writeStats(writer);
+    case 'REPORT':
+      return writeReport(state, writer);
     case 'SHUTDOWN':
       return shutDown(state, writer);
     case 'CANCELMGR':

@@ -47,7 +47,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   const { signal, loop, monitor, sampler } = client.context;
   if (signal.sequence[0] !== signal.seen) signal.drain();
   const { scanner, heads } = loop;
-  const { session } = client;
+  const { session, meter } = client;
   let pos = start;
   let runStart = start;
   let runCount = 0;
@@ -107,6 +107,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       isHooked = usesPlugins(client);
       isAccepting = client.isAccepting;
     }
+    if (target >= 0) meter.count(isByHead ? heads.id : session.lastCommand);
     if (--sampler.countdown === 0) sampleCommand(client, bytes, pos, end);
     pos = end;
   }
@@ -196,12 +197,14 @@ function dispatchSlow(client: Client, scanner: RequestScanner, span: Span): bool
   if (delayLogin(client, scanner, span.bytes)) return false;
   const { counters } = client.context;
   counters[COMMANDS_PROCESSED]!++;
+  client.meter.beginCommand(lookupCommand(span.bytes, scanner.argStart[0]!, scanner.argEnd[0]!));
   const denial = authorize(client, scanner, span.bytes);
   let isDone = true;
   if (usesPlugins(client)) isDone = runWithPlugins(client, scanner, span, denial, execute);
   else if (denial === null) isDone = execute(client, scanner, span);
   else deny(client, scanner, span, denial);
   if (!isDone) counters[COMMANDS_PROCESSED]!--;
+  client.meter.endCommand(isDone);
   return isDone;
 }
 

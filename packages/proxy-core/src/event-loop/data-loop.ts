@@ -9,6 +9,7 @@ import { LargeReplies } from './large-replies.ts';
 import { RequestBatcher } from './request-batching.ts';
 import { ServerPermits } from './server-permits.ts';
 import { FlushList, type TurnEnd, type TurnFlush } from './turn-flush.ts';
+import { TrafficMeter } from '../stats/traffic-meter.ts';
 import { Arena } from '../sockets/slab.ts';
 import { DataEventTransports } from '../sockets/stream-transport.ts';
 import { connectWithTls } from '../sockets/tls-transport.ts';
@@ -43,6 +44,7 @@ export class DataLoop implements TurnEnd {
   /** Set only while slots migrate from or to an undermoon 0.6 proxy. */
   arriving: ArrivingKeys | null = null;
   readonly latency: LatencyMonitor;
+  readonly meter: TrafficMeter;
   /** Remaining output budget that clients can borrow beyond their own limits. */
   spareOutputBytes: number;
   /** Monotonic time of the last tick: precise enough for timeouts, and free to read. */
@@ -70,6 +72,7 @@ export class DataLoop implements TurnEnd {
     this.clock = options.clock;
     this.requests = new RequestBatcher(options.clock);
     this.latency = new LatencyMonitor(options.latencyMonitorThresholdMs ?? 0, options.clock);
+    this.meter = new TrafficMeter(options.clock);
     this.spareOutputBytes = options.outputSharedBytesMax ?? 0;
     this.nowMs = options.clock.monotonicMs();
   }
@@ -107,5 +110,6 @@ export class DataLoop implements TurnEnd {
     this.#isTicking = true;
     this.runningMs += Math.min(sinceLastMs, COUNTED_TICK_MS_MAX);
     this.nowMs = nowMs;
+    this.meter.tick();
   }
 }

@@ -41,6 +41,15 @@ export const PROXY_OPTIONS = {
     isListener: true,
     doc: 'Address of a readiness port for TCP probes and load balancers. It is open only while the proxy is ready and each of its Redis servers is a master or a connected replica. Connections are closed immediately.',
   },
+  metrics_address: {
+    option: 'metricsAddress',
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'disabled',
+    isListener: true,
+    doc: 'Address at which Prometheus metrics are served as `GET /metrics`, over plain HTTP without authentication. They contain no key or user names.',
+  },
   announce_address: {
     option: 'announceAddress',
     type: 'address',

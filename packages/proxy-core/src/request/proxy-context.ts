@@ -16,6 +16,7 @@ import type { ScriptCache } from '../session/script-cache.ts';
 import type { Session } from '../session/session.ts';
 import type { TopicKind } from '../session/subscriptions.ts';
 import type { TopicRegistry } from '../session/topic-registry.ts';
+import type { ClientMeter } from '../stats/traffic-meter.ts';
 import type { SlowLog } from '../stats/slow-log.ts';
 import type { TrafficSampler } from '../stats/traffic-sampler.ts';
 import type { ProxyOptions } from '../options/options.ts';
@@ -376,6 +377,7 @@ export interface LocalClient extends Replying {
 /** A client as seen by the code that runs its commands. */
 export interface Client extends LocalClient, Waiting, ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
+  readonly meter: ClientMeter;
   /** Position in the event loop's client list. Only that list may set it. */
   listIndex: number;
   /** The client's address as "host:port", or "?:0" after it has disconnected. */

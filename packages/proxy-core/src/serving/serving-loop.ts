@@ -65,6 +65,7 @@ import { MigrationNotifier } from './migration-notifier.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 import { TrackingClients } from '../request/client-tracking.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
+import type { TrafficCounters } from '../stats/traffic-counters.ts';
 import { HandedStream } from '../sockets/duplex-transport.ts';
 import { RejectedClients } from '../sockets/listener.ts';
 import { TlsAcceptor } from '../sockets/tls-acceptor.ts';
@@ -364,6 +365,11 @@ export class ServingLoop {
 
   pubsubStats(): PubsubStats {
     return this.#pubsub.stats();
+  }
+
+  get traffic(): TrafficCounters {
+    const { clients, backends } = this.#contexts.cluster.loop.meter;
+    return { clients, backends };
   }
 
   backendStats(): readonly BackendStats[] {

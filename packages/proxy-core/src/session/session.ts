@@ -122,6 +122,8 @@ export class Session {
   isPeerLink = false;
   /** Set if the client is another proxy that asked for redirects, even if clients of this port never get them. */
   isRedirected = false;
+  /** Set if the client is another proxy or the control plane, and has logged in as such. Set by `logIn`. */
+  isSystemUser = false;
   /** Set after MONITOR. */
   isMonitor = false;
   /** The id of the last command. Negative if there was none or if it is not in the command table. */
@@ -198,6 +200,7 @@ export class Session {
     this.#principal = isUnknown ? getAnonymousPrincipal(this.#auth) : principal;
     this.#countIn(user?.usage ?? null, 0);
     const { grant } = this.#principal;
+    this.isSystemUser = hasPermissions(this.#principal, PERMISSION.INTERNAL);
     this.data = grant?.data;
     this.tenant = grant?.tenant ?? null;
     this.select(this.database, this.databasePrefix);

@@ -2,6 +2,8 @@
 export interface BackendStats {
   /** The backend's address as "host:port". */
   readonly address: string;
+  /** True for another proxy, false for a Redis server. */
+  readonly isProxy: boolean;
   /** 'up' if a connection is open, 'down' if the last attempt failed, and 'idle' if no command has needed one. */
   readonly state: 'up' | 'down' | 'connecting' | 'idle';
   /** Number of open connections that clients share. */
@@ -85,6 +87,7 @@ function combineStats(left: BackendStats, right: BackendStats): BackendStats {
   const states = [left.state, right.state];
   return {
     address: left.address,
+    isProxy: left.isProxy,
     state:
       (['up', 'down', 'connecting'] as const).find((state) => states.includes(state)) ?? 'idle',
     connectionCount: left.connectionCount + right.connectionCount,

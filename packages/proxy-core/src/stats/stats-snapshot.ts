@@ -1,11 +1,60 @@
+import type { BackendTraffic, MigrationProgress, ServerState } from '@undermoon/cluster-meta';
 import * as counter from './loop-counters.ts';
-import type { BackendStats, StatsSource } from './proxy-stats.ts';
+import { addCounts, type BackendStats, type StatsSource } from './proxy-stats.ts';
+import {
+  ALL_PROXIES,
+  readBackend,
+  readRequests,
+  type RequestStats,
+  type TrafficCounters,
+} from './traffic-counters.ts';
+
+/** What a proxy knows as a node of an undermoon cluster. In upstream mode, all of it is `null` or empty. */
+export interface NodeStats {
+  /** `null` if the proxy is not in a cluster. */
+  readonly cluster: string | null;
+  /** The slots of the whole cluster that have no owner or are down; `null` outside a cluster. */
+  readonly unavailableSlots: number | null;
+  /** Time since a coordinator last contacted the proxy, or `null` if none has. */
+  readonly coordinatorSeenMs: number | null;
+  /** The Redis servers whose roles this proxy manages. */
+  readonly servers: readonly ServerState[];
+  /** Outgoing slot migrations, and those incoming from undermoon 0.6. */
+  readonly migrations: readonly MigrationProgress[];
+}
+
+export const NO_NODE_STATS: NodeStats = {
+  cluster: null,
+  unavailableSlots: null,
+  coordinatorSeenMs: null,
+  servers: [],
+  migrations: [],
+};
+
+/** The traffic to one Redis server, or to all other proxies together. */
+export interface BackendLoad extends BackendTraffic {
+  /** The address of the server, or `proxies`. */
+  readonly backend: string;
+  /** Number of open connections that clients share. */
+  readonly connectionCount: number;
+  /** Number of commands in flight on them. */
+  readonly pendingCount: number;
+}
 
 /**
  * The result of `ProxyServer.stats()`: plain data, summed over all threads. Fields whose names end in `Total` are
- * counters since startup or the last CONFIG RESETSTAT. The others are current values.
+ * counters since startup, and the others are current values. CONFIG RESETSTAT resets the counters, except for those in
+ * `requests` and `backendLoad`.
  */
-export interface ProxyStats {
+export interface ProxyStats extends NodeStats {
+  /** The version of undermoon. */
+  readonly version: string;
+  /** When the TLS certificate or one of its CAs expires, in Unix seconds; `null` without TLS. */
+  readonly certificateExpiresAt: number | null;
+  /** Requests, errors and latency as clients see them. The sum over all proxies counts each command once. */
+  readonly requests: RequestStats;
+  /** Requests, errors and latency by backend, including the commands that other proxies have forwarded. */
+  readonly backendLoad: readonly BackendLoad[];
   /** Whole seconds since the proxy was created. */
   readonly uptimeSeconds: number;
   /** The epoch of the routing metadata, or 0 if there is none. */
@@ -30,7 +79,7 @@ export interface ProxyStats {
     /** Clients that were disconnected for not reading their replies. */
     readonly overOutputLimitTotal: number;
   };
-  /** Commands from clients. */
+  /** Commands from all connections, including those of coordinators and other proxies. */
   readonly commands: {
     readonly processedTotal: number;
     /** Error replies from the proxy itself. Errors that it relays from a server are not counted. */
@@ -78,11 +127,17 @@ export interface ProxyStats {
   readonly threads: readonly { readonly clients: number }[];
 }
 
-export function createSnapshot(source: StatsSource, epoch: number): ProxyStats {
+export function createSnapshot(
+  source: StatsSource,
+  traffic: readonly TrafficCounters[],
+  own: NodeStats & Pick<ProxyStats, 'epoch' | 'version' | 'certificateExpiresAt'>,
+): ProxyStats {
   const { count, dedicated, pubsub } = source;
   return {
+    ...own,
     uptimeSeconds: source.uptimeSeconds,
-    epoch,
+    requests: readRequests(traffic),
+    backendLoad: listBackendLoad(source.backends, own.servers, traffic),
     clients: {
       connected: source.connectedClients,
       max: source.connectionsMax,
@@ -128,4 +183,18 @@ export function createSnapshot(source: StatsSource, epoch: number): ProxyStats {
     backends: source.backends.map((backend) => ({ ...backend })),
     threads: source.loopClients.map((clients) => ({ clients })),
   };
+}
+
+function listBackendLoad(
+  backends: readonly BackendStats[],
+  servers: readonly ServerState[],
+  traffic: readonly TrafficCounters[],
+): readonly BackendLoad[] {
+  const idle = { connectionCount: 0, pendingCount: 0 };
+  const gauges = new Map<string, typeof idle>(servers.map(({ address }) => [address, idle]));
+  for (const { address, isProxy, connectionCount, pendingCount } of backends) {
+    const name = isProxy ? ALL_PROXIES : address;
+    gauges.set(name, addCounts(gauges.get(name) ?? idle, { connectionCount, pendingCount }));
+  }
+  return [...gauges].map(([backend, own]) => ({ backend, ...own, ...readBackend(traffic, backend) }));
 }

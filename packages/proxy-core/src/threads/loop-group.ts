@@ -4,6 +4,7 @@ import type { RoutingTable } from '../routing/routing-table.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import { ClientBalancer, type ClientBalancerParts, countThreadClients } from './client-balancer.ts';
 import type { LoopCounters } from '../stats/loop-counters.ts';
+import type { TrafficCounters } from '../stats/traffic-counters.ts';
 import type { LoopBroadcaster } from './loop-broadcaster.ts';
 import type { LoopThread } from './loop-thread.ts';
 import type { ServingLoop } from '../serving/serving-loop.ts';
@@ -108,6 +109,10 @@ export class LoopGroup {
     return this.#threads.length === 0
       ? own
       : mergeBackends([own, ...this.#threads.map(({ stats }) => stats.backends)]);
+  }
+
+  traffic(): readonly TrafficCounters[] {
+    return [this.#own.traffic, ...this.#threads.flatMap(({ stats }) => stats.traffic ?? [])];
   }
 
   dedicatedStats(): DedicatedStats {

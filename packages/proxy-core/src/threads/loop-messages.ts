@@ -7,6 +7,7 @@ import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import type { ControlSession } from '../control/control-state.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
+import type { TrafficCounters } from '../stats/traffic-counters.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
 import type { ClientChange, ClientSnapshot } from '../serving/loop-observer.ts';
 import type { SharedTable } from '../routing/shared-table.ts';
@@ -110,6 +111,8 @@ export interface LoopStats {
   readonly backends: readonly BackendStats[];
   readonly dedicated: DedicatedStats;
   readonly pubsub: PubsubStats;
+  /** Views of shared memory, so their values are always current. */
+  readonly traffic?: TrafficCounters;
 }
 
 export interface AdminRequest {

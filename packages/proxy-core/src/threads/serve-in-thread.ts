@@ -240,17 +240,20 @@ class ThreadLoop {
 /** Periodically reports backend connection statistics to the control loop, for INFO. */
 function reportStats(serving: ServingLoop, report: (message: MessageFromWorker) => void): void {
   let last = '';
-  setInterval(() => {
+  const send = (): void => {
+    const { traffic } = serving;
     const stats = {
       backends: serving.backendStats(),
       dedicated: serving.dedicatedStats(),
       pubsub: serving.pubsubStats(),
     };
-    const text = JSON.stringify(stats);
+    const text = JSON.stringify([stats, ...traffic.backends.keys()]);
     if (text === last) return;
     last = text;
-    report({ kind: 'stats', ...stats });
-  }, STATS_INTERVAL_MS);
+    report({ kind: 'stats', ...stats, traffic });
+  };
+  send();
+  setInterval(send, STATS_INTERVAL_MS);
 }
 
 /** Creates a logger that forwards its entries to the control loop. */

@@ -16,6 +16,7 @@ import { UserChanges } from '../control/user-changes.ts';
 import { REFRESH_TOPOLOGY } from '../request/refresh-topology.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import { getProxyRole } from '../stats/proxy-role.ts';
+import { NO_NODE_STATS, type NodeStats } from '../stats/stats-snapshot.ts';
 import { buildUpstreamTable, UPSTREAM_NAME } from './upstream-table.ts';
 import type { UpstreamWatcher } from './upstream-watcher.ts';
 
@@ -41,6 +42,10 @@ export class UpstreamControl implements ProxyControl {
 
   get isHealthy(): boolean {
     return this.#watcher.isHealthy;
+  }
+
+  getStats(): NodeStats {
+    return NO_NODE_STATS;
   }
 
   onTableChange(listener: (table: RoutingTable) => void): void {

@@ -30,3 +30,8 @@ export function dropReached(backlog: Backlog, replica: Position): Backlog {
   if (reached === undefined) return backlog;
   return { reachedAt: reached.at, pending: backlog.pending.slice(index + 1) };
 }
+
+/** Returns the age of the oldest sampled position that the replica has not confirmed, for monitoring. */
+export function getLagMs({ pending: [oldest] }: Backlog, at: number): number {
+  return oldest === undefined ? 0 : Math.max(0, Math.round(at - oldest.at));
+}

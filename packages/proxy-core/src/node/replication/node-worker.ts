@@ -3,6 +3,7 @@ import {
   findBackendInfo,
   type ReplEntry,
   type ServerHealth,
+  type ServerState,
   UNTRACKED,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
@@ -10,6 +11,7 @@ import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
 import type { ServerPermits } from '../../event-loop/server-permits.ts';
 import type { MasterPosition } from '../lease/position.ts';
+import { getLagMs } from '../lease/replica-lag.ts';
 import { parseReading } from '../lease/server-sample.ts';
 import { ShardRunner, type ShardRunnerOptions, type ShardServer } from '../lease/shard-runner.ts';
 import { getServingMode, isWrongRun, mayPromote } from '../lease/shard-state.ts';
@@ -30,6 +32,7 @@ import {
 } from './replication.ts';
 import { checkTlsReplication, readContents } from './server-queries.ts';
 import { ServerSettings } from './server-settings.ts';
+import { UsageCache } from './server-usage.ts';
 
 export interface NodeWorkerOptions extends DataGuardOptions, ShardRunnerOptions {
   /** Interval between role checks of a healthy server. */
@@ -70,6 +73,7 @@ export class NodeWorker {
   readonly settings: ServerSettings;
   readonly #options: NodeWorkerOptions;
   readonly #client: RedisControlClient;
+  readonly #usage: UsageCache;
   #desired: NodeAssignment;
   #observed: ObservedRole = NOT_OBSERVED;
   #contents: ServerContents = UNKNOWN_CONTENTS;
@@ -107,6 +111,7 @@ export class NodeWorker {
       onDown: () => this.#onDown(),
     });
     this.settings = new ServerSettings(this.#client, options);
+    this.#usage = new UsageCache(this.#client, options.clock, options.checkIntervalMs / 2);
     this.guard = new DataGuard(desired, this.#client, options, () => this.#onTrustChange());
     this.#applyPeer();
   }
@@ -139,6 +144,14 @@ export class NodeWorker {
       hasDataLoss: state === 'data-loss',
       isUnresponsive: problem === 'unresponsive',
       ...(this.guard.lacksRunId && { lacksRunId: true }),
+    };
+  }
+
+  get load(): Pick<ServerState, 'lagMs' | 'usage'> {
+    const backlog = this.#desired.role === 'master' ? this.shard?.state.replica.backlog : undefined;
+    return {
+      lagMs: backlog === undefined ? null : getLagMs(backlog, this.#options.now()),
+      usage: this.#observed.kind === 'unreachable' ? null : this.#usage.usage,
     };
   }
 
@@ -330,6 +343,7 @@ export class NodeWorker {
     if (this.#client.isConnected) return true;
     // The next connection may lead to a restarted server.
     this.settings.forget();
+    this.#usage.forget();
     const opened = await this.#client.connect();
     if (opened.ok) {
       this.#connection = 'accepted';
@@ -390,6 +404,7 @@ export class NodeWorker {
       this.#client.request(['ROLE']),
       readContents(this.#client, leaseMs !== null && durability !== 'async'),
       this.settings.refresh(),
+      this.#usage.refresh(),
     ]);
     this.#contents = contents;
     this.#sampledAt = contents.keyCount === null ? null : requestedAt;

@@ -5,6 +5,7 @@ import type {
   NodeAddress,
   RedisSettings,
   ReplEntry,
+  ServerState,
 } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
@@ -119,6 +120,11 @@ export class ReplicationRunner {
     return [...masters, ...replicas].map(
       (desired) => this.#workers.get(desired.nodeAddress)?.status ?? getIdleStatus(desired),
     );
+  }
+
+  /** Returns the cached figures about a server that only monitoring needs. */
+  getLoad(server: NodeAddress): Pick<ServerState, 'lagMs' | 'usage'> {
+    return this.#workers.get(server)?.load ?? { lagMs: null, usage: null };
   }
 
   /** Returns the part of the reply to UMCTL HEARTBEAT that describes the servers. */

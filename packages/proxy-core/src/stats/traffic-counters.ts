@@ -1,0 +1,111 @@
+// The layout of the arrays in which an event loop counts requests, errors and latencies. They are in shared memory, so
+// the main thread reads them without a message. They are never reset.
+import {
+  type BackendTraffic,
+  type ErrorClass,
+  LATENCY_BOUNDS_MS,
+  type LatencyHistogram,
+} from '@undermoon/cluster-meta';
+import { FAMILY_NAMES, INTERNAL_FAMILY } from './command-families.ts';
+import { ERROR_CLASSES } from './error-classes.ts';
+
+/** The fields of a row. A backend has one row, and the clients have one for each command family. */
+export const REQUESTS = 0;
+export const ERRORS = 1;
+const LATENCY_SUM = 2;
+const BUCKETS = 3;
+export const ROW_LENGTH: number = BUCKETS + LATENCY_BOUNDS_MS.length + 1;
+
+/** In the array of the clients, the rows are followed by one counter for each error class. */
+export const CLASS_ERRORS: number = FAMILY_NAMES.length * ROW_LENGTH;
+export const CLIENTS_LENGTH: number = CLASS_ERRORS + ERROR_CLASSES.length;
+
+/** The name under which all other proxies count as one backend, because there can be a thousand of them. */
+export const ALL_PROXIES = 'proxies';
+
+/** The counters of one event loop. */
+export interface TrafficCounters {
+  readonly clients: Float64Array;
+  /** By the address of a server, or `ALL_PROXIES`. */
+  readonly backends: ReadonlyMap<string, Float64Array>;
+}
+
+/** The commands of one family that clients have sent to this proxy since it started. */
+export interface FamilyStats {
+  /**
+   * A group of the Redis command reference, such as `string` or `hash`; `blocking` for commands that can block; or
+   * `other` for module, plugin and unknown commands. `mixed` has only errors: those of clients that had commands of
+   * several families in flight.
+   */
+  readonly family: string;
+  readonly requestsTotal: number;
+  readonly errorsTotal: number;
+  /** From reading a pipeline of commands to its last reply. Empty for `blocking`. */
+  readonly latency: LatencyHistogram;
+}
+
+/** The commands that clients have sent to this proxy, without UMCTL and those that other proxies have forwarded. */
+export interface RequestStats {
+  readonly families: readonly FamilyStats[];
+  /** The error replies by class, whether they come from a server or from the proxy. */
+  readonly errors: Readonly<Partial<Record<ErrorClass, number>>>;
+  /** The latency of all families together. */
+  readonly latency: LatencyHistogram;
+}
+
+export function createCounters(length: number): Float64Array {
+  return new Float64Array(new SharedArrayBuffer(length * Float64Array.BYTES_PER_ELEMENT));
+}
+
+/** Records `count` commands with this latency in the row that starts at `row`. */
+export function addLatency(counters: Float64Array, row: number, ms: number, count: number): void {
+  let bucket = 0;
+  while (bucket < LATENCY_BOUNDS_MS.length && ms > LATENCY_BOUNDS_MS[bucket]!) bucket++;
+  counters[row + BUCKETS + bucket]! += count;
+  counters[row + LATENCY_SUM]! += ms * count;
+}
+
+// Cold path: once per call of `stats()`.
+/** Sums the client counters of all event loops. */
+export function readRequests(loops: readonly TrafficCounters[]): RequestStats {
+  const sums = sumArrays(
+    loops.map(({ clients }) => clients),
+    CLIENTS_LENGTH,
+  );
+  const rows = FAMILY_NAMES.map((family, index) => ({
+    family,
+    row: sums.subarray(index * ROW_LENGTH, (index + 1) * ROW_LENGTH),
+  })).filter((_, index) => index !== INTERNAL_FAMILY);
+  const total = sumArrays(
+    rows.map(({ row }) => row),
+    ROW_LENGTH,
+  );
+  return {
+    families: rows.map(({ family, row }) => ({ family, ...readRow(row) })),
+    errors: Object.fromEntries(ERROR_CLASSES.map((name, i) => [name, sums[CLASS_ERRORS + i]])),
+    latency: readRow(total).latency,
+  };
+}
+
+// Cold path: once per call of `stats()`.
+/** Sums the counters of one backend over all event loops. */
+export function readBackend(loops: readonly TrafficCounters[], name: string): BackendTraffic {
+  const rows = loops.map(({ backends }) => backends.get(name));
+  return readRow(sumArrays(rows, ROW_LENGTH));
+}
+
+// Cold path: once per call of `stats()`.
+function readRow(row: Float64Array): BackendTraffic {
+  return {
+    requestsTotal: row[REQUESTS]!,
+    errorsTotal: row[ERRORS]!,
+    latency: { counts: Array.from(row.subarray(BUCKETS)), sumMs: row[LATENCY_SUM]! },
+  };
+}
+
+// Cold path: once per call of `stats()`.
+function sumArrays(arrays: readonly (Float64Array | undefined)[], length: number): Float64Array {
+  const sums = new Float64Array(length);
+  for (const array of arrays) for (let i = 0; i < length; i++) sums[i]! += array?.[i] ?? 0;
+  return sums;
+}

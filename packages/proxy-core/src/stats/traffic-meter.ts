@@ -1,0 +1,291 @@
+// Counts every request and error, and times a sample of the batches: reading the clock costs more than routing a command.
+import type { Clock } from '@undermoon/runtime';
+import {
+  BLOCKING_FAMILY,
+  FAMILY_NAMES,
+  getCommandFamily,
+  INTERNAL_FAMILY,
+  MIXED_FAMILY,
+} from './command-families.ts';
+import { classifyError } from './error-classes.ts';
+import {
+  addLatency,
+  CLASS_ERRORS,
+  CLIENTS_LENGTH,
+  createCounters,
+  ERRORS,
+  REQUESTS,
+  ROW_LENGTH,
+  type TrafficCounters,
+} from './traffic-counters.ts';
+
+/** Up to this many batches per tick are all timed. Under load, the number of samples stays near it. */
+const SAMPLES_PER_TICK = 64;
+/** Limits the batches of one event loop that are timed at once. */
+const TIMERS_MAX = 1024;
+/** Limits the counters that are kept for former servers, as the addresses of an upstream can keep changing. */
+const BACKENDS_MAX = 2048;
+
+/** Picks batches at random, at an interval that follows the load. */
+class BatchSampler {
+  #interval = 1;
+  #countdown = 1;
+  #samples = 0;
+
+  /** Returns the number of batches that this one stands for, or 0 if it is not to be timed. */
+  take(): number {
+    if (--this.#countdown > 0) return 0;
+    const weight = this.#interval;
+    if (++this.#samples % SAMPLES_PER_TICK === 0) this.#interval *= 2;
+    this.#draw();
+    return weight;
+  }
+
+  tick(): void {
+    if (this.#samples < SAMPLES_PER_TICK / 2 && this.#interval > 1) {
+      this.#interval >>= 1;
+      this.#draw();
+    }
+    this.#samples = 0;
+  }
+
+  /** A geometric distribution has no memory, so every batch is equally likely even in a periodic workload. */
+  #draw(): void {
+    const interval = this.#interval;
+    const skipped = interval === 1 ? 0 : Math.log(1 - Math.random()) / Math.log(1 - 1 / interval);
+    this.#countdown = (1 + skipped) | 0;
+  }
+}
+
+/** A client's batch of commands that is being timed. */
+class BatchTimer {
+  /** The number of commands of each family. */
+  readonly counts = new Int32Array(FAMILY_NAMES.length);
+  weight = 0;
+  startMs = Number.NaN;
+  /** The batch is complete when the client has had this many replies. */
+  dueAt = 0;
+  next: BatchTimer | null = null;
+}
+
+/** The request, error and latency counters of one event loop. */
+export class TrafficMeter implements TrafficCounters {
+  readonly clients: Float64Array = createCounters(CLIENTS_LENGTH);
+  readonly backends: Map<string, Float64Array> = new Map();
+  readonly clock: Clock;
+  readonly #clientSampler = new BatchSampler();
+  readonly #backendSampler = new BatchSampler();
+  #freeTimers: BatchTimer | null = null;
+  #timerCount = 0;
+
+  constructor(clock: Clock) {
+    this.clock = clock;
+  }
+
+  // Cold path: once per backend connection.
+  getBackendRow(name: string): Float64Array {
+    const row = this.backends.get(name) ?? createCounters(ROW_LENGTH);
+    this.backends.delete(name);
+    this.backends.set(name, row);
+    const [oldest = ''] = this.backends.keys();
+    if (this.backends.size > BACKENDS_MAX) this.backends.delete(oldest);
+    return row;
+  }
+
+  /** Returns the weight of a batch for a backend, or 0 if it is not to be timed. */
+  sampleBackend(): number {
+    return this.#backendSampler.take();
+  }
+
+  /** Returns a timer for a client's batch, or `null` if it is not to be timed. */
+  sampleClient(): BatchTimer | null {
+    const weight = this.#clientSampler.take();
+    if (weight === 0) return null;
+    const timer = this.#freeTimers ?? this.#createTimer();
+    if (timer === null) return null;
+    this.#freeTimers = timer.next;
+    timer.next = null;
+    timer.weight = weight;
+    return timer;
+  }
+
+  /** Records the latency of each command in the batch, and recycles the timer. */
+  stop(timer: BatchTimer): void {
+    const { counts, weight } = timer;
+    const ms = this.clock.monotonicMs() - timer.startMs;
+    const isBlocking = counts[BLOCKING_FAMILY]! > 0;
+    for (let family = 0; family < counts.length; family++) {
+      const count = counts[family]!;
+      if (count > 0 && !isBlocking) addLatency(this.clients, family * ROW_LENGTH, ms, count * weight);
+      counts[family] = 0;
+    }
+    timer.next = this.#freeTimers;
+    this.#freeTimers = timer;
+  }
+
+  tick(): void {
+    this.#clientSampler.tick();
+    this.#backendSampler.tick();
+  }
+
+  // Cold path: timers are reused.
+  #createTimer(): BatchTimer | null {
+    if (this.#timerCount === TIMERS_MAX) return null;
+    this.#timerCount++;
+    return new BatchTimer();
+  }
+}
+
+/** Measures the commands of one client. */
+export class ClientMeter {
+  readonly #loop: TrafficMeter;
+  readonly #counters: Float64Array;
+  /** A proxy that forwards commands has counted them already. */
+  readonly #session: { readonly isSystemUser: boolean };
+  /** A bit for each family that the client has sent since it last had no pending replies. */
+  #families = 0;
+  /** The family of the command that is running on the slow path, or -1. */
+  #running = -1;
+  /** The timer of the batch that is being dispatched. */
+  #current: BatchTimer | null = null;
+  /** The queue of the timers that wait for replies. */
+  #first: BatchTimer | null = null;
+  #last: BatchTimer | null = null;
+  /** The number of replies since the queue was last empty. */
+  #replied = 0;
+  #parkedAtMs = -1;
+
+  constructor(loop: TrafficMeter, session: { readonly isSystemUser: boolean }) {
+    this.#loop = loop;
+    this.#counters = loop.clients;
+    this.#session = session;
+  }
+
+  beginBatch(pendingReplies: number): void {
+    if (pendingReplies === 0) this.#families = 0;
+    if (this.#current !== null || this.#session.isSystemUser) return;
+    const timer = this.#loop.sampleClient();
+    if (timer === null) return;
+    timer.startMs = this.#parkedAtMs < 0 ? this.#loop.clock.monotonicMs() : this.#parkedAtMs;
+    this.#current = timer;
+  }
+
+  /** Counts a command on the fast path. */
+  count(id: number): void {
+    this.#add(getCommandFamily(id));
+  }
+
+  /** Called before a command runs on the slow path, so that an immediate error counts for its family. */
+  beginCommand(id: number): void {
+    this.#running = getCommandFamily(id);
+  }
+
+  /** Counts that command, unless it will be dispatched again. */
+  endCommand(isDone: boolean): void {
+    if (isDone && this.#running >= 0) this.#add(this.#running);
+    this.#running = -1;
+  }
+
+  /** The time for which a client is parked, as during a handover, is part of the latency of its next batch. */
+  endBatch(pendingReplies: number, isParked: boolean): void {
+    if (!isParked) this.#parkedAtMs = -1;
+    else if (this.#parkedAtMs < 0) this.#parkedAtMs = this.#loop.clock.monotonicMs();
+    const timer = this.#current;
+    if (timer === null) return;
+    this.#current = null;
+    if (pendingReplies === 0) return this.#loop.stop(timer);
+    timer.dueAt = this.#replied + pendingReplies;
+    if (this.#last === null) this.#first = timer;
+    else this.#last.next = timer;
+    this.#last = timer;
+  }
+
+  onReplies(count: number): void {
+    if (this.#first === null) return;
+    this.#replied += count;
+    while (this.#first !== null && this.#first.dueAt <= this.#replied) {
+      const timer: BatchTimer = this.#first;
+      this.#first = timer.next;
+      this.#loop.stop(timer);
+    }
+    if (this.#first !== null) return;
+    this.#last = null;
+    this.#replied = 0;
+  }
+
+  /** Stops all timers: a client that gives up has waited at least this long. */
+  close(): void {
+    this.endBatch(0, false);
+    this.onReplies((this.#last?.dueAt ?? 0) - this.#replied);
+  }
+
+  // Cold path: once per error reply.
+  countError(bytes: Buffer, start: number, end: number): void {
+    const families = this.#running < 0 ? this.#families : 1 << this.#running;
+    if (this.#session.isSystemUser || (families & (1 << INTERNAL_FAMILY)) !== 0) return;
+    const isSingle = families !== 0 && (families & (families - 1)) === 0;
+    const family = isSingle ? 31 - Math.clz32(families) : MIXED_FAMILY;
+    this.#counters[family * ROW_LENGTH + ERRORS]!++;
+    this.#counters[CLASS_ERRORS + classifyError(bytes, start, end)]!++;
+  }
+
+  #add(family: number): void {
+    if (this.#session.isSystemUser) return;
+    this.#counters[family * ROW_LENGTH + REQUESTS]!++;
+    this.#families |= 1 << family;
+    if (this.#current !== null) this.#current.counts[family]!++;
+  }
+}
+
+/** Measures the commands on one backend connection. It times one batch at a time. */
+export class BackendMeter {
+  readonly #loop: TrafficMeter;
+  readonly #row: Float64Array;
+  readonly #isTimed: boolean;
+  /** The number of commands that the running timer stands for, or 0 if there is none. */
+  #weight = 0;
+  #startMs = Number.NaN;
+  #dueAt = 0;
+
+  /** @param isTimed `false` for a connection whose commands may block. */
+  constructor(loop: TrafficMeter, name: string, isTimed: boolean) {
+    this.#loop = loop;
+    this.#row = loop.getBackendRow(name);
+    this.#isTimed = isTimed;
+  }
+
+  /** Counts commands that are complete when the connection has had `dueAt` replies. */
+  onRequest(count: number, dueAt: number): void {
+    this.#row[REQUESTS]! += count;
+    const weight = this.#isTimed ? this.#loop.sampleBackend() : 0;
+    if (weight === 0) return;
+    if (this.#weight === 0) {
+      this.#startMs = this.#loop.clock.monotonicMs();
+      this.#dueAt = dueAt;
+    }
+    // Dropping the samples that meet a running timer would hide stalls (coordinated omission).
+    this.#weight += weight * count;
+  }
+
+  /** Counts commands that fail without being sent. */
+  onRejected(count: number): void {
+    this.#row[REQUESTS]! += count;
+    this.countErrors(count);
+  }
+
+  countErrors(count: number): void {
+    this.#row[ERRORS]! += count;
+  }
+
+  /** @param total The number of replies that the connection has had. */
+  onReplied(total: number, newErrors: number): void {
+    if (newErrors > 0) this.countErrors(newErrors);
+    if (total >= this.#dueAt) this.stop();
+  }
+
+  stop(): void {
+    if (this.#weight === 0) return;
+    addLatency(this.#row, 0, this.#loop.clock.monotonicMs() - this.#startMs, this.#weight);
+    this.#weight = 0;
+  }
+}
