@@ -3,7 +3,12 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import { type ClusterName, estimateCopiedFraction, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  type ClusterName,
+  estimateCopiedFraction,
+  type NodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import {
   SharedSource,
   startSlotTransfer,

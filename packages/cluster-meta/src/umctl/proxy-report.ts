@@ -8,7 +8,6 @@ import {
   EPOCH,
   ID,
   isJsonObject,
-  type JsonCodec,
   type JsonOutcome,
   nullable,
   objectOf,
@@ -190,7 +189,7 @@ function isCounts(value: unknown): value is Readonly<Record<string, number>> {
 
 const COUNTS = scalar((value) => (isCounts(value) ? value : null), 'an object of counts');
 
-const BUCKETS: JsonCodec<readonly number[]> = scalar(
+const BUCKETS = scalar<readonly number[]>(
   (value) =>
     Array.isArray(value) && value.length === LATENCY_BOUNDS_MS.length + 1 && value.every(isAmount)
       ? value

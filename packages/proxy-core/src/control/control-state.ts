@@ -1,4 +1,10 @@
-import type { ClusterUser, Epoch, NodeAddress, ProxyReport, ReplEntry } from '@undermoon/cluster-meta';
+import type {
+  ClusterUser,
+  Epoch,
+  NodeAddress,
+  ProxyReport,
+  ReplEntry,
+} from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
@@ -66,7 +72,10 @@ export interface ProxyControlOptions extends Connectors {
   readonly databaseOptions?: DatabaseOptions;
 }
 
-export interface ReportSource extends Pick<ProxyReport, 'uptimeMs' | 'hasPassword' | 'metricsAddress'> {
+export interface ReportSource extends Pick<
+  ProxyReport,
+  'uptimeMs' | 'hasPassword' | 'metricsAddress'
+> {
   readonly stats: ProxyStats;
   readonly traffic: readonly TrafficCounters[];
 }

@@ -32,6 +32,7 @@ const STATS: StatsSource = {
   backends: [
     {
       address: parseNodeAddress('127.0.0.1:6379')!,
+      isProxy: false,
       state: 'up',
       connectionCount: 2,
       pendingCount: 0,

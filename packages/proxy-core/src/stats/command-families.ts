@@ -1,9 +1,4 @@
-import {
-  COMMAND_FLAG,
-  COMMAND_GROUP,
-  COMMAND_GROUPS,
-  hasFlag,
-} from '@undermoon/commands';
+import { COMMAND_FLAG, COMMAND_GROUP, COMMAND_GROUPS, hasFlag } from '@undermoon/commands';
 
 /** The families by which commands are counted: the groups of the Redis command reference, and three more. */
 export const FAMILY_NAMES: readonly string[] = [...COMMAND_GROUPS, 'blocking', 'other', 'mixed'];

@@ -196,5 +196,9 @@ function listBackendLoad(
     const name = isProxy ? ALL_PROXIES : address;
     gauges.set(name, addCounts(gauges.get(name) ?? idle, { connectionCount, pendingCount }));
   }
-  return [...gauges].map(([backend, own]) => ({ backend, ...own, ...readBackend(traffic, backend) }));
+  return [...gauges].map(([backend, own]) => ({
+    backend,
+    ...own,
+    ...readBackend(traffic, backend),
+  }));
 }

@@ -60,9 +60,9 @@ class BatchSampler {
 /** A client's batch of commands that is being timed. */
 class BatchTimer {
   /** The number of commands of each family. */
-  readonly counts = new Int32Array(FAMILY_NAMES.length);
+  readonly counts: Int32Array = new Int32Array(FAMILY_NAMES.length);
   weight = 0;
-  startMs = Number.NaN;
+  startMs: number = Number.NaN;
   /** The batch is complete when the client has had this many replies. */
   dueAt = 0;
   next: BatchTimer | null = null;
@@ -116,7 +116,8 @@ export class TrafficMeter implements TrafficCounters {
     const isBlocking = counts[BLOCKING_FAMILY]! > 0;
     for (let family = 0; family < counts.length; family++) {
       const count = counts[family]!;
-      if (count > 0 && !isBlocking) addLatency(this.clients, family * ROW_LENGTH, ms, count * weight);
+      if (count > 0 && !isBlocking)
+        addLatency(this.clients, family * ROW_LENGTH, ms, count * weight);
       counts[family] = 0;
     }
     timer.next = this.#freeTimers;

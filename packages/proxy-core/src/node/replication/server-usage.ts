@@ -46,7 +46,8 @@ export class UsageCache {
       this.#client.request(['INFO']),
       isSaveDue ? this.#client.request(['CONFIG', 'GET', 'save']) : null,
     ]);
-    const value = save?.ok === true && save.value.type === 'array' ? save.value.items[1] : undefined;
+    const value =
+      save?.ok === true && save.value.type === 'array' ? save.value.items[1] : undefined;
     if (value !== undefined) this.#save = getReplyText(value);
     if (info.ok && info.value.type !== 'error') this.#info = getReplyText(info.value);
   }
