@@ -35,6 +35,8 @@ export { epochPayloadSchema, epochRecoverySchema, epochRecoveryToJson } from './
 export type { EpochRecovery } from './payloads/epoch.ts';
 export { errorBodySchema } from './payloads/error-body.ts';
 export type { ErrorBody } from './payloads/error-body.ts';
+export { scrapeTargetsQuerySchema } from './payloads/scrape-targets.ts';
+export type { ScrapeTarget, ScrapeTargetsQuery } from './payloads/scrape-targets.ts';
 export { addressesSchema, clusterNamesSchema, pageSchema } from './payloads/listing.ts';
 export type { AddressesPayload, ClusterNamesPayload, Page } from './payloads/listing.ts';
 export {

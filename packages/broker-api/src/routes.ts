@@ -232,6 +232,12 @@ export const BROKER_ROUTES = {
     role: 'read',
     scope: 'filtered',
   },
+  scrapeTargets: {
+    method: 'GET',
+    path: '/api/v3/prometheus/targets',
+    role: 'read',
+    scope: 'filtered',
+  },
   failedProxies: {
     method: 'GET',
     path: '/api/v3/proxies/failed/addresses',

@@ -27,6 +27,7 @@ const READ_FILTERED: Routes = [
   'proxyAddresses',
   'proxy',
   'drainedProxies',
+  'scrapeTargets',
   'failedProxies',
   'failovers',
   'failures',

@@ -188,6 +188,7 @@ const CALLS: readonly Call[] = [
   ['drainProxy', 200, { address: '10.0.0.1:6001' }],
   ['drainProxy', 404, { address: '10.0.0.9:6001' }],
   ['drainedProxies', 200],
+  ['scrapeTargets', 200],
   ['undrainProxy', 200, { address: '10.0.0.1:6001' }],
   ['undrainProxy', 404, { address: '10.0.0.9:6001' }],
   ['checkResources', 200],

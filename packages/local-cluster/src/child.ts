@@ -13,6 +13,7 @@ export interface ChildSpec {
   readonly name: string;
   readonly kind: ProcessKind;
   readonly address: NodeAddress;
+  readonly metricsAddress?: NodeAddress | undefined;
   readonly file: string;
   readonly argv0?: string;
   readonly args: readonly string[];

@@ -25,6 +25,8 @@ export interface LocalProcess {
   /** `host:port`. */
   readonly address: string;
   readonly port: number;
+  /** Where it serves `/metrics`. `null` for a Redis server, and without the `metricsPorts` option. */
+  readonly metricsAddress: string | null;
   /** The process ID of the latest start. */
   readonly pid: number;
   /** True until the process has exited, including while it is paused. */

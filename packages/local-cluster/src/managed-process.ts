@@ -34,6 +34,7 @@ export class ManagedProcess implements LocalProcess {
   readonly name: string;
   readonly address: string;
   readonly port: number;
+  readonly metricsAddress: string | null;
   readonly logFile: string;
   readonly #context: ProcessContext;
   readonly #buildSpec: BuildSpec;
@@ -48,6 +49,7 @@ export class ManagedProcess implements LocalProcess {
     this.name = name;
     this.address = address;
     this.port = getAddressPort(address);
+    this.metricsAddress = this.#child.spec.metricsAddress ?? null;
     this.logFile = logFile;
   }
 

@@ -48,6 +48,8 @@ export interface LocalClusterOptions {
   readonly standalonePorts?: boolean | undefined;
   /** Opens a readiness port on every proxy. Default: false. */
   readonly readyPorts?: boolean | undefined;
+  /** Serves Prometheus metrics on a free port of every proxy, coordinator and the broker. Default: false. */
+  readonly metricsPorts?: boolean | undefined;
   /** Settings of the programs and of Redis. */
   readonly settings?: ClusterSettings | undefined;
   /**
@@ -102,6 +104,7 @@ export interface Topology {
   readonly brokerPort: number | null;
   readonly standalonePorts: boolean;
   readonly readyPorts: boolean;
+  readonly metricsPorts: boolean;
 }
 
 const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
@@ -116,6 +119,7 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   brokerPort: true,
   standalonePorts: true,
   readyPorts: true,
+  metricsPorts: true,
   settings: true,
   directory: true,
   engine: true,
@@ -177,6 +181,7 @@ export function parseTopology(options: LocalClusterOptions): Topology {
     brokerPort: brokerPort ?? null,
     standalonePorts: options.standalonePorts ?? true,
     readyPorts: options.readyPorts ?? false,
+    metricsPorts: options.metricsPorts ?? false,
   };
 }
 

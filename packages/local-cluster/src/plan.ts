@@ -12,6 +12,7 @@ import type { Topology } from './options.ts';
 export interface PlannedProcess {
   readonly name: string;
   readonly address: NodeAddress;
+  readonly metricsAddress?: NodeAddress;
 }
 
 /** A proxy and its two Redis servers. */
@@ -69,11 +70,12 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
   const assign = (fixed?: FixedPort): Promise<NodeAddress> =>
     assignAddress(topology, () => reserve(excluded), fixed);
 
-  const broker = { name: 'broker', address: await assign(controlPorts[0]) };
+  const metrics = () => planMetrics(topology, assign);
+  const broker = { name: 'broker', address: await assign(controlPorts[0]), ...(await metrics()) };
   const coordinators: PlannedProcess[] = [];
   for (let number = 1; number <= topology.coordinators; number++) {
     const address = await assign(controlPorts[number]);
-    coordinators.push({ name: `coordinator-${number}`, address });
+    coordinators.push({ name: `coordinator-${number}`, address, ...(await metrics()) });
   }
   const proxies: PlannedProxy[] = [];
   for (const ports of proxyPorts) {
@@ -102,9 +104,17 @@ export async function planProxy(
     replicaAddress: await assign(replica),
     standaloneAddress: topology.standalonePorts ? await assign(standalone) : null,
     readyAddress: topology.readyPorts ? await assign() : null,
+    ...(await planMetrics(topology, assign)),
     host: `host-${index + 1}`,
     redis: [await assignNamed('redis', firstRedis), await assignNamed('redis', secondRedis)],
   };
+}
+
+async function planMetrics(
+  { metricsPorts }: Topology,
+  assign: () => Promise<NodeAddress>,
+): Promise<Pick<PlannedProcess, 'metricsAddress'>> {
+  return metricsPorts ? { metricsAddress: await assign() } : {};
 }
 
 /** Lists the ports of a proxy, its two Redis servers, its replica address and its standalone port, in that order. */

@@ -51,10 +51,11 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
     coordinator: resolveProgram('undermoon-coordinator'),
     proxy: resolveProgram('undermoon-proxy'),
   };
-  const common = (kind: ProcessKind, { name, address }: PlannedProcess) => ({
+  const common = (kind: ProcessKind, { name, address, metricsAddress }: PlannedProcess) => ({
     kind,
     name,
     address,
+    metricsAddress,
     logFile: path.join(directory.logs, `${name}.log`),
     env,
   });
@@ -63,6 +64,7 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
     (overrides) => {
       const all = {
         address: planned.address,
+        ...(planned.metricsAddress && { metrics_address: planned.metricsAddress }),
         ...own,
         ...security[kind],
         ...settings[kind],

@@ -50,6 +50,11 @@ export const PROXY_COMMANDS: readonly Command[] = [
         doc: 'Address that clients use for replica reads (the replica_address of the proxy)',
       },
       {
+        name: 'metrics-address',
+        value: 'address',
+        doc: 'Address at which Prometheus scrapes the proxy (default: what the running proxy reports)',
+      },
+      {
         name: 'index',
         value: 'number',
         doc: 'Position of the proxy, for a broker with enable_ordered_proxy',
@@ -124,7 +129,10 @@ function describeUse({ cluster }: StoredProxy): string {
 function readRegistration(invocation: Invocation): Omit<RegisterProxyOptions, 'broker'> {
   const readNumber = (flag: string, min: number, max: number): number | undefined =>
     invocation.has(flag) ? readInteger(invocation, flag, { min, max, otherwise: min }) : undefined;
-  const replica = invocation.text('replica-address');
+  const readAddress = (flag: string): string | undefined => {
+    const text = invocation.text(flag);
+    return text === null ? undefined : toAddress(text, `--${flag}`);
+  };
   return {
     address: readProxyAddress(invocation),
     redis: invocation
@@ -135,7 +143,8 @@ function readRegistration(invocation: Invocation): Omit<RegisterProxyOptions, 'b
     zone: invocation.text('zone') ?? undefined,
     weight: readNumber('weight', 1, WEIGHT_MAX),
     index: readNumber('index', 0, INDEX_MAX),
-    replicaAddress: replica === null ? undefined : toAddress(replica, '--replica-address'),
+    replicaAddress: readAddress('replica-address'),
+    metricsAddress: readAddress('metrics-address'),
   };
 }
 
@@ -159,6 +168,7 @@ function formatAddCommand(proxy: StoredProxy): string {
     ['weight', weight === WEIGHT_DEFAULT ? null : String(weight)],
     ['index', index === 0 ? null : String(index)],
     ['replica-address', replicaAddress],
+    ['metrics-address', proxy.metricsAddress ?? null],
   ];
   const flagArgs = flags.flatMap(([flag, value]) =>
     value === null ? [] : [`--${flag}`, quoteForShell(value)],

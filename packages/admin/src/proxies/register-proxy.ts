@@ -1,9 +1,9 @@
 import { BrokerClientError, type StoredProxy } from '@undermoon/broker-api/client';
-import { getAddressHost, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, parseNodeAddress, parseProxyReport, type NodeAddress } from '@undermoon/cluster-meta';
 
 import { invalidArgument, runOperation, toAddress, type ProxyOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
-import { withProbe } from '../node-probe.ts';
+import { type NodeProbe, withProbe } from '../node-probe.ts';
 
 /** Options of `registerProxy`. For a proxy that is already registered, omitted values are kept. */
 export interface RegisterProxyOptions extends ProxyOptions {
@@ -18,6 +18,8 @@ export interface RegisterProxyOptions extends ProxyOptions {
   readonly index?: number | undefined;
   /** Its `replica_address` setting. */
   readonly replicaAddress?: string | undefined;
+  /** Where Prometheus reaches its `metrics_address`. Default: what the proxy reports, if it is running. */
+  readonly metricsAddress?: string | undefined;
 }
 
 /** The result of `registerProxy`. */
@@ -35,7 +37,7 @@ export interface RegisteredProxy {
  * servers, host or index, or a Redis server that belongs to another proxy
  */
 export function registerProxy(options: RegisterProxyOptions): Promise<RegisteredProxy> {
-  const own = ['address', 'redis', 'host', 'zone', 'weight', 'index', 'replicaAddress'] as const;
+  const own = ['address', 'redis', 'host', 'zone', 'weight', 'index', 'replicaAddress', 'metricsAddress'] as const;
   return runOperation(options, own, async ({ broker, access }) => {
     const address = toAddress(options.address);
     const pair = options.redis && parseRedisPair(options.redis);
@@ -43,6 +45,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       options.replicaAddress === undefined
         ? undefined
         : toAddress(options.replicaAddress, 'replicaAddress');
+    const metrics = options.metricsAddress === undefined ? undefined : toAddress(options.metricsAddress, 'metricsAddress');
     const { proxies, failedProxies } = await broker.topology();
     const existing = proxies.get(address);
     if (existing !== undefined) checkUnchanged(existing, options);
@@ -52,6 +55,11 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       throw new AdminError('INVALID_ARGUMENT', message);
     }
     for (const proxy of proxies.values()) checkDisjoint(proxy, address, nodes);
+    const isReachable = await withProbe(address, { ...access.proxies, credentials: null }, (probe) =>
+      probe.isReachable(),
+    );
+    const metricsAddress =
+      metrics ?? (isReachable ? await withProbe(address, access.proxies, fetchMetricsAddress) : undefined);
     await broker
       .addProxy({
         proxyAddress: address,
@@ -61,6 +69,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
         zone: options.zone ?? existing?.zone ?? undefined,
         weight: options.weight ?? existing?.weight,
         replicaAddress: replica ?? existing?.replicaAddress ?? undefined,
+        metricsAddress,
       })
       .catch(ignoreAlreadyExists);
     const proxy = (await broker.topology()).proxies.get(address);
@@ -70,9 +79,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       proxy,
       wasKnown: existing !== undefined,
       wasFailed: failedProxies.has(address),
-      isReachable: await withProbe(address, { ...access.proxies, credentials: null }, (probe) =>
-        probe.isReachable(),
-      ),
+      isReachable,
     };
   });
 }
@@ -96,6 +103,12 @@ export function removeProxy(options: ProxyOptions): Promise<StoredProxy | null> 
     await broker.removeProxy(address);
     return proxy;
   });
+}
+
+/** Returns `null` if the proxy serves no metrics, and `undefined` if it does not say. */
+async function fetchMetricsAddress(probe: NodeProbe): Promise<NodeAddress | null | undefined> {
+  const report = parseProxyReport((await probe.queryText('UMCTL', 'REPORT')) ?? '');
+  return report.ok ? (report.value.metricsAddress ?? null) : undefined;
 }
 
 function parseRedisPair(addresses: readonly string[]): readonly [NodeAddress, NodeAddress] {

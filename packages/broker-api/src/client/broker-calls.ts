@@ -254,11 +254,13 @@ export interface ProxyCalls {
 }
 
 /** A proxy to register. All addresses are `host:port`. */
-export interface NewProxy extends Omit<AddProxyRequest, 'nodes' | 'replicaAddress'> {
+export interface NewProxy extends Omit<AddProxyRequest, 'nodes' | 'replicaAddress' | 'metricsAddress'> {
   /** The proxy's two Redis servers. */
   readonly nodes: readonly [string, string];
   /** The address of the proxy's replica port, if it has one. */
   readonly replicaAddress?: string | undefined;
+  /** See `AddProxyRequest.metricsAddress`. */
+  readonly metricsAddress?: string | null | undefined;
 }
 
 /** The rights of a token to create. */

@@ -25,6 +25,7 @@ import {
   forceSchema,
   nodesSchema,
 } from '../payloads/scale.ts';
+import { scrapeTargetsQuerySchema, scrapeTargetsSchema } from '../payloads/scrape-targets.ts';
 import { createdTokenSchema, tokenGrantSchema, tokensSchema } from '../payloads/tokens.ts';
 import { timelinePageSchema, timelineQuerySchema } from '../payloads/timeline.ts';
 import { watchChangesSchema, watchQuerySchema } from '../payloads/watch.ts';
@@ -411,6 +412,12 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     tag: 'proxies',
     summary: 'Lists drained proxies in sorted order.',
     response: json(addressesSchema),
+  },
+  scrapeTargets: {
+    tag: 'proxies',
+    summary: "Lists the metrics ports of the proxies, for Prometheus' HTTP service discovery.",
+    query: scrapeTargetsQuerySchema,
+    response: json(scrapeTargetsSchema),
   },
   failedProxies: {
     tag: 'failures',

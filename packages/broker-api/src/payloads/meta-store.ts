@@ -118,6 +118,8 @@ export interface StoredProxy {
   readonly weight: number;
   /** Address at which clients reach the proxy as a replica. Not in the 0.6.2 dump; written only if set. */
   readonly replicaAddress: NodeAddress | null;
+  /** Address at which the proxy serves `/metrics`. Not in the 0.6.2 dump; written only if set. */
+  readonly metricsAddress?: NodeAddress | undefined;
   /** A drained proxy gets no masters and joins no new chunks. Not in the 0.6.2 dump; written only if true. */
   readonly isDrained: boolean;
   /**
@@ -236,6 +238,7 @@ const storedProxySchema: z.ZodType<StoredProxy> = wireObject({
   zone: orNull(z.nullable(zoneSchema)),
   weight: weightSchema.nullish().transform((weight) => weight ?? DEFAULT_WEIGHT),
   replica_address: orNull(z.nullable(nodeAddressSchema)),
+  metrics_address: nodeAddressSchema.optional(),
   drained: z.boolean().nullish(),
   unsettled: z.boolean().nullish(),
 }).transform(({ drained, unsettled, ...proxy }) => ({
@@ -355,6 +358,7 @@ function storedProxyToJson(proxy: StoredProxy): unknown {
     ...(proxy.zone === null ? {} : { zone: proxy.zone }),
     ...(proxy.weight === DEFAULT_WEIGHT ? {} : { weight: proxy.weight }),
     ...(proxy.replicaAddress === null ? {} : { replica_address: proxy.replicaAddress }),
+    ...(proxy.metricsAddress === undefined ? {} : { metrics_address: proxy.metricsAddress }),
     ...(proxy.isDrained ? { drained: true } : {}),
     ...(proxy.needsRecovery ? { unsettled: true } : {}),
   };

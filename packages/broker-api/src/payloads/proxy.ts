@@ -39,6 +39,11 @@ export interface AddProxyRequest {
    * ignore it.
    */
   readonly replicaAddress?: NodeAddress | undefined;
+  /**
+   * Where the proxy serves `/metrics`, for service discovery. Registering again updates it, keeps it if omitted, and
+   * removes it if `null`. Older brokers ignore it.
+   */
+  readonly metricsAddress?: NodeAddress | null | undefined;
 }
 
 /** Parses `{"proxy": …}`. A missing field is read as `null`, so check the HTTP status first. */
@@ -56,6 +61,7 @@ export const addProxySchema: z.ZodType<AddProxyRequest> = z
     zone: zoneSchema.nullish(),
     weight: weightSchema.nullish(),
     replica_address: nodeAddressSchema.nullish(),
+    metrics_address: nodeAddressSchema.nullish(),
   })
   .refine((request) => request.nodes[0] !== request.nodes[1], {
     path: ['nodes', 1],
@@ -69,6 +75,7 @@ export const addProxySchema: z.ZodType<AddProxyRequest> = z
     zone: request.zone ?? undefined,
     weight: request.weight ?? undefined,
     replicaAddress: request.replica_address ?? undefined,
+    metricsAddress: request.metrics_address,
   }));
 
 /** Converts a `ProxyPayload` to its JSON form. */
@@ -78,9 +85,10 @@ export function proxyPayloadToJson(payload: ProxyPayload): unknown {
 
 /** Converts an `AddProxyRequest` to its JSON form. */
 export function addProxyToJson(
-  request: Omit<AddProxyRequest, 'nodes' | 'replicaAddress'> & {
+  request: Omit<AddProxyRequest, 'nodes' | 'replicaAddress' | 'metricsAddress'> & {
     readonly nodes: readonly string[];
     readonly replicaAddress?: string | undefined;
+    readonly metricsAddress?: string | null | undefined;
   },
 ): unknown {
   return {
@@ -91,5 +99,6 @@ export function addProxyToJson(
     ...(request.zone === undefined ? {} : { zone: request.zone }),
     ...(request.weight === undefined ? {} : { weight: request.weight }),
     ...(request.replicaAddress === undefined ? {} : { replica_address: request.replicaAddress }),
+    ...(request.metricsAddress === undefined ? {} : { metrics_address: request.metricsAddress }),
   };
 }

@@ -17,6 +17,7 @@ import {
   proxyPayloadToJson,
   resourceCheckToJson,
   restoreQuerySchema,
+  scrapeTargetsQuerySchema,
   syncRequestsSchema,
   topologyToJson,
 } from '@undermoon/broker-api';
@@ -46,6 +47,7 @@ import {
 } from '../core/state/query.ts';
 import { checkResources } from '../core/placement/resource-check.ts';
 import { parseDump } from '../core/state/restore.ts';
+import { listScrapeTargets } from '../core/state/scrape-targets.ts';
 import { BrokerError } from '../errors.ts';
 import { JsonDocument } from '../store/document.ts';
 import { fetchClusterMemory } from '../proxies/fetch-memory.ts';
@@ -109,6 +111,7 @@ export const ROUTES: readonly RouteDefinition[] = [
   { route: 'drainProxy', handle: drainProxy },
   { route: 'undrainProxy', handle: undrainProxy },
   { route: 'drainedProxies', handle: drained },
+  { route: 'scrapeTargets', handle: scrapeTargets },
   { route: 'failedProxies', handle: failedProxies },
   { route: 'failover', handle: failover },
   { route: 'failoverV2', handle: failover },
@@ -236,7 +239,7 @@ async function proxyStatus(
 
 async function addProxy(context: RouteContext, call: RouteCall): Promise<RouteReply> {
   const body = parseBody(call, addProxySchema);
-  const { proxyAddress, nodes, host, index, zone, weight, replicaAddress } = body;
+  const { proxyAddress, nodes, host, index, zone, weight, replicaAddress, metricsAddress } = body;
   const address = parseNodeAddress(proxyAddress);
   if (address === null) {
     const message = 'proxy_address: expected an address "host:port"';
@@ -252,10 +255,16 @@ async function addProxy(context: RouteContext, call: RouteCall): Promise<RouteRe
     zone: zone ?? null,
     weight: weight ?? null,
     replicaAddress: replicaAddress ?? null,
+    ...(metricsAddress === undefined ? {} : { metricsAddress }),
     ...(needsRecovery ? { needsRecovery } : {}),
   });
   await context.recovery.afterRegistration(address);
   return reply;
+}
+
+function scrapeTargets({ runner }: RouteContext, call: RouteCall): RouteReply {
+  const { port } = parseQuery(call, scrapeTargetsQuerySchema);
+  return json(listScrapeTargets(getVisibleState(call.caller, runner.state), port));
 }
 
 function removeProxy(context: RouteContext, call: RouteCall): Promise<RouteReply> {

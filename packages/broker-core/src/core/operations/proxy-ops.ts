@@ -14,8 +14,8 @@ import { withKey, type StoreState } from '../state/model.ts';
 type AddProxy = Extract<StoreCommand, { kind: 'add-proxy' }>;
 
 /**
- * Registers a proxy. If it is already registered, the result is ALREADY_EXISTED, but its zone, weight and replica
- * address are updated and its failure state is cleared. Registering again is how a failed proxy returns to service.
+ * Registers a proxy. If it is already registered, the result is ALREADY_EXISTED, but its zone, weight and other
+ * addresses are updated and its failure state is cleared. Registering again is how a failed proxy returns to service.
  */
 export function addProxy(state: StoreState, command: AddProxy): StoreStep {
   const { address } = command;
@@ -37,6 +37,7 @@ export function addProxy(state: StoreState, command: AddProxy): StoreStep {
     zone: command.zone,
     weight: command.weight ?? DEFAULT_WEIGHT,
     replicaAddress: command.replicaAddress,
+    ...(command.metricsAddress && { metricsAddress: command.metricsAddress }),
     isDrained: false,
     needsRecovery: command.needsRecovery ?? false,
   };
@@ -76,9 +77,11 @@ function registerAgain({ state, cleared, known }: Reregistration, command: AddPr
   const zone = command.zone ?? known.zone;
   const weight = command.weight ?? known.weight;
   const isAddressChanged = replicaAddress !== known.replicaAddress;
-  const isLabelled = zone !== known.zone || weight !== known.weight;
+  const { metricsAddress: knownMetrics = null, ...kept } = known;
+  const { metricsAddress = knownMetrics } = command;
+  const isLabelled = zone !== known.zone || weight !== known.weight || metricsAddress !== knownMetrics;
   if (isAddressChanged || isLabelled) {
-    const record = { ...known, zone, weight, replicaAddress };
+    const record = { ...kept, zone, weight, replicaAddress, ...(metricsAddress && { metricsAddress }) };
     next = { ...next, proxies: withKey(next.proxies, address, record) };
   }
   if (isAddressChanged) {

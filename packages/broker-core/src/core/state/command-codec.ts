@@ -91,6 +91,7 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
     zone: z.nullable(zoneSchema),
     weight: z.nullable(weightSchema),
     replicaAddress: z.nullable(nodeAddressSchema),
+    metricsAddress: nodeAddressSchema.nullish(),
     needsRecovery: z.boolean().optional(),
   }),
   'remove-proxy': addressed('remove-proxy'),

@@ -36,6 +36,8 @@ export interface StoreCommands {
     weight: number | null;
     /** `null` removes the replica address of a registered proxy. */
     replicaAddress: NodeAddress | null;
+    /** If it is omitted, a registered proxy keeps its current value. `null` removes it. */
+    metricsAddress?: NodeAddress | null | undefined;
     /** See `StoredProxy`. */
     needsRecovery?: boolean | undefined;
   };
