@@ -262,9 +262,9 @@ async function addProxy(context: RouteContext, call: RouteCall): Promise<RouteRe
   return reply;
 }
 
-function scrapeTargets({ runner }: RouteContext, call: RouteCall): RouteReply {
+function scrapeTargets({ caller, runner }: RouteContext, call: RouteCall): RouteReply {
   const { port } = parseQuery(call, scrapeTargetsQuerySchema);
-  return json(listScrapeTargets(getVisibleState(call.caller, runner.state), port));
+  return json(listScrapeTargets(getVisibleState(caller, runner.state), port));
 }
 
 function removeProxy(context: RouteContext, call: RouteCall): Promise<RouteReply> {

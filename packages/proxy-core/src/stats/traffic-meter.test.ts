@@ -1,6 +1,5 @@
 import { LATENCY_BOUNDS_MS, type LatencyHistogram } from '@undermoon/cluster-meta';
 import { COMMAND_ID } from '@undermoon/commands';
-import { ManualClock } from '@undermoon/runtime';
 import { expect, test } from 'vitest';
 import { readBackend, readRequests } from './traffic-counters.ts';
 import { BackendMeter, ClientMeter, TrafficMeter } from './traffic-meter.ts';
@@ -8,7 +7,8 @@ import { BackendMeter, ClientMeter, TrafficMeter } from './traffic-meter.ts';
 const { GET, HGET, BLPOP } = COMMAND_ID;
 
 function setUp() {
-  const clock = new ManualClock();
+  let nowMs = 0;
+  const clock = { monotonicMs: () => nowMs, advance: (ms: number) => (nowMs += ms) };
   const loop = new TrafficMeter(clock);
   const client = new ClientMeter(loop, { isSystemUser: false });
   let pending = 0;

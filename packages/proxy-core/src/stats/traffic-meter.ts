@@ -72,13 +72,13 @@ class BatchTimer {
 export class TrafficMeter implements TrafficCounters {
   readonly clients: Float64Array = createCounters(CLIENTS_LENGTH);
   readonly backends: Map<string, Float64Array> = new Map();
-  readonly clock: Clock;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly #clientSampler = new BatchSampler();
   readonly #backendSampler = new BatchSampler();
   #freeTimers: BatchTimer | null = null;
   #timerCount = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.clock = clock;
   }
 
