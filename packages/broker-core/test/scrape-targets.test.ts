@@ -29,7 +29,11 @@ test('lists the metrics ports of the proxies for Prometheus', async () => {
   };
   const spare = { labels: { __meta_undermoon_cluster: '', __meta_undermoon_state: 'spare' } };
   expect(await discover()).toMatchObject([first, spare]);
-  expect(await discover('?port=9300')).toMatchObject([first, { targets: ['10.0.0.2:9300'] }, spare]);
+  expect(await discover('?port=9300')).toMatchObject([
+    first,
+    { targets: ['10.0.0.2:9300'] },
+    spare,
+  ]);
   expect(await discover('?port=0')).toMatchObject({ error: 'INVALID_QUERY' });
 
   // A coordinator registers a recovered proxy without knowing its metrics address.

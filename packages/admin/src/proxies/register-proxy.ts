@@ -1,5 +1,10 @@
 import { BrokerClientError, type StoredProxy } from '@undermoon/broker-api/client';
-import { getAddressHost, parseNodeAddress, parseProxyReport, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  getAddressHost,
+  parseNodeAddress,
+  parseProxyReport,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 
 import { invalidArgument, runOperation, toAddress, type ProxyOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
@@ -37,7 +42,16 @@ export interface RegisteredProxy {
  * servers, host or index, or a Redis server that belongs to another proxy
  */
 export function registerProxy(options: RegisterProxyOptions): Promise<RegisteredProxy> {
-  const own = ['address', 'redis', 'host', 'zone', 'weight', 'index', 'replicaAddress', 'metricsAddress'] as const;
+  const own = [
+    'address',
+    'redis',
+    'host',
+    'zone',
+    'weight',
+    'index',
+    'replicaAddress',
+    'metricsAddress',
+  ] as const;
   return runOperation(options, own, async ({ broker, access }) => {
     const address = toAddress(options.address);
     const pair = options.redis && parseRedisPair(options.redis);
@@ -45,7 +59,10 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       options.replicaAddress === undefined
         ? undefined
         : toAddress(options.replicaAddress, 'replicaAddress');
-    const metrics = options.metricsAddress === undefined ? undefined : toAddress(options.metricsAddress, 'metricsAddress');
+    const metrics =
+      options.metricsAddress === undefined
+        ? undefined
+        : toAddress(options.metricsAddress, 'metricsAddress');
     const { proxies, failedProxies } = await broker.topology();
     const existing = proxies.get(address);
     if (existing !== undefined) checkUnchanged(existing, options);
@@ -55,11 +72,14 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       throw new AdminError('INVALID_ARGUMENT', message);
     }
     for (const proxy of proxies.values()) checkDisjoint(proxy, address, nodes);
-    const isReachable = await withProbe(address, { ...access.proxies, credentials: null }, (probe) =>
-      probe.isReachable(),
+    const isReachable = await withProbe(
+      address,
+      { ...access.proxies, credentials: null },
+      (probe) => probe.isReachable(),
     );
     const metricsAddress =
-      metrics ?? (isReachable ? await withProbe(address, access.proxies, fetchMetricsAddress) : undefined);
+      metrics ??
+      (isReachable ? await withProbe(address, access.proxies, fetchMetricsAddress) : undefined);
     await broker
       .addProxy({
         proxyAddress: address,

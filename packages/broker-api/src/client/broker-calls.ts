@@ -254,7 +254,10 @@ export interface ProxyCalls {
 }
 
 /** A proxy to register. All addresses are `host:port`. */
-export interface NewProxy extends Omit<AddProxyRequest, 'nodes' | 'replicaAddress' | 'metricsAddress'> {
+export interface NewProxy extends Omit<
+  AddProxyRequest,
+  'nodes' | 'replicaAddress' | 'metricsAddress'
+> {
   /** The proxy's two Redis servers. */
   readonly nodes: readonly [string, string];
   /** The address of the proxy's replica port, if it has one. */

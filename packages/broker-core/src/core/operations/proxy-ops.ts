@@ -79,9 +79,16 @@ function registerAgain({ state, cleared, known }: Reregistration, command: AddPr
   const isAddressChanged = replicaAddress !== known.replicaAddress;
   const { metricsAddress: knownMetrics = null, ...kept } = known;
   const { metricsAddress = knownMetrics } = command;
-  const isLabelled = zone !== known.zone || weight !== known.weight || metricsAddress !== knownMetrics;
+  const isLabelled =
+    zone !== known.zone || weight !== known.weight || metricsAddress !== knownMetrics;
   if (isAddressChanged || isLabelled) {
-    const record = { ...kept, zone, weight, replicaAddress, ...(metricsAddress && { metricsAddress }) };
+    const record = {
+      ...kept,
+      zone,
+      weight,
+      replicaAddress,
+      ...(metricsAddress && { metricsAddress }),
+    };
     next = { ...next, proxies: withKey(next.proxies, address, record) };
   }
   if (isAddressChanged) {
