@@ -23,6 +23,7 @@ export function toCoordinatorOptions(
 ): CoordinatorOptions & Required<Omit<CoordinatorOptions, Unset>> {
   return {
     address: values.address,
+    metricsAddress: values.metrics_address,
     brokers: values.broker_address,
     ...(values.reporter_id === null ? {} : { reporterId: values.reporter_id }),
     proxyTimeoutMs: values.proxy_timeout * 1000,

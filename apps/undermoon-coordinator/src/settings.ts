@@ -9,6 +9,14 @@ const OWN_SETTINGS = {
     isListener: true,
     doc: 'Listen address for admin commands. Port 0 selects a free port.',
   },
+  metrics_address: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'none',
+    isListener: true,
+    doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS.',
+  },
   broker_address: {
     type: 'list',
     group: 'Addresses',

@@ -9,6 +9,14 @@ export const OPERATOR_SETTINGS = {
     isListener: true,
     doc: 'Listen address of the `/healthz` endpoint. Port 0 selects a free port.',
   },
+  metrics_address: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'none',
+    isListener: true,
+    doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS.',
+  },
   namespace: {
     type: 'list',
     item: 'namespace',

@@ -7,3 +7,5 @@ export type { CoordinatorNotice, CoordinatorNotices, ShardNotice } from './core/
 export type { BlockedProxy, CoordinatorStatus } from './core/status.ts';
 export { FailoverError } from './errors.ts';
 export type { FailoverErrorCode } from './errors.ts';
+export { COORDINATOR_METRICS } from './shell/metrics.ts';
+export type { CoordinatorStats, RequestCounts } from './shell/metrics.ts';

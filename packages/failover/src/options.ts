@@ -20,6 +20,8 @@ import { FailoverError } from './errors.ts';
 export interface CoordinatorOptions extends BrokerTransportOptions {
   /** Listen address of the admin port, `host:port`. Port 0 picks a free port. Default `127.0.0.1:6699`. */
   readonly address?: string;
+  /** Serves `GET /metrics` at this `host:port`, without authentication or TLS. Default: none. */
+  readonly metricsAddress?: string | null;
   /**
    * Brokers, the preferred one first. Each is a URL such as `https://example.com/redis`, or `host:port`, which follows
    * the mode of `tls`. May be empty until `CONFIG SET brokers`. Default `127.0.0.1:7799`.
@@ -102,6 +104,7 @@ export interface CoordinatorOptions extends BrokerTransportOptions {
 /** Options with every default filled in. */
 export interface ResolvedOptions extends BrokerTransportOptions {
   readonly address: NodeAddress;
+  readonly metricsAddress: string | null;
   readonly brokers: readonly string[];
   readonly reporterId: string | null;
   readonly proxyTimeoutMs: number;
@@ -122,6 +125,7 @@ export interface ResolvedOptions extends BrokerTransportOptions {
 
 const OPTION_NAMES = Object.keys({
   address: 0,
+  metricsAddress: 0,
   brokers: 0,
   reporterId: 0,
   proxyTimeoutMs: 0,
@@ -162,12 +166,17 @@ export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
   if (error !== null) throw new FailoverError('INVALID_OPTION', error);
   const address = parseNodeAddress(options.address ?? '127.0.0.1:6699');
   if (address === null) throw invalid('address', options.address, 'host:port');
+  const { metricsAddress = null } = options;
+  if (metricsAddress !== null && parseNodeAddress(metricsAddress) === null) {
+    throw invalid('metricsAddress', metricsAddress, 'host:port');
+  }
   const reporterId = options.reporterId ?? null;
   if (reporterId !== null && !REPORTER_ID.test(reporterId)) {
     throw invalid('reporterId', reporterId, '1 to 128 letters, digits or . _ : @ [ ] -');
   }
   return {
     address,
+    metricsAddress,
     brokers: options.brokers ?? ['127.0.0.1:7799'],
     headers: options.headers,
     dispatcher: options.dispatcher,

@@ -99,7 +99,7 @@ describe('on real sockets', () => {
   test('pushes metadata to all proxies, fails over a dead member and updates its replacement', async () => {
     const parts = await fleet();
     const { broker, peers } = parts;
-    const { subject, notices } = await coordinator(broker);
+    const { subject, notices } = await coordinator(broker, { metricsAddress: '127.0.0.1:0' });
     await notices.until(() => isCurrent(parts));
     expect(subject.status()).toMatchObject({ proxies: 4, brokerReach: 'reachable' });
     expect(subject.reporterId).toBe(subject.address);
@@ -109,6 +109,17 @@ describe('on real sockets', () => {
     await dead.close();
     await notices.until((all) => all.some(({ kind }) => kind === 'failover-done'));
     expect([...broker.requests].some((line) => line.includes(`/${subject.reporterId}`))).toBe(true);
+    const metrics = await (await fetch(`http://${subject.metricsAddress}/metrics`)).text();
+    for (const series of [
+      'probes_total{outcome="ok"}',
+      'probes_total{outcome="failed"}',
+      'pushes_total{outcome="ok"}',
+      'push_duration_seconds_count',
+      'events_total{event="failover-done"}',
+    ]) {
+      expect(metrics).toContain(`undermoon_coordinator_${series} `);
+      expect(metrics).not.toContain(`undermoon_coordinator_${series} 0\n`);
+    }
     const spare = peers.find(
       (peer) => peer !== dead && broker.model.clusterOfProxy(peer.address) && peer !== peers[1],
     )!;

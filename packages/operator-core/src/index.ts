@@ -21,3 +21,5 @@ export type {
 export { parseUndermoon, UNDERMOON } from './core/resource.ts';
 export type { ContainerType, Undermoon, UndermoonSpec, UserSpec } from './core/resource.ts';
 export { buildDesiredObjects } from './core/objects/desired.ts';
+export { OPERATOR_METRICS } from './controller/metrics.ts';
+export type { OperatorStats } from './controller/metrics.ts';

@@ -11,5 +11,5 @@ export { LoginThrottle } from './login-throttle.ts';
 export type { TlsMode, TlsOptions } from './tls-options.ts';
 export { explainTlsError } from './tls-errors.ts';
 export { findNearest, findUnknownOption, rejectUnknownOptions, suggestion } from './nearest.ts';
-export { formatMetrics, METRICS_CONTENT_TYPE } from './metrics.ts';
+export { formatMetrics, Histogram, METRICS_CONTENT_TYPE } from './metrics.ts';
 export type { HistogramValue, MetricDefinition, MetricSample } from './metrics.ts';

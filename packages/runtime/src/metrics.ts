@@ -8,6 +8,31 @@ export interface HistogramValue {
   readonly sum: number;
 }
 
+/** Counts observations in buckets. It is not meant for the data path. */
+export class Histogram {
+  readonly #bounds: readonly number[];
+  readonly #counts: number[];
+  #sum = 0;
+
+  /** @param bounds See `HistogramValue`. */
+  constructor(bounds: readonly number[]) {
+    this.#bounds = bounds;
+    this.#counts = [0, ...bounds.map(() => 0)];
+  }
+
+  /** A copy of the observations so far. */
+  get value(): HistogramValue {
+    return { bounds: this.#bounds, counts: [...this.#counts], sum: this.#sum };
+  }
+
+  /** Adds one observation. */
+  observe(value: number): void {
+    const index = this.#bounds.filter((bound) => bound < value).length;
+    this.#counts[index] = (this.#counts[index] ?? 0) + 1;
+    this.#sum += value;
+  }
+}
+
 /** One time series: its label values, in the order of `MetricDefinition.labels`, and its value. `null` omits it. */
 export type MetricSample = readonly [
   labels: readonly string[],

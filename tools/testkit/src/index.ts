@@ -59,3 +59,4 @@ export { ClusterClient, CommandError } from './cluster-client.ts';
 export { keySlot, SLOT_COUNT, slotTags } from './key-slot.ts';
 export { until, within } from './until.ts';
 export { installOnce } from './install-once.ts';
+export { checkMetricsReference } from './metrics-reference.ts';

@@ -1,6 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
+import { formatMetrics } from '@undermoon/runtime';
+import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
 import { getStatus } from '../core/status.ts';
 import type { CoordinatorStatus } from '../core/status.ts';
 import { FailoverError } from '../errors.ts';
@@ -9,6 +11,7 @@ import { resolveOptions } from '../options.ts';
 import { AdminApi } from './admin-api.ts';
 import { BrokerGateway } from './broker-gateway.ts';
 import { withDeadline } from './deadline.ts';
+import { COORDINATOR_METRICS, type CoordinatorStats } from './metrics.ts';
 import { ProxyGateway } from './proxy-gateway.ts';
 import { Runner } from './runner.ts';
 
@@ -27,6 +30,8 @@ export interface Coordinator extends AsyncDisposable {
   readonly address: string;
   /** The admin port as a `redis://` URL, or `rediss://` if it uses TLS. */
   readonly url: string;
+  /** `host:port` of the metrics port with the bound port, or `null` before `listen` or without that option. */
+  readonly metricsAddress: string | null;
   /** This coordinator's name in failure reports. */
   readonly reporterId: string;
   /** The addresses of the brokers, in order of preference. */
@@ -35,6 +40,8 @@ export interface Coordinator extends AsyncDisposable {
   setBrokers(brokers: readonly string[]): void;
   /** Returns what the coordinator currently knows about the broker and the proxies. */
   status(): CoordinatorStatus;
+  /** Returns the status together with the counters that the metrics are based on. */
+  stats(): CoordinatorStats;
 }
 
 /**
@@ -67,6 +74,7 @@ class CoordinatorServer implements Coordinator {
   readonly #runner: Runner;
   readonly #admin: AdminApi;
   #address: string;
+  #metrics: MetricsServer | null = null;
   #phase: 'new' | 'listening' | 'closed' = 'new';
   #ended: Promise<void> | null = null;
   readonly #startedAt: number;
@@ -116,6 +124,10 @@ class CoordinatorServer implements Coordinator {
     return `${this.#options.tls.peerOptions === null ? 'redis' : 'rediss'}://${this.#address}`;
   }
 
+  get metricsAddress(): string | null {
+    return this.#metrics?.address ?? null;
+  }
+
   get reporterId(): string {
     return this.#options.reporterId ?? this.#address;
   }
@@ -134,6 +146,11 @@ class CoordinatorServer implements Coordinator {
     return getStatus(this.#runner.state);
   }
 
+  stats(): CoordinatorStats {
+    const certificateExpiresAt = this.#options.tls.expiresAt;
+    return { ...this.status(), ...this.#runner.counters, certificateExpiresAt };
+  }
+
   async listen(...args: readonly unknown[]): Promise<this> {
     if (args.length > 0) {
       const message =
@@ -147,9 +164,10 @@ class CoordinatorServer implements Coordinator {
     const port = await this.#admin.listen();
     const { address, logger } = this.#options;
     this.#address = `${address.slice(0, address.lastIndexOf(':'))}:${port}`;
+    await this.#serveMetrics();
     // `close` was called while the port was being opened, so release it.
     if (this.#ended !== null) {
-      await this.#admin.close();
+      await Promise.all([this.#admin.close(), this.#metrics?.close()]);
       throw new FailoverError('CLOSED', 'closed while the port was being opened');
     }
     logger.info({ address: this.#address, brokers: this.brokers }, 'coordinator listening');
@@ -176,6 +194,19 @@ class CoordinatorServer implements Coordinator {
     this.#phase = 'closed';
     // Closing cannot fail, and the caller does not wait for it.
     void this.#end();
+  }
+
+  async #serveMetrics(): Promise<void> {
+    const { metricsAddress: address, logger } = this.#options;
+    if (address === null) return;
+    const collect = (): string => formatMetrics(COORDINATOR_METRICS, this.stats());
+    try {
+      this.#metrics = await serveMetrics({ address, collect, logger });
+    } catch (error) {
+      await this.#admin.close();
+      if (!(error instanceof Error)) throw error;
+      throw new FailoverError('LISTEN_FAILED', error.message, error);
+    }
   }
 
   async #drain(drainTimeoutMs: number): Promise<void> {
@@ -208,7 +239,7 @@ class CoordinatorServer implements Coordinator {
   async #closeAll(): Promise<void> {
     this.#runner.stop();
     this.#proxies.destroy();
-    await Promise.all([this.#client.close(), this.#admin.close()]);
+    await Promise.all([this.#client.close(), this.#admin.close(), this.#metrics?.close()]);
     await this.#runner.idle();
   }
 

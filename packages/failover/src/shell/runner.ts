@@ -1,4 +1,4 @@
-import type { Clock, Logger, Random } from '@undermoon/runtime';
+import { Histogram, type Clock, type Logger, type Random } from '@undermoon/runtime';
 import { getTickDelayMs, step } from '../core/coordinator.ts';
 import type { CoordinatorEffect } from '../core/effect.ts';
 import type { CoordinatorInput } from '../core/event.ts';
@@ -10,6 +10,7 @@ import type { CoordinatorState } from '../core/state.ts';
 import { FailoverError } from '../errors.ts';
 import { withDeadline } from './deadline.ts';
 import { WATCH_WAIT_MS } from './broker-gateway.ts';
+import type { CoordinatorStats } from './metrics.ts';
 import { logNotice } from './notice-log.ts';
 import { expectedCode, getErrorDetail, perform } from './perform.ts';
 import type { Gateways } from './perform.ts';
@@ -27,6 +28,8 @@ export interface RunnerOptions extends Gateways {
 /** The timeout of a multi-request read, as a multiple of the timeout of one request. */
 const BROKER_CALLS_PER_READ = 20;
 
+const PUSH_BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 2.5, 10];
+
 /** Passes events to the reducer one after another, and runs its effects within time limits. */
 export class Runner {
   readonly #options: RunnerOptions;
@@ -37,6 +40,10 @@ export class Runner {
   #isStopped = false;
   #cancelTick: () => void = () => undefined;
   readonly #running = new Set<Promise<void>>();
+  readonly #probes = { ok: 0, failed: 0 };
+  readonly #pushes = { ok: 0, failed: 0 };
+  readonly #pushDurations = new Histogram(PUSH_BUCKETS);
+  readonly #notices: Record<string, number> = {};
 
   constructor(options: RunnerOptions) {
     this.#options = options;
@@ -45,6 +52,15 @@ export class Runner {
 
   get state(): CoordinatorState {
     return this.#state;
+  }
+
+  get counters(): Pick<CoordinatorStats, 'probes' | 'pushes' | 'pushDurations' | 'notices'> {
+    return {
+      probes: { ...this.#probes },
+      pushes: { ...this.#pushes },
+      pushDurations: this.#pushDurations.value,
+      notices: { ...this.#notices },
+    };
   }
 
   /** Starts the tick timer. */
@@ -114,15 +130,26 @@ export class Runner {
     const limitMs = this.#limitMs(effect);
     const expire = (): FailoverError =>
       new FailoverError('EFFECT_TIMEOUT', `${effect.kind} took longer than ${limitMs} ms`);
+    const startedAt = clock.monotonicMs();
     try {
-      const result = perform(effect, this.#options);
-      this.dispatch(await withDeadline(clock, limitMs, result, expire));
+      const input = await withDeadline(clock, limitMs, perform(effect, this.#options), expire);
+      this.#finish(effect, input, startedAt);
     } catch (error) {
       const code = expectedCode(error);
       if (code === null) logger.error({ effect: effect.kind, error }, 'unexpected failure');
       else logger.debug({ effect: effect.kind, code, error }, 'effect failed');
-      this.dispatch(createFailureEvent(effect, code ?? 'UNEXPECTED', getErrorDetail(error)));
+      const input = createFailureEvent(effect, code ?? 'UNEXPECTED', getErrorDetail(error));
+      this.#finish(effect, input, startedAt);
     }
+  }
+
+  #finish({ kind }: RequestEffect, input: CoordinatorInput, startedAt: number): void {
+    if (kind === 'probe') this.#probes[input.kind === 'probe-succeeded' ? 'ok' : 'failed']++;
+    if (kind === 'push') {
+      this.#pushes[input.kind === 'pushed' ? 'ok' : 'failed']++;
+      this.#pushDurations.observe((this.#options.clock.monotonicMs() - startedAt) / 1000);
+    }
+    this.dispatch(input);
   }
 
   /** Returns a backstop timeout, in case the gateways' own timeouts do not fire. */
@@ -147,6 +174,7 @@ export class Runner {
   }
 
   #emitNotice(notice: CoordinatorNotice): void {
+    this.#notices[notice.kind] = (this.#notices[notice.kind] ?? 0) + 1;
     try {
       this.#options.onEvent(notice);
     } catch (error) {

@@ -8,6 +8,7 @@ import type { Clock, Logger } from '@undermoon/runtime';
 import { isSubset } from '../core/objects/desired.ts';
 import { computeInvalidStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { parseUndermoon, UNDERMOON, type Undermoon } from '../core/resource.ts';
+import type { OperatorStats } from './metrics.ts';
 import { Reconciler, formatTimestamp } from './reconciler.ts';
 import { deleteCluster, addFinalizer } from './deletion.ts';
 import { wait } from './leadership.ts';
@@ -28,6 +29,8 @@ export interface WorkerOptions {
   readonly logger: Logger;
   /** Limits concurrent reconcile passes across all clusters. */
   readonly semaphore: Semaphore;
+  /** Called after each pass. */
+  readonly onPass: (outcome: 'ok' | 'failed', seconds: number) => void;
 }
 
 /** Runs the reconcile loop of one resource until the resource is deleted. */
@@ -37,6 +40,7 @@ export class ClusterWorker {
   readonly #namespace: string;
   readonly #reconciler: Reconciler;
   #wakeup = new AbortController();
+  #isReady = false;
 
   constructor(options: WorkerOptions, name: string, namespace: string) {
     const logger = createClusterLogger(options.logger, `${namespace}/${name}`);
@@ -44,6 +48,10 @@ export class ClusterWorker {
     this.#name = name;
     this.#namespace = namespace;
     this.#reconciler = new Reconciler(options.kubernetes, logger);
+  }
+
+  get stats(): OperatorStats['resources'][number] {
+    return { namespace: this.#namespace, name: this.#name, isReady: this.#isReady };
   }
 
   /** Schedules a reconcile pass as soon as possible. */
@@ -60,7 +68,7 @@ export class ClusterWorker {
           // Leadership may have been lost while this pass was queued.
           if (signal.aborted) return BUSY_INTERVAL_MS;
           this.#wakeup = new AbortController();
-          return this.#reconcile();
+          return this.#timeReconcile();
         });
       } catch (error) {
         // An error in one cluster must not stop the reconciliation of the others.
@@ -79,6 +87,19 @@ export class ClusterWorker {
     await this.#reconciler.close();
   }
 
+  async #timeReconcile(): Promise<number | null> {
+    const { clock, onPass } = this.#options;
+    const startedAt = clock.monotonicMs();
+    let outcome: 'ok' | 'failed' = 'failed';
+    try {
+      const pauseMs = await this.#reconcile();
+      outcome = 'ok';
+      return pauseMs;
+    } finally {
+      onPass(outcome, (clock.monotonicMs() - startedAt) / 1000);
+    }
+  }
+
   /** Returns the delay until the next pass in milliseconds, or `null` if the resource no longer exists. */
   async #reconcile(): Promise<number | null> {
     const { kubernetes, clock, image } = this.#options;
@@ -90,11 +111,13 @@ export class ClusterWorker {
       return IDLE_INTERVAL_MS;
     }
     if (resource.isDeleted) {
+      this.#isReady = false;
       return (await deleteCluster(kubernetes, resource, object)) ? null : BUSY_INTERVAL_MS;
     }
     await addFinalizer(kubernetes, resource, object);
     try {
       const { status, hasActed } = await this.#reconciler.run(resource, clock.now());
+      this.#isReady = status.phase === 'Ready';
       await this.#updateStatus(resource, status);
       return hasActed || status.phase !== 'Ready' ? BUSY_INTERVAL_MS : IDLE_INTERVAL_MS;
     } catch (error) {
@@ -140,6 +163,7 @@ export class ClusterWorker {
   }
 
   async #markInvalid(object: KubernetesObject, message: string): Promise<void> {
+    this.#isReady = false;
     // Applying a status removes the fields that it omits, and later passes rely on the recorded ones.
     const recorded = object['status'];
     const status = computeInvalidStatus(

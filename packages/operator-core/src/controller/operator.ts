@@ -8,18 +8,22 @@ import {
   type KubernetesObject,
   type ListOptions,
 } from '@undermoon/kubernetes-client';
-import { rejectUnknownOptions, type Clock, type Logger } from '@undermoon/runtime';
+import { formatMetrics, Histogram, rejectUnknownOptions, type Clock, type Logger } from '@undermoon/runtime';
+import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
 import { buildCrd } from '../core/crd.ts';
 import { getOwnerLabels } from '../core/names.ts';
 import { UNDERMOON } from '../core/resource.ts';
-import { ClusterWorker } from './cluster-worker.ts';
+import { ClusterWorker, type WorkerOptions } from './cluster-worker.ts';
 import { Leadership, wait } from './leadership.ts';
+import { OPERATOR_METRICS, type OperatorStats } from './metrics.ts';
 import { Semaphore } from './semaphore.ts';
 
 /** Options for `createOperator`. */
 export interface OperatorOptions {
   /** Listen address for `/healthz` and `/readyz`, as `host:port`. */
   readonly address: string;
+  /** Serves `GET /metrics` at this `host:port`, without authentication or TLS. Defaults to none. */
+  readonly metricsAddress?: string | null | undefined;
   readonly kubernetes: KubernetesClient;
   /** Container image of clusters that do not set `spec.image`. */
   readonly image: string;
@@ -39,7 +43,11 @@ export interface Operator extends AsyncDisposable {
   readonly address: string;
   /** The `http://` URL of the health server. */
   readonly url: string;
-  /** Rejects with the system's error if the port is unavailable. */
+  /** `host:port` of the metrics port with the bound port, or `null` before `listen()` or without that option. */
+  readonly metricsAddress: string | null;
+  /** Returns the state and the counters that the metrics are based on. */
+  stats(): OperatorStats;
+  /** Rejects with the system's error if the port is unavailable, or with LISTEN_FAILED if the metrics port is. */
   listen(): Promise<this>;
   /** Stops reconciling, and resolves once the work in flight has ended. */
   close(): Promise<void>;
@@ -50,6 +58,7 @@ export interface Operator extends AsyncDisposable {
 const RETRY_MS = 2000;
 /** Limits the operator's memory use and its load on the API server. */
 const MAX_CONCURRENT_RECONCILES = 8;
+const RECONCILE_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60];
 
 /** Changes to objects of these kinds trigger a reconcile pass. */
 const WATCHED_KINDS: readonly Kind[] = [
@@ -65,6 +74,7 @@ const WATCHED_KINDS: readonly Kind[] = [
 
 const OPTION_NAMES = {
   address: 0,
+  metricsAddress: 0,
   kubernetes: 0,
   image: 0,
   namespaces: 0,
@@ -88,6 +98,12 @@ class OperatorServer implements Operator {
   readonly #server: Server;
   readonly #stopped = new AbortController();
   readonly #workers = new Map<string, ClusterWorker>();
+  readonly #reconciles = { ok: 0, failed: 0 };
+  readonly #reconcileDurations = new Histogram(RECONCILE_BUCKETS);
+  #watchErrors = 0;
+  /** Aborts when leadership is lost. */
+  #term = AbortSignal.abort();
+  #metrics: MetricsServer | null = null;
   #running: Promise<void> = Promise.resolve();
 
   constructor(options: OperatorOptions) {
@@ -108,12 +124,28 @@ class OperatorServer implements Operator {
     return `http://${this.address}`;
   }
 
+  get metricsAddress(): string | null {
+    return this.#metrics?.address ?? null;
+  }
+
+  stats(): OperatorStats {
+    const isLeader = !this.#term.aborted;
+    return {
+      isLeader,
+      reconciles: { ...this.#reconciles },
+      reconcileDurations: this.#reconcileDurations.value,
+      watchErrors: this.#watchErrors,
+      resources: isLeader ? [...this.#workers.values()].map((worker) => worker.stats) : [],
+    };
+  }
+
   async listen(): Promise<this> {
     const { address, leaseNamespace, ...rest } = this.#options;
     const colon = address.lastIndexOf(':');
     const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
     this.#server.listen(Number(address.slice(colon + 1)), host);
     await once(this.#server, 'listening');
+    await this.#serveMetrics();
     const leadership = new Leadership({
       ...rest,
       namespace: leaseNamespace,
@@ -124,10 +156,8 @@ class OperatorServer implements Operator {
   }
 
   async close(): Promise<void> {
-    this.#stopped.abort();
-    this.#server.close();
-    this.#server.closeAllConnections();
-    await this.#running;
+    this.destroy();
+    await Promise.all([this.#metrics?.close(), this.#running]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -138,6 +168,19 @@ class OperatorServer implements Operator {
     this.#stopped.abort();
     this.#server.close();
     this.#server.closeAllConnections();
+    void this.#metrics?.close();
+  }
+
+  async #serveMetrics(): Promise<void> {
+    const { metricsAddress: address = null, logger } = this.#options;
+    if (address === null) return;
+    const collect = (): string => formatMetrics(OPERATOR_METRICS, this.stats());
+    try {
+      this.#metrics = await serveMetrics({ address, collect, logger });
+    } finally {
+      // The port is unavailable, or the operator was closed while it was being opened.
+      if (this.#metrics === null || this.#stopped.signal.aborted) this.destroy();
+    }
   }
 
   /** Updates the CRD. Helm installs a missing CRD but never upgrades it. */
@@ -159,9 +202,17 @@ class OperatorServer implements Operator {
   async #lead(signal: AbortSignal): Promise<void> {
     // Every cluster and every watch adds a listener.
     setMaxListeners(0, signal);
+    this.#term = signal;
     await this.#updateCrd();
     const working = new Set<Promise<void>>();
-    const options = { ...this.#options, semaphore: new Semaphore(MAX_CONCURRENT_RECONCILES) };
+    const options: WorkerOptions = {
+      ...this.#options,
+      semaphore: new Semaphore(MAX_CONCURRENT_RECONCILES),
+      onPass: (outcome, seconds) => {
+        this.#reconciles[outcome]++;
+        this.#reconcileDurations.observe(seconds);
+      },
+    };
     const onResource = ({ metadata }: KubernetesObject): void => {
       const { name, namespace = '' } = metadata;
       const key = `${namespace}/${name}`;
@@ -215,6 +266,7 @@ class OperatorServer implements Operator {
         }
       } catch (error) {
         if (!(error instanceof KubernetesError)) throw error;
+        this.#watchErrors++;
         logger.warn({ kind: kind.kind, reason: error.message }, 'watch failed; retrying');
         await wait(clock, RETRY_MS, signal);
       }
