@@ -10,6 +10,7 @@ type BrokerSettings = SettingValues<typeof BROKER_SETTINGS>;
 export function toBrokerOptions(values: BrokerSettings): BrokerOptions {
   return {
     address: values.address,
+    metricsAddress: values.metrics_address,
     token: toSecretSource(values, 'token'),
     controlPassword: toSecretSource(values, 'control_password'),
     allowUnauthenticatedControl: values.allow_unauthenticated_control,

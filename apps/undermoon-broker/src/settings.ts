@@ -9,6 +9,14 @@ const OWN_SETTINGS = {
     isListener: true,
     doc: 'Listen address of the HTTP API. Port 0 selects a free port.',
   },
+  metrics_address: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'none',
+    isListener: true,
+    doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS.',
+  },
   replica_addresses: {
     type: 'list',
     group: 'Addresses',

@@ -17,6 +17,7 @@ import { Forwarding } from './http/forward-to-leader.ts';
 import { createInProcessClient } from './http/in-process-client.ts';
 import { Mount } from './http/mount.ts';
 import { emitEvents, type BrokerEvents } from './store/broker-events.ts';
+import type { BrokerStats } from './store/metric-definitions.ts';
 import { BrokerMetrics } from './store/metrics.ts';
 import type { Mutation } from './store/mutation.ts';
 import { isShared } from './persistence/meta-storage.ts';
@@ -34,6 +35,8 @@ export interface Broker extends EventEmitter<BrokerEvents>, AsyncDisposable {
   readonly address: string;
   /** `address` as a URL for clients, including `basePath`. It does not apply to a broker that is only mounted. */
   readonly url: string;
+  /** The `host:port` of the metrics port with the bound port, or `null` before startup or without that option. */
+  readonly metricsAddress: string | null;
   /**
    * A request listener for node:http, Express and other frameworks, to be mounted under `basePath`. It responds to
    * every request that it gets: with 503 NOT_RUNNING before startup and after `close()`, and with 403 FORBIDDEN if the
@@ -112,6 +115,10 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     return toBrokerUrl(`${this.address}${this.#options.basePath}`, this.#options.tls);
   }
 
+  get metricsAddress(): string | null {
+    return this.#running?.metrics.address ?? null;
+  }
+
   get client(): BrokerClient {
     this.#client ??= createInProcessClient(this.handler, this.#options);
     return this.#client;
@@ -144,11 +151,11 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     if (this.#isStarted) throw new BrokerError('NOT_RUNNING', 'a broker can only be started once');
     this.#isStarted = true;
     this.#hasPort = hasPort;
-    const { storage, logger, registry } = this.#options;
+    const { storage, logger } = this.#options;
     this.#checkReachable();
     const running = await this.#build();
     try {
-      running.metrics.start(registry);
+      await running.metrics.start(this.#options);
       // Check for stale metadata before serving, or proxies could receive outdated roles.
       if (running.runner.isWriter) await running.recovery.start();
       await (hasPort ? this.#bind(running.app) : running.app.ready());
@@ -243,7 +250,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     recovery.stop();
     await Promise.all([this.#mount.close(), app.close()]);
     await runner.drain();
-    metrics.stop();
+    await metrics.stop();
     await forwarding?.close();
     await audit.close();
     await this.#options.storage.close();
@@ -303,13 +310,9 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       clock,
     });
     const metrics = new BrokerMetrics({
-      state: () => runner.state,
-      queueLength: () => runner.queueLength,
-      watcherCount: () => hub.watcherCount,
+      storage,
+      stats: () => getStats(options, { runner, hub, reporters, recovery }),
       connectionCount: () => countConnections(app),
-      isWriter: () => runner.isWriter,
-      certificateExpiresAt: () => options.tls.expiresAt,
-      hasDifferingRoles: () => recovery.differences !== null,
     });
     const onMutation = (mutation: Mutation): void => {
       metrics.observeMutation(mutation);
@@ -322,6 +325,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       logger,
       queueLengthMax,
       context: applyContext,
+      now: () => clock.now(),
       findBlocker: (command) => recovery.findBlocker(command),
       checkStep: (before, step) => checkMigrationSupport(before, step, options.fetchStatus),
       onCommitted: (before, after) => hub.publish(before, after),
@@ -376,6 +380,24 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       if (this.#stopping !== null) reply.header('connection', 'close');
     });
   }
+}
+
+function getStats(
+  { tls }: ResolvedBrokerOptions,
+  parts: { runner: StoreRunner; hub: WatchHub; reporters: ReporterRegistry; recovery: RoleRecovery },
+): BrokerStats {
+  const { runner, hub, reporters, recovery } = parts;
+  return {
+    state: runner.state,
+    isLeader: runner.isWriter,
+    isStorageUp: runner.saveFailure === null,
+    hasDifferingRoles: recovery.differences !== null,
+    coordinatorCount: reporters.listActive().length,
+    suspendedCoordinatorCount: reporters.listSuspended().length,
+    queueLength: runner.queueLength,
+    watcherCount: hub.watcherCount,
+    certificateExpiresAt: tls.expiresAt,
+  };
 }
 
 function createReplicator(options: ResolvedBrokerOptions, runner: StoreRunner): Replicator {

@@ -4,6 +4,7 @@ export const OPTION_NAMES = {
   basePath: 0,
   authorizeTimeoutMs: 0,
   registry: 0,
+  metricsAddress: 0,
   failureTtl: 0,
   failureQuorum: 0,
   migrationLimit: 0,

@@ -52,6 +52,8 @@ export interface BrokerOptions extends SecurityOptions {
    * its own. The global registry is used only if you pass it.
    */
   readonly registry?: Registry | null;
+  /** Also serves `GET /metrics` at this `host:port`, without authentication or TLS. Defaults to none. */
+  readonly metricsAddress?: string | null;
   /** Time after which a failure report expires unless it is repeated, in seconds. Defaults to 60. */
   readonly failureTtl?: number;
   /**
@@ -228,6 +230,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
   const { logger = silentLogger, clock = systemClock, failureQuorum: quorum = null } = options;
+  const { metricsAddress = null } = options;
   const security = resolveSecurityOptions(options, host, logger);
   const access = { ...security, onFailure: createRejectionLog(logger, clock) };
   return {
@@ -236,6 +239,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     basePath: toBasePath(options),
     authorizeTimeoutMs: requireInteger('authorizeTimeoutMs', options.authorizeTimeoutMs ?? 5000, 1),
     registry: options.registry ?? null,
+    metricsAddress: metricsAddress === null ? null : toAddress('metricsAddress', metricsAddress),
     failureTtl: requireInteger('failureTtl', options.failureTtl ?? 60, 1),
     failureQuorum: quorum === null ? null : requireInteger('failureQuorum', quorum, 0),
     migrationLimit: requireInteger('migrationLimit', options.migrationLimit ?? 16, 0),

@@ -30,6 +30,7 @@ const READ_FILTERED: Routes = [
   'scrapeTargets',
   'failedProxies',
   'failovers',
+  'events',
   'failures',
 ];
 const READ_ONE: Routes = [

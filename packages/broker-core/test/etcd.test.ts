@@ -64,6 +64,13 @@ describe.skipIf(findEtcd() === null)(
       const dumps = await Promise.all(all.map(({ client }) => client.metadata()));
       expect(dumps[1]).toEqual(dumps[0]);
       expect(dumps[2]).toEqual(dumps[0]);
+      const pages = await Promise.all(all.map(({ client }) => client.events()));
+      expect(pages[0]?.events).toHaveLength(10);
+      expect(pages).toEqual([pages[0], pages[0], pages[0]]);
+      const scrapes = await Promise.all(
+        all.map(async ({ broker }) => (await fetch(`${broker.url}/metrics`)).text()),
+      );
+      expect(scrapes.filter((text) => /^undermoon_broker_clusters /m.test(text))).toHaveLength(1);
       // Errors from the leader are forwarded with their codes.
       await expect(all[2]!.client.createCluster(DEMO, 8)).rejects.toMatchObject({
         code: 'ALREADY_EXISTED',
@@ -75,11 +82,14 @@ describe.skipIf(findEtcd() === null)(
       const first = await start(etcd);
       const second = await start(etcd);
       await add(first.client, 1);
+      const { cursor } = await second.client.events();
       await first.broker.close();
       const stoppedAt = performance.now();
       await add(second.client, 2);
       expect(performance.now() - stoppedAt).toBeLessThan(1500);
       expect(await second.client.epoch()).toBe(2);
+      expect((await second.client.events({ cursor })).events).toMatchObject([{ epoch: 2 }]);
+      expect((await second.client.events()).events).toMatchObject([{ epoch: 1 }, { epoch: 2 }]);
     });
 
     test('list the running brokers and their leader', async () => {

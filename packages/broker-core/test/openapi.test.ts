@@ -203,6 +203,8 @@ const CALLS: readonly Call[] = [
   ['setEpoch', 409, { epoch: 1 }],
   ['watch', 200, {}, undefined, { since: 0, wait_ms: 0 }],
   ['watch', 400, {}, undefined, { since: 'x' }],
+  ['events', 200, {}, undefined, { limit: 5 }],
+  ['events', 400, {}, undefined, { limit: 0 }],
   ['audit', 200, {}, undefined, { limit: 5 }],
   ['restoreMetadata', 200, {}, { ...EXPANDING_DUMP, global_epoch: 2000 }],
   ['restoreMetadata', 409, {}, { ...EXPANDING_DUMP, version: 'other' }],

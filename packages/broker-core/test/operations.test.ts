@@ -52,7 +52,7 @@ describe('metrics', () => {
     const expected: Record<string, number> = {
       undermoon_broker_epoch: 8,
       undermoon_broker_clusters: 1,
-      undermoon_broker_migrations: 2,
+      'undermoon_broker_migrations{cluster="demo"}': 2,
       undermoon_broker_failures: 1,
       undermoon_broker_queue_length: 0,
       undermoon_broker_watchers: 0,
@@ -75,11 +75,11 @@ describe('metrics', () => {
       'process_cpu_seconds_total',
       'process_resident_memory_bytes',
       'process_start_time_seconds',
-      'nodejs_heap_used_bytes',
+      'nodejs_heap_size_used_bytes',
+      'nodejs_eventloop_active_seconds_total',
     ]) {
       expect(metrics.get(name), name).toBeGreaterThan(0);
     }
-    expect(metrics.get('nodejs_eventloop_delay_p99_seconds')).toBeGreaterThanOrEqual(0);
   });
 
   test('are separate for each broker in a process', async () => {
@@ -101,6 +101,8 @@ describe('metrics', () => {
     await expect(addProxies(running.client, 1)).rejects.toMatchObject({ status: 500 });
     const metrics = await metricsOf(running);
     expect(metrics.get('undermoon_broker_save_duration_seconds_count{outcome="failed"}')).toBe(1);
+    expect(metrics.get('undermoon_broker_storage_errors_total')).toBe(1);
+    expect(metrics.get('undermoon_broker_storage_up')).toBe(0);
     expect((await audit(running))[0]).toMatchObject({
       command: 'add-proxy',
       outcome: 'PERSISTENCE_IO_ERROR',

@@ -37,7 +37,7 @@ test('a shrink reaches the documents, the audit log and the metrics once', async
   });
   const { text } = await ask('GET', '/metrics');
   expect(text).toContain('undermoon_broker_shard_changes_total{change="shrink"} 1');
-  expect(text).toContain('undermoon_broker_shards{state="out-of-sync"} 1');
+  expect(text).toContain('undermoon_broker_shards{cluster="demo",state="out-of-sync"} 1');
 });
 
 test('a shrink does not wait for a failover that is querying the partner', async () => {

@@ -27,6 +27,7 @@ import {
   weightSchema,
   zoneSchema,
 } from './primitives.ts';
+import { timelineEventSchema, type TimelineEvent } from './timeline.ts';
 import { documentUsersSchema } from './users.ts';
 import {
   parseTokenName,
@@ -151,6 +152,11 @@ export interface MetaStore {
   readonly enableOrderedProxy: boolean;
   /** API tokens by name. Not in the 0.6.2 dump; written only if there are any. */
   readonly tokens: ReadonlyMap<string, StoredToken>;
+  /**
+   * Recent events, oldest first. It is saved with the state and pushed to standby brokers, but `GET /metadata` and
+   * `GET /topology` omit it.
+   */
+  readonly timeline?: readonly TimelineEvent[] | undefined;
 }
 
 const slotSchema = z
@@ -274,6 +280,7 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
         'expected each token under its own name',
       )
       .optional(),
+    timeline: z.array(timelineEventSchema).optional(),
   })
   .transform((dump) => ({
     globalEpoch: dump.global_epoch,
@@ -288,6 +295,7 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
     ),
     enableOrderedProxy: dump.enable_ordered_proxy,
     tokens: dump.tokens ?? new Map(),
+    ...(dump.timeline === undefined ? {} : { timeline: dump.timeline }),
   }));
 
 /** The query parameters of `PUT /metadata`. */
@@ -318,6 +326,7 @@ export function metaStoreToJson(store: MetaStore): unknown {
     version: META_STORE_VERSION,
     ...storeToJson(store, storedClusterToJson),
     ...(store.tokens.size === 0 ? {} : { tokens: sortedObject(store.tokens, storedTokenToJson) }),
+    ...(store.timeline === undefined ? {} : { timeline: store.timeline }),
   };
 }
 

@@ -12,9 +12,12 @@ export const TIMELINE_EVENT_KINDS = [
   'proxy-added',
   'proxy-removed',
   'proxy-updated',
+  'proxy-down',
+  'proxy-up',
   'proxy-failed',
   'proxy-recovered',
   'proxy-replaced',
+  'spare-missing',
   'proxy-drained',
   'proxy-undrained',
   'cluster-created',
@@ -59,7 +62,8 @@ export interface TimelineEvent {
   readonly proxy: string | null;
   /**
    * The caller, as in the audit log: `token:<name>`, `bootstrap`, `anonymous` or the name from `authorize`. It is
-   * `null` if the system acted on its own, as in an automatic failover.
+   * `proxy:<address>` for an ACL command sent to a proxy, and `null` if the system acted on its own, as in an automatic
+   * failover.
    */
   readonly actor: string | null;
   /** The global epoch after the change. */
@@ -73,8 +77,8 @@ export interface TimelinePage {
   /** Pass this opaque value as `cursor` to get the events that follow. */
   readonly cursor: string;
   /**
-   * True if the cursor in the request belongs to another timeline, for example because the broker lost its storage.
-   * The page is then the same as without a cursor.
+   * True if the cursor in the request is unusable, for example because it came from a broker whose clock was ahead.
+   * The page is then the same as without a cursor. Cursors stay valid across restarts, leader changes and restores.
    */
   readonly isReset: boolean;
 }
@@ -114,7 +118,7 @@ export const timelinePageSchema: z.ZodType<TimelinePage> = z
   .object({
     events: z.array(timelineEventSchema).meta({ description: 'Oldest first.' }),
     cursor: z.string().meta({ description: 'Selects the events that follow this page.' }),
-    reset: z.boolean().meta({ description: 'The given cursor belongs to another timeline.' }),
+    reset: z.boolean().meta({ description: 'The given cursor was unusable and has been ignored.' }),
   })
   .transform(({ reset: isReset, ...page }) => ({ ...page, isReset }));
 

@@ -115,7 +115,7 @@ export function redactTokens(text: string): string {
 }
 
 /** Checks whether the caller may see a cluster. `null` stands for the free proxies. */
-function canSeeCluster({ clusters }: Caller, name: string | null): boolean {
+export function canSeeCluster({ clusters }: Caller, name: string | null): boolean {
   return clusters === null || clusters.some((each) => each === name);
 }
 
@@ -134,6 +134,7 @@ export function getVisibleState(caller: Caller, state: StoreState): StoreState {
     proxies: new Map([...state.proxies].filter(([address]) => isVisible(address))),
     failedProxies: new Set([...state.failedProxies].filter(isVisible)),
     failures: new Map([...state.failures].filter(([address]) => isVisible(address))),
+    timeline: state.timeline?.filter(({ cluster }) => canSeeCluster(caller, cluster)),
   };
 }
 

@@ -130,7 +130,7 @@ export const ROUTES: readonly RouteDefinition[] = [
 ];
 
 function dumpMetadata({ runner }: RouteContext): RouteReply {
-  return document(new JsonDocument(metaStoreToJson(runner.state)));
+  return document(new JsonDocument(metaStoreToJson({ ...runner.state, timeline: undefined })));
 }
 
 function topology({ caller, runner }: RouteContext): RouteReply {
@@ -142,7 +142,9 @@ async function restoreMetadata(context: RouteContext, call: RouteCall): Promise<
   const store = parseDump(call.body);
   if (!store.ok) return store;
   for (const each of store.value.clusters.values()) checkUsers(getUsers(each).users);
-  const command = { kind: 'restore', store: store.value, withTokens } as const;
+  // A restore does not undo history, but a standby mirrors that of its primary.
+  const timeline = isStandby ? (store.value.timeline ?? []) : undefined;
+  const command = { kind: 'restore', store: { ...store.value, timeline }, withTokens } as const;
   const { state, outcome, events } = await context.runner.run(command, context.origin);
   if (!outcome.ok) return outcome;
   const ignored = [...store.value.tokens.keys()].filter((name) => !state.tokens.has(name));

@@ -8,6 +8,7 @@ import { redactTokens } from './access-policy.ts';
 import { addApiPage } from './api-page.ts';
 import { handleUnknownRoute, stripQuery, routedUrl } from './api-paths.ts';
 import { ConnectionLimit } from './connection-limit.ts';
+import { addEventsRoute } from './events-route.ts';
 import { handleClientError, toApiError, sendError } from './http-errors.ts';
 import { HIDDEN_CONFLICTS, ROUTES } from './http-routes.ts';
 import { addBodyReplay } from './mount.ts';
@@ -52,6 +53,7 @@ export function createHttpServer(context: ServerContext, hub: WatchHub): Fastify
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, next) => next(null, body));
   for (const row of ROUTES) addRoute(app, context, row);
   for (const route of options.routes) addCustomRoute(app, context, route);
+  addEventsRoute(app, context, hub);
   addWatchRoute(app, {
     hub,
     authorize: (request) => void getCaller(context, request),
@@ -98,7 +100,7 @@ function addRoute(app: FastifyInstance, context: ServerContext, row: RouteDefini
     bodyLimit: row.body === 'dump' ? context.options.dumpBytesMax : context.options.bodyBytesMax,
     handler: async (request, reply) => {
       const caller = getCaller(context, request);
-      const perRequest = { ...context, caller, origin: getOrigin(request, caller.actor) };
+      const perRequest = { ...context, caller, origin: getOrigin(request, caller) };
       const { params, query } = request;
       const body = row.body === undefined ? undefined : decodeBody(request);
       const { socket } = request.raw;
@@ -132,7 +134,7 @@ function addCustomRoute(app: FastifyInstance, context: ServerContext, route: Cus
     url: route.path,
     config: { access: { role: route.role } },
     handler: async (request, reply) => {
-      const origin = getOrigin(request, getCaller(context, request).actor);
+      const origin = getOrigin(request, getCaller(context, request));
       const { params, query, headers, id: requestId } = request;
       const body = route.hasBody === true ? decodeBody(request) : undefined;
       const response = await route.handle(

@@ -4,6 +4,8 @@ import {
   brokersToJson,
   parseBrokerAddress,
 } from '@undermoon/broker-api';
+import { formatMetrics, METRICS_CONTENT_TYPE } from '@undermoon/runtime';
+import { PROCESS_METRICS } from '@undermoon/runtime/node';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
 import {
@@ -23,7 +25,6 @@ export const OPERATION_ROUTES: readonly RouteDefinition[] = [
   { route: 'certificate', handle: certificate },
   { route: 'metrics', handle: metrics },
   { route: 'audit', handle: audit },
-  { route: 'events', handle: () => json({ events: [], cursor: '0', reset: false }) },
   { route: 'openApi', handle: ({ apiDocument }) => document(apiDocument) },
 ];
 
@@ -79,8 +80,8 @@ function certificate({ options: { tls } }: RouteContext): RouteReply {
 }
 
 async function metrics({ metrics: registry }: RouteContext): Promise<RouteReply> {
-  const text = await registry.text();
-  return { ok: true, kind: 'text', text, type: registry.contentType };
+  const text = (await registry.text()) + formatMetrics(PROCESS_METRICS, undefined);
+  return { ok: true, kind: 'text', text, type: METRICS_CONTENT_TYPE };
 }
 
 function audit(context: RouteContext, call: RouteCall): RouteReply {

@@ -1,7 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
+import { REPORTER_HEADER } from '@undermoon/broker-api';
 import type { FastifyRequest } from 'fastify';
 import type { Origin } from '../store/mutation.ts';
+import type { Caller } from './access-policy.ts';
 
 /**
  * Marks a request forwarded by another broker and carries the client's address. Such a request is never forwarded
@@ -19,10 +21,11 @@ export function getRequestId(request: IncomingMessage): string {
 }
 
 /** Describes the sender of a request for the audit log. */
-export function getOrigin(request: FastifyRequest, actor: string): Origin {
+export function getOrigin(request: FastifyRequest, { actor, role, clusters }: Caller): Origin {
   const userAgent = request.headers['user-agent'];
   return {
     actor,
+    isCoordinator: role === 'admin' && clusters === null && REPORTER_HEADER in request.headers,
     requestId: request.id,
     remoteAddress: getRemoteAddress(request),
     userAgent: userAgent === undefined ? null : userAgent.slice(0, USER_AGENT_LENGTH_MAX),

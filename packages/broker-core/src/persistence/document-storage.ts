@@ -2,6 +2,7 @@ import { metaStoreToJson, type MetaStore } from '@undermoon/broker-api';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { parseDump } from '../core/state/restore.ts';
 import { emptyStore } from '../core/state/model.ts';
+import { getLastEventId } from '../core/state/timeline.ts';
 import { BrokerError } from '../errors.ts';
 import type { SharedStorage, StoreChange, Writer } from './meta-storage.ts';
 import { SerialQueue } from './serial-queue.ts';
@@ -205,7 +206,7 @@ class DocumentStorage implements SharedStorage {
       await this.#store.put(version, dump);
     } catch (error) {
       if (!(error instanceof BrokerError) || error.code === 'RETRY') throw error;
-      if (!(await this.#wasWritten(dump, version))) throw error;
+      if (!(await this.#wasWritten(state, version))) throw error;
     }
     this.#state = state;
     this.#text = '';
@@ -213,7 +214,7 @@ class DocumentStorage implements SharedStorage {
   }
 
   // Checks whether a write that got no response was applied anyway.
-  async #wasWritten(dump: unknown, versionBefore: string): Promise<boolean> {
+  async #wasWritten(state: MetaStore, versionBefore: string): Promise<boolean> {
     try {
       await this.#read();
     } catch (error) {
@@ -221,10 +222,11 @@ class DocumentStorage implements SharedStorage {
       throw error;
     }
     if (this.#version === versionBefore || this.#state === null) return false;
-    return serialize(this.#state) === JSON.stringify(dump);
+    return serialize(this.#state) === serialize(state);
   }
 }
 
+// The last ID stands for the timeline, which is larger than most metadata, and which a store may have shortened.
 function serialize(state: MetaStore): string {
-  return JSON.stringify(metaStoreToJson(state));
+  return JSON.stringify([metaStoreToJson({ ...state, timeline: undefined }), getLastEventId(state)]);
 }

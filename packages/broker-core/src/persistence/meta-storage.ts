@@ -1,4 +1,4 @@
-import type { MetaStore } from '@undermoon/broker-api';
+import type { MetaStore, TimelineEvent } from '@undermoon/broker-api';
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { ApplyContext, StoreCommand } from '../core/state/command.ts';
 
@@ -7,6 +7,8 @@ export interface AppliedStep {
   readonly command: StoreCommand;
   /** The global epoch after the command. */
   readonly epoch: Epoch;
+  /** The events that were then appended to the timeline. */
+  readonly recorded?: readonly TimelineEvent[];
 }
 
 /** A change to persist: the new state, and the mutations that produced it from the previously saved state. */

@@ -1,29 +1,32 @@
-import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
+import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
+import type { Logger } from '@undermoon/runtime';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
-import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
 import type { StoreEvent } from '../core/state/command.ts';
-import { countMigrations, countProxies, countShards } from '../core/state/counts.ts';
-import type { StoreState } from '../core/state/model.ts';
-import { BrokerError } from '../errors.ts';
-import type { Mutation } from './mutation.ts';
+import { BrokerError, getErrorCode } from '../errors.ts';
+import { isShared, type MetaStorage } from '../persistence/meta-storage.ts';
+import { BROKER_GAUGES, type BrokerStats } from './metric-definitions.ts';
+import { isStandbyPush, type Mutation } from './mutation.ts';
 
-/** Callbacks that provide gauge values at scrape time. */
+/** Provides gauge values at scrape time. */
 export interface MetricSources {
-  readonly state: () => StoreState;
-  readonly queueLength: () => number;
-  readonly watcherCount: () => number;
+  readonly storage: MetaStorage;
+  /** Here, `isLeader` and `isStorageUp` need not account for standby brokers and shared storages. */
+  readonly stats: () => BrokerStats;
   readonly connectionCount: () => Promise<number>;
-  readonly isWriter: () => boolean;
-  /** Milliseconds since the Unix epoch, or `null` without TLS. */
-  readonly certificateExpiresAt: () => number | null;
-  readonly hasDifferingRoles: () => boolean;
+}
+
+/** Where the metrics are published, in addition to the broker's API. */
+export interface MetricOutlets {
+  readonly registry: Registry | null;
+  readonly metricsAddress: string | null;
+  readonly logger: Logger;
 }
 
 const PREFIX = 'undermoon_broker_';
 const REQUEST_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5, 30];
 const SAVE_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 2, 10];
-const DELAY_RESOLUTION_MS = 20;
-const NANOSECONDS = 1e9;
+/** A scrape does not check a shared storage that was read this recently. */
+const STORAGE_CHECK_AGE_MS = 5000;
 
 const SHARD_CHANGES: ReadonlyMap<StoreEvent['kind'], string> = new Map([
   ['replica-out-of-sync', 'shrink'],
@@ -38,21 +41,29 @@ export class BrokerMetrics {
   readonly #saves: Histogram<'outcome'>;
   readonly #mutations: Counter<'command' | 'outcome'>;
   readonly #shardChanges: Counter<'change'>;
-  readonly #delay: IntervalHistogram;
+  readonly #storageErrors: Counter;
+  readonly #sources: MetricSources;
+  /** Counters of timeline events, by their kind. */
+  readonly #clusterCounters = new Map<string, Counter<'cluster'>>();
+  #server: MetricsServer | null = null;
+  #isMirroring = false;
+  #isSharedStorageUp = true;
+  #storageCheck: Promise<void> | null = null;
   #unregister = (): void => undefined;
 
   constructor(sources: MetricSources) {
+    this.#sources = sources;
     const registers = [this.#registry];
     this.#requests = new Histogram({
       name: `${PREFIX}http_request_duration_seconds`,
-      help: 'HTTP request duration. For /watch this includes the time spent waiting.',
+      help: 'HTTP request duration. For /watch and /events, this includes the time spent waiting.',
       labelNames: ['method', 'route', 'code'],
       buckets: REQUEST_BUCKETS,
       registers,
     });
     this.#saves = new Histogram({
       name: `${PREFIX}save_duration_seconds`,
-      help: 'Time taken to persist a change.',
+      help: 'Time taken to persist a change, by outcome: ok, conflict or failed.',
       labelNames: ['outcome'],
       buckets: SAVE_BUCKETS,
       registers,
@@ -70,30 +81,47 @@ export class BrokerMetrics {
       registers,
     });
     for (const change of SHARD_CHANGES.values()) this.#shardChanges.inc({ change }, 0);
-    this.#delay = monitorEventLoopDelay({ resolution: DELAY_RESOLUTION_MS });
-    this.#addStoreGauges(sources);
-    this.#addProcessGauges();
+    this.#storageErrors = new Counter({
+      name: `${PREFIX}storage_errors_total`,
+      help: 'Failed saves and failed checks of the storage. Write conflicts between brokers do not count.',
+      registers,
+      collect: () => this.#checkStorage(),
+    });
+    this.#addClusterCounter('failover', 'failovers_total', 'Replicas promoted by a failover.');
+    this.#addClusterCounter('failover-blocked', 'failovers_blocked_total', 'Failovers that were blocked, counted once per shard and reason.');
+    this.#addGauges();
   }
 
   /**
-   * Starts monitoring event loop delay, and adds the broker's metrics to the application's registry. That gets no
-   * process metrics, which would collide with prom-client's defaults. Throws INVALID_OPTION if a name is taken.
+   * Adds the broker's metrics to the application's registry, and opens the metrics port. The registry gets no process
+   * metrics, which would collide with prom-client's defaults. Rejects with INVALID_OPTION if a name is taken, or with
+   * LISTEN_FAILED.
    */
-  start(registry: Registry | null): void {
+  async start({ registry, metricsAddress: address, logger }: MetricOutlets): Promise<void> {
     if (registry !== null) this.#register(registry);
-    this.#delay.enable();
+    if (address === null) return;
+    try {
+      this.#server = await serveMetrics({ address, logger, collect: () => this.text() });
+    } catch (cause) {
+      if (!(cause instanceof Error)) throw cause;
+      throw new BrokerError('LISTEN_FAILED', cause.message, { cause });
+    }
   }
 
-  stop(): void {
-    this.#delay.disable();
+  async stop(): Promise<void> {
     this.#unregister();
+    await this.#server?.close();
+  }
+
+  /** The `host:port` of the metrics port, or `null` if there is none. */
+  get address(): string | null {
+    return this.#server?.address ?? null;
   }
 
   #register(registry: Registry): void {
     const names = this.#registry
       .getMetricsAsArray()
-      .map(({ name }) => name)
-      .filter((name) => name.startsWith(PREFIX));
+      .map(({ name }) => name);
     const taken = names.find((name) => registry.getSingleMetric(name) !== undefined);
     if (taken !== undefined) {
       const message = `registry: it already has the metric ${taken}; give each broker its own registry`;
@@ -108,10 +136,6 @@ export class BrokerMetrics {
     };
   }
 
-  get contentType(): string {
-    return this.#registry.contentType;
-  }
-
   text(): Promise<string> {
     return this.#registry.metrics();
   }
@@ -120,122 +144,94 @@ export class BrokerMetrics {
     this.#requests.observe(labels, seconds);
   }
 
-  observeMutation({ command, outcome, events = [] }: Mutation): void {
+  observeMutation({ command, outcome, events = [], recorded = [] }: Mutation): void {
     this.#mutations.inc({ command: command.kind, outcome });
     for (const { kind } of events) {
       const change = SHARD_CHANGES.get(kind);
       if (change !== undefined) this.#shardChanges.inc({ change });
     }
+    for (const { kind, cluster } of recorded) {
+      if (cluster === null) continue;
+      this.#clusterCounters.get(kind)?.inc({ cluster });
+      if (kind !== 'cluster-deleted') continue;
+      for (const counter of this.#clusterCounters.values()) counter.remove({ cluster });
+    }
+    if (isStandbyPush(command)) this.#isMirroring = outcome === 'ok' && !isShared(this.#sources.storage);
+    else if (recorded.length > 0) this.#isMirroring = false;
   }
 
   /** Runs a save and records its duration and outcome. */
   async timeSave(save: () => Promise<void>): Promise<void> {
     const end = this.#saves.startTimer();
-    let outcome = 'failed';
     try {
       await save();
-      outcome = 'ok';
-    } finally {
-      end({ outcome });
+      end({ outcome: 'ok' });
+    } catch (error) {
+      const isConflict = getErrorCode(error) === 'RETRY';
+      end({ outcome: isConflict ? 'conflict' : 'failed' });
+      if (!isConflict) this.#storageErrors.inc();
+      throw error;
     }
   }
 
-  #addStoreGauges(sources: MetricSources): void {
-    const { state } = sources;
-    this.#gauge('epoch', 'Global epoch.', () => state().globalEpoch);
-    this.#gauge('clusters', 'Number of clusters.', () => state().clusters.size);
-    this.#gauge('migrations', 'Number of queued and running slot migrations.', () =>
-      countMigrations(state()),
-    );
-    this.#gauge(
-      'failures',
-      'Number of proxies with a failure report.',
-      () => state().failures.size,
-    );
-    this.#gauge(
-      'failovers_blocked',
-      'Number of shards whose master is down and whose replica cannot be promoted.',
-      () => listBlockedFailovers(state()).length,
-    );
-    if (sources.certificateExpiresAt() !== null) {
-      this.#gauge(
-        'tls_certificate_expiry_timestamp_seconds',
-        'Time at which the TLS certificate or one of its CAs expires.',
-        () => (sources.certificateExpiresAt() ?? 0) / 1000,
-      );
-    }
-    this.#gauge('queue_length', 'Number of queued mutations.', sources.queueLength);
-    this.#gauge('watchers', 'Number of open watch requests.', sources.watcherCount);
-    this.#gauge('is_leader', '1 if this broker is the leader, otherwise 0.', () =>
-      Number(sources.isWriter()),
-    );
-    this.#gauge(
-      'roles_differ',
-      '1 if changes are rejected because the proxies have newer, conflicting metadata, otherwise 0.',
-      () => Number(sources.hasDifferingRoles()),
-    );
-    this.#gauge('connections', 'Number of open connections.', sources.connectionCount);
-    this.#gaugeByState('proxies', 'Number of proxies by state: member, free or failed.', () =>
-      Object.entries(countProxies(state())),
-    );
-    this.#gaugeByState(
-      'shards',
-      'Number of shards by state: in-sync, promoting, out-of-sync or untracked.',
-      () => Object.entries(countShards(state())),
-    );
+  #getStats(): BrokerStats {
+    const stats = this.#sources.stats();
+    // A standby has taken over once coordinators use it or it makes a change of its own.
+    const isStandby = this.#isMirroring && stats.coordinatorCount === 0;
+    const isStorageUp = stats.isStorageUp && this.#isSharedStorageUp;
+    return { ...stats, isLeader: stats.isLeader && !isStandby, isStorageUp };
   }
 
-  #gaugeByState(name: string, help: string, read: () => readonly [string, number][]): void {
-    const gauge: Gauge = new Gauge({
-      name: `${PREFIX}${name}`,
-      help,
-      labelNames: ['state'],
-      registers: [this.#registry],
-      collect: () => {
-        for (const [state, count] of read()) gauge.set({ state }, count);
-      },
-    });
-  }
-
-  // These use the standard process metric names of the Prometheus client libraries.
-  #addProcessGauges(): void {
-    const registers = [this.#registry];
-    let countedCpu = 0;
-    const cpu = new Counter({
-      name: 'process_cpu_seconds_total',
-      help: 'CPU time of the process.',
-      registers,
-      collect: () => {
-        const { user, system } = process.cpuUsage();
-        const seconds = (user + system) / 1e6;
-        cpu.inc(Math.max(0, seconds - countedCpu));
-        countedCpu = seconds;
-      },
-    });
-    const add = (name: string, help: string, read: () => number): void => {
-      const gauge: Gauge = new Gauge({ name, help, registers, collect: () => gauge.set(read()) });
+  // The scrape does not wait for the result, because metrics are needed most while the storage hangs.
+  #checkStorage(): void {
+    const { storage } = this.#sources;
+    if (!isShared(storage)) return;
+    const finish = (isUp: boolean): void => {
+      this.#storageCheck = null;
+      this.#isSharedStorageUp = isUp;
+      if (!isUp) this.#storageErrors.inc();
     };
-    const startedAt = Math.round(Date.now() / 1000 - process.uptime());
-    add('process_start_time_seconds', 'Process start time in Unix seconds.', () => startedAt);
-    add('process_resident_memory_bytes', 'Resident memory.', () => process.memoryUsage.rss());
-    add('nodejs_heap_used_bytes', 'Used heap.', () => process.memoryUsage().heapUsed);
-    add(
-      'nodejs_eventloop_delay_p99_seconds',
-      '99th percentile of event loop delay since startup.',
-      () => {
-        // The histogram has no meaningful percentile before its first sample.
-        const { count } = this.#delay;
-        return count === 0 ? 0 : this.#delay.percentile(99) / NANOSECONDS;
-      },
+    this.#storageCheck ??= storage.refresh(STORAGE_CHECK_AGE_MS).then(
+      () => finish(true),
+      () => finish(false),
     );
   }
 
-  #gauge(name: string, help: string, read: () => number | Promise<number>): void {
-    const gauge: Gauge = new Gauge({
+  // A series starts at 0, so that `increase()` sees its first event.
+  #addClusterCounter(kind: string, name: string, help: string): void {
+    const counter: Counter<'cluster'> = new Counter({
       name: `${PREFIX}${name}`,
       help,
+      labelNames: ['cluster'],
       registers: [this.#registry],
-      collect: async () => gauge.set(await read()),
+      collect: () => {
+        for (const cluster of this.#sources.stats().state.clusters.keys()) counter.inc({ cluster }, 0);
+      },
+    });
+    this.#clusterCounters.set(kind, counter);
+  }
+
+  #addGauges(): void {
+    const registers = [this.#registry];
+    for (const { name, help, labels = [], read } of BROKER_GAUGES) {
+      const collect = (): void => {
+        const result = read(this.#getStats());
+        gauge.reset();
+        if (typeof result === 'number') return gauge.set(result);
+        // After a reset, a gauge without labels has the value 0.
+        gauge.remove({});
+        if (result === null || 'bounds' in result) return;
+        for (const [values, value] of result) {
+          if (typeof value === 'number') gauge.labels(...values).set(value);
+        }
+      };
+      const gauge: Gauge = new Gauge({ name, help, labelNames: labels, registers, collect });
+    }
+    const connections: Gauge = new Gauge({
+      name: `${PREFIX}connections`,
+      help: 'Number of open connections to the API.',
+      registers,
+      collect: async () => connections.set(await this.#sources.connectionCount()),
     });
   }
 }

@@ -1,4 +1,4 @@
-import type { BlockedReasonCode } from '@undermoon/broker-api';
+import type { BlockedReasonCode, TimelineEvent } from '@undermoon/broker-api';
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { StoreCommand, StoreEvent } from '../core/state/command.ts';
 import type { StoreState } from '../core/state/model.ts';
@@ -7,6 +7,8 @@ import type { BrokerFailureCode } from '../errors.ts';
 /** The caller of a mutation. Everything except the actor and the socket address is supplied by the client and cannot be trusted. */
 export interface Origin {
   readonly actor: string;
+  /** True if the caller has the rights of a coordinator and claims to be one. */
+  readonly isCoordinator?: boolean;
   readonly requestId: string;
   readonly remoteAddress: string;
   readonly userAgent: string | null;
@@ -28,8 +30,15 @@ export interface Mutation {
   readonly outcome: 'ok' | BrokerFailureCode;
   /** The events of the mutation, if it was applied. */
   readonly events?: readonly StoreEvent[];
+  /** The events that it added to the timeline. */
+  readonly recorded?: readonly TimelineEvent[];
   /** The state after the mutation, if it was applied. */
   readonly state?: StoreState | undefined;
   /** Set only for FAILOVER_BLOCKED. */
   readonly reason?: BlockedReasonCode | undefined;
+}
+
+/** Checks whether a command is a primary broker's push to its standby. Only such a dump keeps its timeline. */
+export function isStandbyPush(command: AuditedCommand): boolean {
+  return command.kind === 'restore' && command.store.timeline !== undefined;
 }

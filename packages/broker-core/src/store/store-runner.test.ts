@@ -45,6 +45,7 @@ function createRunner(
     logger: silentLogger,
     queueLengthMax: 100,
     context: () => CONTEXT,
+    now: () => 1000,
     ...options,
   });
 }
@@ -172,7 +173,7 @@ describe('StoreRunner', () => {
     const broken = Promise.allSettled([runner.run({ kind: 'none' } as never)]);
     const sound = runner.run(addProxyCommand(2));
     const save = await storage.nextSave();
-    expect(save.change.steps).toEqual([{ command: addProxyCommand(2), epoch: 1 }]);
+    expect(save.change.steps).toEqual([{ command: addProxyCommand(2), epoch: 1, recorded: [expect.objectContaining({ kind: 'proxy-added' })] }]);
     save.succeed();
     expect(await broken).toMatchObject([{ reason: { code: 'INTERNAL' } }]);
     expect((await sound).state.proxies.size).toBe(1);

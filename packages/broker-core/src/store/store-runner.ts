@@ -1,4 +1,4 @@
-import { isBrokerErrorCode } from '@undermoon/broker-api';
+import { isBrokerErrorCode, type TimelineEvent } from '@undermoon/broker-api';
 import type { Logger } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
 import {
@@ -10,8 +10,10 @@ import {
   type StoreStep,
 } from '../core/state/command.ts';
 import type { StoreState } from '../core/state/model.ts';
+import { withEvents } from '../core/state/timeline.ts';
 import { BrokerError } from '../errors.ts';
 import type { Mutation, Origin } from './mutation.ts';
+import { describeChange, type PendingChange } from './timeline-events.ts';
 import {
   isShared,
   type AppliedStep,
@@ -35,6 +37,8 @@ export interface StoreRunnerOptions {
   checkStep?(before: StoreState, step: StoreStep): Promise<StoreError | null> | null;
   /** Returns the current time and settings for `apply`. */
   context(): ApplyContext;
+  /** Returns the time of timeline events, in Unix milliseconds. */
+  now(): number;
   /** Called for every state transition once it is saved and visible. Must not throw. */
   onCommitted?(before: StoreState, after: StoreState): void;
   /** Wraps each save, for example to time it. */
@@ -53,6 +57,7 @@ interface Pending {
 interface Applied {
   readonly pending: Pending;
   readonly step: StoreStep;
+  readonly recorded: readonly TimelineEvent[];
 }
 
 // Maximum number of mutations per save. Under load, each save covers those that arrived during the previous one.
@@ -195,15 +200,14 @@ export class StoreRunner {
 
   #settle(applied: readonly Applied[], before: StoreState, failure: BrokerError | null): void {
     let epochBefore = before.globalEpoch;
-    for (const { pending, step } of applied) {
+    for (const { pending, step, recorded } of applied) {
       // A mutation that changed nothing is unaffected by a failed save.
       const lost = step.state === before ? null : failure;
       const epochAfter = lost === null ? step.state.globalEpoch : before.globalEpoch;
       const outcome = lost?.code ?? getOutcomeCode(step);
       const reason = step.outcome.ok ? undefined : step.outcome.reason;
-      const events = lost === null ? step.events : [];
-      const state = lost === null ? step.state : undefined;
-      this.#reportMutation(pending, { epochBefore, epochAfter, outcome, reason, events, state });
+      const result = lost === null ? { events: step.events, recorded, state: step.state } : {};
+      this.#reportMutation(pending, { epochBefore, epochAfter, outcome, reason, ...result });
       epochBefore = epochAfter;
       if (lost !== null) {
         pending.reject(lost);
@@ -249,10 +253,11 @@ export class StoreRunner {
     for (const pending of batch) {
       const step = this.#apply(state, pending, context);
       if (step === null) continue;
-      const { command } = pending;
-      if (step.state !== state) steps.push({ command, epoch: step.state.globalEpoch });
-      state = step.state;
-      applied.push({ pending, step });
+      const { command, origin } = pending;
+      const recorded = this.#describe({ command, origin, before: state, step });
+      if (step.state !== state) steps.push({ command, epoch: step.state.globalEpoch, recorded });
+      state = withEvents(step.state, recorded);
+      applied.push({ pending, step: { ...step, state }, recorded });
     }
     // After a failed save, save even an unchanged state to find out whether the storage has recovered.
     const isUnchanged = state === before && this.#saveFailure === null;
@@ -268,6 +273,17 @@ export class StoreRunner {
       this.#options.logger.error({ command: kind, error: cause }, 'mutation failed');
       reject(new BrokerError('INTERNAL', `the mutation ${kind} failed`, { cause }));
       return null;
+    }
+  }
+
+  // A bug in the timeline must not stop a failover.
+  #describe(change: PendingChange): readonly TimelineEvent[] {
+    try {
+      return describeChange(change, this.#options.now());
+    } catch (error) {
+      const fields = { command: change.command.kind, error };
+      this.#options.logger.error(fields, 'failed to record timeline events');
+      return [];
     }
   }
 

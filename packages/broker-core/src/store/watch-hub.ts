@@ -22,6 +22,7 @@ export class WatchHub {
   readonly #log: ChangeLog;
   readonly #watchers = new Set<Watcher>();
   readonly #tokenListeners = new Set<() => void>();
+  readonly #eventWaiters = new Set<() => void>();
   #isClosed = false;
 
   constructor(initial: StoreState, options: WatchHubOptions) {
@@ -31,12 +32,17 @@ export class WatchHub {
 
   /** Number of open long polls and subscriptions. */
   get watcherCount(): number {
-    return this.#watchers.size;
+    return this.#watchers.size + this.#eventWaiters.size;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /** Publishes a state transition that has been saved and is visible. */
   publish(before: StoreState, after: StoreState): void {
     if (before.tokens !== after.tokens) for (const listener of this.#tokenListeners) listener();
+    if (before.timeline !== after.timeline) for (const wake of this.#eventWaiters) wake();
     if (!this.#log.add(before, after)) return;
     for (const watcher of this.#watchers) {
       const changes = this.#log.since(watcher.cursor);
@@ -94,6 +100,26 @@ export class WatchHub {
     return unsubscribe;
   }
 
+  /**
+   * Resolves when the timeline may have changed, after `waitMs`, or on shutdown. Throws OVERLOADED if too many callers
+   * are waiting. They have a limit of their own, because any token can wait here and must not displace a coordinator.
+   */
+  nextEvent(waitMs: number): Promise<void> {
+    const { clock, watchersMax } = this.#options;
+    if (this.#eventWaiters.size >= watchersMax) {
+      throw new BrokerError('OVERLOADED', `too many requests are waiting for events (${watchersMax})`);
+    }
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        cancel();
+        this.#eventWaiters.delete(wake);
+        resolve();
+      };
+      const cancel = clock.after(waitMs, wake);
+      this.#eventWaiters.add(wake);
+    });
+  }
+
   /** Calls `listener` whenever the tokens may have changed, until the returned function is called. */
   onTokenChange(listener: () => void): () => void {
     this.#tokenListeners.add(listener);
@@ -103,6 +129,7 @@ export class WatchHub {
   /** Ends all watches. */
   close(): void {
     this.#isClosed = true;
+    for (const wake of this.#eventWaiters) wake();
     for (const watcher of this.#watchers) {
       this.#watchers.delete(watcher);
       watcher.onClose();

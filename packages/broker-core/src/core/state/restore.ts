@@ -48,11 +48,12 @@ export function parseDump(dump: unknown): LoadedDump {
 /**
  * Replaces the entire state, unless the new one has a lower epoch. A master may have shrunk since the dump was taken,
  * so no replica counts as in sync. Epochs and versions stay as they are: only by them can the recovery that follows
- * tell which proxies have newer roles.
+ * tell which proxies have newer roles. The timeline is kept, unless the dump has one.
  * @param withTokens Also replaces the tokens. By default they are kept, because the dump may contain revoked ones.
  */
 export function restore(state: StoreState, dump: StoreState, withTokens = false): StoreStep {
-  const store = withTokens ? dump : { ...dump, tokens: state.tokens };
+  const { tokens } = withTokens ? dump : state;
+  const store = { ...dump, tokens, timeline: dump.timeline ?? state.timeline };
   const epoch = store.globalEpoch;
   if (epoch < state.globalEpoch) {
     const message = `global_epoch: ${epoch} is below the current ${state.globalEpoch}`;

@@ -10,6 +10,7 @@ import {
   type StoredCluster,
   type StoredProxy,
   type StoredToken,
+  type TimelineEvent,
 } from '@undermoon/broker-api';
 import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { z } from 'zod';
@@ -18,10 +19,12 @@ import { BrokerError } from '../../errors.ts';
 
 // The state is sharded across keys, so that a change writes little and a large state stays below etcd's request
 // size limit. Each cluster, token, and proxy with its failure state, is in the bucket given by the hash of its name.
-// Global fields are in the head, which every change rewrites.
+// Global fields are in the head, which every change rewrites. The timeline has buckets of its own, so that an event
+// rewrites only a small part of it.
 //
 //     <prefix>head          {"format":1,"buckets":64,"epoch":…,"enable_ordered_proxy":…,"writer":…}
 //     <prefix>bucket/00…63  gzipped JSON in the dump format
+//     <prefix>bucket/64…79  the same, with only timeline events
 //
 // A change is written in a single transaction, which etcd limits to 128 operations by default.
 
@@ -29,6 +32,7 @@ const gzipAsync = promisify(gzip);
 const gunzipAsync = promisify(gunzip);
 
 const BUCKET_COUNT = 64;
+const TIMELINE_BUCKET_COUNT = 16;
 const FORMAT = 1;
 
 /** Key of the head, relative to the prefix. */
@@ -47,7 +51,7 @@ export interface StateHead {
 /** The part of a state that is stored in one bucket. */
 export type Bucket = Pick<
   MetaStore,
-  'clusters' | 'proxies' | 'failedProxies' | 'failures' | 'tokens'
+  'clusters' | 'proxies' | 'failedProxies' | 'failures' | 'tokens' | 'timeline'
 >;
 
 const headSchema: z.ZodType<StateHead> = z
@@ -103,7 +107,14 @@ export function bucketKey(index: number): string {
 /** Returns the buckets in which two states differ. Unchanged entries are compared by reference. */
 export function changedBuckets(before: MetaStore | null, after: MetaStore): ReadonlySet<number> {
   const changed = new Set<number>();
-  if (before === null) return new Set(Array.from({ length: BUCKET_COUNT }, (_, index) => index));
+  if (before?.timeline !== after.timeline) {
+    const removed = new Set(before?.timeline);
+    const added = (after.timeline ?? []).filter((event) => !removed.delete(event));
+    for (const event of [...added, ...removed]) changed.add(getEventBucketIndex(event));
+  }
+  if (before === null) {
+    return new Set([...Array.from({ length: BUCKET_COUNT }, (_, index) => index), ...changed]);
+  }
   const compare = <V>(old: ReadonlyMap<string, V>, now: ReadonlyMap<string, V>): void => {
     for (const [key, value] of now) if (old.get(key) !== value) changed.add(getBucketIndex(key));
     for (const key of old.keys()) if (!now.has(key)) changed.add(getBucketIndex(key));
@@ -135,21 +146,24 @@ export function splitState(state: MetaStore, indexes: ReadonlySet<number>): Map<
     split.get(getBucketIndex(address))?.failedProxies.add(address);
   for (const [name, token] of state.tokens)
     split.get(getBucketIndex(name))?.tokens.set(name, token);
+  for (const event of state.timeline ?? []) split.get(getEventBucketIndex(event))?.timeline.push(event);
   return split;
 }
 
 /** Assembles a state from its head and buckets. */
 export function joinState(head: StateHead, buckets: Iterable<Bucket>): MetaStore {
-  const { clusters, proxies, failedProxies, failures, tokens } = new MutableBucket();
+  const { clusters, proxies, failedProxies, failures, tokens, timeline } = new MutableBucket();
   for (const bucket of buckets) {
     for (const [name, cluster] of bucket.clusters) clusters.set(name, cluster);
     for (const [address, proxy] of bucket.proxies) proxies.set(address, proxy);
     for (const [address, failure] of bucket.failures) failures.set(address, failure);
     for (const address of bucket.failedProxies) failedProxies.add(address);
     for (const [name, token] of bucket.tokens) tokens.set(name, token);
+    timeline.push(...(bucket.timeline ?? []));
   }
+  timeline.sort((left, right) => left.id - right.id);
   const { globalEpoch, enableOrderedProxy } = head;
-  return { globalEpoch, enableOrderedProxy, clusters, proxies, failedProxies, failures, tokens };
+  return { globalEpoch, enableOrderedProxy, clusters, proxies, failedProxies, failures, tokens, timeline };
 }
 
 class MutableBucket implements Bucket {
@@ -158,12 +172,18 @@ class MutableBucket implements Bucket {
   readonly failedProxies = new Set<NodeAddress>();
   readonly failures = new Map<NodeAddress, ReportedFailure>();
   readonly tokens = new Map<string, StoredToken>();
+  readonly timeline: TimelineEvent[] = [];
 }
 
 function decode<T>(text: string, schema: z.ZodType<T>, key: string): T {
   const parsed = parsePayloadText(schema, text);
   if (parsed.ok) return parsed.value;
   throw new BrokerError('STORE_DAMAGED', `invalid data in etcd at ${key}: ${parsed.message}`);
+}
+
+// The events of one change have consecutive IDs, and so tend to share a bucket.
+function getEventBucketIndex({ id }: TimelineEvent): number {
+  return BUCKET_COUNT + (Math.floor(id / 8) % TIMELINE_BUCKET_COUNT);
 }
 
 // FNV-1a. The hash is part of the storage format and must not change.

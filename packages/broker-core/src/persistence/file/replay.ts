@@ -1,4 +1,4 @@
-import { parsePayload } from '@undermoon/broker-api';
+import { parsePayload, timelineEventSchema, type TimelineEvent } from '@undermoon/broker-api';
 import { z } from 'zod';
 import { apply, APPLY_VERSION } from '../../core/operations/apply.ts';
 import {
@@ -8,6 +8,7 @@ import {
   parseContext,
 } from '../../core/state/command-codec.ts';
 import type { StoreState } from '../../core/state/model.ts';
+import { withEvents } from '../../core/state/timeline.ts';
 import { BrokerError } from '../../errors.ts';
 import { LogCorruptionError, type LogContent, type LogRecord } from './log-records.ts';
 import type { StoreChange } from '../meta-storage.ts';
@@ -20,17 +21,18 @@ export interface ReplayedState {
 
 const recordSchema: z.ZodType<{
   readonly context?: unknown;
-  readonly steps: readonly { readonly command?: unknown; readonly epoch: number }[];
+  readonly steps: readonly { readonly command?: unknown; readonly epoch: number; readonly events?: readonly TimelineEvent[] | undefined }[];
 }> = z.object({
   context: z.unknown(),
-  steps: z.array(z.object({ command: z.unknown(), epoch: z.number() })),
+  steps: z.array(z.object({ command: z.unknown(), epoch: z.number(), events: z.array(timelineEventSchema).optional() })),
 });
 
 /** Builds the log record for a change. */
 export function toLogRecord({ steps, context }: StoreChange): unknown {
   return {
     context: contextToJson(context),
-    steps: steps.map(({ command, epoch }) => ({ command: commandToJson(command), epoch })),
+    steps: steps.map(({ command, epoch, recorded = [] }) => ({
+ command: commandToJson(command), epoch, ...(recorded.length === 0 ? {} : { events: recorded }) })),
   };
 }
 
@@ -61,7 +63,7 @@ function applyRecord(before: StoreState, record: LogRecord): StoreState {
   for (const step of parsed.value.steps) {
     const command = parseCommand(step.command);
     if (!command.ok) throw damaged(record, command.message);
-    state = apply(state, command.value, context.value).state;
+    state = withEvents(apply(state, command.value, context.value).state, step.events ?? []);
     if (state.globalEpoch !== step.epoch) {
       const message = `${command.value.kind} produces epoch ${state.globalEpoch} instead of ${step.epoch}`;
       throw damaged(record, message);

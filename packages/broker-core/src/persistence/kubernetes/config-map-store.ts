@@ -21,6 +21,8 @@ export interface ConfigMapStoreOptions {
 }
 
 const KEY = 'state.json.gz';
+/** Kubernetes limits the data of a ConfigMap to 1 MiB. */
+const PACKED_BYTES_MAX = 1000 * 1024;
 
 /** Stores the document in a ConfigMap, using its `resourceVersion` for optimistic concurrency. */
 export class ConfigMapStore implements DocumentStore {
@@ -91,7 +93,7 @@ export class ConfigMapStore implements DocumentStore {
       apiVersion: 'v1',
       kind: 'ConfigMap',
       metadata: { name, namespace, ...(resourceVersion === undefined ? {} : { resourceVersion }) },
-      binaryData: { [KEY]: gzipSync(JSON.stringify(dump)).toString('base64') },
+      binaryData: { [KEY]: pack(dump).toString('base64') },
     };
   }
 
@@ -115,6 +117,15 @@ export class ConfigMapStore implements DocumentStore {
     const code = reason === 'Timeout' ? 'EXTERNAL_TIMEOUT' : 'EXTERNAL';
     return new BrokerError(code, message, { cause: error });
   }
+}
+
+// The timeline must never be the reason that a change does not fit, so its older half is dropped until it does.
+function pack(dump: unknown): Buffer {
+  const packed = gzipSync(JSON.stringify(dump));
+  if (packed.length <= PACKED_BYTES_MAX || typeof dump !== 'object' || dump === null) return packed;
+  const timeline: unknown = 'timeline' in dump ? dump.timeline : null;
+  if (!Array.isArray(timeline) || timeline.length === 0) return packed;
+  return pack({ ...dump, timeline: timeline.slice(Math.ceil(timeline.length / 2)) });
 }
 
 interface Packed {

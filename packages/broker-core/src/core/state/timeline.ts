@@ -1,0 +1,86 @@
+// The timeline is part of the state, so every storage saves an event atomically with the change that caused it. `apply`
+// never reads it, and it has no effect on epochs.
+//
+// An event's ID is its time in milliseconds, or the previous ID plus one if that is higher. A counter would repeat
+// IDs after the storage is lost or rolled back, or a standby takes over, and readers would then skip new events.
+
+import {
+  TIMELINE_EVENTS_MAX,
+  type TimelineEvent,
+  type TimelinePage,
+  type TimelineQuery,
+} from '@undermoon/broker-api';
+import type { StoreState } from './model.ts';
+
+/** A full timeline is trimmed to this length, so that most changes only append to it. */
+const TRIMMED_LENGTH = TIMELINE_EVENTS_MAX - 50;
+const DEFAULT_LIMIT = 100;
+/** How far the clocks of brokers may differ before a cursor counts as coming from the future. */
+const CLOCK_SKEW_MS_MAX = 60_000;
+
+/**
+ * The order of eviction. Each rule drops the oldest events of groups that exceed their share, so that a flapping proxy
+ * or a script that changes users in a loop displaces its own history first.
+ */
+const SHARES: readonly (readonly [getGroup: (event: TimelineEvent) => string, share: number])[] = [
+  [({ proxy, cluster, kind }) => proxy ?? `${cluster} ${kind}`, 50],
+  [({ kind }) => kind, 200],
+  [() => '', 0],
+];
+
+/** Returns the ID of the newest event, or 0 if there is none. */
+export function getLastEventId({ timeline }: StoreState): number {
+  return timeline?.at(-1)?.id ?? 0;
+}
+
+/** Appends events, and evicts others if the timeline is full. */
+export function withEvents(state: StoreState, events: readonly TimelineEvent[]): StoreState {
+  if (events.length === 0) return state;
+  const timeline = [...(state.timeline ?? []), ...events];
+  return { ...state, timeline: timeline.length > TIMELINE_EVENTS_MAX ? trim(timeline) : timeline };
+}
+
+function trim(timeline: readonly TimelineEvent[]): readonly TimelineEvent[] {
+  let kept = timeline;
+  let excess = timeline.length - TRIMMED_LENGTH;
+  for (const [getGroup, share] of SHARES) {
+    const counts = new Map<string, number>();
+    for (const group of kept.map(getGroup)) counts.set(group, (counts.get(group) ?? 0) + 1);
+    kept = kept.filter((event) => {
+      const group = getGroup(event);
+      const count = counts.get(group) ?? 0;
+      if (excess === 0 || count <= share) return true;
+      counts.set(group, count - 1);
+      excess--;
+      return false;
+    });
+  }
+  return kept;
+}
+
+/** Selects a page from the events that `isVisible` admits. */
+export function readTimeline(
+  state: StoreState,
+  query: TimelineQuery,
+  reader: { readonly nowMs: number; readonly isVisible: (event: TimelineEvent) => boolean },
+): TimelinePage {
+  const { cursor = null, cluster = null } = query;
+  const limit = query.limit ?? DEFAULT_LIMIT;
+  const lastId = getLastEventId(state);
+  // A cursor may be ahead of this broker's copy, but new events would never reach one that is far in the future.
+  const isReset =
+    cursor !== null &&
+    !(/^\d+$/.test(cursor) && Number(cursor) <= Math.max(lastId, reader.nowMs + CLOCK_SKEW_MS_MAX));
+  const afterId = cursor === null || isReset ? null : Number(cursor);
+  const matching = (state.timeline ?? []).filter(
+    (event) =>
+      event.id > (afterId ?? 0) &&
+      event.time >= (query.since ?? 0) &&
+      (cluster === null || event.cluster === cluster) &&
+      reader.isVisible(event),
+  );
+  if (afterId === null) return { events: matching.slice(-limit), cursor: String(lastId), isReset };
+  const events = matching.slice(0, limit);
+  const endId = matching.length > limit ? events.at(-1)?.id : Math.max(lastId, afterId);
+  return { events, cursor: String(endId), isReset };
+}

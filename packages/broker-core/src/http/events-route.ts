@@ -1,0 +1,60 @@
+import {
+  BROKER_ROUTES,
+  parsePayload,
+  timelinePageToJson,
+  timelineQuerySchema,
+  type TimelinePage,
+  type TimelineQuery,
+} from '@undermoon/broker-api';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { readTimeline } from '../core/state/timeline.ts';
+import { isShared } from '../persistence/meta-storage.ts';
+import type { WatchHub } from '../store/watch-hub.ts';
+import { getCaller } from './access-hook.ts';
+import { canSeeCluster } from './access-policy.ts';
+import { sendError } from './http-errors.ts';
+import type { ServerContext } from './route-definition.ts';
+
+/** How often a waiting request checks its client, its token, and a storage that other brokers write to. */
+const CHECK_INTERVAL_MS = 1000;
+
+/** Adds `GET /events`, which reads the timeline and supports long polling. */
+export function addEventsRoute(app: FastifyInstance, context: ServerContext, hub: WatchHub): void {
+  const route = BROKER_ROUTES.events;
+  app.get(route.path, { config: { access: route } }, async (request, reply) => {
+    const query = parsePayload(timelineQuerySchema, request.query);
+    if (!query.ok) return sendError(reply, { ...query, code: 'INVALID_QUERY' });
+    // The wait can be longer than the normal connection timeout.
+    const { socket } = request.raw;
+    const { timeout = 0 } = socket;
+    socket.setTimeout(0);
+    const page = await pollTimeline(context, hub, request, query.value).finally(() =>
+      socket.setTimeout(timeout),
+    );
+    reply.header('cache-control', 'no-store').type('application/json');
+    return reply.send(Buffer.from(JSON.stringify(timelinePageToJson(page))));
+  });
+}
+
+async function pollTimeline(
+  context: ServerContext,
+  hub: WatchHub,
+  request: FastifyRequest,
+  query: TimelineQuery,
+): Promise<TimelinePage> {
+  const { clock, storage, watchWaitMsMax } = context.options;
+  const waitMs = query.cursor === null ? 0 : Math.min(query.waitMs ?? 0, watchWaitMsMax);
+  const deadline = clock.monotonicMs() + waitMs;
+  for (;;) {
+    const caller = getCaller(context, request);
+    const page = readTimeline(context.runner.state, query, {
+      nowMs: clock.now(),
+      isVisible: ({ cluster }) => canSeeCluster(caller, cluster),
+    });
+    const leftMs = deadline - clock.monotonicMs();
+    const isOver = leftMs <= 0 || hub.isClosed || request.raw.socket.destroyed;
+    if (page.events.length > 0 || page.isReset || isOver) return page;
+    await hub.nextEvent(Math.min(leftMs, CHECK_INTERVAL_MS));
+    if (isShared(storage) && !hub.isClosed) await storage.refresh(CHECK_INTERVAL_MS);
+  }
+}

@@ -1,0 +1,113 @@
+import type { Chunk, StoredCluster } from '@undermoon/broker-api';
+import type { MetricDefinition, MetricSample } from '@undermoon/runtime';
+import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
+import { countMigrations, countProxies, countShards } from '../core/state/counts.ts';
+import type { StoreState } from '../core/state/model.ts';
+import { listShards, type Shard } from '../core/state/shard.ts';
+
+/** The values that a broker's gauges are read from. */
+export interface BrokerStats {
+  readonly state: StoreState;
+  /** False for a follower on etcd and for a standby broker. */
+  readonly isLeader: boolean;
+  readonly isStorageUp: boolean;
+  readonly hasDifferingRoles: boolean;
+  readonly coordinatorCount: number;
+  readonly suspendedCoordinatorCount: number;
+  readonly queueLength: number;
+  readonly watcherCount: number;
+  /** Unix milliseconds, or `null` without TLS. */
+  readonly certificateExpiresAt: number | null;
+}
+
+type Gauge = MetricDefinition<BrokerStats>;
+
+function gauge(name: string, labels: readonly string[], help: string, read: Gauge['read']): Gauge {
+  return { name: `undermoon_broker_${name}`, type: 'gauge', labels, help, read };
+}
+
+/** Every broker has a copy of the metadata, so only the leader reports on it. */
+function leaderGauge(name: string, labels: readonly string[], help: string, read: Gauge['read']): Gauge {
+  return gauge(name, labels, `${help} Leader only.`, (stats) => (stats.isLeader ? read(stats) : null));
+}
+
+function perCluster(read: (cluster: StoredCluster) => number): Gauge['read'] {
+  return ({ state }) => [...state.clusters].map(([name, cluster]) => [[name], read(cluster)]);
+}
+
+/** The gauges of a broker. */
+export const BROKER_GAUGES: readonly Gauge[] = [
+  leaderGauge('clusters', [], 'Number of clusters.', ({ state }) => state.clusters.size),
+  leaderGauge(
+    'shards',
+    ['cluster', 'state'],
+    'Number of shards by state: in-sync, promoting, out-of-sync or untracked.',
+    ({ state }) =>
+      [...state.clusters].flatMap(([name, cluster]) =>
+        Object.entries(countShards([cluster])).map(
+          ([sync, count]): MetricSample => [[name, sync], count],
+        ),
+      ),
+  ),
+  leaderGauge(
+    'shard_replica_state',
+    ['cluster', 'shard', 'state'],
+    '1 for the state of the replica of each shard with slots: in-sync, promoting, out-of-sync, untracked, missing (its proxy is down) or drained (not in sync, and its proxy is drained).',
+    ({ state }) => [...state.clusters.values()].flatMap((cluster) => listReplicas(state, cluster)),
+  ),
+  leaderGauge(
+    'failovers_blocked',
+    ['cluster'],
+    'Number of shards whose master is down and whose replica cannot be promoted.',
+    (stats) => {
+      const blocked = listBlockedFailovers(stats.state);
+      return perCluster(({ name }) => blocked.filter(({ cluster }) => cluster === name).length)(stats);
+    },
+  ),
+  leaderGauge('migrations', ['cluster'], 'Number of queued and running slot migrations.', perCluster(countMigrations)),
+  leaderGauge('migrations_paused', ['cluster'], '1 while slot migrations are paused.', perCluster(({ isPaused }) => Number(isPaused))),
+  leaderGauge(
+    'proxies',
+    ['state'],
+    'Number of proxies by state: member, free (a usable spare), drained or failed.',
+    ({ state }) => Object.entries(countProxies(state)).map(([name, count]) => [[name], count]),
+  ),
+  leaderGauge('failures', [], 'Number of proxies with a failure report.', ({ state }) => state.failures.size),
+  leaderGauge('coordinators', [], 'Number of coordinators that sent a request in the last 1.5 seconds.', (stats) => stats.coordinatorCount),
+  leaderGauge('coordinators_suspended', [], 'Number of coordinators whose circuit breaker is open.', (stats) => stats.suspendedCoordinatorCount),
+  gauge('is_leader', [], '0 on a follower on etcd and on a standby broker, otherwise 1.', (stats) => Number(stats.isLeader)),
+  gauge('epoch', [], 'Global epoch.', ({ state }) => state.globalEpoch),
+  gauge('roles_differ', [], '1 while changes are rejected because the proxies have newer, conflicting metadata.', (stats) => Number(stats.hasDifferingRoles)),
+  gauge('storage_up', [], '0 if the last save failed or, with a shared storage, the check that the previous scrape started.', (stats) => Number(stats.isStorageUp)),
+  gauge('queue_length', [], 'Number of queued mutations.', (stats) => stats.queueLength),
+  gauge('watchers', [], 'Number of requests that are waiting for changes or events.', (stats) => stats.watcherCount),
+  gauge(
+    'tls_certificate_expiry_timestamp_seconds',
+    [],
+    'Time at which the TLS certificate or one of its CAs expires. Only with TLS.',
+    ({ certificateExpiresAt }) => (certificateExpiresAt === null ? null : certificateExpiresAt / 1000),
+  ),
+];
+
+// Shards are numbered from 1 in slot order, as in `undermoon status`.
+function listReplicas(state: StoreState, { name, chunks }: StoredCluster): MetricSample[] {
+  return chunks
+    .flatMap((chunk) => listShards(chunk).map((shard) => ({ shard, slot: getFirstSlot(chunk, shard) })))
+    .filter(({ shard }) => shard.hasSlots)
+    .toSorted((left, right) => left.slot - right.slot)
+    .map(({ shard }, index) => [[name, String(index + 1), getReplicaState(state, shard)], 1]);
+}
+
+function getFirstSlot({ stableSlots, migratingSlots }: Chunk, { part }: Shard): number {
+  const leaving = migratingSlots[part].flatMap(({ isMigrating, ranges }) => (isMigrating ? ranges : []));
+  const starts = [...(stableSlots[part] ?? []), ...leaving].map(([start]) => start);
+  return Math.min(Number.MAX_SAFE_INTEGER, ...starts);
+}
+
+function getReplicaState(state: StoreState, { sync, replicaProxy }: Shard): string {
+  if (state.failedProxies.has(replicaProxy)) return 'missing';
+  // A failure report can be about the other Redis server of the proxy, so it alone says nothing about this replica.
+  if (sync.state === 'in-sync') return sync.state;
+  if (state.proxies.get(replicaProxy)?.isDrained === true) return 'drained';
+  return state.failures.has(replicaProxy) ? 'missing' : sync.state;
+}

@@ -1,0 +1,315 @@
+// Describes mutations for the timeline. Like the audit log, the metrics and the broker's event emitter, it is based on
+// the `StoreEvent`s of each mutation that passes through the runner. Messages are built from names and addresses,
+// never from whole commands, which can contain password and token hashes.
+
+import type {
+  BlockedFailover,
+  TimelineEvent,
+  TimelineEventKind,
+  TimelineSeverity,
+} from '@undermoon/broker-api';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
+import type { ShardEvent, StoreCommand, StoreEvent, StoreStep } from '../core/state/command.ts';
+import { findMember, isMigrating, type StoreState } from '../core/state/model.ts';
+import { listMasterShards } from '../core/state/shard.ts';
+import { getLastEventId } from '../core/state/timeline.ts';
+import { isStandbyPush, type Origin } from './mutation.ts';
+
+/** A mutation that is about to be saved. */
+export interface PendingChange {
+  readonly command: StoreCommand;
+  readonly origin: Origin | null;
+  readonly before: StoreState;
+  readonly step: StoreStep;
+}
+
+interface Draft {
+  readonly kind: TimelineEventKind;
+  readonly message: string;
+  /** Defaults to `info`. */
+  readonly severity?: TimelineSeverity;
+  /** Defaults to the cluster of the proxy. */
+  readonly cluster?: string;
+  readonly proxy?: NodeAddress;
+  /** Defaults to the caller. It is `null` for side effects, which any mutation can trigger. */
+  readonly actor?: string | null;
+}
+
+const MESSAGE_LENGTH_MAX = 500;
+const ACTOR_LENGTH_MAX = 100;
+/** More events of one kind for one cluster in a single mutation are summarized. */
+const REPEATS_MAX = 4;
+
+/** Returns the timeline events of a mutation, with IDs that continue the timeline. */
+export function describeChange(change: PendingChange, nowMs: number): TimelineEvent[] {
+  const { command, before, step } = change;
+  // A standby broker gets the primary's events with each push.
+  if (step.state === before || isStandbyPush(command)) return [];
+  const drafts = step.events.flatMap((event) => describeEvent(event, change) ?? []);
+  if (command.kind !== 'restore') {
+    drafts.push(...describeReports(change), ...describeBlockedFailovers(change));
+  }
+  const firstId = Math.max(getLastEventId(before) + 1, Math.floor(nowMs));
+  const caller = getActor(change);
+  return summarize(drafts).map((draft, index) => {
+    const { kind, severity = 'info', proxy = null, actor = caller } = draft;
+    const owner = proxy && (before.proxies.get(proxy) ?? step.state.proxies.get(proxy))?.cluster;
+    return {
+      id: firstId + index,
+      time: Math.floor(nowMs),
+      kind,
+      severity,
+      message: sanitize(draft.message, MESSAGE_LENGTH_MAX),
+      cluster: draft.cluster ?? owner ?? null,
+      proxy,
+      actor: actor === null ? null : sanitize(actor, ACTOR_LENGTH_MAX),
+      epoch: step.state.globalEpoch,
+    };
+  });
+}
+
+/** The mutations that a coordinator requests on its own. Any other is attributed to its caller, whatever that claims. */
+const AUTOMATIC: ReadonlySet<StoreCommand['kind']> = new Set([
+  'add-proxy',
+  'adopt-roles',
+  'balance',
+  'failover',
+  'recover-epoch',
+]);
+
+function getActor({ command, origin }: PendingChange): string | null {
+  if (command.kind === 'relay-user-request') return `proxy:${command.address}`;
+  const isAutomatic = origin?.isCoordinator === true && AUTOMATIC.has(command.kind);
+  return isAutomatic && !isForced(command) ? null : (origin?.actor ?? null);
+}
+
+function isForced(command: StoreCommand): boolean {
+  return 'isForced' in command && command.isForced;
+}
+
+function describeEvent(event: StoreEvent, change: PendingChange): Draft | null {
+  if ('master' in event) return describeShardEvent(event, change);
+  if ('address' in event) {
+    const draft = describeProxyEvent(event, change);
+    return draft && { ...draft, proxy: event.address };
+  }
+  if ('name' in event) {
+    const draft = describeClusterEvent(event, change) ?? describeMigrationEvent(event, change);
+    return draft && { ...draft, cluster: event.name };
+  }
+  return describeBrokerEvent(event, change);
+}
+
+function describeShardEvent(
+  { kind, name: cluster, address: proxy, master, replica }: Extract<StoreEvent, ShardEvent>,
+  { command, before }: PendingChange,
+): Draft | null {
+  if (kind === 'replica-promoted') {
+    // A drain has its own event.
+    if (command.kind !== 'failover') return null;
+    const promotion = `in cluster ${cluster}: replica ${replica} replaced master ${master}`;
+    const [severity, message] = command.isForced
+      ? (['critical', `Forced failover ${promotion}, and writes may have been lost.`] as const)
+      : (['warning', `Failover ${promotion}.`] as const);
+    return { kind: 'failover', severity, cluster, proxy, message };
+  }
+  const member = findMember(before, proxy);
+  const shard = member && listMasterShards(member).find((each) => each.master === master);
+  const previous = shard?.sync.state;
+  // Masters also report their first state, and renew a record without changing it.
+  const isChanged =
+    kind === 'replica-in-sync'
+      ? previous === 'out-of-sync'
+      : previous === 'in-sync' || previous === 'promoting';
+  if (!isChanged) return null;
+  const subject = `Replica ${replica} of master ${master} in cluster ${cluster}`;
+  const base = { kind, cluster, proxy: shard?.replicaProxy ?? proxy, actor: null };
+  return kind === 'replica-in-sync'
+    ? { ...base, message: `${subject} is in sync.` }
+    : { ...base, severity: 'warning', message: `${subject} is out of sync.` };
+}
+
+function describeProxyEvent(
+  event: Extract<StoreEvent, { address: NodeAddress }>,
+  { command, before }: PendingChange,
+): Draft | null {
+  const { kind, address } = event;
+  const cluster = before.proxies.get(address)?.cluster ?? null;
+  const proxy = `Proxy ${address}${cluster === null ? '' : ` of cluster ${cluster}`}`;
+  switch (kind) {
+    case 'proxy-added':
+      return { kind, message: `${proxy} was registered.` };
+    case 'proxy-removed':
+      return { kind, message: `${proxy} was unregistered.` };
+    case 'proxy-labelled':
+      return { kind: 'proxy-updated', message: `${proxy} has a new zone or weight.` };
+    case 'replica-address-changed':
+      return { kind: 'proxy-updated', message: `${proxy} has a new replica address.` };
+    case 'proxy-failed':
+      return { kind, severity: 'warning', message: `${proxy} failed and is out of service.` };
+    case 'proxy-recovered':
+      return { kind, message: `${proxy} is back in service.` };
+    case 'proxy-drained':
+      return { kind, message: `${proxy} was drained.` };
+    case 'proxy-undrained':
+      return { kind, message: `${proxy} is no longer drained.` };
+    case 'replacement-pending': {
+      const message = `${proxy} cannot be replaced, because no suitable spare is available.`;
+      return { kind: 'spare-missing', severity: 'warning', message, actor: null };
+    }
+    case 'proxy-replaced': {
+      const message = `${proxy} was replaced by the spare ${event.replacement}.`;
+      const isRequested = command.kind === 'failover' && command.address === address;
+      return isRequested ? { kind, message } : { kind, message, actor: null };
+    }
+    default:
+      return null;
+  }
+}
+
+type ClusterEvent = Extract<StoreEvent, { name: string }>;
+
+function describeClusterEvent(event: ClusterEvent, { command }: PendingChange): Draft | null {
+  const { kind, name } = event;
+  switch (kind) {
+    case 'cluster-created':
+      return { kind, message: `Cluster ${name} was created with ${event.nodeNumber} nodes.` };
+    case 'cluster-deleted':
+      return { kind, message: `Cluster ${name} was deleted.` };
+    case 'nodes-added':
+      return { kind, message: `${event.nodeNumber} nodes were added to cluster ${name}.` };
+    case 'nodes-removed':
+      return { kind, message: `${event.nodeNumber} nodes were removed from cluster ${name}.` };
+    case 'config-changed': {
+      // These were accepted, so they are settings that any token of the cluster can read.
+      const changes = command.kind === 'change-config' ? command.changes : [];
+      const list = changes.map(([key, value]) => `${key}=${value}`).join(', ');
+      return { kind, message: `The configuration of cluster ${name} was changed: ${list}.` };
+    }
+    case 'user-set':
+      return { kind, message: `User ${event.user} of cluster ${name} was created or changed.` };
+    case 'user-deleted':
+      return { kind, message: `User ${event.user} of cluster ${name} was deleted.` };
+    case 'cluster-balanced': {
+      const moved = `Masters of cluster ${name} were moved back to their original proxies`;
+      return isForced(command)
+        ? { kind, severity: 'critical', message: `${moved} by force, and writes may have been lost.` }
+        : { kind, message: `${moved}.` };
+    }
+    case 'roles-adopted': {
+      const message = `The broker recovered the roles of cluster ${name} from its proxies.`;
+      return { kind, severity: 'warning', message };
+    }
+    default:
+      return null;
+  }
+}
+
+function describeMigrationEvent(event: ClusterEvent, { step }: PendingChange): Draft | null {
+  const subject = `Slot migration in cluster ${event.name}`;
+  const cluster = step.state.clusters.get(event.name);
+  const isRunning = cluster !== undefined && isMigrating(cluster);
+  const tasks = 'taskCount' in event ? `${event.taskCount} task${event.taskCount === 1 ? '' : 's'}` : '';
+  switch (event.kind) {
+    case 'migrations-planned':
+      return { kind: 'migration-started', message: `${subject} started with ${tasks}.` };
+    case 'migrations-paused':
+      return { kind: 'migration-paused', message: `${subject} was paused.` };
+    case 'migrations-resumed':
+      return { kind: 'migration-resumed', message: `${subject} was resumed.` };
+    case 'migrations-cancelled': {
+      const message = `${subject} was ${isRunning ? 'partly ' : ''}cancelled (${tasks}).`;
+      return { kind: 'migration-cancelled', message };
+    }
+    case 'migration-committed':
+      if (isRunning) return null;
+      return { kind: 'migration-finished', message: `${subject} finished.`, actor: null };
+    default:
+      return null;
+  }
+}
+
+function describeBrokerEvent(event: StoreEvent, { step }: PendingChange): Draft | null {
+  const { kind } = event;
+  switch (kind) {
+    case 'epoch-set':
+      return { kind, severity: 'warning', message: `All epochs were raised to ${event.epoch}.` };
+    case 'store-restored': {
+      const message = `The metadata was restored from a dump with epoch ${event.epoch}.`;
+      return { kind: 'metadata-restored', severity: 'warning', message };
+    }
+    case 'token-created': {
+      const role = step.state.tokens.get(event.tokenName)?.role;
+      return { kind, message: `Token ${event.tokenName} was created with the role ${role}.` };
+    }
+    case 'token-revoked':
+      return { kind, message: `Token ${event.tokenName} was revoked.` };
+    default:
+      return null;
+  }
+}
+
+// Failure reports also end without a `StoreEvent`, when they are withdrawn or expire, so the states are compared.
+function describeReports({ before, step: { state, events } }: PendingChange): Draft[] {
+  if (before.failures === state.failures) return [];
+  const drafts: Draft[] = [];
+  for (const proxy of new Set([...before.failures.keys(), ...state.failures.keys()])) {
+    const isDown = state.failures.has(proxy);
+    if (isDown === before.failures.has(proxy) || state.failedProxies.has(proxy)) continue;
+    if (isDown) {
+      const message = `A coordinator reports that proxy ${proxy} or one of its Redis servers is down.`;
+      drafts.push({ kind: 'proxy-down', severity: 'warning', proxy, message, actor: null });
+    } else if (!events.some((event) => 'address' in event && event.address === proxy)) {
+      const message = `Proxy ${proxy} is no longer reported as down.`;
+      drafts.push({ kind: 'proxy-up', proxy, message, actor: null });
+    }
+  }
+  return drafts;
+}
+
+// The stored reasons delimit an episode, so neither retries nor a change of leader repeat its event.
+function describeBlockedFailovers({ before, step }: PendingChange): Draft[] {
+  const previous = indexBlockedFailovers(before);
+  const current = indexBlockedFailovers(step.state);
+  const drafts: Draft[] = [];
+  for (const { node, cluster, address: proxy, reason, message: why } of current.values()) {
+    if (previous.get(node)?.reason === reason) continue;
+    const message = `Failover of master ${node} in cluster ${cluster} is blocked (${reason}): ${why}.`;
+    drafts.push({ kind: 'failover-blocked', severity: 'critical', proxy, message, actor: null });
+  }
+  for (const { node, cluster, address: proxy } of previous.values()) {
+    if (current.has(node)) continue;
+    const message = `Failover of master ${node} in cluster ${cluster} is no longer blocked.`;
+    drafts.push({ kind: 'failover-unblocked', proxy, message, actor: null });
+  }
+  return drafts;
+}
+
+function indexBlockedFailovers(state: StoreState): ReadonlyMap<NodeAddress, BlockedFailover> {
+  return new Map(listBlockedFailovers(state).map((blocked) => [blocked.node, blocked]));
+}
+
+// All replicas of a large cluster can change in one mutation.
+function summarize(drafts: readonly Draft[]): Draft[] {
+  const groups = new Map<unknown, Draft[]>();
+  for (const draft of drafts) {
+    const key = draft.kind.startsWith('replica-') ? `${draft.kind} ${draft.cluster}` : draft;
+    const group = groups.get(key) ?? [];
+    groups.set(key, group);
+    group.push(draft);
+  }
+  return [...groups.values()].flatMap((group) => {
+    const [first] = group;
+    if (first === undefined || group.length <= REPEATS_MAX) return group;
+    const { proxy: _, ...shared } = first;
+    const state = first.kind === 'replica-in-sync' ? 'in sync' : 'out of sync';
+    return { ...shared, message: `${group.length} replicas in cluster ${first.cluster} are ${state}.` };
+  });
+}
+
+// Clients choose user names, and events are printed to terminals.
+function sanitize(text: string, lengthMax: number): string {
+  const printable = text.replaceAll(/[\p{Cc}\p{Cf}]/gu, '\uFFFD');
+  return printable.length <= lengthMax ? printable : `${printable.slice(0, lengthMax - 1)}…`;
+}

@@ -1,0 +1,22 @@
+import { PROCESS_METRICS } from '@undermoon/runtime/node';
+import { checkMetricsReference } from '@undermoon/testkit';
+import { Registry } from 'prom-client';
+import { test } from 'vitest';
+import { z } from 'zod';
+import { startBroker } from './http-fixture.ts';
+
+const metricSchema = z
+  .object({
+    name: z.string(),
+    help: z.string(),
+    type: z.enum(['counter', 'gauge', 'histogram']),
+    labelNames: z.array(z.string()),
+  })
+  .transform(({ labelNames, ...metric }) => ({ ...metric, labels: labelNames }));
+
+test('the metrics reference is current', async () => {
+  const registry = new Registry();
+  await startBroker({ registry });
+  checkMetricsReference('broker', z.array(metricSchema).parse(registry.getMetricsAsArray()));
+  checkMetricsReference('process', PROCESS_METRICS);
+});

@@ -1,0 +1,227 @@
+import { createHash, randomBytes } from 'node:crypto';
+import { cp, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { metaStoreToJson, type TimelineEvent } from '@undermoon/broker-api';
+import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
+import { startKubernetesStub } from '@undermoon/testkit';
+import { expect, onTestFinished, test } from 'vitest';
+import { emptyStore } from '../src/core/state/model.ts';
+import { listShards } from '../src/core/state/shard.ts';
+import { ConfigMapStore } from '../src/persistence/kubernetes/config-map-store.ts';
+import { addProxies, bearer, startBroker, type RunningBroker } from './http-fixture.ts';
+import { buildSyncRequest, DEMO, EXPANDING_DUMP, proxyAt } from './store-fixture.ts';
+
+const POLL = { timeout: 20_000, interval: 10 };
+
+/** Returns a function that fetches the events since its last call. */
+async function follow(client: BrokerClient): Promise<() => Promise<readonly TimelineEvent[]>> {
+  let { cursor } = await client.events();
+  return async () => {
+    const page = await client.events({ cursor });
+    cursor = page.cursor;
+    return page.events;
+  };
+}
+
+function connect({ broker }: RunningBroker, options: object): BrokerClient {
+  const client = createBrokerClient({ brokers: [broker.address], ...options });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function syncShards({ broker, client }: RunningBroker, kind: 'shrink' | 'expand'): Promise<void> {
+  const shards = broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
+  await client.syncShards(shards.map((shard) => buildSyncRequest(shard, kind)));
+}
+
+async function scrape({ broker }: RunningBroker): Promise<string> {
+  return (await fetch(`http://${broker.metricsAddress}/metrics`)).text();
+}
+
+test('records a blocked failover once, and then its end', async () => {
+  const running = await startBroker({ failureQuorum: 1, metricsAddress: '127.0.0.1:0' });
+  const { client } = running;
+  const coordinator = connect(running, { reporterId: () => 'c1' });
+  await addProxies(client, 2);
+  await client.createCluster(DEMO, 4);
+  const next = await follow(client);
+  await syncShards(running, 'expand');
+  expect(await next()).toEqual([]);
+  expect(await scrape(running)).toContain('undermoon_broker_failovers_total{cluster="demo"} 0\n');
+
+  await syncShards(running, 'shrink');
+  await coordinator.reportFailure(proxyAt(1), 'c1');
+  for (let retry = 0; retry < 3; retry++) {
+    await expect(coordinator.failover(proxyAt(1))).rejects.toMatchObject({ code: 'FAILOVER_BLOCKED' });
+  }
+  expect(await next()).toMatchObject([
+    { kind: 'replica-out-of-sync', proxy: proxyAt(2) },
+    { kind: 'replica-out-of-sync', proxy: proxyAt(1) },
+    { kind: 'proxy-down', cluster: DEMO, actor: null },
+    {
+      kind: 'failover-blocked',
+      severity: 'critical',
+      cluster: DEMO,
+      message: expect.stringContaining('REPLICA_OUT_OF_SYNC') as string,
+    },
+  ]);
+  expect((await scrape(running)).split('\n')).toEqual(
+    expect.arrayContaining([
+      'undermoon_broker_failovers_blocked{cluster="demo"} 1',
+      'undermoon_broker_failovers_blocked_total{cluster="demo"} 1',
+      'undermoon_broker_shard_replica_state{cluster="demo",shard="1",state="out-of-sync"} 1',
+      'undermoon_broker_shard_replica_state{cluster="demo",shard="2",state="missing"} 1',
+    ]),
+  );
+
+  await coordinator.withdrawReport(proxyAt(1), 'c1');
+  await syncShards(running, 'expand');
+  await coordinator.failover(proxyAt(1));
+  expect(await next()).toMatchObject([
+    { kind: 'proxy-up' },
+    { kind: 'failover-unblocked' },
+    { kind: 'replica-in-sync' },
+    { kind: 'replica-in-sync' },
+    { kind: 'failover', severity: 'warning', actor: null },
+  ]);
+  await coordinator.failover(proxyAt(2), { isForced: true }).catch(() => undefined);
+  expect((await next())[0]).toMatchObject({ kind: 'failover', severity: 'critical', actor: 'anonymous' });
+  expect(await scrape(running)).toContain('undermoon_broker_failovers_total{cluster="demo"} 3\n');
+  await client.deleteCluster(DEMO);
+  expect(await scrape(running)).not.toContain('cluster="demo"');
+});
+
+test('records one event per operation on a large cluster', async () => {
+  const running = await startBroker();
+  const { client } = running;
+  await addProxies(client, 8);
+  await client.createCluster(DEMO, 12);
+  await syncShards(running, 'expand');
+  const next = await follow(client);
+  await syncShards(running, 'shrink');
+  await client.addNodes(DEMO, 4);
+  await client.expandCluster(DEMO);
+  for (;;) {
+    const ranges = (await client.cluster(DEMO))?.nodes.flatMap((node) => node.slots);
+    const slots = ranges?.find(({ tag }) => tag.kind === 'migrating');
+    if (slots === undefined) break;
+    await client.commitMigration({ clusterName: DEMO, slots });
+  }
+  expect((await next()).map(({ message }) => message)).toEqual([
+    '6 replicas in cluster demo are out of sync.',
+    '4 nodes were added to cluster demo.',
+    expect.stringMatching(/^Slot migration in cluster demo started with \d+ tasks\.$/),
+    'Slot migration in cluster demo finished.',
+  ]);
+});
+
+test('names the actor, contains no secrets, and shows a limited token only its clusters', async () => {
+  const running = await startBroker({ token: 'bootstrap secret' });
+  const { client, ask } = running;
+  await addProxies(client, 4);
+  await client.createCluster(DEMO, 4);
+  await client.createCluster('other', 4);
+  const token = await client.createToken('team', { role: 'admin', clusters: [DEMO] });
+  // Claiming to be a coordinator does not hide the caller.
+  const team = connect(running, { token, reporterId: () => 'c1' });
+  await team.setUser(DEMO, 'app\u202E', { rules: ['on', '>app secret'] });
+  await team.failover(proxyAt(1), { node: '10.0.0.1:7001' });
+  expect((await team.events()).events).toMatchObject([
+    { kind: 'cluster-created', actor: 'bootstrap' },
+    { kind: 'user-set', actor: 'token:team', message: expect.stringContaining('app\uFFFD') as string },
+    { kind: 'failover', actor: 'token:team' },
+  ]);
+  expect((await team.events({ cluster: 'other' })).events).toEqual([]);
+  const { text } = await ask('GET', '/api/v3/events', undefined, bearer('bootstrap secret'));
+  for (const secret of [token, 'app secret']) {
+    expect(text).not.toContain(secret);
+    expect(text).not.toContain(createHash('sha256').update(secret).digest('hex'));
+  }
+});
+
+test('a long poll ends with a matching event, a revoked token or a shutdown', async () => {
+  const running = await startBroker({ token: 'bootstrap secret', watchersMax: 1, metricsAddress: '127.0.0.1:0' });
+  const { broker, client } = running;
+  const isWaiting = (): Promise<void> =>
+    expect.poll(() => scrape(running), POLL).toContain('undermoon_broker_watchers 1\n');
+  const first = { cursor: '0', waitMs: 60_000 };
+  const created = client.events({ ...first, cluster: DEMO });
+  await isWaiting();
+  await expect(client.events(first)).rejects.toMatchObject({ code: 'OVERLOADED' });
+  await addProxies(client, 2);
+  await client.createCluster(DEMO, 4);
+  expect((await created).events).toMatchObject([{ kind: 'cluster-created' }]);
+
+  const idle = { ...first, cluster: 'other' };
+  const token = await client.createToken('reader', { role: 'read' });
+  const revoked = connect(running, { token }).events(idle).catch((error: unknown) => error);
+  await isWaiting();
+  await client.revokeToken('reader');
+  expect(await revoked).toMatchObject({ code: 'UNAUTHORIZED' });
+
+  const last = client.events(idle);
+  await isWaiting();
+  await broker.close();
+  expect((await last).events).toEqual([]);
+});
+
+test('file storage keeps the timeline after a crash and after a shutdown', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'undermoon-timeline-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const start = (name: string): Promise<RunningBroker> =>
+    startBroker({ storage: { kind: 'file', path: join(directory, name, 'metadata') } });
+  const first = await start('a');
+  await addProxies(first.client, 3);
+  const page = await first.client.events();
+  expect(page.events).toHaveLength(3);
+  const filter = (path: string): boolean => !/\.(lock|audit)/.test(path);
+  await cp(join(directory, 'a'), join(directory, 'crashed'), { recursive: true, filter });
+  await first.broker.close();
+  for (const name of ['a', 'crashed']) expect(await (await start(name)).client.events()).toEqual(page);
+});
+
+test('brokers share the timeline in a ConfigMap, which drops old events before it is full', async () => {
+  const stub = await startKubernetesStub();
+  onTestFinished(() => stub[Symbol.asyncDispose]());
+  const place = { name: 'state', namespace: 'default', connection: { server: stub.server, token: null, ca: null } };
+  const first = await startBroker({ storage: { kind: 'kubernetes', ...place } });
+  const second = await startBroker({ storage: { kind: 'kubernetes', ...place } });
+  const waiting = second.client.events({ cursor: '0', waitMs: 60_000 });
+  await addProxies(first.client, 1);
+  const { events } = await waiting;
+  expect(events).toMatchObject([{ kind: 'proxy-added' }]);
+
+  const store = new ConfigMapStore({ ...place, name: 'full', timeoutMs: 20_000, stateBytesMax: 2 ** 24 });
+  onTestFinished(() => store.close());
+  const timeline = [1, 2, 3, 4].map((id) => ({ ...events[0]!, id, message: randomBytes(300_000).toString('base64') }));
+  await store.initialise(metaStoreToJson({ ...emptyStore(false), timeline }));
+  expect((await store.get())?.dump).toMatchObject({ timeline: [{ id: 3 }, { id: 4 }] });
+});
+
+test('a restore keeps the timeline and its cursors, and a cursor outlives the storage', async () => {
+  const { client } = await startBroker();
+  await addProxies(client, 1);
+  const { cursor } = await client.events();
+  expect(await client.metadata()).not.toHaveProperty('timeline');
+  await client.restoreMetadata({ ...EXPANDING_DUMP, timeline: [] });
+  expect((await client.events()).events).toHaveLength(2);
+  expect((await client.events({ cursor })).events).toMatchObject([{ kind: 'metadata-restored' }]);
+
+  const empty = await startBroker();
+  empty.clock.pass(1);
+  await addProxies(empty.client, 1);
+  expect((await empty.client.events({ cursor })).events).toMatchObject([{ kind: 'proxy-added' }]);
+});
+
+test('a standby mirrors the timeline, and reports on the metadata only after it takes over', async () => {
+  const primary = await startBroker();
+  const standby = await startBroker({ metricsAddress: '127.0.0.1:0' });
+  await addProxies(primary.client, 2);
+  await standby.client.restoreMetadata(metaStoreToJson(primary.broker.state()), { isStandby: true });
+  expect(await standby.client.events()).toEqual(await primary.client.events());
+  expect(await scrape(standby)).toContain('undermoon_broker_is_leader 0\n');
+  expect(await scrape(standby)).not.toMatch(/^undermoon_broker_(proxies|clusters)/m);
+  await standby.client.drainProxy(proxyAt(1));
+  expect(await scrape(standby)).toContain('undermoon_broker_proxies{state="free"} 1\n');
+});
