@@ -27,7 +27,7 @@ await runProgram({
   createServer: ({ values }, logger, version) => ({
     server: createOperator({
       address: values.address,
-    metricsAddress: values.metrics_address,
+      metricsAddress: values.metrics_address,
       kubernetes: createKubernetesClient(toKubernetesConnection(values)),
       image: values.image ?? `undermoon/undermoon:${version}`,
       namespaces: values.namespace,

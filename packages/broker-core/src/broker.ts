@@ -384,7 +384,12 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
 
 function getStats(
   { tls }: ResolvedBrokerOptions,
-  parts: { runner: StoreRunner; hub: WatchHub; reporters: ReporterRegistry; recovery: RoleRecovery },
+  parts: {
+    runner: StoreRunner;
+    hub: WatchHub;
+    reporters: ReporterRegistry;
+    recovery: RoleRecovery;
+  },
 ): BrokerStats {
   const { runner, hub, reporters, recovery } = parts;
   return {

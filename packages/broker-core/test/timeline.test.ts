@@ -30,7 +30,10 @@ function connect({ broker }: RunningBroker, options: object): BrokerClient {
   return client;
 }
 
-async function syncShards({ broker, client }: RunningBroker, kind: 'shrink' | 'expand'): Promise<void> {
+async function syncShards(
+  { broker, client }: RunningBroker,
+  kind: 'shrink' | 'expand',
+): Promise<void> {
   const shards = broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
   await client.syncShards(shards.map((shard) => buildSyncRequest(shard, kind)));
 }
@@ -53,7 +56,9 @@ test('records a blocked failover once, and then its end', async () => {
   await syncShards(running, 'shrink');
   await coordinator.reportFailure(proxyAt(1), 'c1');
   for (let retry = 0; retry < 3; retry++) {
-    await expect(coordinator.failover(proxyAt(1))).rejects.toMatchObject({ code: 'FAILOVER_BLOCKED' });
+    await expect(coordinator.failover(proxyAt(1))).rejects.toMatchObject({
+      code: 'FAILOVER_BLOCKED',
+    });
   }
   expect(await next()).toMatchObject([
     { kind: 'replica-out-of-sync', proxy: proxyAt(2) },
@@ -86,7 +91,11 @@ test('records a blocked failover once, and then its end', async () => {
     { kind: 'failover', severity: 'warning', actor: null },
   ]);
   await coordinator.failover(proxyAt(2), { isForced: true }).catch(() => undefined);
-  expect((await next())[0]).toMatchObject({ kind: 'failover', severity: 'critical', actor: 'anonymous' });
+  expect((await next())[0]).toMatchObject({
+    kind: 'failover',
+    severity: 'critical',
+    actor: 'anonymous',
+  });
   expect(await scrape(running)).toContain('undermoon_broker_failovers_total{cluster="demo"} 3\n');
   await client.deleteCluster(DEMO);
   expect(await scrape(running)).not.toContain('cluster="demo"');
@@ -129,7 +138,11 @@ test('names the actor, contains no secrets, and shows a limited token only its c
   await team.failover(proxyAt(1), { node: '10.0.0.1:7001' });
   expect((await team.events()).events).toMatchObject([
     { kind: 'cluster-created', actor: 'bootstrap' },
-    { kind: 'user-set', actor: 'token:team', message: expect.stringContaining('app\uFFFD') as string },
+    {
+      kind: 'user-set',
+      actor: 'token:team',
+      message: expect.stringContaining('app\uFFFD') as string,
+    },
     { kind: 'failover', actor: 'token:team' },
   ]);
   expect((await team.events({ cluster: 'other' })).events).toEqual([]);
@@ -141,7 +154,11 @@ test('names the actor, contains no secrets, and shows a limited token only its c
 });
 
 test('a long poll ends with a matching event, a revoked token or a shutdown', async () => {
-  const running = await startBroker({ token: 'bootstrap secret', watchersMax: 1, metricsAddress: '127.0.0.1:0' });
+  const running = await startBroker({
+    token: 'bootstrap secret',
+    watchersMax: 1,
+    metricsAddress: '127.0.0.1:0',
+  });
   const { broker, client } = running;
   const isWaiting = (): Promise<void> =>
     expect.poll(() => scrape(running), POLL).toContain('undermoon_broker_watchers 1\n');
@@ -155,7 +172,9 @@ test('a long poll ends with a matching event, a revoked token or a shutdown', as
 
   const idle = { ...first, cluster: 'other' };
   const token = await client.createToken('reader', { role: 'read' });
-  const revoked = connect(running, { token }).events(idle).catch((error: unknown) => error);
+  const revoked = connect(running, { token })
+    .events(idle)
+    .catch((error: unknown) => error);
   await isWaiting();
   await client.revokeToken('reader');
   expect(await revoked).toMatchObject({ code: 'UNAUTHORIZED' });
@@ -178,13 +197,18 @@ test('file storage keeps the timeline after a crash and after a shutdown', async
   const filter = (path: string): boolean => !/\.(lock|audit)/.test(path);
   await cp(join(directory, 'a'), join(directory, 'crashed'), { recursive: true, filter });
   await first.broker.close();
-  for (const name of ['a', 'crashed']) expect(await (await start(name)).client.events()).toEqual(page);
+  for (const name of ['a', 'crashed'])
+    expect(await (await start(name)).client.events()).toEqual(page);
 });
 
 test('brokers share the timeline in a ConfigMap, which drops old events before it is full', async () => {
   const stub = await startKubernetesStub();
   onTestFinished(() => stub[Symbol.asyncDispose]());
-  const place = { name: 'state', namespace: 'default', connection: { server: stub.server, token: null, ca: null } };
+  const place = {
+    name: 'state',
+    namespace: 'default',
+    connection: { server: stub.server, token: null, ca: null },
+  };
   const first = await startBroker({ storage: { kind: 'kubernetes', ...place } });
   const second = await startBroker({ storage: { kind: 'kubernetes', ...place } });
   const waiting = second.client.events({ cursor: '0', waitMs: 60_000 });
@@ -192,9 +216,18 @@ test('brokers share the timeline in a ConfigMap, which drops old events before i
   const { events } = await waiting;
   expect(events).toMatchObject([{ kind: 'proxy-added' }]);
 
-  const store = new ConfigMapStore({ ...place, name: 'full', timeoutMs: 20_000, stateBytesMax: 2 ** 24 });
+  const store = new ConfigMapStore({
+    ...place,
+    name: 'full',
+    timeoutMs: 20_000,
+    stateBytesMax: 2 ** 24,
+  });
   onTestFinished(() => store.close());
-  const timeline = [1, 2, 3, 4].map((id) => ({ ...events[0]!, id, message: randomBytes(300_000).toString('base64') }));
+  const timeline = [1, 2, 3, 4].map((id) => ({
+    ...events[0]!,
+    id,
+    message: randomBytes(300_000).toString('base64'),
+  }));
   await store.initialise(metaStoreToJson({ ...emptyStore(false), timeline }));
   expect((await store.get())?.dump).toMatchObject({ timeline: [{ id: 3 }, { id: 4 }] });
 });
@@ -218,7 +251,9 @@ test('a standby mirrors the timeline, and reports on the metadata only after it 
   const primary = await startBroker();
   const standby = await startBroker({ metricsAddress: '127.0.0.1:0' });
   await addProxies(primary.client, 2);
-  await standby.client.restoreMetadata(metaStoreToJson(primary.broker.state()), { isStandby: true });
+  await standby.client.restoreMetadata(metaStoreToJson(primary.broker.state()), {
+    isStandby: true,
+  });
   expect(await standby.client.events()).toEqual(await primary.client.events());
   expect(await scrape(standby)).toContain('undermoon_broker_is_leader 0\n');
   expect(await scrape(standby)).not.toMatch(/^undermoon_broker_(proxies|clusters)/m);

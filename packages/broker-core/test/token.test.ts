@@ -163,7 +163,9 @@ test('a standby broker follows the tokens of its primary', async () => {
     syncMetaInterval: 1,
   });
   await client.createToken('reader', READ);
-  await expect.poll(() => standby.client.metadata(), POLL).toEqual(metaStoreToJson({ ...broker.state(), timeline: undefined }));
+  await expect
+    .poll(() => standby.client.metadata(), POLL)
+    .toEqual(metaStoreToJson({ ...broker.state(), timeline: undefined }));
 });
 
 test.each([

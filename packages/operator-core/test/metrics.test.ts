@@ -26,7 +26,12 @@ test('serves its leadership, its reconciles and the readiness of each resource',
   });
   const { apiVersion, kind } = UNDERMOON;
   const metadata = { name: 'demo', namespace: 'default' };
-  await kubernetes.create(UNDERMOON, { apiVersion, kind, metadata, spec: { clusterName: 'demo', paused: true } });
+  await kubernetes.create(UNDERMOON, {
+    apiVersion,
+    kind,
+    metadata,
+    spec: { clusterName: 'demo', paused: true },
+  });
   expect(operator.stats().isLeader).toBe(false);
   await operator.listen();
   await expect.poll(() => operator.stats().reconciles.ok, { timeout: 20_000 }).toBeGreaterThan(0);

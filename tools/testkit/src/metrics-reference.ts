@@ -16,12 +16,19 @@ export function checkMetricsReference(
   const block = new RegExp(`(?<=<!-- metrics:${section} -->\\n)[^]*?(?=<!-- /metrics -->)`);
   assert.match(page, block);
   const rows = definitions.map(({ name, type, labels = [], help }) => {
-    assert.equal(name.endsWith('_total'), type === 'counter', `${name}: only counters end in _total`);
+    assert.equal(
+      name.endsWith('_total'),
+      type === 'counter',
+      `${name}: only counters end in _total`,
+    );
     const names = labels.map((label) => `\`${label}\``).join(', ');
     return `| \`${name}\` | ${type} | ${names} | ${help.replaceAll('|', '\\|')} |\n`;
   });
   const head = '| Metric | Type | Labels | Description |\n| --- | --- | --- | --- |\n';
-  const expected = page.replace(block, () => `\n<!-- prettier-ignore -->\n${head}${rows.join('')}\n`);
+  const expected = page.replace(
+    block,
+    () => `\n<!-- prettier-ignore -->\n${head}${rows.join('')}\n`,
+  );
   if (process.env['UPDATE_DOCS'] !== '1') assert.equal(page, expected, 'run with UPDATE_DOCS=1');
   else if (page !== expected) writeFileSync(PAGE, expected);
 }

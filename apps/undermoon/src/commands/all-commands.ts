@@ -1,6 +1,7 @@
 import type { Command } from '../command-line.ts';
 import { CLUSTER_COMMANDS } from './cluster.ts';
 import { CONFIG_COMMAND } from './config.ts';
+import { EVENTS_COMMAND } from './events.ts';
 import { IMPORT_COMMAND } from './import.ts';
 import { MAINTENANCE_COMMANDS } from './maintenance.ts';
 import { PROXY_COMMANDS } from './proxy.ts';
@@ -15,6 +16,7 @@ import { USER_COMMANDS } from './user.ts';
 export const COMMANDS: readonly Command[] = [
   UP_COMMAND,
   STATUS_COMMAND,
+  EVENTS_COMMAND,
   ...CLUSTER_COMMANDS,
   ...SCALE_COMMANDS,
   CONFIG_COMMAND,

@@ -228,5 +228,8 @@ class DocumentStorage implements SharedStorage {
 
 // The last ID stands for the timeline, which is larger than most metadata, and which a store may have shortened.
 function serialize(state: MetaStore): string {
-  return JSON.stringify([metaStoreToJson({ ...state, timeline: undefined }), getLastEventId(state)]);
+  return JSON.stringify([
+    metaStoreToJson({ ...state, timeline: undefined }),
+    getLastEventId(state),
+  ]);
 }

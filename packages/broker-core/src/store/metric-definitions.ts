@@ -27,8 +27,15 @@ function gauge(name: string, labels: readonly string[], help: string, read: Gaug
 }
 
 /** Every broker has a copy of the metadata, so only the leader reports on it. */
-function leaderGauge(name: string, labels: readonly string[], help: string, read: Gauge['read']): Gauge {
-  return gauge(name, labels, `${help} Leader only.`, (stats) => (stats.isLeader ? read(stats) : null));
+function leaderGauge(
+  name: string,
+  labels: readonly string[],
+  help: string,
+  read: Gauge['read'],
+): Gauge {
+  return gauge(name, labels, `${help} Leader only.`, (stats) =>
+    stats.isLeader ? read(stats) : null,
+  );
 }
 
 function perCluster(read: (cluster: StoredCluster) => number): Gauge['read'] {
@@ -44,9 +51,10 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     'Number of shards by state: in-sync, promoting, out-of-sync or untracked.',
     ({ state }) =>
       [...state.clusters].flatMap(([name, cluster]) =>
-        Object.entries(countShards([cluster])).map(
-          ([sync, count]): MetricSample => [[name, sync], count],
-        ),
+        Object.entries(countShards([cluster])).map(([sync, count]): MetricSample => [
+          [name, sync],
+          count,
+        ]),
       ),
   ),
   leaderGauge(
@@ -61,45 +69,94 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     'Number of shards whose master is down and whose replica cannot be promoted.',
     (stats) => {
       const blocked = listBlockedFailovers(stats.state);
-      return perCluster(({ name }) => blocked.filter(({ cluster }) => cluster === name).length)(stats);
+      return perCluster(({ name }) => blocked.filter(({ cluster }) => cluster === name).length)(
+        stats,
+      );
     },
   ),
-  leaderGauge('migrations', ['cluster'], 'Number of queued and running slot migrations.', perCluster(countMigrations)),
-  leaderGauge('migrations_paused', ['cluster'], '1 while slot migrations are paused.', perCluster(({ isPaused }) => Number(isPaused))),
+  leaderGauge(
+    'migrations',
+    ['cluster'],
+    'Number of queued and running slot migrations.',
+    perCluster(countMigrations),
+  ),
+  leaderGauge(
+    'migrations_paused',
+    ['cluster'],
+    '1 while slot migrations are paused.',
+    perCluster(({ isPaused }) => Number(isPaused)),
+  ),
   leaderGauge(
     'proxies',
     ['state'],
     'Number of proxies by state: member, free (a usable spare), drained or failed.',
     ({ state }) => Object.entries(countProxies(state)).map(([name, count]) => [[name], count]),
   ),
-  leaderGauge('failures', [], 'Number of proxies with a failure report.', ({ state }) => state.failures.size),
-  leaderGauge('coordinators', [], 'Number of coordinators that sent a request in the last 1.5 seconds.', (stats) => stats.coordinatorCount),
-  leaderGauge('coordinators_suspended', [], 'Number of coordinators whose circuit breaker is open.', (stats) => stats.suspendedCoordinatorCount),
-  gauge('is_leader', [], '0 on a follower on etcd and on a standby broker, otherwise 1.', (stats) => Number(stats.isLeader)),
+  leaderGauge(
+    'failures',
+    [],
+    'Number of proxies with a failure report.',
+    ({ state }) => state.failures.size,
+  ),
+  leaderGauge(
+    'coordinators',
+    [],
+    'Number of coordinators that sent a request in the last 1.5 seconds.',
+    (stats) => stats.coordinatorCount,
+  ),
+  leaderGauge(
+    'coordinators_suspended',
+    [],
+    'Number of coordinators whose circuit breaker is open.',
+    (stats) => stats.suspendedCoordinatorCount,
+  ),
+  gauge('is_leader', [], '0 on a follower on etcd and on a standby broker, otherwise 1.', (stats) =>
+    Number(stats.isLeader),
+  ),
   gauge('epoch', [], 'Global epoch.', ({ state }) => state.globalEpoch),
-  gauge('roles_differ', [], '1 while changes are rejected because the proxies have newer, conflicting metadata.', (stats) => Number(stats.hasDifferingRoles)),
-  gauge('storage_up', [], '0 if the last save failed or, with a shared storage, the check that the previous scrape started.', (stats) => Number(stats.isStorageUp)),
+  gauge(
+    'roles_differ',
+    [],
+    '1 while changes are rejected because the proxies have newer, conflicting metadata.',
+    (stats) => Number(stats.hasDifferingRoles),
+  ),
+  gauge(
+    'storage_up',
+    [],
+    '0 if the last save failed or, with a shared storage, the check that the previous scrape started.',
+    (stats) => Number(stats.isStorageUp),
+  ),
   gauge('queue_length', [], 'Number of queued mutations.', (stats) => stats.queueLength),
-  gauge('watchers', [], 'Number of requests that are waiting for changes or events.', (stats) => stats.watcherCount),
+  gauge(
+    'watchers',
+    [],
+    'Number of requests that are waiting for changes or events.',
+    (stats) => stats.watcherCount,
+  ),
   gauge(
     'tls_certificate_expiry_timestamp_seconds',
     [],
     'Time at which the TLS certificate or one of its CAs expires. Only with TLS.',
-    ({ certificateExpiresAt }) => (certificateExpiresAt === null ? null : certificateExpiresAt / 1000),
+    ({ certificateExpiresAt }) =>
+      certificateExpiresAt === null ? null : certificateExpiresAt / 1000,
   ),
 ];
 
 // Shards are numbered from 1 in slot order, as in `undermoon status`.
 function listReplicas(state: StoreState, { name, chunks }: StoredCluster): MetricSample[] {
   return chunks
-    .flatMap((chunk) => listShards(chunk).map((shard) => ({ shard, slot: getFirstSlot(chunk, shard) })))
+    .flatMap((chunk) =>
+      listShards(chunk).map((shard) => ({ shard, slot: getFirstSlot(chunk, shard) })),
+    )
     .filter(({ shard }) => shard.hasSlots)
     .toSorted((left, right) => left.slot - right.slot)
     .map(({ shard }, index) => [[name, String(index + 1), getReplicaState(state, shard)], 1]);
 }
 
 function getFirstSlot({ stableSlots, migratingSlots }: Chunk, { part }: Shard): number {
-  const leaving = migratingSlots[part].flatMap(({ isMigrating, ranges }) => (isMigrating ? ranges : []));
+  const leaving = migratingSlots[part].flatMap(({ isMigrating, ranges }) =>
+    isMigrating ? ranges : [],
+  );
   const starts = [...(stableSlots[part] ?? []), ...leaving].map(([start]) => start);
   return Math.min(Number.MAX_SAFE_INTEGER, ...starts);
 }

@@ -88,7 +88,11 @@ export class BrokerMetrics {
       collect: () => this.#checkStorage(),
     });
     this.#addClusterCounter('failover', 'failovers_total', 'Replicas promoted by a failover.');
-    this.#addClusterCounter('failover-blocked', 'failovers_blocked_total', 'Failovers that were blocked, counted once per shard and reason.');
+    this.#addClusterCounter(
+      'failover-blocked',
+      'failovers_blocked_total',
+      'Failovers that were blocked, counted once per shard and reason.',
+    );
     this.#addGauges();
   }
 
@@ -119,9 +123,7 @@ export class BrokerMetrics {
   }
 
   #register(registry: Registry): void {
-    const names = this.#registry
-      .getMetricsAsArray()
-      .map(({ name }) => name);
+    const names = this.#registry.getMetricsAsArray().map(({ name }) => name);
     const taken = names.find((name) => registry.getSingleMetric(name) !== undefined);
     if (taken !== undefined) {
       const message = `registry: it already has the metric ${taken}; give each broker its own registry`;
@@ -156,7 +158,8 @@ export class BrokerMetrics {
       if (kind !== 'cluster-deleted') continue;
       for (const counter of this.#clusterCounters.values()) counter.remove({ cluster });
     }
-    if (isStandbyPush(command)) this.#isMirroring = outcome === 'ok' && !isShared(this.#sources.storage);
+    if (isStandbyPush(command))
+      this.#isMirroring = outcome === 'ok' && !isShared(this.#sources.storage);
     else if (recorded.length > 0) this.#isMirroring = false;
   }
 
@@ -205,7 +208,8 @@ export class BrokerMetrics {
       labelNames: ['cluster'],
       registers: [this.#registry],
       collect: () => {
-        for (const cluster of this.#sources.stats().state.clusters.keys()) counter.inc({ cluster }, 0);
+        for (const cluster of this.#sources.stats().state.clusters.keys())
+          counter.inc({ cluster }, 0);
       },
     });
     this.#clusterCounters.set(kind, counter);

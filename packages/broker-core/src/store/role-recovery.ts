@@ -97,7 +97,8 @@ export class RoleRecovery {
   async afterRestore(): Promise<void> {
     const { state } = this.#options.runner;
     const hasUsers = [...state.clusters.values()].some(({ users }) => users !== undefined);
-    if (hasUsers || countShards(state.clusters.values())['out-of-sync'] > 0) await this.#tryRecover();
+    if (hasUsers || countShards(state.clusters.values())['out-of-sync'] > 0)
+      await this.#tryRecover();
   }
 
   /** Adopts the roles reported by the proxies and raises all epochs above theirs. */

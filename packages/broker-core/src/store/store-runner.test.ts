@@ -173,7 +173,13 @@ describe('StoreRunner', () => {
     const broken = Promise.allSettled([runner.run({ kind: 'none' } as never)]);
     const sound = runner.run(addProxyCommand(2));
     const save = await storage.nextSave();
-    expect(save.change.steps).toEqual([{ command: addProxyCommand(2), epoch: 1, recorded: [expect.objectContaining({ kind: 'proxy-added' })] }]);
+    expect(save.change.steps).toEqual([
+      {
+        command: addProxyCommand(2),
+        epoch: 1,
+        recorded: [expect.objectContaining({ kind: 'proxy-added' })],
+      },
+    ]);
     save.succeed();
     expect(await broken).toMatchObject([{ reason: { code: 'INTERNAL' } }]);
     expect((await sound).state.proxies.size).toBe(1);

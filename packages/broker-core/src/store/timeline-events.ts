@@ -194,7 +194,11 @@ function describeClusterEvent(event: ClusterEvent, { command }: PendingChange): 
     case 'cluster-balanced': {
       const moved = `Masters of cluster ${name} were moved back to their original proxies`;
       return isForced(command)
-        ? { kind, severity: 'critical', message: `${moved} by force, and writes may have been lost.` }
+        ? {
+            kind,
+            severity: 'critical',
+            message: `${moved} by force, and writes may have been lost.`,
+          }
         : { kind, message: `${moved}.` };
     }
     case 'roles-adopted': {
@@ -210,7 +214,8 @@ function describeMigrationEvent(event: ClusterEvent, { step }: PendingChange): D
   const subject = `Slot migration in cluster ${event.name}`;
   const cluster = step.state.clusters.get(event.name);
   const isRunning = cluster !== undefined && isMigrating(cluster);
-  const tasks = 'taskCount' in event ? `${event.taskCount} task${event.taskCount === 1 ? '' : 's'}` : '';
+  const tasks =
+    'taskCount' in event ? `${event.taskCount} task${event.taskCount === 1 ? '' : 's'}` : '';
   switch (event.kind) {
     case 'migrations-planned':
       return { kind: 'migration-started', message: `${subject} started with ${tasks}.` };
@@ -304,7 +309,10 @@ function summarize(drafts: readonly Draft[]): Draft[] {
     if (first === undefined || group.length <= REPEATS_MAX) return group;
     const { proxy: _, ...shared } = first;
     const state = first.kind === 'replica-in-sync' ? 'in sync' : 'out of sync';
-    return { ...shared, message: `${group.length} replicas in cluster ${first.cluster} are ${state}.` };
+    return {
+      ...shared,
+      message: `${group.length} replicas in cluster ${first.cluster} are ${state}.`,
+    };
   });
 }
 

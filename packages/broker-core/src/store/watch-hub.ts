@@ -107,7 +107,10 @@ export class WatchHub {
   nextEvent(waitMs: number): Promise<void> {
     const { clock, watchersMax } = this.#options;
     if (this.#eventWaiters.size >= watchersMax) {
-      throw new BrokerError('OVERLOADED', `too many requests are waiting for events (${watchersMax})`);
+      throw new BrokerError(
+        'OVERLOADED',
+        `too many requests are waiting for events (${watchersMax})`,
+      );
     }
     return new Promise((resolve) => {
       const wake = (): void => {

@@ -89,6 +89,7 @@ export const COORDINATOR_METRICS: readonly MetricDefinition<CoordinatorStats>[] 
     name: 'undermoon_coordinator_tls_certificate_expiry_timestamp_seconds',
     type: 'gauge',
     help: 'Time at which the TLS certificate or one of its CAs expires. Only with TLS.',
-    read: ({ certificateExpiresAt }) => (certificateExpiresAt === null ? null : certificateExpiresAt / 1000),
+    read: ({ certificateExpiresAt }) =>
+      certificateExpiresAt === null ? null : certificateExpiresAt / 1000,
   },
 ];

@@ -31,7 +31,8 @@ export const OPERATOR_METRICS: readonly MetricDefinition<OperatorStats>[] = [
     type: 'counter',
     labels: ['outcome'],
     help: 'Reconcile passes by outcome: ok or failed.',
-    read: ({ reconciles }) => Object.entries(reconciles).map(([outcome, count]) => [[outcome], count]),
+    read: ({ reconciles }) =>
+      Object.entries(reconciles).map(([outcome, count]) => [[outcome], count]),
   },
   {
     name: 'undermoon_operator_reconcile_duration_seconds',

@@ -8,7 +8,13 @@ import {
   type KubernetesObject,
   type ListOptions,
 } from '@undermoon/kubernetes-client';
-import { formatMetrics, Histogram, rejectUnknownOptions, type Clock, type Logger } from '@undermoon/runtime';
+import {
+  formatMetrics,
+  Histogram,
+  rejectUnknownOptions,
+  type Clock,
+  type Logger,
+} from '@undermoon/runtime';
 import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
 import { buildCrd } from '../core/crd.ts';
 import { getOwnerLabels } from '../core/names.ts';

@@ -7,7 +7,16 @@ test('formats labels and histograms, and omits metrics without a value', () => {
   for (const value of [1, 1.5, 9]) histogram.observe(value);
   const text = formatMetrics(
     [
-      { name: 'a', type: 'gauge', help: 'A.', labels: ['x'], read: () => [[['"\\\n'], Infinity], [['y'], null]] },
+      {
+        name: 'a',
+        type: 'gauge',
+        help: 'A.',
+        labels: ['x'],
+        read: () => [
+          [['"\\\n'], Infinity],
+          [['y'], null],
+        ],
+      },
       { name: 'b', type: 'gauge', help: 'B.', read: () => null },
       { name: 'c', type: 'histogram', help: 'C.', read: ({ value }) => value },
     ],

@@ -5,7 +5,9 @@ import type { StoreState } from './model.ts';
 /** Counts queued and running migrations. */
 export function countMigrations({ chunks }: StoredCluster): number {
   // Each migration is stored twice; count only the source entry.
-  return chunks.flatMap(({ migratingSlots }) => migratingSlots.flat()).filter((entry) => entry.isMigrating).length;
+  return chunks
+    .flatMap(({ migratingSlots }) => migratingSlots.flat())
+    .filter((entry) => entry.isMigrating).length;
 }
 
 /** Counts each proxy in one state. A spare with a failure report cannot be used, and counts as failed. */
@@ -23,7 +25,9 @@ export function countProxies(
 }
 
 /** Counts the shards of the clusters by the state of their record. */
-export function countShards(clusters: Iterable<StoredCluster>): Readonly<Record<SyncState, number>> {
+export function countShards(
+  clusters: Iterable<StoredCluster>,
+): Readonly<Record<SyncState, number>> {
   const counts = { 'in-sync': 0, promoting: 0, 'out-of-sync': 0, untracked: 0 };
   for (const { chunks } of clusters) {
     for (const { sync } of chunks.flatMap(({ shards }) => shards)) counts[sync.state]++;

@@ -3,12 +3,18 @@ import { expect, test } from 'vitest';
 import { emptyStore, type StoreState } from './model.ts';
 import { getLastEventId, readTimeline, withEvents } from './timeline.ts';
 
-function append(start: StoreState, count: number, getFields: (n: number) => Partial<TimelineEvent>): StoreState {
+function append(
+  start: StoreState,
+  count: number,
+  getFields: (n: number) => Partial<TimelineEvent>,
+): StoreState {
   let state = start;
   for (let n = 0; n < count; n++) {
     const id = getLastEventId(state) + 1;
     const base = { id, time: id, kind: 'failover', message: '', epoch: 1, actor: null };
-    state = withEvents(state, [{ ...base, severity: 'info', cluster: 'a', proxy: null, ...getFields(n) }]);
+    state = withEvents(state, [
+      { ...base, severity: 'info', cluster: 'a', proxy: null, ...getFields(n) },
+    ]);
   }
   return state;
 }
@@ -44,5 +50,9 @@ test.each<[TimelineQuery, number[], string, boolean]>([
 ])('reads %o', (query, ids, cursor, isReset) => {
   const state = append(EMPTY, 6, (n) => ({ cluster: n % 2 === 0 ? 'a' : 'b' }));
   const page = readTimeline(state, query, { nowMs: 10, isVisible: () => true });
-  expect({ ...page, events: page.events.map(({ id }) => id) }).toEqual({ events: ids, cursor, isReset });
+  expect({ ...page, events: page.events.map(({ id }) => id) }).toEqual({
+    events: ids,
+    cursor,
+    isReset,
+  });
 });

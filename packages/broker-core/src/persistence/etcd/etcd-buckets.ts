@@ -146,7 +146,8 @@ export function splitState(state: MetaStore, indexes: ReadonlySet<number>): Map<
     split.get(getBucketIndex(address))?.failedProxies.add(address);
   for (const [name, token] of state.tokens)
     split.get(getBucketIndex(name))?.tokens.set(name, token);
-  for (const event of state.timeline ?? []) split.get(getEventBucketIndex(event))?.timeline.push(event);
+  for (const event of state.timeline ?? [])
+    split.get(getEventBucketIndex(event))?.timeline.push(event);
   return split;
 }
 
@@ -163,7 +164,16 @@ export function joinState(head: StateHead, buckets: Iterable<Bucket>): MetaStore
   }
   timeline.sort((left, right) => left.id - right.id);
   const { globalEpoch, enableOrderedProxy } = head;
-  return { globalEpoch, enableOrderedProxy, clusters, proxies, failedProxies, failures, tokens, timeline };
+  return {
+    globalEpoch,
+    enableOrderedProxy,
+    clusters,
+    proxies,
+    failedProxies,
+    failures,
+    tokens,
+    timeline,
+  };
 }
 
 class MutableBucket implements Bucket {

@@ -21,10 +21,20 @@ export interface ReplayedState {
 
 const recordSchema: z.ZodType<{
   readonly context?: unknown;
-  readonly steps: readonly { readonly command?: unknown; readonly epoch: number; readonly events?: readonly TimelineEvent[] | undefined }[];
+  readonly steps: readonly {
+    readonly command?: unknown;
+    readonly epoch: number;
+    readonly events?: readonly TimelineEvent[] | undefined;
+  }[];
 }> = z.object({
   context: z.unknown(),
-  steps: z.array(z.object({ command: z.unknown(), epoch: z.number(), events: z.array(timelineEventSchema).optional() })),
+  steps: z.array(
+    z.object({
+      command: z.unknown(),
+      epoch: z.number(),
+      events: z.array(timelineEventSchema).optional(),
+    }),
+  ),
 });
 
 /** Builds the log record for a change. */
@@ -32,7 +42,10 @@ export function toLogRecord({ steps, context }: StoreChange): unknown {
   return {
     context: contextToJson(context),
     steps: steps.map(({ command, epoch, recorded = [] }) => ({
- command: commandToJson(command), epoch, ...(recorded.length === 0 ? {} : { events: recorded }) })),
+      command: commandToJson(command),
+      epoch,
+      ...(recorded.length === 0 ? {} : { events: recorded }),
+    })),
   };
 }
 

@@ -1,0 +1,140 @@
+import { setTimeout as delay } from 'node:timers/promises';
+
+import { toClusterName } from '@undermoon/admin';
+import {
+  BrokerClientError,
+  isBrokerUnavailable,
+  TIMELINE_EVENTS_MAX,
+  type BrokerClient,
+  type TimelineEvent,
+  type TimelineQuery,
+} from '@undermoon/broker-api/client';
+
+import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
+import { printJson, printText } from '../output/print.ts';
+import { withStopSignals } from '../stop-signals.ts';
+import { runWithBroker, type Call } from './broker-call.ts';
+import { BROKER_FLAGS } from './broker-target.ts';
+
+const DEFAULT_LIMIT = 50;
+const WAIT_MS = 10_000;
+const RETRY_MS = 500;
+const UNIT_MS: Readonly<Record<string, number>> = {
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
+
+/** `undermoon events`. */
+export const EVENTS_COMMAND: Command = {
+  name: 'events',
+  args: [],
+  summary: 'Show failovers, migrations and other changes, and who made them.',
+  details: `Prints the newest events of the broker's timeline, oldest first, with times in UTC.\nThe broker keeps up to ${TIMELINE_EVENTS_MAX} events.`,
+  flags: [
+    { name: 'follow', short: 'f', doc: 'Keep printing new events, also across broker restarts' },
+    {
+      name: 'since',
+      value: 'time',
+      doc: 'Start at a duration ago (30m, 12h, 7d) or an ISO 8601 time',
+    },
+    { name: 'cluster', value: 'name', doc: 'Show only the events of this cluster' },
+    {
+      name: 'limit',
+      value: 'number',
+      doc: `Number of past events (default: ${DEFAULT_LIMIT}, or all with --since)`,
+    },
+    ...BROKER_FLAGS,
+  ],
+  examples: ['undermoon events --since 12h', 'undermoon events --follow --cluster demo --json'],
+  run: (invocation) => {
+    const query = readQuery(invocation);
+    return runWithBroker(invocation, (call) => showEvents(call, query));
+  },
+};
+
+function readQuery(invocation: Invocation): TimelineQuery {
+  const since = invocation.text('since');
+  const cluster = invocation.text('cluster');
+  const otherwise = since === null ? DEFAULT_LIMIT : TIMELINE_EVENTS_MAX;
+  return {
+    since: since === null ? null : parseSince(since),
+    cluster: cluster === null ? null : toClusterName(cluster, '--cluster'),
+    limit: readInteger(invocation, 'limit', { min: 1, max: TIMELINE_EVENTS_MAX, otherwise }),
+  };
+}
+
+function parseSince(text: string): number {
+  const [, count, unit = ''] = /^(\d{1,9})([smhd])$/.exec(text) ?? [];
+  // `Date.parse` would also accept a bare number, as a year.
+  const time = /^\d{4}-\d\d-\d\d/.test(text)
+    ? Date.parse(text)
+    : Date.now() - Number(count) * (UNIT_MS[unit] ?? Number.NaN);
+  if (!Number.isNaN(time)) return Math.max(0, time);
+  throw usage(
+    '--since: expected a duration such as 30m, 12h or 7d, or a time such as 2026-01-31T22:00Z',
+  );
+}
+
+async function showEvents({ broker, invocation }: Call, query: TimelineQuery): Promise<void> {
+  const isJson = invocation.has('json');
+  const print = (event: TimelineEvent): void =>
+    isJson ? printJson(event) : printText(formatEvent(event));
+  const { events, cursor } = await broker.events(query);
+  if (!invocation.has('follow')) {
+    for (const event of events) print(event);
+    if (events.length === 0 && !isJson) printText('no events');
+    return;
+  }
+  await withStopSignals(async ({ signal }) => {
+    // A closed pipe is noticed only when the next event is written.
+    const closed = new AbortController();
+    process.stdout.once('error', () => closed.abort());
+    for (const event of events) print(event);
+    const stop = AbortSignal.any([signal, closed.signal]);
+    await followEvents(broker, { ...query, cursor, limit: TIMELINE_EVENTS_MAX }, print, stop);
+  });
+}
+
+async function followEvents(
+  broker: BrokerClient,
+  query: TimelineQuery,
+  onEvent: (event: TimelineEvent) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  let { cursor } = query;
+  let isConnected = true;
+  while (!signal.aborted) {
+    try {
+      const page = await broker.events({
+        ...query,
+        cursor,
+        waitMs: isConnected ? WAIT_MS : 0,
+        signal,
+      });
+      if (!isConnected) process.stderr.write('reconnected to the broker\n');
+      if (page.isReset)
+        process.stderr.write('lost the position in the timeline; events may repeat\n');
+      isConnected = true;
+      cursor = page.cursor;
+      for (const event of page.events) onEvent(event);
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof BrokerClientError) || !isTransient(error)) throw error;
+      if (isConnected) process.stderr.write(`lost the broker (${error.code}); reconnecting\n`);
+      isConnected = false;
+      await delay(RETRY_MS, undefined, { signal }).catch(() => undefined);
+    }
+  }
+}
+
+// A load balancer in front of a restarting broker responds with a 5xx status of its own.
+function isTransient(error: BrokerClientError): boolean {
+  return isBrokerUnavailable(error) || (error.status ?? 0) >= 500;
+}
+
+function formatEvent({ time, severity, message, actor }: TimelineEvent): string {
+  const timestamp = new Date(time).toISOString().replace(/\.\d+/, '');
+  return `${timestamp}  ${severity.padEnd(8)}  ${message}${actor === null ? '' : `  (by ${actor})`}`;
+}
