@@ -1,7 +1,7 @@
 import { PROCESS_METRICS } from '@undermoon/runtime/node';
 import { checkMetricsReference } from '@undermoon/testkit';
 import { Registry } from 'prom-client';
-import { test } from 'vitest';
+import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { startBroker } from './http-fixture.ts';
 
@@ -17,6 +17,8 @@ const metricSchema = z
 test('the metrics reference is current', async () => {
   const registry = new Registry();
   await startBroker({ registry });
-  checkMetricsReference('broker', z.array(metricSchema).parse(registry.getMetricsAsArray()));
-  checkMetricsReference('process', PROCESS_METRICS);
+  expect(() =>
+    checkMetricsReference('broker', z.array(metricSchema).parse(registry.getMetricsAsArray())),
+  ).not.toThrow();
+  expect(() => checkMetricsReference('process', PROCESS_METRICS)).not.toThrow();
 });

@@ -1,7 +1,7 @@
 import { checkMetricsReference } from '@undermoon/testkit';
-import { test } from 'vitest';
+import { expect, test } from 'vitest';
 import { COORDINATOR_METRICS } from '../src/index.ts';
 
 test('the metrics reference is current', () => {
-  checkMetricsReference('coordinator', COORDINATOR_METRICS);
+  expect(() => checkMetricsReference('coordinator', COORDINATOR_METRICS)).not.toThrow();
 });

@@ -48,7 +48,7 @@ export class BrokerMetrics {
   #server: MetricsServer | null = null;
   #isMirroring = false;
   #isSharedStorageUp = true;
-  #storageCheck: Promise<void> | null = null;
+  #isCheckingStorage = false;
   #unregister = (): void => undefined;
 
   constructor(sources: MetricSources) {
@@ -188,13 +188,14 @@ export class BrokerMetrics {
   // The scrape does not wait for the result, because metrics are needed most while the storage hangs.
   #checkStorage(): void {
     const { storage } = this.#sources;
-    if (!isShared(storage)) return;
+    if (!isShared(storage) || this.#isCheckingStorage) return;
+    this.#isCheckingStorage = true;
     const finish = (isUp: boolean): void => {
-      this.#storageCheck = null;
+      this.#isCheckingStorage = false;
       this.#isSharedStorageUp = isUp;
       if (!isUp) this.#storageErrors.inc();
     };
-    this.#storageCheck ??= storage.refresh(STORAGE_CHECK_AGE_MS).then(
+    storage.refresh(STORAGE_CHECK_AGE_MS).then(
       () => finish(true),
       () => finish(false),
     );
