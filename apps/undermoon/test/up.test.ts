@@ -130,11 +130,22 @@ describe('a running cluster', () => {
     expect(json).toMatchObject({ code: 0, stderr: '' });
     expect(JSON.parse(json.stdout)).toMatchObject({
       broker: { url: sandbox.broker, isAvailable: true, running: [{ address: at(20) }] },
-      warnings: [],
-      clusters: [{ name: 'demo', isHealthy: true, problems: [] }],
+      problems: [],
+      clusters: [
+        {
+          name: 'demo',
+          isHealthy: true,
+          problems: [],
+          shards: [
+            { number: 1, master: at(1000), replica: at(1003), slots: '0-8191' },
+            { number: 2, master: at(1002), replica: at(1001) },
+          ],
+        },
+      ],
       proxies: [
         {
           address: at(0),
+          host: 'host-1',
           replicaAddress: at(1800),
           isReplicaAddressUp: true,
           cluster: 'demo',
@@ -153,14 +164,29 @@ describe('a running cluster', () => {
     // Without --broker, the CLI finds the broker through the run file in this directory.
     const { stdout } = await sandbox.run(['status']);
     expect(stdout).toContain('cluster  demo: healthy\n');
+    expect(stdout).toMatch(new RegExp(`\n1 +0-8191 +${at(1000)} +${at(1003)} `));
     expect(stdout).toMatch(
-      new RegExp(
-        `${at(0)} +${at(1800)} +demo +\\d+ +ok +${at(1000)} +1 +master +0-8191\n`.replaceAll(
-          '.',
-          '\\.',
-        ),
-      ),
+      new RegExp(`\n${at(0)} +:${PORT + 1000} :${PORT + 1001} +host-1 +demo +\\d+ +\\d+ +ok\n`),
     );
+    expect(stdout).not.toMatch(/.{101}/);
+  });
+
+  it('gives doctor nothing to warn about', async () => {
+    const { code, stdout } = await cli('doctor');
+    expect(stdout).toMatch(/^ok +health +1 cluster, 4 proxies\n/);
+    expect(stdout).toContain('\nNo problems found.');
+    expect(code).toBe(0);
+  });
+
+  it('is shown by top until it is interrupted', async () => {
+    const top = sandbox.start(['top', '--json']);
+    const update: unknown = JSON.parse(await top.firstLine);
+    top.kill('SIGINT');
+    expect(update).toMatchObject({
+      brokerError: null,
+      clusters: [{ name: 'demo', shards: [{}, {}] }],
+    });
+    expect(await top.ended).toMatchObject({ code: 0, stderr: '' });
   });
 
   it('is shown by status from one seed proxy if the broker is unreachable', async () => {

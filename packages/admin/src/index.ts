@@ -73,16 +73,17 @@ export { checkHosts } from './status/check-hosts.ts';
 export type { HostCheck } from './status/check-hosts.ts';
 export type { ClusterEvent } from './status/cluster-events.ts';
 export { getStatus } from './status/get-status.ts';
-export type { ClusterStatus, Status } from './status/get-status.ts';
+export type { ClusterStatus, Status, StatusOptions } from './status/get-status.ts';
 export { Inspector } from './status/inspector.ts';
 export {
-  describeFailedProxy,
-  findClusterProblems,
   getCompletedFraction,
   getProxyHealth,
+  isSpare,
   isUnresponsive,
 } from './status/snapshot.ts';
 export type {
+  CertificateStatus,
+  Deployment,
   NodeStatus,
   ProxyHealth,
   ProxyStatus,
@@ -90,19 +91,21 @@ export type {
   RunningMigration,
   Snapshot,
 } from './status/snapshot.ts';
-export type { RedundancyWarning } from './status/redundancy.ts';
 export { surveyProxies } from './status/survey-proxies.ts';
 export type { SurveyedProxy, SurveyedServer, SurveyOptions } from './status/survey-proxies.ts';
 export { watchCluster } from './status/watch-cluster.ts';
 export type { WatchClusterOptions } from './status/watch-cluster.ts';
-export type { CertificateStatus, CertificateWarning } from './status/certificates.ts';
 export type { ClusterEvents } from './status/cluster-events.ts';
 export type { NodeProbe } from './node-probe.ts';
-export { findProblems } from './status/problems.ts';
-export type { Problem, Severity } from './status/problems.ts';
+export { findClusterProblems, findProblems } from './status/problems.ts';
+export type { Problem, Severity } from './status/problem.ts';
+export { diagnose } from './doctor/diagnose.ts';
+export type { CheckResult, Diagnosis } from './doctor/diagnose.ts';
+export type { CheckName } from './doctor/checks.ts';
 export { ClusterMonitor } from './monitor/cluster-monitor.ts';
 export type { MonitorOptions } from './monitor/cluster-monitor.ts';
 export type {
+  ClusterSummary,
   ClusterView,
   MigrationView,
   MonitorView,

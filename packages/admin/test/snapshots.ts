@@ -52,7 +52,7 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
     memoryBytes: 1_000_000,
     maxMemoryBytes: null,
     keyCount: 10,
-    lagBytes: 0,
+    lagMs: 0,
     slotCount: slots === undefined ? 0 : slots[1] - slots[0] + 1,
     replication:
       role === 'master'
@@ -95,6 +95,7 @@ function proxy(
 /** Creates a healthy cluster of two proxies and four Redis servers, plus a spare proxy. */
 export function healthyCluster(): Snapshot {
   return {
+    time: 0,
     epoch: 5,
     unreadiness: null,
     clusters: [DEMO],
@@ -119,6 +120,7 @@ export function healthyCluster(): Snapshot {
 export function failedOver(): Snapshot {
   const desiredEpoch = 9;
   return {
+    time: 0,
     epoch: 9,
     unreadiness: null,
     clusters: [DEMO],

@@ -50,7 +50,9 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
     const epochBefore = await brokerEpoch(up.ready.broker);
     const { epoch, clusters, proxies } = await status();
     expect(epoch).toBeGreaterThanOrEqual(epochBefore);
-    expect(clusters).toEqual([{ name: 'demo', isHealthy: true, migrations: [], problems: [] }]);
+    expect(clusters).toMatchObject([
+      { name: 'demo', isHealthy: true, migrations: [], problems: [] },
+    ]);
     expect(proxies.map(({ address }) => address)).toEqual(
       up.ready.proxies.map(({ address }) => address),
     );
@@ -130,7 +132,9 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
     expect(await up.event('proxy-replaced', 15_000)).toMatchObject({ removed: leaving });
     await up.event('cluster-healthy', 15_000);
     const { clusters, proxies } = await status();
-    expect(clusters).toEqual([{ name: 'demo', isHealthy: true, migrations: [], problems: [] }]);
+    expect(clusters).toMatchObject([
+      { name: 'demo', isHealthy: true, migrations: [], problems: [] },
+    ]);
     const lost = proxies.find(({ address }) => address === leaving);
     expect(lost).toMatchObject({ cluster: null, epoch: null });
     expect(lost?.health).not.toBe('ok');

@@ -32,7 +32,7 @@ async function untilSetEverywhere(name: string, value: string): Promise<void> {
 
 async function untilWarning(code: string, text: string): Promise<void> {
   const isReported = async (): Promise<boolean> =>
-    (await getStatus({ broker: running().brokerUrl })).warnings.some(
+    (await getStatus({ broker: running().brokerUrl })).problems.some(
       (warning) => warning.code === code && warning.message.includes(text),
     );
   await until(code, isReported, { timeoutMs: WAIT_MS });

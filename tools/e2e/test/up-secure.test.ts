@@ -20,7 +20,7 @@ import { runTool } from '../src/run-tool.ts';
 import { type ConnectInfo, UpCommand } from './up-command.ts';
 
 type StatusJson = Pick<Snapshot, 'proxies'> &
-  Pick<Status, 'clusters' | 'certificates' | 'warnings'>;
+  Pick<Status, 'clusters' | 'certificates' | 'problems'>;
 
 const STEP_MS = 120_000;
 const VALUE = 'a-value-that-must-stay-private';
@@ -138,11 +138,9 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     const poll = { timeout: STEP_MS };
     const fetchSummary = async (): Promise<unknown> => {
       const status = await fetchHealthyStatus(viewer);
-      return [new Set(status?.certificates.map(({ kind }) => kind)), status?.warnings];
+      return [new Set(status?.certificates.map(({ kind }) => kind)), status?.problems];
     };
-    await expect
-      .poll(fetchSummary, poll)
-      .toMatchObject([new Set(['broker', 'proxy']), [{ code: 'SERVERS_NOT_QUERIED' }]]);
+    await expect.poll(fetchSummary, poll).toMatchObject([new Set(['broker', 'proxy']), []]);
     await expect.poll(() => undermoon('check --json', viewer), poll).toContain('hostsCannotFail');
     await expect(undermoon('cluster balance demo', viewer)).rejects.toThrow('--role operate');
     await undermoon('token revoke viewer');

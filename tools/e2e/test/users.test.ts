@@ -62,7 +62,7 @@ it(
     expect(await deleteUser({ ...admin, user: 'revoked' })).toEqual({ pending: [] });
     await expectUsersInForce(2);
     expect((await cluster.brokerClient.users(cluster.name)).version).toBe(4);
-    const { warnings } = await getStatus({ broker: cluster.brokerUrl });
+    const { problems: warnings } = await getStatus({ broker: cluster.brokerUrl });
     expect(warnings.map(({ code }) => code)).toContain('USERS_WITHOUT_CONTROL_PASSWORD');
 
     await first!.restart();

@@ -1,13 +1,16 @@
 import type { Command } from '../command-line.ts';
 import { CLUSTER_COMMANDS } from './cluster.ts';
+import { createCompletionCommand } from './completion.ts';
 import { CONFIG_COMMAND } from './config.ts';
 import { EVENTS_COMMAND } from './events.ts';
+import { DOCTOR_COMMAND } from './doctor.ts';
 import { IMPORT_COMMAND } from './import.ts';
 import { MAINTENANCE_COMMANDS } from './maintenance.ts';
 import { PROXY_COMMANDS } from './proxy.ts';
 import { SCALE_COMMANDS } from './scale.ts';
 import { STATUS_COMMAND } from './status.ts';
 import { TOKEN_COMMANDS } from './token.ts';
+import { TOP_COMMAND } from './top.ts';
 import { UP_COMMAND } from './up.ts';
 import { UPGRADE_COMMAND } from './upgrade.ts';
 import { USER_COMMANDS } from './user.ts';
@@ -17,6 +20,8 @@ export const COMMANDS: readonly Command[] = [
   UP_COMMAND,
   STATUS_COMMAND,
   EVENTS_COMMAND,
+  TOP_COMMAND,
+  DOCTOR_COMMAND,
   ...CLUSTER_COMMANDS,
   ...SCALE_COMMANDS,
   CONFIG_COMMAND,
@@ -26,4 +31,5 @@ export const COMMANDS: readonly Command[] = [
   ...MAINTENANCE_COMMANDS,
   ...TOKEN_COMMANDS,
   UPGRADE_COMMAND,
+  createCompletionCommand(() => COMMANDS),
 ];

@@ -1,31 +1,49 @@
 import {
-  describeFailedProxy,
-  describeLegacyPeer,
-  describeMigrationProblem,
   getCompletedFraction,
   getProxyHealth,
   getStatus,
   type ClusterStatus,
+  type ClusterSummary,
   type Status,
 } from '@undermoon/admin';
 import { BrokerClientError, isBrokerUnavailable } from '@undermoon/broker-api/client';
 
-import type { Command, Invocation } from '../command-line.ts';
+import type { Command } from '../command-line.ts';
 import {
-  formatWarning,
-  hasColor,
-  NO_CLUSTERS,
-  NO_PROXIES,
-  printJson,
-  printText,
-} from '../output/print.ts';
-import { formatStatusTable } from '../output/status-table.ts';
+  formatProxyTable,
+  formatShardTable,
+  formatTotals,
+  type ShardColumn,
+} from '../output/cluster-tables.ts';
+import { hasColor, NO_CLUSTERS, NO_PROXIES, printJson, printText } from '../output/print.ts';
+import {
+  formatProblems,
+  getTextStyle,
+  LABEL_WIDTH,
+  wrap,
+  type TextStyle,
+} from '../output/problem-list.ts';
+import { paint } from '../output/status-table.ts';
+import { formatAmount } from '../output/units.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { printStatusWithoutBroker, PROXY_FLAG, readSeeds } from './status-without-broker.ts';
 
 /** The exit code when an administrator must act, for example because a failover could lose data. */
-const EXIT_NEEDS_ATTENTION = 3;
+export const EXIT_NEEDS_ATTENTION = 3;
+
+const SAMPLE_MS = 200;
+const INDENT = ' '.repeat(LABEL_WIDTH);
+const COLUMNS: readonly ShardColumn[] = [
+  'SHARD',
+  'SLOTS',
+  'MASTER',
+  'REPLICA',
+  'LAG',
+  'KEYS',
+  'MEMORY',
+  'OPS/S',
+];
 
 /** `undermoon status`. */
 export const STATUS_COMMAND: Command = {
@@ -33,7 +51,7 @@ export const STATUS_COMMAND: Command = {
   args: [],
   summary: 'Show the health of the broker, the clusters and the proxies.',
   details:
-    'Queries the broker, every proxy and every Redis server, and lists shards, roles, slots and health.\n' +
+    'Lists the problems with their fixes, then the shards with their load, then the proxies.\n' +
     'Exits with code 3 if manual action is required: a failover is blocked because it could lose data,\n' +
     'no coordinator is running, failover is suspended because most proxies failed at once,\n' +
     'or the broker has outdated metadata or cannot persist it.\n' +
@@ -51,9 +69,9 @@ async function showStatus(call: Call): Promise<number> {
   const { admin, brokerUrl, invocation } = call;
   const seeds = readSeeds(invocation);
   try {
-    const status = await getStatus(admin);
+    const status = await getStatus({ ...admin, sampleMs: SAMPLE_MS });
     if (invocation.has('json')) printJson(toStatusJson(brokerUrl, status));
-    else printText(formatStatus(brokerUrl, status, invocation));
+    else printText(formatStatus(brokerUrl, status, getTextStyle(hasColor(invocation.env))));
     return status.needsAttention ? EXIT_NEEDS_ATTENTION : 0;
   } catch (error) {
     if (!(error instanceof BrokerClientError) || !isBrokerUnavailable(error)) throw error;
@@ -62,63 +80,66 @@ async function showStatus(call: Call): Promise<number> {
   }
 }
 
+/** Converts a cluster for `--json`. A shard names its servers instead of containing them. */
+export function toClusterJson(cluster: ClusterSummary): unknown {
+  const shards = cluster.shards.map(({ number, master, replica, traffic }) => {
+    const { address, slots, keyCount, memoryBytes, maxMemoryBytes, lagMs } = master;
+    const servers = { master: address, replica: replica?.address ?? null };
+    return { number, slots, ...servers, keyCount, memoryBytes, maxMemoryBytes, lagMs, traffic };
+  });
+  return { ...cluster, shards };
+}
+
 function toStatusJson(url: string, status: Status): unknown {
   const { epoch, massFailures, blocked, proxies } = status.snapshot;
   return {
-    broker: {
-      url,
-      isAvailable: true,
-      version: status.brokerVersion,
-      problem: status.brokerProblem,
-      running: status.brokers,
-    },
-    warnings: status.warnings,
+    broker: { url, isAvailable: true, version: status.brokerVersion, running: status.brokers },
+    problems: status.problems,
     certificates: status.certificates,
-    coordinators: { problem: status.coordinatorProblem, massFailures },
+    coordinators: { massFailures },
     epoch,
-    clusters: status.clusters,
+    clusters: status.clusters.map(toClusterJson),
     blockedFailovers: blocked,
-    proxies: proxies.map((proxy) => ({ ...proxy, health: getProxyHealth(proxy) })),
+    proxies: proxies.map((proxy) => ({
+      ...proxy,
+      report: undefined,
+      health: getProxyHealth(proxy),
+    })),
   };
 }
 
-function formatStatus(url: string, status: Status, invocation: Invocation): string {
-  const { snapshot, brokerVersion, brokerProblem, coordinatorProblem } = status;
-  const lines = [
-    `broker   ${url} (API version ${brokerVersion})`,
-    ...formatBrokers(status),
-    ...formatCertificates(status),
-    `epoch    ${snapshot.epoch}`,
-  ];
-  if (brokerProblem !== null) lines.push(`         ${brokerProblem}`);
-  if (coordinatorProblem !== null) lines.push(`failover ${coordinatorProblem}`);
-  for (const problem of status.massFailureProblems) lines.push(`failover ${problem}`);
-  lines.push(...status.clusters.flatMap(formatCluster));
+function formatStatus(url: string, status: Status, style: TextStyle): string {
+  const { snapshot, brokerVersion } = status;
   // A broker that lost metadata may not know all clusters and proxies, so do not claim that there are none.
   const isComplete = snapshot.differences.length === 0;
-  if (isComplete && snapshot.clusters.length === 0) lines.push(NO_CLUSTERS);
-  for (const proxy of snapshot.proxies) {
-    const { address, isFailed, isDrained } = proxy;
-    if (isDrained) {
-      lines.push(
-        `drained  ${address}: gets masters only in a failover until you run "undermoon proxy undrain ${address}"`,
-      );
-    }
-    if (isFailed) lines.push(`failed   ${address}: ${describeFailedProxy(proxy)}`);
-  }
-  lines.push(...status.warnings.map(formatWarning));
-  if (snapshot.proxies.length > 0) {
-    lines.push('', formatStatusTable(snapshot, { hasColor: hasColor(invocation.env) }));
-  } else if (isComplete) lines.push(NO_PROXIES);
-  return lines.join('\n');
+  const sections = [
+    formatProblems(status.problems, style),
+    [
+      ...wrap('broker   ', `${url} (API version ${brokerVersion})`, style.columns),
+      ...formatBrokers(status, style),
+      ...formatCertificates(status),
+      `epoch    ${snapshot.epoch}`,
+      ...(isComplete && snapshot.clusters.length === 0 ? [NO_CLUSTERS] : []),
+      ...(isComplete && snapshot.proxies.length === 0 ? [NO_PROXIES] : []),
+    ],
+    ...status.clusters.flatMap((cluster) => [
+      formatCluster(cluster, style),
+      formatShardTable(cluster.shards, COLUMNS, style),
+    ]),
+    snapshot.proxies.length === 0 ? [] : formatProxyTable(snapshot.proxies, style),
+  ];
+  return sections
+    .filter((lines) => lines.length > 0)
+    .map((lines) => lines.join('\n'))
+    .join('\n\n');
 }
 
-function formatBrokers({ brokers }: Status): string[] {
+function formatBrokers({ brokers }: Status, { columns }: TextStyle): string[] {
   if (brokers === null || brokers.length < 2) return [];
   const names = brokers.map(({ address, isLeader }) =>
     isLeader ? `${address} (leader)` : address,
   );
-  return [`         ${brokers.length} running: ${names.join(', ')}`];
+  return wrap(INDENT, `${brokers.length} running: ${names.join(', ')}`, columns);
 }
 
 function formatCertificates({ certificates }: Status): string[] {
@@ -128,25 +149,15 @@ function formatCertificates({ certificates }: Status): string[] {
   return [`tls      the first certificate expires on ${date} (${first.kind} ${first.address})`];
 }
 
-function formatCluster({ name, problems, migrations }: ClusterStatus): string[] {
-  const [only, ...others] = problems;
-  const indent = ' '.repeat('cluster  '.length);
-  const lines =
-    others.length > 0
-      ? [`${name}: ${problems.length} problems`, ...problems.map((text) => `${indent}- ${text}`)]
-      : [`${name}: ${only ?? 'healthy'}`];
-  if (migrations.length > 0) {
-    const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);
-    lines.push(
-      `${indent}${slotCount} slots are migrating, ${Math.floor(getCompletedFraction(migrations) * 100)} % done; see "undermoon cluster migrations ${name}"`,
-    );
-    const reports = migrations.flatMap(({ progress }) => (progress === null ? [] : [progress]));
-    if (reports.some(({ state }) => state === 'paused'))
-      lines.push(`${indent}migrations are paused; resume them with --resume`);
-    for (const migration of reports)
-      if (migration.legacy !== '') lines.push(indent + describeLegacyPeer(migration));
-    for (const migration of reports)
-      if (migration.problem !== '') lines.push(indent + describeMigrationProblem(migration));
-  }
-  return [`cluster  ${lines[0]}`, ...lines.slice(1)];
+function formatCluster(cluster: ClusterStatus, style: TextStyle): string[] {
+  const { name, isHealthy, problems, migrations } = cluster;
+  const health = isHealthy
+    ? paint('healthy', 'good', style)
+    : paint(formatAmount(problems.length, 'problem'), 'bad', style);
+  const lines = [`cluster  ${name}: ${health}`, INDENT + formatTotals(cluster)];
+  if (migrations.length === 0) return lines;
+  const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);
+  const percent = Math.floor(getCompletedFraction(migrations) * 100);
+  const text = `${slotCount} slots are migrating, ${percent}% done; see "undermoon cluster migrations ${name}"`;
+  return [...lines, ...wrap(INDENT, text, style.columns)];
 }

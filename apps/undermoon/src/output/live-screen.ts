@@ -34,7 +34,8 @@ export class LiveScreen {
   }
 }
 
-function truncate(line: string, columns: number): string {
+/** Cuts a line so that it does not wrap. A line that is cut loses its colors. */
+export function truncate(line: string, columns: number): string {
   const plain = stripVTControlCharacters(line);
   return plain.length < columns ? line : plain.slice(0, columns - 1);
 }

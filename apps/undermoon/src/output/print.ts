@@ -5,9 +5,12 @@ export const NO_CLUSTERS = 'no clusters yet: undermoon cluster create NAME --nod
 export const NO_PROXIES =
   'no proxies yet: undermoon proxy add HOST:PORT --redis HOST:PORT,HOST:PORT';
 
-/** Formats a warning for `status` and `check`. */
-export function formatWarning({ message }: { readonly message: string }): string {
-  return `warning  ${message}`;
+/** Formats a warning in one line. */
+export function formatWarning(warning: {
+  readonly message: string;
+  readonly fix?: string;
+}): string {
+  return `warning  ${warning.message}${warning.fix === undefined ? '' : `. ${warning.fix}`}`;
 }
 
 /** Prints one JSON document on stdout. */

@@ -24,6 +24,10 @@ function node(port: number, peer: number, shard: number, slots = ''): NodeStatus
     isOutOfSync: false,
     hasDataLoss: false,
     mode: null,
+    memoryBytes: null,
+    maxMemoryBytes: null,
+    keyCount: null,
+    lagMs: null,
     replication: { role, masterAddress: address(peer), isLinkUp: true },
   };
 }
@@ -31,6 +35,10 @@ function node(port: number, peer: number, shard: number, slots = ''): NodeStatus
 function proxy(port: number, nodes: readonly NodeStatus[]): ProxyStatus {
   return {
     address: address(port),
+    host: 'h',
+    zone: null,
+    version: null,
+    clientCount: null,
     replicaAddress: null,
     isReplicaAddressUp: null,
     cluster: parseClusterName('demo'),

@@ -3,6 +3,7 @@ import {
   getProxyHealth,
   isUnresponsive,
   type NodeStatus,
+  type ProxyHealth,
   type ProxyStatus,
   type Snapshot,
 } from '@undermoon/admin';
@@ -14,7 +15,13 @@ export interface TableStyle {
 }
 
 const RESET = '\u001B[0m';
-const COLORS = { good: '\u001B[32m', bad: '\u001B[31m', faint: '\u001B[2m' } as const;
+const COLORS = {
+  good: '\u001B[32m',
+  bad: '\u001B[31m',
+  caution: '\u001B[33m',
+  faint: '\u001B[2m',
+  strong: '\u001B[1m',
+} as const;
 
 /** Formats the roles and health of the proxies, with one row per Redis server. */
 export function formatStatusTable(
@@ -28,10 +35,15 @@ export function formatStatusTable(
   return formatTable([...heads, 'REDIS', 'SHARD', 'ROLE', 'SLOTS'], rows);
 }
 
-/** Formats a borderless table. */
-export function formatTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
+/** Formats a borderless table. The columns named in `numeric` are aligned to the right. */
+export function formatTable(
+  head: readonly string[],
+  rows: readonly (readonly string[])[],
+  numeric: readonly string[] = [],
+): string {
   const table = new Table({
     head: [...head],
+    colAligns: head.map((name) => (numeric.includes(name) ? 'right' : 'left')),
     style: { head: [], border: [], compact: true, 'padding-left': 0, 'padding-right': 2 },
     chars: NO_LINES,
   });
@@ -62,14 +74,12 @@ const NO_LINES = {
 } as const;
 
 function formatProxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableStyle): string[][] {
-  const health = getProxyHealth(proxy);
-  const color = health === 'ok' || health === 'drained' ? COLORS.good : COLORS.bad;
   const head = [
     proxy.address,
     ...(hasReplicas ? [proxy.replicaAddress ?? '-'] : []),
     proxy.cluster ?? (proxy.isFailed ? '-' : '(spare)'),
     proxy.epoch === null ? '-' : String(proxy.epoch),
-    paint(health, color, style),
+    paintHealth(getProxyHealth(proxy), style),
   ];
   return proxy.nodes.map((node, index) => [
     ...(index === 0 ? head : head.map(() => '')),
@@ -80,12 +90,18 @@ function formatProxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableS
 
 function formatNodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle): string[] {
   if (proxy.cluster === null) {
-    return ['', proxy.isFailed ? '' : paint('free', COLORS.faint, style), ''];
+    return ['', proxy.isFailed ? '' : paint('free', 'faint', style), ''];
   }
-  const role = isUnresponsive(node) ? paint('unreachable', COLORS.bad, style) : node.role;
+  const role = isUnresponsive(node) ? paint('unreachable', 'bad', style) : node.role;
   return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.migrations)];
 }
 
-function paint(text: string, color: string, { hasColor }: TableStyle): string {
-  return hasColor ? `${color}${text}${RESET}` : text;
+/** Colors the health of a proxy. */
+export function paintHealth(health: ProxyHealth, style: TableStyle): string {
+  return paint(health, health === 'ok' || health === 'drained' ? 'good' : 'bad', style);
+}
+
+/** Colors text if the style allows it. */
+export function paint(text: string, color: keyof typeof COLORS, { hasColor }: TableStyle): string {
+  return hasColor ? `${COLORS[color]}${text}${RESET}` : text;
 }

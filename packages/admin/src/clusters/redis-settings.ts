@@ -15,7 +15,7 @@ import {
   type ClusterOptions,
 } from '../context.ts';
 import { takeSnapshot } from '../status/inspector.ts';
-import type { RedundancyWarning } from '../status/redundancy.ts';
+import type { Problem } from '../status/problem.ts';
 import { findSettingWarnings } from '../status/setting-warnings.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
 
@@ -37,7 +37,7 @@ export interface RedisSettingsResult {
   /** The proxies that have not confirmed the change. They apply it once a coordinator reaches them. */
   readonly pending: readonly NodeAddress[];
   /** The changed settings that servers have rejected, or that have another value there. */
-  readonly warnings: readonly RedundancyWarning[];
+  readonly warnings: readonly Problem[];
 }
 
 /**

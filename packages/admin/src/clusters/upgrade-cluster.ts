@@ -13,7 +13,7 @@ import {
 import { AdminError } from '../errors.ts';
 import { withProbe } from '../node-probe.ts';
 import { Inspector } from '../status/inspector.ts';
-import { findAvailabilityProblems } from '../status/snapshot.ts';
+import { findAvailabilityProblems } from '../status/availability.ts';
 
 /** Progress of `upgradeCluster`. A proxy stays drained from its `drained` until its `undrain` step. */
 export interface UpgradeEvent {
@@ -126,7 +126,11 @@ function waitUntilAvailable(upgrade: Upgrade, address: NodeAddress | null): Prom
   // A master that is out of memory is tolerated: the restart may be what gives it more.
   return poll(upgrade, address, async () => {
     const [problem] = findAvailabilityProblems(await upgrade.inspector.snapshot(), upgrade.cluster);
-    return problem ?? null;
+    if (problem === undefined) return null;
+    // The other fixes are for an outage, not for a planned restart.
+    return problem.code === 'AUTH_REQUIRED'
+      ? `${problem.message}. ${problem.fix}`
+      : problem.message;
   });
 }
 

@@ -1,23 +1,222 @@
-import type { BrokerClient } from '@undermoon/broker-api/client';
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 
+import { sleep } from '../abort.ts';
 import type { ClusterAccess } from '../cluster-access.ts';
+import { checkOptionNames, checkPositiveInteger } from '../context.ts';
+import { NodeProbe, type NodeAccess } from '../node-probe.ts';
+import { withBrokerRelay } from '../status/broker-relay.ts';
+import { fetchDeployment, fetchFailures, fetchLayout, type Layout } from '../status/metadata.ts';
+import { observeProxy } from '../status/observe.ts';
+import { MonitorState } from './monitor-state.ts';
 import type { MonitorView } from './view.ts';
 
 /** Options of `ClusterMonitor`. */
 export interface MonitorOptions {
   /** Called once per interval, and as soon as the broker's metadata has changed. */
   readonly onUpdate: (view: MonitorView) => void;
-  /** Time between updates. Default: 1000. */
+  /** Time between updates. Up to 100 proxies are polled per interval. Default: 1000. */
   readonly intervalMs?: number | undefined;
 }
 
-/** Continuously polls the broker and the proxies of all clusters, and derives rates and latencies per shard. */
-export class ClusterMonitor {
-  // oxlint-disable-next-line no-useless-constructor
-  constructor(_broker: BrokerClient, _access: ClusterAccess, _options: MonitorOptions) {}
+/** How long an update waits for the broker, and then for the proxies. Later replies appear in the next update. */
+const REPLY_WAIT_MS = 250;
+/** The minimum time between two updates that are caused by metadata changes. */
+const CHANGE_GAP_MS = 250;
+const WATCH_RETRY_MS = 1000;
+/** The `Deployment` is fetched once in this many polls of all proxies. */
+const DEPLOYMENT_CYCLES = 30;
 
-  /** Polls until the signal is aborted, then closes its connections. It survives outages of the broker and the proxies. */
-  run(_signal: AbortSignal): Promise<void> {
-    return Promise.resolve();
+/**
+ * Continuously polls the broker and the proxies of all clusters, and derives rates and latencies per shard. It keeps
+ * one connection to each proxy, and never connects to a Redis server or a replica address. Without the control
+ * password, it queries the proxies through the broker.
+ */
+export class ClusterMonitor {
+  readonly #broker: BrokerClient;
+  readonly #access: NodeAccess;
+  readonly #onUpdate: MonitorOptions['onUpdate'];
+  readonly #state = new MonitorState();
+  readonly #probes = new Map<NodeAddress, NodeProbe>();
+  readonly #end = new AbortController();
+  /** Unexpected errors of background tasks. */
+  readonly #errors: unknown[] = [];
+  #intervalMs = 1000;
+  #wakeUp = new AbortController();
+  #layout: Layout | null = null;
+  /** The layout may have changed even if the epoch has not. */
+  #isLayoutStale = false;
+  #isFetching = false;
+  #deploymentAt = Number.NEGATIVE_INFINITY;
+
+  /** @throws AdminError INVALID_OPTION or INVALID_ARGUMENT */
+  constructor(broker: BrokerClient, access: ClusterAccess, options: MonitorOptions) {
+    checkOptionNames(options, ['onUpdate', 'intervalMs']);
+    this.#broker = broker;
+    this.#access = withBrokerRelay(access.proxies, broker);
+    this.#onUpdate = options.onUpdate;
+    this.setIntervalMs(options.intervalMs ?? this.#intervalMs);
   }
+
+  /**
+   * Changes the time between updates, with immediate effect.
+   * @throws AdminError INVALID_ARGUMENT unless it is a positive integer
+   */
+  setIntervalMs(intervalMs: number): void {
+    checkPositiveInteger('intervalMs', intervalMs);
+    if (intervalMs !== this.#intervalMs) this.#wakeUp.abort();
+    this.#intervalMs = intervalMs;
+  }
+
+  /**
+   * Polls until the signal is aborted, then closes its connections. Outages of the broker and the proxies are reported
+   * in the views. Rejects if `onUpdate` throws. Call it only once.
+   */
+  async run(stop: AbortSignal): Promise<void> {
+    if (stop.aborted) return;
+    const { signal } = this.#end;
+    stop.addEventListener('abort', () => this.#end.abort(), { signal });
+    signal.addEventListener('abort', () => this.#wakeUp.abort());
+    void this.#guard(this.#watch(signal));
+    try {
+      for (let roundAt = Number.NEGATIVE_INFINITY; !signal.aborted;) {
+        this.#wakeUp = new AbortController();
+        const now = performance.now();
+        const isRound = now >= roundAt + this.#intervalMs;
+        if (isRound) roundAt = now;
+        await this.#update(isRound, signal);
+        // Timers can fire up to a millisecond early.
+        const delayMs = roundAt + this.#intervalMs - performance.now() + 2;
+        await sleep(Math.max(0, delayMs), this.#wakeUp.signal);
+      }
+      if (this.#errors.length > 0) throw this.#errors[0];
+    } finally {
+      this.#end.abort();
+      this.#closeProbes(() => true);
+    }
+  }
+
+  async #update(isRound: boolean, signal: AbortSignal): Promise<void> {
+    const state = this.#state;
+    if (!this.#isFetching) await this.#refreshMetadata(signal);
+    if (signal.aborted) return;
+    this.#closeProbes((address) => !state.has(address));
+    if (isRound) await waitFor(this.#poll(state.startRound()), signal, REPLY_WAIT_MS);
+    for (let due; !signal.aborted && (due = state.startRequiredPolls()).length > 0;) {
+      await waitFor(this.#poll(due), signal);
+    }
+    const view = signal.aborted ? null : state.createView(Date.now(), this.#intervalMs);
+    if (view !== null) this.#onUpdate(view);
+  }
+
+  async #refreshMetadata(signal: AbortSignal): Promise<void> {
+    const previous = this.#layout;
+    const fetching = this.#guard(this.#fetchMetadata());
+    await waitFor(fetching, signal, REPLY_WAIT_MS);
+    if (!this.#isFetching) return;
+    void fetching.finally(() => {
+      if (this.#isLayoutStale || this.#layout !== previous) this.#wakeUp.abort();
+    });
+  }
+
+  async #fetchMetadata(): Promise<void> {
+    const broker = this.#broker;
+    const state = this.#state;
+    const { observedEpoch } = state;
+    const previous = this.#layout;
+    const isStale = this.#isLayoutStale;
+    this.#isLayoutStale = false;
+    this.#isFetching = true;
+    try {
+      const [epoch, failures] = await Promise.all([broker.epoch(), fetchFailures(broker)]);
+      const layout =
+        previous?.epoch === epoch && !isStale ? previous : await fetchLayout(broker, previous);
+      this.#layout = layout;
+      state.setMetadata(layout, failures, observedEpoch);
+      void this.#guard(this.#refreshDeployment());
+    } catch (error) {
+      if (!(error instanceof BrokerClientError)) throw error;
+      state.brokerError = error.message;
+      // The broker may come back with other metadata under the same epochs.
+      this.#layout = null;
+    } finally {
+      this.#isFetching = false;
+    }
+  }
+
+  async #refreshDeployment(): Promise<void> {
+    const periodMs = DEPLOYMENT_CYCLES * this.#state.roundsPerCycle * this.#intervalMs;
+    if (performance.now() < this.#deploymentAt + periodMs) return;
+    this.#deploymentAt = performance.now();
+    try {
+      this.#state.deployment = await fetchDeployment(this.#broker);
+    } catch (error) {
+      // An outage is reported by `#fetchMetadata`.
+      if (!(error instanceof BrokerClientError)) throw error;
+    }
+  }
+
+  async #watch(signal: AbortSignal): Promise<void> {
+    let cursor: Parameters<BrokerClient['watch']>[0] = null;
+    while (!signal.aborted) {
+      try {
+        const { epoch, stream, isResync, proxies } = await this.#broker.watch(cursor, { signal });
+        const isChanged =
+          cursor !== null && (isResync || epoch !== cursor.epoch || proxies.length > 0);
+        cursor = { epoch, stream };
+        if (isChanged) {
+          if (isResync) this.#layout = null;
+          this.#isLayoutStale = true;
+          this.#wakeUp.abort();
+        }
+        await sleep(CHANGE_GAP_MS, signal);
+      } catch (error) {
+        // Meanwhile, the next update notices a new epoch.
+        if (!(error instanceof BrokerClientError)) throw error;
+        await sleep(Math.max(WATCH_RETRY_MS, this.#intervalMs), signal);
+      }
+    }
+  }
+
+  #poll(addresses: readonly NodeAddress[]): Promise<void> {
+    const polls = addresses.map(async (address) => {
+      const probe = this.#probes.get(address) ?? new NodeProbe(address, this.#access);
+      this.#probes.set(address, probe);
+      this.#state.finishPoll(address, await observeProxy(probe));
+      // A probe that was closed during the poll may have reconnected.
+      if (this.#probes.get(address) !== probe) probe.close();
+    });
+    return this.#guard(Promise.all(polls));
+  }
+
+  #closeProbes(shouldClose: (address: NodeAddress) => boolean): void {
+    for (const [address, probe] of this.#probes) {
+      if (!shouldClose(address)) continue;
+      probe.close();
+      this.#probes.delete(address);
+    }
+  }
+
+  /** Makes `run` reject if a task that it may not be waiting for does. */
+  async #guard(task: Promise<unknown>): Promise<void> {
+    await task.catch((error: unknown) => {
+      this.#errors.push(error);
+      this.#end.abort();
+    });
+  }
+}
+
+/** Waits until a task has ended, the signal is aborted or the time is up. The task continues. */
+function waitFor(task: Promise<void>, signal: AbortSignal, timeoutMs?: number): Promise<void> {
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', finish);
+      resolve();
+    };
+    const timer = timeoutMs === undefined ? undefined : setTimeout(finish, timeoutMs);
+    signal.addEventListener('abort', finish);
+    if (signal.aborted) finish();
+    void task.then(finish);
+  });
 }

@@ -1,6 +1,6 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
-import type { Problem } from '../status/problems.ts';
+import type { Problem } from '../status/problem.ts';
 import type { NodeStatus, RunningMigration, Snapshot } from '../status/snapshot.ts';
 
 /** Rates and latencies between the last two polls of the proxies. */
@@ -26,26 +26,30 @@ export interface ShardView {
   /** It has the shard's slots, memory, key count and replication lag. */
   readonly master: ShardMember;
   readonly replica: ShardMember | null;
-  /** The commands that both servers executed; `null` until one of their proxies has reported twice. */
+  /** The commands sent to both servers; `null` until one of their proxies has reported twice. */
   readonly traffic: Traffic | null;
 }
 
 /** A running slot migration. */
 export interface MigrationView extends RunningMigration {
-  /** Estimated from its recent progress; `null` while there is none. */
+  /** Estimated from its average speed; `null` until it has made progress, and while it is paused. */
   readonly secondsLeft: number | null;
 }
 
 /** The load and the shards of one cluster. Totals leave out servers that do not report. */
-export interface ClusterView {
+export interface ClusterSummary {
   readonly name: ClusterName;
-  /** `null` until a proxy has reported twice. */
+  /** The commands from clients; `null` until a proxy has reported twice. Redirects and NOSCRIPT are not errors. */
   readonly traffic: Traffic | null;
   /** The total of the masters, like `keyCount`. */
   readonly memoryBytes: number;
   readonly keyCount: number;
   readonly clientCount: number;
   readonly shards: readonly ShardView[];
+}
+
+/** A cluster and its running slot migrations. */
+export interface ClusterView extends ClusterSummary {
   readonly migrations: readonly MigrationView[];
 }
 

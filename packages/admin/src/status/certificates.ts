@@ -1,33 +1,13 @@
-import type { Snapshot } from './snapshot.ts';
-
-/** The expiry of the TLS certificate of one process, or of one of its CAs if that is earlier. */
-export interface CertificateStatus {
-  readonly kind: 'broker' | 'proxy';
-  readonly address: string;
-  /** Unix seconds. */
-  readonly expiresAt: number;
-}
-
-/** Certificates that have expired or will expire within 30 days. */
-export interface CertificateWarning {
-  readonly code: 'CERTIFICATE_EXPIRES';
-  readonly message: string;
-}
+import { createProblem, type Problem } from './problem.ts';
+import type { CertificateStatus, Snapshot } from './snapshot.ts';
 
 const DAY_SECONDS = 86_400;
 const WARNING_SECONDS = 30 * DAY_SECONDS;
 
 /** Lists the certificates of brokers and proxies, in the order in which they expire. */
-export function listCertificates(
-  brokers: ReadonlyMap<string, number>,
-  { proxies }: Pick<Snapshot, 'proxies'>,
-): CertificateStatus[] {
+export function listCertificates({ deployment, proxies }: Snapshot): CertificateStatus[] {
   return [
-    ...[...brokers].map(([address, expiresAt]) => ({
-      kind: 'broker' as const,
-      address,
-      expiresAt,
-    })),
+    ...(deployment?.certificates ?? []),
     ...proxies.flatMap(({ address, certificateExpiresAt: expiresAt }) =>
       expiresAt === null ? [] : [{ kind: 'proxy' as const, address, expiresAt }],
     ),
@@ -38,7 +18,7 @@ export function listCertificates(
 export function findCertificateWarnings(
   certificates: readonly CertificateStatus[],
   nowSeconds: number,
-): CertificateWarning[] {
+): Problem[] {
   const [first, ...others] = certificates.filter(
     ({ expiresAt }) => expiresAt - nowSeconds < WARNING_SECONDS,
   );
@@ -46,6 +26,8 @@ export function findCertificateWarnings(
   const days = Math.ceil((first.expiresAt - nowSeconds) / DAY_SECONDS);
   const when = days <= 0 ? 'has expired' : `expires within ${days} ${days === 1 ? 'day' : 'days'}`;
   const more = others.length === 0 ? '' : `, and ${others.length} more within 30 days`;
-  const message = `the TLS certificate or CA of ${first.kind} ${first.address} ${when}${more}. Replace the files; they are reloaded without a restart`;
-  return [{ code: 'CERTIFICATE_EXPIRES', message }];
+  const message = `the TLS certificate or CA of ${first.kind} ${first.address} ${when}${more}`;
+  const fix = 'Replace the files; they are reloaded without a restart';
+  const severity = days <= 0 ? 'critical' : 'warning';
+  return [createProblem('CERTIFICATE_EXPIRES', severity, first.address, { message, fix })];
 }

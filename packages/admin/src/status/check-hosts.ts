@@ -2,19 +2,17 @@ import type { ResourceCheck } from '@undermoon/broker-api/client';
 
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
+import { describeMetadataConflicts } from './control-plane.ts';
 import { addLastCopyRisks } from './host-risks.ts';
-import { takeSnapshot } from './inspector.ts';
-import {
-  fetchRunningBrokers,
-  findRedundancyWarnings,
-  type RedundancyWarning,
-} from './redundancy.ts';
-import { describeMetadataConflicts, type Snapshot } from './snapshot.ts';
+import { takeFullSnapshot } from './inspector.ts';
+import type { Problem } from './problem.ts';
+import { findRedundancyWarnings } from './redundancy.ts';
+import type { Snapshot } from './snapshot.ts';
 
 /** The result of `checkHosts`. */
 export interface HostCheck extends ResourceCheck {
   /** Single points of failure among the brokers and zones. */
-  readonly warnings: readonly RedundancyWarning[];
+  readonly warnings: readonly Problem[];
 }
 
 /**
@@ -24,22 +22,20 @@ export interface HostCheck extends ResourceCheck {
  */
 export function checkHosts(options: AdminOptions): Promise<HostCheck> {
   return runAbortable(options, [], async ({ broker, access }) => {
-    const snapshot = await takeSnapshot(broker, access);
+    const snapshot = await takeFullSnapshot(broker, access);
     checkConclusive(snapshot);
-    const [resources, store, brokers] = await Promise.all([
-      broker.checkResources(),
-      broker.topology(),
-      fetchRunningBrokers(broker),
-    ]);
-    const hosts = new Map([...store.proxies].map(([address, { host }]) => [address, host]));
-    const warnings = findRedundancyWarnings(store, brokers);
+    const resources = await broker.checkResources();
+    const hosts = new Map(snapshot.proxies.map(({ address, host }) => [address, host]));
+    const warnings = findRedundancyWarnings(snapshot);
     return { ...addLastCopyRisks(resources, snapshot, hosts), warnings };
   });
 }
 
 function checkConclusive({ differences, proxies }: Snapshot): void {
-  if (differences.length > 0)
-    throw new AdminError('REFUSED', describeMetadataConflicts(differences));
+  if (differences.length > 0) {
+    const { message, fix } = describeMetadataConflicts(differences);
+    throw new AdminError('REFUSED', `${message}. ${fix}`);
+  }
   const locked = proxies
     .flatMap(({ cluster, nodes }) => (cluster === null ? [] : nodes))
     .find(({ requiresAuth }) => requiresAuth);

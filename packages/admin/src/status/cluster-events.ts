@@ -1,12 +1,8 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 
-import {
-  findClusterProblems,
-  type NodeStatus,
-  type ProxyStatus,
-  type Snapshot,
-} from './snapshot.ts';
+import { findClusterProblems } from './problems.ts';
+import { type NodeStatus, type ProxyStatus, type Snapshot } from './snapshot.ts';
 
 /** A change that `watchCluster` observed. */
 export type ClusterEvent = Variants<ClusterEvents, 'event'>;

@@ -1,38 +1,37 @@
 import type { RunningBroker } from '@undermoon/broker-api/client';
-import type { ClusterName } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 
-import { runAbortable, type AdminOptions } from '../context.ts';
+import { sleep } from '../abort.ts';
+import { checkNonNegative, runAbortable, type AdminOptions, type Context } from '../context.ts';
+import { computeRates, type ProxyRates } from '../monitor/rates.ts';
+import { summarizeCluster } from '../monitor/summarize.ts';
+import type { ClusterSummary } from '../monitor/view.ts';
+import { withProbe } from '../node-probe.ts';
+import { withBrokerRelay } from './broker-relay.ts';
+import { listCertificates } from './certificates.ts';
+import { findControlPlaneProblems } from './control-plane.ts';
+import { takeFullSnapshot } from './inspector.ts';
+import { observeProxy } from './observe.ts';
+import type { Problem } from './problem.ts';
+import { findClusterProblems, findProblems } from './problems.ts';
 import {
-  findCertificateWarnings,
-  listCertificates,
-  type CertificateStatus,
-  type CertificateWarning,
-} from './certificates.ts';
-import { takeSnapshot } from './inspector.ts';
-import {
-  fetchRunningBrokers,
-  findIndirectWarnings,
-  findLeaseWarnings,
-  findRedundancyWarnings,
-  type RedundancyWarning,
-} from './redundancy.ts';
-import { findSettingWarnings } from './setting-warnings.ts';
-import {
-  describeMassFailures,
-  findBrokerProblem,
-  findClusterProblems,
-  findCoordinatorProblem,
   getRunningMigrations,
+  type CertificateStatus,
   type RunningMigration,
   type Snapshot,
 } from './snapshot.ts';
-import { fetchUserWarnings } from './user-warnings.ts';
+
+/** Options of `getStatus`. */
+export interface StatusOptions extends AdminOptions {
+  /** Measures the traffic for this long. Default: 0, with which every `traffic` is `null`. */
+  readonly sampleMs?: number | undefined;
+}
 
 /** The health of one cluster. */
-export interface ClusterStatus {
-  readonly name: ClusterName;
+export interface ClusterStatus extends ClusterSummary {
+  /** Every slot is served, every replica is in sync, and no master rejects writes. */
   readonly isHealthy: boolean;
-  /** One sentence per problem. */
+  /** The messages of the problems that make it unhealthy. */
   readonly problems: readonly string[];
   readonly migrations: readonly RunningMigration[];
 }
@@ -42,16 +41,10 @@ export interface Status {
   readonly brokerVersion: string;
   /** The running brokers, or `null` if their storage does not track them. */
   readonly brokers: readonly RunningBroker[] | null;
-  /** Single points of failure, unenforced ACL users or Redis settings, and expiring certificates. They affect neither `isHealthy` nor `needsAttention`. */
-  readonly warnings: readonly (RedundancyWarning | CertificateWarning)[];
+  /** The result of `findProblems`. */
+  readonly problems: readonly Problem[];
   /** The TLS certificates of the proxies and of the brokers in `broker`, in the order in which they expire. */
   readonly certificates: readonly CertificateStatus[];
-  /** Why the broker cannot make changes, or `null`. */
-  readonly brokerProblem: string | null;
-  /** Set if no coordinator appears to be running. */
-  readonly coordinatorProblem: string | null;
-  /** One sentence per coordinator that limits failover because most proxies fail at once. */
-  readonly massFailureProblems: readonly string[];
   readonly clusters: readonly ClusterStatus[];
   /** Automatic failover is blocked or unavailable until an administrator acts. */
   readonly needsAttention: boolean;
@@ -63,47 +56,46 @@ export interface Status {
  * Queries the broker, every proxy and every Redis server. A server that does not reply is
  * reported in the result; only a failed broker request throws. Without a broker, use `surveyProxies`.
  */
-export function getStatus(options: AdminOptions): Promise<Status> {
-  return runAbortable(options, [], async ({ broker, access }) => {
-    const [brokerVersion, brokers, store, snapshot, expiries] = await Promise.all([
+export function getStatus(options: StatusOptions): Promise<Status> {
+  return runAbortable(options, ['sampleMs'], async (context) => {
+    const { broker, access } = context;
+    const { sampleMs = 0 } = options;
+    checkNonNegative('sampleMs', sampleMs);
+    const [brokerVersion, snapshot] = await Promise.all([
       broker.version(),
-      fetchRunningBrokers(broker),
-      broker.topology(),
-      takeSnapshot(broker, access),
-      broker.certificateExpiries(),
+      takeFullSnapshot(broker, access),
     ]);
-    const certificates = listCertificates(expiries, snapshot);
+    const rates = sampleMs === 0 ? null : await measureRates(context, snapshot, sampleMs);
     const clusters = snapshot.clusters.map((name) => {
       const problems = findClusterProblems(snapshot, name);
       const migrations = getRunningMigrations(snapshot, name);
-      return { name, isHealthy: problems.length === 0, problems, migrations };
+      const members = snapshot.proxies.filter(({ cluster }) => cluster === name);
+      const summary = summarizeCluster(name, members, (proxy) => rates?.get(proxy));
+      return { ...summary, isHealthy: problems.length === 0, problems, migrations };
     });
-    const brokerProblem = findBrokerProblem(snapshot);
-    const coordinatorProblem = findCoordinatorProblem(snapshot);
-    const massFailureProblems = describeMassFailures(snapshot);
-    const needsAttention =
-      snapshot.blocked.length > 0 ||
-      massFailureProblems.length > 0 ||
-      coordinatorProblem !== null ||
-      brokerProblem !== null;
     return {
       brokerVersion,
-      brokers,
-      warnings: [
-        ...findRedundancyWarnings(store, brokers),
-        ...findLeaseWarnings(snapshot),
-        ...findIndirectWarnings(snapshot),
-        ...findSettingWarnings(snapshot.proxies),
-        ...(await fetchUserWarnings(broker, store)),
-        ...findCertificateWarnings(certificates, Date.now() / 1000),
-      ],
-      certificates,
-      brokerProblem,
-      coordinatorProblem,
-      massFailureProblems,
+      brokers: snapshot.deployment?.brokers ?? null,
+      problems: findProblems(snapshot),
+      certificates: listCertificates(snapshot),
       clusters,
-      needsAttention,
+      needsAttention: snapshot.blocked.length > 0 || findControlPlaneProblems(snapshot).length > 0,
       snapshot,
     };
   });
+}
+
+async function measureRates(
+  { broker, access, signal }: Context,
+  { proxies }: Snapshot,
+  sampleMs: number,
+): Promise<ReadonlyMap<NodeAddress, ProxyRates | null>> {
+  await sleep(sampleMs, signal);
+  const relayed = withBrokerRelay(access.proxies, broker);
+  const rates = proxies.map(async ({ address, cluster, report }) => {
+    if (cluster === null || report === undefined || signal.aborted) return [address, null] as const;
+    const later = await withProbe(address, relayed, observeProxy);
+    return [address, computeRates(report, later.report)] as const;
+  });
+  return new Map(await Promise.all(rates));
 }

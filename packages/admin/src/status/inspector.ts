@@ -1,30 +1,18 @@
-import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
-import {
-  findBackendInfo,
-  getAddressHost,
-  parseRedisSettingProblems,
-  type BackendInfo,
-  type NodeAddress,
-  type NodeMeta,
-  type ProxyMeta,
-} from '@undermoon/cluster-meta';
+import type { BrokerClient } from '@undermoon/broker-api/client';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 
 import { createClusterAccess, type ClusterAccess } from '../cluster-access.ts';
-import { hasMigrations } from '../migrations/slot-ownership.ts';
-import { fetchMigrationProgress } from '../migrations/migration-progress.ts';
 import { NodeProbe, type NodeAccess } from '../node-probe.ts';
 import { withBrokerRelay } from './broker-relay.ts';
-import { numberShards } from './shards.ts';
-import { getOwnedSlots, countTaggedSlots, getNodeMigrations, formatSlots } from '../slot-ranges.ts';
+import { buildSnapshot } from './build-snapshot.ts';
+import { fetchDeployment, fetchFailures, fetchLayout, type Assignment } from './metadata.ts';
 import {
-  hasSaveError,
-  isMemoryFull,
-  isOutOfSync,
-  isUnmanaged,
-  parseReplication,
-  toReplication,
-} from './server-info.ts';
-import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
+  observeProxy,
+  observeServer,
+  type DirectObservation,
+  type Observation,
+} from './observe.ts';
+import type { Snapshot } from './snapshot.ts';
 
 /** Takes repeated snapshots over persistent connections. Call `close` when done. */
 export class Inspector {
@@ -50,30 +38,17 @@ export class Inspector {
    */
   async snapshot(): Promise<Snapshot> {
     const broker = this.#broker;
-    const [clusters, addresses, failed, reported, drained, failovers, unreadiness] =
-      await Promise.all([
-        broker.clusterNames(),
-        broker.proxyAddresses(),
-        broker.failedProxies(),
-        broker.failures(),
-        orElse([], broker.drainedProxies()),
-        orElse({ blocked: [], massFailures: [], differences: [] }, broker.failovers()),
-        orElse(null, broker.unreadiness()),
-      ]);
-    const marks = {
-      failed: new Set(failed),
-      reported: new Set(reported),
-      drained: new Set(drained),
-    };
-    const metas = await Promise.all(
-      addresses.toSorted(byText).map((address) => broker.proxy(address)),
-    );
-    const known = metas.filter((meta) => meta !== null);
-    const shards = numberAllShards(known);
-    const proxies = await Promise.all(known.map((meta) => this.#inspectProxy(meta, marks, shards)));
+    const [layout, failures] = await Promise.all([fetchLayout(broker), fetchFailures(broker)]);
+    const results = await Promise.all(layout.proxies.map((proxy) => this.#inspect(proxy)));
     // Fetched last, so that a concurrent change cannot make a proxy appear to be ahead of the broker.
     const epoch = await broker.epoch();
-    return { epoch, unreadiness, clusters: clusters.toSorted(byText), proxies, ...failovers };
+    return buildSnapshot({
+      time: Date.now(),
+      layout: { ...layout, epoch },
+      failures,
+      proxies: new Map(results.map(({ address, observation }) => [address, observation])),
+      servers: new Map(results.flatMap(({ servers }) => servers)),
+    });
   }
 
   /** Closes all connections to proxies and Redis servers. */
@@ -82,115 +57,33 @@ export class Inspector {
     this.#probes.clear();
   }
 
-  async #inspectProxy(meta: ProxyMeta, marks: Marks, shards: Shards): Promise<ProxyStatus> {
-    const { replicaAddress } = meta;
-    const probe = this.#getProbe(meta.address, this.#access.proxies);
-    const isMoving = hasMigrations(meta.nodes);
-    const [epoch, info, own, server, isReplicaAddressUp, nodes, progress] = await Promise.all([
-      probe.queryInteger('UMCTL', 'GETEPOCH'),
-      probe.queryFields('CLUSTER', 'INFO'),
-      probe.queryFields('INFO', 'undermoon'),
-      probe.queryFields('INFO', 'server'),
+  async #inspect({ address, replicaAddress, nodes }: Assignment): Promise<{
+    readonly address: NodeAddress;
+    readonly observation: Observation;
+    readonly servers: readonly (readonly [NodeAddress, DirectObservation])[];
+  }> {
+    const access = this.#access;
+    const probe = this.#getProbe(address, access.proxies);
+    const [observation, isReplicaAddressUp, direct] = await Promise.all([
+      observeProxy(probe),
       replicaAddress === null
-        ? null
-        : this.#getProbe(replicaAddress, {
-            ...this.#access.proxies,
-            credentials: null,
-          }).isReachable(),
-      Promise.all(meta.nodes.map((node) => this.#inspectNode(node, shards))),
-      isMoving ? fetchMigrationProgress(probe) : [],
+        ? undefined
+        : this.#getProbe(replicaAddress, { ...access.proxies, credentials: null }).isReachable(),
+      Promise.all(
+        nodes.map(
+          async ({ address: node }) =>
+            [node, await observeServer(this.#getProbe(node, access.servers))] as const,
+        ),
+      ),
     ]);
-    const seenMs = Number(own?.get('coordinator_seen_ms') ?? -1);
-    const settingProblems = own === null ? [] : parseRedisSettingProblems(own);
-    return {
-      address: meta.address,
-      host: getAddressHost(meta.address),
-      zone: null,
-      version: null,
-      clientCount: null,
-      replicaAddress,
-      isReplicaAddressUp,
-      cluster: meta.clusterName,
-      desiredEpoch: meta.epoch,
-      epoch,
-      coveredSlots: info === null ? null : Number(info.get('cluster_slots_assigned') ?? 0),
-      coordinatorSeenMs: seenMs < 0 ? null : seenMs,
-      requiresAuth: probe.requiresAuth,
-      tlsProblem: probe.tlsProblem,
-      certificateExpiresAt: Number(server?.get('tls_certificate_expires_at') ?? 0) || null,
-      isFailed: marks.failed.has(meta.address),
-      isReported: marks.reported.has(meta.address),
-      isDrained: marks.drained.has(meta.address),
-      nodes,
-      progress,
-      ...(settingProblems.length === 0 ? {} : { settingProblems }),
-    };
-  }
-
-  async #inspectNode(node: NodeMeta, shards: Shards): Promise<NodeStatus> {
-    const probe = this.#getProbe(node.address, this.#access.servers);
-    const [replication, saving, memory, { own, ...shard }] = await Promise.all([
-      probe.queryFields('INFO', 'replication'),
-      probe.queryFields('INFO', 'persistence'),
-      probe.queryFields('INFO', 'memory'),
-      this.#inspectShard(node),
-    ]);
-    const owned = getOwnedSlots(node.slots);
-    // In a cluster with passwords, a firewall or the server's TLS settings often keep us out before any login.
-    const isShutOut =
-      replication === null &&
-      own?.status?.downForMs === 0 &&
-      this.#getProbe(node.proxyAddress, this.#access.proxies).isProtected;
-    const isIndirect = this.#allowsIndirect && (probe.requiresAuth || isShutOut);
-    const report = isIndirect ? (own?.status ?? null) : null;
-    const peer = node.peers[0]?.nodeAddress ?? null;
-    return {
-      address: node.address,
-      role: node.role,
-      peer,
-      shard: shards.get(node.address) ?? null,
-      slots: formatSlots(owned),
-      slotCount: countTaggedSlots(owned),
-      migrations: getNodeMigrations(node.slots),
-      requiresAuth: probe.requiresAuth && report === null,
-      isIndirect: report !== null,
-      tlsProblem: report === null ? probe.tlsProblem : null,
-      hasSaveError: hasSaveError(saving),
-      isFull: isMemoryFull(memory),
-      replication: report === null ? parseReplication(replication) : toReplication(report, peer),
-      memoryBytes: null,
-      maxMemoryBytes: null,
-      keyCount: null,
-      lagBytes: null,
-      ...shard,
-    };
-  }
-
-  async #inspectShard(
-    node: NodeMeta,
-  ): Promise<
-    Pick<NodeStatus, 'isOutOfSync' | 'hasDataLoss' | 'mode'> & { readonly own: BackendInfo | null }
-  > {
-    const [peer] = node.peers;
-    if (peer === undefined)
-      return { own: null, isOutOfSync: false, hasDataLoss: false, mode: null };
-    const isReplica = node.role === 'replica';
-    const [own, master] = await Promise.all([
-      this.#fetchBackend(node.address, node.proxyAddress),
-      isReplica ? this.#fetchBackend(peer.nodeAddress, peer.proxyAddress) : null,
-    ]);
-    return {
-      own,
-      isOutOfSync: isReplica && isOutOfSync(node.sync, own, master),
-      hasDataLoss: own?.status?.hasDataLoss ?? false,
-      mode: isUnmanaged(own) ? 'unmanaged' : (own?.status?.mode ?? null),
-    };
-  }
-
-  /** Returns `null` if the proxy does not respond or does not know the server. */
-  async #fetchBackend(server: NodeAddress, proxy: NodeAddress): Promise<BackendInfo | null> {
-    const probe = this.#getProbe(proxy, this.#access.proxies);
-    return findBackendInfo(await probe.queryRaw('UMCTL', 'INFOREPL'), server);
+    const servers = direct.filter(([node, { replication, requiresAuth }]) => {
+      const reported = observation.servers.get(node) ?? null;
+      if (!this.#allowsIndirect || reported === null) return true;
+      // In a cluster with passwords, a firewall or the server's TLS settings often keep us out before any login.
+      const isShutOut = replication === null && reported.downForMs === 0 && probe.isProtected;
+      return !requiresAuth && !isShutOut;
+    });
+    return { address, observation: { ...observation, isReplicaAddressUp }, servers };
   }
 
   #getProbe(address: NodeAddress, access: NodeAccess): NodeProbe {
@@ -213,36 +106,14 @@ export async function takeSnapshot(broker: BrokerClient, access: ClusterAccess):
   }
 }
 
-type Shards = ReadonlyMap<NodeAddress, number>;
-
-function numberAllShards(metas: readonly ProxyMeta[]): Shards {
-  const clusters = new Map<string, NodeMeta[]>();
-  for (const { clusterName, nodes } of metas) {
-    if (clusterName === null) continue;
-    clusters.set(clusterName, [...(clusters.get(clusterName) ?? []), ...nodes]);
-  }
-  return new Map([...clusters.values()].flatMap((nodes) => [...numberShards(nodes)]));
-}
-
-interface Marks {
-  readonly failed: ReadonlySet<NodeAddress>;
-  readonly reported: ReadonlySet<NodeAddress>;
-  readonly drained: ReadonlySet<NodeAddress>;
-}
-
-/** Returns the fallback if the request fails because an older broker does not have the route. */
-export async function orElse<T>(fallback: T, request: Promise<T>): Promise<T> {
-  try {
-    return await request;
-  } catch (error) {
-    const isUnknown =
-      error instanceof BrokerClientError &&
-      (error.code === 'ROUTE_NOT_FOUND' || error.code === 'METHOD_NOT_ALLOWED');
-    if (isUnknown) return fallback;
-    throw error;
-  }
-}
-
-function byText(a: string, b: string): number {
-  return a.localeCompare(b, 'en', { numeric: true });
+/** Like `takeSnapshot`, but includes the `Deployment`. */
+export async function takeFullSnapshot(
+  broker: BrokerClient,
+  access: ClusterAccess,
+): Promise<Snapshot> {
+  const [snapshot, deployment] = await Promise.all([
+    takeSnapshot(broker, access),
+    fetchDeployment(broker),
+  ]);
+  return { ...snapshot, deployment };
 }

@@ -1,31 +1,138 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
 
-import type { Snapshot } from './snapshot.ts';
+import { describeLegacyPeer, describeMigrationProblem } from '../migrations/migration-progress.ts';
+import { findAvailabilityProblems, findFailedProxyProblem } from './availability.ts';
+import { findCertificateWarnings, listCertificates } from './certificates.ts';
+import { findControlPlaneProblems } from './control-plane.ts';
+import { createProblem, groupBy, sortBySeverity, type Problem } from './problem.ts';
+import { findLeaseWarnings, findRedundancyWarnings } from './redundancy.ts';
+import { findSettingWarnings } from './setting-warnings.ts';
+import {
+  getProxyHealth,
+  getRunningMigrations,
+  isSpare,
+  type NodeStatus,
+  type ProxyStatus,
+  type Snapshot,
+} from './snapshot.ts';
+import { findUserWarnings } from './user-warnings.ts';
 
-/**
- * - `critical`: clients get errors, or failover is blocked or unavailable.
- * - `warning`: clients are served, but redundancy is reduced or a limit is near.
- * - `info`: worth knowing, and often intended.
- */
-export type Severity = 'critical' | 'warning' | 'info';
-
-/** Something that is wrong, and how to fix it. The wording may change; branch on `code`. */
-export interface Problem {
-  readonly code: string;
-  readonly severity: Severity;
-  /** The address of a proxy or a Redis server, a cluster name, `broker` or `coordinator`. With `code`, it identifies the problem. */
-  readonly subject: string;
-  /** The affected cluster, or `null` if the problem is not limited to one. */
-  readonly cluster: ClusterName | null;
-  /** What is wrong. It starts in lower case and has no final period. */
-  readonly message: string;
-  /** What the system is doing about it, or `null` if it does nothing by itself. Capitalized, without a final period. */
-  readonly remediation: string | null;
-  /** What an administrator can do. Capitalized, without a final period; commands are in double quotes. */
-  readonly fix: string;
-}
+/** A master that does not evict keys gets a warning at this share of `maxmemory`. */
+const HIGH_MEMORY_SHARE = 0.9;
 
 /** Lists everything that a snapshot shows to be wrong, the most severe first. */
-export function findProblems(_snapshot: Snapshot): Problem[] {
-  return [];
+export function findProblems(snapshot: Snapshot): Problem[] {
+  const { proxies, deployment } = snapshot;
+  const controlPlane = findControlPlaneProblems(snapshot);
+  const conditions = {
+    canFailOver: controlPlane.every(({ code }) => code === 'MASS_FAILURE'),
+    hasSpare: proxies.some(isSpare),
+  };
+  const members = groupBy(proxies, ({ cluster }) => cluster);
+  return sortBySeverity([
+    ...controlPlane,
+    ...snapshot.clusters.flatMap((cluster) => {
+      const own = { ...snapshot, proxies: members.get(cluster) ?? [] };
+      return [
+        ...findAvailabilityProblems(own, cluster, conditions),
+        ...own.proxies.flatMap(findMemoryProblems),
+        ...findMigrationProblems(own, cluster),
+      ];
+    }),
+    ...(members.get(null) ?? []).flatMap(findSpareProblems),
+    ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
+    ...findRedundancyWarnings(snapshot),
+    ...findLeaseWarnings(snapshot),
+    ...findSettingWarnings(proxies),
+    ...(deployment?.users ?? []).flatMap(({ cluster, status }) =>
+      findUserWarnings(cluster, status),
+    ),
+    ...findCertificateWarnings(listCertificates(snapshot), snapshot.time / 1000),
+  ]);
+}
+
+/**
+ * Returns the messages of the problems that make a cluster unhealthy: a slot is not served, a replica is not in sync,
+ * or a master rejects writes.
+ */
+export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): string[] {
+  const full = snapshot.proxies
+    .filter((proxy) => proxy.cluster === cluster)
+    .flatMap(findMemoryProblems)
+    .filter(({ severity }) => severity === 'critical');
+  return [...findAvailabilityProblems(snapshot, cluster), ...full].map(({ message }) => message);
+}
+
+// Replicas ignore `maxmemory` for replicated writes.
+function findMemoryProblems({ cluster, nodes }: ProxyStatus): Problem[] {
+  const fix =
+    `Delete keys, raise the limit with "undermoon cluster config set ${cluster} maxmemory <size>", ` +
+    `or scale out with "undermoon cluster scale ${cluster} --nodes <number>"`;
+  return nodes.flatMap((node) => {
+    const { address, role, isFull } = node;
+    if (role !== 'master') return [];
+    if (isFull) {
+      const message = `Redis server ${address} has reached maxmemory and rejects writes`;
+      return [createProblem('MEMORY_FULL', 'critical', address, { cluster, message, fix })];
+    }
+    const share = getMemoryShare(node);
+    if (share < HIGH_MEMORY_SHARE || node.evictsKeys !== false) return [];
+    const message = `Redis server ${address} uses ${Math.floor(share * 100)}% of maxmemory, and will reject writes at the limit`;
+    return [createProblem('MEMORY_HIGH', 'warning', address, { cluster, message, fix })];
+  });
+}
+
+function getMemoryShare({ memoryBytes, maxMemoryBytes }: NodeStatus): number {
+  return memoryBytes === null || maxMemoryBytes === null ? 0 : memoryBytes / maxMemoryBytes;
+}
+
+function findMigrationProblems(snapshot: Snapshot, cluster: ClusterName): Problem[] {
+  const reports = getRunningMigrations(snapshot, cluster).flatMap(({ progress }) => progress ?? []);
+  const problems: Problem[] = [];
+  if (reports.some(({ state }) => state === 'paused')) {
+    const message = `the slot migrations of cluster ${cluster} are paused`;
+    const fix = `Resume them with "undermoon cluster migrations ${cluster} --resume"`;
+    problems.push(createProblem('MIGRATION_PAUSED', 'info', cluster, { cluster, message, fix }));
+  }
+  for (const report of reports) {
+    if (report.legacy !== '') {
+      const message = describeLegacyPeer(report);
+      const fix = 'Let it finish, then upgrade the remaining proxies';
+      problems.push(
+        createProblem('MIGRATION_LEGACY', 'info', report.to, { cluster, message, fix }),
+      );
+    }
+    if (report.problem === '') continue;
+    problems.push(
+      createProblem('MIGRATION_DELAYED', 'warning', report.to, {
+        cluster,
+        message: describeMigrationProblem(report),
+        remediation: 'The source proxy keeps trying',
+        fix: `If it makes no progress, remove the cause or run "undermoon cluster migrations ${cluster} --cancel"`,
+      }),
+    );
+  }
+  return problems;
+}
+
+function findSpareProblems(proxy: ProxyStatus): Problem[] {
+  if (proxy.isFailed) return [findFailedProxyProblem(proxy)];
+  const { address } = proxy;
+  const health = getProxyHealth(proxy);
+  if (health !== 'unreachable' && health !== 'Redis down') return [];
+  const what = health === 'unreachable' ? 'is unreachable' : 'has an unreachable Redis server';
+  return [
+    createProblem('SPARE_UNREACHABLE', 'info', address, {
+      message: `spare proxy ${address} ${what}`,
+      fix: `Start the proxy and its Redis servers, or unregister it with "undermoon proxy remove ${address}"`,
+    }),
+  ];
+}
+
+function describeDrainedProxy({ address, cluster }: ProxyStatus): Problem {
+  return createProblem('PROXY_DRAINED', 'info', address, {
+    cluster,
+    message: `proxy ${address} is drained, and gets masters only in a failover`,
+    fix: `After the maintenance, run "undermoon proxy undrain ${address}"`,
+  });
 }

@@ -1,14 +1,9 @@
-import {
-  type BackendInfo,
-  type BackendStatus,
-  type ShardSync,
-  UNTRACKED,
-} from '@undermoon/cluster-meta';
+import { type ShardSync, UNTRACKED } from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 
-import { isMemoryFull, isOutOfSync, parseReplication } from './server-info.ts';
+import { isMemoryFull, isOutOfSync, parseReplication, type ObservedServer } from './server-info.ts';
 
-const backend = (status: Partial<BackendStatus> | null): BackendInfo => ({ status }) as BackendInfo;
+const backend = (state: Partial<ObservedServer>): ObservedServer => state as ObservedServer;
 
 it.each([
   ['10.0.0.1', '10.0.0.1:7001'],
@@ -25,11 +20,11 @@ describe('isOutOfSync', () => {
 
   it.each([
     ['an in-sync replica', inSync, replica, master, false],
-    ['an in-sync replica of an unreachable master', inSync, replica, null, false],
+    ['an in-sync replica of an unreachable master', inSync, replica, undefined, false],
     ['a replica after a shrink', { ...inSync, state: 'out-of-sync' }, replica, master, true],
     ['a restarted replica', inSync, backend({ mode: 'replica', runId: 'r2' }), master, true],
     ['a new shard', undefined, replica, master, true],
-    ['a synced replica of a 0.6 master', undefined, replica, backend(null), false],
+    ['a synced replica of a 0.6 master', undefined, replica, null, false],
     [
       'a syncing replica without leases',
       undefined,
@@ -42,26 +37,12 @@ describe('isOutOfSync', () => {
   });
 });
 
-describe('isMemoryFull', () => {
-  const memory = (fields: Record<string, string>): ReadonlyMap<string, string> =>
-    new Map(Object.entries({ maxmemory: '1000', maxmemory_policy: 'noeviction', ...fields }));
-
-  it.each([
-    ['at its limit', { used_memory: '1001' }, true],
-    ['just below it, where large values are refused', { used_memory: '990' }, true],
-    ['with room', { used_memory: '900' }, false],
-    [
-      'with buffers beside its keys',
-      { used_memory: '1100', mem_not_counted_for_evict: '200' },
-      false,
-    ],
-    ['that evicts', { used_memory: '1001', maxmemory_policy: 'allkeys-lru' }, false],
-    ['without a limit', { used_memory: '1001', maxmemory: '0' }, false],
-  ])('a server %s', (_, fields, isFull) => {
-    expect(isMemoryFull(memory(fields))).toBe(isFull);
-  });
-
-  it('is false for an unreachable server', () => {
-    expect(isMemoryFull(null)).toBe(false);
-  });
+it.each([
+  ['at its limit', { usedBytes: 1001 }, true],
+  ['just below it, where large values are rejected', { usedBytes: 990 }, true],
+  ['with headroom', { usedBytes: 900 }, false],
+  ['that evicts', { usedBytes: 1001, evictionPolicy: 'allkeys-lru' }, false],
+  ['without a limit', { usedBytes: 1001, maxBytes: 0 }, false],
+])('isMemoryFull judges a server %s', (_, usage, isFull) => {
+  expect(isMemoryFull({ maxBytes: 1000, evictionPolicy: 'noeviction', ...usage })).toBe(isFull);
 });

@@ -1,13 +1,21 @@
-// Parsers for Redis INFO replies and for the replica status in `UMCTL INFOREPL`.
-
 import {
-  type BackendInfo,
-  type BackendStatus,
   joinHostPort,
+  type ServerState,
+  type ServerUsage,
   type ShardSync,
 } from '@undermoon/cluster-meta';
 
 import type { Replication } from './snapshot.ts';
+
+/** A Redis server as its proxy sees it. */
+export type ObservedServer = Pick<
+  ServerState,
+  'observedRole' | 'link' | 'state' | 'downForMs' | 'runId' | 'hasSynced' | 'mode'
+> &
+  Partial<Pick<ServerState, 'lagMs' | 'usage'>>;
+
+/** A server's state; `null` if its proxy runs undermoon 0.6, `undefined` if the proxy did not report the server. */
+type Reported = ObservedServer | null | undefined;
 
 type Fields = ReadonlyMap<string, string>;
 
@@ -25,7 +33,7 @@ export function parseReplication(info: Fields | null): Replication | null {
 
 /** Derives a server's replication state from its proxy's report. `peer` is the other server of its shard. */
 export function toReplication(
-  { observedRole: role, state, link }: BackendStatus,
+  { observedRole: role, state, link }: ObservedServer,
   peer: string | null,
 ): Replication | null {
   if (role === 'master') return { role, masterAddress: null, isLinkUp: false };
@@ -38,40 +46,29 @@ export function toReplication(
   };
 }
 
-/** Checks `INFO persistence` for a failed AOF write or RDB save. */
-export function hasSaveError(info: Fields | null): boolean {
-  return ['aof_last_write_status', 'rdb_last_bgsave_status'].some(
-    (name) => info?.get(name) === 'err',
-  );
-}
-
 // A server can reject large values while it is still slightly below `maxmemory`.
 const FULL_SHARE = 0.99;
 
-/** Checks `INFO memory` for a server that has reached `maxmemory` and does not evict keys. */
-export function isMemoryFull(info: Fields | null): boolean {
-  const readNumber = (name: string): number => Number(info?.get(name) ?? 0);
-  const limit = readNumber('maxmemory');
-  // Redis does not count replica and AOF buffers against `maxmemory`.
-  const used = readNumber('used_memory') - readNumber('mem_not_counted_for_evict');
-  return limit > 0 && info?.get('maxmemory_policy') === 'noeviction' && used >= limit * FULL_SHARE;
+/** Checks for a server that has reached `maxmemory` and does not evict keys. */
+export function isMemoryFull(
+  usage: Pick<ServerUsage, 'usedBytes' | 'maxBytes' | 'evictionPolicy'>,
+): boolean {
+  const { usedBytes, maxBytes, evictionPolicy } = usage;
+  return maxBytes > 0 && evictionPolicy === 'noeviction' && usedBytes >= maxBytes * FULL_SHARE;
 }
 
-/**
- * Checks whether the broker would reject the promotion of a replica. The arguments are the record of its shard and
- * what the two proxies report, or `null` for a proxy that did not reply.
- */
+/** Checks whether the broker would reject the promotion of a replica, given the record of its shard. */
 export function isOutOfSync(
   sync: ShardSync | undefined,
-  replica: BackendInfo | null,
-  master: BackendInfo | null,
+  replica: Reported,
+  master: Reported,
 ): boolean {
-  if (isUnmanaged(replica) || isUnmanaged(master)) return replica?.status?.hasSynced === false;
-  const runId = replica?.status?.runId ?? sync?.replicaRunId;
+  if (isUnmanaged(replica) || isUnmanaged(master)) return replica?.hasSynced === false;
+  const runId = replica?.runId ?? sync?.replicaRunId;
   return sync?.state !== 'in-sync' || runId !== sync.replicaRunId;
 }
 
-/** Checks for a proxy that uses no leases. Those of undermoon 0.6 report no status at all. */
-export function isUnmanaged(info: BackendInfo | null): boolean {
-  return info !== null && (info.status === null || info.status.mode === 'unmanaged');
+/** Checks for a server whose proxy uses no leases. */
+export function isUnmanaged(server: Reported): boolean {
+  return server === null || server?.mode === 'unmanaged';
 }

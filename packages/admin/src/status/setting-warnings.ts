@@ -1,29 +1,31 @@
-import type { RedundancyWarning } from './redundancy.ts';
+import { createProblem, groupBy, nameFirst, type Problem } from './problem.ts';
 import type { ProxyStatus } from './snapshot.ts';
 
 /** Warns about Redis settings that servers have rejected or no longer have. Servers with the same problem share a warning. */
-export function findSettingWarnings(proxies: readonly ProxyStatus[]): RedundancyWarning[] {
+export function findSettingWarnings(proxies: readonly ProxyStatus[]): Problem[] {
   const problems = proxies.flatMap(({ cluster, settingProblems = [] }) =>
-    settingProblems.filter(({ kind }) => kind !== 'pending').map((each) => ({ ...each, cluster })),
+    settingProblems
+      .filter(({ kind }) => kind !== 'pending')
+      .map((each) => ({ ...each, address: each.server, cluster })),
   );
-  const groups = new Map<string, typeof problems>();
-  for (const problem of problems) {
-    const key = [problem.cluster, problem.name, problem.kind, problem.detail].join(' ');
-    groups.set(key, [...(groups.get(key) ?? []), problem]);
-  }
-  return [...groups.values()].flatMap(([first, ...others]): RedundancyWarning[] => {
-    if (first === undefined) return [];
-    const { cluster, server, name, kind, value, detail } = first;
-    const servers = `Redis server ${server}${others.length > 0 ? ` and ${others.length} more` : ''}`;
+  const groups = groupBy(problems, ({ cluster, name, kind, detail }) =>
+    [cluster, name, kind, detail].join(' '),
+  );
+  return [...groups.values()].map((group) => {
+    const [{ cluster, address, name, kind, value, detail }] = group;
+    const servers = `Redis server ${nameFirst(group)}`;
+    const set = `"undermoon cluster config set ${cluster} ${name} <value>"`;
     if (kind === 'rejected') {
-      const message =
-        `${servers} rejected ${name} "${value}" of cluster ${cluster}: ${detail}. ` +
-        `Correct it with "undermoon cluster config set ${cluster}", or remove it with "unset"`;
-      return [{ code: 'REDIS_SETTING_REJECTED', message }];
+      return createProblem('REDIS_SETTING_REJECTED', 'warning', address, {
+        cluster,
+        message: `${servers} rejected ${name} "${value}" of cluster ${cluster}: ${detail}`,
+        fix: `Correct it with ${set}, or remove it with "undermoon cluster config unset ${cluster} ${name}"`,
+      });
     }
-    const message =
-      `${name} is "${detail}" on ${servers}, but "${value}" in cluster ${cluster}. ` +
-      `Restore it with CONFIG SET on the server, or store the new value with "undermoon cluster config set ${cluster}"`;
-    return [{ code: 'REDIS_SETTING_DRIFT', message }];
+    return createProblem('REDIS_SETTING_DRIFT', 'warning', address, {
+      cluster,
+      message: `${name} is "${detail}" on ${servers}, but "${value}" in cluster ${cluster}`,
+      fix: `Restore it with CONFIG SET on the server, or store the new value with ${set}`,
+    });
   });
 }

@@ -1,11 +1,18 @@
-import type { SuspendedReporter, BlockedFailover } from '@undermoon/broker-api/client';
+import type {
+  BlockedFailover,
+  RunningBroker,
+  SuspendedReporter,
+  UserStatus,
+} from '@undermoon/broker-api/client';
 import type {
   ClusterName,
   NodeAddress,
+  ProxyReport,
   RedisSettingProblem,
   Role,
   ServingMode,
 } from '@undermoon/cluster-meta';
+import { SLOT_COUNT } from '@undermoon/slots';
 
 import { type MigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
 import type { NodeMigration } from '../slot-ranges.ts';
@@ -33,7 +40,7 @@ export interface NodeStatus {
   readonly migrations: readonly NodeMigration[];
   /** It requires a password that is missing or wrong. */
   readonly requiresAuth: boolean;
-  /** It is described by its proxy's report for lack of a password, so `hasSaveError` and `isFull` are unknown. */
+  /** It was not queried directly, so `replication` is what its proxy reports. */
   readonly isIndirect: boolean;
   /** The cause and the fix if no TLS connection to it can be established. */
   readonly tlsProblem: string | null;
@@ -49,14 +56,16 @@ export interface NodeStatus {
   readonly mode: ServingMode | null;
   /** `null` if the server did not reply. */
   readonly replication: Replication | null;
-  /** Its `used_memory`; `null` if unknown. */
+  /** The memory that counts towards `maxmemory`; `null` if unknown. */
   readonly memoryBytes: number | null;
   /** Its `maxmemory`; `null` if it has no limit or the limit is unknown. */
   readonly maxMemoryBytes: number | null;
-  /** The number of keys in all databases; `null` if unknown. */
+  /** Its `maxmemory-policy` evicts keys. Absent if unknown. */
+  readonly evictsKeys?: boolean | undefined;
+  /** `null` if unknown. */
   readonly keyCount: number | null;
-  /** The replication lag of its shard, in bytes of the replication stream; `null` if unknown. */
-  readonly lagBytes: number | null;
+  /** The replication lag of its shard: the age of the oldest write that the replica has not confirmed. `null` if unknown. */
+  readonly lagMs: number | null;
 }
 
 /** The desired and the observed state of a proxy. */
@@ -71,10 +80,10 @@ export interface ProxyStatus {
   readonly clientCount: number | null;
   /** The address under which clients see it as a replica, if it has one. */
   readonly replicaAddress: NodeAddress | null;
-  /** `null` if it has no replica address. */
+  /** `null` if it has no replica address, or if that was not checked. */
   readonly isReplicaAddressUp: boolean | null;
   readonly cluster: ClusterName | null;
-  /** The epoch of its metadata at the broker. */
+  /** The epoch of its metadata at the broker. A `ClusterMonitor` lets it trail by one poll. */
   readonly desiredEpoch: number;
   /** The epoch that it reports; `null` if it did not reply. */
   readonly epoch: number | null;
@@ -99,10 +108,14 @@ export interface ProxyStatus {
   readonly progress: readonly MigrationProgress[];
   /** The cluster's Redis settings that are not in effect on its reachable servers. Absent if there are none. */
   readonly settingProblems?: readonly RedisSettingProblem[];
+  /** Its complete reply, with counters and limits. Absent if it did not reply or runs undermoon 0.6. */
+  readonly report?: ProxyReport;
 }
 
 /** The broker's metadata and the observed state of all servers at one point in time. */
 export interface Snapshot {
+  /** Unix milliseconds. */
+  readonly time: number;
   readonly epoch: number;
   /** Why the broker cannot persist changes, or `null`. */
   readonly unreadiness: string | null;
@@ -114,6 +127,26 @@ export interface Snapshot {
   readonly massFailures: readonly SuspendedReporter[];
   /** Conflicts with newer metadata on the proxies. While there are any, the broker makes no changes. */
   readonly differences: readonly string[];
+  /** Absent in the snapshots of an `Inspector`, because it takes longer to collect. */
+  readonly deployment?: Deployment | undefined;
+}
+
+/** The expiry of the TLS certificate of one process, or of one of its CAs if that is earlier. */
+export interface CertificateStatus {
+  readonly kind: 'broker' | 'proxy';
+  readonly address: string;
+  /** Unix seconds. */
+  readonly expiresAt: number;
+}
+
+/** Information about an installation that rarely changes. */
+export interface Deployment {
+  /** The running brokers, or `null` if their storage does not track them. */
+  readonly brokers: readonly RunningBroker[] | null;
+  /** The TLS certificates of the brokers that the client connects to. */
+  readonly certificates: readonly CertificateStatus[];
+  /** Whether the proxies of each cluster have its ACL users. */
+  readonly users: readonly { readonly cluster: ClusterName; readonly status: UserStatus }[];
 }
 
 /** A short summary of the health of a proxy. */
@@ -132,22 +165,15 @@ export type ProxyHealth =
   | 'memory full'
   | 'replica out of sync';
 
-const SLOT_COUNT = 16_384;
-
 /** Summarizes the health of a proxy and its Redis servers. */
 export function getProxyHealth(proxy: ProxyStatus): ProxyHealth {
   const health = getCondition(proxy);
   return health === 'ok' && proxy.isDrained ? 'drained' : health;
 }
 
-/** Explains what a failed proxy needs before it is used again. */
-export function describeFailedProxy({ address, epoch, nodes }: ProxyStatus): string {
-  if (epoch === null) return 'unreachable';
-  const unreachable = nodes.filter(isUnresponsive).map((node) => node.address);
-  if (unreachable.length > 0) {
-    return `the proxy is running, but Redis is down. Start ${unreachable.join(' and ')}`;
-  }
-  return `reachable again; it will be reused once it has stayed healthy for a while. To reuse it now, run "undermoon proxy add ${address}"`;
+/** Checks whether a proxy could replace a failed one. */
+export function isSpare(proxy: ProxyStatus): boolean {
+  return proxy.cluster === null && !proxy.isReported && getProxyHealth(proxy) === 'ok';
 }
 
 /** Checks whether a Redis server did not reply at all. */
@@ -172,156 +198,19 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   return proxy.nodes.some(rejectsWritesForMemory) ? 'memory full' : 'ok';
 }
 
-/** Explains that the broker has lost metadata, and how to recover it. */
-export function describeMetadataConflicts(differences: readonly string[]): string {
-  return (
-    'the broker has lost metadata that its proxies still have, so changes and failover are disabled: ' +
-    `${differences.join('; ')}. Do not create a cluster: the existing keys are still there. Register all previous proxies with "undermoon proxy add", ` +
-    'then run "undermoon recover" to see what is still missing'
-  );
-}
-
-/** Returns why the broker cannot make changes, or `null`. */
-export function findBrokerProblem(snapshot: Snapshot): string | null {
-  const { epoch, unreadiness, proxies, differences } = snapshot;
-  if (unreadiness !== null) {
-    return `${unreadiness}; changes and failover are disabled until this is fixed`;
-  }
-  if (differences.length > 0) return describeMetadataConflicts(differences);
-  const ahead = proxies.filter((proxy) => proxy.epoch !== null && proxy.epoch > epoch);
-  const [first] = ahead;
-  if (first === undefined) return null;
-  const others = ahead.length > 1 ? ` and ${ahead.length - 1} more` : '';
-  return (
-    `proxy ${first.address}${others} reported newer metadata (epoch ${first.epoch}) and rejected the broker's. ` +
-    'Run "undermoon recover" to rebuild the broker metadata from the proxies'
-  );
-}
-
-/** Running coordinators probe every proxy several times per second. */
-const COORDINATOR_TIMEOUT_MS = 15_000;
-
-/** Returns a problem if no coordinator has contacted any proxy recently, otherwise `null`. */
-export function findCoordinatorProblem({ proxies }: Snapshot): string | null {
-  const seen = proxies.flatMap(({ coordinatorSeenMs: ms }) => (ms === null ? [] : [ms]));
-  const latestMs = Math.min(...seen);
-  if (seen.length === 0 || latestMs < COORDINATOR_TIMEOUT_MS) return null;
-  return (
-    `no coordinator has contacted any proxy for ${Math.round(latestMs / 1000)} s: ` +
-    'automatic failover is unavailable. Start undermoon-coordinator'
-  );
-}
-
-/** Explains, per coordinator, why it limits failover and what to do. */
-export function describeMassFailures({ massFailures }: Snapshot): string[] {
-  return massFailures.map(
-    ({ reporter, failing, targets }) =>
-      `coordinator ${reporter} cannot reach ${failing} of ${targets} proxies and may itself be partitioned, so it ` +
-      'fails over only those whose partner responds. Restart the proxies or restore connectivity',
-  );
-}
-
-/** Lists the problems of a cluster, one sentence each: availability problems, and masters that are out of memory. */
-export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): string[] {
-  const full = snapshot.proxies
-    .filter((proxy) => proxy.cluster === cluster)
-    .flatMap(({ nodes }) => nodes.filter(rejectsWritesForMemory))
-    .map(
-      ({ address }) =>
-        `Redis server ${address} has reached maxmemory and rejects writes. Increase maxmemory, delete keys, ` +
-        `or scale out ("undermoon cluster scale ${cluster}")`,
-    );
-  return [...findAvailabilityProblems(snapshot, cluster), ...full];
-}
-
 // Replicas ignore `maxmemory` for replicated writes.
 function rejectsWritesForMemory({ role, isFull }: NodeStatus): boolean {
   return role === 'master' && isFull;
 }
 
-/** Lists what keeps a cluster from serving every slot with every replica in sync. */
-export function findAvailabilityProblems(snapshot: Snapshot, cluster: ClusterName): string[] {
-  const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
-  if (proxies.length === 0) return [`cluster ${cluster} not found`];
-  const owned = proxies
-    .flatMap(({ nodes }) => nodes)
-    .reduce((sum, node) => sum + node.slotCount, 0);
-  const problems = owned === SLOT_COUNT ? [] : [`${owned} of ${SLOT_COUNT} slots have an owner`];
-  const blocked = snapshot.blocked.filter((failover) => failover.cluster === cluster);
-  return [
-    ...problems,
-    ...blocked.map(describeBlockedFailover),
-    ...proxies.flatMap(findProxyProblems),
-  ];
-}
-
-function describeBlockedFailover(failover: BlockedFailover): string {
-  const { node, reason, message, loss, command, since } = failover;
-  const time = new Date(since * 1000).toISOString().replace('.000', '');
-  // Forcing cannot restore service while the replica or its proxy is down.
-  const isReplicaUnavailable = reason === 'PARTNER_DOWN' || reason === 'REPLICA_DOWN';
-  const advice = isReplicaUnavailable
-    ? `Bring back ${node} or its replica, together with its proxy. As a last resort,`
-    : `Bring ${node} and its proxy back if they still have the data. Otherwise`;
-  return `failover of master ${node} blocked since ${time} (${reason}): ${message}. ${advice} run "${command}", which loses ${loss}`;
-}
-
-function findProxyProblems(proxy: ProxyStatus): string[] {
-  const label = `proxy ${proxy.address}`;
-  if (proxy.isFailed) return [`${label} is marked as failed`];
-  if (proxy.tlsProblem !== null) return [`cannot connect to ${label}: ${proxy.tlsProblem}`];
-  if (proxy.requiresAuth) return [`${label} requires a password. Set UNDERMOON_CONTROL_PASSWORD`];
-  if (proxy.epoch === null) return [`${label} is unreachable`];
-  if (proxy.epoch < proxy.desiredEpoch) {
-    return [`${label} is at epoch ${proxy.epoch}, expected ${proxy.desiredEpoch}`];
-  }
-  const problems: string[] = [];
-  if (proxy.coveredSlots !== SLOT_COUNT) {
-    problems.push(`${label} knows the owners of ${proxy.coveredSlots ?? 0} of ${SLOT_COUNT} slots`);
-  }
-  if (proxy.isReplicaAddressUp === false) {
-    problems.push(`${label} is unreachable at its replica_address ${proxy.replicaAddress}`);
-  }
-  for (const node of proxy.nodes) {
-    const problem = findReplicationProblem(node);
-    if (problem !== null) problems.push(`Redis server ${node.address} ${problem}`);
-    else if (node.hasDataLoss) problems.push(describeRestartedMaster(proxy, node));
-    else if (isWaiting(node)) problems.push(describeWaitingMaster(node));
-    if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
-  }
-  return problems;
-}
-
-function isWaiting({ mode, replication, slotCount }: NodeStatus): boolean {
+/** Checks for a master with slots that has no lease and may not serve solo. */
+export function isWaiting({ mode, replication, slotCount }: NodeStatus): boolean {
   return mode === 'waiting' && replication?.role === 'master' && slotCount > 0;
-}
-
-function describeRestartedMaster(proxy: ProxyStatus, { address, peer }: NodeStatus): string {
-  return (
-    `Redis server ${address} is not serving: it has restarted and may have less data than its replica ${peer}. Start the replica and its proxy if they are down. ` +
-    `Only if the replica's data is lost for good, send "UMCTL SERVE ${address}" to proxy ${proxy.address}, which overwrites the replica and loses the writes that only it has`
-  );
-}
-
-function describeWaitingMaster({ address, peer }: NodeStatus): string {
-  return (
-    `Redis server ${address} is not serving: it has no lease from the proxy of its replica ${peer}, and no confirmation from the broker that it may serve solo. ` +
-    'Check that a coordinator can reach its proxy'
-  );
-}
-
-function describeSaveError(proxy: ProxyStatus, { address, slotCount }: NodeStatus): string {
-  const text = `Redis server ${address} cannot write to disk and may reject writes. Free up disk space`;
-  return slotCount === 0
-    ? text
-    : `${text}; meanwhile, "undermoon proxy drain ${proxy.address}" promotes its replicas`;
 }
 
 /** Returns why a Redis server is not in its desired role with all keys of its shard, or `null`. */
 export function findReplicationProblem(node: NodeStatus): string | null {
   const actual = node.replication;
-  if (node.requiresAuth) return 'requires a password. Set UNDERMOON_BACKEND_PASSWORD';
-  if (node.tlsProblem !== null) return `cannot be queried: ${node.tlsProblem}`;
   if (actual === null) return 'is unreachable';
   if (actual.role !== node.role) return `is still a ${actual.role}, not a ${node.role}`;
   if (node.role === 'master') return null;

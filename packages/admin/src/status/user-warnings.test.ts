@@ -2,6 +2,7 @@ import type { ProxyUserStatus } from '@undermoon/broker-api/client';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 
+import { DEMO } from '../../test/snapshots.ts';
 import { findUserWarnings } from './user-warnings.ts';
 
 test.each<[ProxyUserStatus['state'], boolean | null, number, string[]]>([
@@ -17,7 +18,7 @@ test.each<[ProxyUserStatus['state'], boolean | null, number, string[]]>([
   'a proxy that is %s, with control password %s and %i users',
   (state, hasControlPassword, userCount, codes) => {
     const proxies = [{ address: parseNodeAddress('10.0.0.1:6001')!, state, hasControlPassword }];
-    const warnings = findUserWarnings('demo', { version: 2, userCount, proxies });
+    const warnings = findUserWarnings(DEMO, { version: 2, userCount, proxies });
     expect(warnings.map(({ code }) => code)).toEqual(codes);
   },
 );

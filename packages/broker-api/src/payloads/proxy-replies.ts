@@ -6,8 +6,7 @@ export const STATUS_COMMANDS: readonly string[] = [
   'UMCTL INFOREPL',
   'UMCTL MIGRATIONS',
   'CLUSTER INFO',
-  'INFO server',
-  'INFO undermoon',
+  'UMCTL REPORT',
 ];
 
 /** A RESP reply as JSON. Errors become `null`. */

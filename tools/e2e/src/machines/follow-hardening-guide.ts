@@ -124,7 +124,7 @@ function checkVerification(output: string): void {
   for (const expected of [/demo: healthy/, /certificate expires/, /ERR TLS required/, /NOPERM/]) {
     assert.match(output, expected);
   }
-  assert.doesNotMatch(output, /warning|^failed|^drained/m);
+  assert.doesNotMatch(output, /warning|^critical|is drained/m);
 }
 
 /** Removes the steps of a section from `steps`. */

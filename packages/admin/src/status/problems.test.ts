@@ -2,17 +2,12 @@ import { describe, expect, it } from 'vitest';
 
 import { parseMigrationProgress } from '@undermoon/cluster-meta';
 import { findMigrationProgress } from '../migrations/migration-progress.ts';
-import { findLeaseWarnings } from './redundancy.ts';
+import { findAvailabilityProblems } from './availability.ts';
+import { findClusterProblems, findProblems } from './problems.ts';
 import {
-  findBrokerProblem,
-  findCoordinatorProblem,
   getProxyHealth,
   getCompletedFraction,
-  findAvailabilityProblems,
-  describeMassFailures,
   getRunningMigrations,
-  findClusterProblems,
-  describeFailedProxy,
   type NodeStatus,
   type ProxyStatus,
   type Snapshot,
@@ -35,7 +30,16 @@ function withProxy(
   return { ...cluster, proxies };
 }
 
-describe('findClusterProblems', () => {
+/** Formats each problem in one line. */
+function describeAll(snapshot: Snapshot): string[] {
+  return findProblems(snapshot).map(({ severity, code, message, remediation, fix }) =>
+    [`${severity} ${code}: ${message}`, ...(remediation === null ? [] : [remediation]), fix].join(
+      '. ',
+    ),
+  );
+}
+
+describe('findProblems', () => {
   it('reports nothing for a healthy cluster, ignoring spare and failed proxies', () => {
     expect(findClusterProblems(healthyCluster(), DEMO)).toEqual([]);
     expect(findClusterProblems(failedOver(), DEMO)).toEqual([]);
@@ -56,11 +60,7 @@ describe('findClusterProblems', () => {
     [{ epoch: 4 }, 'proxy h:1 is at epoch 4, expected 5', 'behind'],
     [{ coveredSlots: 8192 }, 'proxy h:1 knows the owners of 8192 of 16384 slots', 'not serving'],
     [{ coveredSlots: null }, 'proxy h:1 knows the owners of 0 of 16384 slots', 'not serving'],
-    [
-      { coveredSlots: null, requiresAuth: true },
-      'proxy h:1 requires a password. Set UNDERMOON_CONTROL_PASSWORD',
-      'auth required',
-    ],
+    [{ coveredSlots: null, requiresAuth: true }, 'proxy h:1 requires a password', 'auth required'],
     [
       { replicaAddress: address('h:91'), isReplicaAddressUp: false },
       'proxy h:1 is unreachable at its replica_address h:91',
@@ -123,14 +123,16 @@ describe('findClusterProblems', () => {
 
   it('names the command that serves a restarted master', () => {
     const snapshot = withProxy(0, {}, 0, { mode: 'waiting', hasDataLoss: true });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      expect.stringMatching(/^Redis server h:11 .* has restarted .* "UMCTL SERVE h:11"/),
+    expect(describeAll(snapshot)).toEqual([
+      expect.stringMatching(
+        /^critical MASTER_RESTARTED: Redis server h:11 .* has restarted .* "UMCTL SERVE h:11"/,
+      ),
     ]);
   });
 
   it('warns about proxies that use no leases', () => {
-    expect(findLeaseWarnings(healthyCluster())).toEqual([]);
-    const [warning] = findLeaseWarnings(withProxy(0, {}, 0, { mode: 'unmanaged' }));
+    expect(findProblems(healthyCluster())).toEqual([]);
+    const [warning] = findProblems(withProxy(0, {}, 0, { mode: 'unmanaged' }));
     expect(warning?.code).toBe('NO_LEASES');
     expect(warning?.message).toContain('proxy h:1, so a network partition');
   });
@@ -140,8 +142,8 @@ describe('findClusterProblems', () => {
     [1, ''],
   ])('Redis server %i that cannot write to its disk', (index, advice) => {
     const snapshot = withProxy(0, {}, index, { hasSaveError: true });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      `Redis server h:1${index + 1} cannot write to disk and may reject writes. Free up disk space${advice}`,
+    expect(describeAll(snapshot)).toEqual([
+      `${index === 0 ? 'critical' : 'warning'} DISK_WRITE_ERROR: Redis server h:1${index + 1} cannot write to disk and may reject writes. Free up disk space${advice}`,
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('disk write error');
   });
@@ -149,8 +151,7 @@ describe('findClusterProblems', () => {
   it('reports a full master, but not as an availability problem', () => {
     const snapshot = withProxy(0, {}, 0, { isFull: true });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      'Redis server h:11 has reached maxmemory and rejects writes. Increase maxmemory, delete keys, ' +
-        'or scale out ("undermoon cluster scale demo")',
+      'Redis server h:11 has reached maxmemory and rejects writes',
     ]);
     expect(findAvailabilityProblems(snapshot, DEMO)).toEqual([]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('memory full');
@@ -158,21 +159,39 @@ describe('findClusterProblems', () => {
   });
 
   it('reports a broker whose metadata is older than that of the proxies', () => {
-    expect(findBrokerProblem(healthyCluster())).toBeNull();
-    expect(
-      findBrokerProblem({ ...healthyCluster(), differences: ['h:1 is in cluster demo'] }),
-    ).toMatch(/failover are disabled: h:1 is in cluster demo\. Do not create a cluster/);
-    expect(findBrokerProblem({ ...healthyCluster(), epoch: 4 })).toBe(
-      "proxy h:1 and 2 more reported newer metadata (epoch 5) and rejected the broker's. " +
+    expect(describeAll({ ...healthyCluster(), differences: ['h:1 is in cluster demo'] })).toEqual([
+      expect.stringMatching(
+        /failover are disabled: h:1 is in cluster demo\. Do not create a cluster/,
+      ),
+    ]);
+    expect(describeAll({ ...healthyCluster(), epoch: 4 })).toEqual([
+      "critical BROKER_BEHIND: proxy h:1 and 2 more reported newer metadata (epoch 5) and rejected the broker's. " +
         'Run "undermoon recover" to rebuild the broker metadata from the proxies',
-    );
+    ]);
   });
 
   it('reports why the broker cannot persist changes', () => {
     const unreadiness = 'the broker cannot save its metadata: make room on its disk';
-    expect(findBrokerProblem({ ...healthyCluster(), unreadiness })).toBe(
-      `${unreadiness}; changes and failover are disabled until this is fixed`,
-    );
+    expect(findProblems({ ...healthyCluster(), unreadiness })).toMatchObject([
+      { message: `${unreadiness}; changes and failover are disabled until this is fixed` },
+    ]);
+  });
+
+  it('promises a failover only while one is possible', () => {
+    const snapshot = withProxy(0, { epoch: null });
+    expect(findProblems(snapshot)[0]?.remediation).toContain('fail over to the replica');
+    expect(findProblems({ ...snapshot, unreadiness: 'disk full' })).toMatchObject([
+      { code: 'BROKER_NOT_READY' },
+      { code: 'PROXY_UNREACHABLE', remediation: null },
+    ]);
+  });
+
+  it('warns before a master is full, unless it evicts keys', () => {
+    const node = { memoryBytes: 95, maxMemoryBytes: 100 };
+    const snapshot = withProxy(0, {}, 0, { ...node, evictsKeys: false });
+    expect(findProblems(snapshot)).toMatchObject([{ code: 'MEMORY_HIGH', cluster: DEMO }]);
+    expect(findClusterProblems(snapshot, DEMO)).toEqual([]);
+    expect(findProblems(withProxy(0, {}, 0, { ...node, evictsKeys: true }))).toEqual([]);
   });
 
   it('reports that no coordinator is running', () => {
@@ -184,20 +203,20 @@ describe('findClusterProblems', () => {
       }));
       return { ...rest, proxies: seen };
     };
-    expect(findCoordinatorProblem(healthyCluster())).toBeNull();
     // Proxies cannot detect coordinators of version 0.6.2.
-    expect(findCoordinatorProblem(silentFor())).toBeNull();
-    expect(findCoordinatorProblem(silentFor(60_000, 300))).toBeNull();
-    expect(findCoordinatorProblem(silentFor(60_000, 61_000))).toMatch(
+    expect(findProblems(silentFor())).toEqual([]);
+    expect(findProblems(silentFor(60_000, 300))).toEqual([]);
+    expect(findProblems(silentFor(60_000, 61_000))[0]?.message).toMatch(
       /^no coordinator has contacted any proxy for 60 s: automatic failover is unavailable/,
     );
   });
 
   it('reports coordinators whose circuit breaker is open', () => {
-    expect(describeMassFailures(healthyCluster())).toEqual([]);
     const massFailures = [{ reporter: 'h:9', failing: 5, targets: 6 }];
-    const [problem] = describeMassFailures({ ...healthyCluster(), massFailures });
-    expect(problem).toMatch(/^coordinator h:9 cannot reach 5 of 6 proxies .* Restart the proxies/);
+    const [problem] = describeAll({ ...healthyCluster(), massFailures });
+    expect(problem).toMatch(
+      /^critical MASS_FAILURE: coordinator h:9 cannot reach 5 of 6 proxies .* Restart the proxies/,
+    );
   });
 
   it('offers the replica as a way out while the replica is down', () => {
@@ -212,7 +231,7 @@ describe('findClusterProblems', () => {
       command: 'undermoon proxy failover h:1 --force',
       since: 1_700_000_000,
     } as const;
-    expect(findClusterProblems({ ...healthyCluster(), blocked: [blocked] }, DEMO)).toEqual([
+    expect(describeAll({ ...healthyCluster(), blocked: [blocked] })).toEqual([
       expect.stringContaining('Bring back h:11 or its replica'),
     ]);
   });
@@ -229,13 +248,12 @@ describe('findClusterProblems', () => {
       command: 'undermoon proxy failover h:1 --force',
       since: 1_700_000_000,
     } as const;
-    expect(
-      findClusterProblems({ ...withProxy(0, { epoch: null }), blocked: [blocked] }, DEMO),
-    ).toEqual([
-      'failover of master h:11 blocked since 2023-11-14T22:13:20Z (REPLICA_OUT_OF_SYNC): ' +
-        'the replica h:22 is not in sync with h:11. Bring h:11 and its proxy back if they still have the data. ' +
+    expect(describeAll({ ...withProxy(0, { epoch: null }), blocked: [blocked] })).toEqual([
+      'critical FAILOVER_BLOCKED: failover of master h:11 blocked since 2023-11-14T22:13:20Z (REPLICA_OUT_OF_SYNC): ' +
+        'the replica h:22 is not in sync with h:11. The failover is retried, and proceeds as soon as it would lose no data. ' +
+        'Bring h:11 and its proxy back if they still have the data. ' +
         'Otherwise run "undermoon proxy failover h:1 --force", which loses the writes since noon',
-      'proxy h:1 is unreachable',
+      'critical PROXY_UNREACHABLE: proxy h:1 is unreachable. Start it, or restore connectivity',
     ]);
   });
 
@@ -251,22 +269,21 @@ describe('findClusterProblems', () => {
       nodeIndex: number,
       node: Partial<NodeStatus>,
       epoch: number | null = 5,
-    ): string =>
-      describeFailedProxy(withProxy(0, { isFailed: true, epoch }, nodeIndex, node).proxies[0]!);
-    expect(failed(0, {}, null)).toBe('unreachable');
-    expect(failed(1, { replication: null })).toBe(
-      'the proxy is running, but Redis is down. Start h:12',
+    ): string => describeAll(withProxy(0, { isFailed: true, epoch }, nodeIndex, node)).join();
+    expect(failed(0, {}, null)).toContain('Start the proxy and its Redis servers, or add a spare');
+    expect(failed(1, { replication: null })).toContain(
+      'The proxy is running, but Redis is down. Start h:12',
     );
     const wellText =
-      /^reachable again; .* healthy for a while\. To reuse it now, run "undermoon proxy add h:1"$/;
+      /reachable again, .* healthy for a while\. To reuse it now, run "undermoon proxy add h:1"$/;
     expect(failed(1, { replication: null, requiresAuth: true })).toMatch(wellText);
     expect(failed(0, {})).toMatch(wellText);
   });
 
   it('reports Redis servers that require a password', () => {
     const snapshot = withProxy(0, {}, 1, { replication: null, requiresAuth: true });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      'Redis server h:12 requires a password. Set UNDERMOON_BACKEND_PASSWORD',
+    expect(describeAll(snapshot)).toEqual([
+      'warning AUTH_REQUIRED: Redis server h:12 requires a password. Set UNDERMOON_BACKEND_PASSWORD',
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('auth required');
   });

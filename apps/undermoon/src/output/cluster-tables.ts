@@ -1,0 +1,147 @@
+import {
+  getProxyHealth,
+  isUnresponsive,
+  type ClusterSummary,
+  type ProxyStatus,
+  type ShardMember,
+  type ShardView,
+} from '@undermoon/admin';
+import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+
+import { formatTable, paint, paintHealth, type TableStyle } from './status-table.ts';
+import { formatAmount, formatBytes, formatCount, formatDuration } from './units.ts';
+
+interface Column<Row> {
+  readonly isNumeric?: boolean;
+  readonly format: (row: Row, style: TableStyle) => string;
+}
+
+/** Longer lists of slot ranges are summarized. */
+const SLOTS_WIDTH_MAX = 13;
+
+const SHARD_COLUMNS: Readonly<Record<ShardColumn, Column<ShardView>>> = {
+  SHARD: { format: ({ number }) => `${number}` },
+  SLOTS: { format: ({ master }) => formatSlotRanges(master) },
+  MASTER: { format: ({ master }, style) => formatServer(master, style) },
+  REPLICA: { format: ({ replica }, style) => formatServer(replica, style) },
+  LAG: { isNumeric: true, format: formatLag },
+  KEYS: { isNumeric: true, format: ({ master }) => formatCount(master.keyCount) },
+  MEMORY: { isNumeric: true, format: ({ master }, style) => formatMemory(master, style) },
+  'OPS/S': { isNumeric: true, format: ({ traffic }) => formatCount(traffic?.opsPerSecond) },
+  'ERR/S': { isNumeric: true, format: ({ traffic }) => formatCount(traffic?.errorsPerSecond) },
+  P50: { isNumeric: true, format: ({ traffic }) => formatDuration(traffic?.p50Ms) },
+  P99: { isNumeric: true, format: ({ traffic }) => formatDuration(traffic?.p99Ms) },
+};
+
+const PROXY_COLUMNS = {
+  PROXY: { format: ({ address }) => address },
+  REDIS: { format: formatServers },
+  HOST: { format: ({ host }) => host },
+  ZONE: { format: ({ zone }) => zone ?? '-' },
+  CLUSTER: { format: ({ cluster, isFailed }) => cluster ?? (isFailed ? '-' : '(spare)') },
+  EPOCH: { isNumeric: true, format: ({ epoch }) => `${epoch ?? '-'}` },
+  CLIENTS: { isNumeric: true, format: ({ clientCount }) => formatCount(clientCount) },
+  HEALTH: { format: (proxy, style) => paintHealth(getProxyHealth(proxy), style) },
+} satisfies Record<string, Column<ProxyStatus>>;
+
+/** The heading of a column of `formatShardTable`. */
+export type ShardColumn =
+  | 'SHARD'
+  | 'SLOTS'
+  | 'MASTER'
+  | 'REPLICA'
+  | 'LAG'
+  | 'KEYS'
+  | 'MEMORY'
+  | 'OPS/S'
+  | 'ERR/S'
+  | 'P50'
+  | 'P99';
+
+/** Formats the totals of a cluster in one line. */
+export function formatTotals(cluster: ClusterSummary): string {
+  const { shards, keyCount, memoryBytes, clientCount, traffic } = cluster;
+  const isKnown = shards.some(({ master }) => master.keyCount !== null);
+  return [
+    formatAmount(shards.length, 'shard'),
+    isKnown && `${formatAmount(keyCount, 'key')}, ${formatBytes(memoryBytes)}`,
+    isKnown && formatAmount(clientCount, 'client'),
+    traffic !== null && `${formatCount(traffic.opsPerSecond)} ops/s`,
+    (traffic?.errorsPerSecond ?? 0) > 0 && `${formatCount(traffic?.errorsPerSecond)} errors/s`,
+    (traffic?.p99Ms ?? null) !== null && `p99 ${formatDuration(traffic?.p99Ms)}`,
+  ]
+    .filter((part) => part !== false)
+    .join(', ');
+}
+
+/** Formats one line per shard, below a heading. */
+export function formatShardTable(
+  shards: readonly ShardView[],
+  head: readonly ShardColumn[],
+  style: TableStyle,
+): string[] {
+  return formatColumns(SHARD_COLUMNS, head, shards, style);
+}
+
+/** Formats one line per proxy, below a heading. */
+export function formatProxyTable(proxies: readonly ProxyStatus[], style: TableStyle): string[] {
+  const zone = proxies.some((proxy) => proxy.zone !== null) ? (['ZONE'] as const) : [];
+  const head = [
+    'PROXY',
+    'REDIS',
+    'HOST',
+    ...zone,
+    'CLUSTER',
+    'EPOCH',
+    'CLIENTS',
+    'HEALTH',
+  ] as const;
+  return formatColumns(PROXY_COLUMNS, head, proxies, style);
+}
+
+function formatColumns<Name extends string, Row>(
+  columns: Readonly<Record<Name, Column<Row>>>,
+  head: readonly Name[],
+  rows: readonly Row[],
+  style: TableStyle,
+): string[] {
+  const cells = rows.map((row) => head.map((name) => columns[name].format(row, style)));
+  const numeric = head.filter((name) => columns[name].isNumeric === true);
+  return formatTable(head, cells, numeric).split('\n');
+}
+
+function formatSlotRanges({ slots, slotCount }: ShardMember): string {
+  if (slotCount === 0) return 'none';
+  return slots.length <= SLOTS_WIDTH_MAX ? slots : `${slotCount} slots`;
+}
+
+function formatServer(server: ShardMember | null, style: TableStyle): string {
+  if (server === null) return '-';
+  return isUnresponsive(server) ? paint(server.address, 'bad', style) : server.address;
+}
+
+function formatLag({ master, replica }: ShardView, style: TableStyle): string {
+  if (replica === null || isUnresponsive(replica)) return paint('down', 'bad', style);
+  if (isUnresponsive(master)) return '-';
+  if (replica.isOutOfSync || replica.replication?.isLinkUp === false) {
+    return paint('syncing', 'caution', style);
+  }
+  return formatDuration(master.lagMs);
+}
+
+function formatMemory(master: ShardMember, style: TableStyle): string {
+  if (isUnresponsive(master)) return paint('down', 'bad', style);
+  const { memoryBytes, maxMemoryBytes, isFull } = master;
+  if (memoryBytes === null || maxMemoryBytes === null) return formatBytes(memoryBytes);
+  const text = `${formatBytes(memoryBytes)} ${Math.floor((100 * memoryBytes) / maxMemoryBytes)}%`;
+  return isFull ? paint(text, 'bad', style) : text;
+}
+
+/** Servers on the host of their proxy are shown by port. */
+function formatServers({ address: proxy, nodes }: ProxyStatus): string {
+  return nodes
+    .map(({ address }) =>
+      getAddressHost(address) === getAddressHost(proxy) ? `:${getAddressPort(address)}` : address,
+    )
+    .join(' ');
+}

@@ -1,0 +1,339 @@
+import type { ResourceCheck } from '@undermoon/broker-api/client';
+import {
+  getAddressHost,
+  type ClusterName,
+  type ProxyReport,
+  type ServerUsage,
+} from '@undermoon/cluster-meta';
+
+import { sum } from '../monitor/rates.ts';
+import {
+  createProblem,
+  groupBy,
+  nameFirst,
+  type Problem,
+  type Severity,
+} from '../status/problem.ts';
+import { isDevelopmentSetup, listChunks } from '../status/redundancy.ts';
+import { getProxyHealth, isSpare, type ProxyStatus, type Snapshot } from '../status/snapshot.ts';
+
+/** The name of a check of `diagnose`. */
+export type CheckName =
+  | 'health'
+  | 'versions'
+  | 'persistence'
+  | 'limits'
+  | 'memory'
+  | 'capacity'
+  | 'placement'
+  | 'configuration'
+  | 'security';
+
+interface Located {
+  readonly address: string;
+  readonly cluster: ClusterName | null;
+}
+
+type Proxy = Located & ProxyReport;
+type Server = Located & ServerUsage & { readonly peer: string | null };
+
+interface Evidence {
+  readonly snapshot: Snapshot;
+  readonly resources: ResourceCheck;
+  /** The proxies that have reported, including spares, which can join a cluster at any time. */
+  readonly proxies: readonly Proxy[];
+  /** The Redis servers of clusters that their proxies have reported on. */
+  readonly servers: readonly Server[];
+}
+
+interface Outcome {
+  /** `null` if there is no evidence. */
+  readonly summary: string | null;
+  readonly findings: readonly Problem[];
+}
+
+interface Check {
+  readonly name: CheckName;
+  /** The problems of `findProblems` that belong to this check. The others belong to `health`. */
+  readonly codes: readonly string[];
+  readonly run: (evidence: Evidence) => Outcome;
+}
+
+/** The default of 10,000 clients needs somewhat fewer file descriptors than this. */
+const OPEN_FILES_MIN = 16_384;
+const HIGH_CLIENT_SHARE = 0.8;
+
+/** The checks, in the order of the output. */
+export const CHECKS: readonly Check[] = [
+  { name: 'health', codes: [], run: summarizeHealth },
+  { name: 'versions', codes: ['NO_LEASES'], run: checkVersions },
+  { name: 'persistence', codes: ['DISK_WRITE_ERROR'], run: checkPersistence },
+  { name: 'limits', codes: [], run: checkLimits },
+  { name: 'memory', codes: ['MEMORY_FULL', 'MEMORY_HIGH'], run: checkMemory },
+  { name: 'capacity', codes: ['SPARE_UNREACHABLE'], run: checkCapacity },
+  {
+    name: 'placement',
+    codes: ['SINGLE_BROKER', 'BROKERS_SHARE_HOST', 'CHUNK_IN_ONE_ZONE'],
+    run: checkPlacement,
+  },
+  {
+    name: 'configuration',
+    codes: ['REDIS_SETTING_DRIFT', 'REDIS_SETTING_REJECTED'],
+    run: checkConfiguration,
+  },
+  {
+    name: 'security',
+    codes: ['CERTIFICATE_EXPIRES', 'USERS_NOT_ENFORCED', 'USERS_WITHOUT_CONTROL_PASSWORD'],
+    run: checkSecurity,
+  },
+];
+
+/** Extracts what the checks need from a snapshot. */
+export function collectEvidence(snapshot: Snapshot, resources: ResourceCheck): Evidence {
+  const proxies = snapshot.proxies.flatMap(({ address, cluster, report, isFailed }) =>
+    report === undefined || isFailed ? [] : [{ ...report, address, cluster }],
+  );
+  const servers = proxies.flatMap(({ cluster, servers: own }) =>
+    own.flatMap(({ address, peer, usage }) =>
+      cluster === null || usage === null ? [] : [{ ...usage, address, peer, cluster }],
+    ),
+  );
+  return { snapshot, resources, proxies, servers };
+}
+
+/** Creates one finding per cluster that has affected servers or proxies. */
+function reportPerCluster<Item extends Located>(
+  code: string,
+  severity: Severity,
+  affected: readonly Item[],
+  describe: (names: string, first: Item) => readonly [message: string, fix: string],
+): Problem[] {
+  return [...groupBy(affected, ({ cluster }) => cluster)].map(([cluster, group]) => {
+    const [message, fix] = describe(nameFirst(group), group[0]);
+    return createProblem(code, severity, group[0].address, { cluster, message, fix });
+  });
+}
+
+/** Creates one finding for all affected proxies, because proxies are configured alike regardless of their cluster. */
+function reportOnce<Item extends Located>(
+  code: string,
+  affected: readonly Item[],
+  describe: (names: string, first: Item) => readonly [message: string, fix: string],
+): Problem[] {
+  const merged = affected.map((item) => ({ ...item, cluster: null }));
+  return reportPerCluster(code, 'warning', merged, describe);
+}
+
+function count(number: number, singular: string, plural = `${singular}s`): string {
+  return `${number} ${number === 1 ? singular : plural}`;
+}
+
+function listDistinct(values: readonly string[]): string[] {
+  return [...new Set(values)].toSorted();
+}
+
+function summarizeHealth({ snapshot: { clusters, proxies } }: Evidence): Outcome {
+  const summary = `${count(clusters.length, 'cluster')}, ${count(proxies.length, 'proxy', 'proxies')}`;
+  return { summary, findings: [] };
+}
+
+function checkVersions({ snapshot, servers }: Evidence): Outcome {
+  const running = snapshot.proxies.filter(({ epoch, isFailed }) => epoch !== null && !isFailed);
+  const versions = listDistinct(running.map(({ version }) => version ?? '0.6'));
+  const findings: Problem[] = [];
+  if (versions.length > 1) {
+    findings.push(
+      createProblem('PROXY_VERSIONS_DIFFER', 'warning', running[0]?.address ?? '', {
+        message: `the proxies run different versions of undermoon: ${versions.join(', ')}`,
+        fix: 'Install one version everywhere. Restart the spares, and the other proxies with "undermoon upgrade <cluster>"',
+      }),
+    );
+  }
+  for (const [cluster, own] of groupBy(servers, (server) => server.cluster)) {
+    const releases = listDistinct(
+      own.map(({ engine, version }) => `${engine} ${version.split('.', 2).join('.')}`),
+    );
+    if (releases.length === 1) continue;
+    findings.push(
+      createProblem('REDIS_VERSIONS_DIFFER', 'warning', cluster ?? '', {
+        cluster,
+        message: `cluster ${cluster} mixes ${releases.join(' and ')}. An older server may be unable to load the data of a newer one`,
+        fix: `Install one version everywhere, and restart the servers with "undermoon upgrade ${cluster}"`,
+      }),
+    );
+  }
+  const engines = listDistinct(servers.map(({ engine, version }) => `${engine} ${version}`));
+  const all = [...versions.map((version) => `undermoon ${version}`), ...engines];
+  return { summary: all.length === 0 ? null : all.join(', '), findings };
+}
+
+function describePersistence({ hasAof, save }: Server): string {
+  if (hasAof) return 'append-only file';
+  if (save === null) return 'unknown';
+  return save === '' ? 'none' : 'snapshots';
+}
+
+function checkPersistence({ servers }: Evidence): Outcome {
+  const modes = listDistinct(servers.map(describePersistence));
+  // A cluster that evicts keys is a cache.
+  const affected = servers.filter(
+    (server) => describePersistence(server) === 'none' && server.evictionPolicy === 'noeviction',
+  );
+  const findings = reportPerCluster('NO_PERSISTENCE', 'warning', affected, (names, { cluster }) => [
+    `nothing is saved to disk by Redis server ${names}, so a shard is lost if both its servers stop`,
+    `Set "appendonly yes" in redis.conf and restart with "undermoon upgrade ${cluster}", or enable snapshots with "undermoon cluster config set ${cluster} save '3600 1'"`,
+  ]);
+  const isUnknown = modes.every((mode) => mode === 'unknown');
+  return { summary: isUnknown ? null : modes.join(', '), findings };
+}
+
+function checkLimits({ proxies }: Evidence): Outcome {
+  const lowLimit = proxies.filter(
+    ({ openFilesMax }) => (openFilesMax ?? Infinity) < OPEN_FILES_MIN,
+  );
+  const getShare = ({ clientCount, clientsMax }: Proxy): number => clientCount / clientsMax;
+  const crowded = proxies.filter((proxy) => getShare(proxy) >= HIGH_CLIENT_SHARE);
+  const findings = [
+    ...reportOnce('OPEN_FILES_LOW', lowLimit, (names, { openFilesMax, clientsMax }) => [
+      `the open file limit of proxy ${names} is low (${openFilesMax}, for at most ${clientsMax} clients)`,
+      'Set LimitNOFILE=65536 in its systemd unit, or run "ulimit -n 65536" before starting it',
+    ]),
+    ...reportOnce('CLIENTS_HIGH', crowded, (names, { clientCount, clientsMax }) => [
+      `the client limit of proxy ${names} is near (${clientCount} of ${clientsMax})`,
+      'Raise clients_max and the open file limit, or use fewer connections',
+    ]),
+  ];
+  const [busiest] = proxies.toSorted((a, b) => getShare(b) - getShare(a));
+  const summary =
+    busiest === undefined
+      ? null
+      : `the busiest proxy has ${busiest.clientCount} of ${busiest.clientsMax} clients`;
+  return { summary, findings };
+}
+
+function checkMemory({ servers }: Evidence): Outcome {
+  const unlimited = servers.filter(({ maxBytes }) => maxBytes === 0);
+  const machines = groupBy(servers, ({ address }) => address.replace(/:\d+$/, ''));
+  const overcommitted = [...machines.values()]
+    .filter((own) => own[0].systemBytes > 0)
+    .filter((own) => sum(own.map(({ maxBytes }) => maxBytes)) > own[0].systemBytes)
+    .flat();
+  const findings = [
+    ...reportPerCluster('NO_MAXMEMORY', 'warning', unlimited, (names, { cluster }) => [
+      `maxmemory is not set on Redis server ${names}, so the data can outgrow the machine`,
+      `Run "undermoon cluster config set ${cluster} maxmemory <size>"`,
+    ]),
+    ...reportPerCluster('MEMORY_OVERCOMMITTED', 'warning', overcommitted, (names, { cluster }) => [
+      `the maxmemory values on the machine of Redis server ${names} add up to more than its memory`,
+      `Add memory, or lower the limit with "undermoon cluster config set ${cluster} maxmemory <size>"`,
+    ]),
+  ];
+  if (servers.length === 0) return { summary: null, findings };
+  const shares = servers.flatMap((each) =>
+    each.maxBytes > 0 ? each.usedBytes / each.maxBytes : [],
+  );
+  const summary =
+    shares.length === 0
+      ? 'no limit'
+      : `the fullest server uses ${Math.floor(100 * Math.max(...shares))}% of maxmemory`;
+  return { summary, findings };
+}
+
+function checkCapacity({ snapshot, resources }: Evidence): Outcome {
+  const affected = resources.clusters.flatMap(({ name: cluster, hosts }) =>
+    hosts
+      .filter(({ reason }) => reason === 'NO_REPLACEMENT')
+      .map(({ host }) => ({ address: host, cluster })),
+  );
+  const findings = reportPerCluster('NO_SPARE', 'warning', affected, (names, { cluster }) => [
+    `no spare could replace host ${names} in cluster ${cluster}, so a failover would leave shards without a replica`,
+    'Start a proxy with two Redis servers on another host, and run "undermoon proxy add <address> --redis <servers>"',
+  ]);
+  const spares = snapshot.proxies.filter(isSpare);
+  return { summary: count(spares.length, 'spare proxy', 'spare proxies'), findings };
+}
+
+function checkPlacement({ snapshot }: Evidence): Outcome {
+  const chunks = listChunks(snapshot);
+  const sharesHost = ([a, b]: readonly [ProxyStatus, ProxyStatus]): boolean =>
+    a.host === b.host || getAddressHost(a.address) === getAddressHost(b.address);
+  const colocated = isDevelopmentSetup(snapshot) ? [] : chunks.filter(sharesHost).map(([a]) => a);
+  const unbalanced = chunks
+    .filter((pair) => pair.every((proxy) => getProxyHealth(proxy) === 'ok'))
+    .flat()
+    .filter(({ nodes }) => nodes.every(({ role }) => role === 'master'));
+  const findings = [
+    ...reportPerCluster('CHUNK_ON_ONE_HOST', 'warning', colocated, (names, { address }) => [
+      `masters and their replicas share a machine at proxy ${names}, so losing it loses both copies`,
+      `Add a spare on another machine with "undermoon proxy add <address> --redis <servers>", then run "undermoon proxy failover ${address}"`,
+    ]),
+    ...reportPerCluster('MASTERS_UNBALANCED', 'info', unbalanced, (names, { cluster }) => [
+      `both masters of a chunk are at proxy ${names}, as after a failover`,
+      `Run "undermoon cluster balance ${cluster}"`,
+    ]),
+  ];
+  const members = chunks.flat();
+  const zones = listDistinct(members.flatMap(({ zone }) => zone ?? []));
+  const hosts = count(listDistinct(members.map(({ host }) => host)).length, 'host');
+  const summary = zones.length === 0 ? hosts : `${hosts} in ${count(zones.length, 'zone')}`;
+  return { summary: members.length === 0 ? null : summary, findings };
+}
+
+/** Shards may differ on purpose, but a failover should not change the settings of one. */
+function checkConfiguration({ servers }: Evidence): Outcome {
+  const byAddress = new Map(servers.map((server) => [server.address, server]));
+  const compare = (name: string, read: (server: Server) => unknown): Problem[] => {
+    const affected = servers.flatMap((server) => {
+      const peer = byAddress.get(server.peer ?? '');
+      const differs = peer !== undefined && server.address < peer.address;
+      return differs && read(server) !== read(peer) ? [{ ...server, other: peer }] : [];
+    });
+    return reportPerCluster('SHARD_SETTINGS_DIFFER', 'warning', affected, (names, first) => [
+      `${name} differs between the master and the replica at Redis server ${names} (${String(read(first))}, but ${String(read(first.other))} on ${first.peer}), so a failover changes it`,
+      name === 'appendonly'
+        ? `Use one value in every redis.conf, and restart with "undermoon upgrade ${first.cluster}"`
+        : `Run "undermoon cluster config set ${first.cluster} ${name} <value>"`,
+    ]);
+  };
+  const findings = [
+    ...compare('maxmemory', ({ maxBytes }) => maxBytes),
+    ...compare('maxmemory-policy', ({ evictionPolicy }) => evictionPolicy),
+    ...compare('appendonly', ({ hasAof }) => (hasAof ? 'yes' : 'no')),
+  ];
+  const summary = `compared ${count(servers.length, 'Redis server')}`;
+  return { summary: servers.length === 0 ? null : summary, findings };
+}
+
+function checkSecurity({ snapshot, proxies }: Evidence): Outcome {
+  if (proxies.length === 0) return { summary: null, findings: [] };
+  const open = proxies.filter(({ hasPassword }) => !hasPassword);
+  const uncontrolled = proxies.filter(({ hasControlPassword }) => !hasControlPassword);
+  const bypassable = proxies.filter(({ hasBackendPassword }) => !hasBackendPassword);
+  const plaintext = proxies.filter(({ tlsMode }) => tlsMode !== 'require');
+  const findings = [
+    ...reportOnce('NO_PASSWORD', open, (names) => [
+      `clients need no password at proxy ${names}`,
+      'Set password and control_password on all proxies',
+    ]),
+    ...reportOnce('NO_CONTROL_PASSWORD', uncontrolled, (names) => [
+      `any client can run admin commands (UMCTL) at proxy ${names}`,
+      'Set the same control_password on all brokers, coordinators and proxies',
+    ]),
+    ...reportOnce('NO_BACKEND_PASSWORD', bypassable, (names) => [
+      `the Redis servers of proxy ${names} need no password, so clients that can reach them can bypass the proxy`,
+      'Set requirepass and masterauth on the Redis servers, and backend_password on the proxies',
+    ]),
+    ...reportOnce('NO_TLS', plaintext, (names) => [
+      `plaintext connections are accepted by proxy ${names}`,
+      'Set tls_cert_file, tls_key_file and tls_ca_file, and move tls_mode through allow and prefer to require',
+    ]),
+  ];
+  const [first] = findings;
+  if (first === undefined) return { summary: 'passwords and TLS are required', findings };
+  if (!isDevelopmentSetup(snapshot)) return { summary: 'not fully protected', findings };
+  const note = createProblem('DEVELOPMENT_SECURITY', 'info', first.subject, {
+    message: 'passwords or TLS are not required, which is fine on loopback addresses',
+    fix: 'To try them, run "undermoon up --secure"',
+  });
+  return { summary: 'loopback addresses only', findings: [note] };
+}

@@ -1,0 +1,216 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+
+import { buildSnapshot } from '../status/build-snapshot.ts';
+import { describeUnreachableBroker } from '../status/control-plane.ts';
+import type { Assignment, Failures, Layout } from '../status/metadata.ts';
+import { NO_REPLY, type Observation } from '../status/observe.ts';
+import { groupBy } from '../status/problem.ts';
+import { findProblems } from '../status/problems.ts';
+import {
+  getRunningMigrations,
+  type Deployment,
+  type RunningMigration,
+  type Snapshot,
+} from '../status/snapshot.ts';
+import { computeRates, type ProxyRates } from './rates.ts';
+import { summarizeCluster } from './summarize.ts';
+import type { MigrationView, MonitorView } from './view.ts';
+
+/** The number of proxies that are polled per interval. */
+const POLL_BUDGET = 100;
+
+/** A proxy that had a problem is polled this many times as often as the others, within the budget. */
+const SUSPECT_WEIGHT = 10;
+
+interface ProxyState {
+  assignment: Assignment;
+  /** It has not been polled since it was registered, or since its cluster or its roles changed. */
+  isOutdated: boolean;
+  isPolling: boolean;
+  /** The round in which it was last polled, and its desired epoch at that time. */
+  round: number;
+  epochAtPoll: number;
+  /** The desired epoch at the poll before that. Coordinators have had time to deliver this one. */
+  expectedEpoch: number;
+  observation: Observation;
+  rates: ProxyRates | null;
+}
+
+interface Progress {
+  readonly time: number;
+  readonly done: number;
+}
+
+/** Decides which proxies to poll, and turns the results into views. It does no I/O and has no clock. */
+export class MonitorState {
+  /** Why the last request to the broker failed, or `null`. */
+  brokerError: string | null = null;
+  deployment: Deployment | undefined;
+  #metadata: { readonly layout: Layout; readonly failures: Failures } | null = null;
+  #isBrokerBehind = false;
+  #proxies = new Map<NodeAddress, ProxyState>();
+  #round = 0;
+  /** The progress of each migration when it was first seen. */
+  #baselines = new Map<string, Progress>();
+
+  /** The highest epoch that a proxy has reported. */
+  get observedEpoch(): number {
+    return Math.max(0, ...[...this.#proxies.values()].map((each) => each.observation.epoch ?? 0));
+  }
+
+  /** The number of intervals that it takes to poll every proxy. */
+  get roundsPerCycle(): number {
+    return Math.max(1, Math.ceil(this.#proxies.size / POLL_BUDGET));
+  }
+
+  /** Checks whether a proxy is registered. */
+  has(address: NodeAddress): boolean {
+    return this.#proxies.has(address);
+  }
+
+  /** @param observedEpoch Its value before the metadata was requested. A later one may be due to a concurrent change. */
+  setMetadata(layout: Layout, failures: Failures, observedEpoch: number): void {
+    this.#metadata = { layout, failures };
+    this.#isBrokerBehind = observedEpoch > layout.epoch;
+    this.brokerError = null;
+    this.#proxies = new Map(
+      layout.proxies.map((next) => [next.address, assign(this.#proxies.get(next.address), next)]),
+    );
+  }
+
+  /** Starts polls of up to `POLL_BUDGET` proxies without which a view would show problems that do not exist. */
+  startRequiredPolls(): NodeAddress[] {
+    const outdated = [...this.#proxies.values()].filter((each) => each.isOutdated);
+    return this.#startPolls(outdated);
+  }
+
+  /** Starts the polls of one interval. Polls in flight are not repeated. */
+  startRound(): NodeAddress[] {
+    const round = ++this.#round;
+    const getUrgency = (proxy: ProxyState): number =>
+      (round - proxy.round) * (isSuspect(proxy) ? SUSPECT_WEIGHT : 1);
+    const proxies = [...this.#proxies.values()].filter((each) => !each.isOutdated);
+    return this.#startPolls(proxies.toSorted((a, b) => getUrgency(b) - getUrgency(a)));
+  }
+
+  /** Records the outcome of a poll. */
+  finishPoll(address: NodeAddress, observation: Observation): void {
+    const proxy = this.#proxies.get(address);
+    if (proxy === undefined) return;
+    proxy.rates = computeRates(proxy.observation.report, observation.report);
+    proxy.observation = observation;
+    proxy.isPolling = false;
+  }
+
+  /** Returns `null` until a request to the broker has succeeded or failed. `time` is in Unix milliseconds. */
+  createView(time: number, intervalMs: number): MonitorView | null {
+    const { brokerError } = this;
+    const snapshot = this.#createSnapshot(time);
+    if (snapshot === null && brokerError === null) return null;
+    const baselines = new Map<string, Progress>();
+    const members = groupBy(snapshot?.proxies ?? [], ({ cluster }) => cluster);
+    const clusters = snapshot?.clusters.map((name) => {
+      const proxies = members.get(name) ?? [];
+      const migrations = getRunningMigrations({ ...snapshot, proxies }, name).map((migration) =>
+        this.#estimate(migration, time, baselines),
+      );
+      const summary = summarizeCluster(name, proxies, (proxy) => this.#proxies.get(proxy)?.rates);
+      return { ...summary, migrations };
+    });
+    this.#baselines = baselines;
+    return {
+      time,
+      brokerError,
+      pollIntervalMs: intervalMs * this.roundsPerCycle,
+      snapshot,
+      problems: [
+        ...(brokerError === null ? [] : [describeUnreachableBroker(brokerError)]),
+        ...(snapshot === null ? [] : findProblems(snapshot)),
+      ],
+      clusters: clusters ?? [],
+    };
+  }
+
+  #startPolls(candidates: readonly ProxyState[]): NodeAddress[] {
+    const chosen = candidates.filter(({ isPolling }) => !isPolling).slice(0, POLL_BUDGET);
+    for (const proxy of chosen) {
+      const { desiredEpoch } = proxy.assignment;
+      proxy.expectedEpoch = proxy.isOutdated ? desiredEpoch : proxy.epochAtPoll;
+      proxy.epochAtPoll = desiredEpoch;
+      proxy.round = this.#round;
+      proxy.isOutdated = false;
+      proxy.isPolling = true;
+    }
+    return chosen.map(({ assignment }) => assignment.address);
+  }
+
+  #createSnapshot(time: number): Snapshot | null {
+    if (this.#metadata === null) return null;
+    const { layout, failures } = this.#metadata;
+    const states = [...this.#proxies.values()];
+    const snapshot = buildSnapshot({
+      time,
+      layout: {
+        ...layout,
+        epoch: this.#isBrokerBehind ? layout.epoch : Math.max(layout.epoch, this.observedEpoch),
+        proxies: states.map((each) => ({ ...each.assignment, desiredEpoch: each.expectedEpoch })),
+      },
+      failures,
+      proxies: new Map(states.map((each) => [each.assignment.address, each.observation])),
+    });
+    return { ...snapshot, deployment: this.deployment };
+  }
+
+  /** Extrapolates the average speed since the migration was first seen, resumed or restarted. */
+  #estimate(
+    migration: RunningMigration,
+    time: number,
+    baselines: Map<string, Progress>,
+  ): MigrationView {
+    const { from, to, slots, progress } = migration;
+    if (progress === null || progress.state === 'paused')
+      return { ...migration, secondsLeft: null };
+    const { done } = progress;
+    const key = `${from} ${to} ${slots}`;
+    const earlier = this.#baselines.get(key);
+    const first = earlier !== undefined && earlier.done <= done ? earlier : { time, done };
+    baselines.set(key, first);
+    const seconds = (time - first.time) / 1000;
+    const secondsLeft = done > first.done ? ((1 - done) * seconds) / (done - first.done) : null;
+    return { ...migration, secondsLeft };
+  }
+}
+
+function assign(proxy: ProxyState | undefined, assignment: Assignment): ProxyState {
+  if (proxy === undefined) {
+    return {
+      assignment,
+      isOutdated: true,
+      isPolling: false,
+      round: 0,
+      epochAtPoll: assignment.desiredEpoch,
+      expectedEpoch: assignment.desiredEpoch,
+      observation: NO_REPLY,
+      rates: null,
+    };
+  }
+  // Waiting for a proxy that is known to be down would only delay the news of its failover.
+  if (proxy.observation.epoch !== null && proxy.assignment !== assignment) {
+    proxy.isOutdated ||= describeRoles(proxy.assignment) !== describeRoles(assignment);
+  }
+  proxy.assignment = assignment;
+  return proxy;
+}
+
+function describeRoles({ cluster, nodes }: Assignment): string {
+  return [cluster, ...nodes.flatMap(({ role, peers }) => [role, peers[0]?.nodeAddress])].join(' ');
+}
+
+function isSuspect({ assignment, observation, expectedEpoch }: ProxyState): boolean {
+  if (assignment.cluster === null) return false;
+  const { epoch, servers } = observation;
+  if (epoch === null || epoch < expectedEpoch) return true;
+  return [...servers.values()].some(
+    (server) => server !== null && (server.state !== 'ok' || server.mode === 'waiting'),
+  );
+}

@@ -1,0 +1,93 @@
+import {
+  LATENCY_BOUNDS_MS,
+  type BackendTraffic,
+  type NodeAddress,
+  type ProxyReport,
+} from '@undermoon/cluster-meta';
+
+import type { Traffic } from './view.ts';
+
+/** Events per second. Unlike percentiles, rates can be added, even if they cover different periods. */
+export interface Rates {
+  readonly requests: number;
+  readonly errors: number;
+  /** One for each latency bucket. */
+  readonly buckets: readonly number[];
+}
+
+/** The rates of the commands from a proxy's clients, and of those to each of its Redis servers. */
+export interface ProxyRates {
+  readonly clients: Rates | null;
+  readonly servers: ReadonlyMap<NodeAddress, Rates | null>;
+}
+
+/** Returns the rates between two reports, or `null` unless both are from the same process. */
+export function computeRates(
+  before: ProxyReport | null,
+  after: ProxyReport | null,
+): ProxyRates | null {
+  if (before === null || after === null || before.bootId !== after.bootId) return null;
+  const seconds = (after.uptimeMs - before.uptimeMs) / 1000;
+  if (seconds <= 0) return null;
+  const servers = after.servers.map(({ address, traffic }) => {
+    const earlier = before.servers.find((server) => server.address === address)?.traffic;
+    return [address, earlier === undefined ? null : subtract(earlier, traffic, seconds)] as const;
+  });
+  return {
+    clients: subtract(getClientTotals(before), getClientTotals(after), seconds),
+    servers: new Map(servers),
+  };
+}
+
+/** Adds rates and derives the percentiles. Returns `null` if none of the rates is known. */
+export function toTraffic(all: readonly (Rates | null | undefined)[]): Traffic | null {
+  const known = all.filter((rates) => rates !== null && rates !== undefined);
+  const [first] = known;
+  if (first === undefined) return null;
+  const buckets = first.buckets.map((_, i) => sum(known.map((rates) => rates.buckets[i] ?? 0)));
+  return {
+    opsPerSecond: sum(known.map(({ requests }) => requests)),
+    errorsPerSecond: sum(known.map(({ errors }) => errors)),
+    p50Ms: estimateQuantile(buckets, 0.5),
+    p99Ms: estimateQuantile(buckets, 0.99),
+  };
+}
+
+/** Adds numbers, skipping those that are unknown. */
+export function sum(values: readonly (number | null)[]): number {
+  return values.reduce<number>((total, value) => total + (value ?? 0), 0);
+}
+
+function getClientTotals({ requests, errors, latency }: ProxyReport): BackendTraffic {
+  // Clients handle redirects and NOSCRIPT by themselves.
+  const { redirect = 0, noscript = 0 } = errors;
+  return {
+    requestsTotal: sum(Object.values(requests)),
+    errorsTotal: sum(Object.values(errors)) - redirect - noscript,
+    latency,
+  };
+}
+
+/** Returns `null` if the counters were reset in between. */
+function subtract(before: BackendTraffic, after: BackendTraffic, seconds: number): Rates | null {
+  const requests = (after.requestsTotal - before.requestsTotal) / seconds;
+  const errors = (after.errorsTotal - before.errorsTotal) / seconds;
+  const buckets = after.latency.counts.map(
+    (count, i) => (count - (before.latency.counts[i] ?? 0)) / seconds,
+  );
+  return Math.min(requests, errors, ...buckets) < 0 ? null : { requests, errors, buckets };
+}
+
+/** Interpolates linearly within a bucket, like `histogram_quantile` in Prometheus. */
+function estimateQuantile(buckets: readonly number[], quantile: number): number | null {
+  let remaining = sum(buckets) * quantile;
+  if (remaining === 0) return null;
+  let lower = 0;
+  for (const [index, upper] of LATENCY_BOUNDS_MS.entries()) {
+    const count = buckets[index] ?? 0;
+    if (remaining <= count) return lower + ((upper - lower) * remaining) / count;
+    remaining -= count;
+    lower = upper;
+  }
+  return lower;
+}

@@ -1,0 +1,34 @@
+import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+
+import type { ProxyStatus } from '../status/snapshot.ts';
+import { sum, toTraffic, type ProxyRates } from './rates.ts';
+import type { ClusterSummary, ShardView } from './view.ts';
+
+/** Arranges the servers of a cluster's proxies by shard, and adds up their figures. */
+export function summarizeCluster(
+  name: ClusterName,
+  proxies: readonly ProxyStatus[],
+  getRates: (proxy: NodeAddress) => ProxyRates | null | undefined,
+): ClusterSummary {
+  const servers = new Map(
+    proxies.flatMap(({ address: proxy, host, zone, nodes }) =>
+      nodes.map((node) => [node.address, { ...node, proxy, host, zone }] as const),
+    ),
+  );
+  const masters = [...servers.values()].filter(({ role }) => role === 'master');
+  const shards = masters.map((master): ShardView => {
+    const replica = (master.peer === null ? null : servers.get(master.peer)) ?? null;
+    const rates = [master, replica].map(
+      (server) => server && getRates(server.proxy)?.servers.get(server.address),
+    );
+    return { number: master.shard ?? 0, master, replica, traffic: toTraffic(rates) };
+  });
+  return {
+    name,
+    traffic: toTraffic(proxies.map(({ address }) => getRates(address)?.clients)),
+    memoryBytes: sum(masters.map(({ memoryBytes }) => memoryBytes)),
+    keyCount: sum(masters.map(({ keyCount }) => keyCount)),
+    clientCount: sum(proxies.map(({ clientCount }) => clientCount)),
+    shards: shards.toSorted((a, b) => a.number - b.number),
+  };
+}

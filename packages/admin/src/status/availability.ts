@@ -1,0 +1,230 @@
+import type { BlockedFailover } from '@undermoon/broker-api/client';
+import type { ClusterName } from '@undermoon/cluster-meta';
+import { SLOT_COUNT } from '@undermoon/slots';
+
+import { createProblem, type Problem, type ProblemDetails } from './problem.ts';
+import {
+  findReplicationProblem,
+  isUnresponsive,
+  isWaiting,
+  type NodeStatus,
+  type ProxyStatus,
+  type Snapshot,
+} from './snapshot.ts';
+
+/** What the system can do by itself. It affects only the advice, not which problems are found. */
+interface Conditions {
+  readonly canFailOver: boolean;
+  readonly hasSpare: boolean;
+}
+
+const ADD_SPARE = 'add a spare with "undermoon proxy add <address> --redis <servers>"';
+const CHECK_COORDINATOR = 'If this lasts, check that a coordinator can reach the proxy';
+
+/** Lists what keeps a cluster from serving every slot with every replica in sync. */
+export function findAvailabilityProblems(
+  snapshot: Snapshot,
+  cluster: ClusterName,
+  conditions: Conditions = { canFailOver: true, hasSpare: true },
+): Problem[] {
+  const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
+  const blocked = snapshot.blocked.filter((failover) => failover.cluster === cluster);
+  const problems = [
+    ...findSlotProblems(proxies, cluster),
+    ...blocked.map(describeBlockedFailover),
+    ...proxies.flatMap((proxy) => {
+      const isBlocked = blocked.some(({ address }) => address === proxy.address);
+      const canFailOver = conditions.canFailOver && !isBlocked;
+      return findProxyProblems(proxy, { ...conditions, canFailOver });
+    }),
+  ];
+  return problems.map((problem) => ({ ...problem, cluster }));
+}
+
+/** Explains what a failed proxy needs before it is used again. */
+export function findFailedProxyProblem({ address, cluster, epoch, nodes }: ProxyStatus): Problem {
+  const create = (fix: string, remediation: string | null = null): Problem =>
+    createProblem('PROXY_FAILED', 'warning', address, {
+      message: `proxy ${address} is marked as failed`,
+      remediation,
+      fix,
+    });
+  if (epoch === null) {
+    const other =
+      cluster === null ? `unregister it with "undermoon proxy remove ${address}"` : ADD_SPARE;
+    return create(`Start the proxy and its Redis servers, or ${other}`);
+  }
+  const down = nodes.filter(isUnresponsive).map((node) => node.address);
+  if (down.length > 0) {
+    return create(`The proxy is running, but Redis is down. Start ${down.join(' and ')}`);
+  }
+  return create(
+    `To reuse it now, run "undermoon proxy add ${address}"`,
+    'It is reachable again, and will be reused once it has stayed healthy for a while',
+  );
+}
+
+function findSlotProblems(proxies: readonly ProxyStatus[], cluster: ClusterName): Problem[] {
+  if (proxies.length === 0) {
+    const message = `cluster ${cluster} not found`;
+    const fix = 'List the clusters with "undermoon cluster list"';
+    return [createProblem('CLUSTER_NOT_FOUND', 'critical', cluster, { message, fix })];
+  }
+  const owned = proxies
+    .flatMap(({ nodes }) => nodes)
+    .reduce((sum, node) => sum + node.slotCount, 0);
+  if (owned === SLOT_COUNT) return [];
+  const message = `${owned} of ${SLOT_COUNT} slots have an owner`;
+  const fix = `Check the slots with "undermoon cluster info ${cluster}". If some stay unassigned, restore the broker's metadata from a backup`;
+  return [createProblem('SLOTS_UNASSIGNED', 'critical', cluster, { message, fix })];
+}
+
+function describeBlockedFailover(failover: BlockedFailover): Problem {
+  const { node, reason, message, loss, command, since } = failover;
+  const time = new Date(since * 1000).toISOString().replace('.000', '');
+  // Forcing cannot restore service while the replica or its proxy is down.
+  const isReplicaUnavailable = reason === 'PARTNER_DOWN' || reason === 'REPLICA_DOWN';
+  const advice = isReplicaUnavailable
+    ? `Bring back ${node} or its replica, together with its proxy. As a last resort,`
+    : `Bring ${node} and its proxy back if they still have the data. Otherwise`;
+  return createProblem('FAILOVER_BLOCKED', 'critical', node, {
+    message: `failover of master ${node} blocked since ${time} (${reason}): ${message}`,
+    remediation: 'The failover is retried, and proceeds as soon as it would lose no data',
+    fix: `${advice} run "${command}", which loses ${loss}`,
+  });
+}
+
+function findProxyProblems(proxy: ProxyStatus, conditions: Conditions): Problem[] {
+  const { address, epoch, desiredEpoch } = proxy;
+  const label = `proxy ${address}`;
+  if (proxy.isFailed) return [findFailedProxyProblem(proxy)];
+  const denied = findAccessProblem(proxy, label, 'UNDERMOON_CONTROL_PASSWORD');
+  if (denied !== null) return [denied];
+  if (epoch === null) {
+    const hasSlots = proxy.nodes.some(({ slotCount }) => slotCount > 0);
+    return [
+      createProblem('PROXY_UNREACHABLE', hasSlots ? 'critical' : 'warning', address, {
+        message: `${label} is unreachable`,
+        ...adviseOnOutage(proxy, hasSlots, conditions),
+      }),
+    ];
+  }
+  if (epoch < desiredEpoch) {
+    const message = `${label} is at epoch ${epoch}, expected ${desiredEpoch}`;
+    return [createProblem('PROXY_BEHIND', 'warning', address, awaitMetadata(message, conditions))];
+  }
+  const problems: Problem[] = [];
+  if (proxy.coveredSlots !== SLOT_COUNT) {
+    const message = `${label} knows the owners of ${proxy.coveredSlots ?? 0} of ${SLOT_COUNT} slots`;
+    problems.push(
+      createProblem('PROXY_NOT_SERVING', 'critical', address, awaitMetadata(message, conditions)),
+    );
+  }
+  if (proxy.isReplicaAddressUp === false) {
+    problems.push(
+      createProblem('REPLICA_ADDRESS_DOWN', 'warning', address, {
+        message: `${label} is unreachable at its replica_address ${proxy.replicaAddress}`,
+        fix: 'Start the proxy with this replica_address, and open the port in the firewall',
+      }),
+    );
+  }
+  for (const node of proxy.nodes) {
+    const problem = findServerProblem(proxy, node, conditions) ?? findServingProblem(proxy, node);
+    if (problem !== null) problems.push(problem);
+    if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
+  }
+  return problems;
+}
+
+function awaitMetadata(message: string, { canFailOver }: Conditions): ProblemDetails {
+  const remediation = canFailOver ? 'Coordinators are sending it the current metadata' : null;
+  return { message, remediation, fix: CHECK_COORDINATOR };
+}
+
+/** A missing password or certificate says nothing about the server, so it is only a warning. */
+function findAccessProblem(
+  { address, tlsProblem, requiresAuth }: ProxyStatus | NodeStatus,
+  label: string,
+  variable: string,
+): Problem | null {
+  if (tlsProblem !== null) {
+    const message = `cannot connect to ${label}: ${tlsProblem}`;
+    const fix = 'Check its certificate, and the TLS options in "undermoon status --help-all"';
+    return createProblem('TLS_FAILED', 'warning', address, { message, fix });
+  }
+  if (!requiresAuth) return null;
+  const message = `${label} requires a password`;
+  return createProblem('AUTH_REQUIRED', 'warning', address, { message, fix: `Set ${variable}` });
+}
+
+function adviseOnOutage(
+  { isReported, isDrained }: ProxyStatus,
+  hasSlots: boolean,
+  { canFailOver, hasSpare }: Conditions,
+): Pick<Problem, 'remediation' | 'fix'> {
+  const fix = `Start it, or restore connectivity${hasSpare || isDrained ? '' : `. If it is gone for good, ${ADD_SPARE}`}`;
+  if (!canFailOver || (!hasSlots && (isDrained || !hasSpare))) return { remediation: null, fix };
+  const action = hasSlots ? 'fail over to the replica' : 'replace the proxy with a spare';
+  const remediation = isReported
+    ? `Coordinators have confirmed the failure, and ${action} if that loses no data`
+    : `If coordinators confirm the failure, they ${action}`;
+  return { remediation, fix };
+}
+
+function findServerProblem(
+  proxy: ProxyStatus,
+  node: NodeStatus,
+  conditions: Conditions,
+): Problem | null {
+  const { address, role, peer, replication } = node;
+  const label = `Redis server ${address}`;
+  const denied = findAccessProblem(node, label, 'UNDERMOON_BACKEND_PASSWORD');
+  const problem = findReplicationProblem(node);
+  if (denied !== null || problem === null) return denied;
+  const message = `${label} ${problem}`;
+  const severity = node.slotCount > 0 ? 'critical' : 'warning';
+  if (replication === null) {
+    const code = role === 'master' ? 'MASTER_UNREACHABLE' : 'REPLICA_UNREACHABLE';
+    const advice = adviseOnOutage(proxy, node.slotCount > 0, conditions);
+    return createProblem(code, severity, address, { message, ...advice });
+  }
+  if (replication.role !== role || replication.masterAddress !== peer) {
+    return createProblem('WRONG_ROLE', severity, address, {
+      message,
+      remediation: 'Its proxy assigns the role as soon as that is safe',
+      fix: `If this lasts, look for the reason in the log of proxy ${proxy.address}`,
+    });
+  }
+  return createProblem('REPLICA_OUT_OF_SYNC', 'warning', address, {
+    message,
+    remediation: 'It is synchronizing with its master',
+    fix: `If this lasts, check its log, and that it can connect and log in to ${peer}`,
+  });
+}
+
+function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | null {
+  const { address, peer } = node;
+  if (node.hasDataLoss) {
+    return createProblem('MASTER_RESTARTED', 'critical', address, {
+      message: `Redis server ${address} is not serving: it has restarted and may have less data than its replica ${peer}`,
+      remediation: 'It gets no traffic, so that it cannot overwrite the replica',
+      fix:
+        'Start the replica and its proxy if they are down. ' +
+        `Only if the replica's data is lost for good, send "UMCTL SERVE ${address}" to proxy ${proxy.address}, which overwrites the replica and loses the writes that only it has`,
+    });
+  }
+  if (!isWaiting(node)) return null;
+  return createProblem('MASTER_NOT_SERVING', 'critical', address, {
+    message: `Redis server ${address} is not serving: it has no lease from the proxy of its replica ${peer}, and no confirmation from the broker that it may serve solo`,
+    remediation: 'Its proxy keeps requesting both',
+    fix: CHECK_COORDINATOR,
+  });
+}
+
+function describeSaveError(proxy: ProxyStatus, { address, slotCount }: NodeStatus): Problem {
+  const drain = `; meanwhile, "undermoon proxy drain ${proxy.address}" promotes its replicas`;
+  return createProblem('DISK_WRITE_ERROR', slotCount === 0 ? 'warning' : 'critical', address, {
+    message: `Redis server ${address} cannot write to disk and may reject writes`,
+    fix: `Free up disk space${slotCount === 0 ? '' : drain}`,
+  });
+}

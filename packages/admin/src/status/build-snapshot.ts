@@ -1,0 +1,112 @@
+import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+
+import { countTaggedSlots, formatSlots, getNodeMigrations, getOwnedSlots } from '../slot-ranges.ts';
+import type { Assignment, Failures, Layout } from './metadata.ts';
+import { NO_REPLY, type DirectObservation, type Observation } from './observe.ts';
+import { isMemoryFull, isOutOfSync, isUnmanaged, toReplication } from './server-info.ts';
+import type { NodeStatus, ProxyStatus, Replication, Snapshot } from './snapshot.ts';
+
+/** The inputs of a snapshot. */
+export interface SnapshotSources {
+  /** Unix milliseconds. */
+  readonly time: number;
+  readonly layout: Layout;
+  readonly failures: Failures;
+  readonly proxies: ReadonlyMap<NodeAddress, Observation>;
+  /** The Redis servers that were queried directly. The others are described by their proxies. */
+  readonly servers?: ReadonlyMap<NodeAddress, DirectObservation>;
+}
+
+/** Combines the broker's metadata with what the proxies and Redis servers have reported. */
+export function buildSnapshot(sources: SnapshotSources): Snapshot {
+  const { time, layout, failures } = sources;
+  const { unreadiness, blocked, massFailures, differences } = failures;
+  // If the broker has lost metadata, a proxy that seems to be free may belong to a cluster.
+  const known = layout.proxies.filter(
+    ({ cluster }) => cluster !== null || differences.length === 0,
+  );
+  return {
+    time,
+    epoch: layout.epoch,
+    unreadiness,
+    clusters: [...layout.clusters.keys()],
+    proxies: known.map((assignment) => buildProxy(assignment, sources)),
+    blocked,
+    massFailures,
+    differences,
+  };
+}
+
+function buildProxy(assignment: Assignment, sources: SnapshotSources): ProxyStatus {
+  const { address, nodes } = assignment;
+  const observation = sources.proxies.get(address) ?? NO_REPLY;
+  const { report } = observation;
+  const settingProblems = report?.settingProblems ?? [];
+  return {
+    ...assignment,
+    version: report?.version ?? null,
+    clientCount: report?.clientCount ?? null,
+    isReplicaAddressUp: observation.isReplicaAddressUp ?? null,
+    epoch: observation.epoch,
+    coveredSlots: observation.coveredSlots,
+    coordinatorSeenMs: report?.coordinatorSeenMs ?? null,
+    requiresAuth: observation.requiresAuth,
+    tlsProblem: observation.tlsProblem,
+    certificateExpiresAt: report?.certificateExpiresAt ?? null,
+    isFailed: sources.failures.failed.has(address),
+    isReported: sources.failures.reported.has(address),
+    nodes: nodes.map((node) => buildNode(node, observation, sources)),
+    progress: report?.migrations ?? [],
+    ...(settingProblems.length === 0 ? {} : { settingProblems }),
+    ...(report === null ? {} : { report }),
+  };
+}
+
+function buildNode(node: NodeMeta, proxy: Observation, sources: SnapshotSources): NodeStatus {
+  const { address, role, peers } = node;
+  const [peer] = peers;
+  const own = proxy.servers.get(address);
+  const other = peer && sources.proxies.get(peer.proxyAddress)?.servers.get(peer.nodeAddress);
+  const direct = sources.servers?.get(address);
+  const usage = own?.usage ?? null;
+  const owned = getOwnedSlots(node.slots);
+  const mode = isUnmanaged(own) ? 'unmanaged' : (own?.mode ?? null);
+  return {
+    address,
+    role,
+    peer: peer?.nodeAddress ?? null,
+    shard: sources.layout.shards.get(address) ?? null,
+    slots: formatSlots(owned),
+    slotCount: countTaggedSlots(owned),
+    migrations: getNodeMigrations(node.slots),
+    isIndirect: direct === undefined,
+    ...(direct ?? {
+      replication: inferReplication(node, proxy),
+      requiresAuth: false,
+      tlsProblem: null,
+    }),
+    isOutOfSync: role === 'replica' && isOutOfSync(node.sync, own, other),
+    hasDataLoss: own?.state === 'data-loss',
+    mode: peer === undefined ? null : mode,
+    hasSaveError: usage?.hasSaveError ?? false,
+    isFull: usage !== null && isMemoryFull(usage),
+    memoryBytes: usage?.usedBytes ?? null,
+    maxMemoryBytes: usage === null || usage.maxBytes === 0 ? null : usage.maxBytes,
+    evictsKeys: usage === null ? undefined : usage.evictionPolicy !== 'noeviction',
+    keyCount: usage?.keyCount ?? null,
+    lagMs: (role === 'master' ? own : other)?.lagMs ?? null,
+  };
+}
+
+function inferReplication(
+  { address, role, peers }: NodeMeta,
+  proxy: Observation,
+): Replication | null {
+  if (proxy.epoch === null) return null;
+  const peer = peers[0]?.nodeAddress ?? null;
+  const own = proxy.servers.get(address) ?? null;
+  if (own !== null) return toReplication(own, peer);
+  // The proxy does not monitor this server, so there is no evidence of a problem.
+  const isReplica = role === 'replica';
+  return { role, masterAddress: isReplica ? peer : null, isLinkUp: isReplica };
+}

@@ -1,0 +1,130 @@
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import type { ClusterMeta, ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+
+import { groupBy } from './problem.ts';
+import { numberShards } from './shards.ts';
+import type { Deployment, ProxyStatus, Snapshot } from './snapshot.ts';
+
+/** What the broker has assigned to a proxy. */
+export interface Assignment extends Pick<
+  ProxyStatus,
+  'address' | 'host' | 'zone' | 'replicaAddress' | 'cluster' | 'desiredEpoch' | 'isDrained'
+> {
+  readonly nodes: readonly NodeMeta[];
+}
+
+/** The clusters and the registered proxies. */
+export interface Layout {
+  readonly epoch: number;
+  readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
+  /** Sorted by address. */
+  readonly proxies: readonly Assignment[];
+  /** The shard number of every Redis server in a cluster. */
+  readonly shards: ReadonlyMap<NodeAddress, number>;
+}
+
+/** What the broker knows about failures. It changes without a new epoch. */
+export interface Failures extends Pick<
+  Snapshot,
+  'unreadiness' | 'blocked' | 'massFailures' | 'differences'
+> {
+  readonly failed: ReadonlySet<NodeAddress>;
+  readonly reported: ReadonlySet<NodeAddress>;
+}
+
+const collator = new Intl.Collator('en', { numeric: true });
+
+/** Fetches the layout with one request, plus one for each cluster that has changed since `previous`. */
+export async function fetchLayout(
+  broker: BrokerClient,
+  previous: Layout | null = null,
+): Promise<Layout> {
+  const store = await broker.topology();
+  const documents = await Promise.all(
+    [...store.clusters.values()].map(async ({ name, epoch }) => {
+      const cached = previous?.clusters.get(name);
+      return cached?.epoch === epoch ? cached : broker.cluster(name);
+    }),
+  );
+  const clusters = documents
+    .filter((cluster) => cluster !== null)
+    .toSorted((a, b) => collator.compare(a.name, b.name));
+  // Membership comes from the cluster documents, which may be newer than the topology.
+  const members = new Map(
+    clusters.flatMap((cluster) =>
+      [...groupBy(cluster.nodes, (node) => node.proxyAddress)].map(
+        ([address, nodes]) => [address, { cluster, nodes }] as const,
+      ),
+    ),
+  );
+  const proxies = [...store.proxies.values()].map((proxy): Assignment => {
+    const { proxyAddress: address, host, zone, replicaAddress, isDrained } = proxy;
+    const member = members.get(address);
+    return {
+      address,
+      host,
+      zone,
+      replicaAddress,
+      isDrained,
+      cluster: member?.cluster.name ?? null,
+      desiredEpoch: member?.cluster.epoch ?? store.globalEpoch,
+      nodes: member?.nodes ?? proxy.nodeAddresses.map((node) => toFreeNode(node, address)),
+    };
+  });
+  return {
+    epoch: store.globalEpoch,
+    clusters: new Map(clusters.map((cluster) => [cluster.name, cluster])),
+    proxies: proxies.toSorted((a, b) => collator.compare(a.address, b.address)),
+    shards: new Map(clusters.flatMap(({ nodes }) => [...numberShards(nodes)])),
+  };
+}
+
+function toFreeNode(address: NodeAddress, proxyAddress: NodeAddress): NodeMeta {
+  return { address, proxyAddress, slots: [], role: 'master', peers: [] };
+}
+
+/** Fetches the failed and reported proxies, the blocked failovers and the broker's own state. */
+export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
+  const [failed, reported, failovers, unreadiness] = await Promise.all([
+    broker.failedProxies(),
+    broker.failures(),
+    orElse({ blocked: [], massFailures: [], differences: [] }, broker.failovers()),
+    orElse(null, broker.unreadiness()),
+  ]);
+  return { failed: new Set(failed), reported: new Set(reported), unreadiness, ...failovers };
+}
+
+/** Fetches the `Deployment`. For this, the broker connects to every proxy of every cluster. */
+export async function fetchDeployment(broker: BrokerClient): Promise<Deployment> {
+  const [brokers, expiries, clusters] = await Promise.all([
+    orElse(null, broker.runningBrokers()),
+    broker.certificateExpiries(),
+    broker.clusterNames(),
+  ]);
+  const users = await Promise.all(
+    clusters.map(async (cluster) => {
+      const status = await orElse(null, broker.userStatus(cluster), 'CLUSTER_NOT_FOUND');
+      return status === null ? [] : [{ cluster, status }];
+    }),
+  );
+  return {
+    brokers,
+    certificates: [...expiries].map(([address, expiresAt]) => ({
+      kind: 'broker',
+      address,
+      expiresAt,
+    })),
+    users: users.flat(),
+  };
+}
+
+/** Returns the fallback if the request fails because an older broker does not have the route, or with one of `codes`. */
+async function orElse<T>(fallback: T, request: Promise<T>, ...codes: string[]): Promise<T> {
+  try {
+    return await request;
+  } catch (error) {
+    const expected = ['ROUTE_NOT_FOUND', 'METHOD_NOT_ALLOWED', ...codes];
+    if (error instanceof BrokerClientError && expected.includes(error.code)) return fallback;
+    throw error;
+  }
+}

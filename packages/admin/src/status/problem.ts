@@ -1,0 +1,69 @@
+import type { ClusterName } from '@undermoon/cluster-meta';
+
+/**
+ * - `critical`: clients get errors, or failover is blocked or unavailable.
+ * - `warning`: clients are served, but redundancy is reduced or a limit is near.
+ * - `info`: worth knowing, and often intended.
+ */
+export type Severity = 'critical' | 'warning' | 'info';
+
+/** Something that is wrong, and how to fix it. The wording may change; branch on `code`. */
+export interface Problem {
+  /** Such as `FAILOVER_BLOCKED`. The codes are listed in `docs/reference/problems.md`. */
+  readonly code: string;
+  readonly severity: Severity;
+  /** The address of a proxy or a Redis server, a cluster name, `broker` or `coordinator`. */
+  readonly subject: string;
+  /** The affected cluster, or `null` if the problem is not limited to one. */
+  readonly cluster: ClusterName | null;
+  /** What is wrong. It starts in lower case and has no final period. */
+  readonly message: string;
+  /** What the system is doing about it, or `null` if it does nothing by itself. Capitalized, without a final period. */
+  readonly remediation: string | null;
+  /** What an administrator can do. Capitalized, without a final period; commands are in double quotes. */
+  readonly fix: string;
+}
+
+/** The texts of a problem, and its cluster. */
+export type ProblemDetails = Pick<Problem, 'message' | 'fix'> &
+  Partial<Pick<Problem, 'cluster' | 'remediation'>>;
+
+const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'info'];
+
+/** Creates a problem. `cluster` and `remediation` default to `null`. */
+export function createProblem(
+  code: string,
+  severity: Severity,
+  subject: string,
+  { cluster = null, message, remediation = null, fix }: ProblemDetails,
+): Problem {
+  return { code, severity, subject, cluster, message, remediation, fix };
+}
+
+/** Puts the most severe problems first, and otherwise keeps the order. */
+export function sortBySeverity(problems: readonly Problem[]): Problem[] {
+  return problems.toSorted(
+    (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),
+  );
+}
+
+/** Names the first of several addresses, as in `h:1 and 2 more`. */
+export function nameFirst(items: readonly { readonly address: string }[]): string {
+  const first = items[0]?.address ?? '';
+  return items.length > 1 ? `${first} and ${items.length - 1} more` : first;
+}
+
+/** Like `Map.groupBy`, which Node.js 20 lacks. */
+export function groupBy<Item, Key>(
+  items: Iterable<Item>,
+  getKey: (item: Item) => Key,
+): Map<Key, [Item, ...Item[]]> {
+  const groups = new Map<Key, [Item, ...Item[]]>();
+  for (const item of items) {
+    const key = getKey(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+  }
+  return groups;
+}
