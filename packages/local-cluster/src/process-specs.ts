@@ -46,11 +46,7 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
   const { plan, directory, engine, settings, credentialFiles } = context;
   const security = credentialFiles === null ? {} : toSecuritySettings(credentialFiles);
   const env = withoutSettings(context.env);
-  const files = {
-    broker: resolveProgram('undermoon-broker'),
-    coordinator: resolveProgram('undermoon-coordinator'),
-    proxy: resolveProgram('undermoon-proxy'),
-  };
+  const files = resolvePrograms();
   const common = (kind: ProcessKind, { name, address, metricsAddress }: PlannedProcess) => ({
     kind,
     name,
@@ -111,6 +107,14 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
         printsReady: false,
       };
     },
+  };
+}
+
+function resolvePrograms(): Readonly<Record<'broker' | 'coordinator' | 'proxy', string>> {
+  return {
+    broker: resolveProgram('undermoon-broker'),
+    coordinator: resolveProgram('undermoon-coordinator'),
+    proxy: resolveProgram('undermoon-proxy'),
   };
 }
 

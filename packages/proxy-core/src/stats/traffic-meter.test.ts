@@ -16,13 +16,13 @@ function setUp() {
     clock,
     loop,
     client,
-    send(ids: readonly number[], isParked = false): void {
+    send: (ids: readonly number[], isParked = false): void => {
       client.beginBatch(pending);
       for (const id of ids) client.count(id);
       pending += ids.length;
       client.endBatch(pending, isParked);
     },
-    reply(count: number): void {
+    reply: (count: number): void => {
       pending -= count;
       client.onReplies(count);
     },
