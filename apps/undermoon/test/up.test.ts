@@ -10,6 +10,7 @@ import type { ReadyInfo } from '../src/up/ready-info.ts';
 import { Sandbox, filterRunning, listPids, waitForReady, until } from './running-up.ts';
 
 const PORT = await freeClusterPort();
+const ANY_ADDRESS: unknown = expect.stringMatching(/^127\.0\.0\.1:\d+$/);
 const ANY_NUMBER: unknown = expect.any(Number);
 const ENGINE: unknown = expect.stringMatching(/^(?:Redis|Valkey) \d/);
 
@@ -71,14 +72,16 @@ describe('a running cluster', () => {
       broker: sandbox.broker,
       connect: null,
       brokerPid: ANY_NUMBER,
+      brokerMetricsAddress: ANY_ADDRESS,
       cluster: 'demo',
       coordinators: [
-        { address: at(21), pid: ANY_NUMBER },
-        { address: at(22), pid: ANY_NUMBER },
+        { address: at(21), pid: ANY_NUMBER, metricsAddress: ANY_ADDRESS },
+        { address: at(22), pid: ANY_NUMBER, metricsAddress: ANY_ADDRESS },
       ],
       proxies: [0, 1, 2, 3].map((index) => ({
         address: at(index),
         pid: ANY_NUMBER,
+        metricsAddress: ANY_ADDRESS,
         replicaAddress: at(1800 + index),
         standaloneAddress: at(2600 + index),
         host: `host-${index + 1}`,
@@ -93,6 +96,20 @@ describe('a running cluster', () => {
       startedInMs: ANY_NUMBER,
     });
     expect(filterRunning(listPids(info))).toHaveLength(15);
+  });
+
+  it('serves metrics on every process, and lists those of the proxies', async () => {
+    const discovery = await fetch(`${info.broker}/api/v3/prometheus/targets`);
+    expect(await discovery.json()).toMatchObject(
+      info.proxies.map(({ metricsAddress }) => ({ targets: [metricsAddress] })),
+    );
+    for (const [address, prefix] of [
+      [info.brokerMetricsAddress, 'undermoon_broker_'],
+      [info.coordinators[0]?.metricsAddress, 'undermoon_coordinator_'],
+      [info.proxies[0]?.metricsAddress, 'undermoon_proxy_'],
+    ]) {
+      expect(await (await fetch(`http://${address}/metrics`)).text()).toContain(prefix);
+    }
   });
 
   it('serves an unmodified cluster client', async () => {
@@ -328,7 +345,7 @@ describe('a running cluster', () => {
     const byName = (name: string) => events.filter(({ event }) => event === name);
     const exit = { code: null, signal: 'SIGKILL' };
     expect(byName('coordinator-exited')).toMatchObject([
-      { ...info.coordinators[0], ...exit, left: 1 },
+      { address: at(21), pid: info.coordinators[0]!.pid, ...exit, left: 1 },
     ]);
     expect(byName('proxy-exited')).toMatchObject([{ address: victim!.address, ...exit }]);
     expect(byName('redis-exited')).toHaveLength(2);

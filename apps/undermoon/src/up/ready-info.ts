@@ -6,6 +6,8 @@ import { formatConnectInfo, type ConnectInfo } from './connect-info.ts';
 export interface ReadyProcess {
   readonly address: string;
   readonly pid: number;
+  /** Where it serves Prometheus metrics. Absent for a Redis server. */
+  readonly metricsAddress?: string;
 }
 
 /** The first object that `--json` prints. Its fields are a public interface. */
@@ -14,6 +16,7 @@ export interface ReadyInfo {
   /** The broker's URL. */
   readonly broker: string;
   readonly brokerPid: number;
+  readonly brokerMetricsAddress: string | null;
   readonly cluster: string;
   readonly coordinators: readonly ReadyProcess[];
   readonly proxies: readonly (ReadyProcess & {
@@ -42,6 +45,7 @@ export function createReadyInfo(
     event: 'ready',
     broker: cluster.brokerUrl,
     brokerPid: cluster.broker.pid,
+    brokerMetricsAddress: cluster.broker.metricsAddress,
     cluster: cluster.name,
     coordinators: cluster.coordinators.map(describeProcess),
     proxies: cluster.proxies.map((proxy) => ({
@@ -59,8 +63,8 @@ export function createReadyInfo(
   };
 }
 
-function describeProcess({ address, pid }: LocalProcess): ReadyProcess {
-  return { address, pid };
+function describeProcess({ address, pid, metricsAddress }: LocalProcess): ReadyProcess {
+  return { address, pid, ...(metricsAddress !== null && { metricsAddress }) };
 }
 
 /** Formats the message shown when the cluster is ready. `self` is the command that runs this CLI. */
@@ -90,6 +94,7 @@ export function formatReadyMessage(
     ...(spares.length === 0 ? [] : [`  spare         ${spares.join(' ')}`]),
     `  broker        ${info.broker}`,
     `  coordinators  ${info.coordinators.map(({ address }) => address).join(' ')}`,
+    `  metrics       ${info.broker}/api/v3/prometheus/targets (service discovery for Prometheus)`,
     `  servers       ${info.engine}`,
     `  directory     ${info.dir} (logs in logs/, emptied on the next start)`,
     '',

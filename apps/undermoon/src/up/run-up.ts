@@ -47,6 +47,7 @@ export function runUp({ options, isTour, self }: UpRequest, reporter: Reporter):
       cluster = await startCluster({
         ...options,
         preset: 'production',
+        metricsPorts: true,
         smokeTest: true,
         signal,
         forceSignal,

@@ -12,9 +12,11 @@ import { ERROR_CLASSES } from './error-classes.ts';
 /** The fields of a row. A backend has one row, and the clients have one for each command family. */
 export const REQUESTS = 0;
 export const ERRORS = 1;
-const LATENCY_SUM = 2;
+const LATENCY_SUM_MS = 2;
 const BUCKETS = 3;
 export const ROW_LENGTH: number = BUCKETS + LATENCY_BOUNDS_MS.length + 1;
+
+const BOUNDS_US = Int32Array.from(LATENCY_BOUNDS_MS, (ms) => Math.round(ms * 1000));
 
 /** In the array of the clients, the rows are followed by one counter for each error class. */
 export const CLASS_ERRORS: number = FAMILY_NAMES.length * ROW_LENGTH;
@@ -59,10 +61,11 @@ export function createCounters(length: number): Float64Array {
 
 /** Records `count` commands with this latency in the row that starts at `row`. */
 export function addLatency(counters: Float64Array, row: number, ms: number, count: number): void {
+  const us = ms * 1000;
   let bucket = 0;
-  while (bucket < LATENCY_BOUNDS_MS.length && ms > LATENCY_BOUNDS_MS[bucket]!) bucket++;
+  while (bucket < BOUNDS_US.length && us > BOUNDS_US[bucket]!) bucket++;
   counters[row + BUCKETS + bucket]! += count;
-  counters[row + LATENCY_SUM]! += ms * count;
+  counters[row + LATENCY_SUM_MS]! += ms * count;
 }
 
 // Cold path: once per call of `stats()`.
@@ -99,7 +102,7 @@ function readRow(row: Float64Array): BackendTraffic {
   return {
     requestsTotal: row[REQUESTS]!,
     errorsTotal: row[ERRORS]!,
-    latency: { counts: Array.from(row.subarray(BUCKETS)), sumMs: row[LATENCY_SUM]! },
+    latency: { counts: Array.from(row.subarray(BUCKETS)), sumMs: row[LATENCY_SUM_MS]! },
   };
 }
 

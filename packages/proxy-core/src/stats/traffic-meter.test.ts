@@ -94,8 +94,13 @@ test('times fewer batches under load, and all of them again afterwards', () => {
   const { loop } = setUp();
   const sample = (count: number): number[] =>
     Array.from({ length: count }, () => loop.sampleBackend()).filter((weight) => weight > 0);
-  // The interval doubles every 64 samples, so 1,280 samples would take about 64 million batches.
-  expect(sample(100_000).length).toBeLessThan(1280);
+  // The generator has a fixed seed, so these numbers are the same in every run.
+  const weights = Array.from({ length: 200 }, () => {
+    loop.tick();
+    return sample(1000);
+  }).flat();
+  expect(weights.length).toBeLessThan(200 * 32);
+  expect(weights.reduce((sum, weight) => sum + weight) / 200_000).toBeCloseTo(1, 1);
   for (let i = 0; i < 32; i++) loop.tick();
   expect(sample(3)).toEqual([1, 1, 1]);
 });

@@ -19,18 +19,22 @@ import {
   type TrafficCounters,
 } from './traffic-counters.ts';
 
-/** Up to this many batches per tick are all timed. Under load, the number of samples stays near it. */
-const SAMPLES_PER_TICK = 64;
+/**
+ * Up to this many batches per tick are all timed. Under load, the number of samples stays near it. It is low because
+ * code that runs so rarely is not optimized, and then allocates a few numbers for each sample.
+ */
+const SAMPLES_PER_TICK = 16;
 /** Limits the batches of one event loop that are timed at once. */
 const TIMERS_MAX = 1024;
 /** Limits the counters that are kept for former servers, as the addresses of an upstream can keep changing. */
 const BACKENDS_MAX = 2048;
 
-/** Picks batches at random, at an interval that follows the load. */
+/** Picks batches pseudo-randomly, at an interval that follows the load. */
 class BatchSampler {
   #interval = 1;
   #countdown = 1;
   #samples = 0;
+  #random = 1;
 
   /** Returns the number of batches that this one stands for, or 0 if it is not to be timed. */
   take(): number {
@@ -49,11 +53,14 @@ class BatchSampler {
     this.#samples = 0;
   }
 
-  /** A geometric distribution has no memory, so every batch is equally likely even in a periodic workload. */
+  /** A fixed stride could keep picking the same client. This is xorshift32, because `Math.random` allocates. */
   #draw(): void {
-    const interval = this.#interval;
-    const skipped = interval === 1 ? 0 : Math.log(1 - Math.random()) / Math.log(1 - 1 / interval);
-    this.#countdown = (1 + skipped) | 0;
+    let random = this.#random;
+    random ^= random << 13;
+    random ^= random >>> 17;
+    random ^= random << 5;
+    this.#random = random;
+    this.#countdown = 1 + ((random >>> 2) % (2 * this.#interval - 1));
   }
 }
 
