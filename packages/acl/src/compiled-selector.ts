@@ -64,6 +64,10 @@ export class CompiledSelector {
     return this.#source.allKeys || this.#keys.matches(FIRST_KEY_NEED[id]!, bytes, start, end);
   }
 
+  matchesKey(bytes: Uint8Array, start: number, end: number): boolean {
+    return this.#source.allKeys || this.#keys.matches(0, bytes, start, end);
+  }
+
   readsKeyPrefix(prefix: Uint8Array): boolean {
     return this.#readsAllKeys || this.#keys.coversPrefix(READ, prefix);
   }

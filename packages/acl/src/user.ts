@@ -51,6 +51,8 @@ export interface AclUser {
   ): AclDenial | null;
   /** Checks whether an existing subscription may continue. A pattern must be literally one of the user's. */
   allowsChannel(channel: Uint8Array, isPattern: boolean): boolean;
+  /** Checks whether the key `bytes[start, end)` matches any key pattern of the user, whatever access that grants. */
+  matchesKey(bytes: Uint8Array, start: number, end: number): boolean;
   /** Checks whether the user may read every key that starts with `prefix`. Only `prefix*` patterns count. */
   readsKeyPrefix(prefix: Uint8Array): boolean;
 }
@@ -131,6 +133,14 @@ class CompiledUser implements AclUser {
       worst = Math.max(worst, result);
     }
     return createDenial(worst, command.name, bytes, frame);
+  }
+
+  matchesKey(bytes: Uint8Array, start: number, end: number): boolean {
+    const selectors = this.#selectors;
+    for (let i = 0; i < selectors.length; i++) {
+      if (selectors[i]!.matchesKey(bytes, start, end)) return true;
+    }
+    return false;
   }
 
   // Cold path: runs for commands that reveal many keys.

@@ -1,4 +1,5 @@
 import type { EventEmitter } from 'node:events';
+import type { KeyReport } from '@undermoon/cluster-meta';
 import type { ClientInfo } from './client-info.ts';
 import type { Duplex } from 'node:stream';
 import type { ProxyMetadata } from './control/set-metadata.ts';
@@ -90,6 +91,12 @@ export interface ProxyServer<Data = unknown>
    */
   stats(): ProxyStats;
   /**
+   * Returns this proxy's hot keys, slot heat, and traffic by user and by key prefix, from the samples of the last 10
+   * seconds on all threads. See docs/guides/hot-keys.md.
+   * @throws ProxyError INVALID_OPTION, NOT_LISTENING, CLOSED or SCAN_FAILED.
+   */
+  keyStats(options?: KeyStatsOptions): Promise<KeyReport>;
+  /**
    * Shuts down gracefully: stops accepting connections, replies to the commands already received, then closes all
    * connections. Connections still busy after `drainTimeoutMs` (default 5000) are destroyed. Afterwards nothing of
    * the proxy keeps the process alive. Idempotent. `await using` calls it too.
@@ -97,4 +104,15 @@ export interface ProxyServer<Data = unknown>
   close(options?: { drainTimeoutMs?: number }): Promise<void>;
   /** Closes all connections immediately. Idempotent. */
   destroy(reason?: Error): void;
+}
+
+/** The options of `ProxyServer.keyStats`. */
+export interface KeyStatsOptions {
+  /** Set it to false to leave out key names and prefixes. Default: true. */
+  readonly includeNames?: boolean | undefined;
+  /**
+   * Scans the local masters for at most this many milliseconds (up to 60,000), to report big keys and memory by prefix
+   * and by user. It needs `includeNames`, and fails in upstream mode. Default: 0, no scan.
+   */
+  readonly scanMs?: number | undefined;
 }

@@ -10,6 +10,8 @@ export type ProxyErrorCode =
   | 'METADATA_REJECTED'
   /** `listen` cannot reach or use the `upstream`. The message has the URL without its password, the cause and the fix. */
   | 'UPSTREAM_UNAVAILABLE'
+  /** `keyStats` could not scan a Redis server. The message says why. */
+  | 'SCAN_FAILED'
   /** The proxy has already been closed or destroyed. */
   | 'CLOSED';
 

@@ -1,4 +1,4 @@
-export type { ProxyEvents, ProxyServer } from './api.ts';
+export type { KeyStatsOptions, ProxyEvents, ProxyServer } from './api.ts';
 export type { NodeMetadata, ProxyMetadata, SlotMetadata } from './control/set-metadata.ts';
 export type { Grant } from './auth/grant.ts';
 export { ProxyError } from './errors.ts';

@@ -2,7 +2,8 @@ import { randomInt } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
 import type { MetricsServer } from '@undermoon/runtime/node';
-import type { ProxyEvents, ProxyServer } from './api.ts';
+import { KEY_SCAN_MS_MAX, type KeyReport } from '@undermoon/cluster-meta';
+import type { KeyStatsOptions, ProxyEvents, ProxyServer } from './api.ts';
 import { formatUrl } from './routing/port-addresses.ts';
 import type { PortKind } from './routing/connection-label.ts';
 import { ProxyError } from './errors.ts';
@@ -224,6 +225,20 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     });
   }
 
+  async keyStats(options: KeyStatsOptions = {}): Promise<KeyReport> {
+    checkOptionNames(options, ['includeNames', 'scanMs']);
+    const { includeNames = true, scanMs = 0 } = options;
+    if (!(scanMs >= 0 && scanMs <= (includeNames ? KEY_SCAN_MS_MAX : 0))) {
+      const text = `scanMs must be from 0 to ${KEY_SCAN_MS_MAX}, and 0 without includeNames`;
+      throw new ProxyError('INVALID_OPTION', text);
+    }
+    if (this.#isClosed) throw new ProxyError('CLOSED', 'the proxy was closed');
+    if (this.#running === null) throw notStarted('keyStats()');
+    const report = await this.#running.control.collectKeyReport({ includeNames, scanMs });
+    if (report.ok) return report.value;
+    throw new ProxyError('SCAN_FAILED', `cannot scan the keys: ${report.message}`);
+  }
+
   async close(options: { drainTimeoutMs?: number } = {}): Promise<void> {
     checkOptionNames(options, ['drainTimeoutMs']);
     if (this.#isClosed) return this.#ended ?? undefined;
@@ -419,6 +434,11 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       hasStandalonePort: this.#options.standaloneAddress !== null,
       hasControlPassword: (options.controlPassword ?? options.controlPasswordFile) !== null,
       getDefaultRules: () => options.users.defaultUser.rules,
+      keyStats: {
+        isSampling: options.keySamplesPerSecond > 0,
+        prefixSegments: options.prefixSegments,
+        listUsers: () => options.users.list(),
+      },
       onShutdown: () => this.#onShutdown(),
       stats: () => this.#stats(),
       getReportSource: () => ({

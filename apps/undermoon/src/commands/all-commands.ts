@@ -5,6 +5,7 @@ import { CONFIG_COMMAND } from './config.ts';
 import { EVENTS_COMMAND } from './events.ts';
 import { DOCTOR_COMMAND } from './doctor.ts';
 import { IMPORT_COMMAND } from './import.ts';
+import { KEY_COMMANDS } from './keys.ts';
 import { MAINTENANCE_COMMANDS } from './maintenance.ts';
 import { PROXY_COMMANDS } from './proxy.ts';
 import { SCALE_COMMANDS } from './scale.ts';
@@ -22,6 +23,7 @@ export const COMMANDS: readonly Command[] = [
   EVENTS_COMMAND,
   TOP_COMMAND,
   DOCTOR_COMMAND,
+  ...KEY_COMMANDS,
   ...CLUSTER_COMMANDS,
   ...SCALE_COMMANDS,
   CONFIG_COMMAND,

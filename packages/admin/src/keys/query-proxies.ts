@@ -1,7 +1,7 @@
 import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
-import { err, explainTlsError, type Outcome } from '@undermoon/runtime';
+import { explainTlsError, type Outcome } from '@undermoon/runtime';
 
 import { throwIfAborted } from '../abort.ts';
 import { toClusterName, type Context } from '../context.ts';
@@ -26,12 +26,14 @@ interface QueryResults<T> {
   readonly failures: readonly ProxyFailure[];
 }
 
+/** Maximum number of proxies that are queried concurrently. */
+const BATCH_SIZE = 128;
 const CONNECT_TIMEOUT_MS = 2000;
 const REPLY_TIMEOUT_MS = 5000;
 const REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Sends a command to all proxies of a cluster at once.
+ * Sends a command to all proxies of a cluster.
  * @throws AdminError REFUSED if the cluster does not exist, or if no proxy gives a valid reply
  */
 export async function queryProxies<T>(
@@ -41,44 +43,54 @@ export async function queryProxies<T>(
 ): Promise<QueryResults<T>> {
   const cluster = await context.broker.cluster(toClusterName(name));
   if (cluster === null) throw new AdminError('REFUSED', `cluster "${name}" does not exist`);
-  throwIfAborted(context.signal);
   const values: T[] = [];
   const failures: ProxyFailure[] = [];
   const proxies = [...new Set(cluster.nodes.map(({ proxyAddress }) => proxyAddress))];
-  const clients = proxies.map((proxy) => ({
-    proxy,
-    client: new RedisControlClient({
-      address: proxy,
-      credentials: context.access.proxies.credentials,
-      isAuthOptional: true,
-      tls: context.access.proxies.tls,
-      connectTimeoutMs: CONNECT_TIMEOUT_MS,
-      commandTimeoutMs: REPLY_TIMEOUT_MS + query.durationMs,
-      replyBytesMax: REPLY_BYTES_MAX,
-    }),
-  }));
-  const close = (): void => clients.forEach(({ client }) => client.destroy());
-  context.signal.addEventListener('abort', close);
-  try {
-    const results = await Promise.all(
-      clients.map(async ({ proxy, client }) => {
-        const reply = await client.call(query.command);
-        const outcome = reply.ok ? query.parse(reply.value, proxy) : err('FAILED', reply.message);
-        return { proxy, outcome };
-      }),
-    );
-    for (const { proxy, outcome } of results) {
+  for (let from = 0; from < proxies.length; from += BATCH_SIZE) {
+    const batch = proxies.slice(from, from + BATCH_SIZE);
+    for (const { proxy, outcome } of await queryBatch(context, batch, query)) {
       if (outcome.ok) values.push(outcome.value);
       else failures.push({ proxy, reason: explainFailure(outcome.message) });
     }
-  } finally {
-    context.signal.removeEventListener('abort', close);
-    close();
   }
   const [first] = failures;
   if (first === undefined || values.length > 0) return { cluster, values, failures };
   const message = `cannot query any proxy of cluster "${name}": ${first.proxy}: ${first.reason}`;
   throw new AdminError('REFUSED', message);
+}
+
+async function queryBatch<T>(
+  { access, signal }: Context,
+  proxies: readonly NodeAddress[],
+  query: Query<T>,
+): Promise<readonly { readonly proxy: NodeAddress; readonly outcome: Outcome<T, string> }[]> {
+  throwIfAborted(signal);
+  const clients: RedisControlClient[] = [];
+  const close = (): void => {
+    for (const client of clients) client.destroy();
+  };
+  signal.addEventListener('abort', close);
+  try {
+    return await Promise.all(
+      proxies.map(async (proxy) => {
+        const client = new RedisControlClient({
+          address: proxy,
+          credentials: access.proxies.credentials,
+          isAuthOptional: true,
+          tls: access.proxies.tls,
+          connectTimeoutMs: CONNECT_TIMEOUT_MS,
+          commandTimeoutMs: REPLY_TIMEOUT_MS + query.durationMs,
+          replyBytesMax: REPLY_BYTES_MAX,
+        });
+        clients.push(client);
+        const reply = await client.call(query.command);
+        return { proxy, outcome: reply.ok ? query.parse(reply.value, proxy) : reply };
+      }),
+    );
+  } finally {
+    signal.removeEventListener('abort', close);
+    close();
+  }
 }
 
 function explainFailure(message: string): string {

@@ -29,8 +29,6 @@ export interface SampleOptions {
 
 const TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 250;
-/** Proxies sample for this much longer than planned, in case their counters are read late. */
-const SAMPLING_MARGIN_SECONDS = 30;
 
 /** Implements `FetchSlotStats` with a ten-second timeout. */
 export async function fetchSlotStats(
@@ -97,20 +95,19 @@ async function measureTraffic(
 ): Promise<ClusterSample['traffic']> {
   const { clock, durationMs, isCancelled } = options;
   const accesses = new Float64Array(SLOT_COUNT);
-  const addCounters = (sign: number, sampleSeconds: number): Promise<string[]> =>
+  const addCounters = (sign: number): Promise<string[]> =>
     mapInBatches(proxies, async (proxy) => {
-      const args = ['TRAFFIC', `${sampleSeconds}`];
-      const { bootId, slots } = await query(proxy, args, parseSlotTraffic, options);
+      const { bootId, slots } = await query(proxy, ['TRAFFIC'], parseSlotTraffic, options);
       for (const [slot, count] of slots) accesses[slot] = (accesses[slot] ?? 0) + sign * count;
       return bootId;
     });
   const startMs = clock.monotonicMs();
-  const before = await addCounters(-1, Math.ceil(durationMs / 1000) + SAMPLING_MARGIN_SECONDS);
+  const before = await addCounters(-1);
   while (clock.monotonicMs() - startMs < durationMs && !isCancelled()) {
     await new Promise<void>((resolve) => clock.after(POLL_INTERVAL_MS, resolve));
   }
   const seconds = (clock.monotonicMs() - startMs) / 1000;
-  const after = await addCounters(1, 0);
+  const after = await addCounters(1);
   const restarted = proxies.find((_, index) => before[index] !== after[index]);
   if (restarted !== undefined) throw unavailable(restarted, 'it has restarted; try again');
   return { accesses: accesses.map((count) => Math.max(0, count)), seconds };

@@ -35,7 +35,7 @@ export interface KeyUsage {
 
 /** Identifies a key. */
 export interface KeyName {
-  /** The name, escaped as by redis-cli but without quotes. After 128 bytes it ends with `... (n more bytes)`. */
+  /** The name, escaped as by redis-cli but without quotes. If it is long, it ends with `... (n more bytes)`. */
   readonly key: string;
   readonly database: number;
   readonly slot: number;

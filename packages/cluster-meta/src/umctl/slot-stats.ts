@@ -8,7 +8,7 @@ export type SlotValues = readonly (readonly [slot: number, value: number])[];
 export interface SlotTraffic {
   /** Identifies the proxy process. The counters of different processes cannot be compared. */
   readonly bootId: string;
-  /** Estimated number of key accesses that the proxy's own servers have served during all measurements so far. */
+  /** Estimated number of key accesses that the proxy's own servers have served since it started. */
   readonly slots: SlotValues;
 }
 

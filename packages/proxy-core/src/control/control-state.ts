@@ -16,6 +16,8 @@ import type { ClusterReplies } from './cluster-replies.ts';
 import type { DownSlotReports } from '../node/lease/down-slots.ts';
 import type { YieldedMasters } from '../node/lease/yielded-masters.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
+import type { NamedAcl } from '../stats/memory-tally.ts';
+import type { KeyScans } from '../node/key-scans.ts';
 import type { MemoryScanner } from '../node/memory-scanner.ts';
 import type { SlotMigrator } from '../node/slot-migrator.ts';
 import type {
@@ -68,6 +70,12 @@ export interface ProxyControlOptions extends Connectors {
   readonly hasControlPassword?: boolean;
   /** Default: false. */
   readonly hasStandalonePort?: boolean;
+  /** Used by UMCTL KEYSTATS. Omitted if there are no event loops. */
+  readonly keyStats?: {
+    readonly isSampling: boolean;
+    readonly prefixSegments: number;
+    readonly listUsers: () => readonly NamedAcl[];
+  };
   /** Used by UMCTL DBPREFIX. Default: only database 0. */
   readonly databaseOptions?: DatabaseOptions;
 }
@@ -99,6 +107,7 @@ export interface ControlState {
   readonly bootId: string;
   readonly migrator: SlotMigrator;
   readonly memoryScanner: MemoryScanner;
+  readonly keyScans: KeyScans;
   readonly yielded: YieldedMasters;
   readonly former: FormerCluster;
   readonly slotless: SlotlessPeers;

@@ -1,7 +1,8 @@
 import { Buffer } from 'node:buffer';
 import { hash, randomBytes } from 'node:crypto';
-import { EPOCH_ZERO, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, type KeyReport, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
+import type { Outcome } from '@undermoon/runtime';
 import { EMPTY_TABLE, getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { getCachedReply, relayTopology, executeCluster } from './cluster-command.ts';
 import { handleAclChange } from './acl-changes.ts';
@@ -16,6 +17,7 @@ import { executeInfo } from './proxy-info.ts';
 import { isHealthy } from './readiness.ts';
 import { STORE_SETTINGS, storeRedisSettings } from './redis-settings.ts';
 import { executeRole } from './role-command.ts';
+import { collectKeyReport, handleKeyStats, type KeyReportRequest } from './key-stats-command.ts';
 import { handleSlotStats } from './slot-stats-command.ts';
 import { executeUmctl, handleInfoUsers } from './umctl-command.ts';
 import { UserChanges } from './user-changes.ts';
@@ -34,6 +36,8 @@ import type {
   ReplyCallback,
 } from './control-state.ts';
 import { EMPTY_RESPONSE, type LoopResponse, type LoopRequest } from '../session/loop-request.ts';
+import { KeyScans } from '../node/key-scans.ts';
+import { resetSlowLogs } from '../node/reset-slow-logs.ts';
 import { MemoryScanner } from '../node/memory-scanner.ts';
 import { SlotMigrator } from '../node/slot-migrator.ts';
 import { AwaitedMasters, type AwaitedMastersOptions } from '../node/lease/awaited-masters.ts';
@@ -73,6 +77,8 @@ export interface ProxyControl {
   readonly isHealthy: boolean;
   /** Returns the cached state of the cluster, the local servers and the migrations. */
   getStats(): NodeStats;
+  /** Fails only if a scan does. */
+  collectKeyReport(request: KeyReportRequest): Promise<Outcome<KeyReport, string>>;
   start(): void;
   /** Stops monitoring. The servers keep their roles. */
   destroy(): void;
@@ -110,6 +116,7 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
     onTableChange(listener) {
       listeners.push(listener);
     },
+    collectKeyReport: (request) => collectKeyReport(state, request),
     start() {
       replication.start();
       routes.start();
@@ -180,7 +187,7 @@ function createState(
     replication,
     bootId: randomBytes(16).toString('hex'),
     migrator,
-    memoryScanner: new MemoryScanner(options.servers, options.clock),
+    ...createScanners(options),
     yielded,
     former,
     slotless,
@@ -188,6 +195,7 @@ function createState(
     clusterReplies: createClusterReplies(options),
     ...INITIAL_STATE,
     setTable(table) {
+      forgetFormerKeys(state, table);
       state.metadata = table;
       replication.setRedisSettings(table.clusterName, table.config.redis ?? {});
       replication.onTable(table.config.durability, table.epoch >= state.replicationEpoch);
@@ -203,7 +211,24 @@ function createState(
       routes.setSyncedReplicas(replication.replicas());
     },
   };
-  return { state, routes, watchers: [awaited, former, slotless, spare] };
+  return { state, routes, watchers: [state.keyScans, awaited, former, slotless, spare] };
+}
+
+function createScanners({
+  servers,
+  clock,
+}: ProxyControlOptions): Pick<ControlState, 'memoryScanner' | 'keyScans'> {
+  const memoryScanner = new MemoryScanner(servers, clock);
+  return { memoryScanner, keyScans: new KeyScans(memoryScanner, clock) };
+}
+
+/** Keeps the key names and arguments of one cluster from the users of the next. The event loops do their part. */
+function forgetFormerKeys(state: ControlState, next: RoutingTable): void {
+  const { clusterName, localNodes } = state.metadata;
+  if (clusterName === null || clusterName === next.clusterName) return;
+  state.keyScans.stop();
+  const servers = state.replication.statuses().map(({ desired }) => desired.nodeAddress);
+  void resetSlowLogs(state.options.servers, [...localNodes, ...servers]);
 }
 
 /** Creates the trackers for proxies that the metadata does not name. `extend` adds their findings to a table. */
@@ -354,6 +379,7 @@ function startUmctl(state: ControlState, args: readonly Buffer[]): Promise<Buffe
   if (name === 'LEASE') return handleLease(state, args);
   if (name === 'YIELD') return handleYield(state, args);
   if (name === 'INFOUSERS') return handleInfoUsers(state);
+  if (name === 'KEYSTATS') return handleKeyStats(state, args);
   if (name === 'SLOTSTATS') return handleSlotStats(state, args);
   if (name === 'FETCH') return handleFetch(state, args);
   return isMigrationCommand(args) ? handleMigrationCommand(state, args) : null;

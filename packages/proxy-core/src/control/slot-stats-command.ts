@@ -4,21 +4,20 @@ import { RespWriter } from '@undermoon/resp';
 import { errorReply } from '../protocol/replies.ts';
 import { decodeArg } from './command-args.ts';
 import type { ControlState } from './control-state.ts';
+import { queryLoops } from './key-stats-command.ts';
 
 const SYNTAX = errorReply(
-  'ERR expected UMCTL SLOTSTATS TRAFFIC <seconds>, or MEMORY <master> <cursor>',
+  'ERR expected UMCTL SLOTSTATS TRAFFIC, or MEMORY <master> <cursor>',
 );
+const NOT_SAMPLING = errorReply('ERR sampling is disabled; set key_samples_per_second above 0');
 
-/** Handles `UMCTL SLOTSTATS TRAFFIC seconds` and `UMCTL SLOTSTATS MEMORY master cursor`. Never rejects. */
+/** Handles `UMCTL SLOTSTATS TRAFFIC` and `UMCTL SLOTSTATS MEMORY master cursor`. Never rejects. */
 export async function handleSlotStats(
   state: ControlState,
   args: readonly Buffer[],
 ): Promise<Buffer> {
   const metric = decodeArg(args, 2)?.toUpperCase();
-  if (metric === 'TRAFFIC' && args.length === 4) {
-    const seconds = decodeArg(args, 3) ?? '';
-    return /^\d{1,4}$/.test(seconds) ? reportTraffic(state, 1000 * Number(seconds)) : SYNTAX;
-  }
+  if (metric === 'TRAFFIC' && args.length === 3) return reportTraffic(state);
   const cursor = decodeArg(args, 4) ?? '';
   if (metric !== 'MEMORY' || args.length !== 5 || !/^\d{1,20}$/.test(cursor)) return SYNTAX;
   const requested = decodeArg(args, 3);
@@ -29,13 +28,8 @@ export async function handleSlotStats(
   return new RespWriter().bulk(encodeSlotMemoryStep(step.value)).take();
 }
 
-async function reportTraffic(
-  { options: { queryLoops }, bootId }: ControlState,
-  durationMs: number,
-): Promise<Buffer> {
-  const counts = await new Promise<readonly number[]>((resolve) => {
-    if (queryLoops === undefined) resolve([]);
-    else queryLoops({ kind: 'slot-traffic', durationMs }, (response) => resolve(response.counts));
-  });
+async function reportTraffic({ options, bootId }: ControlState): Promise<Buffer> {
+  if (options.keyStats?.isSampling !== true) return NOT_SAMPLING;
+  const { counts } = await queryLoops(options, { kind: 'slot-traffic' });
   return new RespWriter().bulk(encodeSlotTraffic({ bootId, slots: toSlotValues(counts) })).take();
 }

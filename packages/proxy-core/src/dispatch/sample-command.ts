@@ -2,84 +2,129 @@ import { Buffer } from 'node:buffer';
 import {
   argumentIs,
   COMMAND_FAMILY,
+  COMMAND_FLAG,
   COMMAND_ID,
   FAMILY,
   getArgViews,
+  hasFlag,
   locateKeys,
   lookupCommand,
   resolveCommand,
 } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
+import { PEER_USER } from '../auth/principal.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
-import { findDiscoveredKeys } from '../protocol/discovered-command.ts';
+import { type DiscoveredCommand, findDiscoveredKeys } from '../protocol/discovered-command.ts';
 import type { Client, ProxyContext } from '../request/proxy-context.ts';
-import { getOwnServers } from '../routing/routing-table.ts';
+import { getOwnServers, type RoutingTable } from '../routing/routing-table.ts';
+import type { Access } from '../stats/space-saving.ts';
 import { isAllowed } from './gate.ts';
 
 /** Of more keys or wrapped commands than this, only a sample is recorded, so that a huge command causes no stall. */
 const PARTS_MAX = 64;
 
+/** Reused for every sample. */
+const access: Access = { weight: 0.5, isWrite: false };
+const ownServersByTable = new WeakMap<RoutingTable, readonly string[]>();
+
 /**
- * Records a sampled command, after it has been dispatched. A key counts only on the proxy whose own server has it, so
- * a command that is redirected or forwarded to another proxy counts once. Denied commands do not count.
+ * Records a sampled command, after it has been dispatched. A key counts only on the proxy whose own server has it, and
+ * a user only on the proxy that accepts the command from the client. So a command that is redirected or forwarded to
+ * another proxy counts once. Denied commands do not count.
  */
 export function sampleCommand(client: Client, bytes: Buffer, start: number, end: number): void {
   const { sampler, loop } = client.context;
   const weight = sampler.takeSample(loop.nowMs);
-  if (weight > 0) recordCommand(client, bytes.subarray(start, end), weight, true);
+  if (weight > 0) recordCommand(client, bytes, start, end, weight, false);
 }
 
-function recordCommand(client: Client, command: Buffer, weight: number, mayUnwrap: boolean): void {
-  const { secondScanner: scanner, keys } = client.context;
+function recordCommand(
+  client: Client,
+  bytes: Buffer,
+  start: number,
+  end: number,
+  weight: number,
+  isWrapped: boolean,
+): void {
+  const { context, session } = client;
+  const { secondScanner: scanner, keys, sampler } = context;
   // An inline command is dispatched again as a RESP array.
-  if (scanner.scan(command, 0, command.length) < 0 || scanner.isInline || scanner.argc < 2) return;
-  if (!isAllowed(client, scanner, command)) return;
-  const id = resolveCommand(command, scanner);
-  const getArg = (index: number): Buffer =>
-    command.subarray(scanner.argStart[index], scanner.argEnd[index]);
-  if (id === COMMAND_ID.UMFORWARD && mayUnwrap && scanner.argc > 3) {
-    recordCommand(client, encodeCommand(getArgViews(scanner, command).slice(2)), weight, false);
-  } else if (id === COMMAND_ID.UMCTL && mayUnwrap) {
-    if (!argumentIs('TRANSACTION', command, scanner, 1)) return;
-    const { parts, stride } = pickParts(scanner.argc - 2, (i) => getArg(i + 2));
-    for (const part of parts) recordCommand(client, part, weight * stride, false);
-  } else {
-    const count = locateAnyKeys(client.context, id, command);
-    const { parts, stride } = pickParts(count, (i) => getArg(keys.indexes[i]!));
-    for (const key of parts) recordKey(client, key, weight * stride);
+  if (scanner.scan(bytes, start, end) < 0 || scanner.isInline || scanner.argc < 2) return;
+  if (!isAllowed(client, scanner, bytes)) return;
+  const id = resolveCommand(bytes, scanner);
+  if (id === COMMAND_ID.UMFORWARD || id === COMMAND_ID.UMCTL) {
+    if (!isWrapped) recordWrapped(client, id, bytes, weight);
+    return;
+  }
+  const discovered = id < 0 ? findDiscovered(context, bytes) : null;
+  let count = 0;
+  if (discovered !== null) count = findDiscoveredKeys(discovered, bytes, scanner, keys);
+  else if (COMMAND_FAMILY[id] === FAMILY.KEYS) count = locateKeys(id, bytes, scanner, keys);
+  if (count <= 0) return;
+  const stride = Math.ceil(count / PARTS_MAX);
+  sampler.charge(Math.ceil(count / stride) - 1);
+  access.weight = weight * stride;
+  access.isWrite = !(discovered?.flags.has('readonly') ?? hasFlag(id, COMMAND_FLAG.READONLY));
+  const user = isWrapped || session.principal.user === PEER_USER ? null : session.principal.user;
+  const isForwarding = context.isStandalone || (count > 1 && context.splitBy !== null);
+  for (let i = Math.floor(Math.random() * stride); i < count; i += stride) {
+    const keyStart = scanner.argStart[keys.indexes[i]!]!;
+    const keyEnd = scanner.argEnd[keys.indexes[i]!]!;
+    const isLocal =
+      session.keyPrefix === ''
+        ? recordKey(context, bytes, keyStart, keyEnd)
+        : recordPrefixedKey(client, bytes, keyStart, keyEnd);
+    if (user !== null && (isLocal || isForwarding)) sampler.recent.addUser(user, access);
   }
 }
 
-function recordKey({ context, session }: Client, key: Buffer, weight: number): void {
-  const { table, owners, sampler } = context;
-  const { keyPrefix } = session;
-  const stored = keyPrefix === '' ? key : Buffer.concat([Buffer.from(keyPrefix), key]);
-  const slot = keySlot(stored, 0, stored.length);
-  const server = table.localNodes[table.slots[slot]!];
-  if (server !== undefined && getOwnServers(owners).includes(server)) {
-    sampler.slotAccesses[slot]! += weight;
+/** Records an access to a stored key. Returns `false` if another proxy serves it. */
+function recordKey(context: ProxyContext, bytes: Buffer, start: number, end: number): boolean {
+  const { owners, sampler, options } = context;
+  // A replica redirects writes.
+  const table = access.isWrite ? owners : context.table;
+  const slot = keySlot(bytes, start, end);
+  const index = table.slots[slot]!;
+  const ownServers = ownServersByTable.get(owners) ?? cacheOwnServers(owners);
+  if (index < 0 || !ownServers.includes(table.localNodes[index]!)) return false;
+  sampler.slotAccesses[slot]! += access.weight;
+  sampler.recent.addKey(bytes, start, end, slot, options.prefixSegments, access);
+  return true;
+}
+
+// Cold path: the command has been rewritten for the same prefix.
+function recordPrefixedKey(client: Client, bytes: Buffer, start: number, end: number): boolean {
+  const stored = Buffer.concat([Buffer.from(client.session.keyPrefix), bytes.subarray(start, end)]);
+  return recordKey(client.context, stored, 0, stored.length);
+}
+
+// Cold path: runs once per routing table.
+function cacheOwnServers(table: RoutingTable): readonly string[] {
+  const servers = getOwnServers(table);
+  ownServersByTable.set(table, servers);
+  return servers;
+}
+
+// Cold path: unwrapping the command has copied it as well.
+/** Records the commands inside the UMFORWARD or UMCTL TRANSACTION in `context.secondScanner`. */
+function recordWrapped(client: Client, id: number, bytes: Buffer, weight: number): void {
+  const { secondScanner: scanner, sampler } = client.context;
+  const isForward = id === COMMAND_ID.UMFORWARD;
+  if (isForward ? scanner.argc < 4 : !argumentIs('TRANSACTION', bytes, scanner, 1)) return;
+  const args = getArgViews(scanner, bytes).slice(2);
+  const commands = isForward ? [encodeCommand(args)] : args;
+  const stride = Math.max(1, Math.ceil(commands.length / PARTS_MAX));
+  for (let i = Math.floor(Math.random() * stride); i < commands.length; i += stride) {
+    sampler.charge(1);
+    recordCommand(client, commands[i]!, 0, commands[i]!.length, weight * stride, true);
   }
 }
 
-/** Picks every `stride`-th of `count` parts, from a random start. */
-function pickParts(
-  count: number,
-  getPart: (index: number) => Buffer,
-): { readonly parts: readonly Buffer[]; readonly stride: number } {
-  const stride = Math.max(1, Math.ceil(count / PARTS_MAX));
-  const parts: Buffer[] = [];
-  for (let i = Math.floor(Math.random() * stride); i < count; i += stride) parts.push(getPart(i));
-  return { parts, stride };
-}
-
-/** Fills `context.keys` for the command in `context.secondScanner`. Returns their number, or at most 0 for none. */
-function locateAnyKeys(context: ProxyContext, id: number, command: Buffer): number {
-  const { secondScanner: scanner, keys } = context;
-  if (id >= 0)
-    return COMMAND_FAMILY[id] === FAMILY.KEYS ? locateKeys(id, command, scanner, keys) : 0;
-  const container = lookupCommand(command, scanner.argStart[0]!, scanner.argEnd[0]!);
-  const name = getDiscoveryName(scanner, command, container);
-  const discovered = name === null ? null : findDiscoveredCommand(context, name, scanner, command);
-  return discovered ? findDiscoveredKeys(discovered, command, scanner, keys) : 0;
+// Cold path: the command is not in the command table.
+function findDiscovered(context: ProxyContext, bytes: Buffer): DiscoveredCommand | null {
+  const { secondScanner: scanner } = context;
+  const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
+  const name = getDiscoveryName(scanner, bytes, container);
+  return (name === null ? null : findDiscoveredCommand(context, name, scanner, bytes)) ?? null;
 }

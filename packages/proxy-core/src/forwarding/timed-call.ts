@@ -70,7 +70,7 @@ export function startCommandTimer(
   if (number < slowLog.nextAt || NEVER_TIMED.has(id)) return null;
   slowLog.sampled(number);
   secondScanner.scan(bytes, start, end);
-  return new TimedCall(client, redactArguments(truncateArguments(bytes, secondScanner)));
+  return new TimedCall(client, truncateArguments(bytes, secondScanner));
 }
 
 /** Stops the timer when the current command has its reply, which may happen asynchronously. */
@@ -145,11 +145,12 @@ export class TimedCall implements ReplySink {
     const durationUs = this.#elapsedUs();
     context.loop.latency.record('command', durationUs / 1000);
     if (this.#args === null) return;
+    if (!context.slowLog.isSlow(durationUs)) return;
     context.slowLog.record({
       atMs: this.#atMs,
       durationUs,
       firstReplyUs: this.#firstReplyUs,
-      args: this.#args,
+      args: redactArguments(this.#args),
       session: session.id,
       peer,
       name: session.name,

@@ -1,25 +1,36 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import type { Buffer } from 'node:buffer';
+import { setImmediate as yieldToLoop, setTimeout as sleep } from 'node:timers/promises';
 import { type NodeAddress, type SlotMemoryStep, toSlotValues } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
 import { keySlot, SLOT_COUNT } from '@undermoon/slots';
 import type { Connector } from '../sockets/connector.ts';
+import type { MeasuredKey } from '../stats/memory-tally.ts';
 import { CheckedClient, type CheckedFailure } from './migration/checked-client.ts';
 
 /**
- * Measures one batch of keys, without touching their access time. By default, MEMORY USAGE extrapolates a collection
- * from five elements, which is too coarse for a large one.
+ * Measures a key without touching its access time. By default, MEMORY USAGE extrapolates a collection from five
+ * elements, which is too coarse for a large one.
  */
 const MEASURE = `
-  local page = redis.call('SCAN', ARGV[1], 'COUNT', 400)
-  local sizes = {}
-  for i, key in ipairs(page[2]) do
+  local function measure(key)
     local size = redis.call('MEMORY', 'USAGE', key) or 0
     if size > 65536 then size = redis.call('MEMORY', 'USAGE', key, 'SAMPLES', 100) or 0 end
-    sizes[i] = size
-  end
+    return size
+  end`;
+const BATCH_KEYS = 400;
+const MEASURE_PAGE = `${MEASURE}
+  local page = redis.call('SCAN', ARGV[1], 'COUNT', ${BATCH_KEYS})
+  local sizes = {}
+  for i, key in ipairs(page[2]) do sizes[i] = measure(key) end
   return {page[1], page[2], sizes}`;
+const MEASURE_KEYS = `${MEASURE}
+  local found = {}
+  for i, key in ipairs(ARGV) do found[i] = {measure(key), redis.call('TYPE', key).ok} end
+  return found`;
 
+/** Processing a batch blocks the event loop for about this long at a time. */
+const SLICE_MS = 1;
 const STEP_MS = 250;
 /** After each batch, the scan pauses for this multiple of its duration, which leaves 75% of the time to clients. */
 const PAUSE_FACTOR = 3;
@@ -37,8 +48,13 @@ const OVERHEAD_FIELDS = [
 ];
 
 type StepOutcome = Outcome<SlotMemoryStep, CheckedFailure>;
+type KeyListener = (key: Buffer, bytes: number) => void;
 
-/** Measures the memory usage per slot of the local servers, in short steps that the caller chains with a cursor. */
+interface TypedKey extends MeasuredKey {
+  readonly type: Buffer;
+}
+
+/** Measures the memory usage of the local servers' keys, in short steps that the caller chains with a cursor. */
 export class MemoryScanner {
   readonly #connector: Connector;
   readonly #clock: Clock;
@@ -50,13 +66,45 @@ export class MemoryScanner {
     this.#clock = clock;
   }
 
-  /** Scans a server from `cursor` for about 250 ms. Never rejects. */
-  async step(address: NodeAddress, cursor: string): Promise<StepOutcome> {
+  /** Scans a server from `cursor` for about 250 ms, and reports each key to `onKey`. Never rejects. */
+  step(address: NodeAddress, cursor: string, onKey?: KeyListener): Promise<StepOutcome> {
+    return this.#enqueue(address, (client) => this.#scan(client, cursor, onKey));
+  }
+
+  /** Measures the given keys, and returns those that exist. Never rejects. */
+  measure(
+    address: NodeAddress,
+    keys: readonly Buffer[],
+  ): Promise<Outcome<readonly TypedKey[], CheckedFailure>> {
+    return this.#enqueue(address, async (client) => {
+      const measured: TypedKey[] = [];
+      for (let from = 0; from < keys.length; from += BATCH_KEYS) {
+        const batch = keys.slice(from, from + BATCH_KEYS);
+        const startMs = this.#clock.monotonicMs();
+        const reply = await client.call(['EVAL', MEASURE_KEYS, '0', ...batch]);
+        if (!reply.ok) return reply;
+        for (const [index, key] of batch.entries()) {
+          const [size, type] = getItems(getItems(reply.value)[index]);
+          if (size?.type !== 'integer' || type?.type !== 'bulk') {
+            return err('REFUSED', 'unexpected reply to MEMORY USAGE');
+          }
+          if (size.value > 0) measured.push({ key, bytes: Number(size.value), type: type.value });
+        }
+        await this.#pause(startMs);
+      }
+      return ok(measured);
+    });
+  }
+
+  async #enqueue<T>(
+    address: NodeAddress,
+    work: (client: CheckedClient) => Promise<Outcome<T, CheckedFailure>>,
+  ): Promise<Outcome<T, CheckedFailure>> {
     const queue = this.#queues.get(address) ?? [];
     if (queue.length >= STEPS_MAX) return err('REFUSED', 'too many scans are in progress');
     const timeouts = { connectTimeoutMs: TIMEOUT_MS, commandTimeoutMs: TIMEOUT_MS };
     const client = new CheckedClient(this.#connector, { address, ...timeouts });
-    const step = Promise.resolve(queue.at(-1)).then(() => this.#scan(client, cursor));
+    const step = Promise.resolve(queue.at(-1)).then(() => work(client));
     this.#queues.set(address, queue);
     queue.push(step);
     const outcome = await step;
@@ -66,33 +114,46 @@ export class MemoryScanner {
     return outcome;
   }
 
-  async #scan(client: CheckedClient, from: string): Promise<StepOutcome> {
+  async #scan(client: CheckedClient, from: string, onKey?: KeyListener): Promise<StepOutcome> {
     const bytes = new Float64Array(SLOT_COUNT);
     const endMs = this.#clock.monotonicMs() + STEP_MS;
     let cursor = from;
     let scannedKeys = 0;
     do {
       const startMs = this.#clock.monotonicMs();
-      const reply = await client.call(['EVAL', MEASURE, '0', cursor]);
+      const reply = await client.call(['EVAL', MEASURE_PAGE, '0', cursor]);
       if (!reply.ok) return reply;
-      const [next, keys, sizes] = reply.value.type === 'array' ? reply.value.items : [];
+      const [next, keys, sizes] = getItems(reply.value);
       if (next?.type !== 'bulk' || keys?.type !== 'array' || sizes?.type !== 'array') {
         return err('REFUSED', 'unexpected reply to SCAN');
       }
+      let sliceEndMs = this.#clock.monotonicMs() + SLICE_MS;
       for (const [index, key] of keys.items.entries()) {
         const size = sizes.items[index];
         if (key.type !== 'bulk' || size?.type !== 'integer') continue;
         const slot = keySlot(key.value, 0, key.value.length);
         bytes[slot] = (bytes[slot] ?? 0) + Number(size.value);
+        onKey?.(key.value, Number(size.value));
+        if (this.#clock.monotonicMs() < sliceEndMs) continue;
+        await yieldToLoop();
+        sliceEndMs = this.#clock.monotonicMs() + SLICE_MS;
       }
       cursor = next.value.toString();
       scannedKeys += keys.items.length;
-      await sleep(Math.min(PAUSE_FACTOR * (this.#clock.monotonicMs() - startMs), STEP_MS));
+      await this.#pause(startMs);
     } while (cursor !== '0' && this.#clock.monotonicMs() < endMs);
     const totals = await readTotals(client);
     if (!totals.ok) return totals;
     return ok({ cursor, scannedKeys, slots: toSlotValues(bytes), ...totals.value });
   }
+
+  #pause(batchStartMs: number): Promise<void> {
+    return sleep(Math.min(PAUSE_FACTOR * (this.#clock.monotonicMs() - batchStartMs), STEP_MS));
+  }
+}
+
+function getItems(value: RespValue | undefined): readonly RespValue[] {
+  return value?.type === 'array' ? value.items : [];
 }
 
 async function readTotals(

@@ -627,6 +627,16 @@ export const PROXY_OPTIONS = {
     unit: 'entries',
     doc: 'Maximum number of entries that `ACL LOG` keeps per thread.',
   },
+  key_samples_per_second: {
+    option: 'keySamplesPerSecond',
+    type: 'int',
+    group: 'Slow log',
+    default: 2000,
+    min: 0,
+    max: 100_000,
+    unit: 'keys',
+    doc: 'Key accesses that each thread samples per second, for hot keys, slot heat and rebalancing by traffic. 0 disables sampling.',
+  },
   thread_number: {
     option: 'threads',
     type: 'int',

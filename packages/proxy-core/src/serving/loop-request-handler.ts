@@ -81,7 +81,7 @@ function handleSync(
   clients: LoopClients,
   request: Exclude<LoopRequest, { kind: 'unblock' | 'settle' | 'leave' | 'movable' | 'move' }>,
 ): Partial<LoopResponse> {
-  const { clock, denialLog, loop, monitor, scripts, slowLog } = context;
+  const { clock, denialLog, loop, monitor, sampler, scripts, slowLog } = context;
   switch (request.kind) {
     case 'list':
       return { lines: clients.list(request.filter) };
@@ -94,8 +94,11 @@ function handleSync(
     case 'slow-log':
       return { slow: slowLog.newest(request.count) };
     case 'slot-traffic':
-      context.sampler.measure(loop.nowMs, request.durationMs);
-      return { counts: Array.from(context.sampler.slotAccesses) };
+      return { counts: Array.from(sampler.slotAccesses) };
+    case 'key-traffic':
+      return { traffic: [sampler.recent.report(clock.monotonicMs(), request.includeNames)] };
+    case 'sampled-keys':
+      return { sampledKeys: sampler.recent.listKeys() };
     case 'latency':
       return { latency: loop.latency.events };
     case 'latency-reset':

@@ -116,6 +116,8 @@ export class ServingLoop {
   readonly #observer: LoopObserver | undefined;
   readonly #timer: NodeJS.Timeout;
   #acceptedCount = 0;
+  /** The cluster that was served last, or `undefined` before the first. */
+  #cluster: ClusterName | null | undefined;
   #cancelMetadataWait: CancelTimer | null = null;
 
   constructor(parts: ServingLoopParts) {
@@ -293,6 +295,7 @@ export class ServingLoop {
   useTable(table: RoutingTable): void {
     const { clock, loop, admin } = this.#contexts.cluster;
     this.#disconnectFormerClients(getServedCluster(table));
+    this.#forgetFormerKeys(getServedCluster(table));
     this.#cancelMetadataWait?.();
     loop.arriving =
       table.shared.length === 0
@@ -330,6 +333,17 @@ export class ServingLoop {
       if (next === null) client.endAfterReplies();
       else client.destroy();
     }
+  }
+
+  /** Keeps the key names and arguments of one cluster from the users of the next. */
+  #forgetFormerKeys(next: ClusterName | null): void {
+    const served = this.#cluster;
+    this.#cluster = served === undefined ? (next ?? undefined) : next;
+    if (served === undefined || served === next) return;
+    const { sampler, slowLog, denialLog, loop } = this.#contexts.cluster;
+    sampler.recent.clear(loop.nowMs);
+    slowLog.clear();
+    denialLog.clear();
   }
 
   /**
@@ -442,6 +456,7 @@ export class ServingLoop {
     onTick?.();
     const { loop, mirrors, owners } = this.#contexts.cluster;
     loop.tick();
+    this.#contexts.cluster.sampler.tick(loop.nowMs);
     this.#migrationNotifier.tick(loop.nowMs);
     this.#acceptor.tick();
     this.#gates.tick();
@@ -523,7 +538,7 @@ function createInitialContext(
     mirrors: new MirroredUsers(options, parts),
     redirects: new Redirects(),
     slowLog: new SlowLog(options.slowLog, numbers),
-    sampler: new TrafficSampler(Math.random),
+    sampler: new TrafficSampler(options.keySamplesPerSecond, Math.random, parts.loop.nowMs),
     denialLog: new DenialLog(options.aclLogEntriesMax, numbers),
     loginThrottle: new LoginThrottle(options.clock, options.loginDelayMs),
     secondScanner: new RequestScanner(options.limits),

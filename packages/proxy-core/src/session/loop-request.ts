@@ -1,4 +1,4 @@
-import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import type { Epoch, KeyTraffic, NodeAddress } from '@undermoon/cluster-meta';
 import type { ClientFilter } from './client-filter.ts';
 import { type DenialEntry, mergeDenied } from '../auth/denial-log.ts';
 import { type LatencyEvent, mergeLatency } from '../stats/latency-events.ts';
@@ -46,8 +46,12 @@ export type LoopRequest =
   /** SLOWLOG GET: returns the newest entries. */
   | { readonly kind: 'slow-log'; readonly count: number }
   | { readonly kind: 'slow-log-clear' }
-  /** UMCTL SLOTSTATS TRAFFIC: samples commands for this long. `counts` has the key accesses of each slot so far. */
-  | { readonly kind: 'slot-traffic'; readonly durationMs: number }
+  /** UMCTL SLOTSTATS TRAFFIC: `counts` has the key accesses of each slot so far. */
+  | { readonly kind: 'slot-traffic' }
+  /** UMCTL KEYSTATS: returns `traffic`. */
+  | { readonly kind: 'key-traffic'; readonly includeNames: boolean }
+  /** UMCTL KEYSTATS SCAN: returns `sampledKeys`. */
+  | { readonly kind: 'sampled-keys' }
   /** Applies the settings after CONFIG SET. */
   | { readonly kind: 'settings'; readonly settings: LiveSettings }
   /** LATENCY: returns all events. */
@@ -152,6 +156,10 @@ export interface LoopResponse {
   readonly latency: readonly LatencyEvent[];
   /** Newest first. */
   readonly denied: readonly DenialEntry[];
+  /** One entry for each event loop. */
+  readonly traffic: readonly KeyTraffic[];
+  /** Stored names in Latin-1, without duplicates. */
+  readonly sampledKeys: readonly string[];
 }
 
 /** The response to a request that returns no data. */
@@ -165,6 +173,8 @@ export const EMPTY_RESPONSE: LoopResponse = {
   slow: [],
   latency: [],
   denied: [],
+  traffic: [],
+  sampledKeys: [],
 };
 
 /** Merges the responses of several event loops. */
@@ -184,6 +194,8 @@ export function mergeResponses(responses: readonly LoopResponse[]): LoopResponse
     slow: responses.flatMap(({ slow }) => slow),
     latency: mergeLatency(responses.flatMap(({ latency }) => latency)),
     denied: mergeDenied(responses.map(({ denied }) => denied)),
+    traffic: responses.flatMap(({ traffic }) => traffic),
+    sampledKeys: [...new Set(responses.flatMap(({ sampledKeys }) => sampledKeys))],
   };
 }
 

@@ -66,10 +66,14 @@ export class SlowLog {
     this.nextAt = number + (slowerThanUs === 0 ? 1 : Math.max(1, sampleRate));
   }
 
+  isSlow(durationUs: number): boolean {
+    const { slowerThanUs } = this.#settings;
+    return slowerThanUs >= 0 && durationUs >= slowerThanUs;
+  }
+
   /** Logs a command if its duration reaches the threshold. */
   record(command: Omit<SlowCommand, 'id'>): void {
-    const { slowerThanUs } = this.#settings;
-    if (slowerThanUs < 0 || command.durationUs < slowerThanUs) return;
+    if (!this.isSlow(command.durationUs)) return;
     this.#entries.push({ ...command, id: this.#ids.next });
     this.#ids.next += this.#ids.step;
     this.#trim();

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { EPOCH_ZERO, nextEpoch } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, type KeyReport, nextEpoch } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
+import { err, ok, type Outcome } from '@undermoon/runtime';
 import { handleAclChange } from '../control/acl-changes.ts';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import { executeConfig } from '../control/config-command.ts';
@@ -10,6 +11,7 @@ import type {
   ProxyControlOptions,
   ReplyCallback,
 } from '../control/control-state.ts';
+import { collectTraffic, type KeyReportRequest } from '../control/key-stats-command.ts';
 import type { ProxyControl } from '../control/proxy-control.ts';
 import { writeInfo } from '../control/proxy-info.ts';
 import { UserChanges } from '../control/user-changes.ts';
@@ -50,6 +52,12 @@ export class UpstreamControl implements ProxyControl {
 
   onTableChange(listener: (table: RoutingTable) => void): void {
     this.#listeners.push(listener);
+  }
+
+  async collectKeyReport(request: KeyReportRequest): Promise<Outcome<KeyReport, string>> {
+    if (request.scanMs > 0) return err('REFUSED', 'upstream servers are not scanned');
+    const report = await collectTraffic(this.#options, this.table, request.includeNames);
+    return ok({ ...report, cluster: null });
   }
 
   /** Builds the first table. Listeners get only the later ones. */

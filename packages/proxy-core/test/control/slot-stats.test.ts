@@ -36,9 +36,6 @@ test.each([false, true])(
     // Key b is in the low half, and key a in the high half.
     await using cluster = await RawClient.connect(low.address);
     await using standalone = await RawClient.connect(low.standaloneAddress ?? '');
-    // Commands before the measurement are not sampled.
-    await cluster.command('GET', 'b');
-    for (const proxy of [low, high]) await queryStats(proxy, 'TRAFFIC', '3600');
     await Promise.all([cluster.command('GET', 'b'), cluster.command('GET', 'b')]);
     await cluster.command('GET', 'a');
     for (const line of ['GET a', 'MGET a b', 'PING', 'MULTI', 'GET a', 'GET {a}2', 'EXEC']) {
@@ -53,7 +50,7 @@ test.each([false, true])(
       [stringKeySlot(`${prefix}c`), 1],
     ].toSorted((left, right) => left[0]! - right[0]!);
     const getSlots = async (proxy: ProxyServer): Promise<unknown> =>
-      parseSlotTraffic(await queryStats(proxy, 'TRAFFIC', '0'))?.slots;
+      parseSlotTraffic(await queryStats(proxy, 'TRAFFIC'))?.slots;
     expect(await getSlots(low)).toEqual(expected.filter(([slot]) => slot! < 8192));
     expect(await getSlots(high)).toEqual(expected.filter(([slot]) => slot! >= 8192));
   },

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand, scanReply } from '@undermoon/resp';
+import { redactArguments } from '../../auth/redaction.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { splitElements } from '../../protocol/split-command.ts';
 import { selectNewest, type SlowCommand } from '../../stats/slow-log.ts';
@@ -53,14 +54,17 @@ export function mergeSlowLogs(
       const [text, id, time] = head;
       const second = Number(time);
       const argsEnd = scanReply(element, text.length, element.length);
-      const encodedArgs = element.toString('latin1', text.length, argsEnd);
+      const args = redactEncoded(element.subarray(text.length, argsEnd));
+      const encodedArgs = args.toString('latin1');
       if (PROXY_QUERY.test(encodedArgs) || RESERVED_NAME.test(encodedArgs)) continue;
       const seconds = proxySeconds.get(encodedArgs) ?? [];
       let position = positions.get(encodedArgs) ?? 0;
       while ((seconds[position] ?? 0) > second + MATCH_TOLERANCE_SECONDS) position++;
       const isDuplicate = (seconds[position] ?? -Infinity) >= second - MATCH_TOLERANCE_SECONDS;
       positions.set(encodedArgs, isDuplicate ? position + 1 : position);
-      const bytes = element.subarray(element.indexOf('\n', element.indexOf('\n') + 1) + 1);
+      const timesStart = element.indexOf('\n', element.indexOf('\n') + 1) + 1;
+      const times = element.subarray(timesStart, text.length);
+      const bytes = Buffer.concat([times, args, element.subarray(argsEnd)]);
       if (!isDuplicate) entries.push({ second, bytes, source: index + 1, id: Number(id) });
     }
   });
@@ -71,6 +75,12 @@ export function mergeSlowLogs(
     .map(({ bytes, id, source }) =>
       Buffer.concat([Buffer.from(`*6\r\n:${id * sourceCount + source}\r\n`), bytes]),
     );
+}
+
+/** What a server redacts by itself depends on its version, and on whether it accepted the command. */
+function redactEncoded(encoded: Buffer): Buffer {
+  const args = splitElements(encoded).map((bulk) => bulk.subarray(bulk.indexOf('\n') + 1, -2));
+  return encodeCommand(redactArguments(args));
 }
 
 /** Groups the start times of commands by their encoded arguments. */

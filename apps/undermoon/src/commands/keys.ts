@@ -1,0 +1,95 @@
+import { getKeyStats, getSlowLog, type ProxyFailure } from '@undermoon/admin';
+import { KEY_SCAN_MS_MAX } from '@undermoon/cluster-meta';
+import { EXIT_CODES } from '@undermoon/settings/node';
+
+import { readInteger, type Command, type Flag } from '../command-line.ts';
+import { formatBigKeys, formatHotKeys, formatSlowLog } from '../output/key-tables.ts';
+import { printJson, printText } from '../output/print.ts';
+import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
+import { BROKER_FLAGS } from './broker-target.ts';
+
+const COUNT_FLAG: Flag = {
+  name: 'count',
+  value: 'number',
+  doc: 'Maximum number of rows in each table, up to 100 (default: 10)',
+};
+
+const ACCESS =
+  'Names are escaped as by redis-cli. If the proxies have a control password, set UNDERMOON_CONTROL_PASSWORD.\n' +
+  'Exits with code 1 if a proxy is missing from the result.';
+
+/** `undermoon hotkeys`, `bigkeys` and `slowlog`. */
+export const KEY_COMMANDS: readonly Command[] = [
+  {
+    name: 'hotkeys',
+    args: ['cluster'],
+    summary: 'Show the busiest keys, key prefixes and users.',
+    details: `The proxies sample their traffic all the time, so this shows the last 10 seconds at once.\n${ACCESS}`,
+    flags: [COUNT_FLAG, ...BROKER_FLAGS],
+    examples: ['undermoon hotkeys demo', 'undermoon hotkeys demo --count 50 --json'],
+    run: (invocation) => runWithBroker(invocation, showHotKeys),
+  },
+  {
+    name: 'bigkeys',
+    args: ['cluster'],
+    summary: 'Show the biggest keys, and memory by key prefix and user.',
+    details:
+      'Scans the masters, using at most a quarter of their time. If the scan does not finish, sizes are\n' +
+      `extrapolated, and the next scan continues where it stopped.\n${ACCESS}`,
+    flags: [
+      COUNT_FLAG,
+      {
+        name: 'sample',
+        value: 'seconds',
+        doc: 'Maximum duration of the scan, up to 60 (default: 10)',
+      },
+      ...BROKER_FLAGS,
+    ],
+    examples: ['undermoon bigkeys demo', 'undermoon bigkeys demo --sample 60'],
+    run: (invocation) => runWithBroker(invocation, showBigKeys),
+  },
+  {
+    name: 'slowlog',
+    args: ['cluster'],
+    summary: 'Show the latest slow commands of all proxies and masters.',
+    details: ACCESS,
+    flags: [COUNT_FLAG, ...BROKER_FLAGS],
+    examples: ['undermoon slowlog demo'],
+    run: (invocation) => runWithBroker(invocation, showSlowLog),
+  },
+];
+
+async function showHotKeys(call: Call): Promise<number> {
+  const { memory: _, ...stats } = await getKeyStats(readOptions(call));
+  if (call.invocation.has('json')) printJson(stats);
+  else printText(formatHotKeys(stats));
+  return reportFailures(stats.failures);
+}
+
+async function showBigKeys(call: Call): Promise<number> {
+  const bounds = { min: 1, max: KEY_SCAN_MS_MAX / 1000, otherwise: 10 };
+  const scanMs = 1000 * readInteger(call.invocation, 'sample', bounds);
+  const { memory, failures } = await getKeyStats({ ...readOptions(call), scanMs });
+  if (call.invocation.has('json')) printJson({ ...memory, failures });
+  else if (memory !== null) printText(formatBigKeys(memory));
+  return reportFailures(failures);
+}
+
+async function showSlowLog(call: Call): Promise<number> {
+  const log = await getSlowLog(readOptions(call));
+  if (call.invocation.has('json')) printJson(log);
+  else printText(formatSlowLog(log.entries));
+  return reportFailures(log.failures);
+}
+
+function readOptions({ admin, invocation }: Call) {
+  const count = readInteger(invocation, 'count', { min: 1, max: 100, otherwise: 10 });
+  return { ...admin, cluster: readClusterName(invocation), count };
+}
+
+function reportFailures(failures: readonly ProxyFailure[]): number {
+  for (const { proxy, reason } of failures) {
+    process.stderr.write(`undermoon: proxy ${proxy} is missing from the result: ${reason}\n`);
+  }
+  return failures.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failure;
+}

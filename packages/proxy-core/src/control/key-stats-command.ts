@@ -1,0 +1,104 @@
+import { Buffer } from 'node:buffer';
+import {
+  encodeKeyReport,
+  KEY_SCAN_MS_MAX,
+  type KeyMemory,
+  type KeyReport,
+  mergeKeyMemory,
+  mergeKeyTraffic,
+} from '@undermoon/cluster-meta';
+import { RespWriter } from '@undermoon/resp';
+import { ok, type Outcome } from '@undermoon/runtime';
+import { keySlot } from '@undermoon/slots';
+import { errorReply } from '../protocol/replies.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
+import { EMPTY_RESPONSE, type LoopRequest, type LoopResponse } from '../session/loop-request.ts';
+import { MemoryTally } from '../stats/memory-tally.ts';
+import { decodeArg } from './command-args.ts';
+import type { ControlState, ProxyControlOptions } from './control-state.ts';
+
+/** Maximum number of sampled keys that a scan measures on each master. */
+const CANDIDATES_MAX = 2000;
+
+const SYNTAX = errorReply(
+  `ERR expected UMCTL KEYSTATS [NONAMES | SCAN <milliseconds, at most ${KEY_SCAN_MS_MAX}>]`,
+);
+
+/** What a `KeyReport` should contain. */
+export interface KeyReportRequest {
+  readonly includeNames: boolean;
+  /** 0 for no scan. */
+  readonly scanMs: number;
+}
+
+/** Handles `UMCTL KEYSTATS [NONAMES | SCAN milliseconds]`. Never rejects. */
+export async function handleKeyStats(
+  state: ControlState,
+  args: readonly Buffer[],
+): Promise<Buffer> {
+  const request = parseRequest(args);
+  if (request === null) return SYNTAX;
+  const report = await collectKeyReport(state, request);
+  if (!report.ok) return errorReply(`ERR cannot scan the keys: ${report.message}`);
+  return new RespWriter().bulk(encodeKeyReport(report.value)).take();
+}
+
+/** Fails only if a scan does. */
+export async function collectKeyReport(
+  state: ControlState,
+  { includeNames, scanMs }: KeyReportRequest,
+): Promise<Outcome<KeyReport, string>> {
+  const memory = scanMs === 0 ? ok(null) : await scanMasters(state, scanMs);
+  if (!memory.ok) return memory;
+  const report = await collectTraffic(state.options, state.table, includeNames);
+  return ok({ ...report, memory: memory.value });
+}
+
+/** Merges the samples of all event loops. */
+export async function collectTraffic(
+  options: ProxyControlOptions,
+  { clusterName }: RoutingTable,
+  includeNames: boolean,
+): Promise<KeyReport> {
+  const { traffic } = await queryLoops(options, { kind: 'key-traffic', includeNames });
+  const isSampling = options.keyStats?.isSampling ?? false;
+  return { cluster: clusterName, isSampling, ...mergeKeyTraffic(traffic), memory: null };
+}
+
+function parseRequest(args: readonly Buffer[]): KeyReportRequest | null {
+  const option = decodeArg(args, 2)?.toUpperCase();
+  if (args.length === 2) return { includeNames: true, scanMs: 0 };
+  if (args.length === 3 && option === 'NONAMES') return { includeNames: false, scanMs: 0 };
+  const text = decodeArg(args, 3) ?? '';
+  const isScan = args.length === 4 && option === 'SCAN' && /^\d+$/.test(text);
+  const scanMs = Number(text);
+  return isScan && scanMs <= KEY_SCAN_MS_MAX ? { includeNames: true, scanMs } : null;
+}
+
+async function scanMasters(
+  state: ControlState,
+  durationMs: number,
+): Promise<Outcome<KeyMemory, string>> {
+  const { options, keyScans } = state;
+  const { sampledKeys } = await queryLoops(options, { kind: 'sampled-keys' });
+  const sampled = sampledKeys.map((key) => Buffer.from(key, 'latin1'));
+  const { localNodes, slots } = state.metadata;
+  const scans = await Promise.all(
+    localNodes.map((master, index) => {
+      const own = sampled.filter((key) => slots[keySlot(key, 0, key.length)] === index);
+      const users = options.keyStats?.listUsers() ?? [];
+      const tally = new MemoryTally(options.keyStats?.prefixSegments ?? 1, users);
+      return keyScans.scan(master, durationMs, own.slice(0, CANDIDATES_MAX), tally);
+    }),
+  );
+  const values = scans.flatMap((scan) => (scan.ok ? [scan.value] : []));
+  return scans.find((scan) => !scan.ok) ?? ok(mergeKeyMemory(values));
+}
+
+/** Sends a request to every event loop, and resolves to the merged response. */
+export function queryLoops(options: ProxyControlOptions, request: LoopRequest): Promise<LoopResponse> {
+  return new Promise((resolve) => {
+    if (options.queryLoops === undefined) resolve(EMPTY_RESPONSE);
+    else options.queryLoops(request, resolve);
+  });
+}

@@ -1,0 +1,136 @@
+import { Buffer } from 'node:buffer';
+import type { AclUser } from '@undermoon/acl';
+import type { KeyMemory, KeyUsage } from '@undermoon/cluster-meta';
+import { escapeBytes } from '@undermoon/resp';
+import { findPrefixEnd, formatKeyPrefix, skipDatabasePrefix } from './key-names.ts';
+
+const BIG_KEYS_MAX = 100;
+const PREFIXES_MAX = 1024;
+/**
+ * A key that would stand for more than this share of the server's data counts only once. Such a key is far more likely
+ * to be unique than to be typical of the keys that were not scanned.
+ */
+const OUTLIER_SHARE = 0.1;
+
+/** A stored key and its memory usage. */
+export interface MeasuredKey {
+  readonly key: Buffer;
+  readonly bytes: number;
+}
+
+export interface NamedAcl {
+  readonly name: string;
+  readonly acl: AclUser;
+}
+
+interface Usage {
+  keyCount: number;
+  bytes: number;
+}
+
+/** Sums up the measured keys of one server by prefix and by user, and keeps the biggest. Its size is bounded. */
+export class MemoryTally {
+  readonly #segments: number;
+  readonly #users: readonly (NamedAcl & { readonly usage: Usage })[];
+  readonly #total = createUsage();
+  /** By stored name in Latin-1. */
+  readonly #prefixes = new Map<string, Usage>();
+  readonly #big = new Map<string, MeasuredKey & { scanCount: number }>();
+  /** Keys of up to this size cannot be among the biggest. */
+  #smallBytes = 0;
+
+  /** @param segments The number of segments in a prefix. */
+  constructor(segments: number, users: readonly NamedAcl[]) {
+    this.#segments = segments;
+    this.#users = users
+      .filter(({ acl }) => !acl.readsKeyPrefix(Buffer.alloc(0)))
+      .map(({ name, acl }) => ({ name, acl, usage: createUsage() }));
+  }
+
+  get scannedKeys(): number {
+    return this.#total.keyCount;
+  }
+
+  /** Adds a key of the random sample. */
+  addScanned(key: Buffer, bytes: number): void {
+    this.#count(key, bytes, 1);
+    if (this.#prefixes.size > 2 * PREFIXES_MAX) keepLargest(this.#prefixes, PREFIXES_MAX);
+    this.#offer(key, bytes, 1);
+  }
+
+  /** Adds a key that may be big, but was not chosen at random. */
+  addCandidate(key: Buffer, bytes: number): void {
+    this.#offer(key, bytes, 0);
+  }
+
+  listBigKeys(): readonly MeasuredKey[] {
+    keepLargest(this.#big, BIG_KEYS_MAX);
+    return [...this.#big.values()];
+  }
+
+  /** Extrapolates the sample to a server with this many keys and bytes of data. Call it once, at the end. */
+  extrapolate(keyCount: number, datasetBytes: number): Omit<KeyMemory, 'bigKeys'> {
+    const { scannedKeys } = this;
+    const scale = scannedKeys === 0 ? 1 : keyCount / scannedKeys;
+    for (const { key, bytes, scanCount } of this.#big.values()) {
+      const isOutlier = bytes * scale > OUTLIER_SHARE * datasetBytes;
+      if (isOutlier && scale > 0) this.#count(key, bytes, 1 / scale - scanCount);
+    }
+    const scaleUp = (usage: Usage): KeyUsage => ({
+      keyCount: Math.max(0, Math.round(usage.keyCount * scale)),
+      bytes: Math.max(0, Math.round(usage.bytes * scale)),
+    });
+    return {
+      keyCount,
+      bytes: scaleUp(this.#total).bytes,
+      scannedKeys: Math.min(scannedKeys, keyCount),
+      prefixes: [...this.#prefixes].map(([prefix, usage]) => ({
+        ...formatKeyPrefix(Buffer.from(prefix, 'latin1')),
+        ...scaleUp(usage),
+      })),
+      users: this.#users.map(({ name, usage }) => ({
+        user: escapeBytes(Buffer.from(name)),
+        ...scaleUp(usage),
+      })),
+    };
+  }
+
+  #count(key: Buffer, bytes: number, weight: number): void {
+    const add = (usage: Usage): void => {
+      usage.keyCount += weight;
+      usage.bytes += weight * bytes;
+    };
+    add(this.#total);
+    const prefix = key.toString('latin1', 0, findPrefixEnd(key, 0, key.length, this.#segments));
+    const usage = this.#prefixes.get(prefix) ?? createUsage();
+    this.#prefixes.set(prefix, usage);
+    add(usage);
+    const nameStart = skipDatabasePrefix(key, 0, key.length);
+    for (const user of this.#users) {
+      if (user.acl.matchesKey(key, nameStart, key.length)) add(user.usage);
+    }
+  }
+
+  #offer(key: Buffer, bytes: number, scanCount: number): void {
+    if (bytes < this.#smallBytes) return;
+    const name = key.toString('latin1');
+    const existing = this.#big.get(name);
+    if (existing !== undefined) existing.scanCount += scanCount;
+    else if (bytes > this.#smallBytes) {
+      // The copy releases the reply that the key is a part of.
+      this.#big.set(name, { key: Buffer.from(key), bytes, scanCount });
+    }
+    if (this.#big.size > 2 * BIG_KEYS_MAX) this.#smallBytes = keepLargest(this.#big, BIG_KEYS_MAX);
+  }
+}
+
+function createUsage(): Usage {
+  return { keyCount: 0, bytes: 0 };
+}
+
+/** Deletes all but the `count` largest entries. Returns the size of the largest that was deleted, or 0. */
+function keepLargest(entries: Map<string, { readonly bytes: number }>, count: number): number {
+  const deleted = [...entries].toSorted(([, a], [, b]) => b.bytes - a.bytes).slice(count);
+  for (const [name] of deleted) entries.delete(name);
+  return deleted[0]?.[1].bytes ?? 0;
+}

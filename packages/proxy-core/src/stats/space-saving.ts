@@ -1,0 +1,113 @@
+import { Buffer } from 'node:buffer';
+import { NAME_BYTES_MAX, type StoredName } from './key-names.ts';
+
+const FNV_PRIME = 0x1_00_01_93;
+
+/** A name and the accesses counted for it. */
+export interface NameCount extends StoredName {
+  readonly reads: number;
+  readonly writes: number;
+}
+
+/** What a sample adds to a name's counters. */
+export interface Access {
+  /** The number of accesses that the sample stands for. */
+  weight: number;
+  isWrite: boolean;
+}
+
+/**
+ * Finds the most frequent names of a stream in fixed memory, without allocating. This is the weighted form of
+ * Space-Saving (Metwally, Agrawal and El Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data
+ * Streams", ICDT 2005): a new name replaces the one with the lowest count, and inherits that count. Every name with
+ * more than `1 / capacity` of the total weight is kept.
+ *
+ * One linear scan finds both the name and the minimum. That is cheap enough for a few thousand samples per second.
+ */
+export class SpaceSaving {
+  readonly #capacity: number;
+  #size = 0;
+  readonly #hashes: Int32Array;
+  /** Including the inherited part. */
+  readonly #counts: Float64Array;
+  /** Without the inherited part, so that a rare name never appears frequent. */
+  readonly #reads: Float64Array;
+  readonly #writes: Float64Array;
+  readonly #lengths: Uint32Array;
+  readonly #slots: Uint16Array;
+  /** The first `NAME_BYTES_MAX` bytes of each name. */
+  readonly #heads: Buffer;
+
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+    this.#hashes = new Int32Array(capacity);
+    this.#counts = new Float64Array(capacity);
+    this.#reads = new Float64Array(capacity);
+    this.#writes = new Float64Array(capacity);
+    this.#lengths = new Uint32Array(capacity);
+    this.#slots = new Uint16Array(capacity);
+    this.#heads = Buffer.alloc(capacity * NAME_BYTES_MAX);
+  }
+
+  /** Counts an access to the name `bytes[start, end)`. Long names are told apart by their head, length and slot. */
+  add(bytes: Uint8Array, start: number, end: number, slot: number, access: Access): void {
+    const length = end - start;
+    const headLength = Math.min(length, NAME_BYTES_MAX);
+    let hash = length ^ (slot << 16);
+    for (let i = 0; i < headLength; i++) hash = Math.imul(hash ^ bytes[start + i]!, FNV_PRIME);
+    const hashes = this.#hashes;
+    const counts = this.#counts;
+    const size = this.#size;
+    let lowest = 0;
+    let lowestCount = Infinity;
+    let index = 0;
+    for (; index < size; index++) {
+      if (hashes[index] === hash && this.#hasName(index, bytes, start, length, slot)) break;
+      if (counts[index]! >= lowestCount) continue;
+      lowest = index;
+      lowestCount = counts[index]!;
+    }
+    if (index === size) {
+      if (size === this.#capacity) index = lowest;
+      else counts[this.#size++] = 0;
+      hashes[index] = hash;
+      this.#lengths[index] = length;
+      this.#slots[index] = slot;
+      this.#reads[index] = 0;
+      this.#writes[index] = 0;
+      const at = index * NAME_BYTES_MAX;
+      for (let i = 0; i < headLength; i++) this.#heads[at + i] = bytes[start + i]!;
+    }
+    counts[index]! += access.weight;
+    (access.isWrite ? this.#writes : this.#reads)[index]! += access.weight;
+  }
+
+  clear(): void {
+    this.#size = 0;
+  }
+
+  // Cold path: runs for a report.
+  /** Returns the `count` most frequent names. Their heads are valid until the next `add`. */
+  list(count: number): readonly NameCount[] {
+    const getTotal = (index: number): number => this.#reads[index]! + this.#writes[index]!;
+    return Array.from({ length: this.#size }, (_, index) => index)
+      .toSorted((a, b) => getTotal(b) - getTotal(a))
+      .slice(0, count)
+      .map((index) => {
+        const length = this.#lengths[index]!;
+        const at = index * NAME_BYTES_MAX;
+        const head = this.#heads.subarray(at, at + Math.min(length, NAME_BYTES_MAX));
+        const [reads, writes] = [this.#reads[index]!, this.#writes[index]!];
+        return { head, length, slot: this.#slots[index]!, reads, writes };
+      });
+  }
+
+  #hasName(index: number, bytes: Uint8Array, start: number, length: number, slot: number): boolean {
+    if (this.#lengths[index] !== length || this.#slots[index] !== slot) return false;
+    const at = index * NAME_BYTES_MAX;
+    for (let i = Math.min(length, NAME_BYTES_MAX) - 1; i >= 0; i--) {
+      if (this.#heads[at + i] !== bytes[start + i]) return false;
+    }
+    return true;
+  }
+}
