@@ -142,6 +142,30 @@ describe('a running cluster', () => {
     }
   });
 
+  it('shows its hot keys, big keys and slow commands, with escaped names', async () => {
+    const key = 'hot:\u001B[2J';
+    const escaped = String.raw`hot:\x1b[2J`;
+    const cluster = new Cluster([{ host: '127.0.0.1', port: PORT }]);
+    // Samples expire, so the traffic lasts until the commands have ended.
+    await cluster.set(key, 'x'.repeat(100_000));
+    const timer = setInterval(() => void cluster.strlen(key).catch(() => 0), 20);
+    const busy = `local start = redis.call('TIME')
+      repeat local now = redis.call('TIME') until (now[1] - start[1]) * 1e6 + now[2] - start[2] > 11000`;
+    await cluster.eval(busy, 1, key);
+    const [hot, big, slow] = await Promise.all([
+      cli('hotkeys', 'demo', '--count', '100'),
+      cli('bigkeys', 'demo', '--sample', '60'),
+      cli('slowlog', 'demo', '--count', '100', '--json'),
+    ]).finally(() => clearInterval(timer));
+    await cluster.del(key);
+    cluster.disconnect();
+    for (const end of [hot, big, slow]) expect(end).toMatchObject({ code: 0, stderr: '' });
+    expect(hot.stdout).toContain(`\n"${escaped}" `);
+    expect(big.stdout).toMatch(/^"hot:\\x1b\[2J" +0 +string +1\d\d kB/m);
+    const { entries } = JSON.parse(slow.stdout) as { entries: { args: string[] }[] };
+    expect(entries.flatMap(({ args }) => args)).toContain(escaped);
+  });
+
   it('is shown by status', async () => {
     const json = await cli('status', '--json');
     expect(json).toMatchObject({ code: 0, stderr: '' });

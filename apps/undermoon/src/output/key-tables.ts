@@ -2,7 +2,6 @@
 import type { KeyStats, SlowLogEntry } from '@undermoon/admin';
 import type { AccessRates, KeyMemory, KeyUsage } from '@undermoon/cluster-meta';
 
-import { formatBytes } from './rebalance-plan.ts';
 import { formatTable } from './status-table.ts';
 
 const RATE_HEADS = ['READS/S', 'WRITES/S', 'SHARE'];
@@ -105,6 +104,11 @@ function formatPrefix(prefix: string): string {
 
 function formatNumber(value: number): string {
   return value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 });
+}
+
+function formatBytes(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  return `${formatNumber(bytes / 1000 ** power)} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
 }
 
 function formatShare(part: number, total: number): string {

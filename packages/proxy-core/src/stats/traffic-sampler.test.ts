@@ -7,8 +7,9 @@ const TICK_MS = 100;
 
 /** Drives a sampler as an event loop does, with a seeded random source and simulated time. */
 function createLoop(seed: number, budget = BUDGET) {
-  const random = seededRandom(seed);
-  const sampler = new TrafficSampler(budget, () => random.float(), 0);
+  const source = seededRandom(seed);
+  const random = (): number => source.int(2 ** 32) / 2 ** 32;
+  const sampler = new TrafficSampler(budget, random, 0);
   let nowMs = 0;
   let number = 0;
   /** Returns the number of samples. `getKey` receives the sequence number of each sampled command. */
@@ -50,7 +51,7 @@ test.each([2000, 5000, 500_000])(
     for (const seed of [1, 2, 3]) {
       const { random, run, report } = createLoop(seed);
       run(1_000_000, 1, (number) => `old:${number % 10}`);
-      run(perSecond, 10, () => `key:${findZipfRank(random.float())}`);
+      run(perSecond, 10, () => `key:${findZipfRank(random())}`);
       const top = report().hotKeys.slice(0, 10);
       expect(top.filter(({ key }) => /^key:\d$/.test(key)).length).toBeGreaterThanOrEqual(9);
     }
