@@ -1,8 +1,10 @@
 import { SLOT_COUNT } from '@undermoon/slots';
 import { RecentTraffic } from './recent-traffic.ts';
 
-/** The interval adapts this often, and as soon as the budget for this time is spent. */
+/** The interval adapts this often, and as soon as the budget for a second is spent. */
 const ADAPT_MS = 1000;
+/** While commands are skipped, it adapts sooner. After a burst, a long interval would make a few samples weigh too much. */
+const ADAPT_SKIPPING_MS = 300;
 /** The event loop's time advances in ticks, so a burst may seem to take no time at all. */
 const ELAPSED_MS_MIN = 50;
 /** Keeps the countdown within the small integers of V8. */
@@ -59,7 +61,8 @@ export class TrafficSampler {
   /** Lets old traffic expire, and samples more often once a burst is over. */
   tick(nowMs: number): void {
     this.recent.advance(nowMs);
-    if (this.#samplesPerSecond > 0 && nowMs - this.#adaptedMs >= ADAPT_MS) this.#adapt(nowMs);
+    const dueMs = this.#adaptedMs + (this.#interval > 1 ? ADAPT_SKIPPING_MS : ADAPT_MS);
+    if (this.#samplesPerSecond > 0 && nowMs >= dueMs) this.#adapt(nowMs);
   }
 
   #adapt(nowMs: number): void {
