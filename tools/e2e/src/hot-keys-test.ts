@@ -7,7 +7,8 @@ import { numberArgument, parseToolArguments } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { startTestCluster } from './test-cluster.ts';
 
-const USAGE = 'usage: hot-keys-test [--threads N] [RATE...]   (default rates: 3000 30000 per second)';
+const USAGE =
+  'usage: hot-keys-test [--threads N] [RATE...]   (default rates: 3000 30000 per second)';
 const KEY_COUNT = 1_000_000;
 const EXPONENT = 0.99;
 const DURATION_MS = 10_000;

@@ -35,7 +35,11 @@ export function formatHotKeys(stats: Omit<KeyStats, 'memory'>): string {
     ],
     [
       ['PREFIX', 'DB', ...RATE_HEADS],
-      stats.prefixes.map((row) => [formatPrefix(row.prefix), `${row.database}`, ...formatRates(row)]),
+      stats.prefixes.map((row) => [
+        formatPrefix(row.prefix),
+        `${row.database}`,
+        ...formatRates(row),
+      ]),
     ],
     [['USER', ...RATE_HEADS], stats.users.map((row) => [row.user, ...formatRates(row)])],
   ]);
@@ -66,7 +70,11 @@ export function formatBigKeys(memory: KeyMemory): string {
     ],
     [
       ['PREFIX', 'DB', ...USAGE_HEADS],
-      memory.prefixes.map((row) => [formatPrefix(row.prefix), `${row.database}`, ...formatUsage(row)]),
+      memory.prefixes.map((row) => [
+        formatPrefix(row.prefix),
+        `${row.database}`,
+        ...formatUsage(row),
+      ]),
     ],
     [
       ['KEY PATTERNS OF USER', ...USAGE_HEADS],

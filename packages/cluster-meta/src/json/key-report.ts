@@ -122,9 +122,9 @@ const NAME = scalar(
 );
 const SLOT = scalar((value) => parseIndex(value, SLOT_COUNT), 'a slot');
 const HEAT = scalar((value): readonly [number, number] | null => {
-  const [first, second]: readonly unknown[] = Array.isArray(value) ? value : [];
-  const bucket = parseIndex(first, HEAT_BUCKET_COUNT);
-  return bucket === null ? null : [bucket, NUMBER.read(second)];
+  const pair: readonly unknown[] = Array.isArray(value) ? value : [];
+  const bucket = parseIndex(pair[0], HEAT_BUCKET_COUNT);
+  return bucket === null ? null : [bucket, NUMBER.read(pair[1])];
 }, 'a bucket and its rate');
 
 const RATES = {

@@ -19,7 +19,9 @@ export function redactArguments(args: readonly Uint8Array[]): readonly Uint8Arra
     case 'hello':
       return redact((index) => readName(index - 1) === 'auth' || readName(index - 2) === 'auth');
     case 'migrate':
-      return redact((index) => /^auth2?$/.test(readName(index - 1)) || readName(index - 2) === 'auth2');
+      return redact(
+        (index) => /^auth2?$/.test(readName(index - 1)) || readName(index - 2) === 'auth2',
+      );
     case 'acl':
       return /^(?:setuser|dryrun)$/.test(readName(1)) ? redact((index) => index > 1) : args;
     case 'config':

@@ -96,7 +96,10 @@ async function scanMasters(
 }
 
 /** Sends a request to every event loop, and resolves to the merged response. */
-export function queryLoops(options: ProxyControlOptions, request: LoopRequest): Promise<LoopResponse> {
+export function queryLoops(
+  options: ProxyControlOptions,
+  request: LoopRequest,
+): Promise<LoopResponse> {
   return new Promise((resolve) => {
     if (options.queryLoops === undefined) resolve(EMPTY_RESPONSE);
     else options.queryLoops(request, resolve);

@@ -1,6 +1,11 @@
 import { Buffer } from 'node:buffer';
 import { hash, randomBytes } from 'node:crypto';
-import { EPOCH_ZERO, type KeyReport, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
+import {
+  EPOCH_ZERO,
+  type KeyReport,
+  type NodeAddress,
+  type ReplEntry,
+} from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import type { Outcome } from '@undermoon/runtime';
 import { EMPTY_TABLE, getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';

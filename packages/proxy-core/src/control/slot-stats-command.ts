@@ -6,9 +6,7 @@ import { decodeArg } from './command-args.ts';
 import type { ControlState } from './control-state.ts';
 import { queryLoops } from './key-stats-command.ts';
 
-const SYNTAX = errorReply(
-  'ERR expected UMCTL SLOTSTATS TRAFFIC, or MEMORY <master> <cursor>',
-);
+const SYNTAX = errorReply('ERR expected UMCTL SLOTSTATS TRAFFIC, or MEMORY <master> <cursor>');
 const NOT_SAMPLING = errorReply('ERR sampling is disabled; set key_samples_per_second above 0');
 
 /** Handles `UMCTL SLOTSTATS TRAFFIC` and `UMCTL SLOTSTATS MEMORY master cursor`. Never rejects. */

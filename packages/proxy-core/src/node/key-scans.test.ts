@@ -25,7 +25,10 @@ function createScans() {
     measure: async (_, keys) =>
       ok(keys.map((key) => ({ key, bytes: SIZES[String(key)]!, type: Buffer.from('string') }))),
   };
-  const scans = new KeyScans(scanner as MemoryScanner, { ...systemClock, monotonicMs: () => nowMs });
+  const scans = new KeyScans(scanner as MemoryScanner, {
+    ...systemClock,
+    monotonicMs: () => nowMs,
+  });
   const start = (durationMs: number, sampled: readonly string[] = []) => {
     const candidates = sampled.map((name) => Buffer.from(name));
     return scans.scan(MASTER, durationMs, candidates, new MemoryTally(1, []));

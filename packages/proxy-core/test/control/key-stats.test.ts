@@ -11,10 +11,7 @@ import { connectAsAdmin, createProxyServer } from '../program-proxy.ts';
 
 /** While time stands still, no sample expires, and a rate per second equals the number of accesses. */
 const FROZEN = { clock: { ...systemClock, monotonicMs: () => 0 }, pausesWhenBusy: false };
-const USERS = [
-  createUser('app', 'on >pw ~app:* +@all'),
-  createUser('admin', 'on >pw ~* &* +@all'),
-];
+const USERS = [createUser('app', 'on >pw ~app:* +@all'), createUser('admin', 'on >pw ~* &* +@all')];
 
 async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer> {
   const addresses = { address: '127.0.0.1:0', standaloneAddress: '127.0.0.1:0' };
@@ -49,8 +46,14 @@ test('counts each access once across proxies, by key, prefix, slot and user', as
   await using second = await startRedis();
   const [low, high] = [await startProxy(FROZEN), await startProxy(FROZEN)];
   const users = USERS;
-  await setCluster(low, [[first.address, '0-8191']], { users, peers: [[high.address, '8192-16383']] });
-  await setCluster(high, [[second.address, '8192-16383']], { users, peers: [[low.address, '0-8191']] });
+  await setCluster(low, [[first.address, '0-8191']], {
+    users,
+    peers: [[high.address, '8192-16383']],
+  });
+  await setCluster(high, [[second.address, '8192-16383']], {
+    users,
+    peers: [[low.address, '0-8191']],
+  });
   // The tag b is in the low half, and the tag a in the high half.
   await using standalone = await RawClient.connect(low.standaloneAddress ?? '');
   await run(standalone, 'AUTH app pw', 'SET app:{a} 1', 'MGET app:{a} app:{b}', 'GET denied');
