@@ -111,10 +111,7 @@ function handleSync(
     case 'receivers':
       return countReceivers(context, request);
     case 'pause':
-      clients.pause({
-        isForAll: request.isForAll,
-        untilMs: clock.monotonicMs() + request.forMs,
-      });
+      clients.pause({ isForAll: request.isForAll, untilMs: clock.monotonicMs() + request.forMs });
       break;
     case 'end':
       clients.find(request.client)?.endAfterReplies();

@@ -41,6 +41,7 @@ import { PubsubHub, getPubsubOptions } from '../commands/pubsub/pubsub-hub.ts';
 import { DiscoveredCommands } from '../dispatch/discovered-commands.ts';
 import { applyGrant, closeExpired } from '../commands/local/grant-login.ts';
 import { LoopClients } from '../commands/local/client-directory.ts';
+import { FormerKeys } from './former-keys.ts';
 import { ParkedClients } from './parked-clients.ts';
 import { LoopRequestHandler } from './loop-request-handler.ts';
 import { LoopCompression } from './loop-compression.ts';
@@ -115,9 +116,8 @@ export class ServingLoop {
   );
   readonly #observer: LoopObserver | undefined;
   readonly #timer: NodeJS.Timeout;
+  readonly #formerKeys = new FormerKeys();
   #acceptedCount = 0;
-  /** The cluster that was served last, or `undefined` before the first. */
-  #cluster: ClusterName | null | undefined;
   #cancelMetadataWait: CancelTimer | null = null;
 
   constructor(parts: ServingLoopParts) {
@@ -295,7 +295,7 @@ export class ServingLoop {
   useTable(table: RoutingTable): void {
     const { clock, loop, admin } = this.#contexts.cluster;
     this.#disconnectFormerClients(getServedCluster(table));
-    this.#forgetFormerKeys(getServedCluster(table));
+    this.#formerKeys.onCluster(getServedCluster(table), this.#contexts.cluster);
     this.#cancelMetadataWait?.();
     loop.arriving =
       table.shared.length === 0
@@ -333,17 +333,6 @@ export class ServingLoop {
       if (next === null) client.endAfterReplies();
       else client.destroy();
     }
-  }
-
-  /** Keeps the key names and arguments of one cluster from the users of the next. */
-  #forgetFormerKeys(next: ClusterName | null): void {
-    const served = this.#cluster;
-    this.#cluster = served === undefined ? (next ?? undefined) : next;
-    if (served === undefined || served === next) return;
-    const { sampler, slowLog, denialLog, loop } = this.#contexts.cluster;
-    sampler.recent.clear(loop.nowMs);
-    slowLog.clear();
-    denialLog.clear();
   }
 
   /**

@@ -1,0 +1,18 @@
+import type { ClusterName } from '@undermoon/cluster-meta';
+import type { ProxyContext } from '../request/proxy-context.ts';
+
+/** Keeps the key names and arguments that an event loop has recorded in one cluster from the users of the next. */
+export class FormerKeys {
+  /** The cluster that was served last, or `undefined` before the first. */
+  #cluster: ClusterName | null | undefined;
+
+  /** Must be called for each routing table, with the cluster that it serves. */
+  onCluster(next: ClusterName | null, { sampler, slowLog, denialLog, loop }: ProxyContext): void {
+    const served = this.#cluster;
+    this.#cluster = served === undefined ? (next ?? undefined) : next;
+    if (served === undefined || served === next) return;
+    sampler.recent.clear(loop.nowMs);
+    slowLog.clear();
+    denialLog.clear();
+  }
+}
