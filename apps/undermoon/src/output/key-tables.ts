@@ -3,6 +3,7 @@ import type { KeyStats, SlowLogEntry } from '@undermoon/admin';
 import type { AccessRates, KeyMemory, KeyUsage } from '@undermoon/cluster-meta';
 
 import { formatTable } from './status-table.ts';
+import { formatBytes, formatCount, formatDuration } from './units.ts';
 
 const RATE_HEADS = ['READS/S', 'WRITES/S', 'SHARE'];
 const USAGE_HEADS = ['KEYS', 'MEMORY', 'SHARE'];
@@ -13,14 +14,14 @@ const COMMAND_LENGTH_MAX = 100;
 export function formatHotKeys(stats: Omit<KeyStats, 'memory'>): string {
   const total = stats.readsPerSecond + stats.writesPerSecond;
   const formatRates = ({ readsPerSecond, writesPerSecond }: AccessRates): string[] => [
-    formatNumber(readsPerSecond),
-    formatNumber(writesPerSecond),
+    formatCount(readsPerSecond),
+    formatCount(writesPerSecond),
     formatShare(readsPerSecond + writesPerSecond, total),
   ];
   const summary =
     total === 0
       ? 'no key accesses in the last 10 seconds'
-      : `${formatNumber(stats.readsPerSecond)} reads/s and ${formatNumber(stats.writesPerSecond)} writes/s in the last 10 seconds (estimated from samples)`;
+      : `${formatCount(stats.readsPerSecond)} reads/s and ${formatCount(stats.writesPerSecond)} writes/s in the last 10 seconds (estimated from samples)`;
   const warning = 'warning  the traffic of proxies with key_samples_per_second = 0 is missing';
   return joinSections(stats.isSampling ? summary : `${summary}\n${warning}`, [
     [
@@ -49,11 +50,11 @@ export function formatHotKeys(stats: Omit<KeyStats, 'memory'>): string {
 export function formatBigKeys(memory: KeyMemory): string {
   const { keyCount, scannedKeys, bytes: total } = memory;
   const formatUsage = (usage: KeyUsage): string[] => [
-    formatNumber(usage.keyCount),
+    formatCount(usage.keyCount),
     formatBytes(usage.bytes),
     formatShare(usage.bytes, total),
   ];
-  const summary = `${formatNumber(keyCount)} keys use about ${formatBytes(total)}`;
+  const summary = `${formatCount(keyCount)} keys use about ${formatBytes(total)}`;
   const caveat =
     `scanned ${formatShare(scannedKeys, keyCount)} of them, so sizes are extrapolated and big keys may be missing. ` +
     'Run the command again to continue, or increase --sample';
@@ -90,7 +91,7 @@ export function formatSlowLog(entries: readonly SlowLogEntry[]): string {
     const command = args.map((arg) => (/^[^ \\']+$/.test(arg) ? arg : `"${arg}"`)).join(' ');
     return [
       new Date(atMs).toISOString().replace('.000', ''),
-      `${(durationUs / 1000).toFixed(1)} ms`,
+      formatDuration(durationUs / 1000),
       proxy,
       clientName === '' ? client : `${client} (${clientName})`,
       command.length > COMMAND_LENGTH_MAX ? `${command.slice(0, COMMAND_LENGTH_MAX)}...` : command,
@@ -108,15 +109,6 @@ function joinSections(summary: string, tables: readonly Table[]): string {
 
 function formatPrefix(prefix: string): string {
   return prefix === '' ? '(none)' : `"${prefix}"`;
-}
-
-function formatNumber(value: number): string {
-  return value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 });
-}
-
-function formatBytes(bytes: number): string {
-  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
-  return `${formatNumber(bytes / 1000 ** power)} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
 }
 
 function formatShare(part: number, total: number): string {
