@@ -1,4 +1,5 @@
 import type { BrokerOptions } from '@undermoon/broker-core';
+import { createConsole } from '@undermoon/console';
 import { toSecretSource, toTlsOptions, type SettingValues } from '@undermoon/settings';
 
 import type { BROKER_SETTINGS } from './settings.ts';
@@ -11,6 +12,7 @@ export function toBrokerOptions(values: BrokerSettings): BrokerOptions {
   return {
     address: values.address,
     metricsAddress: values.metrics_address,
+    console: values.console ? createConsole() : null,
     token: toSecretSource(values, 'token'),
     controlPassword: toSecretSource(values, 'control_password'),
     allowUnauthenticatedControl: values.allow_unauthenticated_control,

@@ -17,6 +17,12 @@ const OWN_SETTINGS = {
     isListener: true,
     doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS.',
   },
+  console: {
+    type: 'bool',
+    group: 'Addresses',
+    default: true,
+    doc: 'Serve the web console at `/` of `address`. It uses the same tokens as the API.',
+  },
   replica_addresses: {
     type: 'list',
     group: 'Addresses',

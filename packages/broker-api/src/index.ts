@@ -187,3 +187,11 @@ export type {
   SlotLoad,
   SlotMove,
 } from './payloads/rebalance.ts';
+export { CONSOLE_TIME_HEADER } from './console.ts';
+export type {
+  BrokerConsole,
+  ConsoleHost,
+  ConsoleRequest,
+  ConsoleResponse,
+  ConsoleRoute,
+} from './console.ts';

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { openApiDocument, type MetaSnapshot } from '@undermoon/broker-api';
+import { openApiDocument, type BrokerConsole, type MetaSnapshot } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
 import type { FastifyInstance } from 'fastify';
@@ -12,6 +12,7 @@ import { resolveOptions, type BrokerOptions, type ResolvedBrokerOptions } from '
 import { AuditLog } from './store/audit-log.ts';
 import { DocumentCache } from './store/document-cache.ts';
 import { JsonDocument } from './store/document.ts';
+import { isAuthenticating } from './http/access-policy.ts';
 import { createHttpServer } from './http/http-server.ts';
 import { Forwarding } from './http/forward-to-leader.ts';
 import { createInProcessClient } from './http/in-process-client.ts';
@@ -91,6 +92,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   readonly #options: ResolvedBrokerOptions;
   readonly #mount: Mount;
   #client: BrokerClient | null = null;
+  #console: BrokerConsole | null = null;
   #hasPort = false;
   #isStarted = false;
   #running: Components | null = null;
@@ -162,6 +164,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       if (this.#stopping !== null) {
         throw new BrokerError('NOT_RUNNING', 'the broker was stopped during startup');
       }
+      this.#startConsole(running);
     } catch (error) {
       await this.#stop(running);
       throw error;
@@ -173,6 +176,24 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const epoch = running.runner.state.globalEpoch;
     logger.info(hasPort ? { address: this.address, epoch } : { epoch }, 'broker ready');
     return this;
+  }
+
+  #startConsole({ runner, replicator }: Components): void {
+    const { controlPassword, tlsOptions: tls, logger, clock } = this.#options;
+    this.#options.console?.start({
+      client: this.client,
+      isAuthenticating: isAuthenticating(this.#options),
+      controlPassword,
+      tls,
+      logger,
+      clock,
+      state: () => runner.state,
+      getRole: () => {
+        if (!runner.isWriter) return 'follower';
+        return replicator.isStandby ? 'standby' : 'active';
+      },
+    });
+    this.#console = this.#options.console;
   }
 
   #checkReachable(): void {
@@ -248,6 +269,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const { app, runner, replicator, metrics, audit, forwarding, recovery } = running;
     replicator.stop();
     recovery.stop();
+    this.#console?.stop();
     await Promise.all([this.#mount.close(), app.close()]);
     await runner.drain();
     await metrics.stop();
@@ -354,6 +376,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       metrics,
       audit,
       apiDocument: new JsonDocument({ ...openApiDocument(), servers }),
+      handler: this.handler,
       applyContext,
       onMutation,
       getAdvertisedUrl: () => this.#advertisedUrl,

@@ -3,6 +3,7 @@ import {
   API_PREFIX,
   BROKER_ROUTES,
   type BrokerMethod,
+  type BrokerRoute,
   type MetaSnapshot,
   type RouteAccess,
 } from '@undermoon/broker-api';
@@ -57,8 +58,8 @@ export interface CustomRoute {
 }
 
 /** Validates the route paths. Throws INVALID_OPTION naming the invalid route. */
-export function checkCustomRoutes(routes: readonly CustomRoute[]): readonly CustomRoute[] {
-  const taken = new Set(Object.values(BROKER_ROUTES).map(({ method, path }) => key(method, path)));
+export function checkCustomRoutes(routes: readonly CustomRoute[], consoleRoutes: readonly BrokerRoute[]): readonly CustomRoute[] {
+  const taken = new Set([...Object.values(BROKER_ROUTES), ...consoleRoutes].map(({ method, path }) => key(method, path)));
   for (const [index, route] of routes.entries()) {
     checkOptionNames(
       route,

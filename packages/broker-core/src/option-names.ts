@@ -52,6 +52,7 @@ export const OPTION_NAMES = {
   relayStatus: 0,
   scaleSyncTimeoutMs: 0,
   routes: 0,
+  console: 0,
   logger: 0,
   clock: 0,
   token: 0,

@@ -1,4 +1,4 @@
-import { BROKER_ADDRESS_FORMS, parseBrokerAddress } from '@undermoon/broker-api';
+import { BROKER_ADDRESS_FORMS, parseBrokerAddress, type BrokerConsole } from '@undermoon/broker-api';
 import { redactUrl } from '@undermoon/broker-api/client';
 import {
   DEFAULT_CLUSTER_CONFIG,
@@ -186,6 +186,8 @@ export interface BrokerOptions extends SecurityOptions {
 
   /** Additional HTTP routes supplied by the embedding application. */
   readonly routes?: readonly CustomRoute[];
+  /** The web console, from `createConsole` of `@undermoon/console`. Each broker needs its own. Defaults to none. */
+  readonly console?: BrokerConsole | null;
 
   /** Defaults to no logging. */
   readonly logger?: Logger;
@@ -287,7 +289,8 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
       options.scaleSyncTimeoutMs ?? 25_000,
       0,
     ),
-    routes: checkCustomRoutes(options.routes ?? []),
+    routes: checkCustomRoutes(options.routes ?? [], options.console?.routes ?? []),
+    console: options.console ?? null,
     logger,
     clock,
   };

@@ -34,6 +34,7 @@ export interface ResolvedSecurityOptions {
   readonly controlPassword: Secret | null;
   readonly allowUnauthenticatedControl: boolean;
   readonly tls: TlsContext;
+  readonly tlsOptions: TlsOptions | undefined;
 }
 
 /** Loads the files and applies protected mode. Throws INVALID_OPTION with the fix in its message. */
@@ -76,6 +77,7 @@ export function resolveSecurityOptions(
       authorize,
       allowUnauthenticatedControl,
       tls,
+      tlsOptions: options.tls,
     };
   } catch (cause) {
     if (!(cause instanceof Error)) throw cause;

@@ -85,6 +85,8 @@ export function formatReadyMessage(
   const scheme = (info.connect?.caFile ?? null) === null ? 'redis' : 'rediss';
   // Not the victim's, so that its clients stay connected during the suggested failover.
   const standalone = info.proxies.find(({ address }) => address === members[1])?.standaloneAddress;
+  const tokenFile = info.connect?.brokerTokenFile;
+  const login = tokenFile === undefined ? 'open it in a browser' : `log in with the token in ${tokenFile}`;
   const lines = [
     `Cluster ${info.cluster} is ready (started in ${(info.startedInMs / 1000).toFixed(1)} s).`,
     '',
@@ -93,6 +95,7 @@ export function formatReadyMessage(
     `  proxies       ${members.join(' ')}`,
     ...(spares.length === 0 ? [] : [`  spare         ${spares.join(' ')}`]),
     `  broker        ${info.broker}`,
+    `  console       ${info.broker}/ (${login})`,
     `  coordinators  ${info.coordinators.map(({ address }) => address).join(' ')}`,
     `  metrics       ${info.broker}/api/v3/prometheus/targets (service discovery for Prometheus)`,
     `  servers       ${info.engine}`,

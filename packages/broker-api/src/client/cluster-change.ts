@@ -3,7 +3,7 @@ import { addNodesToJson, addNodesUpToToJson } from '../payloads/scale.ts';
 /** A change to a cluster's nodes or slots, for `BrokerClient.previewChange`. */
 export type ClusterChange =
   | {
-      readonly kind: 'addNodes' | 'addNodesUpTo';
+      readonly kind: 'createCluster' | 'addNodes' | 'addNodesUpTo';
       readonly name: string;
       readonly nodeNumber: number;
     }
@@ -26,6 +26,7 @@ interface ChangeInput {
 export function buildChangeInput(change: ClusterChange): ChangeInput {
   const { name } = change;
   switch (change.kind) {
+    case 'createCluster':
     case 'addNodes':
       return { params: { name }, body: addNodesToJson(change) };
     case 'addNodesUpTo':

@@ -188,6 +188,8 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
   createCluster: {
     tag: 'clusters',
     summary: 'Creates a cluster from free proxies.',
+    query: dryRunSchema,
+    response: planOrEmpty,
     body: addNodesSchema,
     codes: [
       'ONE_CLUSTER_ALREADY_EXISTED',

@@ -16,17 +16,20 @@ import {
   isAuthenticating,
   type AccessRequest,
   type Caller,
+  type Sender,
 } from './access-policy.ts';
 import type { ConnectionLimit } from './connection-limit.ts';
 import { identifyCaller } from './identify-caller.ts';
-import { isInProcess } from './in-process-client.ts';
+import { findDelegatingSender, isInProcess } from './in-process-client.ts';
 import { isMounted } from './mount.ts';
-import { getPeerAddress } from './request-origin.ts';
+import { getPeerAddress, getRemoteAddress } from './request-origin.ts';
 import type { ServerContext } from './route-definition.ts';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
     readonly access?: RouteAccess;
+    /** With a shared storage, the request is forwarded to the leader even if it is a read. */
+    readonly needsLeader?: boolean;
   }
 }
 
@@ -68,23 +71,37 @@ export function addAccessHook(
  * Returns the sender of a request. It is authorized again on each call, because its token may have been revoked while
  * the request was in progress. Throws UNAUTHORIZED or FORBIDDEN.
  */
-export function getCaller({ options, runner }: ServerContext, request: FastifyRequest): Caller {
-  const { method, headers, raw } = request;
-  const entry = getEntry(request);
+export function getCaller(context: ServerContext, request: FastifyRequest): Caller {
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the router produces both objects for every request
   const { params, query } = request as Pick<AccessRequest, 'params' | 'query'>;
-  return authorize(options, runner.state, {
-    method,
-    headers,
-    params,
-    query,
-    route: getAccess(request),
-    entry,
-    // A Unix socket has no address, and no browser can reach it directly.
-    host:
-      entry === 'listener' ? options.host : (raw.socket.localAddress ?? '').replace(/^::ffff:/, ''),
-    identity: identities.get(request) ?? null,
-  });
+  const call = { method: request.method, params, query, route: getAccess(request) };
+  return authorizeSender(context, getSender(context, request), call);
+}
+
+/** Checks that a sender may make a call. Throws UNAUTHORIZED or FORBIDDEN. */
+export function authorizeSender(
+  { options, runner }: ServerContext,
+  { headers, entry, host, identity }: Sender,
+  call: Omit<AccessRequest, keyof Sender>,
+): Caller {
+  return authorize(options, runner.state, { ...call, headers, entry, host, identity });
+}
+
+/** Returns the credentials of a request. If the console makes it for a user, they are those of that user. */
+export function getSender({ options }: ServerContext, request: FastifyRequest): Sender {
+  const { headers, raw } = request;
+  const entry = getEntry(request);
+  return (
+    findDelegatingSender(raw.socket) ?? {
+      headers,
+      entry,
+      // A Unix socket has no address, and no browser can reach it directly.
+      host:
+        entry === 'listener' ? options.host : (raw.socket.localAddress ?? '').replace(/^::ffff:/, ''),
+      identity: identities.get(request) ?? null,
+      remoteAddress: getRemoteAddress(request),
+    }
+  );
 }
 
 /** Runs the application's `authorize` callback if the request needs it, and keeps the result for `getCaller`. */

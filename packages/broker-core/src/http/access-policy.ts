@@ -40,6 +40,12 @@ export interface AccessRequest {
   readonly identity: Caller | null;
 }
 
+/** The part of a request that identifies its sender. */
+export interface Sender extends Pick<AccessRequest, 'headers' | 'entry' | 'host' | 'identity'> {
+  /** The address in the audit log. */
+  readonly remoteAddress: string;
+}
+
 const BOOTSTRAP: Caller = { actor: 'bootstrap', role: 'admin', clusters: null };
 const APPLICATION: Caller = { actor: 'application', role: 'admin', clusters: null };
 /** On a broker without a token, nothing distinguishes an administrator from other callers. */

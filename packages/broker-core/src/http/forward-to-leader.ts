@@ -1,5 +1,6 @@
 import {
   BROKER_ROUTES,
+  CONSOLE_TIME_HEADER,
   errorBodySchema,
   MASS_FAILURE_HEADER,
   parsePayloadText,
@@ -44,6 +45,7 @@ const FORWARDED_REQUEST_HEADERS = [
   'accept',
   'accept-encoding',
   'authorization',
+  'if-none-match',
   'user-agent',
   // The leader tracks the active coordinators and which of them have suspended reporting.
   REPORTER_HEADER,
@@ -61,6 +63,9 @@ const FORWARDED_RESPONSE_HEADERS = [
   'vary',
   'etag',
   'www-authenticate',
+  'cache-control',
+  'x-content-type-options',
+  CONSOLE_TIME_HEADER,
 ];
 
 /**
@@ -247,6 +252,8 @@ function isDocumentForProxies({ headers, routeOptions }: FastifyRequest): boolea
 
 function classifyAccess(request: FastifyRequest): Access {
   const path = request.routeOptions.url ?? '';
+  const { needsLeader } = request.routeOptions.config;
+  if (needsLeader !== undefined) return needsLeader ? 'write' : 'local';
   if (LOCAL_PATHS.has(path)) return 'local';
   if (!path.startsWith('/api/')) return 'local';
   if (request.method !== 'GET' && request.method !== 'HEAD') return 'write';
@@ -255,6 +262,7 @@ function classifyAccess(request: FastifyRequest): Access {
 
 function getMethod(request: FastifyRequest): BrokerMethod {
   const { method } = request;
+  if (method === 'HEAD') return 'GET';
   if (method === 'GET' || method === 'PUT' || method === 'PATCH' || method === 'DELETE')
     return method;
   return 'POST';

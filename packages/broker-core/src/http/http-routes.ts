@@ -1,5 +1,6 @@
 import {
   addNodesSchema,
+  dryRunSchema,
   addProxySchema,
   brokerConfigSchema,
   brokerConfigToJson,
@@ -71,7 +72,7 @@ import {
   type RouteReply,
   type RouteDefinition,
 } from './route-definition.ts';
-import { SCALE_ROUTES } from './scale-routes.ts';
+import { preview, SCALE_ROUTES } from './scale-routes.ts';
 import { TOKEN_ROUTES } from './token-routes.ts';
 import { checkUsers, USER_ROUTES } from './user-routes.ts';
 
@@ -151,6 +152,7 @@ async function restoreMetadata(context: RouteContext, call: RouteCall): Promise<
   if (ignored.length > 0) {
     context.options.logger.warn({ tokenNames: ignored }, 'tokens in the dump were not restored');
   }
+  if (isStandby) context.replicator.recordPush();
   // A standby must not raise its epoch above the primary's.
   if (!isStandby && events.length > 0) await context.recovery.afterRestore();
   return EMPTY;
@@ -173,7 +175,9 @@ function cluster({ runner, cache }: RouteContext, call: RouteCall): RouteReply {
 
 function createCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {
   const name = parseNameParam(call);
-  return mutate(context, { kind: 'create-cluster', name, ...parseBody(call, addNodesSchema) });
+  const command = { kind: 'create-cluster', name, ...parseBody(call, addNodesSchema) } as const;
+  const { isDryRun } = parseQuery(call, dryRunSchema);
+  return isDryRun ? preview(context, name, [command]) : mutate(context, command);
 }
 
 function deleteCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {

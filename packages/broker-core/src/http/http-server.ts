@@ -9,9 +9,11 @@ import { addApiPage } from './api-page.ts';
 import { handleUnknownRoute, stripQuery, routedUrl } from './api-paths.ts';
 import { ConnectionLimit } from './connection-limit.ts';
 import { addEventsRoute } from './events-route.ts';
+import { addConsoleRoute } from './console-routes.ts';
 import { handleClientError, toApiError, sendError } from './http-errors.ts';
 import { HIDDEN_CONFLICTS, ROUTES } from './http-routes.ts';
 import { addBodyReplay } from './mount.ts';
+import { decodeBody, withoutIdleTimeout } from './request-helpers.ts';
 import { getOrigin, getRequestId } from './request-origin.ts';
 import type { ServerContext, RouteDefinition, RouteReply } from './route-definition.ts';
 import { sendReply } from './send-reply.ts';
@@ -54,6 +56,7 @@ export function createHttpServer(context: ServerContext, hub: WatchHub): Fastify
   for (const row of ROUTES) addRoute(app, context, row);
   for (const route of options.routes) addCustomRoute(app, context, route);
   addEventsRoute(app, context, hub);
+  for (const route of options.console?.routes ?? []) addConsoleRoute(app, context, route);
   addWatchRoute(app, {
     hub,
     authorize: (request) => void getCaller(context, request),
@@ -104,20 +107,12 @@ function addRoute(app: FastifyInstance, context: ServerContext, row: RouteDefini
       const { params, query } = request;
       const body = row.body === undefined ? undefined : decodeBody(request);
       const { socket } = request.raw;
-      const { timeout = 0 } = socket;
       const isAbandoned = (): boolean => socket.destroyed;
       const call = { params, query, body, isAdmin: caller.role === 'admin', isAbandoned };
-      const handle = async (): Promise<RouteReply> => {
-        if (row.isLongRunning !== true) return row.handle(perRequest, call);
-        socket.setTimeout(0);
-        try {
-          return await row.handle(perRequest, call);
-        } finally {
-          socket.setTimeout(timeout);
-        }
-      };
+      const handle = (): RouteReply | Promise<RouteReply> => row.handle(perRequest, call);
       try {
-        return await sendReply(request, reply, await handle());
+        const result = row.isLongRunning === true ? withoutIdleTimeout(request, handle) : handle();
+        return await sendReply(request, reply, await result);
       } catch (error) {
         const isConflict = error instanceof BrokerError && error.code === 'ROLES_DIFFER';
         if (!isConflict || caller.clusters === null) throw error;
@@ -151,25 +146,6 @@ function addCustomRoute(app: FastifyInstance, context: ServerContext, route: Cus
       return reply.type('application/json').send(Buffer.from(JSON.stringify(json)));
     },
   });
-}
-
-// As in undermoon 0.6.2, the content type is optional but must be JSON if present.
-function decodeBody(request: FastifyRequest): unknown {
-  const type = request.headers['content-type'];
-  if (type !== undefined && !/^\s*application\/json\s*(;|$)/i.test(type)) {
-    throw new BrokerError('UNSUPPORTED_MEDIA_TYPE', 'content-type: expected application/json');
-  }
-  const bytes = request.body;
-  if (!Buffer.isBuffer(bytes) || bytes.length === 0) {
-    throw new BrokerError('INVALID_BODY', 'body: expected JSON, got an empty body', { field: '' });
-  }
-  try {
-    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) as unknown;
-  } catch (cause) {
-    const isMalformed = cause instanceof SyntaxError || cause instanceof TypeError;
-    if (!isMalformed) throw cause;
-    throw new BrokerError('INVALID_BODY', 'body: not valid UTF-8 JSON', { cause, field: '' });
-  }
 }
 
 function getLoggedPath({ url }: FastifyRequest): string {

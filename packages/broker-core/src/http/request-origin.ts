@@ -4,6 +4,7 @@ import { REPORTER_HEADER } from '@undermoon/broker-api';
 import type { FastifyRequest } from 'fastify';
 import type { Origin } from '../store/mutation.ts';
 import type { Caller } from './access-policy.ts';
+import { findDelegatingSender } from './in-process-client.ts';
 
 /**
  * Marks a request forwarded by another broker and carries the client's address. Such a request is never forwarded
@@ -22,17 +23,19 @@ export function getRequestId(request: IncomingMessage): string {
 
 /** Describes the sender of a request for the audit log. */
 export function getOrigin(request: FastifyRequest, { actor, role, clusters }: Caller): Origin {
-  const userAgent = request.headers['user-agent'];
+  const sender = findDelegatingSender(request.raw.socket);
+  const userAgent = (sender ?? request).headers['user-agent'];
   return {
     actor,
     isCoordinator: role === 'admin' && clusters === null && REPORTER_HEADER in request.headers,
     requestId: request.id,
-    remoteAddress: getRemoteAddress(request),
+    remoteAddress: sender?.remoteAddress ?? getRemoteAddress(request),
     userAgent: userAgent === undefined ? null : userAgent.slice(0, USER_AGENT_LENGTH_MAX),
   };
 }
 
-function getRemoteAddress(request: FastifyRequest): string {
+/** Returns the address of the client, and that of the broker that forwarded its request, if any. */
+export function getRemoteAddress(request: FastifyRequest): string {
   const from = request.headers[FORWARDED_HEADER];
   const isAddress = typeof from === 'string' && /^[\w.:%]{2,64}$/.test(from);
   return isAddress ? `${from} through ${getPeerAddress(request)}` : getPeerAddress(request);

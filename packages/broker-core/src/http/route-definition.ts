@@ -1,3 +1,4 @@
+import type { RequestListener } from 'node:http';
 import { parsePayload, type BrokerRouteName, type StoredCluster } from '@undermoon/broker-api';
 import {
   parseClusterName,
@@ -34,6 +35,8 @@ export interface ServerContext {
   readonly recovery: RoleRecovery;
   readonly metrics: BrokerMetrics;
   readonly audit: AuditLog;
+  /** Serves the requests of in-process clients. */
+  readonly handler: RequestListener;
   /** The rendered OpenAPI document. */
   readonly apiDocument: JsonDocument;
   /** Returns the URL at which other brokers reach this one, or `null` if it is mounted and advertises none. */

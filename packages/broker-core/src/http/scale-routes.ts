@@ -204,10 +204,10 @@ async function change(
  * Applies the commands to a copy of the state and returns the plan. Only a failure of the first command is an
  * error.
  */
-async function preview(
+export async function preview(
   context: RouteContext,
   name: ClusterName,
-  commands: readonly ScaleCommand[],
+  commands: readonly StoreCommand[],
 ): Promise<RouteReply> {
   const before = context.runner.state;
   let state = before;

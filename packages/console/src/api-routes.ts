@@ -1,0 +1,250 @@
+import { setMaxListeners } from 'node:events';
+
+import type { AccessOptions } from '@undermoon/admin';
+import {
+  BROKER_ROUTES,
+  CONSOLE_TIME_HEADER,
+  parsePayload,
+  TOKEN_ROLES,
+  type BrokerRoute,
+  type ConsoleHost,
+  type ConsoleRequest,
+  type ConsoleResponse,
+  type RouteAccess,
+} from '@undermoon/broker-api';
+import { parseClusterName, parseNodeAddress } from '@undermoon/cluster-meta';
+import { z } from 'zod';
+
+import type { ActionKind, ConsoleRoutes, Session, Timeline } from './api-types.ts';
+import { Collector, type ClusterFrame, type Frame } from './collector.ts';
+import { Document, ViewCache } from './document.ts';
+import { ConsoleError, describeError } from './errors.ts';
+import { Operations } from './operations.ts';
+import { ACTION_ROUTES } from './previews.ts';
+import {
+  buildClusterView,
+  buildKeysView,
+  buildOverview,
+  buildSlotHeat,
+  buildTopology,
+  isVisible,
+} from './views.ts';
+
+/** The parts of a console that has started. */
+export interface Services {
+  readonly host: ConsoleHost;
+  readonly collector: Collector;
+  readonly operations: Operations;
+  readonly views: ViewCache;
+}
+
+/** A route of the API. Its name in `ConsoleRoutes` gives the method and the path. */
+export interface ApiRoute extends Required<Pick<BrokerRoute, 'role' | 'scope'>> {
+  readonly handle: (services: Services, request: ConsoleRequest) => Promise<Document>;
+}
+
+const EVENTS_MAX = 200;
+const ANY_CLUSTER = { role: 'read', scope: 'filtered' } as const;
+const ONE_CLUSTER = { role: 'read', scope: 'cluster' } as const;
+const KEY_NAMES = { role: 'operate', scope: 'cluster' } as const;
+/** Each action is also checked against the access rule of its own broker route. */
+const ACTIONS = { role: 'operate', scope: 'filtered' } as const;
+
+const cluster = z.string().refine((name) => parseClusterName(name) !== null, {
+  message: 'expected 1 to 31 characters from A-Z a-z 0-9 @ - _',
+});
+const address = z.string().refine((text) => parseNodeAddress(text) !== null, 'expected host:port');
+const actionSchema = z.discriminatedUnion('kind', [
+  z.object({ kind: z.literal('create'), cluster, nodes: z.int().positive() }),
+  z.object({ kind: z.literal('scale'), cluster, nodes: z.int().positive() }),
+  z.object({ kind: z.literal('rebalance'), cluster, by: z.enum(['slots', 'memory', 'traffic']) }),
+  z.object({ kind: z.enum(['drain', 'undrain']), proxy: address }),
+  z.object({
+    kind: z.literal('failover'),
+    proxy: address,
+    node: address.optional(),
+    force: z.boolean().optional(),
+  }),
+  z.object({ kind: z.literal('delete'), cluster }),
+]);
+const confirmationSchema = z.object({ previewId: z.string(), confirmText: z.string().optional() });
+const filterSchema = z.object({ cluster: cluster.optional() });
+const historySchema = z.object({
+  range: z.enum(['5m', '1h']).default('5m'),
+  shard: z.coerce.number().int().positive().optional(),
+});
+
+/** The access rule and the handler of each route. */
+export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
+  'GET api/session': {
+    ...ANY_CLUSTER,
+    handle: async ({ host }, request) => Document.fromJson(describeSession(host, request)),
+  },
+  'GET api/overview': {
+    ...ANY_CLUSTER,
+    handle: async ({ host, collector, operations, views }, { caller: { clusters } }) => {
+      const frame = await collector.read();
+      return views.get(frame, ['overview', clusters, operations.version], () => ({
+        ...buildOverview(frame, clusters, host.getRole() === 'standby'),
+        operations: operations.list().filter((each) => isVisible(clusters, each.cluster)),
+      }));
+    },
+  },
+  'GET api/topology': {
+    ...ANY_CLUSTER,
+    handle: async ({ collector, views }, { caller: { clusters }, query }) => {
+      const name = parse(filterSchema, query).cluster;
+      const scope = name === undefined ? clusters : [name].filter((one) => isVisible(clusters, one));
+      const frame = await collector.read();
+      return views.get(frame, ['topology', scope], () => buildTopology(frame, scope));
+    },
+  },
+  'GET api/events': {
+    ...ANY_CLUSTER,
+    handle: ({ host, views }, request) => {
+      const name = parse(filterSchema, request.query).cluster;
+      // Only a change of the state adds events.
+      const key = ['events', request.caller, name];
+      return views.get(host.state(), key, () => fetchTimeline(request, name));
+    },
+  },
+  'GET api/clusters/:name': {
+    ...ONE_CLUSTER,
+    handle: async ({ collector, views }, request) => {
+      const [frame, current] = await readCluster(collector, request);
+      return views.get(current, ['cluster'], () => buildClusterView(frame, current));
+    },
+  },
+  'GET api/clusters/:name/history': {
+    ...ONE_CLUSTER,
+    handle: async ({ collector, views }, request) => {
+      const { range, shard } = parse(historySchema, request.query);
+      const [, current] = await readCluster(collector, request);
+      return views.get(current, [range, shard], () => current.history.read(range, shard));
+    },
+  },
+  'GET api/clusters/:name/heat': {
+    ...ONE_CLUSTER,
+    handle: async ({ collector, views }, request) => {
+      const [{ snapshot }, current] = await readCluster(collector, request);
+      return views.get(current.sampler.heat, [snapshot.epoch], () => buildSlotHeat(current));
+    },
+  },
+  'GET api/clusters/:name/keys': {
+    ...KEY_NAMES,
+    handle: async ({ collector, views }, request) => {
+      const [, current] = await readCluster(collector, request);
+      const sample = await current.sampler.getKeys();
+      return views.get(sample, [], () => buildKeysView(current, sample));
+    },
+  },
+  'GET api/clusters/:name/slowlog': {
+    ...KEY_NAMES,
+    handle: async ({ collector, views }, request) => {
+      const [, current] = await readCluster(collector, request);
+      const log = await current.sampler.getSlowLog();
+      return views.get(log, [], () => log);
+    },
+  },
+  'POST api/previews': {
+    ...ACTIONS,
+    handle: async ({ operations }, request) =>
+      Document.fromJson(await operations.preview(request, parse(actionSchema, request.body))),
+  },
+  'POST api/operations': {
+    ...ACTIONS,
+    handle: async ({ operations }, request) =>
+      Document.fromJson(operations.start(request, parse(confirmationSchema, request.body))),
+  },
+};
+
+/** Starts the collector. Everything stops when `signal` is aborted. */
+export function startServices(host: ConsoleHost, signal: AbortSignal): Services {
+  const { controlPassword, tls } = host;
+  const proxies = controlPassword && {
+    username: 'undermoon',
+    // Read for each connection, because the password can be rotated.
+    get password() {
+      return controlPassword.current;
+    },
+  };
+  const access: AccessOptions = { credentials: { proxies }, tls };
+  // Every query and action in progress listens to it.
+  setMaxListeners(0, signal);
+  return {
+    host,
+    collector: new Collector(host, access, signal),
+    operations: new Operations(host, access, signal),
+    views: new ViewCache(),
+  };
+}
+
+/** Runs a route. Errors that are not the console's own, such as a denial, are left to the broker. */
+export async function handleApiRequest(
+  route: ApiRoute,
+  services: Services | null,
+  request: ConsoleRequest,
+): Promise<ConsoleResponse> {
+  const getHeaders = (): Record<string, string> => ({
+    'cache-control': 'no-store',
+    'x-content-type-options': 'nosniff',
+    [CONSOLE_TIME_HEADER]: `${services?.host.clock.now() ?? Date.now()}`,
+  });
+  try {
+    if (services === null) throw new ConsoleError('NOT_RUNNING', 'the broker is not running');
+    const document = await route.handle(services, request);
+    return await document.respond(request, getHeaders());
+  } catch (error) {
+    const failure = describeError(error);
+    if (failure === null) throw error;
+    const { status, ...body } = failure;
+    return { ...(await Document.fromJson(body).respond({ headers: {} }, getHeaders())), status };
+  }
+}
+
+function describeSession({ isAuthenticating }: ConsoleHost, { caller }: ConsoleRequest): Session {
+  const { actor, role, clusters } = caller;
+  const allows = ({ role: needed = 'admin' }: RouteAccess): boolean =>
+    needed === 'public' || TOKEN_ROLES.indexOf(role) >= TOKEN_ROLES.indexOf(needed);
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the record has exactly these keys
+  const kinds = Object.keys(ACTION_ROUTES) as ActionKind[];
+  return {
+    actor,
+    role,
+    clusters,
+    isAuthenticated: isAuthenticating,
+    actions: kinds.filter((kind) => allows(BROKER_ROUTES[ACTION_ROUTES[kind]])),
+    canSeeKeys: allows(KEY_NAMES),
+  };
+}
+
+// The broker decides which events the caller may see.
+async function fetchTimeline(request: ConsoleRequest, name: string | undefined): Promise<Timeline> {
+  const client = request.createClient();
+  try {
+    const page = await client.events({ cluster: name, limit: EVENTS_MAX });
+    const events = page.events.toReversed().map((event) => {
+      const { id, time, kind: type, severity, actor, message } = event;
+      return { id, time, type, severity, cluster: event.cluster, actor, message };
+    });
+    return { events };
+  } finally {
+    await client.close();
+  }
+}
+
+async function readCluster(
+  collector: Collector,
+  { params: { name = '' } }: ConsoleRequest,
+): Promise<readonly [Frame, ClusterFrame]> {
+  const frame = await collector.read();
+  const current = frame.clusters.get(name);
+  if (current !== undefined) return [frame, current];
+  throw new ConsoleError('CLUSTER_NOT_FOUND', 'cluster not found');
+}
+
+function parse<T>(schema: z.ZodType<T>, input: unknown): T {
+  const parsed = parsePayload(schema, input);
+  if (parsed.ok) return parsed.value;
+  throw new ConsoleError('INVALID_REQUEST', parsed.message);
+}

@@ -1,0 +1,194 @@
+import {
+  ClusterMonitor,
+  createClusterAccess,
+  type AccessOptions,
+  type ClusterView as MonitoredCluster,
+  type MonitorView,
+  type Snapshot,
+} from '@undermoon/admin';
+import type { ClusterMigrations, ConsoleHost, StoredCluster } from '@undermoon/broker-api';
+import type { CancelTimer } from '@undermoon/runtime';
+
+import { ConsoleError, describeError } from './errors.ts';
+import { ClusterHistory } from './history.ts';
+import { KeySampler } from './key-sampler.ts';
+import { trackMigrations, type MigrationState } from './migrations.ts';
+
+/** The rates with and without an open page. The heat map is sampled once per `heatMs`, or per `heatMsPerProxy`. */
+const RATES = {
+  watched: { intervalMs: 1000, heatMs: 5000, heatMsPerProxy: 100 },
+  idle: { intervalMs: 15_000, heatMs: 60_000, heatMsPerProxy: 600 },
+} as const;
+/** A page counts as open for this long after its last request. */
+const WATCHED_MS = 10_000;
+const FRESH_MS = 3000;
+const FRAME_WAIT_MS = 3000;
+const NO_MIGRATIONS = { isPaused: false, migrations: [] };
+
+/** The current data of a cluster, and the stores of its past. */
+export interface ClusterFrame {
+  readonly monitored: MonitoredCluster;
+  readonly migration: MigrationState | null;
+  readonly history: ClusterHistory;
+  readonly sampler: KeySampler;
+}
+
+/** One update of the collector, from which all views are built. */
+export interface Frame extends Omit<MonitorView, 'clusters' | 'snapshot'> {
+  readonly snapshot: Snapshot;
+  readonly clusters: ReadonlyMap<string, ClusterFrame>;
+}
+
+/** Polls the proxies for all open pages: every second while there is one, and otherwise just enough for the history. */
+export class Collector {
+  readonly #host: ConsoleHost;
+  readonly #access: AccessOptions;
+  readonly #signal: AbortSignal;
+  readonly #plans = new WeakMap<StoredCluster, ClusterMigrations>();
+  readonly #waiters = new Set<() => void>();
+  #running: { readonly monitor: ClusterMonitor; readonly controller: AbortController } | null = null;
+  #rate: (typeof RATES)[keyof typeof RATES] = RATES.idle;
+  #frame: Frame | null = null;
+  #publishedAt = -Infinity;
+  #requestedAt = -Infinity;
+  #updateCount = 0;
+  #isSamplingHeat = false;
+  #cancelTimer: CancelTimer = () => undefined;
+
+  /** It works until `signal` is aborted. */
+  constructor(host: ConsoleHost, access: AccessOptions, signal: AbortSignal) {
+    this.#host = host;
+    this.#access = access;
+    this.#signal = signal;
+    this.#schedule();
+    signal.addEventListener('abort', () => {
+      this.#cancelTimer();
+      this.#stopMonitor();
+      for (const wake of this.#waiters) wake();
+    });
+  }
+
+  /**
+   * Returns the latest data, and counts the caller as an open page.
+   * @throws ConsoleError LOADING if there is none yet
+   */
+  async read(): Promise<Frame> {
+    const { clock } = this.#host;
+    const wasWatched = this.#isWatched;
+    this.#requestedAt = clock.monotonicMs();
+    this.#adjust();
+    const isStale = !wasWatched && this.#requestedAt - this.#publishedAt > FRESH_MS;
+    if (this.#frame === null || isStale) await this.#waitForFrame();
+    if (this.#frame !== null) return this.#frame;
+    throw new ConsoleError('LOADING', 'the console is still collecting its first data');
+  }
+
+  get #isWatched(): boolean {
+    return this.#host.clock.monotonicMs() - this.#requestedAt < WATCHED_MS;
+  }
+
+  #schedule(): void {
+    this.#cancelTimer = this.#host.clock.after(RATES.idle.intervalMs, () => {
+      this.#schedule();
+      this.#adjust();
+    });
+  }
+
+  #adjust(): void {
+    if (this.#signal.aborted) return;
+    if (!this.#isWatched && this.#host.getRole() !== 'active') return this.#stopMonitor();
+    const rate = this.#isWatched ? RATES.watched : RATES.idle;
+    if (rate !== this.#rate) this.#running?.monitor.setIntervalMs(rate.intervalMs);
+    this.#rate = rate;
+    if (this.#running === null) this.#runMonitor().catch(this.#logError);
+  }
+
+  async #runMonitor(): Promise<void> {
+    const monitor = new ClusterMonitor(this.#host.client, createClusterAccess(this.#access), {
+      intervalMs: this.#rate.intervalMs,
+      onUpdate: (view) => void this.#update(view).catch(this.#logError),
+    });
+    const running = { monitor, controller: new AbortController() };
+    this.#running = running;
+    try {
+      await monitor.run(running.controller.signal);
+    } finally {
+      if (this.#running === running) this.#stopMonitor();
+    }
+  }
+
+  #stopMonitor(): void {
+    this.#running?.controller.abort();
+    this.#running = null;
+  }
+
+  async #update(view: MonitorView): Promise<void> {
+    const { snapshot, time } = view;
+    if (snapshot === null) return;
+    const update = ++this.#updateCount;
+    const plans = await Promise.all(view.clusters.map(({ name }) => this.#fetchPlan(name)));
+    if (update !== this.#updateCount || this.#signal.aborted) return;
+    const clusters = new Map<string, ClusterFrame>();
+    for (const [index, monitored] of view.clusters.entries()) {
+      const { name: cluster, migrations, shards } = monitored;
+      const previous = this.#frame?.clusters.get(cluster);
+      const options = { ...this.#access, broker: this.#host.client, signal: this.#signal, cluster };
+      const history = previous?.history ?? new ClusterHistory();
+      const sampler = previous?.sampler ?? new KeySampler(options, this.#host.clock);
+      history.record(time, monitored);
+      // A chunk has two shards and two proxies.
+      sampler.proxyCount = shards.length;
+      const [plan = null, last = null] = [plans[index], previous?.migration];
+      const migration = plan === null ? last : trackMigrations(last, time, plan, migrations);
+      clusters.set(cluster, { monitored, migration, history, sampler });
+    }
+    this.#frame = { ...view, snapshot, clusters };
+    this.#publishedAt = this.#host.clock.monotonicMs();
+    for (const wake of this.#waiters) wake();
+    await this.#sampleHeat(this.#frame);
+  }
+
+  /** Returns `null` if the broker cannot be queried. */
+  async #fetchPlan(name: string): Promise<Omit<ClusterMigrations, 'clusterName'> | null> {
+    const stored = this.#host.state().clusters.get(name);
+    const isMigrating = stored?.chunks.some(({ migratingSlots }) => migratingSlots.flat().length > 0);
+    if (stored === undefined || isMigrating !== true) return NO_MIGRATIONS;
+    try {
+      const plan = this.#plans.get(stored) ?? (await this.#host.client.migrations(name));
+      this.#plans.set(stored, plan);
+      return plan;
+    } catch (error) {
+      if (describeError(error) === null) throw error;
+      return null;
+    }
+  }
+
+  // One cluster at a time, so that many clusters do not cause a burst of connections.
+  async #sampleHeat({ clusters, snapshot }: Frame): Promise<void> {
+    if (this.#isSamplingHeat) return;
+    this.#isSamplingHeat = true;
+    const { heatMs, heatMsPerProxy } = this.#rate;
+    const intervalMs = Math.max(heatMs, heatMsPerProxy * snapshot.proxies.length);
+    try {
+      for (const { sampler } of clusters.values()) await sampler.sampleHeat(intervalMs);
+    } finally {
+      this.#isSamplingHeat = false;
+    }
+  }
+
+  #waitForFrame(): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        cancel();
+        this.#waiters.delete(wake);
+        resolve();
+      };
+      const cancel = this.#host.clock.after(FRAME_WAIT_MS, wake);
+      this.#waiters.add(wake);
+    });
+  }
+
+  readonly #logError = (error: unknown): void => {
+    this.#host.logger.error({ error }, 'the console failed to collect data');
+  };
+}

@@ -1,0 +1,132 @@
+import type { ClusterView as MonitoredCluster, Traffic } from '@undermoon/admin';
+
+import type { History, HistoryRange, Series } from './api-types.ts';
+import { round } from './round.ts';
+
+/** Samples within one step are merged into one point. */
+const TIERS = {
+  '5m': { stepMs: 1000, length: 300, offset: 0 },
+  '1h': { stepMs: 10_000, length: 360, offset: 300 },
+} as const;
+const POINT_COUNT = 660;
+const FIELD = { ops: 0, errors: 1, p50: 2, p99: 3, memory: 4 } as const;
+const FIELD_COUNT = 5;
+const SHARDS_MAX = 8;
+const SPARKLINE_LENGTH = 60;
+
+/** The points of one shard, or of the whole cluster, in both tiers: 13 kB. NaN is a gap. */
+type Track = Float32Array;
+
+/** The times of one tier's points, in a ring that all tracks of a cluster share. */
+class Ring {
+  readonly #tier: (typeof TIERS)[HistoryRange];
+  readonly #times: number[] = [];
+  #head = -1;
+  #sampleCount = 0;
+
+  constructor(range: HistoryRange) {
+    this.#tier = TIERS[range];
+  }
+
+  /** Selects the point that `write` adds to. If the clock has gone back, that is the latest point. */
+  advance(time: number): void {
+    const { stepMs, length } = this.#tier;
+    const latest = this.#times[this.#head] ?? -Infinity;
+    if (Math.floor(time / stepMs) > Math.floor(latest / stepMs)) {
+      this.#head = (this.#head + 1) % length;
+      this.#times[this.#head] = time;
+      this.#sampleCount = 0;
+    }
+    this.#sampleCount++;
+  }
+
+  write(track: Track, sample: readonly number[]): void {
+    const start = (this.#tier.offset + this.#head) * FIELD_COUNT;
+    for (const [field, value] of sample.entries()) {
+      const old = track[start + field] ?? NaN;
+      if (this.#sampleCount === 1 || Number.isNaN(old)) track[start + field] = value;
+      else if (Number.isNaN(value)) continue;
+      // An average would hide the spikes that the 99th percentile is meant to show.
+      else if (field === FIELD.p99) track[start + field] = Math.max(old, value);
+      else track[start + field] = old + (value - old) / this.#sampleCount;
+    }
+  }
+
+  /** Lists the points within the tier's range, oldest first. */
+  list(): { readonly time: number; readonly index: number }[] {
+    const { stepMs, length, offset } = this.#tier;
+    const since = (this.#times[this.#head] ?? 0) - stepMs * length;
+    return this.#times
+      .map((time, index) => ({ time, index: offset + index }))
+      .filter(({ time }) => time > since)
+      .toSorted((a, b) => a.time - b.time);
+  }
+}
+
+/** The last hour of a cluster's traffic and memory, in a fixed amount of memory per shard. */
+export class ClusterHistory {
+  readonly #rings = { '5m': new Ring('5m'), '1h': new Ring('1h') };
+  readonly #total = createTrack();
+  /** By server address, because a shard's number changes when the cluster is scaled, and its master in a failover. */
+  #tracks = new Map<string, Track>();
+  #shards: readonly { readonly shard: number; readonly ops: number; readonly track: Track }[] = [];
+
+  record(time: number, cluster: MonitoredCluster): void {
+    const rings = Object.values(this.#rings);
+    const write = (track: Track, traffic: Traffic | null, memoryBytes: number | null): void => {
+      const { opsPerSecond, errorsPerSecond, p50Ms, p99Ms } = traffic ?? {};
+      const sample = [opsPerSecond, errorsPerSecond, p50Ms, p99Ms, memoryBytes].map((v) => v ?? NaN);
+      for (const ring of rings) ring.write(track, sample);
+    };
+    for (const ring of rings) ring.advance(time);
+    write(this.#total, cluster.traffic, cluster.memoryBytes || null);
+    const previous = this.#tracks;
+    this.#tracks = new Map();
+    this.#shards = cluster.shards.map(({ number, master, replica, traffic }) => {
+      const track =
+        previous.get(master.address) ?? previous.get(replica?.address ?? '') ?? createTrack();
+      this.#tracks.set(master.address, track);
+      if (replica !== null) this.#tracks.set(replica.address, track);
+      write(track, traffic, master.memoryBytes);
+      return { shard: number, ops: traffic?.opsPerSecond ?? 0, track };
+    });
+  }
+
+  /** Returns the totals with one shard, or with the busiest shards. */
+  read(range: HistoryRange, onlyShard?: number): History {
+    const points = this.#rings[range].list();
+    const toSeries = (track: Track): Series => ({
+      opsPerSecond: readColumn(track, points, FIELD.ops),
+      errorsPerSecond: readColumn(track, points, FIELD.errors),
+      p50Ms: readColumn(track, points, FIELD.p50),
+      p99Ms: readColumn(track, points, FIELD.p99),
+      memoryBytes: readColumn(track, points, FIELD.memory),
+    });
+    const shards = this.#shards
+      .filter(({ shard }) => onlyShard === undefined || shard === onlyShard)
+      .toSorted((a, b) => b.ops - a.ops)
+      .slice(0, SHARDS_MAX)
+      .toSorted((a, b) => a.shard - b.shard);
+    return {
+      times: points.map(({ time }) => time),
+      total: toSeries(this.#total),
+      shards: shards.map(({ shard, track }) => ({ shard, ...toSeries(track) })),
+    };
+  }
+
+  readSparkline(): (number | null)[] {
+    return readColumn(this.#total, this.#rings['5m'].list().slice(-SPARKLINE_LENGTH), FIELD.ops);
+  }
+}
+
+function createTrack(): Track {
+  return new Float32Array(POINT_COUNT * FIELD_COUNT).fill(NaN);
+}
+
+function readColumn(
+  track: Track,
+  points: readonly { readonly index: number }[],
+  field: number,
+): (number | null)[] {
+  return points.map(({ index }) => round(track[index * FIELD_COUNT + field]));
+}

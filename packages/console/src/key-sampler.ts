@@ -1,0 +1,142 @@
+import { getKeyStats, getSlowLog, type AdminOptions, type KeyStats } from '@undermoon/admin';
+import type { Clock } from '@undermoon/runtime';
+
+import type { SlowLog } from './api-types.ts';
+import { describeError } from './errors.ts';
+import { addHeatRow, type HeatRow } from './heat.ts';
+
+const INTERVAL_MS_MIN = 2000;
+/** Each query opens a connection to every proxy of the cluster. */
+const INTERVAL_MS_PER_PROXY = 100;
+const HEAT_INTERVAL_MS_MIN = 5000;
+/** A scan takes a quarter of a master's time, so on average it costs less than 1%. */
+const SCAN_MS = 500;
+const SCAN_INTERVAL_MS = 15_000;
+const KEY_COUNT = 50;
+const SLOW_LOG_COUNT = 200;
+
+/** The latest key statistics of a cluster. */
+export interface KeySample {
+  readonly time: number;
+  /** `null` if no proxy replied. Its `memory` is that of the latest scan. */
+  readonly stats: KeyStats | null;
+  readonly notices: readonly string[];
+}
+
+/** Queries the proxies of one cluster for key statistics, at a limited rate however many pages are open. */
+export class KeySampler {
+  /** Replaced, never modified. */
+  heat: readonly HeatRow[] = [];
+  proxyCount = 0;
+  readonly #options: AdminOptions & { readonly cluster: string };
+  readonly #clock: Clock;
+  readonly #keys = new SharedQuery(() => this.#queryKeys());
+  readonly #slowLog = new SharedQuery(() => this.#querySlowLog());
+  #heatQueriedAt = -Infinity;
+  #scan: { readonly at: number; readonly memory: KeyStats['memory'] } | null = null;
+
+  constructor(options: AdminOptions & { readonly cluster: string }, clock: Clock) {
+    this.#options = options;
+    this.#clock = clock;
+  }
+
+  getKeys(): Promise<KeySample> {
+    return this.#keys.get(this.#clock.monotonicMs(), this.#intervalMs);
+  }
+
+  getSlowLog(): Promise<SlowLog> {
+    return this.#slowLog.get(this.#clock.monotonicMs(), this.#intervalMs);
+  }
+
+  /** Adds a row to `heat`, unless that was attempted within `intervalMs`. It requests no key names. */
+  async sampleHeat(intervalMs: number): Promise<void> {
+    if (!this.#claimHeatSample(intervalMs)) return;
+    const stats = await getKeyStats({ ...this.#options, includeNames: false }).catch(toNotice);
+    if (typeof stats !== 'string') this.#addHeat(stats);
+  }
+
+  get #intervalMs(): number {
+    return Math.max(INTERVAL_MS_MIN, this.proxyCount * INTERVAL_MS_PER_PROXY);
+  }
+
+  #claimHeatSample(intervalMs: number): boolean {
+    const now = this.#clock.monotonicMs();
+    if (now - this.#heatQueriedAt < Math.max(intervalMs, HEAT_INTERVAL_MS_MIN)) return false;
+    this.#heatQueriedAt = now;
+    return true;
+  }
+
+  #addHeat({ slotHeat }: KeyStats): void {
+    this.heat = addHeatRow(this.heat, this.#clock.now(), slotHeat);
+  }
+
+  async #queryKeys(): Promise<KeySample> {
+    const at = this.#clock.monotonicMs();
+    const scanMs = at - (this.#scan?.at ?? -Infinity) >= SCAN_INTERVAL_MS ? SCAN_MS : 0;
+    const hasHeat = this.#claimHeatSample(0);
+    const stats = await getKeyStats({ ...this.#options, count: KEY_COUNT, scanMs }).catch(toNotice);
+    const time = this.#clock.now();
+    if (typeof stats === 'string') return { time, stats: null, notices: [stats] };
+    if (hasHeat) this.#addHeat(stats);
+    if (scanMs > 0) this.#scan = { at, memory: stats.memory };
+    const memory = this.#scan?.memory ?? null;
+    const notices = describeFailures(stats.failures);
+    if (!stats.isSampling) {
+      notices.push('Some proxies do not sample keys, because key_samples_per_second is 0.');
+    }
+    if (memory !== null && memory.scannedKeys < memory.keyCount) {
+      notices.push(
+        'Memory is estimated from a part of the keys. The scan continues while this view is open, and may find bigger keys.',
+      );
+    }
+    return { time, stats: { ...stats, memory }, notices };
+  }
+
+  async #querySlowLog(): Promise<SlowLog> {
+    const log = await getSlowLog({ ...this.#options, count: SLOW_LOG_COUNT }).catch(toNotice);
+    const time = this.#clock.now();
+    if (typeof log === 'string') return { time, entries: [], notices: [log] };
+    const entries = log.entries.map(({ atMs, durationUs, args, proxy, client }) => ({
+      time: atMs,
+      durationMs: durationUs / 1000,
+      args,
+      proxy,
+      client: client || null,
+    }));
+    return { time, entries, notices: describeFailures(log.failures) };
+  }
+}
+
+/** Gives all callers the result of one query until it is too old. */
+class SharedQuery<T> {
+  readonly #query: () => Promise<T>;
+  #result: Promise<T> | null = null;
+  #startedAt = -Infinity;
+  #isRunning = false;
+
+  constructor(query: () => Promise<T>) {
+    this.#query = query;
+  }
+
+  get(now: number, intervalMs: number): Promise<T> {
+    if (this.#result === null || (!this.#isRunning && now - this.#startedAt >= intervalMs)) {
+      this.#startedAt = now;
+      this.#isRunning = true;
+      this.#result = this.#query().finally(() => (this.#isRunning = false));
+    }
+    return this.#result;
+  }
+}
+
+function toNotice(error: unknown): string {
+  const failure = describeError(error);
+  if (failure === null) throw error;
+  return `No data: ${failure.message}.`;
+}
+
+function describeFailures(failures: KeyStats['failures']): string[] {
+  const [first] = failures;
+  if (first === undefined) return [];
+  const others = failures.length > 1 ? ` and ${failures.length - 1} more` : '';
+  return [`Data from proxy ${first.proxy}${others} is missing: ${first.reason}.`];
+}

@@ -1,0 +1,169 @@
+import { randomUUID } from 'node:crypto';
+
+import type { AccessOptions, ScalingEvent } from '@undermoon/admin';
+import type { ConsoleHost, ConsoleRequest } from '@undermoon/broker-api';
+
+import type { Action, Confirmation, Operation, Preview } from './api-types.ts';
+import { ConsoleError, describeError } from './errors.ts';
+import { ACTION_ROUTES, planAction, type Admin, type Plan } from './previews.ts';
+
+const PREVIEW_TTL_MS = 300_000;
+const PREVIEWS_MAX = 100;
+const STEPS_MAX = 50;
+const RUNNING_MAX = 20;
+const ENDED_MAX = 20;
+const ENDED_TTL_MS = 3_600_000;
+
+type Sender = Pick<ConsoleRequest, 'caller' | 'checkAccess' | 'createClient'>;
+type Progress = Pick<Operation, 'message' | 'done'>;
+
+interface PendingAction {
+  readonly action: Action;
+  readonly plan: Plan;
+  readonly actor: string;
+  readonly expiresAt: number;
+}
+
+/** Previews actions and runs the confirmed ones in the background, each with the identity of its caller. */
+export class Operations {
+  /** Increases whenever `list` would return something else. */
+  version = 0;
+  readonly #host: ConsoleHost;
+  readonly #access: AccessOptions;
+  readonly #signal: AbortSignal;
+  readonly #previews = new Map<string, PendingAction>();
+  /** Oldest first. */
+  readonly #operations = new Map<string, Operation>();
+
+  constructor(host: ConsoleHost, access: AccessOptions, signal: AbortSignal) {
+    this.#host = host;
+    this.#access = access;
+    this.#signal = signal;
+  }
+
+  /** Returns the running and the recent operations, newest first. */
+  list(): Operation[] {
+    const since = this.#host.clock.now() - ENDED_TTL_MS;
+    return [...this.#operations.values()].filter((each) => (each.endedAt ?? Infinity) > since).toReversed();
+  }
+
+  async preview(sender: Sender, action: Action): Promise<Preview> {
+    checkAccess(sender, action);
+    const plan = await this.#runAs(sender, (admin) => planAction(admin, action));
+    const { summary, command, steps = [], warnings = [], risk } = plan;
+    const id = plan.run === null ? null : randomUUID();
+    if (id !== null) {
+      const expiresAt = this.#host.clock.monotonicMs() + PREVIEW_TTL_MS;
+      this.#previews.set(id, { action, plan, actor: sender.caller.actor, expiresAt });
+      for (const old of [...this.#previews.keys()].slice(0, -PREVIEWS_MAX)) this.#previews.delete(old);
+    }
+    const standby = 'This broker is a standby. A change made here conflicts with the primary.';
+    return {
+      id,
+      action,
+      summary,
+      steps:
+        steps.length > STEPS_MAX
+          ? [...steps.slice(0, STEPS_MAX - 1), `… and ${steps.length - STEPS_MAX + 1} more`]
+          : steps,
+      warnings: this.#host.getRole() === 'standby' ? [standby, ...warnings] : warnings,
+      dataLoss: risk?.dataLoss ?? null,
+      confirmText: risk?.confirmText ?? null,
+      command,
+    };
+  }
+
+  start(sender: Sender, { previewId: id, confirmText }: Confirmation): Operation {
+    const { clock } = this.#host;
+    const pending = this.#previews.get(id);
+    if (pending?.actor !== sender.caller.actor || pending.expiresAt < clock.monotonicMs()) {
+      const message = 'the preview has expired or was already used; preview the action again';
+      throw new ConsoleError('PREVIEW_EXPIRED', message);
+    }
+    const { action, plan, actor } = pending;
+    checkAccess(sender, action);
+    if (plan.risk !== undefined && confirmText !== plan.risk.confirmText) {
+      const message = `this action can lose data; type "${plan.risk.confirmText}" to confirm it`;
+      throw new ConsoleError('CONFIRMATION_REQUIRED', message);
+    }
+    if (this.list().filter(({ state }) => state === 'running').length >= RUNNING_MAX) {
+      throw new ConsoleError('OVERLOADED', `${RUNNING_MAX} actions are running; wait for one to end`);
+    }
+    this.#previews.delete(id);
+    const operation: Operation = {
+      id,
+      action,
+      cluster: plan.cluster,
+      summary: plan.summary,
+      actor,
+      state: 'running',
+      message: 'Starting.',
+      done: null,
+      startedAt: clock.now(),
+      endedAt: null,
+    };
+    this.#store(operation);
+    void this.#run(sender, operation, plan);
+    return operation;
+  }
+
+  async #run(sender: Sender, operation: Operation, plan: Plan): Promise<void> {
+    const { clock, logger } = this.#host;
+    const describe = createProgressDescriber();
+    const onProgress = (event: ScalingEvent): void => {
+      const progress = describe(event);
+      if (progress !== null) this.#store({ ...operation, ...progress });
+    };
+    try {
+      const message = await this.#runAs(sender, async (admin) => plan.run?.(admin, onProgress) ?? '');
+      this.#store({ ...operation, state: 'succeeded', message, done: 1, endedAt: clock.now() });
+    } catch (error) {
+      const failure = describeError(error);
+      if (failure === null) logger.error({ error }, 'an action of the console failed');
+      const message = failure?.message ?? 'internal error; see the broker log for details';
+      this.#store({ ...operation, state: 'failed', message, endedAt: clock.now() });
+    }
+  }
+
+  async #runAs<T>(sender: Sender, callback: (admin: Admin) => Promise<T>): Promise<T> {
+    const broker = sender.createClient();
+    const close = (): void => void broker.close();
+    this.#signal.addEventListener('abort', close);
+    try {
+      return await callback({ ...this.#access, broker, signal: this.#signal });
+    } finally {
+      this.#signal.removeEventListener('abort', close);
+      await broker.close();
+    }
+  }
+
+  #store(operation: Operation): void {
+    this.version++;
+    this.#operations.set(operation.id, operation);
+    const ended = [...this.#operations.values()]
+      .filter(({ endedAt }) => endedAt !== null)
+      .toSorted((a, b) => Number(a.endedAt) - Number(b.endedAt));
+    for (const { id } of ended.slice(0, -ENDED_MAX)) this.#operations.delete(id);
+  }
+}
+
+function checkAccess(sender: Sender, action: Action): void {
+  const params = 'proxy' in action ? { address: action.proxy } : { name: action.cluster };
+  sender.checkAccess(ACTION_ROUTES[action.kind], params);
+}
+
+function createProgressDescriber(): (event: ScalingEvent) => Progress | null {
+  let slotCount = 0;
+  return (event) => {
+    if (event.type === 'progress' && event.migrations.length > 0) {
+      const { migrations } = event;
+      const planned = migrations.reduce((sum, each) => sum + each.slotCount, 0);
+      const left = migrations.reduce((sum, each) => sum + each.slotCount * (1 - each.done), 0);
+      slotCount = Math.max(slotCount, planned);
+      return { message: `Migrating slots: ${planned} left.`, done: 1 - left / slotCount };
+    }
+    if (event.type !== 'emptying') return null;
+    const left = event.keys === null ? '' : `: ${event.keys} left`;
+    return { message: `Deleting migrated keys from the servers that leave${left}.`, done: null };
+  };
+}

@@ -1,0 +1,289 @@
+// What each action would do, and how it is carried out.
+import {
+  checkScaleIn,
+  countTaggedSlots,
+  createCluster,
+  drainProxy,
+  failOverProxy,
+  formatSlots,
+  planRebalance,
+  rebalanceCluster,
+  scaleCluster,
+  undrainProxy,
+  type AdminOptions,
+  type ScalingEvent,
+} from '@undermoon/admin';
+import type { BrokerRouteName } from '@undermoon/broker-api';
+import { BrokerClientError, type BrokerClient, type ClusterPlan } from '@undermoon/broker-api/client';
+import type { ClusterMeta, NodeMeta } from '@undermoon/cluster-meta';
+
+import type { Action, ActionKind, Preview } from './api-types.ts';
+import { ConsoleError } from './errors.ts';
+
+/** The broker route whose access rule applies to each action and to its preview. */
+export const ACTION_ROUTES: Readonly<Record<ActionKind, BrokerRouteName>> = {
+  create: 'createCluster',
+  scale: 'scaleCluster',
+  rebalance: 'rebalanceCluster',
+  drain: 'drainProxy',
+  undrain: 'undrainProxy',
+  failover: 'failover',
+  delete: 'deleteCluster',
+};
+
+/** The options for `@undermoon/admin`, with a client that has the caller's identity. */
+export type Admin = AdminOptions & { readonly broker: BrokerClient };
+
+/** The preview of an action, and the function that carries it out. */
+export interface Plan
+  extends Pick<Preview, 'summary' | 'command'>, Partial<Pick<Preview, 'steps' | 'warnings'>> {
+  readonly cluster: string | null;
+  /** What may be lost, and the text that confirms it. */
+  readonly risk?: { readonly dataLoss: string; readonly confirmText: string } | undefined;
+  /** Resolves to the result in one sentence. `null` if there is nothing to do. */
+  readonly run: ((admin: Admin, onProgress: (event: ScalingEvent) => void) => Promise<string>) | null;
+}
+
+type Of<Kind extends ActionKind> = Action & { readonly kind: Kind };
+
+const DRAIN_WAIT_MS = 10_000;
+
+/** Plans an action without changing anything. Throws if the broker would reject it. */
+export function planAction(admin: Admin, action: Action): Promise<Plan> {
+  switch (action.kind) {
+    case 'create':
+      return planCreate(admin, action);
+    case 'scale':
+      return planScale(admin, action);
+    case 'rebalance':
+      return action.by === 'slots'
+        ? planEvenSlots(admin, action.cluster)
+        : planEvenLoad(admin, action.cluster, action.by);
+    case 'drain':
+      return planDrain(admin, action.proxy);
+    case 'undrain':
+      return planUndrain(admin, action.proxy);
+    case 'failover':
+      return planFailover(admin, action);
+    case 'delete':
+      return planDelete(admin, action.cluster);
+  }
+}
+
+async function planCreate({ broker }: Admin, { cluster, nodes }: Of<'create'>): Promise<Plan> {
+  const plan = await broker.previewChange({ kind: 'createCluster', name: cluster, nodeNumber: nodes });
+  return {
+    cluster,
+    summary: `Create cluster ${cluster} with ${nodes} Redis servers on ${nodes / 2} proxies.`,
+    steps: listSteps(plan),
+    command: `undermoon cluster create ${cluster} --nodes ${nodes}`,
+    run: async (admin) => {
+      const { proxies, existingKeys } = await createCluster({ ...admin, cluster, nodes });
+      const old = existingKeys ? ` Its masters already had ${existingKeys} keys.` : '';
+      return `Cluster ${cluster} was created. Clients can connect to ${proxies[0]}.${old}`;
+    },
+  };
+}
+
+async function planScale(admin: Admin, { cluster, nodes }: Of<'scale'>): Promise<Plan> {
+  const { broker } = admin;
+  const { nodeNumber } = await broker.clusterInfo(cluster);
+  const plan = await broker.previewChange({ kind: 'scaleCluster', name: cluster, nodeNumber: nodes });
+  await checkScaleIn({ ...admin, cluster, nodes });
+  const steps = listSteps(plan);
+  if (plan.nodeNumber > nodes) {
+    steps.push(`Remove the ${plan.nodeNumber - nodes} Redis servers that are left without slots`);
+  }
+  const common = { cluster, command: `undermoon cluster scale ${cluster} --nodes ${nodes}` };
+  if (steps.length === 0) {
+    return { ...common, summary: `Cluster ${cluster} already has ${nodes} Redis servers.`, run: null };
+  }
+  return {
+    ...common,
+    summary: `Scale cluster ${cluster} from ${nodeNumber} to ${nodes} Redis servers, and migrate ${plan.slotCount} slots.`,
+    steps,
+    run: async (caller, onProgress) => {
+      await scaleCluster({ ...caller, cluster, nodes, onProgress });
+      return `Cluster ${cluster} has ${nodes} Redis servers.`;
+    },
+  };
+}
+
+async function planEvenSlots({ broker }: Admin, cluster: string): Promise<Plan> {
+  const common = { cluster, command: `undermoon cluster rebalance ${cluster}` };
+  try {
+    const plan = await broker.previewChange({ kind: 'rebalanceCluster', name: cluster });
+    return {
+      ...common,
+      summary: `Migrate ${plan.slotCount} slots so that every master of cluster ${cluster} has its share.`,
+      steps: listSteps(plan),
+      run: async (admin, onProgress) => {
+        await rebalanceCluster({ ...admin, cluster, onProgress });
+        return `The slots of cluster ${cluster} are balanced.`;
+      },
+    };
+  } catch (error) {
+    if (!(error instanceof BrokerClientError) || error.code !== 'SLOTS_ALREADY_EVEN') throw error;
+    return { ...common, summary: `The slots of cluster ${cluster} are already balanced.`, run: null };
+  }
+}
+
+async function planEvenLoad(admin: Admin, cluster: string, by: 'memory' | 'traffic'): Promise<Plan> {
+  const plan = await planRebalance({ ...admin, cluster, by });
+  const warnings = plan.warnings.map(({ message }) => message);
+  const common = { cluster, warnings, command: `undermoon cluster rebalance ${cluster} --by ${by}` };
+  if (plan.moves.length === 0) {
+    const summary = `No migration would spread the ${by} of cluster ${cluster} more evenly.`;
+    return { ...common, summary, run: null };
+  }
+  const slotCount = plan.moves.reduce((sum, move) => sum + move.slotCount, 0);
+  return {
+    ...common,
+    summary: `Migrate ${slotCount} slots to even out the ${by} of cluster ${cluster}.`,
+    steps: plan.moves.map((move) => {
+      const traffic = move.traffic === null ? '' : `, ${move.traffic} key accesses per second`;
+      const load = `${(move.bytes / 1_000_000).toFixed(1)} MB${traffic}`;
+      return `Migrate ${move.slotCount} slots (${load}) from ${move.from} to ${move.to}`;
+    }),
+    run: async (caller, onProgress) => {
+      await rebalanceCluster({ ...caller, cluster, plan, onProgress });
+      return `${slotCount} slots of cluster ${cluster} were migrated.`;
+    },
+  };
+}
+
+async function planDrain({ broker }: Admin, address: string): Promise<Plan> {
+  const { cluster, masters } = await fetchProxy(broker, address);
+  return {
+    cluster,
+    summary: `Move all masters off proxy ${address}, so that its host can be restarted.`,
+    steps: [...masters.map(describePromotion), 'Give the proxy no masters until it is undrained'],
+    warnings: warnOfStaleReplicas(masters, 'The drain fails unless it catches up.'),
+    command: `undermoon proxy drain ${address}`,
+    run: async (admin) => {
+      await drainProxy({ ...admin, address, waitMs: DRAIN_WAIT_MS });
+      return `Proxy ${address} is drained.`;
+    },
+  };
+}
+
+async function planUndrain({ broker }: Admin, address: string): Promise<Plan> {
+  const { cluster } = await fetchProxy(broker, address);
+  return {
+    cluster,
+    summary: `Allow proxy ${address} to have masters again.`,
+    steps: ['Coordinators move its masters back once its replicas are in sync'],
+    command: `undermoon proxy undrain ${address}`,
+    run: async (admin) => {
+      await undrainProxy({ ...admin, address });
+      return `Proxy ${address} may have masters again.`;
+    },
+  };
+}
+
+async function planFailover({ broker }: Admin, action: Of<'failover'>): Promise<Plan> {
+  const { proxy: address, node, force = false } = action;
+  const { cluster, masters: all } = await fetchProxy(broker, address);
+  const masters = all.filter((master) => node === undefined || master.address === node);
+  if (node !== undefined && masters.length === 0) {
+    throw new ConsoleError('REFUSED', `cannot fail over ${node}: it is not a master of ${address}`);
+  }
+  const dataLoss = await describeFailoverLoss(broker, action, cluster, masters.length > 0);
+  const steps = masters.map(describePromotion);
+  if (node === undefined) steps.push('Take the proxy out of service, and replace it if there is a spare');
+  const flags = `${node === undefined ? '' : ` --node ${node}`}${force ? ' --force' : ''}`;
+  return {
+    cluster,
+    summary: `${force ? 'Force the failover of' : 'Fail over'} ${node ? `master ${node}` : `proxy ${address}`}.`,
+    steps,
+    warnings: warnOfStaleReplicas(
+      masters,
+      force ? 'It is promoted anyway.' : 'The failover fails unless it catches up.',
+    ),
+    risk: dataLoss === null ? undefined : { dataLoss, confirmText: node ?? address },
+    command: `undermoon proxy failover ${address}${flags}`,
+    run: async (admin) => {
+      const result = await failOverProxy({ ...admin, address, node, force });
+      if (node !== undefined) return `${node} is no longer a master.`;
+      if (!result.isOutOfService) return `Proxy ${address} has no masters. It was not replaced.`;
+      return result.replacement === null
+        ? `Proxy ${address} is out of service. No replacement is available yet.`
+        : `Proxy ${address} was replaced by ${result.replacement}.`;
+    },
+  };
+}
+
+async function describeFailoverLoss(
+  broker: BrokerClient,
+  { proxy, node, force }: Of<'failover'>,
+  cluster: string | null,
+  hasMasters: boolean,
+): Promise<string | null> {
+  if (cluster === null) return null;
+  if (force === true) {
+    const losses = (await broker.failovers()).blocked
+      .filter((blocked) => blocked.address === proxy && (node ?? blocked.node) === blocked.node)
+      .map(({ loss }) => loss);
+    const loss = losses.join(', and ') || 'every write that only this proxy’s servers have';
+    return `A forced failover irreversibly loses ${loss}. Make sure that the old master is really down: if it is only partitioned, it keeps serving.`;
+  }
+  const { config } = await fetchCluster(broker, cluster);
+  if (!hasMasters || config.durability !== 'async') return null;
+  return 'With the durability "async", a failover can lose the writes of the last few seconds. If the proxy is healthy, drain it instead, which loses nothing.';
+}
+
+async function planDelete({ broker }: Admin, cluster: string): Promise<Plan> {
+  const { nodes } = await fetchCluster(broker, cluster);
+  const proxies = [...new Set(nodes.map(({ proxyAddress }) => proxyAddress))];
+  const dataLoss =
+    'Clients lose access to all keys. The keys remain on the Redis servers, but can be overwritten as soon as these are used again.';
+  return {
+    cluster,
+    summary: `Delete cluster ${cluster} and release its ${proxies.length} proxies.`,
+    steps: proxies.map((proxy) => `Release proxy ${proxy}`),
+    risk: { dataLoss, confirmText: cluster },
+    command: `undermoon cluster delete ${cluster}`,
+    run: async (admin) => {
+      await admin.broker.deleteCluster(cluster);
+      return `Cluster ${cluster} was deleted.`;
+    },
+  };
+}
+
+function listSteps({ addedProxies, removedProxies, tasks }: ClusterPlan): string[] {
+  return [
+    ...removedProxies.map((proxy) => `Release proxy ${proxy}`),
+    ...addedProxies.map((proxy) => `Add proxy ${proxy}`),
+    ...tasks.flatMap(({ slots }) => {
+      if (slots.tag.kind === 'none') return [];
+      const { srcNodeAddress: from, dstNodeAddress: to } = slots.tag.meta;
+      return `Migrate ${countTaggedSlots([slots])} slots (${formatSlots([slots])}) from ${from} to ${to}`;
+    }),
+  ];
+}
+
+function describePromotion({ address, peers }: NodeMeta): string {
+  return `Promote replica ${peers[0]?.nodeAddress} in place of master ${address}`;
+}
+
+function warnOfStaleReplicas(masters: readonly NodeMeta[], consequence: string): string[] {
+  return masters
+    .filter(({ sync }) => sync?.state === 'out-of-sync')
+    .map(({ address }) => `The replica of ${address} is out of sync. ${consequence}`);
+}
+
+async function fetchProxy(
+  broker: BrokerClient,
+  address: string,
+): Promise<{ readonly cluster: string | null; readonly masters: readonly NodeMeta[] }> {
+  const proxy = await broker.proxy(address);
+  if (proxy === null) throw new ConsoleError('PROXY_NOT_FOUND', `proxy ${address} is not registered`);
+  const masters = proxy.nodes.filter(({ role, peers }) => role === 'master' && peers.length > 0);
+  return { cluster: proxy.clusterName, masters };
+}
+
+async function fetchCluster(broker: BrokerClient, name: string): Promise<ClusterMeta> {
+  const cluster = await broker.cluster(name);
+  if (cluster !== null) return cluster;
+  throw new ConsoleError('CLUSTER_NOT_FOUND', `cluster ${name} not found`);
+}

@@ -1,0 +1,300 @@
+// Builds the responses from a frame. `scope` is the clusters that the caller is limited to, or `null`.
+import {
+  getProxyHealth,
+  isSpare,
+  isUnresponsive,
+  type NodeStatus,
+  type Problem,
+  type ProxyStatus,
+  type ShardMember,
+  type Traffic as MonitoredTraffic,
+} from '@undermoon/admin';
+import { SLOT_COUNT } from '@undermoon/slots';
+
+import type * as Api from './api-types.ts';
+import type { ClusterFrame, Frame } from './collector.ts';
+import { BUCKET_COUNT } from './heat.ts';
+import type { KeySample } from './key-sampler.ts';
+import { round } from './round.ts';
+
+type Scope = readonly string[] | null;
+
+const LIST_LENGTH_MAX = 100;
+const CHUNK_NODES = 4;
+
+/** Checks whether a caller may see a cluster. `null` stands for the spares and the installation as a whole. */
+export function isVisible(scope: Scope, cluster: string | null): boolean {
+  return scope === null || (cluster !== null && scope.includes(cluster));
+}
+
+/** Builds the overview, without the operations. */
+export function buildOverview(
+  frame: Frame,
+  scope: Scope,
+  isStandby: boolean,
+): Omit<Api.Overview, 'operations'> {
+  const proxies = frame.snapshot.proxies.filter(({ cluster }) => isVisible(scope, cluster));
+  const problems = listProblems(frame, scope);
+  const clusters = [...frame.clusters].filter(([name]) => isVisible(scope, name));
+  return {
+    time: frame.time,
+    health: getHealth(problems),
+    problems: toProblemViews(frame, problems),
+    problemCount: problems.length,
+    notices: listNotices(frame, proxies, isStandby),
+    clusters: clusters.map(([, cluster]) => summarize(frame, cluster)),
+    proxies: {
+      total: proxies.length,
+      healthy: proxies.filter((proxy) => getProxySeverity(proxy) === 'ok').length,
+      spare: proxies.filter(isSpare).length,
+      failed: proxies.filter(({ isFailed }) => isFailed).length,
+    },
+    hostCount: new Set(proxies.map(({ host }) => host)).size,
+  };
+}
+
+/** Lists the proxies within the scope. */
+export function buildTopology({ time, snapshot }: Frame, scope: Scope): Api.Topology {
+  const proxies = snapshot.proxies
+    .filter(({ cluster }) => isVisible(scope, cluster))
+    .map((proxy): Api.ProxyView => {
+      const { address, host, zone, cluster, isDrained, isFailed } = proxy;
+      return {
+        address,
+        host,
+        zone,
+        cluster,
+        health: getProxySeverity(proxy),
+        status: getProxyHealth(proxy),
+        isSpare: isSpare(proxy),
+        isDrained,
+        isFailed,
+        servers: proxy.nodes.map((node) => toServerView(node, { proxy: address, host, zone })),
+      };
+    });
+  return { time, proxies };
+}
+
+/** Describes the shards, problems and migrations of a cluster. */
+export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.ClusterView {
+  const { name, shards } = cluster.monitored;
+  return {
+    time: frame.time,
+    summary: summarize(frame, cluster),
+    problems: toProblemViews(
+      frame,
+      frame.problems.filter((problem) => problem.cluster === name),
+    ),
+    shards: shards.map((shard): Api.ShardView => {
+      const master = toServerView(shard.master, shard.master);
+      const replica = shard.replica === null ? null : toServerView(shard.replica, shard.replica);
+      const { slots, slotCount } = shard.master;
+      const { keys, memoryBytes, maxMemoryBytes } = master;
+      const isServing = master.state === 'ok' || slotCount === 0;
+      const health = master.state === 'ok' && replica?.state === 'ok' ? 'ok' : 'warning';
+      return {
+        shard: shard.number,
+        slots,
+        slotCount,
+        health: isServing ? health : 'critical',
+        master,
+        replica,
+        keys,
+        memoryBytes,
+        maxMemoryBytes,
+        ...toTraffic(shard.traffic),
+      };
+    }),
+    migrations: cluster.migration?.migrations.slice(0, LIST_LENGTH_MAX) ?? [],
+  };
+}
+
+/** Builds the heat map of a cluster. */
+export function buildSlotHeat(cluster: ClusterFrame): Api.SlotHeat {
+  const { heat } = cluster.sampler;
+  return {
+    slotsPerBucket: SLOT_COUNT / BUCKET_COUNT,
+    times: heat.map(({ time }) => time),
+    rows: heat.map(({ rates }) => Array.from(rates, Math.ceil)),
+    owners: listOwners(cluster),
+  };
+}
+
+/** Lists the hot keys, the big keys, and the usage by user and by prefix. */
+export function buildKeysView(cluster: ClusterFrame, sample: KeySample): Api.KeysView {
+  const { time, stats, notices } = sample;
+  if (stats === null) return { time, hotKeys: [], bigKeys: [], users: [], prefixes: [], notices };
+  const owners = listOwners(cluster);
+  const toKey = (name: { key: string; slot: number; database: number }): Api.KeyView => {
+    const { key, slot, database } = name;
+    const shard = owners.find(({ start, end }) => start <= slot && slot <= end)?.shard ?? null;
+    return { key: withDatabase(key, database), slot, shard };
+  };
+  const namePrefix = ({ prefix, database }: { prefix: string; database: number }): string =>
+    withDatabase(prefix || '(no prefix)', database);
+  return {
+    time,
+    hotKeys: stats.hotKeys.map((key) => ({
+      ...toKey(key),
+      opsPerSecond: sumRates(key),
+      share: Math.min(1, sumRates(key) / (sumRates(stats) || 1)),
+    })),
+    bigKeys: (stats.memory?.bigKeys ?? []).map((key) => ({
+      ...toKey(key),
+      bytes: key.bytes,
+      type: key.type,
+    })),
+    users: joinUsage(
+      stats.users.map((each) => [each.user, sumRates(each)]),
+      stats.memory?.users.map((each) => [each.user, each.bytes]),
+    ),
+    prefixes: joinUsage(
+      stats.prefixes.map((each) => [namePrefix(each), sumRates(each)]),
+      stats.memory?.prefixes.map((each) => [namePrefix(each), each.bytes]),
+    ),
+    notices,
+  };
+}
+
+function sumRates(rates: { readsPerSecond: number; writesPerSecond: number }): number {
+  return round(rates.readsPerSecond + rates.writesPerSecond) ?? 0;
+}
+
+function withDatabase(name: string, database: number): string {
+  return database === 0 ? name : `${name} (database ${database})`;
+}
+
+function joinUsage(
+  traffic: readonly (readonly [string, number])[],
+  memory: readonly (readonly [string, number])[] = [],
+): Api.GroupUsage[] {
+  const [rates, sizes] = [new Map(traffic), new Map(memory)];
+  return [...new Set([...rates.keys(), ...sizes.keys()])].map((name) => ({
+    name,
+    opsPerSecond: rates.get(name) ?? 0,
+    memoryBytes: round(sizes.get(name)),
+  }));
+}
+
+function listOwners({ monitored }: ClusterFrame): Api.SlotHeat['owners'] {
+  return monitored.shards
+    .flatMap(({ number: shard, master }) =>
+      [...master.slots.matchAll(/(\d+)(?:-(\d+))?/g)].map(([, start, end = start]) => ({
+        start: Number(start),
+        end: Number(end),
+        shard,
+      })),
+    )
+    .toSorted((a, b) => a.start - b.start);
+}
+
+function summarize(frame: Frame, cluster: ClusterFrame): Api.ClusterSummary {
+  const { name, shards, traffic, keyCount, memoryBytes } = cluster.monitored;
+  const members = shards.flatMap(({ master, replica }) => (replica ? [master, replica] : [master]));
+  const isKnown = shards.some(({ master }) => master.memoryBytes !== null);
+  const limit = shards.reduce((sum, { master }) => sum + (master.maxMemoryBytes ?? NaN), 0);
+  return {
+    name,
+    health: getHealth(frame.problems.filter((problem) => problem.cluster === name)),
+    shardCount: shards.length,
+    nodeCount: members.length,
+    proxyCount: new Set(members.map(({ proxy }) => proxy)).size,
+    migration: cluster.migration?.summary ?? null,
+    sparkline: cluster.history.readSparkline(),
+    keys: isKnown ? keyCount : null,
+    memoryBytes: isKnown ? memoryBytes : null,
+    maxMemoryBytes: round(limit),
+    ...toTraffic(traffic),
+  };
+}
+
+function toTraffic(traffic: MonitoredTraffic | null): Api.Traffic {
+  return {
+    opsPerSecond: round(traffic?.opsPerSecond),
+    errorsPerSecond: round(traffic?.errorsPerSecond),
+    p50Ms: round(traffic?.p50Ms),
+    p99Ms: round(traffic?.p99Ms),
+  };
+}
+
+function toServerView(
+  node: NodeStatus,
+  { proxy, host, zone }: Pick<ShardMember, 'proxy' | 'host' | 'zone'>,
+): Api.ServerView {
+  const { address, role, shard, keyCount: keys, memoryBytes, maxMemoryBytes } = node;
+  const [state, lagMs] = [getServerState(node), role === 'replica' ? round(node.lagMs) : null];
+  return { address, proxy, host, zone, role, shard, state, lagMs, keys, memoryBytes, maxMemoryBytes };
+}
+
+function getServerState(node: NodeStatus): Api.ServerView['state'] {
+  const { role, replication } = node;
+  if (replication === null) return isUnresponsive(node) ? 'down' : 'unknown';
+  if (node.shard === null) return 'ok';
+  if (role === 'replica') {
+    return node.isOutOfSync || replication.role !== role || !replication.isLinkUp ? 'syncing' : 'ok';
+  }
+  const isWaiting = node.mode === 'waiting' && node.slotCount > 0;
+  if (isWaiting || node.hasDataLoss || replication.role !== role) return 'waiting';
+  return node.isFull ? 'full' : 'ok';
+}
+
+function getProxySeverity(proxy: ProxyStatus): Api.Health {
+  const status = getProxyHealth(proxy);
+  if (status === 'ok' || status === 'drained') return 'ok';
+  const isFailing = proxy.nodes.some(
+    (node) => node.slotCount > 0 && !['ok', 'unknown'].includes(getServerState(node)),
+  );
+  return isFailing ? 'critical' : 'warning';
+}
+
+function getHealth(problems: readonly Pick<Problem, 'severity'>[]): Api.Health {
+  if (problems.some(({ severity }) => severity === 'critical')) return 'critical';
+  return problems.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
+}
+
+// A problem of the whole installation can name the proxies and clusters of others, so only its existence is shown.
+function listProblems({ problems }: Frame, scope: Scope): readonly Problem[] {
+  if (scope === null) return problems;
+  const own = problems.filter(({ cluster }) => isVisible(scope, cluster));
+  const shared = problems.find(({ cluster, severity }) => cluster === null && severity === 'critical');
+  if (shared === undefined) return own;
+  const message = 'the installation has a problem that may affect your clusters';
+  const fix = 'Ask an administrator whose token is not limited to clusters';
+  const { code, severity } = shared;
+  return [{ code, severity, cluster: null, subject: 'broker', message, remediation: null, fix }, ...own];
+}
+
+function toProblemViews(frame: Frame, problems: readonly Problem[]): Api.ProblemView[] {
+  return problems
+    .slice(0, LIST_LENGTH_MAX)
+    .map((problem) => ({ ...problem, action: suggestAction(frame, problem) }));
+}
+
+// A forced failover is never suggested: waiting for the master may save its data.
+function suggestAction(frame: Frame, { code, subject, cluster }: Problem): Api.Action | null {
+  if (code === 'PROXY_DRAINED') return { kind: 'undrain', proxy: subject };
+  if (cluster === null || (code !== 'MEMORY_FULL' && code !== 'MEMORY_HIGH')) return null;
+  const shardCount = frame.clusters.get(cluster)?.monitored.shards.length ?? 0;
+  return { kind: 'scale', cluster, nodes: 2 * shardCount + CHUNK_NODES };
+}
+
+function listNotices(frame: Frame, proxies: readonly ProxyStatus[], isStandby: boolean): string[] {
+  const notices: string[] = [];
+  if (isStandby) {
+    notices.push('This broker is a standby. Open the console of the primary to make changes.');
+  }
+  if (proxies.some(({ requiresAuth }) => requiresAuth)) {
+    notices.push(
+      'The broker cannot log in to some proxies, so their data is missing. Set its control_password to that of the proxies.',
+    );
+  }
+  if (proxies.some(({ tlsProblem }) => tlsProblem !== null)) {
+    notices.push(
+      'The broker cannot establish TLS with some proxies, so their data is missing. Check its tls_mode and tls_ca_file.',
+    );
+  }
+  if (frame.brokerError !== null) {
+    notices.push('The broker cannot read its metadata, so roles and slots may be outdated.');
+  }
+  return notices;
+}
