@@ -4,6 +4,8 @@
 #                                                  read the client password, which the first start generates
 #   redis-cli -c -p 7001 set a 1                   connect any cluster client to port 7001, 7002 or 7003
 #   docker compose exec broker-c undermoon status  show the topology and any problems
+#   docker compose exec -T broker-c cat /credentials/broker-token
+#                                                  read the token for the web console at http://127.0.0.1:7799/
 #   docker compose kill {proxy,broker,coordinator,etcd}-a redis-a{1,2}
 #                                                  simulate a host failure; `docker compose start` with the same names brings it back
 #   docker compose restart                         data survives this, and also `docker compose down` without --volumes
@@ -161,6 +163,7 @@ services:
   broker-c:
     <<: *broker
     command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-c:7799
+    ports: [127.0.0.1:7799:7799]
   coordinator-c:
     <<: *coordinator
     command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id c

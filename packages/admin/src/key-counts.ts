@@ -1,10 +1,30 @@
-import type { NodeMeta } from '@undermoon/cluster-meta';
+import { parseProxyReport, type NodeMeta } from '@undermoon/cluster-meta';
 
+import type { ClusterAccess } from './cluster-access.ts';
 import { withProbe, type NodeAccess, type NodeProbe } from './node-probe.ts';
 
 /** Sums the key counts of the masters among `nodes`. Returns `null` if any of them does not reply. */
 export function countKeys(nodes: readonly NodeMeta[], access: NodeAccess): Promise<number | null> {
   return sumOverMasters(nodes, access, (probe) => probe.queryInteger('DBSIZE'));
+}
+
+/**
+ * Like `countKeys`, but for a server that cannot be queried, it uses the report of its proxy, which is about a second
+ * old. The broker's console, for one, has no password for the servers.
+ */
+export async function countKeysWithFallback(
+  nodes: readonly NodeMeta[],
+  access: ClusterAccess,
+): Promise<number | null> {
+  const count = async (node: NodeMeta): Promise<number | null> => {
+    const keys = await countKeys([node], access.servers);
+    if (keys !== null) return keys;
+    const text = await withProbe(node.proxyAddress, access.proxies, (probe) => probe.queryText('UMCTL', 'REPORT'));
+    const report = parseProxyReport(text ?? '');
+    const servers = report.ok ? report.value.servers : [];
+    return servers.find(({ address }) => address === node.address)?.usage?.keyCount ?? null;
+  };
+  return sumCounts(await Promise.all(nodes.map(count)));
 }
 
 /** Sums `evicted_keys` of the masters among `nodes`. Returns `null` if any of them does not report it. */
@@ -25,5 +45,9 @@ async function sumOverMasters(
 ): Promise<number | null> {
   const masters = nodes.filter(({ role }) => role === 'master');
   const counts = await Promise.all(masters.map(({ address }) => withProbe(address, access, query)));
+  return sumCounts(counts);
+}
+
+function sumCounts(counts: readonly (number | null)[]): number | null {
   return counts.reduce((sum, count) => (sum === null || count === null ? null : sum + count), 0);
 }

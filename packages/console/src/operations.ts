@@ -57,7 +57,6 @@ export class Operations {
       this.#previews.set(id, { action, plan, actor: sender.caller.actor, expiresAt });
       for (const old of [...this.#previews.keys()].slice(0, -PREVIEWS_MAX)) this.#previews.delete(old);
     }
-    const standby = 'This broker is a standby. A change made here conflicts with the primary.';
     return {
       id,
       action,
@@ -66,7 +65,7 @@ export class Operations {
         steps.length > STEPS_MAX
           ? [...steps.slice(0, STEPS_MAX - 1), `… and ${steps.length - STEPS_MAX + 1} more`]
           : steps,
-      warnings: this.#host.getRole() === 'standby' ? [standby, ...warnings] : warnings,
+      warnings: [...warnOfOtherOwners(this.#host, action), ...warnings],
       dataLoss: risk?.dataLoss ?? null,
       confirmText: risk?.confirmText ?? null,
       command,
@@ -145,6 +144,15 @@ export class Operations {
       .toSorted((a, b) => Number(a.endedAt) - Number(b.endedAt));
     for (const { id } of ended.slice(0, -ENDED_MAX)) this.#operations.delete(id);
   }
+}
+
+function warnOfOtherOwners(host: ConsoleHost, { kind }: Action): string[] {
+  if (host.getRole() === 'standby') {
+    return ['This broker is a standby. A change made here conflicts with the primary.'];
+  }
+  // The operator's brokers run in ordered mode.
+  if (!host.state().enableOrderedProxy || !['create', 'scale', 'delete'].includes(kind)) return [];
+  return ['If the Kubernetes operator manages this cluster, it will undo this change. Change the Undermoon resource instead.'];
 }
 
 function checkAccess(sender: Sender, action: Action): void {

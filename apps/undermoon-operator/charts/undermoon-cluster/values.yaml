@@ -14,6 +14,8 @@ cluster:
   # passwordSecret: my-password
   # Requires TLS on every connection. The Secret has tls.crt, tls.key and ca.crt.
   # tls: { secretName: my-cluster-tls }
+  # The brokers serve a web console. To turn it off:
+  # settings: { broker: { console: 'false' } }
   # users:
   #   - { name: app, rules: '~app:* +@all -@dangerous', passwordSecret: { name: app-password } }
 

@@ -6,7 +6,7 @@ import {
   type ClusterOptions,
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
-import { countKeys } from '../key-counts.ts';
+import { countKeysWithFallback } from '../key-counts.ts';
 
 /** The values of a cluster's `durability` setting. */
 export const DURABILITIES: readonly string[] = ['async', 'replicated', 'replicated_strict'];
@@ -42,7 +42,7 @@ export function createCluster(options: CreateClusterOptions): Promise<CreatedClu
     if (meta === null) throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
     return {
       proxies: [...new Set(meta.nodes.map(({ proxyAddress }) => proxyAddress))],
-      existingKeys: await countKeys(meta.nodes, access.servers),
+      existingKeys: await countKeysWithFallback(meta.nodes, access),
     };
   });
 }

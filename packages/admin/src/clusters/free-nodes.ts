@@ -3,7 +3,7 @@ import type { NodeMeta } from '@undermoon/cluster-meta';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import { retryWhileBrokerIsDown } from '../broker-retry.ts';
-import { countKeys } from '../key-counts.ts';
+import { countKeysWithFallback } from '../key-counts.ts';
 import type { ScalingContext } from '../migrations/follow-migrations.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 
@@ -54,7 +54,7 @@ async function waitUntilEmpty(context: ScalingContext): Promise<number | null> {
     // The broker will reject the removal.
     if (hasMigrations(nodes)) return null;
     const withoutSlots = nodes.filter(({ slots }) => slots.length === 0);
-    const keys = await countKeys(withoutSlots, access.servers);
+    const keys = await countKeysWithFallback(withoutSlots, access);
     const now = performance.now();
     if (keys !== null && keys < fewest.keys) fewest = { keys, at: now };
     if (keys === 0 || now - fewest.at > STALL_MS_MAX) return keys;

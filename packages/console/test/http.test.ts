@@ -1,0 +1,274 @@
+// The console of an embedded broker whose proxies are all down. tools/e2e/test/console.test.ts has a running cluster.
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { get } from 'node:http';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+
+import { createBroker, type Broker, type BrokerOptions } from '@undermoon/broker-core';
+import { findEtcd, startEtcd, until } from '@undermoon/testkit';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+
+import { createConsole, type Action, type ConsoleRoutes, type Overview } from '../src/index.ts';
+
+const ADMIN = 'bootstrap-secret';
+const WAIT = { timeoutMs: 30_000 };
+let webDirectory = '';
+
+beforeAll(async () => {
+  webDirectory = await mkdtemp(path.join(tmpdir(), 'undermoon-console-'));
+  await writeFile(path.join(webDirectory, 'index.html'), '<!doctype html>');
+  await writeFile(path.join(webDirectory, 'main.js'), '// script\n'.repeat(200));
+  await writeFile(path.join(webDirectory, 'secret.pem'), 'secret');
+});
+afterAll(() => rm(webDirectory, { recursive: true }));
+
+function startBroker(options: BrokerOptions = {}): Promise<Broker> {
+  return createBroker({ address: '127.0.0.1:0', console: createConsole({ webDirectory }), ...options }).listen();
+}
+
+/** Registers proxies on a port that refuses connections. */
+async function addProxies({ client }: Broker, count: number): Promise<void> {
+  for (let n = 1; n <= count; n++) {
+    const host = `127.0.0.${n}`;
+    await client.addProxy({ proxyAddress: `${host}:1`, nodes: [`${host}:2`, `${host}:3`], host });
+  }
+}
+
+/** `login` is a token or headers. It repeats the request while the console has no data yet. */
+function call(broker: Broker, login: string | Record<string, string>, url: string, body?: unknown) {
+  const headers = typeof login === 'string' ? { authorization: `Bearer ${login}` } : login;
+  const init = body === undefined ? { headers } : {
+    method: 'POST',
+    headers: { ...headers, 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+  };
+  const send = async () => {
+    const response = await fetch(`${broker.url}/${url}`, init);
+    const text = await response.text();
+    const json = text.startsWith('{') ? JSON.parse(text) : null;
+    return json?.error !== 'LOADING' && { status: response.status, headers: response.headers, text, json };
+  };
+  return until(url, send, WAIT);
+}
+
+/** Sends the path and the headers as they are, which `fetch` does not. */
+function getStatus(broker: Broker, urlPath: string, headers = {}): Promise<number | undefined> {
+  return new Promise((resolve, reject) => {
+    get(broker.url, { path: urlPath, headers }, (response) => resolve(response.resume().statusCode)).on('error', reject);
+  });
+}
+
+async function run(broker: Broker, login: Parameters<typeof call>[1], action: Action, confirmText?: string) {
+  const { id } = (await call(broker, login, 'api/previews', action)).json;
+  expect((await call(broker, login, 'api/operations', { previewId: id, confirmText })).status).toBe(200);
+  const findEnded = async () => {
+    const { operations }: Overview = (await call(broker, login, 'api/overview')).json;
+    return operations.find((each) => each.id === id && each.state !== 'running');
+  };
+  return until('the end of the operation', findEnded, WAIT);
+}
+
+describe('with tokens', () => {
+  const tokens = { none: 'wrong', read: '', operate: '', admin: ADMIN, own: '', other: '' };
+  let broker: Broker;
+  let member = '';
+
+  beforeAll(async () => {
+    broker = await startBroker({ token: ADMIN });
+    const { client } = broker;
+    await addProxies(broker, 6);
+    await client.createCluster('red', 4);
+    await client.createCluster('blue', 4);
+    member = (await client.cluster('red'))!.nodes[0]!.proxyAddress;
+    tokens.read = await client.createToken('read', { role: 'read' });
+    tokens.operate = await client.createToken('operate', { role: 'operate' });
+    tokens.own = await client.createToken('own', { role: 'admin', clusters: ['red'] });
+    tokens.other = await client.createToken('other', { role: 'admin', clusters: ['blue'] });
+  });
+  afterAll(() => broker.close());
+
+  async function listAdmitted(url: string, body?: unknown): Promise<string> {
+    const admitted = [];
+    for (const [name, token] of Object.entries(tokens)) {
+      const { status } = await call(broker, name === 'none' ? {} : token, url, body);
+      expect(status, `${name}: ${url}`).toBeLessThan(500);
+      if (status !== (name === 'none' ? 401 : 403)) admitted.push(name);
+    }
+    return admitted.join(' ');
+  }
+
+  it.each(
+    Object.entries({
+      'GET api/session': 'read operate admin own other',
+      'GET api/overview': 'read operate admin own other',
+      'GET api/topology': 'read operate admin own other',
+      'GET api/events': 'read operate admin own other',
+      'GET api/clusters/:name': 'read operate admin own',
+      'GET api/clusters/:name/history': 'read operate admin own',
+      'GET api/clusters/:name/heat': 'read operate admin own',
+      'GET api/clusters/:name/keys': 'operate admin own',
+      'GET api/clusters/:name/slowlog': 'operate admin own',
+      'POST api/previews': 'operate admin own other',
+      'POST api/operations': 'operate admin own other',
+    } satisfies Record<keyof ConsoleRoutes, string>),
+  )('%s admits: %s', async (route, expected) => {
+    const [method, url = ''] = route.replace(':name', 'red').split(' ');
+    expect(await listAdmitted(url, method === 'POST' ? {} : undefined)).toBe(expected);
+  });
+
+  it('applies the rule of the broker to each action', async () => {
+    const actions: [Action, string][] = [
+      [{ kind: 'create', cluster: 'red', nodes: 4 }, 'admin own'],
+      [{ kind: 'delete', cluster: 'red' }, 'admin own'],
+      [{ kind: 'scale', cluster: 'red', nodes: 8 }, 'operate admin own'],
+      [{ kind: 'rebalance', cluster: 'red', by: 'slots' }, 'operate admin own'],
+      [{ kind: 'drain', proxy: member }, 'operate admin own'],
+      [{ kind: 'undrain', proxy: member }, 'operate admin own'],
+      [{ kind: 'failover', proxy: member }, 'operate admin own'],
+    ];
+    const epoch = await broker.client.epoch();
+    for (const [action, expected] of actions) {
+      expect(await listAdmitted('api/previews', action), action.kind).toBe(expected);
+    }
+    expect(await broker.client.epoch()).toBe(epoch);
+    const { json: reader } = await call(broker, tokens.read, 'api/session');
+    expect(reader).toMatchObject({ actor: 'token:read', actions: [], canSeeKeys: false });
+    const { json: operator } = await call(broker, tokens.operate, 'api/session');
+    expect(operator.actions).toEqual(['scale', 'rebalance', 'drain', 'undrain', 'failover']);
+  });
+
+  it('shows a limited token nothing of other clusters or of the spares', async () => {
+    await run(broker, ADMIN, { kind: 'undrain', proxy: member });
+    const foreign = [...broker.state().proxies.values()].filter(({ cluster }) => cluster !== 'blue');
+    const secret = new RegExp(['\\bred\\b', ...foreign.map(({ host }) => `${host}:`)].join('|'));
+    for (const url of ['overview', 'topology', 'topology?cluster=red', 'events', 'events?cluster=red']) {
+      expect((await call(broker, tokens.read, `api/${url}`)).text, url).toMatch(secret);
+      expect((await call(broker, tokens.other, `api/${url}`)).text, url).not.toMatch(secret);
+    }
+  });
+
+  it('reports proxies that are down, and says why there are no keys', async () => {
+    const { json: overview } = await call(broker, ADMIN, 'api/overview');
+    expect(overview).toMatchObject({ health: 'critical', proxies: { total: 6, healthy: 0 } });
+    const { json: keys } = await call(broker, ADMIN, 'api/clusters/red/keys');
+    expect(keys).toMatchObject({ hotKeys: [], notices: [expect.stringContaining('cannot query any proxy')] });
+    expect((await call(broker, ADMIN, 'api/clusters/none')).json.error).toBe('CLUSTER_NOT_FOUND');
+    expect((await call(broker, ADMIN, 'api/clusters/red/history?range=1y')).status).toBe(400);
+  });
+
+  it('creates and deletes a cluster in the name of the caller', async () => {
+    const token = await broker.client.createToken('alice', { role: 'admin' });
+    const created = await run(broker, token, { kind: 'create', cluster: 'green', nodes: 4 });
+    expect(created).toMatchObject({ state: 'succeeded', actor: 'token:alice' });
+
+    const { json: preview } = await call(broker, token, 'api/previews', { kind: 'delete', cluster: 'green' });
+    const confirm = async (login: string, confirmText?: string) =>
+      (await call(broker, login, 'api/operations', { previewId: preview.id, confirmText })).json;
+    expect((await confirm(token)).error).toBe('CONFIRMATION_REQUIRED');
+    expect((await confirm(token, 'red')).error).toBe('CONFIRMATION_REQUIRED');
+    expect((await confirm(ADMIN, 'green')).error).toBe('PREVIEW_EXPIRED');
+    expect((await confirm(token, 'green')).state).toBe('running');
+    expect((await confirm(token, 'green')).error).toBe('PREVIEW_EXPIRED');
+
+    await until('the deletion', () => !broker.state().clusters.has('green'), WAIT);
+    const { events } = (await call(broker, token, 'api/events?cluster=green')).json;
+    expect(events).toMatchObject([
+      { type: 'cluster-deleted', actor: 'token:alice' },
+      { type: 'cluster-created', actor: 'token:alice' },
+    ]);
+  });
+
+  it('states what a failover can lose, and reports one that the broker blocks', async () => {
+    for (const force of [false, true]) {
+      const { json } = await call(broker, ADMIN, 'api/previews', { kind: 'failover', proxy: member, force });
+      expect(json).toMatchObject({ dataLoss: expect.stringContaining('lose'), confirmText: member });
+    }
+    expect(await run(broker, ADMIN, { kind: 'failover', proxy: member }, member)).toMatchObject({
+      state: 'failed',
+      message: expect.stringContaining('FAILOVER_BLOCKED'),
+    });
+  });
+
+  it('keeps the latest 100 previews', async () => {
+    const preview = async () => (await call(broker, ADMIN, 'api/previews', { kind: 'undrain', proxy: member })).json.id;
+    const previewId = await preview();
+    for (let count = 0; count < 100; count++) await preview();
+    expect((await call(broker, ADMIN, 'api/operations', { previewId })).json.error).toBe('PREVIEW_EXPIRED');
+  });
+
+  it('rejects a revoked token, even for a view that has not changed', async () => {
+    const authorization = `Bearer ${await broker.client.createToken('brief', { role: 'read' })}`;
+    const etag = (await call(broker, { authorization }, 'api/session')).headers.get('etag')!;
+    const headers = { authorization, 'if-none-match': etag };
+    expect((await call(broker, headers, 'api/session')).status).toBe(304);
+    await broker.client.revokeToken('brief');
+    expect((await call(broker, headers, 'api/session')).status).toBe(401);
+  });
+
+  it('serves the files of the page without a token, and no others', async () => {
+    const { status, headers } = await call(broker, {}, 'main.js');
+    expect([status, headers.get('content-encoding')]).toEqual([200, 'gzip']);
+    expect((await call(broker, { 'if-none-match': headers.get('etag')! }, 'main.js')).status).toBe(304);
+    const page = await call(broker, {}, '');
+    expect(page.text).toBe('<!doctype html>');
+    expect(page.headers.get('content-security-policy')).toMatch(/^default-src 'none'; script-src 'self';/);
+    const directory = path.basename(webDirectory);
+    for (const file of ['/secret.pem', `/../${directory}/main.js`, `/..%2f${directory}%2fmain.js`]) {
+      expect(await getStatus(broker, file, { authorization: `Bearer ${ADMIN}` }), file).toBe(404);
+    }
+  });
+});
+
+it('needs no login without tokens, but rejects other sites and DNS rebinding', async () => {
+  await using broker = await startBroker();
+  await addProxies(broker, 2);
+  const action = { kind: 'create', cluster: 'red', nodes: 4 } as const;
+  expect((await call(broker, {}, 'api/session')).json.isAuthenticated).toBe(false);
+  expect((await call(broker, { origin: 'http://evil.example' }, 'api/previews', action)).status).toBe(403);
+  expect(await getStatus(broker, '/api/overview', { host: 'evil.example' })).toBe(403);
+  expect(await run(broker, { origin: broker.url }, action)).toMatchObject({ state: 'succeeded' });
+});
+
+it('runs under a path, with the users of the application', async () => {
+  await using broker = await startBroker({
+    basePath: '/redis',
+    console: createConsole({ path: '/ui', webDirectory }),
+    authorize: ({ headers }) => (headers.cookie === 'user=bob' ? { name: 'bob', role: 'admin' } : null),
+  });
+  await addProxies(broker, 2);
+  expect((await fetch(`${broker.url}/ui`)).url).toBe(`${broker.url}/ui/`);
+  const mounted = { url: `${broker.url}/ui` } as Broker;
+  expect((await call(mounted, {}, 'api/session')).status).toBe(401);
+  await run(mounted, { cookie: 'user=bob' }, { kind: 'create', cluster: 'red', nodes: 4 });
+  expect((await broker.client.events({ cluster: 'red' })).events).toMatchObject([{ actor: 'user:bob' }]);
+});
+
+it('says that a standby is one', async () => {
+  await using broker = await startBroker();
+  await broker.client.restoreMetadata(await broker.client.metadata(), { isStandby: true });
+  expect((await call(broker, {}, 'api/overview')).json.notices).toEqual([expect.stringContaining('standby')]);
+});
+
+it.skipIf(findEtcd() === null)('is served by the leader through any broker on etcd', { timeout: 60_000 }, async () => {
+  await using etcd = await startEtcd(1);
+  const options = { token: ADMIN, storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000, leaseTtlSeconds: 30 } } as const;
+  await using leader = await startBroker(options);
+  await addProxies(leader, 2);
+  await using follower = await startBroker(options);
+  const { id } = await run(follower, ADMIN, { kind: 'create', cluster: 'red', nodes: 4 });
+  expect((await call(leader, ADMIN, 'api/overview')).json.operations).toMatchObject([{ id, state: 'succeeded' }]);
+  const { headers } = await call(follower, ADMIN, 'api/session');
+  expect(headers.has('x-undermoon-time')).toBe(true);
+  const login = { authorization: `Bearer ${ADMIN}`, 'if-none-match': headers.get('etag')! };
+  expect((await call(follower, login, 'api/session')).status).toBe(304);
+});
+
+it('validates its options, and serves only one broker', async () => {
+  expect(() => createConsole({ path: 'ui' })).toThrow('path: expected');
+  expect(() => createConsole({ path: '/api/v3' })).toThrow('path: expected');
+  const shared = createConsole({ webDirectory: path.join(webDirectory, 'missing') });
+  await using broker = await startBroker({ console: shared });
+  await expect(startBroker({ console: shared })).rejects.toThrow('already used');
+  expect((await call(broker, {}, 'api/session')).status).toBe(200);
+  expect((await call(broker, {}, '')).text).toContain('files of the web console are missing');
+});

@@ -1,0 +1,80 @@
+// The console's API on a running cluster with TLS and passwords. Its access rules are tested in packages/console.
+import { readFileSync } from 'node:fs';
+import { request } from 'node:https';
+import { json } from 'node:stream/consumers';
+
+import type * as Api from '@undermoon/console';
+import { startCluster } from '@undermoon/local-cluster';
+import { findEngine, keySlot, until } from '@undermoon/testkit';
+import { Cluster } from 'ioredis';
+import { expect, it, onTestFinished } from 'vitest';
+
+import { useCluster } from './use-cluster.ts';
+
+const TIMEOUT = { timeout: 120_000 };
+const WAIT = { timeoutMs: 60_000 };
+const HOT_KEY = 'hot:<b>';
+
+const running = useCluster(() => startCluster({ secure: true, spareProxies: 2, engine: findEngine().path }));
+
+function call<T>(url: string, body?: unknown): Promise<T> {
+  const { brokerUrl, credentialFiles } = running();
+  const options = {
+    method: body === undefined ? 'GET' : 'POST',
+    ca: readFileSync(credentialFiles!.tls!.caFile),
+    headers: { authorization: `Bearer ${readFileSync(credentialFiles!.brokerToken, 'utf8').trim()}` },
+  };
+  return new Promise((resolve, reject) => {
+    request(`${brokerUrl}/api/${url}`, options, (response) => resolve(json(response) as Promise<T>))
+      .on('error', reject)
+      .end(JSON.stringify(body));
+  });
+}
+
+/** Polls a view until it meets a condition. */
+function waitFor<T>(url: string, isDone: (view: T) => unknown): Promise<T> {
+  const probe = async () => {
+    const view = await call<T>(url);
+    return Boolean(isDone(view)) && view;
+  };
+  return until(`${url}: ${String(isDone)}`, probe, WAIT);
+}
+
+async function start(action: Api.Action): Promise<Api.Preview> {
+  const preview = await call<Api.Preview>('previews', action);
+  const confirmation = { previewId: preview.id, confirmText: preview.confirmText ?? undefined };
+  expect(await call('operations', confirmation), JSON.stringify(preview)).toMatchObject({ state: 'running' });
+  return preview;
+}
+
+async function expectSuccess(): Promise<void> {
+  const { operations } = await waitFor<Api.Overview>('overview', (view) => view.operations[0]!.state !== 'running');
+  expect(operations[0]).toMatchObject({ state: 'succeeded', actor: 'bootstrap' });
+}
+
+it('shows traffic, keys and heat, and follows a scale-out', TIMEOUT, async () => {
+  const client = new Cluster(running().seeds, { redisOptions: running().clientOptions });
+  onTestFinished(() => client.disconnect());
+  await client.set(HOT_KEY, 'x'.repeat(10_000));
+  const load = setInterval(() => {
+    for (let count = 0; count < 20; count++) client.strlen(HOT_KEY).catch(() => undefined);
+  }, 20);
+  onTestFinished(() => clearInterval(load));
+
+  const before = await waitFor<Api.ClusterView>('clusters/demo', ({ summary, shards }) =>
+    summary.opsPerSecond! > 0 && summary.keys === 1 && shards.every(({ health }) => health === 'ok'));
+  expect(before.shards.map(({ slots }) => slots)).toEqual(['0-8191', '8192-16383']);
+  expect(await call('overview')).toMatchObject({ notices: [], proxies: { total: 4 } });
+  const keys = await waitFor<Api.KeysView>('clusters/demo/keys', (view) => view.hotKeys.length > 0 && view.bigKeys.length > 0);
+  const slot = keySlot(HOT_KEY);
+  const key = { key: HOT_KEY, slot, shard: slot < 8192 ? 1 : 2 };
+  expect(keys).toMatchObject({ hotKeys: [key], bigKeys: [key], prefixes: [{ name: 'hot:' }] });
+  expect(await call('clusters/demo/slowlog')).toMatchObject({ notices: [] });
+
+  const preview = await start({ kind: 'scale', cluster: 'demo', nodes: 8 });
+  expect(preview.summary).toBe('Scale cluster demo from 4 to 8 Redis servers, and migrate 8192 slots.');
+  await expectSuccess();
+  await waitFor<Api.ClusterView>('clusters/demo', ({ summary }) => summary.shardCount === 4 && summary.migration === null);
+  await waitFor<Api.History>('clusters/demo/history', ({ total }) => total.opsPerSecond.some(Boolean));
+  await waitFor<Api.SlotHeat>('clusters/demo/heat', ({ rows, slotsPerBucket }) => rows.some((row) => row[Math.floor(slot / slotsPerBucket)]! > 0));
+});
