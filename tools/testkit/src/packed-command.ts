@@ -80,7 +80,7 @@ export interface PackedServerResults {
  * Installs a command like `installPacked`, then runs it with `--help`, `--version` and `--print-config`, and as a
  * server.
  */
-export async function tryPackedServer(packageDir: string): Promise<PackedServerResults> {
+export async function tryPackedServer(packageDir: string, whileRunning?: (address: string) => Promise<void>): Promise<PackedServerResults> {
   await using packed = await installPacked(packageDir);
   const { directory: cwd, file } = packed;
   const start = (args: readonly string[]): RunningProgram => startProgram(file, args, { cwd });
@@ -89,7 +89,11 @@ export async function tryPackedServer(packageDir: string): Promise<PackedServerR
   const config = await start(['--print-config']).ended;
   const program = start(['--address', '127.0.0.1:0']);
   const readyLine = await program.firstLine;
-  program.kill('SIGTERM');
+  try {
+    await whileRunning?.(readyLine.split(' ').at(-1) ?? '');
+  } finally {
+    program.kill('SIGTERM');
+  }
   return { help, version, config, readyLine, stopped: await program.ended };
 }
 

@@ -43,7 +43,8 @@ export class SimulatedProxy {
     const decoder = new ValueDecoder();
     socket.on('error', () => socket.destroy());
     socket.on('data', (chunk: Buffer) => {
-      for (const request of decoder.push(chunk)) {
+      decoder.push(chunk);
+      for (let request = decoder.next(); request !== undefined; request = decoder.next()) {
         const args = request.type === 'array' ? request.items.map(getReplyText) : [];
         socket.write(this.#reply(args.slice(0, 2).join(' ')));
       }
