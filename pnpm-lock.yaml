@@ -253,6 +253,9 @@ importers:
       '@undermoon/broker-core':
         specifier: workspace:*
         version: link:../../packages/broker-core
+      '@undermoon/console':
+        specifier: workspace:*
+        version: link:../../packages/console
       '@undermoon/settings':
         specifier: workspace:*
         version: link:../../packages/settings
@@ -523,6 +526,9 @@ importers:
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime
+      '@undermoon/slots':
+        specifier: workspace:*
+        version: link:../slots
       zod:
         specifier: 'catalog:'
         version: 4.6.7
@@ -881,6 +887,9 @@ importers:
       '@undermoon/broker-core':
         specifier: workspace:*
         version: link:../../packages/broker-core
+      '@undermoon/console':
+        specifier: workspace:*
+        version: link:../../packages/console
       '@undermoon/failover':
         specifier: workspace:*
         version: link:../../packages/failover

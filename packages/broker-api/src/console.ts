@@ -32,7 +32,7 @@ export interface ConsoleHost {
   readonly logger: Logger;
   readonly clock: Clock;
   state(): MetaSnapshot;
-  /** A `follower` shares its storage with a leader. A `standby` has received a push from a primary within a minute. */
+  /** A `follower` shares its storage with a leader. A `standby` mirrors a primary and has not taken over. */
   getRole(): 'active' | 'follower' | 'standby';
 }
 

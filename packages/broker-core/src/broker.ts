@@ -178,7 +178,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     return this;
   }
 
-  #startConsole({ runner, replicator }: Components): void {
+  #startConsole({ runner, metrics }: Components): void {
     const { controlPassword, tlsOptions: tls, logger, clock } = this.#options;
     this.#options.console?.start({
       client: this.client,
@@ -190,7 +190,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       state: () => runner.state,
       getRole: () => {
         if (!runner.isWriter) return 'follower';
-        return replicator.isStandby ? 'standby' : 'active';
+        return metrics.isStandby ? 'standby' : 'active';
       },
     });
     this.#console = this.#options.console;

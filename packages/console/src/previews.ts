@@ -13,8 +13,8 @@ import {
   type AdminOptions,
   type ScalingEvent,
 } from '@undermoon/admin';
-import type { BrokerRouteName } from '@undermoon/broker-api';
-import { BrokerClientError, type BrokerClient, type ClusterPlan } from '@undermoon/broker-api/client';
+import type { BrokerRouteName, ClusterPlan } from '@undermoon/broker-api';
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import type { ClusterMeta, NodeMeta } from '@undermoon/cluster-meta';
 
 import type { Action, ActionKind, Preview } from './api-types.ts';

@@ -152,7 +152,6 @@ async function restoreMetadata(context: RouteContext, call: RouteCall): Promise<
   if (ignored.length > 0) {
     context.options.logger.warn({ tokenNames: ignored }, 'tokens in the dump were not restored');
   }
-  if (isStandby) context.replicator.recordPush();
   // A standby must not raise its epoch above the primary's.
   if (!isStandby && events.length > 0) await context.recovery.afterRestore();
   return EMPTY;

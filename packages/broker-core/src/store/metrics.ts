@@ -177,12 +177,15 @@ export class BrokerMetrics {
     }
   }
 
+  /** A standby has taken over once coordinators use it or it makes a change of its own. */
+  get isStandby(): boolean {
+    return this.#isMirroring && this.#sources.stats().coordinatorCount === 0;
+  }
+
   #getStats(): BrokerStats {
     const stats = this.#sources.stats();
-    // A standby has taken over once coordinators use it or it makes a change of its own.
-    const isStandby = this.#isMirroring && stats.coordinatorCount === 0;
     const isStorageUp = stats.isStorageUp && this.#isSharedStorageUp;
-    return { ...stats, isLeader: stats.isLeader && !isStandby, isStorageUp };
+    return { ...stats, isLeader: stats.isLeader && !this.isStandby, isStorageUp };
   }
 
   // The scrape does not wait for the result, because metrics are needed most while the storage hangs.

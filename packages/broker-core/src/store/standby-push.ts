@@ -18,8 +18,6 @@ export interface ReplicatorOptions {
   state(): StoreState;
 }
 
-const STANDBY_MS = 60_000;
-
 /**
  * Periodically pushes the entire state to standby brokers. A failed push is logged and not retried until the next
  * interval.
@@ -29,20 +27,10 @@ export class Replicator {
   readonly #options: ReplicatorOptions;
   #cancelTimer: CancelTimer = () => undefined;
   #isStopped = false;
-  #receivedAt = -Infinity;
 
   constructor(replicas: readonly string[], options: ReplicatorOptions) {
     this.replicas = replicas;
     this.#options = options;
-  }
-
-  /** True if a primary has recently pushed its state to this broker. */
-  get isStandby(): boolean {
-    return this.#options.clock.monotonicMs() - this.#receivedAt < STANDBY_MS;
-  }
-
-  recordPush(): void {
-    this.#receivedAt = this.#options.clock.monotonicMs();
   }
 
   start(): void {
