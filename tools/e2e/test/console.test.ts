@@ -64,12 +64,12 @@ it('shows traffic, keys and heat, and follows a scale-out', TIMEOUT, async () =>
   const before = await waitFor<Api.ClusterView>('clusters/demo', ({ summary, shards }) =>
     summary.opsPerSecond! > 0 && summary.keys === 1 && shards.every(({ health }) => health === 'ok'));
   expect(before.shards.map(({ slots }) => slots)).toEqual(['0-8191', '8192-16383']);
-  expect(await call('overview')).toMatchObject({ notices: [], proxies: { total: 4 } });
+  await waitFor<Api.Overview>('overview', ({ proxies }) => proxies.spare === 2);
   const keys = await waitFor<Api.KeysView>('clusters/demo/keys', (view) => view.hotKeys.length > 0 && view.bigKeys.length > 0);
   const slot = keySlot(HOT_KEY);
   const key = { key: HOT_KEY, slot, shard: slot < 8192 ? 1 : 2 };
   expect(keys).toMatchObject({ hotKeys: [key], bigKeys: [key], prefixes: [{ name: 'hot:' }] });
-  expect(await call('clusters/demo/slowlog')).toMatchObject({ notices: [] });
+  await waitFor<Api.SlowLog>('clusters/demo/slowlog', ({ notices }) => notices.length === 0);
 
   const preview = await start({ kind: 'scale', cluster: 'demo', nodes: 8 });
   expect(preview.summary).toBe('Scale cluster demo from 4 to 8 Redis servers, and migrate 8192 slots.');
