@@ -190,15 +190,15 @@ function listOwners({ monitored }: ClusterFrame): Api.SlotHeat['owners'] {
 
 function summarize(frame: Frame, cluster: ClusterFrame): Api.ClusterSummary {
   const { name, shards, traffic, keyCount, memoryBytes } = cluster.monitored;
-  const members = shards.flatMap(({ master, replica }) => (replica ? [master, replica] : [master]));
+  const nodeCount = shards.reduce((sum, { replica }) => sum + (replica === null ? 1 : 2), 0);
   const isKnown = shards.some(({ master }) => master.memoryBytes !== null);
   const limit = shards.reduce((sum, { master }) => sum + (master.maxMemoryBytes ?? NaN), 0);
   return {
     name,
     health: getHealth(frame.problems.filter((problem) => problem.cluster === name)),
     shardCount: shards.length,
-    nodeCount: members.length,
-    proxyCount: new Set(members.map(({ proxy }) => proxy)).size,
+    nodeCount,
+    proxyCount: nodeCount / 2,
     migration: cluster.migration?.summary ?? null,
     sparkline: cluster.history.readSparkline(),
     keys: isKnown ? keyCount : null,

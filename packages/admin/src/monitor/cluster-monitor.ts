@@ -13,7 +13,7 @@ import type { MonitorView } from './view.ts';
 
 /** Options of `ClusterMonitor`. */
 export interface MonitorOptions {
-  /** Called once per interval, and as soon as the broker's metadata has changed. */
+  /** Called as soon as the broker's metadata has changed, and once per interval, but at most every 5 s with 1,000 proxies. */
   readonly onUpdate: (view: MonitorView) => void;
   /** Time between updates. Up to 100 proxies are polled per interval. Default: 1000. */
   readonly intervalMs?: number | undefined;
@@ -23,6 +23,8 @@ export interface MonitorOptions {
 const REPLY_WAIT_MS = 250;
 /** The minimum time between two updates that are caused by metadata changes. */
 const CHANGE_GAP_MS = 250;
+/** A view takes time in proportion to the number of proxies, of which each round polls only a part. */
+const VIEW_GAP_MS_PER_ROUND = 500;
 const WATCH_RETRY_MS = 1000;
 /** The `Deployment` is fetched once in this many polls of all proxies. */
 const DEPLOYMENT_CYCLES = 30;
@@ -47,6 +49,7 @@ export class ClusterMonitor {
   /** The layout may have changed even if the epoch has not. */
   #isLayoutStale = false;
   #isFetching = false;
+  #published: { readonly at: number; readonly layout: Layout | null } = { at: Number.NEGATIVE_INFINITY, layout: null };
   #deploymentAt = Number.NEGATIVE_INFINITY;
 
   /** @throws AdminError INVALID_OPTION or INVALID_ARGUMENT */
@@ -80,11 +83,13 @@ export class ClusterMonitor {
     void this.#guard(this.#watch(signal));
     try {
       for (let roundAt = Number.NEGATIVE_INFINITY; !signal.aborted;) {
+        const isWoken = this.#wakeUp.signal.aborted;
         this.#wakeUp = new AbortController();
         const now = performance.now();
         const isRound = now >= roundAt + this.#intervalMs;
         if (isRound) roundAt = now;
         await this.#update(isRound, signal);
+        if (!signal.aborted) this.#publish(isWoken);
         // Timers can fire up to a millisecond early.
         const delayMs = roundAt + this.#intervalMs - performance.now() + 2;
         await sleep(Math.max(0, delayMs), this.#wakeUp.signal);
@@ -105,8 +110,16 @@ export class ClusterMonitor {
     for (let due; !signal.aborted && (due = state.startRequiredPolls()).length > 0;) {
       await waitFor(this.#poll(due), signal);
     }
-    const view = signal.aborted ? null : state.createView(Date.now(), this.#intervalMs);
-    if (view !== null) this.#onUpdate(view);
+  }
+
+  #publish(isWoken: boolean): void {
+    const now = performance.now();
+    const gapMs = VIEW_GAP_MS_PER_ROUND * (this.#state.roundsPerCycle - 1);
+    if (!isWoken && this.#published.layout === this.#layout && now - this.#published.at < gapMs) return;
+    const view = this.#state.createView(Date.now(), this.#intervalMs);
+    if (view === null) return;
+    this.#published = { at: now, layout: this.#layout };
+    this.#onUpdate(view);
   }
 
   async #refreshMetadata(signal: AbortSignal): Promise<void> {

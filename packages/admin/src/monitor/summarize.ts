@@ -12,7 +12,7 @@ export function summarizeCluster(
 ): ClusterSummary {
   const servers = new Map(
     proxies.flatMap(({ address: proxy, host, zone, nodes }) =>
-      nodes.map((node) => [node.address, { ...node, proxy, host, zone }] as const),
+      nodes.map((node) => [node.address, { proxy, host, zone, ...node }] as const),
     ),
   );
   const masters = [...servers.values()].filter(({ role }) => role === 'master');

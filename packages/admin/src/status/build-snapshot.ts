@@ -43,7 +43,6 @@ function buildProxy(assignment: Assignment, sources: SnapshotSources): ProxyStat
   const { report } = observation;
   const settingProblems = report?.settingProblems ?? [];
   return {
-    ...assignment,
     version: report?.version ?? null,
     clientCount: report?.clientCount ?? null,
     isReplicaAddressUp: observation.isReplicaAddressUp ?? null,
@@ -55,6 +54,8 @@ function buildProxy(assignment: Assignment, sources: SnapshotSources): ProxyStat
     certificateExpiresAt: report?.certificateExpiresAt ?? null,
     isFailed: sources.failures.failed.has(address),
     isReported: sources.failures.reported.has(address),
+    // V8 is several times slower at a literal that starts with a spread.
+    ...assignment,
     nodes: nodes.map((node) => buildNode(node, observation, sources)),
     progress: report?.migrations ?? [],
     ...(settingProblems.length === 0 ? {} : { settingProblems }),

@@ -1,15 +1,16 @@
 // `pnpm console-bench` measures what the console costs a broker with many simulated proxies.
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 import { connectToBrokers } from '@undermoon/admin';
-import type { ClusterMeta } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, type ClusterMeta, type SyncRequest } from '@undermoon/cluster-meta';
 import { parseToolArguments, startProgram } from '@undermoon/testkit';
 
 import { processCpuUs, residentBytes } from '../os-counters.ts';
-import { SimulatedProxy } from './simulated-proxies.ts';
+import { RUN_ID, SimulatedProxy } from './simulated-proxies.ts';
 
 const USAGE = `usage: pnpm console-bench [--proxies N] [--seconds N] [--port N] [--keep]
 Measures the CPU time of the built broker without a page, and with one and five pages open on each view.
@@ -70,6 +71,14 @@ async function createCluster(url: string, count: number): Promise<void> {
     });
   }
   await client.createCluster(CLUSTER, 2 * count);
+  const masters = (await client.cluster(CLUSTER))?.nodes.filter(({ role }) => role === 'master') ?? [];
+  const requests = masters.flatMap(({ address: master, proxyAddress: proxy, peers, sync }) =>
+    peers.map(({ nodeAddress: replica }): SyncRequest => {
+      const ids = { id: randomUUID(), masterRunId: RUN_ID, replicaRunId: RUN_ID };
+      return { kind: 'expand', proxy, master, replica, version: sync?.version ?? EPOCH_ZERO, ...ids };
+    }),
+  );
+  while (requests.length > 0) await client.syncShards(requests.splice(0, 100));
   cluster = await client.cluster(CLUSTER);
 }
 

@@ -18,6 +18,9 @@ import {
 import { getReplyText, ValueDecoder } from '@undermoon/resp';
 import { SLOT_COUNT } from '@undermoon/slots';
 
+/** The run ID of every simulated Redis server. */
+export const RUN_ID: string = '0'.repeat(40);
+
 /** The share of the commands in each latency bucket. */
 const LATENCY_SHARES = [0.2, 0.45, 0.25, 0.07, 0.025, 0.005];
 const GIB = 1024 ** 3;
@@ -135,7 +138,7 @@ function describeServer(node: NodeMeta, index: number, total: number): ServerRep
     link: isMaster ? 'none' : 'connected',
     state: 'ok',
     downForMs: 0,
-    runId: '0'.repeat(40),
+    runId: RUN_ID,
     hasSynced: true,
     mode: isMaster ? 'lease' : 'replica',
     sync: 'in-sync',
