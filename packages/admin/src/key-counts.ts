@@ -19,7 +19,9 @@ export async function countKeysWithFallback(
   const count = async (node: NodeMeta): Promise<number | null> => {
     const keys = await countKeys([node], access.servers);
     if (keys !== null) return keys;
-    const text = await withProbe(node.proxyAddress, access.proxies, (probe) => probe.queryText('UMCTL', 'REPORT'));
+    const text = await withProbe(node.proxyAddress, access.proxies, (probe) =>
+      probe.queryText('UMCTL', 'REPORT'),
+    );
     const report = parseProxyReport(text ?? '');
     const servers = report.ok ? report.value.servers : [];
     return servers.find(({ address }) => address === node.address)?.usage?.keyCount ?? null;

@@ -58,8 +58,15 @@ export interface CustomRoute {
 }
 
 /** Validates the route paths. Throws INVALID_OPTION naming the invalid route. */
-export function checkCustomRoutes(routes: readonly CustomRoute[], consoleRoutes: readonly BrokerRoute[]): readonly CustomRoute[] {
-  const taken = new Set([...Object.values(BROKER_ROUTES), ...consoleRoutes].map(({ method, path }) => key(method, path)));
+export function checkCustomRoutes(
+  routes: readonly CustomRoute[],
+  consoleRoutes: readonly BrokerRoute[],
+): readonly CustomRoute[] {
+  const taken = new Set(
+    [...Object.values(BROKER_ROUTES), ...consoleRoutes].map(({ method, path }) =>
+      key(method, path),
+    ),
+  );
   for (const [index, route] of routes.entries()) {
     checkOptionNames(
       route,

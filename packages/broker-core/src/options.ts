@@ -1,4 +1,8 @@
-import { BROKER_ADDRESS_FORMS, parseBrokerAddress, type BrokerConsole } from '@undermoon/broker-api';
+import {
+  BROKER_ADDRESS_FORMS,
+  parseBrokerAddress,
+  type BrokerConsole,
+} from '@undermoon/broker-api';
 import { redactUrl } from '@undermoon/broker-api/client';
 import {
   DEFAULT_CLUSTER_CONFIG,

@@ -94,7 +94,8 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
     ...ANY_CLUSTER,
     handle: async ({ collector, views }, { caller: { clusters }, query }) => {
       const name = parse(filterSchema, query).cluster;
-      const scope = name === undefined ? clusters : [name].filter((one) => isVisible(clusters, one));
+      const scope =
+        name === undefined ? clusters : [name].filter((one) => isVisible(clusters, one));
       const frame = await collector.read();
       return views.get(frame, ['topology', scope], () => buildTopology(frame, scope));
     },

@@ -46,7 +46,8 @@ export class Collector {
   readonly #signal: AbortSignal;
   readonly #plans = new WeakMap<StoredCluster, ClusterMigrations>();
   readonly #waiters = new Set<() => void>();
-  #running: { readonly monitor: ClusterMonitor; readonly controller: AbortController } | null = null;
+  #running: { readonly monitor: ClusterMonitor; readonly controller: AbortController } | null =
+    null;
   #rate: (typeof RATES)[keyof typeof RATES] = RATES.idle;
   #frame: Frame | null = null;
   #publishedAt = -Infinity;
@@ -151,7 +152,9 @@ export class Collector {
   /** Returns `null` if the broker cannot be queried. */
   async #fetchPlan(name: string): Promise<Omit<ClusterMigrations, 'clusterName'> | null> {
     const stored = this.#host.state().clusters.get(name);
-    const isMigrating = stored?.chunks.some(({ migratingSlots }) => migratingSlots.flat().length > 0);
+    const isMigrating = stored?.chunks.some(
+      ({ migratingSlots }) => migratingSlots.flat().length > 0,
+    );
     if (stored === undefined || isMigrating !== true) return NO_MIGRATIONS;
     try {
       const plan = this.#plans.get(stored) ?? (await this.#host.client.migrations(name));

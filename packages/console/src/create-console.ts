@@ -36,10 +36,16 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
     };
   });
   return {
-    routes: [...createStaticRoutes(prefix, options.webDirectory ?? findWebDirectory()), ...apiRoutes],
+    routes: [
+      ...createStaticRoutes(prefix, options.webDirectory ?? findWebDirectory()),
+      ...apiRoutes,
+    ],
     start: (host) => {
       if (services !== null || controller.signal.aborted) {
-        throw new ConsoleError('INVALID_OPTION', 'console: already used; create one for each broker');
+        throw new ConsoleError(
+          'INVALID_OPTION',
+          'console: already used; create one for each broker',
+        );
       }
       services = startServices(host, controller.signal);
     },
@@ -52,7 +58,8 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
 
 function toPrefix(path: string): string {
   const prefix = path.replace(/\/$/, '');
-  const isValid = /^(\/[\w~-][\w.~-]*)*$/.test(prefix) && !`${prefix}/`.startsWith(`${API_PREFIX}/`);
+  const isValid =
+    /^(\/[\w~-][\w.~-]*)*$/.test(prefix) && !`${prefix}/`.startsWith(`${API_PREFIX}/`);
   if (isValid) return prefix;
   const message = `path: expected a path such as "/console" outside ${API_PREFIX}, got ${JSON.stringify(path)}`;
   throw new ConsoleError('INVALID_OPTION', message);

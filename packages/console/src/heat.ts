@@ -28,7 +28,9 @@ export function addHeatRow(
   }
   const rows = previous.filter((row) => row.time > time - RANGE_MS && row.time < time);
   if (rows.length >= ROWS_MAX) {
-    const spans = rows.map((row, i) => (rows[i + 1]?.time ?? Infinity) - (rows[i - 1]?.time ?? -Infinity));
+    const spans = rows.map(
+      (row, i) => (rows[i + 1]?.time ?? Infinity) - (rows[i - 1]?.time ?? -Infinity),
+    );
     const index = spans.indexOf(Math.min(...spans));
     const [older, newer] = rows.slice(index, index + 2);
     if (older !== undefined && newer !== undefined) {

@@ -6,7 +6,12 @@ import { ClusterHistory } from './history.ts';
 
 /** Each shard is given as its master, its replica and its traffic. */
 function createCluster(...shards: readonly (readonly [string, string, number])[]): ClusterView {
-  const toTraffic = (ops: number) => ({ opsPerSecond: ops, errorsPerSecond: 0, p50Ms: 1, p99Ms: ops });
+  const toTraffic = (ops: number) => ({
+    opsPerSecond: ops,
+    errorsPerSecond: 0,
+    p50Ms: 1,
+    p99Ms: ops,
+  });
   return {
     traffic: toTraffic(shards.reduce((sum, [, , ops]) => sum + ops, 0)),
     memoryBytes: 0,
@@ -25,7 +30,9 @@ it('keeps five minutes by the second, and an hour with averages and peaks', () =
     history.record(1000 * second, createCluster(['a', 'b', second % 10 === 3 ? 1000 : 0]));
   }
   const recent = history.read('5m');
-  expect([recent.times.length, recent.times[0], recent.times.at(-1)]).toEqual([300, 6_900_000, 7_199_000]);
+  expect([recent.times.length, recent.times[0], recent.times.at(-1)]).toEqual([
+    300, 6_900_000, 7_199_000,
+  ]);
   const { times, total } = history.read('1h');
   expect([times.length, times[0]]).toEqual([360, 3_600_000]);
   expect(new Set(total.opsPerSecond)).toEqual(new Set([100]));

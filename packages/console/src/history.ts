@@ -75,7 +75,9 @@ export class ClusterHistory {
     const rings = Object.values(this.#rings);
     const write = (track: Track, traffic: Traffic | null, memoryBytes: number | null): void => {
       const { opsPerSecond, errorsPerSecond, p50Ms, p99Ms } = traffic ?? {};
-      const sample = [opsPerSecond, errorsPerSecond, p50Ms, p99Ms, memoryBytes].map((v) => v ?? NaN);
+      const sample = [opsPerSecond, errorsPerSecond, p50Ms, p99Ms, memoryBytes].map(
+        (v) => v ?? NaN,
+      );
       for (const ring of rings) ring.write(track, sample);
     };
     for (const ring of rings) ring.advance(time);

@@ -6,12 +6,21 @@ import { expect, it } from 'vitest';
 import { trackMigrations, type MigrationState } from './migrations.ts';
 
 /** The first of the migrations, of 100 slots each, is running. */
-function track(previous: MigrationState | null, time: number, starts: number[], done: number, isPaused = false) {
+function track(
+  previous: MigrationState | null,
+  time: number,
+  starts: number[],
+  done: number,
+  isPaused = false,
+) {
   const migrations = starts.map((start, index) => ({
     task: { slots: { ranges: [[start, start + 99]], tag: NO_TAG } },
     isRunning: index === 0,
   }));
-  const running = { slots: `${starts[0]}-${starts[0]! + 99}`, progress: { state: 'copying', done } };
+  const running = {
+    slots: `${starts[0]}-${starts[0]! + 99}`,
+    progress: { state: 'copying', done },
+  };
   return trackMigrations(previous, time, { isPaused, migrations } as unknown as ClusterMigrations, [
     running as RunningMigration,
   ]);

@@ -47,7 +47,8 @@ export function trackMigrations(
   const slotsToCopy = migrations.reduce((sum, each) => sum + each.slotCount * (1 - each.done), 0);
   const slotsDone = slotCount - slotsToCopy;
   // A migration starts again after a failover.
-  const isContinued = previous !== null && !plan.isPaused && slotsDone >= previous.baseline.slotsDone;
+  const isContinued =
+    previous !== null && !plan.isPaused && slotsDone >= previous.baseline.slotsDone;
   const baseline = isContinued ? previous.baseline : { time, slotsDone };
   const msPerSlot = (time - baseline.time) / (slotsDone - baseline.slotsDone);
   const remainingMs = Number.isFinite(msPerSlot) ? Math.round(slotsToCopy * msPerSlot) : null;

@@ -44,7 +44,9 @@ export class Operations {
   /** Returns the running and the recent operations, newest first. */
   list(): Operation[] {
     const since = this.#host.clock.now() - ENDED_TTL_MS;
-    return [...this.#operations.values()].filter((each) => (each.endedAt ?? Infinity) > since).toReversed();
+    return [...this.#operations.values()]
+      .filter((each) => (each.endedAt ?? Infinity) > since)
+      .toReversed();
   }
 
   async preview(sender: Sender, action: Action): Promise<Preview> {
@@ -55,7 +57,8 @@ export class Operations {
     if (id !== null) {
       const expiresAt = this.#host.clock.monotonicMs() + PREVIEW_TTL_MS;
       this.#previews.set(id, { action, plan, actor: sender.caller.actor, expiresAt });
-      for (const old of [...this.#previews.keys()].slice(0, -PREVIEWS_MAX)) this.#previews.delete(old);
+      for (const old of [...this.#previews.keys()].slice(0, -PREVIEWS_MAX))
+        this.#previews.delete(old);
     }
     return {
       id,
@@ -86,7 +89,10 @@ export class Operations {
       throw new ConsoleError('CONFIRMATION_REQUIRED', message);
     }
     if (this.list().filter(({ state }) => state === 'running').length >= RUNNING_MAX) {
-      throw new ConsoleError('OVERLOADED', `${RUNNING_MAX} actions are running; wait for one to end`);
+      throw new ConsoleError(
+        'OVERLOADED',
+        `${RUNNING_MAX} actions are running; wait for one to end`,
+      );
     }
     this.#previews.delete(id);
     const operation: Operation = {
@@ -114,7 +120,10 @@ export class Operations {
       if (progress !== null) this.#store({ ...operation, ...progress });
     };
     try {
-      const message = await this.#runAs(sender, async (admin) => plan.run?.(admin, onProgress) ?? '');
+      const message = await this.#runAs(
+        sender,
+        async (admin) => plan.run?.(admin, onProgress) ?? '',
+      );
       this.#store({ ...operation, state: 'succeeded', message, done: 1, endedAt: clock.now() });
     } catch (error) {
       const failure = describeError(error);
@@ -152,7 +161,9 @@ function warnOfOtherOwners(host: ConsoleHost, { kind }: Action): string[] {
   }
   // The operator's brokers run in ordered mode.
   if (!host.state().enableOrderedProxy || !['create', 'scale', 'delete'].includes(kind)) return [];
-  return ['If the Kubernetes operator manages this cluster, it will undo this change. Change the Undermoon resource instead.'];
+  return [
+    'If the Kubernetes operator manages this cluster, it will undo this change. Change the Undermoon resource instead.',
+  ];
 }
 
 function checkAccess(sender: Sender, action: Action): void {

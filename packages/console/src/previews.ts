@@ -41,7 +41,9 @@ export interface Plan
   /** What may be lost, and the text that confirms it. */
   readonly risk?: { readonly dataLoss: string; readonly confirmText: string } | undefined;
   /** Resolves to the result in one sentence. `null` if there is nothing to do. */
-  readonly run: ((admin: Admin, onProgress: (event: ScalingEvent) => void) => Promise<string>) | null;
+  readonly run:
+    | ((admin: Admin, onProgress: (event: ScalingEvent) => void) => Promise<string>)
+    | null;
 }
 
 type Of<Kind extends ActionKind> = Action & { readonly kind: Kind };
@@ -71,7 +73,11 @@ export function planAction(admin: Admin, action: Action): Promise<Plan> {
 }
 
 async function planCreate({ broker }: Admin, { cluster, nodes }: Of<'create'>): Promise<Plan> {
-  const plan = await broker.previewChange({ kind: 'createCluster', name: cluster, nodeNumber: nodes });
+  const plan = await broker.previewChange({
+    kind: 'createCluster',
+    name: cluster,
+    nodeNumber: nodes,
+  });
   return {
     cluster,
     summary: `Create cluster ${cluster} with ${nodes} Redis servers on ${nodes / 2} proxies.`,
@@ -88,7 +94,11 @@ async function planCreate({ broker }: Admin, { cluster, nodes }: Of<'create'>): 
 async function planScale(admin: Admin, { cluster, nodes }: Of<'scale'>): Promise<Plan> {
   const { broker } = admin;
   const { nodeNumber } = await broker.clusterInfo(cluster);
-  const plan = await broker.previewChange({ kind: 'scaleCluster', name: cluster, nodeNumber: nodes });
+  const plan = await broker.previewChange({
+    kind: 'scaleCluster',
+    name: cluster,
+    nodeNumber: nodes,
+  });
   await checkScaleIn({ ...admin, cluster, nodes });
   const steps = listSteps(plan);
   if (plan.nodeNumber > nodes) {
@@ -96,7 +106,11 @@ async function planScale(admin: Admin, { cluster, nodes }: Of<'scale'>): Promise
   }
   const common = { cluster, command: `undermoon cluster scale ${cluster} --nodes ${nodes}` };
   if (steps.length === 0) {
-    return { ...common, summary: `Cluster ${cluster} already has ${nodes} Redis servers.`, run: null };
+    return {
+      ...common,
+      summary: `Cluster ${cluster} already has ${nodes} Redis servers.`,
+      run: null,
+    };
   }
   return {
     ...common,
@@ -124,14 +138,26 @@ async function planEvenSlots({ broker }: Admin, cluster: string): Promise<Plan> 
     };
   } catch (error) {
     if (!(error instanceof BrokerClientError) || error.code !== 'SLOTS_ALREADY_EVEN') throw error;
-    return { ...common, summary: `The slots of cluster ${cluster} are already balanced.`, run: null };
+    return {
+      ...common,
+      summary: `The slots of cluster ${cluster} are already balanced.`,
+      run: null,
+    };
   }
 }
 
-async function planEvenLoad(admin: Admin, cluster: string, by: 'memory' | 'traffic'): Promise<Plan> {
+async function planEvenLoad(
+  admin: Admin,
+  cluster: string,
+  by: 'memory' | 'traffic',
+): Promise<Plan> {
   const plan = await planRebalance({ ...admin, cluster, by });
   const warnings = plan.warnings.map(({ message }) => message);
-  const common = { cluster, warnings, command: `undermoon cluster rebalance ${cluster} --by ${by}` };
+  const common = {
+    cluster,
+    warnings,
+    command: `undermoon cluster rebalance ${cluster} --by ${by}`,
+  };
   if (plan.moves.length === 0) {
     const summary = `No migration would spread the ${by} of cluster ${cluster} more evenly.`;
     return { ...common, summary, run: null };
@@ -190,7 +216,8 @@ async function planFailover({ broker }: Admin, action: Of<'failover'>): Promise<
   }
   const dataLoss = await describeFailoverLoss(broker, action, cluster, masters.length > 0);
   const steps = masters.map(describePromotion);
-  if (node === undefined) steps.push('Take the proxy out of service, and replace it if there is a spare');
+  if (node === undefined)
+    steps.push('Take the proxy out of service, and replace it if there is a spare');
   const flags = `${node === undefined ? '' : ` --node ${node}`}${force ? ' --force' : ''}`;
   return {
     cluster,
@@ -277,7 +304,8 @@ async function fetchProxy(
   address: string,
 ): Promise<{ readonly cluster: string | null; readonly masters: readonly NodeMeta[] }> {
   const proxy = await broker.proxy(address);
-  if (proxy === null) throw new ConsoleError('PROXY_NOT_FOUND', `proxy ${address} is not registered`);
+  if (proxy === null)
+    throw new ConsoleError('PROXY_NOT_FOUND', `proxy ${address} is not registered`);
   const masters = proxy.nodes.filter(({ role, peers }) => role === 'master' && peers.length > 0);
   return { cluster: proxy.clusterName, masters };
 }

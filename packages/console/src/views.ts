@@ -223,7 +223,19 @@ function toServerView(
 ): Api.ServerView {
   const { address, role, shard, keyCount: keys, memoryBytes, maxMemoryBytes } = node;
   const [state, lagMs] = [getServerState(node), role === 'replica' ? round(node.lagMs) : null];
-  return { address, proxy, host, zone, role, shard, state, lagMs, keys, memoryBytes, maxMemoryBytes };
+  return {
+    address,
+    proxy,
+    host,
+    zone,
+    role,
+    shard,
+    state,
+    lagMs,
+    keys,
+    memoryBytes,
+    maxMemoryBytes,
+  };
 }
 
 function getServerState(node: NodeStatus): Api.ServerView['state'] {
@@ -231,7 +243,9 @@ function getServerState(node: NodeStatus): Api.ServerView['state'] {
   if (replication === null) return isUnresponsive(node) ? 'down' : 'unknown';
   if (node.shard === null) return 'ok';
   if (role === 'replica') {
-    return node.isOutOfSync || replication.role !== role || !replication.isLinkUp ? 'syncing' : 'ok';
+    return node.isOutOfSync || replication.role !== role || !replication.isLinkUp
+      ? 'syncing'
+      : 'ok';
   }
   const isWaiting = node.mode === 'waiting' && node.slotCount > 0;
   if (isWaiting || node.hasDataLoss || replication.role !== role) return 'waiting';
@@ -256,12 +270,17 @@ function getHealth(problems: readonly Pick<Problem, 'severity'>[]): Api.Health {
 function listProblems({ problems }: Frame, scope: Scope): readonly Problem[] {
   if (scope === null) return problems;
   const own = problems.filter(({ cluster }) => isVisible(scope, cluster));
-  const shared = problems.find(({ cluster, severity }) => cluster === null && severity === 'critical');
+  const shared = problems.find(
+    ({ cluster, severity }) => cluster === null && severity === 'critical',
+  );
   if (shared === undefined) return own;
   const message = 'the installation has a problem that may affect your clusters';
   const fix = 'Ask an administrator whose token is not limited to clusters';
   const { code, severity } = shared;
-  return [{ code, severity, cluster: null, subject: 'broker', message, remediation: null, fix }, ...own];
+  return [
+    { code, severity, cluster: null, subject: 'broker', message, remediation: null, fix },
+    ...own,
+  ];
 }
 
 function toProblemViews(frame: Frame, problems: readonly Problem[]): Api.ProblemView[] {

@@ -23,7 +23,11 @@ beforeAll(async () => {
 afterAll(() => rm(webDirectory, { recursive: true }));
 
 function startBroker(options: BrokerOptions = {}): Promise<Broker> {
-  return createBroker({ address: '127.0.0.1:0', console: createConsole({ webDirectory }), ...options }).listen();
+  return createBroker({
+    address: '127.0.0.1:0',
+    console: createConsole({ webDirectory }),
+    ...options,
+  }).listen();
 }
 
 /** Registers proxies on a port that refuses connections. */
@@ -37,16 +41,26 @@ async function addProxies({ client }: Broker, count: number): Promise<void> {
 /** `login` is a token or headers. It repeats the request while the console has no data yet. */
 function call(broker: Broker, login: string | Record<string, string>, url: string, body?: unknown) {
   const headers = typeof login === 'string' ? { authorization: `Bearer ${login}` } : login;
-  const init = body === undefined ? { headers } : {
-    method: 'POST',
-    headers: { ...headers, 'content-type': 'application/json' },
-    body: JSON.stringify(body),
-  };
+  const init =
+    body === undefined
+      ? { headers }
+      : {
+          method: 'POST',
+          headers: { ...headers, 'content-type': 'application/json' },
+          body: JSON.stringify(body),
+        };
   const send = async () => {
     const response = await fetch(`${broker.url}/${url}`, init);
     const text = await response.text();
     const json = text.startsWith('{') ? JSON.parse(text) : null;
-    return json?.error !== 'LOADING' && { status: response.status, headers: response.headers, text, json };
+    return (
+      json?.error !== 'LOADING' && {
+        status: response.status,
+        headers: response.headers,
+        text,
+        json,
+      }
+    );
   };
   return until(url, send, WAIT);
 }
@@ -54,13 +68,22 @@ function call(broker: Broker, login: string | Record<string, string>, url: strin
 /** Sends the path and the headers as they are, which `fetch` does not. */
 function getStatus(broker: Broker, urlPath: string, headers = {}): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
-    get(broker.url, { path: urlPath, headers }, (response) => resolve(response.resume().statusCode)).on('error', reject);
+    get(broker.url, { path: urlPath, headers }, (response) =>
+      resolve(response.resume().statusCode),
+    ).on('error', reject);
   });
 }
 
-async function run(broker: Broker, login: Parameters<typeof call>[1], action: Action, confirmText?: string) {
+async function run(
+  broker: Broker,
+  login: Parameters<typeof call>[1],
+  action: Action,
+  confirmText?: string,
+) {
   const { id } = (await call(broker, login, 'api/previews', action)).json;
-  expect((await call(broker, login, 'api/operations', { previewId: id, confirmText })).status).toBe(200);
+  expect((await call(broker, login, 'api/operations', { previewId: id, confirmText })).status).toBe(
+    200,
+  );
   const findEnded = async () => {
     const { operations }: Overview = (await call(broker, login, 'api/overview')).json;
     return operations.find((each) => each.id === id && each.state !== 'running');
@@ -139,9 +162,17 @@ describe('with tokens', () => {
 
   it('shows a limited token nothing of other clusters or of the spares', async () => {
     await run(broker, ADMIN, { kind: 'undrain', proxy: member });
-    const foreign = [...broker.state().proxies.values()].filter(({ cluster }) => cluster !== 'blue');
+    const foreign = [...broker.state().proxies.values()].filter(
+      ({ cluster }) => cluster !== 'blue',
+    );
     const secret = new RegExp(['\\bred\\b', ...foreign.map(({ host }) => `${host}:`)].join('|'));
-    for (const url of ['overview', 'topology', 'topology?cluster=red', 'events', 'events?cluster=red']) {
+    for (const url of [
+      'overview',
+      'topology',
+      'topology?cluster=red',
+      'events',
+      'events?cluster=red',
+    ]) {
       expect((await call(broker, tokens.read, `api/${url}`)).text, url).toMatch(secret);
       expect((await call(broker, tokens.other, `api/${url}`)).text, url).not.toMatch(secret);
     }
@@ -151,7 +182,10 @@ describe('with tokens', () => {
     const { json: overview } = await call(broker, ADMIN, 'api/overview');
     expect(overview).toMatchObject({ health: 'critical', proxies: { total: 6, healthy: 0 } });
     const { json: keys } = await call(broker, ADMIN, 'api/clusters/red/keys');
-    expect(keys).toMatchObject({ hotKeys: [], notices: [expect.stringContaining('cannot query any proxy')] });
+    expect(keys).toMatchObject({
+      hotKeys: [],
+      notices: [expect.stringContaining('cannot query any proxy')],
+    });
     expect((await call(broker, ADMIN, 'api/clusters/none')).json.error).toBe('CLUSTER_NOT_FOUND');
     expect((await call(broker, ADMIN, 'api/clusters/red/history?range=1y')).status).toBe(400);
   });
@@ -161,7 +195,10 @@ describe('with tokens', () => {
     const created = await run(broker, token, { kind: 'create', cluster: 'green', nodes: 4 });
     expect(created).toMatchObject({ state: 'succeeded', actor: 'token:alice' });
 
-    const { json: preview } = await call(broker, token, 'api/previews', { kind: 'delete', cluster: 'green' });
+    const { json: preview } = await call(broker, token, 'api/previews', {
+      kind: 'delete',
+      cluster: 'green',
+    });
     const confirm = async (login: string, confirmText?: string) =>
       (await call(broker, login, 'api/operations', { previewId: preview.id, confirmText })).json;
     expect((await confirm(token)).error).toBe('CONFIRMATION_REQUIRED');
@@ -180,8 +217,15 @@ describe('with tokens', () => {
 
   it('states what a failover can lose, and reports one that the broker blocks', async () => {
     for (const force of [false, true]) {
-      const { json } = await call(broker, ADMIN, 'api/previews', { kind: 'failover', proxy: member, force });
-      expect(json).toMatchObject({ dataLoss: expect.stringContaining('lose'), confirmText: member });
+      const { json } = await call(broker, ADMIN, 'api/previews', {
+        kind: 'failover',
+        proxy: member,
+        force,
+      });
+      expect(json).toMatchObject({
+        dataLoss: expect.stringContaining('lose'),
+        confirmText: member,
+      });
     }
     expect(await run(broker, ADMIN, { kind: 'failover', proxy: member }, member)).toMatchObject({
       state: 'failed',
@@ -190,10 +234,13 @@ describe('with tokens', () => {
   });
 
   it('keeps the latest 100 previews', async () => {
-    const preview = async () => (await call(broker, ADMIN, 'api/previews', { kind: 'undrain', proxy: member })).json.id;
+    const preview = async () =>
+      (await call(broker, ADMIN, 'api/previews', { kind: 'undrain', proxy: member })).json.id;
     const previewId = await preview();
     for (let count = 0; count < 100; count++) await preview();
-    expect((await call(broker, ADMIN, 'api/operations', { previewId })).json.error).toBe('PREVIEW_EXPIRED');
+    expect((await call(broker, ADMIN, 'api/operations', { previewId })).json.error).toBe(
+      'PREVIEW_EXPIRED',
+    );
   });
 
   it('rejects a revoked token, even for a view that has not changed', async () => {
@@ -208,12 +255,20 @@ describe('with tokens', () => {
   it('serves the files of the page without a token, and no others', async () => {
     const { status, headers } = await call(broker, {}, 'main.js');
     expect([status, headers.get('content-encoding')]).toEqual([200, 'gzip']);
-    expect((await call(broker, { 'if-none-match': headers.get('etag')! }, 'main.js')).status).toBe(304);
+    expect((await call(broker, { 'if-none-match': headers.get('etag')! }, 'main.js')).status).toBe(
+      304,
+    );
     const page = await call(broker, {}, '');
     expect(page.text).toBe('<!doctype html>');
-    expect(page.headers.get('content-security-policy')).toMatch(/^default-src 'none'; script-src 'self';/);
+    expect(page.headers.get('content-security-policy')).toMatch(
+      /^default-src 'none'; script-src 'self';/,
+    );
     const directory = path.basename(webDirectory);
-    for (const file of ['/secret.pem', `/../${directory}/main.js`, `/..%2f${directory}%2fmain.js`]) {
+    for (const file of [
+      '/secret.pem',
+      `/../${directory}/main.js`,
+      `/..%2f${directory}%2fmain.js`,
+    ]) {
       expect(await getStatus(broker, file, { authorization: `Bearer ${ADMIN}` }), file).toBe(404);
     }
   });
@@ -224,7 +279,9 @@ it('needs no login without tokens, but rejects other sites and DNS rebinding', a
   await addProxies(broker, 2);
   const action = { kind: 'create', cluster: 'red', nodes: 4 } as const;
   expect((await call(broker, {}, 'api/session')).json.isAuthenticated).toBe(false);
-  expect((await call(broker, { origin: 'http://evil.example' }, 'api/previews', action)).status).toBe(403);
+  expect(
+    (await call(broker, { origin: 'http://evil.example' }, 'api/previews', action)).status,
+  ).toBe(403);
   expect(await getStatus(broker, '/api/overview', { host: 'evil.example' })).toBe(403);
   expect(await run(broker, { origin: broker.url }, action)).toMatchObject({ state: 'succeeded' });
 });
@@ -233,35 +290,49 @@ it('runs under a path, with the users of the application', async () => {
   await using broker = await startBroker({
     basePath: '/redis',
     console: createConsole({ path: '/ui', webDirectory }),
-    authorize: ({ headers }) => (headers.cookie === 'user=bob' ? { name: 'bob', role: 'admin' } : null),
+    authorize: ({ headers }) =>
+      headers.cookie === 'user=bob' ? { name: 'bob', role: 'admin' } : null,
   });
   await addProxies(broker, 2);
   expect((await fetch(`${broker.url}/ui`)).url).toBe(`${broker.url}/ui/`);
   const mounted = { url: `${broker.url}/ui` } as Broker;
   expect((await call(mounted, {}, 'api/session')).status).toBe(401);
   await run(mounted, { cookie: 'user=bob' }, { kind: 'create', cluster: 'red', nodes: 4 });
-  expect((await broker.client.events({ cluster: 'red' })).events).toMatchObject([{ actor: 'user:bob' }]);
+  expect((await broker.client.events({ cluster: 'red' })).events).toMatchObject([
+    { actor: 'user:bob' },
+  ]);
 });
 
 it('says that a standby is one', async () => {
   await using broker = await startBroker();
   await broker.client.restoreMetadata(await broker.client.metadata(), { isStandby: true });
-  expect((await call(broker, {}, 'api/overview')).json.notices).toEqual([expect.stringContaining('standby')]);
+  expect((await call(broker, {}, 'api/overview')).json.notices).toEqual([
+    expect.stringContaining('standby'),
+  ]);
 });
 
-it.skipIf(findEtcd() === null)('is served by the leader through any broker on etcd', { timeout: 60_000 }, async () => {
-  await using etcd = await startEtcd(1);
-  const options = { token: ADMIN, storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000, leaseTtlSeconds: 30 } } as const;
-  await using leader = await startBroker(options);
-  await addProxies(leader, 2);
-  await using follower = await startBroker(options);
-  const { id } = await run(follower, ADMIN, { kind: 'create', cluster: 'red', nodes: 4 });
-  expect((await call(leader, ADMIN, 'api/overview')).json.operations).toMatchObject([{ id, state: 'succeeded' }]);
-  const { headers } = await call(follower, ADMIN, 'api/session');
-  expect(headers.has('x-undermoon-time')).toBe(true);
-  const login = { authorization: `Bearer ${ADMIN}`, 'if-none-match': headers.get('etag')! };
-  expect((await call(follower, login, 'api/session')).status).toBe(304);
-});
+it.skipIf(findEtcd() === null)(
+  'is served by the leader through any broker on etcd',
+  { timeout: 60_000 },
+  async () => {
+    await using etcd = await startEtcd(1);
+    const options = {
+      token: ADMIN,
+      storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000, leaseTtlSeconds: 30 },
+    } as const;
+    await using leader = await startBroker(options);
+    await addProxies(leader, 2);
+    await using follower = await startBroker(options);
+    const { id } = await run(follower, ADMIN, { kind: 'create', cluster: 'red', nodes: 4 });
+    expect((await call(leader, ADMIN, 'api/overview')).json.operations).toMatchObject([
+      { id, state: 'succeeded' },
+    ]);
+    const { headers } = await call(follower, ADMIN, 'api/session');
+    expect(headers.has('x-undermoon-time')).toBe(true);
+    const login = { authorization: `Bearer ${ADMIN}`, 'if-none-match': headers.get('etag')! };
+    expect((await call(follower, login, 'api/session')).status).toBe(304);
+  },
+);
 
 it('validates its options, and serves only one broker', async () => {
   expect(() => createConsole({ path: 'ui' })).toThrow('path: expected');

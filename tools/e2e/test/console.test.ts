@@ -15,14 +15,18 @@ const TIMEOUT = { timeout: 120_000 };
 const WAIT = { timeoutMs: 60_000 };
 const HOT_KEY = 'hot:<b>';
 
-const running = useCluster(() => startCluster({ secure: true, spareProxies: 2, engine: findEngine().path }));
+const running = useCluster(() =>
+  startCluster({ secure: true, spareProxies: 2, engine: findEngine().path }),
+);
 
 function call<T>(url: string, body?: unknown): Promise<T> {
   const { brokerUrl, credentialFiles } = running();
   const options = {
     method: body === undefined ? 'GET' : 'POST',
     ca: readFileSync(credentialFiles!.tls!.caFile),
-    headers: { authorization: `Bearer ${readFileSync(credentialFiles!.brokerToken, 'utf8').trim()}` },
+    headers: {
+      authorization: `Bearer ${readFileSync(credentialFiles!.brokerToken, 'utf8').trim()}`,
+    },
   };
   return new Promise((resolve, reject) => {
     request(`${brokerUrl}/api/${url}`, options, (response) => resolve(json(response) as Promise<T>))
@@ -43,12 +47,17 @@ function waitFor<T>(url: string, isDone: (view: T) => unknown): Promise<T> {
 async function start(action: Api.Action): Promise<Api.Preview> {
   const preview = await call<Api.Preview>('previews', action);
   const confirmation = { previewId: preview.id, confirmText: preview.confirmText ?? undefined };
-  expect(await call('operations', confirmation), JSON.stringify(preview)).toMatchObject({ state: 'running' });
+  expect(await call('operations', confirmation), JSON.stringify(preview)).toMatchObject({
+    state: 'running',
+  });
   return preview;
 }
 
 async function expectSuccess(): Promise<void> {
-  const { operations } = await waitFor<Api.Overview>('overview', (view) => view.operations[0]!.state !== 'running');
+  const { operations } = await waitFor<Api.Overview>(
+    'overview',
+    (view) => view.operations[0]!.state !== 'running',
+  );
   expect(operations[0]).toMatchObject({ state: 'succeeded', actor: 'bootstrap' });
 }
 
@@ -61,20 +70,37 @@ it('shows traffic, keys and heat, and follows a scale-out', TIMEOUT, async () =>
   }, 20);
   onTestFinished(() => clearInterval(load));
 
-  const before = await waitFor<Api.ClusterView>('clusters/demo', ({ summary, shards }) =>
-    summary.opsPerSecond! > 0 && summary.keys === 1 && shards.every(({ health }) => health === 'ok'));
+  const before = await waitFor<Api.ClusterView>(
+    'clusters/demo',
+    ({ summary, shards }) =>
+      summary.opsPerSecond! > 0 &&
+      summary.keys === 1 &&
+      shards.every(({ health }) => health === 'ok'),
+  );
   expect(before.shards.map(({ slots }) => slots)).toEqual(['0-8191', '8192-16383']);
   await waitFor<Api.Overview>('overview', ({ proxies }) => proxies.spare === 2);
-  const keys = await waitFor<Api.KeysView>('clusters/demo/keys', (view) => view.hotKeys.length > 0 && view.bigKeys.length > 0);
+  const keys = await waitFor<Api.KeysView>(
+    'clusters/demo/keys',
+    (view) => view.hotKeys.length > 0 && view.bigKeys.length > 0,
+  );
   const slot = keySlot(HOT_KEY);
   const key = { key: HOT_KEY, slot, shard: slot < 8192 ? 1 : 2 };
   expect(keys).toMatchObject({ hotKeys: [key], bigKeys: [key], prefixes: [{ name: 'hot:' }] });
   await waitFor<Api.SlowLog>('clusters/demo/slowlog', ({ notices }) => notices.length === 0);
 
   const preview = await start({ kind: 'scale', cluster: 'demo', nodes: 8 });
-  expect(preview.summary).toBe('Scale cluster demo from 4 to 8 Redis servers, and migrate 8192 slots.');
+  expect(preview.summary).toBe(
+    'Scale cluster demo from 4 to 8 Redis servers, and migrate 8192 slots.',
+  );
   await expectSuccess();
-  await waitFor<Api.ClusterView>('clusters/demo', ({ summary }) => summary.shardCount === 4 && summary.migration === null);
-  await waitFor<Api.History>('clusters/demo/history', ({ total }) => total.opsPerSecond.some(Boolean));
-  await waitFor<Api.SlotHeat>('clusters/demo/heat', ({ rows, slotsPerBucket }) => rows.some((row) => row[Math.floor(slot / slotsPerBucket)]! > 0));
+  await waitFor<Api.ClusterView>(
+    'clusters/demo',
+    ({ summary }) => summary.shardCount === 4 && summary.migration === null,
+  );
+  await waitFor<Api.History>('clusters/demo/history', ({ total }) =>
+    total.opsPerSecond.some(Boolean),
+  );
+  await waitFor<Api.SlotHeat>('clusters/demo/heat', ({ rows, slotsPerBucket }) =>
+    rows.some((row) => row[Math.floor(slot / slotsPerBucket)]! > 0),
+  );
 });

@@ -80,7 +80,10 @@ export interface PackedServerResults {
  * Installs a command like `installPacked`, then runs it with `--help`, `--version` and `--print-config`, and as a
  * server.
  */
-export async function tryPackedServer(packageDir: string, whileRunning?: (address: string) => Promise<void>): Promise<PackedServerResults> {
+export async function tryPackedServer(
+  packageDir: string,
+  whileRunning?: (address: string) => Promise<void>,
+): Promise<PackedServerResults> {
   await using packed = await installPacked(packageDir);
   const { directory: cwd, file } = packed;
   const start = (args: readonly string[]): RunningProgram => startProgram(file, args, { cwd });

@@ -86,7 +86,8 @@ export function formatReadyMessage(
   // Not the victim's, so that its clients stay connected during the suggested failover.
   const standalone = info.proxies.find(({ address }) => address === members[1])?.standaloneAddress;
   const tokenFile = info.connect?.brokerTokenFile;
-  const login = tokenFile === undefined ? 'open it in a browser' : `log in with the token in ${tokenFile}`;
+  const login =
+    tokenFile === undefined ? 'open it in a browser' : `log in with the token in ${tokenFile}`;
   const lines = [
     `Cluster ${info.cluster} is ready (started in ${(info.startedInMs / 1000).toFixed(1)} s).`,
     '',

@@ -49,7 +49,10 @@ export class ClusterMonitor {
   /** The layout may have changed even if the epoch has not. */
   #isLayoutStale = false;
   #isFetching = false;
-  #published: { readonly at: number; readonly layout: Layout | null } = { at: Number.NEGATIVE_INFINITY, layout: null };
+  #published: { readonly at: number; readonly layout: Layout | null } = {
+    at: Number.NEGATIVE_INFINITY,
+    layout: null,
+  };
   #deploymentAt = Number.NEGATIVE_INFINITY;
 
   /** @throws AdminError INVALID_OPTION or INVALID_ARGUMENT */
@@ -115,7 +118,8 @@ export class ClusterMonitor {
   #publish(isWoken: boolean): void {
     const now = performance.now();
     const gapMs = VIEW_GAP_MS_PER_ROUND * (this.#state.roundsPerCycle - 1);
-    if (!isWoken && this.#published.layout === this.#layout && now - this.#published.at < gapMs) return;
+    if (!isWoken && this.#published.layout === this.#layout && now - this.#published.at < gapMs)
+      return;
     const view = this.#state.createView(Date.now(), this.#intervalMs);
     if (view === null) return;
     this.#published = { at: now, layout: this.#layout };

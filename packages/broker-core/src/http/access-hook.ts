@@ -97,7 +97,9 @@ export function getSender({ options }: ServerContext, request: FastifyRequest): 
       entry,
       // A Unix socket has no address, and no browser can reach it directly.
       host:
-        entry === 'listener' ? options.host : (raw.socket.localAddress ?? '').replace(/^::ffff:/, ''),
+        entry === 'listener'
+          ? options.host
+          : (raw.socket.localAddress ?? '').replace(/^::ffff:/, ''),
       identity: identities.get(request) ?? null,
       remoteAddress: getRemoteAddress(request),
     }

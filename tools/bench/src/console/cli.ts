@@ -20,7 +20,9 @@ Measures the CPU time of the built broker without a page, and with one and five 
   --keep       measure nothing; keep the broker running for a browser until Ctrl-C
 Exits with 1 if one page costs more than 5% of a core.`;
 
-const BROKER = fileURLToPath(new URL('../../../../apps/undermoon-broker/dist/cli.js', import.meta.url));
+const BROKER = fileURLToPath(
+  new URL('../../../../apps/undermoon-broker/dist/cli.js', import.meta.url),
+);
 const CLUSTER = 'large';
 const PERCENT_MAX = 5;
 const WARM_UP_MS = 15_000;
@@ -71,11 +73,19 @@ async function createCluster(url: string, count: number): Promise<void> {
     });
   }
   await client.createCluster(CLUSTER, 2 * count);
-  const masters = (await client.cluster(CLUSTER))?.nodes.filter(({ role }) => role === 'master') ?? [];
+  const masters =
+    (await client.cluster(CLUSTER))?.nodes.filter(({ role }) => role === 'master') ?? [];
   const requests = masters.flatMap(({ address: master, proxyAddress: proxy, peers, sync }) =>
     peers.map(({ nodeAddress: replica }): SyncRequest => {
       const ids = { id: randomUUID(), masterRunId: RUN_ID, replicaRunId: RUN_ID };
-      return { kind: 'expand', proxy, master, replica, version: sync?.version ?? EPOCH_ZERO, ...ids };
+      return {
+        kind: 'expand',
+        proxy,
+        master,
+        replica,
+        version: sync?.version ?? EPOCH_ZERO,
+        ...ids,
+      };
     }),
   );
   while (requests.length > 0) await client.syncShards(requests.splice(0, 100));

@@ -113,9 +113,16 @@ export class SimulatedProxy {
       isSampling: true,
       readsPerSecond: 3000,
       writesPerSecond: 800,
-      slotHeat: [[Math.floor((slot * HEAT_BUCKET_COUNT) / SLOT_COUNT), 10 * rates(0).readsPerSecond]],
+      slotHeat: [
+        [Math.floor((slot * HEAT_BUCKET_COUNT) / SLOT_COUNT), 10 * rates(0).readsPerSecond],
+      ],
       users: [{ user: 'default', ...rates(0) }],
-      hotKeys: ranks.map((rank) => ({ key: `user:${this.#index}:${rank}`, database: 0, slot, ...rates(rank) })),
+      hotKeys: ranks.map((rank) => ({
+        key: `user:${this.#index}:${rank}`,
+        database: 0,
+        slot,
+        ...rates(rank),
+      })),
       prefixes: [{ prefix: 'user:', database: 0, ...rates(0) }],
       memory: null,
     });
@@ -123,8 +130,14 @@ export class SimulatedProxy {
 }
 
 function createTraffic(total: number): BackendTraffic {
-  const counts = [...LATENCY_BOUNDS_MS, Infinity].map((_, bucket) => Math.round(total * (LATENCY_SHARES[bucket] ?? 0)));
-  return { requestsTotal: Math.round(total), errorsTotal: 0, latency: { counts, sumMs: total / 4 } };
+  const counts = [...LATENCY_BOUNDS_MS, Infinity].map((_, bucket) =>
+    Math.round(total * (LATENCY_SHARES[bucket] ?? 0)),
+  );
+  return {
+    requestsTotal: Math.round(total),
+    errorsTotal: 0,
+    latency: { counts, sumMs: total / 4 },
+  };
 }
 
 function describeServer(node: NodeMeta, index: number, total: number): ServerReport {
