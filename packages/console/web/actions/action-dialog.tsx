@@ -169,7 +169,7 @@ function PreviewDetails({ preview, onType }: { preview: Preview; onType: (text: 
       </p>
       {dataLoss !== null && (
         <Notice tone="critical">
-          <strong>Data loss.</strong> <Message text={dataLoss} />
+          <strong>Risk of data loss.</strong> <Message text={dataLoss} />
         </Notice>
       )}
       <Warnings messages={warnings} />

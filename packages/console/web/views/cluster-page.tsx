@@ -47,9 +47,7 @@ export function ClusterPage(props: {
       {cluster ? (
         <Content key={cluster.name} cluster={cluster} overview={overview} />
       ) : (
-        <div class="card">
-          <NoCluster name={route.value.cluster} />
-        </div>
+        <NoCluster name={route.value.cluster} />
       )}
     </>
   );
@@ -57,9 +55,11 @@ export function ClusterPage(props: {
 
 export function NoCluster({ name }: { name?: string | undefined }) {
   return (
-    <Empty icon="server" title={name ? `There is no cluster named ${name}` : 'No clusters yet'}>
-      A cluster needs at least two spare proxies.
-      <CreateButton look="primary" />
-    </Empty>
+    <div class="card">
+      <Empty icon="server" title={name ? `There is no cluster named ${name}` : 'No clusters yet'}>
+        A cluster needs at least two spare proxies.
+        <CreateButton look="primary" />
+      </Empty>
+    </div>
   );
 }

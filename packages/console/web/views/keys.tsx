@@ -124,7 +124,7 @@ function BusiestSlots({ heat }: { heat: SlotHeat }) {
     { header: 'Shard', isNumeric: true, render: ([bucket]) => listShards(bucket) },
     { header: 'Accesses/s', isNumeric: true, render: ([, rate]) => formatCount(rate) },
   ];
-  return <Table label="Busiest slots" columns={columns} rows={rows} empty="No traffic" />;
+  return <Table label="Busiest slots" columns={columns} rows={rows} empty="No samples" />;
 }
 
 function KeyTables({ cluster }: { cluster: string }) {
@@ -134,7 +134,14 @@ function KeyTables({ cluster }: { cluster: string }) {
       {({ hotKeys, bigKeys, users, prefixes, notices }) => (
         <>
           <Warnings messages={notices} />
-          <div class="columns">
+          {/* Without any reply, empty lists would claim that there are no such keys. */}
+          <div
+            class="columns"
+            hidden={
+              notices.length > 0 &&
+              [hotKeys, bigKeys, users, prefixes].every(({ length }) => length === 0)
+            }
+          >
             <Card title="Hot keys" hint="Estimated from samples">
               <Table
                 label="Hot keys"
@@ -188,7 +195,7 @@ function Usage({
   ];
   return (
     <Card title={title}>
-      <Table label={title} columns={columns} rows={groups} empty="No traffic" />
+      <Table label={title} columns={columns} rows={groups} empty="No samples" />
     </Card>
   );
 }
@@ -221,7 +228,7 @@ function SlowCommands({ cluster }: { cluster: string }) {
               rows={entries.filter(({ args, proxy, client }) =>
                 matchesSearch(search.value, [...args, proxy, client]),
               )}
-              empty="No slow commands"
+              empty={log.data?.notices.length ? 'No entries were received' : 'No slow commands'}
               pageSize={25}
             />
           )}

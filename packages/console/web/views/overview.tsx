@@ -97,23 +97,21 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
             </div>
           ),
       )}
-      <Totals overview={overview} />
+      {cluster ? <Totals overview={overview} /> : <NoCluster />}
       <div class="columns wide-first">
         {cluster && <TotalChart cluster={cluster.name} />}
         <RecentEvents />
       </div>
-      <Card title="Clusters" aside={clusters.length > 0 && <CreateButton look="small" />}>
-        {clusters.length === 0 ? (
-          <NoCluster />
-        ) : (
+      {cluster && (
+        <Card title="Clusters" aside={<CreateButton look="small" />}>
           <Table
             label="Clusters"
             columns={CLUSTER_COLUMNS}
             rows={clusters}
             getKey={({ name }) => name}
           />
-        )}
-      </Card>
+        </Card>
+      )}
     </>
   );
 }
@@ -168,7 +166,7 @@ function Problem({ problem }: { problem: ProblemView }) {
         </p>
         {remediation !== null && (
           <p class="muted">
-            <b>In progress</b> <Message text={remediation} />
+            <b>Automatic</b> <Message text={remediation} />
           </p>
         )}
         <p class="muted">

@@ -76,9 +76,9 @@ function Zones(props: { topology: Topology; isShown: (proxy: ProxyView) => boole
     const all = proxies.filter((proxy) => toZoneTitle(proxy) === title);
     const hostCount = new Set(all.map(({ host }) => host)).size;
     return (
-      <section key={title} class="zone" aria-label={title}>
+      <section key={title} class="zone">
         <header class="row">
-          <h2>{title}</h2>
+          <h2>{proxies.some(({ zone }) => zone !== null) ? title : 'All hosts'}</h2>
           <span class="muted">
             {pluralize(hostCount, 'host')} · {pluralize(all.length, 'proxy', 'proxies')} ·{' '}
             {formatInteger(all.filter(FILTERS.Spares).length)} spare
