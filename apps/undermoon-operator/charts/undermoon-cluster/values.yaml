@@ -18,6 +18,9 @@ cluster:
   # settings: { broker: { console: 'false' } }
   # users:
   #   - { name: app, rules: '~app:* +@all -@dangerous', passwordSecret: { name: app-password } }
+  # Who may scrape the metrics port. Defaults to pods with the label app.kubernetes.io/name=prometheus.
+  # metrics:
+  #   allowFrom: [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } } }]
 
 # Name of the resource and of the Service that clients connect to. Defaults to the release name.
 fullnameOverride: ''

@@ -47,6 +47,7 @@ function specSchema(): Schema {
       ...podSchemas(),
       ...programSchemas(),
       externalAccess: externalAccessSchema(),
+      metrics: metricsSchema(),
       persistence: {
         type: 'object',
         description:
@@ -121,8 +122,8 @@ const clusterSchemas = (): Schema => ({
     'x-kubernetes-validations': [
       immutableRule('port'),
       {
-        rule: '!(self in [7001, 7002, 7003, 7004])',
-        message: 'ports 7001 to 7004 are reserved for internal use',
+        rule: '!(self in [7001, 7002, 7003, 7004, 7005])',
+        message: 'ports 7001 to 7005 are reserved for internal use',
       },
     ],
   }),
@@ -294,7 +295,7 @@ const podSchemas = (): Schema => ({
   podAnnotations: stringMapField('Annotations of all pods.'),
   sidecars: {
     type: 'array',
-    description: 'Additional containers in each storage pod, such as a metrics exporter.',
+    description: 'Additional containers in each storage pod, such as a Redis exporter.',
     items: opaqueField('A container.'),
   },
 });
@@ -312,6 +313,19 @@ const externalAccessSchema = (): Schema => ({
       description:
         'Client networks, in CIDR notation, that the load balancer accepts. If unset, it accepts all.',
       items: { type: 'string' },
+    },
+  },
+});
+
+const metricsSchema = (): Schema => ({
+  type: 'object',
+  description: 'Proxies, brokers and coordinators serve Prometheus metrics on port 7005.',
+  properties: {
+    allowFrom: {
+      type: 'array',
+      description:
+        'NetworkPolicy peers that may connect to the metrics port. If unset, pods with the label app.kubernetes.io/name=prometheus in any namespace may. An empty list admits none.',
+      items: opaqueField('A NetworkPolicy peer.'),
     },
   },
 });

@@ -17,6 +17,7 @@ export const PORTS = {
   redis: [7001, 7002],
   ready: 7003,
   standalone: 7004,
+  metrics: 7005,
 } as const;
 
 /** Value of the `app.kubernetes.io/managed-by` label of every object that the operator creates. */

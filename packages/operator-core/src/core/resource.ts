@@ -85,6 +85,10 @@ export interface UndermoonSpec {
         readonly loadBalancerSourceRanges: readonly string[];
       }
     | undefined;
+  /** `allowFrom` lists the Kubernetes `NetworkPolicyPeer`s that may scrape metrics. Defaults to Prometheus pods. */
+  readonly metrics: {
+    readonly allowFrom?: readonly Readonly<Record<string, unknown>>[] | undefined;
+  };
   readonly imagePullSecrets: readonly { readonly name: string }[];
   readonly clusterDomain: string;
   readonly paused: boolean;
@@ -172,6 +176,7 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
       loadBalancerSourceRanges: z.array(z.string()).default([]),
     })
     .optional(),
+  metrics: z.object({ allowFrom: z.array(recordSchema).optional() }).default({}),
   imagePullSecrets: z.array(z.object({ name: z.string() })).default([]),
   clusterDomain: z.string(),
   paused: z.boolean(),

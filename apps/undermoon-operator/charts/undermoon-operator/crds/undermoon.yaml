@@ -150,8 +150,8 @@
                         "message": "port cannot be changed: create a new cluster and import the data"
                       },
                       {
-                        "rule": "!(self in [7001, 7002, 7003, 7004])",
-                        "message": "ports 7001 to 7004 are reserved for internal use"
+                        "rule": "!(self in [7001, 7002, 7003, 7004, 7005])",
+                        "message": "ports 7001 to 7005 are reserved for internal use"
                       }
                     ]
                   },
@@ -376,7 +376,7 @@
                   },
                   "sidecars": {
                     "type": "array",
-                    "description": "Additional containers in each storage pod, such as a metrics exporter.",
+                    "description": "Additional containers in each storage pod, such as a Redis exporter.",
                     "items": {
                       "type": "object",
                       "description": "A container.",
@@ -463,6 +463,21 @@
                         "description": "Client networks, in CIDR notation, that the load balancer accepts. If unset, it accepts all.",
                         "items": {
                           "type": "string"
+                        }
+                      }
+                    }
+                  },
+                  "metrics": {
+                    "type": "object",
+                    "description": "Proxies, brokers and coordinators serve Prometheus metrics on port 7005.",
+                    "properties": {
+                      "allowFrom": {
+                        "type": "array",
+                        "description": "NetworkPolicy peers that may connect to the metrics port. If unset, pods with the label app.kubernetes.io/name=prometheus in any namespace may. An empty list admits none.",
+                        "items": {
+                          "type": "object",
+                          "description": "A NetworkPolicy peer.",
+                          "x-kubernetes-preserve-unknown-fields": true
                         }
                       }
                     }

@@ -1,3 +1,4 @@
+import { PORTS } from '../names.ts';
 import type { ContainerType, Undermoon } from '../resource.ts';
 import { buildTlsVariables } from './secrets.ts';
 
@@ -14,6 +15,9 @@ const DEFAULT_RESOURCES: Json = { requests: { cpu: '50m' } };
 
 /** All containers run as the user of the undermoon image. The Redis images work with any user. */
 const USER = 1000;
+
+/** The container port of `/metrics`. The chart's PodMonitor selects it by name. */
+export const METRICS_PORT: Json = { name: 'metrics', containerPort: PORTS.metrics };
 
 /** Builds the pod spec fields shared by all components. */
 export function buildPodDefaults({ spec }: Undermoon): Json {
@@ -82,7 +86,10 @@ export function buildEnv(
   part: 'proxy' | 'broker' | 'coordinator',
   variables: Variables,
 ): readonly Json[] {
-  const all: Record<string, string | Json> = { ...variables, ...buildTlsVariables(resource) };
+  const all: Record<string, string | Json> = {
+...variables,
+UNDERMOON_METRICS_ADDRESS: wildcardAddress(PORTS.metrics),
+...buildTlsVariables(resource) };
   for (const [key, value] of Object.entries(resource.spec.settings[part] ?? {})) {
     all[`UNDERMOON_${key.toUpperCase()}`] = value;
   }

@@ -17,6 +17,7 @@ import {
   buildPodDefaults,
   buildPodMetadata,
   mergeAffinity,
+  METRICS_PORT,
 } from './containers.ts';
 import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
 
@@ -103,7 +104,7 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
       UNDERMOON_TOKEN_FILE: getSecretPath('broker-token'),
       UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
     }),
-    ports: [{ name: 'http', containerPort: PORTS.broker }],
+    ports: [{ name: 'http', containerPort: PORTS.broker }, METRICS_PORT],
     readinessProbe: { httpGet: { path: '/readyz', ...endpoint }, periodSeconds: 2 },
     // A broker listens only after it has loaded the metadata and queried the proxies. Restarting it would not make
     // that faster.
@@ -149,7 +150,7 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
       UNDERMOON_BROKER_TOKEN_FILE: getSecretPath('broker-token'),
       UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
     }),
-    ports: [{ name: 'redis', containerPort: PORTS.coordinator }],
+    ports: [{ name: 'redis', containerPort: PORTS.coordinator }, METRICS_PORT],
     readinessProbe: { tcpSocket: { port: PORTS.coordinator }, periodSeconds: 5 },
   };
   return buildObject('apps/v1', 'Deployment', ownedMeta(resource, coordinator, 'coordinator'), {

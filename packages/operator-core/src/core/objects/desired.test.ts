@@ -85,3 +85,27 @@ test('opens the standalone port only with external access', () => {
   );
   expect(JSON.stringify(objects['NetworkPolicy um-storage'])).toContain('7004');
 });
+
+test('opens the metrics port of every pod, and only that port, to Prometheus', () => {
+  const objects = build({});
+  for (const name of ['StatefulSet um-a', 'StatefulSet um-broker', 'Deployment um-coordinator']) {
+    expect(JSON.stringify(objects[name])).toMatch(
+      /METRICS_ADDRESS","value":"0\.0\.0\.0:7005".*"metrics","containerPort":7005/,
+    );
+  }
+  const ports = [{ protocol: 'TCP', port: 7005 }];
+  const prometheus = {
+    namespaceSelector: {},
+    podSelector: { matchLabels: { 'app.kubernetes.io/name': 'prometheus' } },
+  };
+  for (const component of ['storage', 'broker', 'coordinator']) {
+    expect(objects[`NetworkPolicy um-${component}`]).toHaveProperty('ingress', expect.arrayContaining([{ from: [prometheus], ports }]));
+  }
+  const from = [{ ipBlock: { cidr: '10.0.0.0/8' } }];
+  expect(build({ metrics: { allowFrom: from } })['NetworkPolicy um-coordinator']).toMatchObject({
+    ingress: [{ from, ports }],
+  });
+  expect(build({ metrics: { allowFrom: [] } })['NetworkPolicy um-coordinator']).toMatchObject({
+    ingress: [],
+  });
+});

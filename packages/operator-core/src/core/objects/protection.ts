@@ -35,10 +35,14 @@ export function buildProtectionObjects(resource: Undermoon, chunks: number): Kub
   ];
 }
 
-const OPERATOR: Json = {
+/** Selects the pods of an application in all namespaces. */
+const selectApplication = (name: string): Json => ({
   namespaceSelector: {},
-  podSelector: { matchLabels: { 'app.kubernetes.io/name': 'undermoon-operator' } },
-};
+  podSelector: { matchLabels: { 'app.kubernetes.io/name': name } },
+});
+
+const OPERATOR = selectApplication('undermoon-operator');
+const PROMETHEUS = selectApplication('prometheus');
 
 const tcp = (port: number): Json => ({ protocol: 'TCP', port });
 
@@ -73,7 +77,10 @@ function buildNetworkPolicy(
 ): KubernetesObject {
   const meta = ownedMeta(resource, getObjectNames(resource)[component], component);
   const podSelector = { matchLabels: getSelector(resource, component) };
+  const { allowFrom = [PROMETHEUS] } = resource.spec.metrics;
+  // A rule with an empty `from` would admit everyone.
+  const scrapes = allowFrom.length === 0 ? [] : [{ from: allowFrom, ports: [tcp(PORTS.metrics)] }];
   return buildObject('networking.k8s.io/v1', 'NetworkPolicy', meta, {
-    spec: { podSelector, policyTypes: ['Ingress'], ingress },
+    spec: { podSelector, policyTypes: ['Ingress'], ingress: [...ingress, ...scrapes] },
   });
 }

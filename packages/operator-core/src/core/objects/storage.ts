@@ -22,6 +22,7 @@ import {
   buildPodDefaults,
   buildPodMetadata,
   mergeAffinity,
+  METRICS_PORT,
 } from './containers.ts';
 import { buildRedisScript, SOCKET_DIRECTORY } from './redis-script.ts';
 import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
@@ -185,6 +186,7 @@ function proxyContainer(resource: Undermoon): Json {
     volumeMounts: [mountSecrets()],
     ports: [
       { name: 'redis', containerPort: port },
+      METRICS_PORT,
       ...(isExposed ? [{ name: 'standalone', containerPort: PORTS.standalone }] : []),
     ],
     // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
