@@ -34,6 +34,7 @@ x-broker: &broker
   environment:
     <<: *environment
     UNDERMOON_TOKEN_FILE: /credentials/broker-token
+    UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9799
     UNDERMOON_STORAGE_TYPE: etcd
     UNDERMOON_ETCD_ENDPOINTS: etcd-a:2379,etcd-b:2379,etcd-c:2379
 
@@ -56,12 +57,14 @@ x-coordinator: &coordinator
   environment:
     <<: *environment
     UNDERMOON_BROKER_ADDRESS: broker-a:7799,broker-b:7799,broker-c:7799
+    UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9699
 
 x-proxy: &proxy
   <<: *undermoon
   environment:
     <<: *environment
     UNDERMOON_PASSWORD_FILE: /credentials/password
+    UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9299
     # Clients on this machine reach all proxies through published ports. For clients inside the Compose network, set
     # UNDERMOON_CLIENT_HOST to an empty value, so that proxies announce service names such as proxy-a:7001.
     UNDERMOON_CLIENT_HOST: ${UNDERMOON_CLIENT_HOST-127.0.0.1}
