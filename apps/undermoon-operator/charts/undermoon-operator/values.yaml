@@ -23,3 +23,24 @@ nodeSelector: {}
 tolerations: []
 # If empty, operator pods prefer different nodes.
 affinity: {}
+
+# For the operator and all of its clusters. See docs/guides/monitoring.md.
+monitoring:
+  # Requires the Prometheus Operator. Set the labels that your Prometheus selects, such as release: kube-prometheus-stack.
+  podMonitor:
+    enabled: false
+    labels: {}
+    interval: 15s
+  # The alert rules. Requires the Prometheus Operator.
+  prometheusRule:
+    enabled: false
+    labels: {}
+    # Names of alerts to leave out.
+    disabledAlerts: []
+  # A ConfigMap for Grafana's dashboard sidecar.
+  dashboard:
+    enabled: false
+    labels: { grafana_dashboard: '1' }
+    annotations: {}
+    # Defaults to the namespace of the release.
+    namespace: ''
