@@ -11,7 +11,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
 import { fetchFromConda, findFetchedServer } from './conda.mjs';
-import { fetchEtcd } from './etcd.mjs';
+import { fetchDebianServer } from './debian-servers.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
 import { FULL_STEPS, LONG_STEPS, QUICK_STEPS, SKIPPED_EXIT_CODE, STATIC_CHECKS } from './tiers.mjs';
@@ -133,7 +133,7 @@ function runBuffered(command, args, env) {
 /** Installs the optional servers and tools of the full and long tiers. @param {NodeJS.ProcessEnv} env */
 function installTestTools(env) {
   const setting = { root, env, note, isRoot: process.getuid?.() === 0 };
-  fetchEtcd(setting);
+  fetchDebianServer('etcd', setting);
   installNetworkTools(setting);
   for (const name of ['valkey', 'redis8', 'redis-py', 'helm', 'actionlint'])
     fetchFromConda(name, setting);

@@ -69,6 +69,7 @@ export const LONG_STEPS = {
   redis8: listServerSteps('redis8'),
   valkey: listServerSteps('valkey'),
   frameworks: { title: 'frameworks', args: ['run', 'framework-test'] },
+  monitoring: { title: 'alerts and dashboard in Prometheus', args: ['run', 'monitoring-test'] },
   kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'kubernetes-test'] },
   compose: { title: 'Docker Compose', args: ['run', 'compose-test'] },
 };

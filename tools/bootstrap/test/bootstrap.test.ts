@@ -15,7 +15,7 @@ import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { installNetworkTools } from '../apt.mjs';
 import { fetchFromConda } from '../conda.mjs';
-import { fetchEtcd } from '../etcd.mjs';
+import { fetchDebianServer } from '../debian-servers.mjs';
 import { ensureRedisServer } from '../redis-server.mjs';
 import { fetchTool } from '../tools.mjs';
 
@@ -80,9 +80,9 @@ describe('fetchTool', () => {
   });
 });
 
-describe('fetchEtcd', () => {
+describe('fetchDebianServer', () => {
   const fetch = (env: NodeJS.ProcessEnv, isRoot = true): void =>
-    fetchEtcd({ root, env, note, isRoot });
+    fetchDebianServer('etcd', { root, env, note, isRoot });
   const tool = (): string => path.join(root, '.tools/etcd/usr/bin/etcd');
 
   it('unpacks the Debian package once without installing it', () => {

@@ -61,7 +61,10 @@ it('generates the credentials once, and every program starts with them beyond lo
       .split(' ');
     expect(name).toBe(`undermoon-${kind}`);
     const env = Object.fromEntries(
-      Object.entries(environment).map(([key, value]) => [key, value.replace(/^\//, `${root}/`).replace(/^0\.0\.0\.0:\d+$/, '0.0.0.0:0')]),
+      Object.entries(environment).map(([key, value]) => [
+        key,
+        value.replace(/^\//, `${root}/`).replace(/^0\.0\.0\.0:\d+$/, '0.0.0.0:0'),
+      ]),
     );
     const file = programFile(`undermoon-${kind}`);
     const options = { timeoutMs: 60_000, env };

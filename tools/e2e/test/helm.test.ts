@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
@@ -12,6 +13,7 @@ import {
 } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { parseAllDocuments } from 'yaml';
+import { DASHBOARD_FILE, readRules } from '../src/monitoring/files.ts';
 
 const CHARTS = ['undermoon-operator', 'undermoon-cluster'];
 const chart = (name: string): string =>
@@ -51,6 +53,7 @@ const EVERYTHING = {
   podAnnotations: { team: 'cache' },
   sidecars: [{ name: 'exporter', image: 'registry/exporter:1' }],
   externalAccess: { type: 'LoadBalancer', loadBalancerSourceRanges: ['10.0.0.0/8'] },
+  metrics: { allowFrom: [{ podSelector: { matchLabels: { app: 'collector' } } }] },
   settings: { proxy: { slowlog_len: '5' }, broker: { log_level: 'debug' } },
   redisArgs: ['--io-threads', '2'],
   clusterDomain: 'cluster.example',
@@ -113,6 +116,32 @@ it.skipIf(findHelm() === null)(
     expect(text.match(/undermoon\/undermoon:\d+\.\d+\.\d+\S*@sha256:abc/g)).toHaveLength(2);
   },
 );
+
+it.skipIf(findHelm() === null)('installs the alert rules and the dashboard unchanged', async () => {
+  const monitoring = {
+    podMonitor: { enabled: true, labels: { release: 'stack' } },
+    prometheusRule: { enabled: true, disabledAlerts: ['UndermoonLatencyHigh'] },
+    dashboard: { enabled: true, namespace: 'grafana' },
+  };
+  const text = await helm(
+    'template',
+    chart('undermoon-operator'),
+    '--show-only=templates/monitoring.yaml',
+    `--set-json=monitoring=${JSON.stringify(monitoring)},watchNamespaces=["one"]`,
+  );
+  const objects = parseAllDocuments(text).map((one) => one.toJS() as KubernetesObject);
+  const rules = readRules().filter(({ alert }) => alert !== 'UndermoonLatencyHigh');
+  const monitor = { kind: 'PodMonitor', metadata: { labels: { release: 'stack' } } };
+  expect(objects.toSorted((a, b) => a.kind.localeCompare(b.kind))).toMatchObject([
+    {
+      metadata: { namespace: 'grafana', labels: { grafana_dashboard: '1' } },
+      data: { 'undermoon.json': readFileSync(DASHBOARD_FILE, 'utf8') },
+    },
+    monitor,
+    { ...monitor, spec: { namespaceSelector: { matchNames: ['one'] } } },
+    { kind: 'PrometheusRule', spec: { groups: [{ rules }] } },
+  ]);
+});
 
 it.skipIf(findHelm() === null)('rejects invalid chart values', async () => {
   for (const [value, says] of [

@@ -54,6 +54,10 @@ export const findRedisPy = (): string | null =>
 /** Finds Helm 4. Returns `null` if it is not installed. */
 export const findHelm = (): string | null => findFetched('UNDERMOON_HELM', 'helm', 'helm');
 
+/** Finds the Prometheus server, which has promtool next to it. Only `pnpm monitoring-test` installs it. */
+export const findPrometheus = (): string | null =>
+  findFetched('UNDERMOON_PROMETHEUS', 'prometheus', 'prometheus/usr');
+
 export function isExecutable(file: string): boolean {
   try {
     accessSync(file, constants.X_OK);

@@ -16,6 +16,7 @@ export {
   findActionlint,
   findHelm,
   findProgram,
+  findPrometheus,
   findKvrocks,
   findRedis8,
   findRedisPy,

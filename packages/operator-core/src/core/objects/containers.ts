@@ -87,9 +87,10 @@ export function buildEnv(
   variables: Variables,
 ): readonly Json[] {
   const all: Record<string, string | Json> = {
-...variables,
-UNDERMOON_METRICS_ADDRESS: wildcardAddress(PORTS.metrics),
-...buildTlsVariables(resource) };
+    ...variables,
+    UNDERMOON_METRICS_ADDRESS: wildcardAddress(PORTS.metrics),
+    ...buildTlsVariables(resource),
+  };
   for (const [key, value] of Object.entries(resource.spec.settings[part] ?? {})) {
     all[`UNDERMOON_${key.toUpperCase()}`] = value;
   }

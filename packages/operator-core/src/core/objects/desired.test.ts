@@ -99,7 +99,10 @@ test('opens the metrics port of every pod, and only that port, to Prometheus', (
     podSelector: { matchLabels: { 'app.kubernetes.io/name': 'prometheus' } },
   };
   for (const component of ['storage', 'broker', 'coordinator']) {
-    expect(objects[`NetworkPolicy um-${component}`]).toHaveProperty('ingress', expect.arrayContaining([{ from: [prometheus], ports }]));
+    expect(objects[`NetworkPolicy um-${component}`]).toHaveProperty(
+      'ingress',
+      expect.arrayContaining([{ from: [prometheus], ports }]),
+    );
   }
   const from = [{ ipBlock: { cidr: '10.0.0.0/8' } }];
   expect(build({ metrics: { allowFrom: from } })['NetworkPolicy um-coordinator']).toMatchObject({
