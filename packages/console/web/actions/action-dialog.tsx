@@ -4,7 +4,7 @@ import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import type { Action, Preview } from '../../src/api-types.ts';
 import { describeError, post } from '../api.ts';
 import { Command, Notice, Segmented } from '../components/basics.tsx';
-import { Message, Warnings } from '../components/shared.tsx';
+import { Message, Notices } from '../components/shared.tsx';
 import { describeAction, getVerb, openAction } from './action-button.tsx';
 
 const REBALANCE_OPTIONS = [
@@ -172,7 +172,7 @@ function PreviewDetails({ preview, onType }: { preview: Preview; onType: (text: 
           <strong>Risk of data loss.</strong> <Message text={dataLoss} />
         </Notice>
       )}
-      <Warnings messages={warnings} />
+      <Notices messages={warnings} />
       {steps.length > 0 && (
         <ol class="steps" aria-label="Steps" tabIndex={0}>
           {steps.map((step) => (

@@ -92,7 +92,7 @@ function createOptions(
   };
   return {
     ms: 1,
-    padding: [10, 16, 0, 0],
+    padding: [10, 26, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     scales: { y: { range: (_plot, _min, max) => [0, max * 1.15 || 1] } },

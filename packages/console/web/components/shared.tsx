@@ -47,9 +47,15 @@ export function Message({ text }: { text: string }) {
   });
 }
 
-export function Warnings({ messages }: { messages: readonly string[] }) {
+export function Notices({
+  messages,
+  tone = 'warning',
+}: {
+  messages: readonly string[];
+  tone?: Tone;
+}) {
   return messages.map((text) => (
-    <Notice key={text} tone="warning">
+    <Notice key={text} tone={tone}>
       <Message text={text} />
     </Notice>
   ));

@@ -39,6 +39,7 @@ export function formatLatency(ms: Value): string {
 
 /** Formats a fraction of 1, with one decimal below 10%. */
 export function formatPercent(fraction: number): string {
+  if (fraction > 0 && fraction < 0.001) return '<0.1%';
   return `${Number((fraction * 100).toFixed(fraction < 0.1 ? 1 : 0))}%`;
 }
 

@@ -11,7 +11,7 @@ import type {
 import { SessionContext, usePoll } from '../api.ts';
 import { Bar, Card, Empty } from '../components/basics.tsx';
 import { describeBucket, HeatMap } from '../components/heat-map.tsx';
-import { Loaded, Search, Warnings } from '../components/shared.tsx';
+import { Loaded, Search, Notices } from '../components/shared.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import {
   formatBytes,
@@ -133,7 +133,7 @@ function KeyTables({ cluster }: { cluster: string }) {
     <Loaded from={keys}>
       {({ hotKeys, bigKeys, users, prefixes, notices }) => (
         <>
-          <Warnings messages={notices} />
+          <Notices messages={notices} tone="info" />
           {/* Without any reply, empty lists would claim that there are no such keys. */}
           <div
             class="columns"
@@ -214,7 +214,7 @@ function SlowCommands({ cluster }: { cluster: string }) {
   const search = useSignal('');
   return (
     <>
-      <Warnings messages={log.data?.notices ?? []} />
+      <Notices messages={log.data?.notices ?? []} />
       <Card
         title="Slow commands"
         hint="All proxies"

@@ -10,7 +10,7 @@ import {
   Memory,
   Message,
   Progress,
-  Warnings,
+  Notices,
 } from '../components/shared.tsx';
 import { type Column, Table, usePage } from '../components/table.tsx';
 import {
@@ -83,7 +83,7 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
   return (
     <>
       <Headline overview={overview} isStale={isStale} />
-      <Warnings messages={overview.notices} />
+      <Notices messages={overview.notices} />
       {overview.problems.length > 0 && <Problems overview={overview} />}
       {clusters.map(
         ({ name, migration }) =>
