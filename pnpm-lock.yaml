@@ -536,12 +536,6 @@ importers:
       '@preact/signals':
         specifier: 'catalog:'
         version: 2.12.0(preact@11.3.0)
-      '@undermoon/broker-core':
-        specifier: workspace:*
-        version: link:../broker-core
-      '@undermoon/testkit':
-        specifier: workspace:*
-        version: link:../../tools/testkit
       esbuild:
         specifier: 'catalog:'
         version: 0.28.2

@@ -15,7 +15,7 @@ import { JsonDocument } from './store/document.ts';
 import { isAuthenticating } from './http/access-policy.ts';
 import { createHttpServer } from './http/http-server.ts';
 import { Forwarding } from './http/forward-to-leader.ts';
-import { createInProcessClient } from './http/in-process-client.ts';
+import { COLLECTOR, createInProcessClient } from './http/in-process-client.ts';
 import { Mount } from './http/mount.ts';
 import { emitEvents, type BrokerEvents } from './store/broker-events.ts';
 import type { BrokerStats } from './store/metric-definitions.ts';
@@ -181,7 +181,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   #startConsole({ runner, metrics }: Components): void {
     const { controlPassword, tlsOptions: tls, logger, clock } = this.#options;
     this.#options.console?.start({
-      client: this.client,
+      client: createInProcessClient(this.handler, this.#options, COLLECTOR),
       isAuthenticating: isAuthenticating(this.#options),
       controlPassword,
       tls,

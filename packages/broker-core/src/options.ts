@@ -25,7 +25,7 @@ import { fetchMemory, type FetchMemory } from './proxies/fetch-memory.ts';
 import { fetchSlotStats, type FetchSlotStats } from './proxies/sample-cluster.ts';
 import { fetchStatus, type FetchStatus } from './proxies/fetch-status.ts';
 import { fetchUsersInfo, type FetchUsersInfo } from './proxies/fetch-users.ts';
-import { createRejectionLog } from './proxies/proxy-command.ts';
+import { createRejectionLog, type ProxyAccess } from './proxies/proxy-command.ts';
 import { relayStatus, type RelayStatus } from './proxies/relay-status.ts';
 import { requestCancel, type CancelResult } from './proxies/request-cancel.ts';
 import { fetchProxyEpoch } from './proxies/fetch-epoch.ts';
@@ -279,15 +279,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     watchWaitMsMax: requireInteger('watchWaitMsMax', options.watchWaitMsMax ?? 60_000, 1),
     auditEntriesMax: requireInteger('auditEntriesMax', options.auditEntriesMax ?? 10_000, 0),
     auditFile: toAuditFile(options),
-    fetchEpoch: options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, access)),
-    fetchStatus: options.fetchStatus ?? ((proxy) => fetchStatus(proxy, access)),
-    fetchRoles: options.fetchRoles ?? ((proxy) => fetchRoles(proxy, access)),
-    requestCancel: options.requestCancel ?? ((task) => requestCancel(task, access)),
-    fetchMemory: options.fetchMemory ?? ((proxy) => fetchMemory(proxy, access)),
-    fetchSlotStats:
-      options.fetchSlotStats ?? ((proxy, args) => fetchSlotStats(proxy, args, access)),
-    fetchUsersInfo: options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, access)),
-    relayStatus: options.relayStatus ?? ((proxy) => relayStatus(proxy, access)),
+    ...toProxyQueries(options, access),
     scaleSyncTimeoutMs: requireInteger(
       'scaleSyncTimeoutMs',
       options.scaleSyncTimeoutMs ?? 25_000,
@@ -297,6 +289,25 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     console: options.console ?? null,
     logger,
     clock,
+  };
+}
+
+type ProxyQueries = Pick<
+  ResolvedBrokerOptions,
+  Extract<keyof BrokerOptions, `fetch${string}`> | 'requestCancel' | 'relayStatus'
+>;
+
+function toProxyQueries(options: BrokerOptions, access: ProxyAccess): ProxyQueries {
+  return {
+    fetchEpoch: options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, access)),
+    fetchStatus: options.fetchStatus ?? ((proxy) => fetchStatus(proxy, access)),
+    fetchRoles: options.fetchRoles ?? ((proxy) => fetchRoles(proxy, access)),
+    requestCancel: options.requestCancel ?? ((task) => requestCancel(task, access)),
+    fetchMemory: options.fetchMemory ?? ((proxy) => fetchMemory(proxy, access)),
+    fetchSlotStats:
+      options.fetchSlotStats ?? ((proxy, args) => fetchSlotStats(proxy, args, access)),
+    fetchUsersInfo: options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, access)),
+    relayStatus: options.relayStatus ?? ((proxy) => relayStatus(proxy, access)),
   };
 }
 

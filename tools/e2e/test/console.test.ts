@@ -1,4 +1,4 @@
-// The console's API on a running cluster with TLS and passwords. Its access rules are tested in packages/console.
+// The console's API on a running cluster with TLS and passwords. Its access rules are tested in console-access.test.ts.
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { json } from 'node:stream/consumers';

@@ -12,6 +12,7 @@ import { addEventsRoute } from './events-route.ts';
 import { addConsoleRoute } from './console-routes.ts';
 import { handleClientError, toApiError, sendError } from './http-errors.ts';
 import { HIDDEN_CONFLICTS, ROUTES } from './http-routes.ts';
+import { isFromConsole } from './in-process-client.ts';
 import { addBodyReplay } from './mount.ts';
 import { decodeBody, withoutIdleTimeout } from './request-helpers.ts';
 import { getOrigin, getRequestId } from './request-origin.ts';
@@ -84,7 +85,9 @@ function observeRequests(app: FastifyInstance, { metrics, options }: ServerConte
     const { id: requestId, method, ip: remoteAddress } = request;
     const { statusCode: code, elapsedTime: tookMs } = reply;
     const route = request.routeOptions.url ?? 'none';
-    metrics.observeRequest({ method, route, code }, tookMs / 1000);
+    // The console's own requests would hide the load and the latency that the broker's clients see.
+    if (!isFromConsole(request.raw.socket))
+      metrics.observeRequest({ method, route, code }, tookMs / 1000);
     const level = method === 'GET' || method === 'HEAD' ? 'debug' : 'info';
     options.logger[level](
       { requestId, method, path: getLoggedPath(request), code, tookMs, remoteAddress },

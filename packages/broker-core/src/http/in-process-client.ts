@@ -13,6 +13,20 @@ export function isInProcess(socket: Duplex): boolean {
   return inProcessSockets.has(socket);
 }
 
+/** The sender of the requests that the console makes to collect its data. */
+export const COLLECTOR: Sender = {
+  entry: 'in-process',
+  headers: {},
+  host: '',
+  identity: null,
+  remoteAddress: 'local',
+};
+
+/** Checks whether the console has opened a connection, for itself or for a user. */
+export function isFromConsole(socket: Duplex): boolean {
+  return findDelegatingSender(socket) !== null;
+}
+
 /** Returns the sender on whose behalf an in-process connection was opened, if any. */
 export function findDelegatingSender(socket: Duplex): Sender | null {
   return inProcessSockets.get(socket) ?? null;
@@ -45,7 +59,7 @@ export function createInProcessClient(
     brokers: [`http://in-process${options.basePath}`],
     dispatcher,
     // The leader needs credentials if this broker forwards the request.
-    token: sender === null ? options.token : null,
+    token: sender === null || sender === COLLECTOR ? options.token : null,
     headers: authorization === undefined ? {} : { authorization },
     timeoutMs: options.requestTimeoutMs,
     acceptGzip: false,

@@ -13,6 +13,7 @@ import type { Clock } from '@undermoon/runtime';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { BrokerError } from '../errors.ts';
 import { sendError } from './http-errors.ts';
+import { isFromConsole } from './in-process-client.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
 
 export interface WatchRouteOptions {
@@ -65,7 +66,12 @@ async function longPoll(
     if (isRevoked(request, options)) gone.abort();
   });
   const changes = await hub
-    .next(since, Math.min(waitMs ?? WAIT_MS, waitMsMax), gone.signal)
+    .next(
+      since,
+      Math.min(waitMs ?? WAIT_MS, waitMsMax),
+      gone.signal,
+      isFromConsole(request.raw.socket),
+    )
     .finally(stopChecking);
   request.raw.socket.off('close', onGone);
   request.raw.socket.setTimeout(timeout);

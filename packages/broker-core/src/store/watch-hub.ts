@@ -12,6 +12,7 @@ export interface WatchHubOptions extends ChangeLogLimits {
 /** A long poll or subscription that is waiting for changes. */
 interface Watcher {
   cursor: WatchCursor;
+  readonly isInternal?: boolean;
   onChanges(changes: WatchChanges): void;
   onClose(): void;
 }
@@ -21,6 +22,7 @@ export class WatchHub {
   readonly #options: WatchHubOptions;
   readonly #log: ChangeLog;
   readonly #watchers = new Set<Watcher>();
+  readonly #internalWatchers = new Set<Watcher>();
   readonly #tokenListeners = new Set<() => void>();
   readonly #eventWaiters = new Set<() => void>();
   #isClosed = false;
@@ -30,9 +32,9 @@ export class WatchHub {
     this.#log = new ChangeLog(initial.globalEpoch, options);
   }
 
-  /** Number of open long polls and subscriptions. */
+  /** Number of open long polls and subscriptions, without the console's. */
   get watcherCount(): number {
-    return this.#watchers.size + this.#eventWaiters.size;
+    return this.#watchers.size - this.#internalWatchers.size + this.#eventWaiters.size;
   }
 
   get isClosed(): boolean {
@@ -54,9 +56,14 @@ export class WatchHub {
 
   /**
    * Resolves with the changes after the cursor as soon as there are any, or with an empty result after `waitMs` or
-   * on shutdown. Rejects with OVERLOADED if there are too many watchers.
+   * on shutdown. Rejects with OVERLOADED if there are too many watchers. An internal one is not counted.
    */
-  next(cursor: WatchCursor | null, waitMs: number, signal: AbortSignal): Promise<WatchChanges> {
+  next(
+    cursor: WatchCursor | null,
+    waitMs: number,
+    signal: AbortSignal,
+    isInternal = false,
+  ): Promise<WatchChanges> {
     const backlog = this.#log.since(cursor);
     if (backlog !== null || waitMs === 0) {
       return Promise.resolve(backlog ?? this.#log.empty());
@@ -73,6 +80,7 @@ export class WatchHub {
       try {
         unsubscribe = this.#join({
           cursor: this.#log.empty(),
+          isInternal,
           onChanges: settle,
           onClose: settleEmpty,
         });
@@ -134,18 +142,24 @@ export class WatchHub {
     this.#isClosed = true;
     for (const wake of this.#eventWaiters) wake();
     for (const watcher of this.#watchers) {
-      this.#watchers.delete(watcher);
+      this.#leave(watcher);
       watcher.onClose();
     }
   }
 
   #join(watcher: Watcher): () => void {
     if (this.#isClosed) throw new BrokerError('SHUTTING_DOWN', 'the broker is shutting down');
-    if (this.#watchers.size >= this.#options.watchersMax) {
-      const message = `too many watchers (${this.#watchers.size})`;
-      throw new BrokerError('OVERLOADED', message);
+    const count = this.#watchers.size - this.#internalWatchers.size;
+    if (watcher.isInternal === true) this.#internalWatchers.add(watcher);
+    else if (count >= this.#options.watchersMax) {
+      throw new BrokerError('OVERLOADED', `too many watchers (${count})`);
     }
     this.#watchers.add(watcher);
-    return () => void this.#watchers.delete(watcher);
+    return () => this.#leave(watcher);
+  }
+
+  #leave(watcher: Watcher): void {
+    this.#watchers.delete(watcher);
+    this.#internalWatchers.delete(watcher);
   }
 }

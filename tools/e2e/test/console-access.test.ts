@@ -1,14 +1,34 @@
-// The console of an embedded broker whose proxies are all down. tools/e2e/test/console.test.ts has a running cluster.
+// The console of an embedded broker whose proxies are all down. console.test.ts has a running cluster.
+import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { get } from 'node:http';
+import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
 import { createBroker, type Broker, type BrokerOptions } from '@undermoon/broker-core';
+import {
+  createConsole,
+  type Action,
+  type ApiError,
+  type ConsoleRoutes,
+  type Operation,
+  type Overview,
+  type Preview,
+  type Session,
+  type Timeline,
+} from '@undermoon/console';
+import { ValueDecoder } from '@undermoon/resp';
 import { findEtcd, startEtcd, until } from '@undermoon/testkit';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 
-import { createConsole, type Action, type ConsoleRoutes, type Overview } from '../src/index.ts';
+/** The fields of all responses that the tests read. */
+type Body = ApiError &
+  Session &
+  Overview &
+  Timeline &
+  Pick<Preview, 'id'> &
+  Pick<Operation, 'state'>;
 
 const ADMIN = 'bootstrap-secret';
 const WAIT = { timeoutMs: 30_000 };
@@ -52,9 +72,9 @@ function call(broker: Broker, login: string | Record<string, string>, url: strin
   const send = async () => {
     const response = await fetch(`${broker.url}/${url}`, init);
     const text = await response.text();
-    const json = text.startsWith('{') ? JSON.parse(text) : null;
+    const json = (text.startsWith('{') ? JSON.parse(text) : {}) as Body;
     return (
-      json?.error !== 'LOADING' && {
+      json.error !== 'LOADING' && {
         status: response.status,
         headers: response.headers,
         text,
@@ -85,7 +105,7 @@ async function run(
     200,
   );
   const findEnded = async () => {
-    const { operations }: Overview = (await call(broker, login, 'api/overview')).json;
+    const { operations } = (await call(broker, login, 'api/overview')).json;
     return operations.find((each) => each.id === id && each.state !== 'running');
   };
   return until('the end of the operation', findEnded, WAIT);
@@ -223,14 +243,22 @@ describe('with tokens', () => {
         force,
       });
       expect(json).toMatchObject({
-        dataLoss: expect.stringContaining('lose'),
+        dataLoss: expect.stringContaining('lose') as string,
         confirmText: member,
       });
     }
     expect(await run(broker, ADMIN, { kind: 'failover', proxy: member }, member)).toMatchObject({
       state: 'failed',
-      message: expect.stringContaining('FAILOVER_BLOCKED'),
+      message: expect.stringContaining('FAILOVER_BLOCKED') as string,
     });
+  });
+
+  it('leaves its own requests out of the metrics', async () => {
+    await call(broker, ADMIN, 'api/overview');
+    const { text } = await call(broker, ADMIN, 'metrics');
+    expect(text).toContain('\nundermoon_broker_watchers 0\n');
+    expect(text).toContain('route="/api/overview"');
+    expect(text).not.toContain('route="/api/v3/topology"');
   });
 
   it('keeps the latest 100 previews', async () => {
@@ -301,6 +329,24 @@ it('runs under a path, with the users of the application', async () => {
   expect((await broker.client.events({ cluster: 'red' })).events).toMatchObject([
     { actor: 'user:bob' },
   ]);
+});
+
+it('says that the control password is missing', async () => {
+  const proxy = createServer((socket) => {
+    const decoder = new ValueDecoder();
+    socket.on('error', () => socket.destroy());
+    socket.on('data', (chunk: Buffer) => {
+      decoder.push(chunk);
+      while (decoder.next() !== undefined) socket.write('-NOAUTH Authentication required.\r\n');
+    });
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void proxy.close());
+  await using broker = await startBroker();
+  const proxyAddress = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  await broker.client.addProxy({ proxyAddress, nodes: ['127.0.0.1:2', '127.0.0.1:3'], host: 'a' });
+  const findNotice = async () => (await call(broker, {}, 'api/overview')).json.notices[0];
+  expect(await until('a notice', findNotice, WAIT)).toContain('Set its control_password');
 });
 
 it('says that a standby is one', async () => {
