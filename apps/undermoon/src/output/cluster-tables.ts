@@ -40,7 +40,7 @@ const PROXY_COLUMNS = {
   ZONE: { format: ({ zone }) => zone ?? '-' },
   CLUSTER: { format: ({ cluster, isFailed }) => cluster ?? (isFailed ? '-' : '(spare)') },
   EPOCH: { isNumeric: true, format: ({ epoch }) => `${epoch ?? '-'}` },
-  CLIENTS: { isNumeric: true, format: ({ clientCount }) => formatCount(clientCount) },
+  CONNS: { isNumeric: true, format: ({ clientCount }) => formatCount(clientCount) },
   HEALTH: { format: (proxy, style) => paintHealth(getProxyHealth(proxy), style) },
 } satisfies Record<string, Column<ProxyStatus>>;
 
@@ -65,7 +65,7 @@ export function formatTotals(cluster: ClusterSummary): string {
   return [
     formatAmount(shards.length, 'shard'),
     isKnown && `${formatAmount(keyCount, 'key')}, ${formatBytes(memoryBytes)}`,
-    isKnown && formatAmount(clientCount, 'client'),
+    isKnown && formatAmount(clientCount, 'connection'),
     traffic !== null && `${formatCount(traffic.opsPerSecond)} ops/s`,
     (traffic?.errorsPerSecond ?? 0) > 0 && `${formatCount(traffic?.errorsPerSecond)} errors/s`,
     (traffic?.p99Ms ?? null) !== null && `p99 ${formatDuration(traffic?.p99Ms)}`,
@@ -93,7 +93,7 @@ export function formatProxyTable(proxies: readonly ProxyStatus[], style: TableSt
     ...zone,
     'CLUSTER',
     'EPOCH',
-    'CLIENTS',
+    'CONNS',
     'HEALTH',
   ] as const;
   return formatColumns(PROXY_COLUMNS, head, proxies, style);

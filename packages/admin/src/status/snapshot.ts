@@ -76,7 +76,7 @@ export interface ProxyStatus {
   readonly zone: string | null;
   /** Its undermoon version; `null` if unknown. */
   readonly version: string | null;
-  /** The number of connected clients; `null` if unknown. */
+  /** Open connections, including those of coordinators and other proxies; `null` if unknown. */
   readonly clientCount: number | null;
   /** The address under which clients see it as a replica, if it has one. */
   readonly replicaAddress: NodeAddress | null;
