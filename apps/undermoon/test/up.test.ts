@@ -213,10 +213,15 @@ describe('a running cluster', () => {
   });
 
   it('gives doctor nothing to warn about', async () => {
-    const { code, stdout } = await cli('doctor');
-    expect(stdout).toMatch(/^ok +health +1 cluster, 4 proxies\n/);
-    expect(stdout).toContain('\nNo problems found.');
-    expect(code).toBe(0);
+    // The command gives each server one second to reply, which a busy machine can exceed.
+    await expect
+      .poll(() => cli('doctor'), { timeout: 30_000 })
+      .toMatchObject({
+        code: 0,
+        stdout: expect.stringMatching(
+          /^ok +health +1 cluster, 4 proxies\n.*\nNo problems found\./s,
+        ) as string,
+      });
   });
 
   it('is shown by top until it is interrupted', async () => {

@@ -36,7 +36,6 @@ export {
   formatLockedSettings,
   formatRedisSettingProblems,
   isRedisSettingValue,
-  parseRedisSettingProblems,
   REDIS_FIELD_PREFIX,
   REDIS_UNSET_FIELD,
 } from './redis-settings.ts';

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { applyConfigField, clusterConfigFields } from './cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig } from './cluster-config.ts';
 import { clusterConfigToJson, parseClusterConfigJson } from './json/cluster-config.ts';
-import { formatRedisSettingProblems, parseRedisSettingProblems } from './redis-settings.ts';
+import { formatRedisSettingProblems } from './redis-settings.ts';
 
 function applyAll(fields: readonly (readonly [string, string])[]): ClusterConfig {
   return fields.reduce((config, [name, value]) => {
@@ -57,7 +57,10 @@ it('reports problems in INFO fields, whatever the error contains', () => {
   const problems = [
     { server: '[::1]:1', name: 'hz', kind: 'rejected', value: '', detail: 'a, b=c & d\r\n' },
   ] as const;
-  expect(parseRedisSettingProblems(new Map(formatRedisSettingProblems(problems)))).toEqual(
-    problems,
-  );
+  expect(formatRedisSettingProblems(problems)).toEqual([
+    [
+      'redis_setting_problem0',
+      'server=%5B%3A%3A1%5D%3A1,name=hz,kind=rejected,value=,detail=a%2C+b%3Dc+%26+d%0D%0A',
+    ],
+  ]);
 });

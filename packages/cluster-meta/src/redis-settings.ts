@@ -93,21 +93,3 @@ export function formatRedisSettingProblems(
     new URLSearchParams({ ...problem }).toString().replaceAll('&', ','),
   ]);
 }
-
-/** Reverses `formatRedisSettingProblems`. Other fields are ignored. */
-export function parseRedisSettingProblems(
-  fields: ReadonlyMap<string, string>,
-): RedisSettingProblem[] {
-  return [...fields].flatMap(([field, text]) => {
-    if (!field.startsWith(INFO_PREFIX)) return [];
-    const {
-      server = '',
-      name = '',
-      kind,
-      value = '',
-      detail = '',
-    } = Object.fromEntries(new URLSearchParams(text.replaceAll(',', '&')));
-    const isKnown = kind === 'pending' || kind === 'rejected' || kind === 'drift';
-    return isKnown ? [{ server, name, kind, value, detail }] : [];
-  });
-}

@@ -1,5 +1,11 @@
+import {
+  ClusterMonitor,
+  connectToBrokers,
+  createClusterAccess,
+  type MonitorView,
+} from '@undermoon/admin';
 import { freeClusterPort, until } from '@undermoon/testkit';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { brokerEpoch, clusterDocument } from '../src/broker-http.ts';
 import { servingAddresses } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
@@ -45,6 +51,28 @@ async function json(...argv: readonly string[]): Promise<unknown> {
 
 const status = async (): Promise<StatusObject> => (await json('status')) as StatusObject;
 
+/** Starts a monitor whose interval never ends, so that only metadata changes cause updates. */
+async function startIdleMonitor(): Promise<(names: string) => Promise<unknown>> {
+  const broker = await connectToBrokers([up.ready.broker]);
+  const stop = new AbortController();
+  let latest = '';
+  const onUpdate = ({ clusters }: MonitorView): void => {
+    latest = clusters.map(({ name }) => name).join();
+  };
+  const options = { onUpdate, intervalMs: 3_600_000 };
+  const running = new ClusterMonitor(broker, createClusterAccess(), options).run(stop.signal);
+  onTestFinished(async () => {
+    stop.abort();
+    await running;
+    await broker.close();
+  });
+  return (names) =>
+    until(`the monitor shows ${names}`, () => latest === names, {
+      timeoutMs: 20_000,
+      intervalMs: 20,
+    });
+}
+
 describe('undermoon commands against a running cluster', { timeout: 90_000 }, () => {
   it('status reports the state of the broker and the proxies', async () => {
     const epochBefore = await brokerEpoch(up.ready.broker);
@@ -67,7 +95,10 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
   });
 
   it('creates, uses and deletes a second cluster on the spare proxies', async () => {
+    const waitForClusters = await startIdleMonitor();
+    await waitForClusters('demo');
     const created = await json('cluster', 'create', 'second', '--nodes', '4');
+    await waitForClusters('demo,second');
     const spares = up.ready.proxies.slice(2).map(({ address }) => address);
     expect(created).toEqual({ created: 'second', nodeNumber: 4, proxies: spares, keys: 0 });
     expect(await json('cluster', 'list')).toMatchObject({

@@ -86,16 +86,7 @@ export function formatShardTable(
 /** Formats one line per proxy, below a heading. */
 export function formatProxyTable(proxies: readonly ProxyStatus[], style: TableStyle): string[] {
   const zone = proxies.some((proxy) => proxy.zone !== null) ? (['ZONE'] as const) : [];
-  const head = [
-    'PROXY',
-    'REDIS',
-    'HOST',
-    ...zone,
-    'CLUSTER',
-    'EPOCH',
-    'CONNS',
-    'HEALTH',
-  ] as const;
+  const head = ['PROXY', 'REDIS', 'HOST', ...zone, 'CLUSTER', 'EPOCH', 'CONNS', 'HEALTH'] as const;
   return formatColumns(PROXY_COLUMNS, head, proxies, style);
 }
 

@@ -6,7 +6,7 @@ export function formatCount(count: number | null | undefined): string {
   if (count === null || count === undefined) return '-';
   if (count >= 1e9) return `${(count / 1e9).toFixed(1)}G`;
   if (count >= 1e6) return `${(count / 1e6).toFixed(1)}M`;
-  return count > 0 && count < 1 ? count.toFixed(1) : GROUPED.format(count);
+  return count > 0 && count < 0.95 ? count.toFixed(1) : GROUPED.format(count);
 }
 
 /** Formats a size, such as `1.5 GiB`. */

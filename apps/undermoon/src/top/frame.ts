@@ -45,7 +45,7 @@ const COLUMNS: readonly ShardColumn[] = [
   'MEMORY',
   'LAG',
 ];
-const KEY_WIDTH_MAX = 48;
+const KEY_WIDTH_MAX = 44;
 /** With fewer rows for the clusters, the hot keys are left out. */
 const CLUSTER_ROWS_MIN = 8;
 /** A blank line, the totals and the heading of the table. */
@@ -133,7 +133,7 @@ function formatMigrations(migrations: readonly MigrationView[], rows: number): s
       `${slotCount}`,
       progress?.state ?? 'starting',
       `${Math.floor(100 * (progress?.done ?? 0))}%`,
-      formatDuration(secondsLeft === null ? null : 1000 * Math.ceil(secondsLeft)),
+      formatDuration(secondsLeft === null ? null : 1000 * Math.max(1, Math.ceil(secondsLeft))),
     ]);
   const head = ['MIGRATING FROM', 'TO', 'SLOTS', 'STATE', 'DONE', 'TIME LEFT'];
   const rest = migrations.length - cells.length;
@@ -149,8 +149,8 @@ function formatHotKeys(hotKeys: HotKeys, style: TextStyle): string[] {
     return ['', paint(`hot keys are unavailable: ${hotKeys.message}`, 'faint', style)];
   }
   if (hotKeys === null || hotKeys.length === 0) return [];
-  const cells = hotKeys.map(({ key, readsPerSecond, writesPerSecond, master }) => [
-    key.length > KEY_WIDTH_MAX ? `${key.slice(0, KEY_WIDTH_MAX - 3)}...` : key,
+  const cells = hotKeys.map(({ key, database, readsPerSecond, writesPerSecond, master }) => [
+    `"${key.slice(0, KEY_WIDTH_MAX)}"${key.length > KEY_WIDTH_MAX ? '...' : ''}${database === 0 ? '' : ` (db ${database})`}`,
     formatCount(readsPerSecond),
     formatCount(writesPerSecond),
     master ?? '-',

@@ -46,15 +46,13 @@ export async function runTop(call: Call, options: TopOptions): Promise<number> {
   const screen = isInteractive ? new FullScreen(process.stdin, process.stdout, stop) : null;
   let exitCode = 0;
   let printed = 0;
-  let isFirst = true;
+  let firstTime: number | null = null;
   const onUpdate = (all: MonitorView): void => {
     const view = selectCluster(all, options.cluster);
     const frame: Frame = { brokerUrl, view, hotKeys: hotKeys.update(view) };
     if (screen !== null) return screen.show((size) => formatFrame(frame, { ...style, ...size }));
-    // Rates need two polls.
-    const lacksRates = isFirst && view.snapshot !== null;
-    isFirst = false;
-    if (lacksRates) return;
+    firstTime ??= view.time;
+    if (printed === 0 && isWarmingUp(view, view.time - firstTime, options.intervalMs)) return;
     if (isJson) printJson(toJson(frame));
     else printText(`${formatFrame(frame, { ...style, columns: 100, rows: null }).join('\n')}\n`);
     if (++printed < options.count) return;
@@ -75,6 +73,14 @@ export async function runTop(call: Call, options: TopOptions): Promise<number> {
     screen?.close();
   }
   return exitCode;
+}
+
+/** Checks whether some proxies have yet to be polled a second time, which rates need. */
+function isWarmingUp(view: MonitorView, elapsedMs: number, intervalMs: number): boolean {
+  const { clusters, pollIntervalMs } = view;
+  if (clusters.length === 0) return false;
+  const lacksRates = clusters.some(({ traffic }) => traffic === null);
+  return elapsedMs < pollIntervalMs + (lacksRates ? intervalMs : -intervalMs);
 }
 
 /** Fails early for what waiting cannot fix, such as a wrong token or cluster name. */

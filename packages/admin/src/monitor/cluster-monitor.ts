@@ -178,9 +178,12 @@ export class ClusterMonitor {
     while (!signal.aborted) {
       try {
         const { epoch, stream, isResync, proxies } = await this.#broker.watch(cursor, { signal });
+        // The first response is compared with the layout, so that no change in between is missed.
         const isChanged =
-          cursor !== null && (isResync || epoch !== cursor.epoch || proxies.length > 0);
-        cursor = { epoch, stream };
+          cursor === null
+            ? this.#layout !== null && epoch !== this.#layout.epoch
+            : isResync || epoch !== cursor.epoch || proxies.length > 0;
+        if (cursor !== null || this.#layout !== null) cursor = { epoch, stream };
         if (isChanged) {
           if (isResync) this.#layout = null;
           this.#isLayoutStale = true;
