@@ -61,7 +61,7 @@ export interface TimelineEvent {
   /** The `host:port` of the proxy that the event is about. */
   readonly proxy: string | null;
   /**
-   * The caller, as in the audit log: `token:<name>`, `bootstrap`, `anonymous` or the name from `authorize`. It is
+   * The caller, as in the audit log: `token:<name>`, `user:<name>`, `bootstrap`, `application` or `anonymous`. It is
    * `proxy:<address>` for an ACL command sent to a proxy, and `null` if the system acted on its own, as in an automatic
    * failover.
    */
