@@ -34,17 +34,16 @@ const ownServersByTable = new WeakMap<RoutingTable, readonly string[]>();
  * another proxy counts once. Denied commands do not count.
  */
 export function sampleCommand(client: Client, bytes: Buffer, start: number, end: number): void {
-  const { sampler, loop } = client.context;
-  const weight = sampler.takeSample(loop.nowMs);
-  if (weight > 0) recordCommand(client, bytes, start, end, weight, false);
+  if (client.context.sampler.takeSample()) recordCommand(client, bytes, start, end, 1, false);
 }
 
+/** @param copies The number of wrapped commands that this one stands for. */
 function recordCommand(
   client: Client,
   bytes: Buffer,
   start: number,
   end: number,
-  weight: number,
+  copies: number,
   isWrapped: boolean,
 ): void {
   const { context, session } = client;
@@ -54,7 +53,7 @@ function recordCommand(
   if (!isAllowed(client, scanner, bytes)) return;
   const id = resolveCommand(bytes, scanner);
   if (id === COMMAND_ID.UMFORWARD || id === COMMAND_ID.UMCTL) {
-    if (!isWrapped) recordWrapped(client, id, bytes, weight);
+    if (!isWrapped) recordWrapped(client, id, bytes);
     return;
   }
   const discovered = id < 0 ? findDiscovered(context, bytes) : null;
@@ -62,13 +61,13 @@ function recordCommand(
   if (discovered !== null) count = findDiscoveredKeys(discovered, bytes, scanner, keys);
   else if (COMMAND_FAMILY[id] === FAMILY.KEYS) count = locateKeys(id, bytes, scanner, keys);
   if (count <= 0) return;
-  const stride = Math.ceil(count / PARTS_MAX);
+  const stride = getStride(count);
   sampler.charge(Math.ceil(count / stride) - 1);
-  access.weight = weight * stride;
+  access.weight = sampler.weight * copies * stride;
   access.isWrite = !(discovered?.flags.has('readonly') ?? hasFlag(id, COMMAND_FLAG.READONLY));
   const user = isWrapped || session.principal.user === PEER_USER ? null : session.principal.user;
   const isForwarding = context.isStandalone || (count > 1 && context.splitBy !== null);
-  for (let i = Math.floor(Math.random() * stride); i < count; i += stride) {
+  for (let i = pickOffset(stride); i < count; i += stride) {
     const keyStart = scanner.argStart[keys.indexes[i]!]!;
     const keyEnd = scanner.argEnd[keys.indexes[i]!]!;
     const isLocal =
@@ -77,6 +76,14 @@ function recordCommand(
         : recordPrefixedKey(client, bytes, keyStart, keyEnd);
     if (user !== null && (isLocal || isForwarding)) sampler.recent.addUser(user, access);
   }
+}
+
+function getStride(count: number): number {
+  return count <= PARTS_MAX ? 1 : Math.ceil(count / PARTS_MAX);
+}
+
+function pickOffset(stride: number): number {
+  return stride === 1 ? 0 : Math.floor(Math.random() * stride);
 }
 
 /** Records an access to a stored key. Returns `false` if another proxy serves it. */
@@ -108,16 +115,16 @@ function cacheOwnServers(table: RoutingTable): readonly string[] {
 
 // Cold path: unwrapping the command has copied it as well.
 /** Records the commands inside the UMFORWARD or UMCTL TRANSACTION in `context.secondScanner`. */
-function recordWrapped(client: Client, id: number, bytes: Buffer, weight: number): void {
+function recordWrapped(client: Client, id: number, bytes: Buffer): void {
   const { secondScanner: scanner, sampler } = client.context;
   const isForward = id === COMMAND_ID.UMFORWARD;
   if (isForward ? scanner.argc < 4 : !argumentIs('TRANSACTION', bytes, scanner, 1)) return;
   const args = getArgViews(scanner, bytes).slice(2);
   const commands = isForward ? [encodeCommand(args)] : args;
-  const stride = Math.max(1, Math.ceil(commands.length / PARTS_MAX));
-  for (let i = Math.floor(Math.random() * stride); i < commands.length; i += stride) {
+  const stride = getStride(commands.length);
+  for (let i = pickOffset(stride); i < commands.length; i += stride) {
     sampler.charge(1);
-    recordCommand(client, commands[i]!, 0, commands[i]!.length, weight * stride, true);
+    recordCommand(client, commands[i]!, 0, commands[i]!.length, stride, true);
   }
 }
 

@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { KeyPositions } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
@@ -527,7 +528,7 @@ function createInitialContext(
     mirrors: new MirroredUsers(options, parts),
     redirects: new Redirects(),
     slowLog: new SlowLog(options.slowLog, numbers),
-    sampler: new TrafficSampler(options.keySamplesPerSecond, Math.random, parts.loop.nowMs),
+    sampler: new TrafficSampler(options.keySamplesPerSecond, randomInt(2 ** 31), parts.loop.nowMs),
     denialLog: new DenialLog(options.aclLogEntriesMax, numbers),
     loginThrottle: new LoginThrottle(options.clock, options.loginDelayMs),
     secondScanner: new RequestScanner(options.limits),

@@ -9,7 +9,7 @@ const TICK_MS = 100;
 function createLoop(seed: number, budget = BUDGET) {
   const source = seededRandom(seed);
   const random = (): number => source.int(2 ** 32) / 2 ** 32;
-  const sampler = new TrafficSampler(budget, random, 0);
+  const sampler = new TrafficSampler(budget, seed + 100, 0);
   let nowMs = 0;
   let number = 0;
   /** Returns the number of samples. `getKey` receives the sequence number of each sampled command. */
@@ -18,8 +18,8 @@ function createLoop(seed: number, budget = BUDGET) {
     for (const endMs = nowMs + 1000 * seconds; nowMs < endMs; sampler.tick((nowMs += TICK_MS))) {
       for (let i = 0; i < (perSecond * TICK_MS) / 1000; i++, number++) {
         if (--sampler.countdown !== 0) continue;
-        const weight = sampler.takeSample(nowMs);
-        if (weight === 0) continue;
+        if (!sampler.takeSample()) continue;
+        const { weight } = sampler;
         const key = Buffer.from(getKey(number));
         sampler.recent.addKey(key, 0, key.length, 0, 1, { weight, isWrite: false });
         samples++;
