@@ -21,6 +21,8 @@ export interface Sample {
 export interface Prometheus extends AsyncDisposable {
   /** Runs an instant query. Rejects if Prometheus does. */
   query(expr: string): Promise<Sample[]>;
+  /** Returns the errors that it has logged. */
+  readLog(): string;
 }
 
 /** The addresses and the token that replace those in the guide's scrape configuration. */
@@ -70,8 +72,10 @@ export async function startPrometheus(
       `--web.listen-address=${address}`,
       '--log.level=error',
     ],
-    { stdio: ['ignore', 'inherit', 'inherit'] },
+    { stdio: ['ignore', 'ignore', 'pipe'] },
   );
+  let log = '';
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));
   const closed = once(child, 'close');
   const forget = onProcessExit(() => child.kill('SIGKILL'));
   const query = async (expr: string): Promise<Sample[]> => {
@@ -81,9 +85,15 @@ export async function startPrometheus(
     const { result } = resultSchema.parse(await response.json()).data;
     return result.map(({ metric, value }) => ({ labels: metric, value: Number(value[1]) }));
   };
-  await until('Prometheus accepts queries', () => query('up'), { timeoutMs: START_TIMEOUT_MS });
+  try {
+    await until('Prometheus accepts queries', () => query('up'), { timeoutMs: START_TIMEOUT_MS });
+  } catch (cause) {
+    child.kill('SIGKILL');
+    throw new Error(`Prometheus did not start:\n${log}`, { cause });
+  }
   return {
     query,
+    readLog: () => log,
     [Symbol.asyncDispose]: async () => {
       child.kill('SIGKILL');
       await closed;
