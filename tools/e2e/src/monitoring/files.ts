@@ -8,10 +8,10 @@ const resolve = (file: string): string =>
   fileURLToPath(new URL(`../../../../${file}`, import.meta.url));
 
 const DIRECTORY = 'apps/undermoon-operator/charts/undermoon-operator/monitoring';
-export const RULES_FILE = resolve(`${DIRECTORY}/alerts.yaml`);
-export const DASHBOARD_FILE = resolve(`${DIRECTORY}/dashboard.json`);
+export const RULES_FILE: string = resolve(`${DIRECTORY}/alerts.yaml`);
+export const DASHBOARD_FILE: string = resolve(`${DIRECTORY}/dashboard.json`);
 /** The input of `promtool test rules`. */
-export const RULE_TESTS_FILE = resolve('tools/e2e/src/monitoring/alerts.test.yaml');
+export const RULE_TESTS_FILE: string = resolve('tools/e2e/src/monitoring/alerts.test.yaml');
 
 /** A Prometheus alert rule. */
 export interface AlertRule {

@@ -56,7 +56,11 @@ export async function testMonitoring(programs: {
     await step('filling a master', ['UndermoonOutOfMemory'], () => fillMaster(testbed));
     await step('stopping the broker', ['UndermoonBrokerDown'], () => stopBroker(testbed));
   } catch (error) {
-    console.error(cluster.formatLogTails(), prometheus.readLog(), await prometheus.query('ALERTS or up == 0'));
+    console.error(
+      cluster.formatLogTails(),
+      prometheus.readLog(),
+      await prometheus.query('ALERTS or up == 0'),
+    );
     throw error;
   }
 }
