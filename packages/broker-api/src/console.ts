@@ -31,6 +31,7 @@ export interface ConsoleHost {
   readonly tls: TlsOptions | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
+  /** Returns the current state, which is immutable. */
   state(): MetaSnapshot;
   /** A `follower` shares its storage with a leader. A `standby` mirrors a primary and has not taken over. */
   getRole(): 'active' | 'follower' | 'standby';
@@ -38,6 +39,7 @@ export interface ConsoleHost {
 
 /** A route of a console. Its path is relative to the broker's `basePath`, and a `POST` has a JSON body. */
 export interface ConsoleRoute extends BrokerRoute {
+  /** The broker logs an unexpected error, and responds with INTERNAL. */
   handle(request: ConsoleRequest): Promise<ConsoleResponse>;
 }
 
