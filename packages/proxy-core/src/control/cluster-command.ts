@@ -138,11 +138,16 @@ export function countDownSlots({ table, downSlots, replication }: ControlState):
       )
       .map(({ desired }) => table.localNodes.indexOf(desired.nodeAddress)),
   );
-  const localCount = table.slots.reduce(
-    (count, value) => count + (value >= 0 && down.has(value) ? 1 : 0),
-    0,
-  );
+  const localCount = [...down].reduce((count, index) => count + countLocalSlots(table, index), 0);
   return localCount + getDownSlots(downSlots);
+}
+
+/** Counts the slots of the server with this index in `localNodes`, which is -1 for a server that has none. */
+export function countLocalSlots({ slots }: ControlState['table'], index: number): number {
+  if (index < 0) return 0;
+  let count = 0;
+  for (let slot = 0; slot < slots.length; slot++) if (slots[slot] === index) count++;
+  return count;
 }
 
 function readNodeId(args: readonly Buffer[]): string {

@@ -9,7 +9,7 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import type { ReplicationStatus } from '../node/replication/replication-runner.ts';
 import type { NodeStats } from '../stats/stats-snapshot.ts';
 import { readBackend } from '../stats/traffic-counters.ts';
-import { countDownSlots } from './cluster-command.ts';
+import { countDownSlots, countLocalSlots } from './cluster-command.ts';
 import { writeError } from './command-args.ts';
 import type { ControlState } from './control-state.ts';
 import { readOpenFileLimit } from './open-files.ts';
@@ -35,12 +35,11 @@ function describeServer(
 ): ServerState {
   const { desired, observedRole, link, state, downForMs, runId, hasSynced, mode } = status;
   const address = desired.nodeAddress;
-  const index = table.localNodes.indexOf(address);
   return {
     address,
     role: desired.role,
     peer: desired.peers[0]?.nodeAddress ?? null,
-    slotCount: index < 0 ? 0 : table.slots.reduce((sum, own) => sum + (own === index ? 1 : 0), 0),
+    slotCount: countLocalSlots(table, table.localNodes.indexOf(address)),
     observedRole,
     link,
     state,
