@@ -57,3 +57,10 @@ export function getCommandName(pipeline: Buffer, index = 0): string {
 export function quoteKey(key: string): string {
   return JSON.stringify(Buffer.from(key, 'latin1').toString('utf8', 0, KEY_SHOWN_MAX));
 }
+
+/** Removes the key names from an error message of a transfer, for readers that may not see them. */
+export function redactKeys(message: string, replacement: string): string {
+  return message
+    .replaceAll(/(?<=Cannot copy |RESTORE )"(?:[^"\\]|\\.)*"/gs, () => replacement)
+    .replace(/, with args beginning with:.*/s, '');
+}

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Heartbeat, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
-import { SharedSource, sweepSlots } from '@undermoon/migration';
+import { SharedSource, sweepSlots, redactKeys } from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import { equalRanges, SLOT_COUNT, type SlotRanges, unionRanges } from '@undermoon/slots';
@@ -20,6 +20,8 @@ import {
   type MigrationVerb,
   MigrationDestination,
 } from './migration/migration-destination.ts';
+
+const HIDDEN_KEY = 'a key (named in the log of the source proxy)';
 
 export interface SlotMigratorOptions extends ServerAccess {
   readonly logger: Logger;
@@ -171,7 +173,9 @@ export class SlotMigrator {
         (owner === null ? this.#stallReasons.get(end.id) : undefined);
       return problem === undefined ? status : `${status} problem=${problem}`;
     });
-    return [...own, ...[...this.legacy.sources.values()].flatMap(({ line }) => line ?? [])];
+    const legacy = [...this.legacy.sources.values()].flatMap(({ line }) => line ?? []);
+    // Every ACL user and every broker token can read these lines.
+    return [...own, ...legacy].map((line) => redactKeys(line, HIDDEN_KEY));
   }
 
   /**

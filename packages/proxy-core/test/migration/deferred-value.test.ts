@@ -37,7 +37,7 @@ it('stalls on a deferred value until clients may be blocked for it', async () =>
     };
     await expect
       .poll(getStatus, { timeout: 40_000 })
-      .toMatch(/problem=Cannot copy "\{a\}index".*raise migration_max_blocking_time/);
+      .toMatch(/problem=Cannot copy a key \(named in the log.*raise migration_max_blocking_time/);
     fixture.config = ['migration_max_blocking_time', '30000'];
     await fixture.sendMetadata(['0-8191', null], [MOVE]);
     await pollUntil(async () => (await fixture.finished(1)).length > 0);
