@@ -39,9 +39,9 @@ export function Loaded<Data>(props: {
   );
 }
 
-/** A message of the broker, whose commands can be copied. */
-export function Message({ text }: { text: string }) {
-  return splitQuoted(capitalize(text)).map((part) => {
+/** A message of the broker. The commands in a fix can be copied. */
+export function Message({ text, isFix = false }: { text: string; isFix?: boolean }) {
+  return splitQuoted(capitalize(text), isFix).map((part) => {
     if (part.kind === 'command') return <Command text={part.text} />;
     return part.kind === 'code' ? <code>{part.text}</code> : part.text;
   });

@@ -170,7 +170,7 @@ function Problem({ problem }: { problem: ProblemView }) {
           </p>
         )}
         <p class="muted">
-          <b>Fix</b> <Message text={fix} />
+          <b>Fix</b> <Message text={fix} isFix />
         </p>
       </div>
       {action && <ActionButton action={action} />}
