@@ -10,7 +10,6 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import { err } from '@undermoon/runtime';
 
 import {
   checkPositiveInteger,
@@ -19,7 +18,7 @@ import {
   type ClusterOptions,
 } from '../context.ts';
 import { getOwnedSlots } from '../slot-ranges.ts';
-import { queryProxies, type ProxyFailure } from './query-proxies.ts';
+import { OTHER_CLUSTER, queryProxies, type ProxyFailure } from './query-proxies.ts';
 
 /** Options of `getKeyStats`. */
 export interface KeyStatsOptions extends ClusterOptions {
@@ -77,7 +76,7 @@ export function getKeyStats(options: KeyStatsOptions): Promise<KeyStats> {
       parse: (reply) => {
         const report = parseKeyReport(getReplyText(reply) ?? '');
         const isOwn = !report.ok || report.value.cluster === options.cluster;
-        return isOwn ? report : err('FAILED', 'it has not received the metadata of this cluster');
+        return isOwn ? report : OTHER_CLUSTER;
       },
     });
     const traffic = mergeKeyTraffic(values, count);

@@ -1,7 +1,7 @@
 import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
-import type { RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
-import { explainTlsError, type Outcome } from '@undermoon/runtime';
+import { err, explainTlsError, type Outcome } from '@undermoon/runtime';
 
 import { throwIfAborted } from '../abort.ts';
 import { toClusterName, type Context } from '../context.ts';
@@ -17,6 +17,8 @@ interface Query<T> {
   readonly command: readonly string[];
   /** How long the command is expected to run. */
   readonly durationMs: number;
+  /** Set it if the reply does not name its cluster. A proxy that has just joined may still have the keys of another. */
+  readonly checksCluster?: boolean;
   readonly parse: (reply: RespValue, proxy: NodeAddress) => Outcome<T, string>;
 }
 
@@ -25,6 +27,9 @@ interface QueryResults<T> {
   readonly values: readonly T[];
   readonly failures: readonly ProxyFailure[];
 }
+
+/** The failure of a proxy that reports another cluster, or none. */
+export const OTHER_CLUSTER: Outcome<never, 'FAILED'> = err('FAILED', 'it has not received the metadata of this cluster');
 
 /** Maximum number of proxies that are queried concurrently. */
 const BATCH_SIZE = 128;
@@ -48,7 +53,7 @@ export async function queryProxies<T>(
   const proxies = [...new Set(cluster.nodes.map(({ proxyAddress }) => proxyAddress))];
   for (let from = 0; from < proxies.length; from += BATCH_SIZE) {
     const batch = proxies.slice(from, from + BATCH_SIZE);
-    for (const { proxy, outcome } of await queryBatch(context, batch, query)) {
+    for (const { proxy, outcome } of await queryBatch(context, name, batch, query)) {
       if (outcome.ok) values.push(outcome.value);
       else failures.push({ proxy, reason: explainFailure(outcome.message) });
     }
@@ -61,6 +66,7 @@ export async function queryProxies<T>(
 
 async function queryBatch<T>(
   { access, signal }: Context,
+  cluster: string,
   proxies: readonly NodeAddress[],
   query: Query<T>,
 ): Promise<readonly { readonly proxy: NodeAddress; readonly outcome: Outcome<T, string> }[]> {
@@ -83,6 +89,8 @@ async function queryBatch<T>(
           replyBytesMax: REPLY_BYTES_MAX,
         });
         clients.push(client);
+        const failure = query.checksCluster === true ? await checkCluster(client, cluster) : null;
+        if (failure !== null) return { proxy, outcome: failure };
         const reply = await client.call(query.command);
         return { proxy, outcome: reply.ok ? query.parse(reply.value, proxy) : reply };
       }),
@@ -91,6 +99,16 @@ async function queryBatch<T>(
     signal.removeEventListener('abort', close);
     close();
   }
+}
+
+async function checkCluster(
+  client: RedisControlClient,
+  cluster: string,
+): Promise<Outcome<never, string> | null> {
+  const reply = await client.call(['UMCTL', 'LISTCLUSTER']);
+  if (!reply.ok) return reply;
+  const [name] = reply.value.type === 'array' ? reply.value.items : [];
+  return name !== undefined && getReplyText(name) === cluster ? null : OTHER_CLUSTER;
 }
 
 function explainFailure(message: string): string {

@@ -35,7 +35,16 @@ export interface SlowLog {
   readonly failures: readonly ProxyFailure[];
 }
 
+interface RawEntry extends Pick<SlowLogEntry, 'proxy' | 'id' | 'atMs' | 'durationUs'> {
+  readonly args: readonly RespValue[];
+  readonly client: RespValue | undefined;
+  readonly name: RespValue | undefined;
+}
+
 const DEFAULT_COUNT = 20;
+/** Servers truncate arguments to less than this, but not client names. */
+const TEXT_BYTES_MAX = 256;
+const ARGS_MAX = 32;
 
 /**
  * Merges the slow logs of all proxies of a cluster and of their masters. The arguments include key names and values.
@@ -45,20 +54,31 @@ export function getSlowLog(options: SlowLogOptions): Promise<SlowLog> {
   return runAbortable(options, ['cluster', 'count'], async (context) => {
     const { count = DEFAULT_COUNT } = options;
     checkPositiveInteger('count', count);
-    const { values, failures } = await queryProxies(context, options.cluster, {
+    // Clients can fill the logs, so only the newest entries are kept, and only those are escaped.
+    let newest: readonly RawEntry[] = [];
+    const { failures } = await queryProxies(context, options.cluster, {
       command: ['SLOWLOG', 'GET', `${count}`],
       durationMs: 0,
-      parse: parseEntries,
+      checksCluster: true,
+      parse: (reply, proxy) => {
+        const entries = parseEntries(reply, proxy);
+        if (!entries.ok) return entries;
+        newest = [...newest, ...entries.value].toSorted(byAge).slice(0, count);
+        return ok(null);
+      },
     });
-    const entries = values.flat().toSorted((a, b) => b.atMs - a.atMs);
-    return { entries: entries.slice(0, count), failures };
+    return { entries: newest.map(escapeEntry), failures };
   });
 }
 
-function parseEntries(reply: RespValue, proxy: NodeAddress): Outcome<SlowLogEntry[], 'FAILED'> {
+function byAge(a: RawEntry, b: RawEntry): number {
+  return b.atMs - a.atMs || a.proxy.localeCompare(b.proxy);
+}
+
+function parseEntries(reply: RespValue, proxy: NodeAddress): Outcome<RawEntry[], 'FAILED'> {
   const malformed = err('FAILED', 'its slow log is malformed');
   if (reply.type !== 'array') return malformed;
-  const entries: SlowLogEntry[] = [];
+  const entries: RawEntry[] = [];
   for (const item of reply.items) {
     const [id, second, duration, args, client, name] = item.type === 'array' ? item.items : [];
     const hasNumbers =
@@ -69,14 +89,23 @@ function parseEntries(reply: RespValue, proxy: NodeAddress): Outcome<SlowLogEntr
       id: Number(id.value),
       atMs: 1000 * Number(second.value),
       durationUs: Number(duration.value),
-      args: args.items.map(escapeBulk),
-      client: escapeBulk(client),
-      clientName: escapeBulk(name),
+      args: args.items.slice(0, ARGS_MAX),
+      client,
+      name,
     });
   }
   return ok(entries);
 }
 
+function escapeEntry({ args, client, name, ...entry }: RawEntry): SlowLogEntry {
+  return {
+    ...entry,
+    args: args.map(escapeBulk),
+    client: escapeBulk(client),
+    clientName: escapeBulk(name),
+  };
+}
+
 function escapeBulk(value: RespValue | undefined): string {
-  return value?.type === 'bulk' ? escapeBytes(value.value) : '';
+  return value?.type === 'bulk' ? escapeBytes(value.value.subarray(0, TEXT_BYTES_MAX)) : '';
 }

@@ -56,6 +56,7 @@ export class SimulatedProxy {
 
   #reply(command: string): string {
     const cluster = this.#getCluster();
+    if (command === 'UMCTL LISTCLUSTER') return `*1\r\n+${cluster?.name ?? ''}\r\n`;
     if (command === 'SLOWLOG GET') return '*0\r\n';
     const isKnown = command === 'UMCTL REPORT' || command === 'UMCTL KEYSTATS';
     if (cluster === null || !isKnown) return '-ERR not simulated\r\n';
