@@ -1,5 +1,7 @@
 import { stripVTControlCharacters } from 'node:util';
 
+import { toPrintable } from './print.ts';
+
 const CLEAR_DOWN = '\u001B[0J';
 const LINE_UP = (count: number): string => (count > 0 ? `\u001B[${count}A\r` : '\r');
 
@@ -28,14 +30,15 @@ export class LiveScreen {
   /** Prints a line above the region. */
   printAbove(text: string): void {
     const kept = this.#drawn;
-    this.#stream.write(`${LINE_UP(kept.length)}${CLEAR_DOWN}${text}\n`);
+    this.#stream.write(`${LINE_UP(kept.length)}${CLEAR_DOWN}${toPrintable(text)}\n`);
     this.#drawn = [];
     this.draw(kept);
   }
 }
 
-/** Cuts a line so that it does not wrap. A line that is cut loses its colors. */
-export function truncate(line: string, columns: number): string {
+/** Makes a line printable, and cuts it so that it does not wrap. A line that is cut loses its colors. */
+export function truncate(text: string, columns: number): string {
+  const line = toPrintable(text);
   const plain = stripVTControlCharacters(line);
   return plain.length < columns ? line : plain.slice(0, columns - 1);
 }

@@ -18,9 +18,15 @@ export function printJson(value: unknown): void {
   process.stdout.write(`${JSON.stringify(value)}\n`);
 }
 
+/** Replaces control characters, which names and messages from servers may contain. It keeps lines, tabs and the colors of `paint`. */
+export function toPrintable(text: string): string {
+  // oxlint-disable-next-line no-control-regex -- colors start with ESC
+  return text.replaceAll(/(?![\n\t]|\u001B\[(?:[012]|3[123])m)[\p{Cc}\p{Bidi_C}]/gu, '\uFFFD');
+}
+
 /** Prints lines on stdout. */
 export function printText(text: string): void {
-  process.stdout.write(`${text}\n`);
+  process.stdout.write(`${toPrintable(text)}\n`);
 }
 
 /** Checks whether stdout is a color terminal and `NO_COLOR` is unset. */
