@@ -33,6 +33,18 @@ test.each<[string, (n: number) => Partial<TimelineEvent>]>([
   expect(timeline.at(-1)?.id).toBe(3100);
 });
 
+test('a flood in one cluster does not evict the history of another', () => {
+  const history = append(EMPTY, 100, (n) => ({ proxy: `old:${n}`, kind: 'kind-0' }));
+  const flood = (n: number) => ({ cluster: 'b', proxy: `host:${n % 300}`, kind: `kind-${n % 8}` });
+  expect(append(history, 1500, flood).timeline?.slice(0, 100)).toEqual(history.timeline);
+});
+
+test('minor events of a proxy do not evict its forced failover', () => {
+  const history = append(EMPTY, 1, () => ({ proxy: 'host:1', severity: 'critical' }));
+  const { timeline } = append(history, 1100, () => ({ proxy: 'host:1', kind: 'proxy-drained' }));
+  expect(timeline?.[0]?.severity).toBe('critical');
+});
+
 test('evicts the oldest events if no group exceeds its share', () => {
   const { timeline = [] } = append(EMPTY, 1001, (n) => ({ kind: `kind-${n}` }));
   expect([timeline.length, timeline[0]?.id]).toEqual([950, 52]);

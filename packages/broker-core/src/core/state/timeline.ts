@@ -20,10 +20,12 @@ const CLOCK_SKEW_MS_MAX = 60_000;
 
 /**
  * The order of eviction. Each rule drops the oldest events of groups that exceed their share, so that a flapping proxy
- * or a script that changes users in a loop displaces its own history first.
+ * or a script that changes users in a loop displaces its own history first, and minor events cannot hide a failover.
  */
 const SHARES: readonly (readonly [getGroup: (event: TimelineEvent) => string, share: number])[] = [
-  [({ proxy, cluster, kind }) => proxy ?? `${cluster} ${kind}`, 50],
+  [({ proxy, cluster, kind, severity }) => `${proxy ?? `${cluster} ${kind}`} ${severity}`, 50],
+  [({ cluster, kind }) => `${cluster} ${kind}`, 200],
+  [({ cluster }) => `${cluster}`, 500],
   [({ kind }) => kind, 200],
   [() => '', 0],
 ];
@@ -44,6 +46,7 @@ function trim(timeline: readonly TimelineEvent[]): readonly TimelineEvent[] {
   let kept = timeline;
   let excess = timeline.length - TRIMMED_LENGTH;
   for (const [getGroup, share] of SHARES) {
+    if (excess === 0) break;
     const counts = new Map<string, number>();
     for (const group of kept.map(getGroup)) counts.set(group, (counts.get(group) ?? 0) + 1);
     kept = kept.filter((event) => {
