@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { formatMetrics, Histogram } from '../metrics.ts';
 import { serveMetrics } from './serve-metrics.ts';
@@ -51,4 +53,28 @@ test('serves only /metrics, and recovers from a failed collection', async () => 
   await expect(serveMetrics({ address: server.address, collect })).rejects.toMatchObject({
     code: 'LISTEN_FAILED',
   });
+});
+
+async function openConnection(address: string): Promise<Socket> {
+  const socket = connect(Number(address.split(':')[1]), '127.0.0.1');
+  onTestFinished(() => void socket.destroy());
+  await once(socket, 'connect');
+  return socket.on('error', () => undefined).resume();
+}
+
+test('serves a scrape while idle connections use up the limit', async () => {
+  const server = await serveMetrics({ address: '127.0.0.1:0', collect: () => '' });
+  onTestFinished(() => server.close());
+  for (let count = 0; count < 64; count++) await openConnection(server.address);
+  expect((await fetch(`http://${server.address}/metrics`)).status).toBe(200);
+});
+
+test('closes a connection that pipelines requests', async () => {
+  const collect = (): Promise<string> => new Promise(() => undefined);
+  const server = await serveMetrics({ address: '127.0.0.1:0', collect });
+  onTestFinished(() => server.close());
+  const socket = await openConnection(server.address);
+  socket.write('GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(2));
+  await new Promise((resolve) => socket.once('close', resolve));
+  expect(socket.bytesRead).toBe(0);
 });

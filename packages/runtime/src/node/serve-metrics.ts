@@ -1,5 +1,7 @@
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
 import { silentLogger, type Logger } from '../logger.ts';
 import { formatMetrics, METRICS_CONTENT_TYPE, type MetricDefinition } from '../metrics.ts';
 import { invalidOption } from './invalid-option.ts';
@@ -8,7 +10,7 @@ import { invalidOption } from './invalid-option.ts';
 export interface MetricsServerOptions {
   /** The `host:port` to listen on. Port 0 selects a free port. */
   readonly address: string;
-  /** Returns the metrics as text, usually from `formatMetrics`. Concurrent scrapes share one call. */
+  /** Returns the metrics as text, usually from `formatMetrics`. Concurrent scrapes share one call, and calls are 50 ms apart. */
   readonly collect: () => string | Promise<string>;
   readonly logger?: Logger | undefined;
 }
@@ -22,6 +24,8 @@ export interface MetricsServer {
 }
 
 const CONNECTIONS_MAX = 64;
+/** The pause between two collections, which run on the thread that also serves clients. */
+const COLLECT_GAP_MS = 50;
 // Longer than the usual scrape intervals, so that Prometheus keeps its connection.
 const IDLE_TIMEOUT_MS = 90_000;
 
@@ -73,7 +77,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
     throw invalidOption(`metrics_address: ${JSON.stringify(address)} is not "host:port"`);
   }
   const server = createServer(createHandler(options.collect, logger));
-  server.maxConnections = CONNECTIONS_MAX;
+  limitConnections(server);
   server.keepAliveTimeout = IDLE_TIMEOUT_MS;
   server.timeout = IDLE_TIMEOUT_MS;
   try {
@@ -95,15 +99,35 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
   };
 }
 
+// A new connection replaces the oldest one, so that idle connections cannot lock out Prometheus.
+function limitConnections(server: Server): void {
+  const sockets = new Set<Socket>();
+  server.on('connection', (socket) => {
+    sockets.add(socket.once('close', () => sockets.delete(socket)));
+    const [oldest = socket] = sockets;
+    if (sockets.size > CONNECTIONS_MAX) sockets.delete(oldest.destroy());
+  });
+}
+
 function createHandler(
   collect: MetricsServerOptions['collect'],
   logger: Logger,
 ): (request: IncomingMessage, response: ServerResponse) => void {
   let inFlight: Promise<string> | null = null;
-  const scrape = async (): Promise<string> =>
-    (await collect()) + formatMetrics(PROCESS_METRICS, undefined);
-  return ({ method, url = '' }, response) => {
-    if (url.split('?')[0] !== '/metrics') {
+  let pause: Promise<void> | null = null;
+  const scrape = async (): Promise<string> => {
+    await pause;
+    try {
+      return (await collect()) + formatMetrics(PROCESS_METRICS, undefined);
+    } finally {
+      pause = delay(COLLECT_GAP_MS, undefined, { ref: false });
+    }
+  };
+  return ({ method, url = '', socket }, response) => {
+    if (response.socket === null) {
+      // The request is pipelined. One packet could otherwise queue thousands of responses.
+      socket.destroy();
+    } else if (url.split('?')[0] !== '/metrics') {
       response.writeHead(404).end('Not found. Metrics are at /metrics.\n');
     } else if (method === 'GET' || method === 'HEAD') {
       inFlight ??= scrape().finally(() => (inFlight = null));
