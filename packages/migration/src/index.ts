@@ -5,8 +5,7 @@ export type {
   TransferProgress,
   TransferSpeed,
 } from './transfer-types.ts';
-export { redactKeys } from './error-replies.ts';
-export { describeError, TRANSIENT_ERROR, UNAVAILABLE_ERROR } from './error-replies.ts';
+export { describeError, redactKeys, TRANSIENT_ERROR, UNAVAILABLE_ERROR } from './error-replies.ts';
 export { readRdbFile } from './rdb-file.ts';
 export type { RdbFileItem } from './rdb-file.ts';
 export type { TransferEndpoint } from './server-link.ts';

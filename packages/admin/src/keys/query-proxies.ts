@@ -29,7 +29,10 @@ interface QueryResults<T> {
 }
 
 /** The failure of a proxy that reports another cluster, or none. */
-export const OTHER_CLUSTER: Outcome<never, 'FAILED'> = err('FAILED', 'it has not received the metadata of this cluster');
+export const OTHER_CLUSTER: Outcome<never, 'FAILED'> = err(
+  'FAILED',
+  'it has not received the metadata of this cluster',
+);
 
 /** Maximum number of proxies that are queried concurrently. */
 const BATCH_SIZE = 128;

@@ -12,7 +12,9 @@ async function startProxy(cluster: string, key: string, seconds: number[]): Prom
   const peer = await startScriptedPeer({
     connections: [[]],
     always: ([name]) =>
-      String(name) === 'UMCTL' ? `*1\r\n${bulk(cluster)}` : `*${entries.length}\r\n${entries.join('')}`,
+      String(name) === 'UMCTL'
+        ? `*1\r\n${bulk(cluster)}`
+        : `*${entries.length}\r\n${entries.join('')}`,
   });
   onTestFinished(() => peer.close());
   return peer.address;
