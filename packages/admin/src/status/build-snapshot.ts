@@ -69,7 +69,7 @@ function buildNode(node: NodeMeta, proxy: Observation, sources: SnapshotSources)
   const own = proxy.servers.get(address);
   const other = peer && sources.proxies.get(peer.proxyAddress)?.servers.get(peer.nodeAddress);
   const direct = sources.servers?.get(address);
-  const usage = own?.usage ?? null;
+  const usage = direct?.usage ?? own?.usage ?? null;
   const owned = getOwnedSlots(node.slots);
   const mode = isUnmanaged(own) ? 'unmanaged' : (own?.mode ?? null);
   return {
@@ -81,11 +81,9 @@ function buildNode(node: NodeMeta, proxy: Observation, sources: SnapshotSources)
     slotCount: countTaggedSlots(owned),
     migrations: getNodeMigrations(node.slots),
     isIndirect: direct === undefined,
-    ...(direct ?? {
-      replication: inferReplication(node, proxy),
-      requiresAuth: false,
-      tlsProblem: null,
-    }),
+    replication: direct === undefined ? inferReplication(node, proxy) : direct.replication,
+    requiresAuth: direct?.requiresAuth ?? false,
+    tlsProblem: direct?.tlsProblem ?? null,
     isOutOfSync: role === 'replica' && isOutOfSync(node.sync, own, other),
     hasDataLoss: own?.state === 'data-loss',
     mode: peer === undefined ? null : mode,

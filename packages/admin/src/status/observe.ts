@@ -1,8 +1,10 @@
 import {
   parseInfoRepl,
   parseProxyReport,
+  parseServerUsage,
   type NodeAddress,
   type ProxyReport,
+  type ServerUsage,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 
@@ -24,7 +26,9 @@ export interface Observation extends Pick<
 }
 
 /** The outcome of querying a Redis server directly. */
-export type DirectObservation = Pick<NodeStatus, 'replication' | 'requiresAuth' | 'tlsProblem'>;
+export interface DirectObservation extends Pick<NodeStatus, 'replication' | 'requiresAuth' | 'tlsProblem'> {
+  readonly usage: ServerUsage | null;
+}
 
 /** The observation of a proxy that does not reply. */
 export const NO_REPLY: Observation = {
@@ -72,8 +76,10 @@ async function observeWithoutReport(probe: NodeProbe): Promise<Observation> {
   };
 }
 
-/** Queries a Redis server for its replication state. */
+/** Queries a Redis server. Its proxy's figures are a second old, and a proxy of undermoon 0.6 has none. */
 export async function observeServer(probe: NodeProbe): Promise<DirectObservation> {
-  const replication = parseReplication(await probe.queryFields('INFO', 'replication'));
-  return { replication, requiresAuth: probe.requiresAuth, tlsProblem: probe.tlsProblem };
+  const info = await probe.queryFields('INFO');
+  const replication = parseReplication(info);
+  const usage = info === null || replication === null ? null : parseServerUsage(info, null);
+  return { replication, usage, requiresAuth: probe.requiresAuth, tlsProblem: probe.tlsProblem };
 }

@@ -1,6 +1,10 @@
 import { type ShardSync, UNTRACKED } from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 
+import { createLayout, NO_FAILURES } from '../../test/reports.ts';
+import type { NodeProbe } from '../node-probe.ts';
+import { buildSnapshot } from './build-snapshot.ts';
+import { observeServer } from './observe.ts';
 import { isMemoryFull, isOutOfSync, parseReplication, type ObservedServer } from './server-info.ts';
 
 const backend = (state: Partial<ObservedServer>): ObservedServer => state as ObservedServer;
@@ -45,4 +49,23 @@ it.each([
   ['without a limit', { usedBytes: 1001, maxBytes: 0 }, false],
 ])('isMemoryFull judges a server %s', (_, usage, isFull) => {
   expect(isMemoryFull({ maxBytes: 1000, evictionPolicy: 'noeviction', ...usage })).toBe(isFull);
+});
+
+it('finds a full memory and a full disk without the help of the proxy', async () => {
+  const info = {
+    role: 'master',
+    used_memory: '9',
+    maxmemory: '9',
+    maxmemory_policy: 'noeviction',
+    aof_last_write_status: 'err',
+  };
+  const probe: Partial<NodeProbe> = { queryFields: async () => new Map(Object.entries(info)) };
+  const layout = createLayout(2);
+  const server = layout.proxies[0]!.nodes[0]!.address;
+  const servers = new Map([[server, await observeServer(probe as NodeProbe)]]);
+  const sources = { time: 0, layout, failures: NO_FAILURES, proxies: new Map(), servers };
+  expect(buildSnapshot(sources).proxies[0]?.nodes[0]).toMatchObject({
+    isFull: true,
+    hasSaveError: true,
+  });
 });

@@ -1,4 +1,4 @@
-import type { ServerUsage } from '@undermoon/cluster-meta';
+import { parseServerUsage, type ServerUsage } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
@@ -24,7 +24,10 @@ export class UsageCache {
 
   /** `null` until the server has replied on the current connection. */
   get usage(): ServerUsage | null {
-    return this.#info === null ? null : parseUsage(this.#info, this.#save);
+    if (this.#info === null) return null;
+    const lines = this.#info.matchAll(/^(\w+):(.*)$/gm);
+    const fields = new Map(Array.from(lines, ([, name = '', value = '']) => [name, value]));
+    return parseServerUsage(fields, this.#save);
   }
 
   /** Called when the connection is lost, because the next one may lead to another process. */
@@ -51,35 +54,4 @@ export class UsageCache {
     if (value !== undefined) this.#save = getReplyText(value);
     if (info.ok && info.value.type !== 'error') this.#info = getReplyText(info.value);
   }
-}
-
-function parseUsage(info: string, save: string | null): ServerUsage {
-  const fields = new Map(
-    Array.from(info.matchAll(/^(\w+):(.*)$/gm), ([, name, value]) => [name, value]),
-  );
-  const read = (name: string): number => {
-    const value = Number(fields.get(name));
-    return Number.isFinite(value) && value > 0 ? value : 0;
-  };
-  const engine = ['valkey', 'kvrocks'].find((name) => fields.has(`${name}_version`)) ?? 'redis';
-  return {
-    engine,
-    version: fields.get(`${engine}_version`) ?? '',
-    uptimeSeconds: read('uptime_in_seconds'),
-    keyCount: Number(/^keys=(\d{1,15})/.exec(fields.get('db0') ?? '')?.[1] ?? 0),
-    usedBytes: Math.max(0, read('used_memory') - read('mem_not_counted_for_evict')),
-    residentBytes: read('used_memory_rss'),
-    maxBytes: read('maxmemory'),
-    systemBytes: read('total_system_memory'),
-    evictionPolicy: fields.get('maxmemory_policy') ?? 'noeviction',
-    evictedKeysTotal: read('evicted_keys'),
-    expiredKeysTotal: read('expired_keys'),
-    hitsTotal: read('keyspace_hits'),
-    missesTotal: read('keyspace_misses'),
-    hasAof: read('aof_enabled') === 1,
-    save,
-    hasSaveError: ['aof_last_write_status', 'rdb_last_bgsave_status'].some(
-      (name) => fields.get(name) === 'err',
-    ),
-  };
 }

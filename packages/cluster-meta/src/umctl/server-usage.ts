@@ -1,0 +1,30 @@
+import type { ServerUsage } from './proxy-report.ts';
+
+/** Reads the fields of INFO. `save` is the value of that setting, or `null` if it is unknown. */
+export function parseServerUsage(fields: ReadonlyMap<string, string>, save: string | null): ServerUsage {
+  const read = (name: string): number => {
+    const value = Number(fields.get(name));
+    return Number.isFinite(value) && value > 0 ? value : 0;
+  };
+  const engine = ['valkey', 'kvrocks'].find((name) => fields.has(`${name}_version`)) ?? 'redis';
+  return {
+    engine,
+    version: fields.get(`${engine}_version`) ?? '',
+    uptimeSeconds: read('uptime_in_seconds'),
+    keyCount: Number(/^keys=(\d{1,15})/.exec(fields.get('db0') ?? '')?.[1] ?? 0),
+    usedBytes: Math.max(0, read('used_memory') - read('mem_not_counted_for_evict')),
+    residentBytes: read('used_memory_rss'),
+    maxBytes: read('maxmemory'),
+    systemBytes: read('total_system_memory'),
+    evictionPolicy: fields.get('maxmemory_policy') ?? 'noeviction',
+    evictedKeysTotal: read('evicted_keys'),
+    expiredKeysTotal: read('expired_keys'),
+    hitsTotal: read('keyspace_hits'),
+    missesTotal: read('keyspace_misses'),
+    hasAof: read('aof_enabled') === 1,
+    save,
+    hasSaveError: ['aof_last_write_status', 'rdb_last_bgsave_status'].some(
+      (name) => fields.get(name) === 'err',
+    ),
+  };
+}
