@@ -131,11 +131,11 @@ test('reports the roles, keys and replication of a shard', async () => {
   await servers[1]!.kill();
   await shard.waitFor('out-of-sync');
   await expect.poll(() => query(client, 'SET secret-name 2'), POLL).toBe('OK');
-  const text = await scrape();
-  expect(text).toContain(`undermoon_proxy_server_replica_in_sync${labels} 0\n`);
-  expect(text).toContain(`undermoon_proxy_server_lease_held${labels} 0\n`);
+  for (const name of ['replica_in_sync', 'lease_held']) {
+    await expect.poll(scrape, POLL).toContain(`undermoon_proxy_server_${name}${labels} 0\n`);
+  }
   await expect.poll(() => partner.stats().servers, POLL).toMatchObject([{ usage: null }]);
-  expect(sumBy([partner], 'server_up', 'role')).toEqual({});
+  await expect.poll(() => sumBy([partner], 'server_up', 'role'), POLL).toEqual({});
 
   await proxy.close();
   await expect(scrape()).rejects.toThrow('fetch failed');
