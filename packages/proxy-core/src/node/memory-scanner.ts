@@ -4,30 +4,10 @@ import { type NodeAddress, type SlotMemoryStep, toSlotValues } from '@undermoon/
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
 import { keySlot, SLOT_COUNT } from '@undermoon/slots';
+import { MEASURE_BATCH_KEYS, MEASURE_KEYS, MEASURE_PAGE, MEASURE_TAG } from '../protocol/measure-scripts.ts';
 import type { Connector } from '../sockets/connector.ts';
 import type { MeasuredKey } from '../stats/memory-tally.ts';
 import { CheckedClient, type CheckedFailure } from './migration/checked-client.ts';
-
-/**
- * Measures a key without touching its access time. By default, MEMORY USAGE extrapolates a collection from five
- * elements, which is too coarse for a large one.
- */
-const MEASURE = `
-  local function measure(key)
-    local size = redis.call('MEMORY', 'USAGE', key) or 0
-    if size > 65536 then size = redis.call('MEMORY', 'USAGE', key, 'SAMPLES', 100) or 0 end
-    return size
-  end`;
-const BATCH_KEYS = 400;
-const MEASURE_PAGE = `${MEASURE}
-  local page = redis.call('SCAN', ARGV[1], 'COUNT', ${BATCH_KEYS})
-  local sizes = {}
-  for i, key in ipairs(page[2]) do sizes[i] = measure(key) end
-  return {page[1], page[2], sizes}`;
-const MEASURE_KEYS = `${MEASURE}
-  local found = {}
-  for i, key in ipairs(ARGV) do found[i] = {measure(key), redis.call('TYPE', key).ok} end
-  return found`;
 
 /** Processing a batch blocks the event loop for about this long at a time. */
 const SLICE_MS = 1;
@@ -78,10 +58,10 @@ export class MemoryScanner {
   ): Promise<Outcome<readonly TypedKey[], CheckedFailure>> {
     return this.#enqueue(address, async (client) => {
       const measured: TypedKey[] = [];
-      for (let from = 0; from < keys.length; from += BATCH_KEYS) {
-        const batch = keys.slice(from, from + BATCH_KEYS);
+      for (let from = 0; from < keys.length; from += MEASURE_BATCH_KEYS) {
+        const batch = keys.slice(from, from + MEASURE_BATCH_KEYS);
         const startMs = this.#clock.monotonicMs();
-        const reply = await client.call(['EVAL', MEASURE_KEYS, '0', ...batch]);
+        const reply = await client.call(['EVAL', MEASURE_KEYS, '0', MEASURE_TAG, ...batch]);
         if (!reply.ok) return reply;
         for (const [index, key] of batch.entries()) {
           const [size, type] = getItems(getItems(reply.value)[index]);
@@ -121,7 +101,7 @@ export class MemoryScanner {
     let scannedKeys = 0;
     do {
       const startMs = this.#clock.monotonicMs();
-      const reply = await client.call(['EVAL', MEASURE_PAGE, '0', cursor]);
+      const reply = await client.call(['EVAL', MEASURE_PAGE, '0', MEASURE_TAG, cursor]);
       if (!reply.ok) return reply;
       const [next, keys, sizes] = getItems(reply.value);
       if (next?.type !== 'bulk' || keys?.type !== 'array' || sizes?.type !== 'array') {

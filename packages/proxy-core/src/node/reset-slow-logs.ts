@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Connector } from '../sockets/connector.ts';
 
-const TIMEOUTS = { connectTimeoutMs: 1000, commandTimeoutMs: 1000 };
+const TIMEOUTS = { connectTimeoutMs: 10_000, commandTimeoutMs: 10_000 };
 
 /**
  * Clears the slow logs of servers that leave a cluster. They contain keys and values, which `SLOWLOG GET` would show to

@@ -162,6 +162,25 @@ test('shows key names only to the control user, and forgets them in another clus
   await expect.poll(listAll).not.toContain('secret');
 });
 
+test('keeps its scans out of the slow log and MONITOR', async () => {
+  await using server = await startRedis();
+  await using direct = await RawClient.connect(server.address);
+  await direct.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
+  const proxy = await startProxy();
+  await setCluster(proxy, [[server.address, ALL_SLOTS]]);
+  await using client = await RawClient.connect(proxy.address);
+  await using monitor = await RawClient.connect(proxy.address);
+  await run(client, 'SET key 1');
+  await run(monitor, 'MONITOR');
+  await expect.poll(() => run(direct, 'CLIENT LIST')).toContain('cmd=monitor');
+  await proxy.keyStats({ scanMs: 60_000 });
+  await client.command('EVAL', "return redis.call('GET', KEYS[1])", '1', 'key');
+  let line = '';
+  while (!line.includes(' lua] ')) line = getReplyText(await monitor.reply()) ?? '';
+  expect(line).toContain('"GET" "key"');
+  expect(await run(client, 'SLOWLOG GET -1')).not.toContain('function measure');
+});
+
 test('keeps passwords out of the slow log', async () => {
   await using server = await startRedis();
   await using direct = await RawClient.connect(server.address);

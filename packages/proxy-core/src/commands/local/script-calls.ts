@@ -5,6 +5,7 @@ import { BackendHandshake } from '../../backend/backend-handshake.ts';
 import { type BackendOptions, getConnectTarget } from '../../backend/backend-connection.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import { DEFAULT_DATABASE_SCRIPT } from '../../protocol/default-database.ts';
+import { MEASURE_KEYS, MEASURE_PAGE } from '../../protocol/measure-scripts.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 
 const MONITOR = encodeCommand(['MONITOR']);
@@ -12,8 +13,10 @@ const SET_NAME = ['CLIENT', 'SETNAME', 'undermoon-monitor'];
 /** Matches the start of a MONITOR line for a command called by a script. */
 const SCRIPT_LINE = /^\+[\d.]+ \[\d+ lua\] /;
 const HEAD_BYTES = 48;
-/** Follows the client's address in the line of a script that the proxy runs in place of a command. */
-const OWN_SCRIPTS = ['EVAL', 'EVAL_RO'].map((name) => `] "${name}" "${DEFAULT_DATABASE_SCRIPT}" `);
+/** Follows the client's address in the line of a script that the proxy runs in place of a command, or to measure keys. */
+const OWN_SCRIPTS = [DEFAULT_DATABASE_SCRIPT, MEASURE_PAGE, MEASURE_KEYS].flatMap((script) =>
+  ['EVAL', 'EVAL_RO'].map((name) => `] "${name}" "${script}" `),
+);
 
 export interface ScriptMonitorOptions {
   readonly server: BackendOptions;
