@@ -155,7 +155,7 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
   'POST api/operations': {
     ...ACTIONS,
     handle: async ({ operations }, request) =>
-      Document.fromJson(operations.start(request, parse(confirmationSchema, request.body))),
+      Document.fromJson(await operations.start(request, parse(confirmationSchema, request.body))),
   },
 };
 

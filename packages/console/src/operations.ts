@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 
 import type { AccessOptions, ScalingEvent } from '@undermoon/admin';
 import type { ConsoleHost, ConsoleRequest } from '@undermoon/broker-api';
@@ -75,7 +76,7 @@ export class Operations {
     };
   }
 
-  start(sender: Sender, { previewId: id, confirmText }: Confirmation): Operation {
+  async start(sender: Sender, { previewId: id, confirmText }: Confirmation): Promise<Operation> {
     const { clock } = this.#host;
     const pending = this.#previews.get(id);
     if (pending?.actor !== sender.caller.actor || pending.expiresAt < clock.monotonicMs()) {
@@ -88,13 +89,14 @@ export class Operations {
       const message = `this action can lose data; type "${plan.risk.confirmText}" to confirm it`;
       throw new ConsoleError('CONFIRMATION_REQUIRED', message);
     }
+    this.#previews.delete(id);
+    await this.#checkUnchanged(sender, pending);
     if (this.list().filter(({ state }) => state === 'running').length >= RUNNING_MAX) {
       throw new ConsoleError(
         'OVERLOADED',
         `${RUNNING_MAX} actions are running; wait for one to end`,
       );
     }
-    this.#previews.delete(id);
     const operation: Operation = {
       id,
       action,
@@ -110,6 +112,16 @@ export class Operations {
     this.#store(operation);
     void this.#run(sender, operation, plan);
     return operation;
+  }
+
+  /** The cluster may have changed since the preview, so that a scale-out would now scale in, or a failover lose data. */
+  async #checkUnchanged(sender: Sender, { action, plan }: PendingAction): Promise<void> {
+    // A measurement never repeats exactly, and the previewed moves are the ones that are carried out.
+    if (action.kind === 'rebalance' && action.by !== 'slots') return;
+    const current = await this.#runAs(sender, (admin) => planAction(admin, action));
+    if (isDeepStrictEqual({ ...current, run: null }, { ...plan, run: null })) return;
+    const message = 'the cluster has changed since the preview; preview the action again';
+    throw new ConsoleError('PREVIEW_EXPIRED', message);
   }
 
   async #run(sender: Sender, operation: Operation, plan: Plan): Promise<void> {

@@ -314,6 +314,19 @@ it('needs no login without tokens, but rejects other sites and DNS rebinding', a
   expect(await run(broker, { origin: broker.url }, action)).toMatchObject({ state: 'succeeded' });
 });
 
+it('does not carry out a preview that is no longer accurate', async () => {
+  await using broker = await startBroker();
+  await addProxies(broker, 6);
+  await broker.client.createCluster('red', 4);
+  const action = { kind: 'scale', cluster: 'red', nodes: 8 };
+  const { id: previewId } = (await call(broker, {}, 'api/previews', action)).json;
+  await broker.client.deleteCluster('red');
+  await broker.client.createCluster('red', 12);
+  const { json } = await call(broker, {}, 'api/operations', { previewId });
+  expect(json.message).toContain('has changed since the preview');
+  expect((await broker.client.migrations('red')).migrations).toEqual([]);
+});
+
 it('runs under a path, with the users of the application', async () => {
   await using broker = await startBroker({
     basePath: '/redis',
