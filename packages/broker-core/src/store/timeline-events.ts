@@ -143,7 +143,7 @@ function describeProxyEvent(
     case 'proxy-removed':
       return { kind, message: `${proxy} was unregistered.` };
     case 'proxy-labelled':
-      return { kind: 'proxy-updated', message: `${proxy} has a new zone or weight.` };
+      return { kind: 'proxy-updated', message: `${proxy} has a new zone, weight or metrics address.` };
     case 'replica-address-changed':
       return { kind: 'proxy-updated', message: `${proxy} has a new replica address.` };
     case 'proxy-failed':
@@ -316,8 +316,8 @@ function summarize(drafts: readonly Draft[]): Draft[] {
   });
 }
 
-// Clients choose user names, and events are printed to terminals.
+// Clients choose user names, and events are printed to terminals. Strict JSON parsers reject half a surrogate pair.
 function sanitize(text: string, lengthMax: number): string {
-  const printable = text.replaceAll(/[\p{Cc}\p{Cf}]/gu, '\uFFFD');
-  return printable.length <= lengthMax ? printable : `${printable.slice(0, lengthMax - 1)}…`;
+  const short = text.length <= lengthMax ? text : `${text.slice(0, lengthMax - 1)}…`;
+  return short.replaceAll(/[\p{Cc}\p{Cf}\p{Cs}]/gu, '\uFFFD');
 }
