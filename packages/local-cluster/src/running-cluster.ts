@@ -189,9 +189,16 @@ export class RunningCluster implements LocalCluster {
 
   /** Registers proxies with the broker, in order. This also clears their failure marks. */
   async register(proxies: readonly LocalProxy[]): Promise<void> {
-    for (const { address, replicaAddress, host, redis } of proxies) {
+    for (const { address, replicaAddress, metricsAddress, host, redis } of proxies) {
       const servers = redis.map((server) => server.address);
-      await registerProxy({ ...this.adminOptions, address, replicaAddress, host, redis: servers });
+      await registerProxy({
+        ...this.adminOptions,
+        address,
+        replicaAddress,
+        metricsAddress: metricsAddress ?? undefined,
+        host,
+        redis: servers,
+      });
     }
   }
 

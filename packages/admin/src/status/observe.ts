@@ -26,7 +26,10 @@ export interface Observation extends Pick<
 }
 
 /** The outcome of querying a Redis server directly. */
-export interface DirectObservation extends Pick<NodeStatus, 'replication' | 'requiresAuth' | 'tlsProblem'> {
+export interface DirectObservation extends Pick<
+  NodeStatus,
+  'replication' | 'requiresAuth' | 'tlsProblem'
+> {
   readonly usage: ServerUsage | null;
 }
 

@@ -143,7 +143,10 @@ function describeProxyEvent(
     case 'proxy-removed':
       return { kind, message: `${proxy} was unregistered.` };
     case 'proxy-labelled':
-      return { kind: 'proxy-updated', message: `${proxy} has a new zone, weight or metrics address.` };
+      return {
+        kind: 'proxy-updated',
+        message: `${proxy} has a new zone, weight or metrics address.`,
+      };
     case 'replica-address-changed':
       return { kind: 'proxy-updated', message: `${proxy} has a new replica address.` };
     case 'proxy-failed':

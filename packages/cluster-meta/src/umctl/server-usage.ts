@@ -1,7 +1,10 @@
 import type { ServerUsage } from './proxy-report.ts';
 
 /** Reads the fields of INFO. `save` is the value of that setting, or `null` if it is unknown. */
-export function parseServerUsage(fields: ReadonlyMap<string, string>, save: string | null): ServerUsage {
+export function parseServerUsage(
+  fields: ReadonlyMap<string, string>,
+  save: string | null,
+): ServerUsage {
   const read = (name: string): number => {
     const value = Number(fields.get(name));
     return Number.isFinite(value) && value > 0 ? value : 0;

@@ -4,7 +4,12 @@ import { type NodeAddress, type SlotMemoryStep, toSlotValues } from '@undermoon/
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
 import { keySlot, SLOT_COUNT } from '@undermoon/slots';
-import { MEASURE_BATCH_KEYS, MEASURE_KEYS, MEASURE_PAGE, MEASURE_TAG } from '../protocol/measure-scripts.ts';
+import {
+  MEASURE_BATCH_KEYS,
+  MEASURE_KEYS,
+  MEASURE_PAGE,
+  MEASURE_TAG,
+} from '../protocol/measure-scripts.ts';
 import type { Connector } from '../sockets/connector.ts';
 import type { MeasuredKey } from '../stats/memory-tally.ts';
 import { CheckedClient, type CheckedFailure } from './migration/checked-client.ts';
