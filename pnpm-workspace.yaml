@@ -12,6 +12,7 @@ catalog:
   '@seriousme/openapi-schema-validator': 2.11.0
   '@types/express': 5.0.3
   ajv: 8.20.0
+  axe-core: 4.14.1
   bullmq: 6.7.0
   cac: 7.1.0
   cli-table3: 0.6.5
@@ -25,6 +26,7 @@ catalog:
   light-my-request: 6.6.0
   ora: 9.4.1
   pino: 10.4.0
+  playwright-core: 1.66.1
   preact: 11.3.0
   prom-client: 15.1.3
   redis: 6.3.1

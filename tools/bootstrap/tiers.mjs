@@ -68,6 +68,7 @@ export const LONG_STEPS = {
   differential: { title: 'differential test', args: ['run', 'diff-test', '--minutes', '10'] },
   redis8: listServerSteps('redis8'),
   valkey: listServerSteps('valkey'),
+  console: { title: 'web console in Chromium', args: ['run', 'console-test'] },
   frameworks: { title: 'frameworks', args: ['run', 'framework-test'] },
   monitoring: { title: 'alerts and dashboard in Prometheus', args: ['run', 'monitoring-test'] },
   kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'kubernetes-test'] },

@@ -1,17 +1,18 @@
-// Installs the Debian packages that `pnpm framework-test` needs, when running as root on a system with apt. The checks
-// of a framework that is still missing afterwards are skipped.
+// Installs the Debian packages that `pnpm <name>-test` needs, when running as root on a system with apt. Checks that
+// need a package which is still missing afterwards are skipped.
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installWithApt, isInPath } from './apt.mjs';
 
-const PACKAGES = [
-  'php-cli',
-  'php-redis',
-  'php-illuminate-queue',
-  'php-illuminate-redis',
-  'ruby-sidekiq',
-];
+/** @type {Record<string, string[]>} */
+const PACKAGES = {
+  framework: ['php-cli', 'php-redis', 'php-illuminate-queue', 'php-illuminate-redis', 'ruby-sidekiq'],
+  console: ['chromium', 'fonts-inter'],
+};
+
+const packages = PACKAGES[process.argv[2] ?? ''];
+if (packages === undefined) throw new Error(`expected one of ${Object.keys(PACKAGES).join(', ')}`);
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
 const { env } = process;
@@ -19,7 +20,7 @@ const { env } = process;
 const note = (text) => console.error(text);
 
 if (process.getuid?.() === 0 && isInPath('apt-get', env)) {
-  const missing = PACKAGES.filter((name) => {
+  const missing = packages.filter((name) => {
     const { stdout } = spawnSync('dpkg', ['--status', name], { encoding: 'utf8' });
     return !/^Status: install ok installed$/m.test(stdout ?? '');
   });

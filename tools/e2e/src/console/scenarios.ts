@@ -1,0 +1,230 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import type { LocalCluster } from '@undermoon/local-cluster';
+import { until } from '@undermoon/testkit';
+import type { ConsolePage } from './console-page.ts';
+import { BIG_KEY, HOSTILE_KEY, HOT_KEY, type ShopTraffic } from './shop-traffic.ts';
+
+const LOAD_BYTES_MAX = 200_000;
+const FAILOVER_DELAY_MS_MAX = 2000;
+const TIMEOUT = { timeoutMs: 60_000 };
+const VIEWS = ['Overview', 'Topology', 'Traffic', 'Keys', 'Slow log', 'Migrations', 'Timeline'];
+const TRANSFERRED_BYTES = `performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0)`;
+
+interface Testbed {
+  readonly cluster: LocalCluster;
+  readonly traffic: ShopTraffic;
+  readonly view: ConsolePage;
+}
+
+/** The steps of the test. Each continues where the previous one ended. */
+export const SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>> = {
+  'rejects a wrong token and accepts a valid one': signIn,
+  'finds the hot key and the big key, and escapes key names': findKeys,
+  'lists a slow command': findSlowCommand,
+  'shows the failover of a killed host': watchFailover,
+  'scales out and follows the migration': scaleOut,
+  'fails over, drains and rebalances': maintain,
+  'every view passes axe and fits a phone': checkViews,
+  'reconnects after a restart of the broker, which keeps the timeline': restartBroker,
+  'a read token gets no actions and no key names, until it is revoked': useReadToken,
+  'deletes and creates a cluster': recreate,
+};
+
+async function signIn({ cluster, view }: Testbed): Promise<void> {
+  await view.signIn('wrong');
+  await view.page.getByRole('alert').getByText('rejected this token').waitFor();
+  await view.assertAccessible();
+  await view.signIn(await cluster.brokerClient.createToken('alice', { role: 'admin' }));
+  await waitUntilAllRight(view);
+  const bytes = await view.page.evaluate<number>(TRANSFERRED_BYTES);
+  console.info(`the console loaded in ${Math.round(bytes / 1000)} kB`);
+  assert.ok(bytes > 10_000 && bytes <= LOAD_BYTES_MAX);
+}
+
+async function findKeys({ view }: Testbed): Promise<void> {
+  await view.show('Keys');
+  const rowsOf = (name: string) => view.page.getByRole('table', { name }).locator('tbody tr');
+  await rowsOf('Hot keys').first().getByText(HOT_KEY, { exact: true }).waitFor();
+  await rowsOf('Hot keys').getByText(HOSTILE_KEY).waitFor();
+  await rowsOf('Big keys').first().getByText(BIG_KEY).waitFor();
+  await rowsOf('Usage by prefix').getByText('session').waitFor();
+  await view.page.getByRole('img', { name: 'Heat map' }).waitFor();
+}
+
+async function findSlowCommand({ traffic, view }: Testbed): Promise<void> {
+  await traffic.runSlowCommand();
+  await view.show('Slow log');
+  await view.page.getByRole('table', { name: 'Slow commands' }).getByText(/^eval /i).waitFor();
+}
+
+async function watchFailover({ cluster, view }: Testbed): Promise<void> {
+  const { brokerClient } = cluster;
+  await view.show('Overview');
+  const killing = cluster.killHost();
+  const failover = await until(
+    'the broker records a failover',
+    async () => (await brokerClient.events()).events.find(({ kind }) => kind === 'failover'),
+    TIMEOUT,
+  );
+  await view.page.getByRole('heading', { level: 1, name: 'attention' }).waitFor();
+  const events = view.page.getByRole('region', { name: 'Recent events' });
+  await events.getByText(failover.message).waitFor();
+  const delayMs = Date.now() - failover.time;
+  console.info(`the page showed the failover ${delayMs} ms after the broker recorded it`);
+  assert.ok(delayMs <= FAILOVER_DELAY_MS_MAX);
+  const killed = await killing;
+  await view.page.getByRole('region', { name: 'Problems' }).getByText(killed.address).first().waitFor();
+  await view.capture('problem');
+  await view.assertAccessible();
+
+  await view.show('Topology');
+  const tile = view.page.getByRole('article', { name: `Proxy ${killed.address}` });
+  await tile.getByText('Failed').waitFor();
+  await view.capture('topology', 'light');
+  await cluster.restartHost(killed);
+  await waitUntilAllRight(view);
+}
+
+async function scaleOut({ cluster, view }: Testbed): Promise<void> {
+  const { brokerClient, name } = cluster;
+  const setSpeed = (bytesPerSecond: number) =>
+    brokerClient.changeClusterConfig(name, [['migration_fixed_bytes_per_second', String(bytesPerSecond)]]);
+  await setSpeed(200_000);
+  await view.show('Migrations');
+  const dialog = await view.openAction(`Scale ${name}`);
+  await dialog.getByLabel('Nodes').fill('8');
+  await dialog.getByRole('button', { name: 'Preview' }).click();
+  await dialog.getByRole('list', { name: 'Steps' }).waitFor();
+  assert.equal((await cluster.getMembers()).length, 2, 'a preview changes nothing');
+  await view.capture('preview', 'light');
+  await view.assertAccessible();
+  await view.confirm('Scale');
+
+  const progress = view.page.getByRole('progressbar', { name: 'All migrations' });
+  const isUnderWay = async () => {
+    const done = Number(await progress.getAttribute('value'));
+    return done > 0.2 && done < 1;
+  };
+  await until('the migration makes progress', isUnderWay, TIMEOUT);
+  await view.page.getByText(/^About .+ left$/).waitFor();
+  await view.capture('migration');
+  await view.assertAccessible();
+  await setSpeed(0);
+  await view.waitForSuccess(`Scale ${name}`);
+  await view.page.getByText('No slots are migrating').waitFor();
+  assert.equal((await cluster.getMembers()).length, 4);
+  await assertRecorded(cluster, 'migration-started');
+}
+
+async function maintain({ cluster, view }: Testbed): Promise<void> {
+  const perform = async (verb: string, target: string) => {
+    await view.openAction(`${verb} ${target}`);
+    await view.confirm(verb);
+    await view.waitForSuccess(`${verb} ${target}`);
+  };
+  const findMasters = async () =>
+    (await cluster.brokerClient.cluster(cluster.name))?.nodes.filter(({ role }) => role === 'master') ?? [];
+  await cluster.waitUntilHealthy();
+  await view.show('Traffic');
+  const dialog = await view.openAction(`Rebalance ${cluster.name}`);
+  await dialog.getByRole('button', { name: 'Traffic' }).click();
+  await dialog.getByRole('button', { name: 'Preview' }).click();
+  await view.confirm('Rebalance');
+  await view.waitForSuccess(`Rebalance ${cluster.name}`);
+
+  await cluster.waitUntilHealthy();
+  const [master] = await findMasters();
+  assert.ok(master);
+  await perform('Fail over', master.address);
+  assert.ok((await findMasters()).every(({ address }) => address !== master.address));
+
+  await cluster.waitUntilHealthy();
+  await view.show('Topology');
+  const proxy = (await findMasters())[0]?.proxyAddress ?? '';
+  await perform('Drain', proxy);
+  assert.ok((await findMasters()).every(({ proxyAddress }) => proxyAddress !== proxy));
+  await assertRecorded(cluster, 'proxy-drained');
+  await perform('Undrain', proxy);
+  await cluster.brokerClient.balanceCluster(cluster.name);
+}
+
+async function checkViews({ view }: Testbed): Promise<void> {
+  await waitUntilAllRight(view);
+  for (const name of VIEWS) {
+    await view.show(name);
+    if (['Overview', 'Traffic', 'Keys'].includes(name)) await view.capture(name.toLowerCase());
+    await view.assertAccessible();
+  }
+}
+
+async function restartBroker({ cluster, view }: Testbed): Promise<void> {
+  const failover = (await cluster.brokerClient.events()).events.find(({ kind }) => kind === 'failover');
+  assert.ok(failover);
+  await view.show('Overview');
+  await cluster.broker.kill();
+  await view.page.getByRole('alert').getByText('Disconnected').first().waitFor();
+  await view.page.getByRole('heading', { name: 'Status unknown' }).waitFor();
+  await view.assertAccessible();
+  await cluster.broker.start();
+  await waitUntilAllRight(view);
+  await view.show('Timeline');
+  await view.page.getByText(failover.message).first().waitFor();
+}
+
+async function useReadToken({ cluster, view }: Testbed): Promise<void> {
+  const { page } = view;
+  const token = await cluster.brokerClient.createToken('wall-screen', { role: 'read' });
+  const bodies: Promise<string>[] = [];
+  await page.getByRole('button', { name: 'Sign out' }).click();
+  await view.signIn(token);
+  page.on('response', (response) => bodies.push(response.text().catch(() => '')));
+  for (const name of VIEWS) {
+    await view.show(name);
+    assert.equal(await page.locator('[aria-haspopup=dialog]').count(), 0, `actions in ${name}`);
+  }
+  const received = (await Promise.all(bodies)).join('\n');
+  assert.ok(received.includes(cluster.name) && !received.includes(HOT_KEY));
+
+  // Hiding the buttons is not what protects the cluster.
+  const headers = { authorization: `Bearer ${token}` };
+  const api = `${cluster.brokerUrl}/api`;
+  const data = { kind: 'scale', cluster: cluster.name, nodes: 4 };
+  assert.equal((await page.request.post(`${api}/previews`, { headers, data })).status(), 403);
+  const keys = await page.request.get(`${api}/clusters/${cluster.name}/keys`, { headers });
+  assert.equal(keys.status(), 403);
+
+  await cluster.brokerClient.revokeToken('wall-screen');
+  await page.getByRole('heading', { name: 'Sign in' }).waitFor();
+}
+
+async function recreate({ cluster, view }: Testbed): Promise<void> {
+  await view.signIn(readFileSync(cluster.credentialFiles?.brokerToken ?? '', 'utf8').trim());
+  await view.show('Overview');
+  const deletion = await view.openAction(`Delete cluster ${cluster.name}`);
+  await deletion.getByText('Data loss.').waitFor();
+  assert.ok(await deletion.getByRole('button', { name: 'Delete cluster' }).isDisabled());
+  await deletion.getByLabel('to confirm').fill(cluster.name);
+  await view.confirm('Delete cluster');
+  await view.waitForSuccess('Delete cluster');
+  await view.page.getByText('No clusters yet').waitFor();
+  await view.assertAccessible();
+
+  const creation = await view.openAction('Create cluster');
+  await creation.getByLabel('Name').fill('sessions');
+  await creation.getByRole('button', { name: 'Preview' }).click();
+  await view.confirm('Create cluster');
+  await view.waitForSuccess('Create cluster');
+  assert.deepEqual(await cluster.brokerClient.clusterNames(), ['sessions']);
+}
+
+async function waitUntilAllRight(view: ConsolePage): Promise<void> {
+  await view.show('Overview');
+  await view.page.getByRole('heading', { name: 'Everything is all right' }).waitFor();
+}
+
+/** Asserts that the timeline attributes the latest event of this kind to the user who is signed in. */
+async function assertRecorded(cluster: LocalCluster, kind: string): Promise<void> {
+  const { events } = await cluster.brokerClient.events();
+  assert.equal(events.findLast((event) => event.kind === kind)?.actor, 'token:alice');
+}
