@@ -69,7 +69,8 @@ test('closes the client when its reply is truncated', async () => {
     connections: [
       [
         { expect: ['GET', 'a'], reply: '$3\r\nabc\r\n' },
-        { expect: ['GET', 'b'], reply: '$10\r\nabc', connection: 'end' },
+        { expect: ['GET', 'b'] },
+        { expect: ['GET', 'c'], reply: '$10\r\nabc', connection: 'end' },
       ],
     ],
   });
@@ -81,9 +82,9 @@ test('closes the client when its reply is truncated', async () => {
     await RawClient.connect(proxy.address),
   ];
   expect(await client.command('GET', 'a')).toMatchObject({ value: Buffer.from('abc') });
-  const sent = client.send(encodeCommand(['GET', 'b']));
+  await client.send(encodeCommand(['GET', 'b']));
+  await expect.poll(() => peer.requests).toContainEqual(['GET', 'b']);
   const lost = waiting.command('GET', 'c');
-  await sent;
   await client.closed;
   expect(client.receivedBytes.toString()).toBe('$3\r\nabc\r\n$10\r\nabc');
   // The next client in the queue gets an error, because none of its reply has been sent yet.

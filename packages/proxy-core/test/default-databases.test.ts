@@ -196,7 +196,7 @@ test('reports changes in other databases only to those who ask for them', async 
   await listener.command('HELLO', '3');
   await listener.command('CLIENT', 'TRACKING', 'ON', 'BCAST');
   await listener.send('SUBSCRIBE __keyevent@0__:set\r\nPSUBSCRIBE *@0__:* __key*__:*\r\n');
-  await listener.command('PING');
+  await listener.replies(3);
   const start = listener.receivedBytes.length;
   // Both keys are in one slot, so their messages arrive in order.
   await new TextClient(client).query('SELECT 1', 'SET job 1', 'SELECT 0', 'SET {1}last 1');
