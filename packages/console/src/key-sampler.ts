@@ -12,6 +12,8 @@ const HEAT_INTERVAL_MS_MIN = 5000;
 /** A scan takes a quarter of a master's time, so on average it costs less than 1%. */
 const SCAN_MS = 500;
 const SCAN_INTERVAL_MS = 15_000;
+/** For this long after the view is opened, an incomplete scan continues with every query, to find big keys sooner. */
+const EAGER_SCAN_MS = 60_000;
 const KEY_COUNT = 50;
 const SLOW_LOG_COUNT = 200;
 
@@ -33,6 +35,7 @@ export class KeySampler {
   readonly #keys = new SharedQuery(() => this.#queryKeys());
   readonly #slowLog = new SharedQuery(() => this.#querySlowLog());
   #heatQueriedAt = -Infinity;
+  #viewOpenedAt = -Infinity;
   #scan: { readonly at: number; readonly memory: KeyStats['memory'] } | null = null;
 
   constructor(options: AdminOptions & { readonly cluster: string }, clock: Clock) {
@@ -70,9 +73,16 @@ export class KeySampler {
     this.heat = addHeatRow(this.heat, this.#clock.now(), slotHeat);
   }
 
+  #isScanDue(now: number): boolean {
+    const sinceScanMs = now - (this.#scan?.at ?? -Infinity);
+    if (sinceScanMs > EAGER_SCAN_MS) this.#viewOpenedAt = now;
+    const isEager = now - this.#viewOpenedAt < EAGER_SCAN_MS;
+    return sinceScanMs >= SCAN_INTERVAL_MS || (isEager && isIncomplete(this.#scan?.memory ?? null));
+  }
+
   async #queryKeys(): Promise<KeySample> {
     const at = this.#clock.monotonicMs();
-    const scanMs = at - (this.#scan?.at ?? -Infinity) >= SCAN_INTERVAL_MS ? SCAN_MS : 0;
+    const scanMs = this.#isScanDue(at) ? SCAN_MS : 0;
     const hasHeat = this.#claimHeatSample(0);
     const stats = await getKeyStats({ ...this.#options, count: KEY_COUNT, scanMs }).catch(toNotice);
     const time = this.#clock.now();
@@ -84,7 +94,7 @@ export class KeySampler {
     if (!stats.isSampling) {
       notices.push('Some proxies do not sample keys, because key_samples_per_second is 0.');
     }
-    if (memory !== null && memory.scannedKeys < memory.keyCount) {
+    if (isIncomplete(memory)) {
       notices.push(
         'Memory is estimated from a part of the keys. The scan continues while this view is open, and may find bigger keys.',
       );
@@ -126,6 +136,10 @@ class SharedQuery<T> {
     }
     return this.#result;
   }
+}
+
+function isIncomplete(memory: KeyStats['memory']): boolean {
+  return memory !== null && memory.scannedKeys < memory.keyCount;
 }
 
 function toNotice(error: unknown): string {

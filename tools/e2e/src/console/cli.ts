@@ -39,7 +39,7 @@ async function testConsole(executablePath: string): Promise<void> {
       await run({ cluster, traffic, view });
       view.assertWellBehaved();
     } catch (error) {
-      console.error(`FAILED: ${title}\n\n${await view.readText()}\n\n${cluster.formatLogTails()}`);
+      console.error(`FAILED: ${title}\n\n${await view.readText()}`);
       throw error;
     }
     console.info(`passed: ${title} (${((performance.now() - startedAt) / 1000).toFixed(1)} s)`);

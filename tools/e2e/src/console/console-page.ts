@@ -107,7 +107,7 @@ export class ConsolePage {
   }
 
   readText(): Promise<string> {
-    return this.page.locator('body').innerText();
+    return this.page.locator('body').innerText().catch(String);
   }
 
   /** Fails if there was an uncaught error, a CSP violation, an `alert()` or a request to another host. */

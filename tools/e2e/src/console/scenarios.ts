@@ -55,7 +55,8 @@ async function findKeys({ view }: Testbed): Promise<void> {
 async function findSlowCommand({ traffic, view }: Testbed): Promise<void> {
   await traffic.runSlowCommand();
   await view.show('Slow log');
-  await view.page.getByRole('table', { name: 'Slow commands' }).getByText(/^eval /i).waitFor();
+  await view.page.getByRole('searchbox').fill(BIG_KEY);
+  await view.page.getByRole('table', { name: 'Slow commands' }).getByText(/^eval /i).first().waitFor();
 }
 
 async function watchFailover({ cluster, view }: Testbed): Promise<void> {
