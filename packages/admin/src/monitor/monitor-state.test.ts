@@ -66,7 +66,7 @@ it('derives rates from the clocks of the proxies, and percentiles from merged hi
   ).clusters;
   expect(cluster).toMatchObject({
     keyCount: 20,
-    traffic: { opsPerSecond: 1000, errorsPerSecond: 4, p99Ms: 75 },
+    traffic: { opsPerSecond: 975, errorsPerSecond: 4, p99Ms: 75 },
     shards: [
       { number: 1, traffic: { opsPerSecond: 980, p50Ms: 0.75 }, replica: { host: 'host-2' } },
       { number: 2, traffic: { opsPerSecond: 20, p50Ms: 75 } },

@@ -59,10 +59,10 @@ export function sum(values: readonly (number | null)[]): number {
 }
 
 function getClientTotals({ requests, errors, latency }: ProxyReport): BackendTraffic {
-  // Clients handle redirects and NOSCRIPT by themselves.
+  // Clients handle redirects and NOSCRIPT by themselves. A redirected command counts where it is served.
   const { redirect = 0, noscript = 0 } = errors;
   return {
-    requestsTotal: sum(Object.values(requests)),
+    requestsTotal: sum(Object.values(requests)) - redirect,
     errorsTotal: sum(Object.values(errors)) - redirect - noscript,
     latency,
   };
@@ -75,7 +75,9 @@ function subtract(before: BackendTraffic, after: BackendTraffic, seconds: number
   const buckets = after.latency.counts.map(
     (count, i) => (count - (before.latency.counts[i] ?? 0)) / seconds,
   );
-  return Math.min(requests, errors, ...buckets) < 0 ? null : { requests, errors, buckets };
+  // A redirect can be counted one report later than its request.
+  if (Math.min(errors, ...buckets) < 0) return null;
+  return { requests: Math.max(0, requests), errors, buckets };
 }
 
 /** Interpolates linearly within a bucket, like `histogram_quantile` in Prometheus. */
