@@ -7,7 +7,13 @@ import { installWithApt, isInPath } from './apt.mjs';
 
 /** @type {Record<string, string[]>} */
 const PACKAGES = {
-  framework: ['php-cli', 'php-redis', 'php-illuminate-queue', 'php-illuminate-redis', 'ruby-sidekiq'],
+  framework: [
+    'php-cli',
+    'php-redis',
+    'php-illuminate-queue',
+    'php-illuminate-redis',
+    'ruby-sidekiq',
+  ],
   console: ['chromium', 'fonts-inter'],
 };
 

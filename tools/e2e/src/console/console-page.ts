@@ -22,7 +22,11 @@ export class ConsolePage {
   }
 
   /** @param screenshots The directory for screenshots, or `null` to take none. */
-  static async open(browser: Browser, url: string, screenshots: string | null): Promise<ConsolePage> {
+  static async open(
+    browser: Browser,
+    url: string,
+    screenshots: string | null,
+  ): Promise<ConsolePage> {
     const page = await browser.newPage({
       viewport: DESKTOP,
       colorScheme: 'dark',
@@ -66,11 +70,17 @@ export class ConsolePage {
     return this.page.getByRole('dialog');
   }
 
-  /** Confirms the open preview. */
-  async confirm(verb: string): Promise<void> {
+  /** Confirms the open preview. One that warns of data loss must be blocked until `text` is typed. */
+  async confirm(verb: string, text?: string): Promise<void> {
     const dialog = this.page.getByRole('dialog');
     await dialog.getByRole('region', { name: 'Preview' }).waitFor();
-    await dialog.getByRole('button', { name: verb, exact: true }).click();
+    const button = dialog.getByRole('button', { name: verb, exact: true });
+    if (text !== undefined) {
+      await dialog.getByText(/data loss/i).waitFor();
+      assert.ok(await button.isDisabled());
+      await dialog.getByLabel('to confirm').fill(text);
+    }
+    await button.click();
     await dialog.waitFor({ state: 'detached' });
   }
 
@@ -87,7 +97,10 @@ export class ConsolePage {
     const { page } = this;
     // The page's CSP forbids script tags, but does not apply to the debugging protocol.
     await page.evaluate(AXE_SOURCE);
-    for (const [colorScheme, size] of [['light', PHONE], ['dark', DESKTOP]] as const) {
+    for (const [colorScheme, size] of [
+      ['light', PHONE],
+      ['dark', DESKTOP],
+    ] as const) {
       await page.setViewportSize(size);
       await page.emulateMedia({ colorScheme });
       await page.locator(`html[data-theme=${colorScheme}]`).waitFor();

@@ -56,7 +56,11 @@ async function findSlowCommand({ traffic, view }: Testbed): Promise<void> {
   await traffic.runSlowCommand();
   await view.show('Slow log');
   await view.page.getByRole('searchbox').fill(BIG_KEY);
-  await view.page.getByRole('table', { name: 'Slow commands' }).getByText(/^eval /i).first().waitFor();
+  await view.page
+    .getByRole('table', { name: 'Slow commands' })
+    .getByText(/^eval /i)
+    .first()
+    .waitFor();
 }
 
 async function watchFailover({ cluster, view }: Testbed): Promise<void> {
@@ -75,7 +79,11 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
   console.info(`the page showed the failover ${delayMs} ms after the broker recorded it`);
   assert.ok(delayMs <= FAILOVER_DELAY_MS_MAX);
   const killed = await killing;
-  await view.page.getByRole('region', { name: 'Problems' }).getByText(killed.address).first().waitFor();
+  await view.page
+    .getByRole('region', { name: 'Problems' })
+    .getByText(killed.address)
+    .first()
+    .waitFor();
   await view.capture('problem');
   await view.assertAccessible();
 
@@ -90,7 +98,9 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
 async function scaleOut({ cluster, view }: Testbed): Promise<void> {
   const { brokerClient, name } = cluster;
   const setSpeed = (bytesPerSecond: number) =>
-    brokerClient.changeClusterConfig(name, [['migration_fixed_bytes_per_second', String(bytesPerSecond)]]);
+    brokerClient.changeClusterConfig(name, [
+      ['migration_fixed_bytes_per_second', String(bytesPerSecond)],
+    ]);
   await setSpeed(200_000);
   await view.show('Migrations');
   const dialog = await view.openAction(`Scale ${name}`);
@@ -119,13 +129,15 @@ async function scaleOut({ cluster, view }: Testbed): Promise<void> {
 }
 
 async function maintain({ cluster, view }: Testbed): Promise<void> {
-  const perform = async (verb: string, target: string) => {
+  const perform = async (verb: string, target: string, text?: string) => {
     await view.openAction(`${verb} ${target}`);
-    await view.confirm(verb);
+    await view.confirm(verb, text);
     await view.waitForSuccess(`${verb} ${target}`);
   };
   const findMasters = async () =>
-    (await cluster.brokerClient.cluster(cluster.name))?.nodes.filter(({ role }) => role === 'master') ?? [];
+    (await cluster.brokerClient.cluster(cluster.name))?.nodes.filter(
+      ({ role }) => role === 'master',
+    ) ?? [];
   await cluster.waitUntilHealthy();
   await view.show('Traffic');
   const dialog = await view.openAction(`Rebalance ${cluster.name}`);
@@ -137,7 +149,7 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
   await cluster.waitUntilHealthy();
   const [master] = await findMasters();
   assert.ok(master);
-  await perform('Fail over', master.address);
+  await perform('Fail over', master.address, master.address);
   assert.ok((await findMasters()).every(({ address }) => address !== master.address));
 
   await cluster.waitUntilHealthy();
@@ -160,7 +172,9 @@ async function checkViews({ view }: Testbed): Promise<void> {
 }
 
 async function restartBroker({ cluster, view }: Testbed): Promise<void> {
-  const failover = (await cluster.brokerClient.events()).events.find(({ kind }) => kind === 'failover');
+  const failover = (await cluster.brokerClient.events()).events.find(
+    ({ kind }) => kind === 'failover',
+  );
   assert.ok(failover);
   await view.show('Overview');
   await cluster.broker.kill();
@@ -202,11 +216,8 @@ async function useReadToken({ cluster, view }: Testbed): Promise<void> {
 async function recreate({ cluster, view }: Testbed): Promise<void> {
   await view.signIn(readFileSync(cluster.credentialFiles?.brokerToken ?? '', 'utf8').trim());
   await view.show('Overview');
-  const deletion = await view.openAction(`Delete cluster ${cluster.name}`);
-  await deletion.getByText('Data loss.').waitFor();
-  assert.ok(await deletion.getByRole('button', { name: 'Delete cluster' }).isDisabled());
-  await deletion.getByLabel('to confirm').fill(cluster.name);
-  await view.confirm('Delete cluster');
+  await view.openAction(`Delete cluster ${cluster.name}`);
+  await view.confirm('Delete cluster', cluster.name);
   await view.waitForSuccess('Delete cluster');
   await view.page.getByText('No clusters yet').waitFor();
   await view.assertAccessible();

@@ -33,7 +33,7 @@ export class ShopTraffic {
 
   /** Fills the cluster and starts the traffic. */
   static async start({ seeds, clientOptions }: LocalCluster): Promise<ShopTraffic> {
-    const redis = new Cluster(seeds, { redisOptions: clientOptions, enableAutoPipelining: true });
+    const redis = new Cluster(seeds, { redisOptions: clientOptions });
     // The scenarios kill hosts, and the client reconnects by itself.
     redis.on('error', () => {});
     for (const prefix of new Set(PREFIXES)) {
