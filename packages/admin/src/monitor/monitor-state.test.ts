@@ -114,6 +114,22 @@ it('polls the proxies whose roles have changed at once, except those that are do
   expect(driver.state.startRequiredPolls()).toEqual(['10.0.0.2:6001']);
 });
 
+it('raises no alarm during a role change, unless it takes three seconds', () => {
+  const driver = new Driver(createLayout(2));
+  const oldServers = driver.layout.proxies.map((proxy) => createReport(proxy).servers);
+  const proxies = driver.layout.proxies.map((proxy, index): Assignment => {
+    const role = index === 0 ? 'replica' : 'master';
+    return { ...proxy, nodes: proxy.nodes.map((node) => ({ ...node, role })) };
+  });
+  driver.change({ ...driver.layout, proxies });
+  driver.reply(driver.state.startRequiredPolls());
+  const isAlarmedAt = (time: number): boolean =>
+    driver
+      .round((index) => ({ servers: oldServers[index]! }), time)
+      .problems.some(({ severity }) => severity !== 'info');
+  expect([10_000, 12_999, 13_000].map(isAlarmedAt)).toEqual([false, false, true]);
+});
+
 it('gives coordinators one poll to deliver a new epoch', () => {
   const driver = new Driver(createLayout(2));
   driver.change(withEpoch(driver.layout, 6));

@@ -4,7 +4,7 @@ import { buildSnapshot } from '../status/build-snapshot.ts';
 import { describeUnreachableBroker } from '../status/control-plane.ts';
 import type { Assignment, Failures, Layout } from '../status/metadata.ts';
 import { NO_REPLY, type Observation } from '../status/observe.ts';
-import { groupBy } from '../status/problem.ts';
+import { groupBy, sortBySeverity, type Problem } from '../status/problem.ts';
 import { findProblems } from '../status/problems.ts';
 import {
   getRunningMigrations,
@@ -22,10 +22,16 @@ const POLL_BUDGET = 100;
 /** A proxy that had a problem is polled this many times as often as the others, within the budget. */
 const SUSPECT_WEIGHT = 10;
 
+/** Every role change passes through these states, so they have the severity `info` unless they last. */
+const ROLE_CHANGE_CODES = new Set(['MASTER_NOT_SERVING', 'WRONG_ROLE', 'REPLICA_OUT_OF_SYNC']);
+const ROLE_CHANGE_MS = 3000;
+
 interface ProxyState {
   assignment: Assignment;
   /** It has not been polled since it was registered, or since its cluster or its roles changed. */
   isOutdated: boolean;
+  /** The time of the first view since its roles last changed, or `null` until then. */
+  rolesChangedAt: number | null;
   isPolling: boolean;
   /** The round in which it was last polled, and its desired epoch at that time. */
   round: number;
@@ -125,10 +131,24 @@ export class MonitorState {
       snapshot,
       problems: [
         ...(brokerError === null ? [] : [describeUnreachableBroker(brokerError)]),
-        ...(snapshot === null ? [] : findProblems(snapshot)),
+        ...(snapshot === null ? [] : this.#findProblems(snapshot)),
       ],
       clusters: clusters ?? [],
     };
+  }
+
+  #findProblems(snapshot: Snapshot): Problem[] {
+    const changing = new Set<string>();
+    for (const proxy of this.#proxies.values()) {
+      proxy.rolesChangedAt ??= snapshot.time;
+      if (snapshot.time - proxy.rolesChangedAt >= ROLE_CHANGE_MS) continue;
+      for (const { address } of proxy.assignment.nodes) changing.add(address);
+    }
+    const adjust = (problem: Problem): Problem =>
+      ROLE_CHANGE_CODES.has(problem.code) && changing.has(problem.subject)
+        ? { ...problem, severity: 'info' }
+        : problem;
+    return sortBySeverity(findProblems(snapshot).map(adjust));
   }
 
   #startPolls(candidates: readonly ProxyState[]): NodeAddress[] {
@@ -186,6 +206,7 @@ function assign(proxy: ProxyState | undefined, assignment: Assignment): ProxySta
     return {
       assignment,
       isOutdated: true,
+      rolesChangedAt: -Infinity,
       isPolling: false,
       round: 0,
       epochAtPoll: assignment.desiredEpoch,
@@ -194,9 +215,11 @@ function assign(proxy: ProxyState | undefined, assignment: Assignment): ProxySta
       rates: null,
     };
   }
-  // Waiting for a proxy that is known to be down would only delay the news of its failover.
-  if (proxy.observation.epoch !== null && proxy.assignment !== assignment) {
-    proxy.isOutdated ||= describeRoles(proxy.assignment) !== describeRoles(assignment);
+  const { assignment: previous } = proxy;
+  if (previous !== assignment && describeRoles(previous) !== describeRoles(assignment)) {
+    proxy.rolesChangedAt = null;
+    // Waiting for a proxy that is known to be down would only delay the news of its failover.
+    proxy.isOutdated ||= proxy.observation.epoch !== null;
   }
   proxy.assignment = assignment;
   return proxy;

@@ -63,7 +63,10 @@ export interface MonitorView {
   readonly pollIntervalMs: number;
   /** `null` until the broker has responded once. */
   readonly snapshot: Snapshot | null;
-  /** The result of `findProblems`, plus `BROKER_UNREACHABLE` while `brokerError` is set. */
+  /**
+   * The result of `findProblems`, plus `BROKER_UNREACHABLE` while `brokerError` is set. The normal stages of a role change
+   * have the severity `info` for three seconds.
+   */
   readonly problems: readonly Problem[];
   readonly clusters: readonly ClusterView[];
 }
