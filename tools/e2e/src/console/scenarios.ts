@@ -162,8 +162,10 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
   await cluster.brokerClient.balanceCluster(cluster.name);
 }
 
-async function checkViews({ view }: Testbed): Promise<void> {
+async function checkViews({ cluster, view }: Testbed): Promise<void> {
+  await cluster.waitUntilHealthy();
   await waitUntilAllRight(view);
+  await view.page.getByRole('region', { name: 'Problems' }).waitFor({ state: 'detached' });
   for (const name of VIEWS) {
     await view.show(name);
     if (['Overview', 'Traffic', 'Keys'].includes(name)) await view.capture(name.toLowerCase());
