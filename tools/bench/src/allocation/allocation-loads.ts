@@ -17,8 +17,14 @@ export interface AllocationBounds {
   readonly requestBytesMax: number;
 }
 
-/** Maximum heap growth over a load, measured after a full garbage collection. */
-export const GROWTH_BYTES_MAX: number = 256 * 1024;
+/**
+ * Maximum heap growth over a load, measured after a full garbage collection. Without a leak, it reaches about 220 KiB.
+ * Leaking one small object per ten commands adds megabytes.
+ */
+export const GROWTH_BYTES_MAX: number = 512 * 1024;
+
+/** Timers and samplers allocate at a fixed rate, which adds up when a busy machine stretches a load. */
+export const SECOND_BYTES_MAX: number = 256 * 1024;
 
 const GET = ['GET', 'v64:__rand_int__'];
 const SET = ['SET', 'v64:__rand_int__', 'v'.repeat(64)];

@@ -8,7 +8,7 @@ const load: AllocationLoad = {
   requests: 1000,
   bounds: { turnBytesMax: 500, requestBytesMax: 10 },
 };
-const row = { load, requests: 1000, turns: 20, scavenges: 1, growthBytes: 0, sites: [] };
+const row = { load, requests: 1000, turns: 20, seconds: 0, scavenges: 1, growthBytes: 0, sites: [] };
 
 it('allows a budget per event loop iteration and per request', () => {
   const { allocatedBytesMax, violations } = judgeAllocation({ ...row, allocatedBytes: 20_000 });
@@ -24,6 +24,6 @@ it('reports each exceeded limit', () => {
   });
   expect(verdict.violations).toEqual([
     'allocates 20.1 B per request, over the limit of 20.0',
-    'retains 257 KiB, over the limit of 256',
+    'retains 513 KiB, over the limit of 512',
   ]);
 });

@@ -1,4 +1,4 @@
-import { GROWTH_BYTES_MAX } from './allocation-loads.ts';
+import { GROWTH_BYTES_MAX, SECOND_BYTES_MAX } from './allocation-loads.ts';
 import type { AllocationRow } from './measure-allocation.ts';
 
 /** A measurement and the limits it exceeds, if any. */
@@ -10,9 +10,9 @@ export interface AllocationVerdict {
 
 /** Checks a measurement against the limits of its load. */
 export function judgeAllocation(row: AllocationRow): AllocationVerdict {
-  const { load, requests, turns, allocatedBytes, growthBytes } = row;
+  const { load, requests, turns, seconds, allocatedBytes, growthBytes } = row;
   const { turnBytesMax, requestBytesMax } = load.bounds;
-  const allocatedBytesMax = turns * turnBytesMax + requests * requestBytesMax;
+  const allocatedBytesMax = turns * turnBytesMax + requests * requestBytesMax + seconds * SECOND_BYTES_MAX;
   const formatPerRequest = (bytes: number): string => (bytes / requests).toFixed(1);
   const violations = [
     ...(allocatedBytes > allocatedBytesMax

@@ -14,6 +14,7 @@ export interface AllocationRow {
   readonly allocatedBytes: number;
   /** Iterations of the proxy's event loop. */
   readonly turns: number;
+  readonly seconds: number;
   readonly scavenges: number;
   /** Growth of heap and external memory between two full garbage collections. */
   readonly growthBytes: number;
@@ -94,13 +95,16 @@ async function measureLoad(
   const requests = Math.ceil(load.requests * share);
   const short = await count(load, SHORT_REQUESTS, target);
   const before = await queryHeap(target.process, 'collect');
+  const startedAt = performance.now();
   const long = await count(load, requests, target);
+  const seconds = (performance.now() - startedAt) / 1000;
   const after = await queryHeap(target.process, 'collect');
   return {
     load,
     requests,
     allocatedBytes: Math.max(0, long.allocatedBytes - short.allocatedBytes),
     turns: Math.max(0, long.turns - short.turns),
+    seconds,
     scavenges: long.scavenges,
     growthBytes: after.heapBytes + after.externalBytes - before.heapBytes - before.externalBytes,
     sites: hasSites ? await sampleSites(load, target) : [],
