@@ -25,6 +25,8 @@ test('merges the responses of several loops', () => {
     counts: [3, 5],
     slow: [],
     denied: [],
+    traffic: [],
+    sampledKeys: [],
     latency: [],
   });
 });

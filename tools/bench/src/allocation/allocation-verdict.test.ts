@@ -8,7 +8,15 @@ const load: AllocationLoad = {
   requests: 1000,
   bounds: { turnBytesMax: 500, requestBytesMax: 10 },
 };
-const row = { load, requests: 1000, turns: 20, seconds: 0, scavenges: 1, growthBytes: 0, sites: [] };
+const row = {
+  load,
+  requests: 1000,
+  turns: 20,
+  seconds: 0,
+  scavenges: 1,
+  growthBytes: 0,
+  sites: [],
+};
 
 it('allows a budget per event loop iteration and per request', () => {
   const { allocatedBytesMax, violations } = judgeAllocation({ ...row, allocatedBytes: 20_000 });

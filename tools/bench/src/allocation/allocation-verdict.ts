@@ -12,7 +12,8 @@ export interface AllocationVerdict {
 export function judgeAllocation(row: AllocationRow): AllocationVerdict {
   const { load, requests, turns, seconds, allocatedBytes, growthBytes } = row;
   const { turnBytesMax, requestBytesMax } = load.bounds;
-  const allocatedBytesMax = turns * turnBytesMax + requests * requestBytesMax + seconds * SECOND_BYTES_MAX;
+  const allocatedBytesMax =
+    turns * turnBytesMax + requests * requestBytesMax + seconds * SECOND_BYTES_MAX;
   const formatPerRequest = (bytes: number): string => (bytes / requests).toFixed(1);
   const violations = [
     ...(allocatedBytes > allocatedBytesMax
