@@ -62,6 +62,15 @@ test('serves the slots from a restarted source while the destination is full', a
   expect(getReplyValue(await fixture.query(0, 'STRLEN', KEY))).toBe(1000);
 });
 
+test('reports a destination that is full before the transfer starts', async () => {
+  await limit(1, 'noeviction', '1');
+  await fixture.sendMetadata(['0-8191', null], [MOVE]);
+  await pollUntil(async () => /problem=.*OOM/.test(await fetchMigrations()));
+  expect(await fetchMigrations()).toContain('phase=preparing');
+  await limit(1, 'noeviction', '0');
+  await pollUntil(isFinished);
+});
+
 test('deletes a transfer that filled the destination and waits for more memory before retrying', async () => {
   await limit(1, 'noeviction', '8mb');
   await fixture.sendMetadata(['0-8191', null], [MOVE]);

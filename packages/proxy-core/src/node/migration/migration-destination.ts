@@ -20,8 +20,8 @@ import type { RecordStore } from './record-store.ts';
 /** The requests that a source sends to the destination. */
 export type MigrationVerb = 'claim' | 'prepare' | 'take';
 
-/** A reply to the source. See `PeerStatus`. */
-export type MigrationReply = 'FREE' | 'TAKEN' | `READY ${string}` | 'PENDING';
+/** A reply to the source. See `PeerStatus`. `PENDING` can be followed by the reason. */
+export type MigrationReply = 'FREE' | 'TAKEN' | `READY ${string}` | `PENDING${string}`;
 
 interface Prepared {
   /** The source's name for this attempt. */
@@ -62,6 +62,8 @@ export class MigrationDestination {
   readonly #witness: string;
   /** The latest attempt for which the server is prepared or being prepared. */
   #prepared: Prepared | null = null;
+  /** Why the server cannot be prepared. The source reports it, because it lists the migration. */
+  #blocker: string | null = null;
   /** True if a transfer may have written to the server. */
   #hasWrittenWitness = false;
   #cancelTimer: CancelTimer = () => undefined;
@@ -115,7 +117,10 @@ export class MigrationDestination {
     // The server may have lost its data, in which case only its replica knows who owns the slots.
     if (this.#context.getRunId(meta.dstNodeAddress) === null) return 'PENDING';
     if (!this.#context.isServing(meta.dstNodeAddress)) return 'PENDING';
-    if (verb === 'prepare') return this.#prepare(arg);
+    if (verb === 'prepare') {
+      const reply = await this.#prepare(arg);
+      return reply === 'PENDING' && this.#blocker !== null ? `PENDING ${this.#blocker}` : reply;
+    }
     if (verb === 'claim') this.#prepared = null;
     const edit =
       verb === 'claim'
@@ -225,7 +230,7 @@ export class MigrationDestination {
     if (!areTransfersEnded || this.#isStopped) return false;
     const memory = await this.#store.memory();
     if (!memory.ok) {
-      this.#context.reportStall(this.end, memory.message);
+      this.#reportBlocker(memory);
       return false;
     }
     const { used, max } = memory.value;
@@ -236,7 +241,8 @@ export class MigrationDestination {
         ? null
         : withRecordEntry(record, { ranges, state: 'staged', attempt: prepared.ticket, run }),
     );
-    if (!staged.ok) this.#context.reportStall(this.end, staged.message);
+    if (staged.ok) this.#blocker = null;
+    else this.#reportBlocker(staged);
     const isStaged = staged.ok && findEntry(staged.value, ranges)?.state === 'staged';
     if (!isStaged || this.#isStopped) return false;
     const isNeeded = (): boolean => !this.#isStopped && this.#prepared === prepared;
@@ -269,11 +275,18 @@ export class MigrationDestination {
     while (isNeeded()) {
       const written = await this.#store.writeWitness(this.#witness);
       this.#hasWrittenWitness ||= written.ok;
+      if (written.ok) this.#blocker = null;
       if (written.ok || written.code !== 'REFUSED') return written.ok;
-      this.#context.reportStall(this.end, written.message);
+      this.#reportBlocker(written);
       await pause(this.#context, RETRY_MS);
     }
     return false;
+  }
+
+  #reportBlocker({ code, message }: { readonly code: string; readonly message: string }): void {
+    // A server that does not reply is reported as a problem of its own.
+    this.#blocker = code === 'REFUSED' ? message : null;
+    this.#context.reportStall(this.end, message);
   }
 
   #becomeOwner(): void {

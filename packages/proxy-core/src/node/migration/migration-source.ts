@@ -262,8 +262,8 @@ export class MigrationSource {
   async #call(verb: MigrationVerb): Promise<void> {
     const stateAtCall = this.#state;
     const isRecorded = verb !== 'prepare' || (await this.#recordHandover());
-    const { status, ticket, error } = isRecorded ? await this.#request(verb) : PENDING;
-    if (error !== '') this.#context.reportStall(this.end, `destination proxy: ${error}`);
+    const { status, ticket, problem } = isRecorded ? await this.#request(verb) : PENDING;
+    if (problem !== '') this.#context.reportStall(this.end, problem);
     const isAwaited =
       this.#state.phase === stateAtCall.phase && this.#state.attempt === stateAtCall.attempt;
     // The state has changed in the meantime, so this reply is stale.
@@ -400,21 +400,24 @@ interface PeerReply {
   readonly status: PeerStatus;
   /** The ticket if the attempt is ready, otherwise empty. */
   readonly ticket: string;
-  /** The error reply of a proxy that cannot accept slots, otherwise empty. */
-  readonly error: string;
+  /** Why the destination cannot accept the slots, otherwise empty. */
+  readonly problem: string;
 }
 
-const NOTHING = { ticket: '', error: '' } as const;
+const NOTHING = { ticket: '', problem: '' } as const;
 const NO_REPLY: PeerReply = { ...NOTHING, status: 'no-reply' };
 const PENDING: PeerReply = { ...NOTHING, status: 'pending' };
 
 function parsePeerReply(reply: RespValue): PeerReply {
   if (reply.type === 'error') {
     const isPending = reply.value.startsWith('NOT_READY_FOR_SWITCHING');
-    return isPending ? PENDING : { status: 'unsupported', ticket: '', error: reply.value };
+    const problem = `destination proxy: ${reply.value}`;
+    return isPending ? PENDING : { status: 'unsupported', ticket: '', problem };
   }
-  const [status, ticket = ''] = reply.type === 'simple' ? reply.value.split(' ') : [];
-  if (status === 'READY' && ticket !== '') return { status: 'ready', ticket, error: '' };
+  const [status, ...args] = reply.type === 'simple' ? reply.value.split(' ') : [];
+  const [ticket = ''] = args;
+  if (status === 'READY' && ticket !== '') return { status: 'ready', ticket, problem: '' };
+  if (status === 'PENDING') return { ...PENDING, problem: args.join(' ') };
   if (status === 'FREE') return { ...NOTHING, status: 'free' };
   return status === 'TAKEN' ? { ...NOTHING, status: 'taken' } : PENDING;
 }
