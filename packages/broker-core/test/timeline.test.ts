@@ -101,6 +101,20 @@ test('records a blocked failover once, and then its end', async () => {
   expect(await scrape(running)).not.toContain('cluster="demo"');
 });
 
+test('records that a master has restarted, even if its replica stays in sync', async () => {
+  const running = await startBroker();
+  const { broker, client } = running;
+  await addProxies(client, 2);
+  await client.createCluster(DEMO, 4);
+  await syncShards(running, 'expand');
+  const next = await follow(client);
+  const [shard] = broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
+  await client.syncShards([{ ...buildSyncRequest(shard!, 'expand'), masterRunId: 'f'.repeat(40) }]);
+  expect(await next()).toMatchObject([
+    { kind: 'master-restarted', severity: 'critical', proxy: shard?.masterProxy },
+  ]);
+});
+
 test('records one event per operation on a large cluster', async () => {
   const running = await startBroker();
   const { client } = running;

@@ -7,6 +7,7 @@ export const TIMELINE_EVENT_KINDS = [
   'failover',
   'failover-blocked',
   'failover-unblocked',
+  'master-restarted',
   'replica-out-of-sync',
   'replica-in-sync',
   'proxy-added',

@@ -12,7 +12,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
 import type { ShardEvent, StoreCommand, StoreEvent, StoreStep } from '../core/state/command.ts';
 import { findMember, isMigrating, type StoreState } from '../core/state/model.ts';
-import { listMasterShards } from '../core/state/shard.ts';
+import { listMasterShards, type Shard } from '../core/state/shard.ts';
 import { getLastEventId } from '../core/state/timeline.ts';
 import { isStandbyPush, type Origin } from './mutation.ts';
 
@@ -46,7 +46,9 @@ export function describeChange(change: PendingChange, nowMs: number): TimelineEv
   const { command, before, step } = change;
   // A standby broker gets the primary's events with each push.
   if (step.state === before || isStandbyPush(command)) return [];
-  const drafts = step.events.flatMap((event) => describeEvent(event, change) ?? []);
+  const drafts = step.events
+    .flatMap((event) => [describeRestart(event, change), describeEvent(event, change)])
+    .filter((draft) => draft !== null);
   if (command.kind !== 'restore') {
     drafts.push(...describeReports(change), ...describeBlockedFailovers(change));
   }
@@ -114,8 +116,7 @@ function describeShardEvent(
       : (['warning', `Failover ${promotion}.`] as const);
     return { kind: 'failover', severity, cluster, proxy, message };
   }
-  const member = findMember(before, proxy);
-  const shard = member && listMasterShards(member).find((each) => each.master === master);
+  const shard = findShard(before, proxy, master);
   const previous = shard?.sync.state;
   // Masters also report their first state, and renew a record without changing it.
   const isChanged =
@@ -123,11 +124,31 @@ function describeShardEvent(
       ? previous === 'out-of-sync'
       : previous === 'in-sync' || previous === 'promoting';
   if (!isChanged) return null;
-  const subject = `Replica ${replica} of master ${master} in cluster ${cluster}`;
+  const subject =
+    previous === 'promoting'
+      ? `Former master ${replica}, now the replica of ${master} in cluster ${cluster},`
+      : `Replica ${replica} of master ${master} in cluster ${cluster}`;
   const base = { kind, cluster, proxy: shard?.replicaProxy ?? proxy, actor: null };
   return kind === 'replica-in-sync'
     ? { ...base, message: `${subject} is in sync.` }
     : { ...base, severity: 'warning', message: `${subject} is out of sync.` };
+}
+
+// A restarted master reports its new run ID unless an intact replica takes over.
+function describeRestart(event: StoreEvent, { before, step }: PendingChange): Draft | null {
+  if (event.kind !== 'replica-in-sync' && event.kind !== 'replica-out-of-sync') return null;
+  const { name: cluster, address: proxy, master } = event;
+  const [previous = null, current] = [before, step.state].map(
+    (state) => findShard(state, proxy, master)?.sync.masterRunId,
+  );
+  if (previous === null || previous === current) return null;
+  const message = `Master ${master} in cluster ${cluster} has restarted, and writes that were not saved to disk may have been lost.`;
+  return { kind: 'master-restarted', severity: 'critical', cluster, proxy, message, actor: null };
+}
+
+function findShard(state: StoreState, proxy: NodeAddress, master: NodeAddress): Shard | undefined {
+  const member = findMember(state, proxy);
+  return member ? listMasterShards(member).find((each) => each.master === master) : undefined;
 }
 
 function describeProxyEvent(
