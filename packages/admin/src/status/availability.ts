@@ -18,6 +18,11 @@ interface Conditions {
   readonly hasSpare: boolean;
 }
 
+interface ClusterConditions extends Conditions {
+  /** The cluster's Redis servers that do not reply. */
+  readonly down: ReadonlySet<string | null>;
+}
+
 const ADD_SPARE = 'add a spare with "undermoon proxy add <address> --redis <servers>"';
 const CHECK_COORDINATOR = 'If this lasts, check that a coordinator can reach the proxy';
 
@@ -29,13 +34,16 @@ export function findAvailabilityProblems(
 ): Problem[] {
   const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
   const blocked = snapshot.blocked.filter((failover) => failover.cluster === cluster);
+  const down = new Set(
+    proxies.flatMap(({ nodes }) => nodes.filter(isUnresponsive).map(({ address }) => address)),
+  );
   const problems = [
     ...findSlotProblems(proxies, cluster),
     ...blocked.map(describeBlockedFailover),
     ...proxies.flatMap((proxy) => {
       const isBlocked = blocked.some(({ address }) => address === proxy.address);
       const canFailOver = conditions.canFailOver && !isBlocked;
-      return findProxyProblems(proxy, { ...conditions, canFailOver });
+      return findProxyProblems(proxy, { ...conditions, canFailOver, down });
     }),
   ];
   return problems.map((problem) => ({ ...problem, cluster }));
@@ -43,9 +51,14 @@ export function findAvailabilityProblems(
 
 /** Explains what a failed proxy needs before it is used again. */
 export function findFailedProxyProblem({ address, cluster, epoch, nodes }: ProxyStatus): Problem {
+  const masters = nodes.flatMap((node) =>
+    findReplicationProblem(node) === null ? [] : (node.peer ?? []),
+  );
+  const exposed = masters.length > 0 ? `, which leaves ${masters.join(' and ')} without a replica` : '';
+  const impact = cluster === null ? ', and no cluster uses it' : exposed;
   const create = (fix: string, remediation: string | null = null): Problem =>
     createProblem('PROXY_FAILED', 'warning', address, {
-      message: `proxy ${address} is marked as failed`,
+      message: `proxy ${address} is marked as failed${impact}`,
       remediation,
       fix,
     });
@@ -85,16 +98,16 @@ function describeBlockedFailover(failover: BlockedFailover): Problem {
   // Forcing cannot restore service while the replica or its proxy is down.
   const isReplicaUnavailable = reason === 'PARTNER_DOWN' || reason === 'REPLICA_DOWN';
   const advice = isReplicaUnavailable
-    ? `Bring back ${node} or its replica, together with its proxy. As a last resort,`
+    ? `Bring back ${node} or its replica, with its data and its proxy. As a last resort,`
     : `Bring ${node} and its proxy back if they still have the data. Otherwise`;
   return createProblem('FAILOVER_BLOCKED', 'critical', node, {
-    message: `failover of master ${node} blocked since ${time} (${reason}): ${message}`,
+    message: `the slots of master ${node} are unavailable, and its failover has been blocked since ${time} (${reason}): ${message}`,
     remediation: 'The failover is retried, and proceeds as soon as it would lose no data',
     fix: `${advice} run "${command}", which loses ${loss}`,
   });
 }
 
-function findProxyProblems(proxy: ProxyStatus, conditions: Conditions): Problem[] {
+function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): Problem[] {
   const { address, epoch, desiredEpoch } = proxy;
   const label = `proxy ${address}`;
   if (proxy.isFailed) return [findFailedProxyProblem(proxy)];
@@ -105,7 +118,7 @@ function findProxyProblems(proxy: ProxyStatus, conditions: Conditions): Problem[
     return [
       createProblem('PROXY_UNREACHABLE', hasSlots ? 'critical' : 'warning', address, {
         message: `${label} is unreachable`,
-        ...adviseOnOutage(proxy, hasSlots, conditions),
+        ...adviseOnOutage(proxy, proxy.nodes, conditions),
       }),
     ];
   }
@@ -157,14 +170,25 @@ function findAccessProblem(
   return createProblem('AUTH_REQUIRED', 'warning', address, { message, fix: `Set ${variable}` });
 }
 
+/** `lost` is the servers of the proxy that are unavailable. */
 function adviseOnOutage(
-  { isReported, isDrained }: ProxyStatus,
-  hasSlots: boolean,
-  { canFailOver, hasSpare }: Conditions,
+  { isReported, isDrained, nodes }: ProxyStatus,
+  lost: readonly NodeStatus[],
+  { canFailOver, hasSpare, down }: ClusterConditions,
 ): Pick<Problem, 'remediation' | 'fix'> {
-  const fix = `Start it, or restore connectivity${hasSpare || isDrained ? '' : `. If it is gone for good, ${ADD_SPARE}`}`;
-  if (!canFailOver || (!hasSlots && (isDrained || !hasSpare))) return { remediation: null, fix };
-  const action = hasSlots ? 'fail over to the replica' : 'replace the proxy with a spare';
+  const start = 'Start it, or restore connectivity';
+  const peers = lost.map(({ peer }) => peer);
+  // A spare would come up empty, so it does not help a shard that has lost both servers.
+  if (peers.every((peer) => down.has(peer))) return { remediation: null, fix: start };
+  const isMasterLost = lost.some(({ role }) => role === 'master');
+  if (!isMasterLost && nodes.some(({ role }) => role === 'master')) {
+    // A proxy is replaced only once it has no masters.
+    const remediation = `Its master ${peers.join()} continues without a replica, and cannot be failed over`;
+    return { remediation: canFailOver ? remediation : null, fix: start };
+  }
+  const fix = hasSpare || isDrained ? start : `${start}. If it is gone for good, ${ADD_SPARE}`;
+  if (!canFailOver || (!isMasterLost && (isDrained || !hasSpare))) return { remediation: null, fix };
+  const action = isMasterLost ? 'fail over to the replica' : 'replace the proxy with a spare';
   const remediation = isReported
     ? `Coordinators have confirmed the failure, and ${action} if that loses no data`
     : `If coordinators confirm the failure, they ${action}`;
@@ -174,7 +198,7 @@ function adviseOnOutage(
 function findServerProblem(
   proxy: ProxyStatus,
   node: NodeStatus,
-  conditions: Conditions,
+  conditions: ClusterConditions,
 ): Problem | null {
   const { address, role, peer, replication } = node;
   const label = `Redis server ${address}`;
@@ -185,7 +209,7 @@ function findServerProblem(
   const severity = node.slotCount > 0 ? 'critical' : 'warning';
   if (replication === null) {
     const code = role === 'master' ? 'MASTER_UNREACHABLE' : 'REPLICA_UNREACHABLE';
-    const advice = adviseOnOutage(proxy, node.slotCount > 0, conditions);
+    const advice = adviseOnOutage(proxy, [node], conditions);
     return createProblem(code, severity, address, { message, ...advice });
   }
   if (replication.role !== role || replication.masterAddress !== peer) {
@@ -195,11 +219,13 @@ function findServerProblem(
       fix: `If this lasts, look for the reason in the log of proxy ${proxy.address}`,
     });
   }
-  return createProblem('REPLICA_OUT_OF_SYNC', 'warning', address, {
-    message,
-    remediation: 'It is synchronizing with its master',
-    fix: `If this lasts, check its log, and that it can connect and log in to ${peer}`,
-  });
+  const advice = conditions.down.has(peer)
+    ? { fix: `Bring back its master ${peer}. Do not restart the replica: it may have the only copy of the data` }
+    : {
+        remediation: 'It is synchronizing with its master',
+        fix: `If this lasts, check its log, and that it can connect and log in to ${peer}`,
+      };
+  return createProblem('REPLICA_OUT_OF_SYNC', 'warning', address, { message, ...advice });
 }
 
 function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | null {

@@ -135,6 +135,8 @@ describe('findProblems', () => {
     const [warning] = findProblems(withProxy(0, {}, 0, { mode: 'unmanaged' }));
     expect(warning?.code).toBe('NO_LEASES');
     expect(warning?.message).toContain('proxy h:1, so a network partition');
+    const joining = withProxy(0, { epoch: 4 }, 0, { mode: 'unmanaged' });
+    expect(findProblems(joining)).toMatchObject([{ code: 'PROXY_BEHIND' }]);
   });
 
   it.each([
@@ -184,6 +186,40 @@ describe('findProblems', () => {
       { code: 'BROKER_NOT_READY' },
       { code: 'PROXY_UNREACHABLE', remediation: null },
     ]);
+  });
+
+  it('promises a spare only for a proxy without masters', () => {
+    expect(findProblems(withProxy(0, {}, 1, { replication: null }))[0]?.remediation).toBe(
+      'Its master h:21 continues without a replica, and cannot be failed over',
+    );
+    const { proxies, ...rest } = failedOver();
+    const [, masters, replicas] = proxies;
+    const spare = { ...healthyCluster().proxies[2]!, address: address('h:4') };
+    const nodes = [{ ...replicas!.nodes[0]!, replication: null }, replicas!.nodes[1]!];
+    const snapshot = { ...rest, proxies: [masters!, { ...replicas!, nodes }, spare] };
+    expect(findProblems(snapshot)[0]?.remediation).toContain('replace the proxy with a spare');
+  });
+
+  it('promises nothing that needs a server that is down', () => {
+    const withMasterDown = (replica: Partial<NodeStatus>): Snapshot => {
+      const snapshot = withProxy(1, {}, 1, replica);
+      const [first] = withProxy(0, {}, 0, { replication: null }).proxies;
+      return { ...snapshot, proxies: snapshot.proxies.with(0, first!) };
+    };
+    expect(findProblems(withMasterDown({ replication: null }))).toMatchObject([
+      { code: 'MASTER_UNREACHABLE', remediation: null },
+      { code: 'REPLICA_UNREACHABLE', remediation: null },
+    ]);
+    expect(findProblems(withMasterDown({ isOutOfSync: true }))[1]).toMatchObject({
+      code: 'REPLICA_OUT_OF_SYNC',
+      remediation: null,
+    });
+  });
+
+  it('says whether a failed proxy leaves masters without a replica', () => {
+    expect(findProblems(failedOver())[0]?.message).toMatch(/failed, and no cluster uses it$/);
+    const member = withProxy(0, { isFailed: true }, 1, { replication: null });
+    expect(findProblems(member)[0]?.message).toMatch(/which leaves h:21 without a replica$/);
   });
 
   it('warns before a master is full, unless it evicts keys', () => {
@@ -249,7 +285,7 @@ describe('findProblems', () => {
       since: 1_700_000_000,
     } as const;
     expect(describeAll({ ...withProxy(0, { epoch: null }), blocked: [blocked] })).toEqual([
-      'critical FAILOVER_BLOCKED: failover of master h:11 blocked since 2023-11-14T22:13:20Z (REPLICA_OUT_OF_SYNC): ' +
+      'critical FAILOVER_BLOCKED: the slots of master h:11 are unavailable, and its failover has been blocked since 2023-11-14T22:13:20Z (REPLICA_OUT_OF_SYNC): ' +
         'the replica h:22 is not in sync with h:11. The failover is retried, and proceeds as soon as it would lose no data. ' +
         'Bring h:11 and its proxy back if they still have the data. ' +
         'Otherwise run "undermoon proxy failover h:1 --force", which loses the writes since noon',

@@ -20,7 +20,11 @@ export function findRedundancyWarnings(snapshot: Snapshot): Problem[] {
 
 /** Warns about proxies that use no leases, whose shards can suffer split brain in a network partition. */
 export function findLeaseWarnings({ proxies }: Snapshot): Problem[] {
-  const unmanaged = proxies.filter(({ nodes }) => nodes.some(({ mode }) => mode === 'unmanaged'));
+  // A spare that has just joined a cluster uses no leases until it has received its roles.
+  const unmanaged = proxies.filter(
+    ({ epoch, desiredEpoch, nodes }) =>
+      (epoch ?? 0) >= desiredEpoch && nodes.some(({ mode }) => mode === 'unmanaged'),
+  );
   if (unmanaged[0] === undefined) return [];
   return [
     createProblem('NO_LEASES', 'warning', unmanaged[0].address, {
