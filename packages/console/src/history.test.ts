@@ -14,7 +14,7 @@ function createCluster(...shards: readonly (readonly [string, string, number])[]
   });
   return {
     traffic: toTraffic(shards.reduce((sum, [, , ops]) => sum + ops, 0)),
-    memoryBytes: 0,
+    memoryBytes: null,
     shards: shards.map(([master, replica, ops], index) => ({
       number: index + 1,
       master: { address: master, memoryBytes: null },

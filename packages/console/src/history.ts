@@ -81,7 +81,7 @@ export class ClusterHistory {
       for (const ring of rings) ring.write(track, sample);
     };
     for (const ring of rings) ring.advance(time);
-    write(this.#total, cluster.traffic, cluster.memoryBytes || null);
+    write(this.#total, cluster.traffic, cluster.memoryBytes);
     const previous = this.#tracks;
     this.#tracks = new Map();
     this.#shards = cluster.shards.map(({ number, master, replica, traffic }) => {

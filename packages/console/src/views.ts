@@ -191,7 +191,6 @@ function listOwners({ monitored }: ClusterFrame): Api.SlotHeat['owners'] {
 function summarize(frame: Frame, cluster: ClusterFrame): Api.ClusterSummary {
   const { name, shards, traffic, keyCount, memoryBytes } = cluster.monitored;
   const nodeCount = shards.reduce((sum, { replica }) => sum + (replica === null ? 1 : 2), 0);
-  const isKnown = shards.some(({ master }) => master.memoryBytes !== null);
   const limit = shards.reduce((sum, { master }) => sum + (master.maxMemoryBytes ?? NaN), 0);
   return {
     name,
@@ -201,8 +200,8 @@ function summarize(frame: Frame, cluster: ClusterFrame): Api.ClusterSummary {
     proxyCount: nodeCount / 2,
     migration: cluster.migration?.summary ?? null,
     sparkline: cluster.history.readSparkline(),
-    keys: isKnown ? keyCount : null,
-    memoryBytes: isKnown ? memoryBytes : null,
+    keys: keyCount,
+    memoryBytes,
     maxMemoryBytes: round(limit),
     ...toTraffic(traffic),
   };

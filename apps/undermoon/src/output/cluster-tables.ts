@@ -61,11 +61,10 @@ export type ShardColumn =
 /** Formats the totals of a cluster in one line. */
 export function formatTotals(cluster: ClusterSummary): string {
   const { shards, keyCount, memoryBytes, clientCount, traffic } = cluster;
-  const isKnown = shards.some(({ master }) => master.keyCount !== null);
   return [
     formatAmount(shards.length, 'shard'),
-    isKnown && `${formatAmount(keyCount, 'key')}, ${formatBytes(memoryBytes)}`,
-    isKnown && formatAmount(clientCount, 'connection'),
+    keyCount !== null && `${formatAmount(keyCount, 'key')}, ${formatBytes(memoryBytes)}`,
+    clientCount > 0 && formatAmount(clientCount, 'connection'),
     traffic !== null && `${formatCount(traffic.opsPerSecond)} ops/s`,
     (traffic?.errorsPerSecond ?? 0) > 0 && `${formatCount(traffic?.errorsPerSecond)} errors/s`,
     (traffic?.p99Ms ?? null) !== null && `p99 ${formatDuration(traffic?.p99Ms)}`,

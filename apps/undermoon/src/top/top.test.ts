@@ -36,7 +36,7 @@ const CLUSTER = {
   name: 'demo',
   keyCount: 0,
   memoryBytes: 0,
-  clientCount: 0,
+  clientCount: 20,
   traffic: null,
   shards: Array.from({ length: 50 }, (_, index) => createShard(index + 1, index === 6)),
   migrations: [
@@ -77,7 +77,7 @@ it('fits a small screen, with the degraded shard before the busiest', () => {
     'warning a replica is unreachable',
     ' fix: Start it',
     '',
-    'demo: 50 shards, 0 keys, 0 B, 0 connections',
+    'demo: 50 shards, 0 keys, 0 B, 20 connections',
     'SHARD MASTER OPS/S ERR/S P50 P99 KEYS MEMORY LAG',
     '7 10.100.100.7:7001 7,000 0 0.25 ms 12 ms 123,456 1.5 GiB 75% down',
     ...[50, 49, 48, 47, 46].map(

@@ -26,9 +26,14 @@ export function summarizeCluster(
   return {
     name,
     traffic: toTraffic(proxies.map(({ address }) => getRates(address)?.clients)),
-    memoryBytes: sum(masters.map(({ memoryBytes }) => memoryBytes)),
-    keyCount: sum(masters.map(({ keyCount }) => keyCount)),
+    memoryBytes: sumIfKnown(masters.map(({ memoryBytes }) => memoryBytes)),
+    keyCount: sumIfKnown(masters.map(({ keyCount }) => keyCount)),
     clientCount: sum(proxies.map(({ clientCount }) => clientCount)),
     shards: shards.toSorted((a, b) => a.number - b.number),
   };
+}
+
+// A partial total would look like data loss while a master is down.
+function sumIfKnown(values: readonly (number | null)[]): number | null {
+  return values.includes(null) ? null : sum(values);
 }

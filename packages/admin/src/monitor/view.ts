@@ -36,14 +36,14 @@ export interface MigrationView extends RunningMigration {
   readonly secondsLeft: number | null;
 }
 
-/** The load and the shards of one cluster. Totals leave out servers that do not report. */
+/** The load and the shards of one cluster. Traffic and connections leave out proxies that do not report. */
 export interface ClusterSummary {
   readonly name: ClusterName;
   /** The commands from clients; `null` until a proxy has reported twice. Redirects and NOSCRIPT are not errors. */
   readonly traffic: Traffic | null;
-  /** The total of the masters, like `keyCount`. */
-  readonly memoryBytes: number;
-  readonly keyCount: number;
+  /** The total of the masters, like `keyCount`; `null` unless all of them report. */
+  readonly memoryBytes: number | null;
+  readonly keyCount: number | null;
   readonly clientCount: number;
   readonly shards: readonly ShardView[];
 }

@@ -182,6 +182,8 @@ function Totals({ overview: { clusters, proxies } }: { overview: Overview }) {
   const list = (field: 'opsPerSecond' | 'errorsPerSecond' | 'p99Ms' | 'memoryBytes' | 'keys') =>
     clusters.flatMap((cluster) => cluster[field] ?? []);
   const sum = (values: number[]) => (values.length > 0 ? values.reduce((a, b) => a + b) : null);
+  // A partial total would look like data loss.
+  const sumIfKnown = (values: number[]) => (values.length === clusters.length ? sum(values) : null);
   const latencies = list('p99Ms');
   return (
     <dl class="stats">
@@ -194,8 +196,8 @@ function Totals({ overview: { clusters, proxies } }: { overview: Overview }) {
       >
         {clusters.length > 1 ? 'p99 of the slowest cluster' : '99th percentile'}
       </Stat>
-      <Stat label="Memory" value={formatBytes(sum(list('memoryBytes')))}>
-        {formatCount(sum(list('keys')))} keys
+      <Stat label="Memory" value={formatBytes(sumIfKnown(list('memoryBytes')))}>
+        {formatCount(sumIfKnown(list('keys')))} keys
       </Stat>
       <Stat
         label="Healthy proxies"
