@@ -100,7 +100,8 @@ function Shell({ session }: { session: Session }) {
 function describeStaleness({ data, error }: Polled<Overview>): string | null {
   if (data === null) return null;
   const shown = `This data is from ${formatTime(data.time)}.`;
-  if (error !== null) return `Disconnected. ${error} ${shown} Reconnecting…`;
+  const impact = 'Without a broker, clusters keep serving but cannot fail over.';
+  if (error !== null) return `Disconnected. ${error} ${impact} ${shown} Reconnecting…`;
   const isOld = getServerTime() - data.time > STALE_AFTER_MS;
   return isOld ? `The broker has not collected new data. ${shown}` : null;
 }

@@ -41,7 +41,7 @@ export async function printStatusWithoutBroker(
   };
   if (seeds.length === 0) {
     fail(
-      'To see what the proxies know without a broker, run "undermoon status --proxy <host:port>"',
+      'Without a broker, clusters keep serving but cannot fail over. To see what the proxies know, run "undermoon status --proxy <host:port>"',
     );
   }
   const proxies = await surveyProxies({ seeds, credentials: admin.credentials, tls: admin.tls });
