@@ -173,7 +173,7 @@ async function runWithForceOption<T>(
     const risksDataLoss = error instanceof AdminError && error.code === 'DATA_LOSS_RISK';
     if (!risksDataLoss || !invocation.has('force')) throw error;
     // Printed with --yes and without a terminal too, so that nobody forces a change without seeing its cost.
-    process.stderr.write(`${error.message}\n`);
+    process.stderr.write(`without --force, ${error.message}\n`);
     const prompt = 'Forcing this discards any writes that were not replicated. Continue?';
     if (!invocation.has('yes') && !(await confirm(prompt))) {
       throw new CommandError('FAILED', 'cancelled; nothing was changed', { cause: error });

@@ -54,7 +54,8 @@ export function findFailedProxyProblem({ address, cluster, epoch, nodes }: Proxy
   const masters = nodes.flatMap((node) =>
     findReplicationProblem(node) === null ? [] : (node.peer ?? []),
   );
-  const exposed = masters.length > 0 ? `, which leaves ${masters.join(' and ')} without a replica` : '';
+  const exposed =
+    masters.length > 0 ? `, which leaves ${masters.join(' and ')} without a replica` : '';
   const impact = cluster === null ? ', and no cluster uses it' : exposed;
   const create = (fix: string, remediation: string | null = null): Problem =>
     createProblem('PROXY_FAILED', 'warning', address, {
@@ -178,16 +179,17 @@ function adviseOnOutage(
 ): Pick<Problem, 'remediation' | 'fix'> {
   const start = 'Start it, or restore connectivity';
   const peers = lost.map(({ peer }) => peer);
-  // A spare would come up empty, so it does not help a shard that has lost both servers.
-  if (peers.every((peer) => down.has(peer))) return { remediation: null, fix: start };
+  // A spare comes up empty, so it helps only once the other server of the shard is a working master.
+  if (!canFailOver || peers.every((peer) => down.has(peer)))
+    return { remediation: null, fix: start };
   const isMasterLost = lost.some(({ role }) => role === 'master');
   if (!isMasterLost && nodes.some(({ role }) => role === 'master')) {
     // A proxy is replaced only once it has no masters.
     const remediation = `Its master ${peers.join()} continues without a replica, and cannot be failed over`;
-    return { remediation: canFailOver ? remediation : null, fix: start };
+    return { remediation, fix: start };
   }
   const fix = hasSpare || isDrained ? start : `${start}. If it is gone for good, ${ADD_SPARE}`;
-  if (!canFailOver || (!isMasterLost && (isDrained || !hasSpare))) return { remediation: null, fix };
+  if (!isMasterLost && (isDrained || !hasSpare)) return { remediation: null, fix };
   const action = isMasterLost ? 'fail over to the replica' : 'replace the proxy with a spare';
   const remediation = isReported
     ? `Coordinators have confirmed the failure, and ${action} if that loses no data`
@@ -220,7 +222,9 @@ function findServerProblem(
     });
   }
   const advice = conditions.down.has(peer)
-    ? { fix: `Bring back its master ${peer}. Do not restart the replica: it may have the only copy of the data` }
+    ? {
+        fix: `Bring back its master ${peer}. Do not restart the replica: it may have the only copy of the data`,
+      }
     : {
         remediation: 'It is synchronizing with its master',
         fix: `If this lasts, check its log, and that it can connect and log in to ${peer}`,

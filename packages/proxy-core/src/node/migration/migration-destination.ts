@@ -34,6 +34,8 @@ interface Prepared {
   readonly isClean: boolean;
 }
 
+/** The suffix of an error that a command has caused inside a script. */
+const SCRIPT_LOCATION = / script: .*/;
 const RETRY_MS = 100;
 const POLL_MS_MIN = 2;
 /** Time by which a transfer is delayed while the destination's replica is missing. */
@@ -284,9 +286,10 @@ export class MigrationDestination {
   }
 
   #reportBlocker({ code, message }: { readonly code: string; readonly message: string }): void {
+    const reason = message.replace(SCRIPT_LOCATION, '');
     // A server that does not reply is reported as a problem of its own.
-    this.#blocker = code === 'REFUSED' ? message : null;
-    this.#context.reportStall(this.end, message);
+    this.#blocker = code === 'REFUSED' ? reason : null;
+    this.#context.reportStall(this.end, reason);
   }
 
   #becomeOwner(): void {
