@@ -25,6 +25,7 @@ test('queues any amount of client input while the backend is connecting', async 
     address: '127.0.0.1:0',
     backendPassword: 'hidden',
     backendConnNum: 1,
+    backendConnNumLarge: 1,
     backendQueuedBytesMax: 10_000,
   });
   await proxy.listen();
@@ -54,7 +55,11 @@ test('keeps the new backend connection when the previous one finishes closing', 
       [{ expect: ['GET', 'b'], reply: '$1\r\nb\r\n' }],
     ],
   });
-  const proxy = createProxyServer({ address: '127.0.0.1:0', backendConnNum: 1 });
+  const proxy = createProxyServer({
+    address: '127.0.0.1:0',
+    backendConnNum: 1,
+    backendConnNumLarge: 1,
+  });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, '0-16383']], { roles: false });
   const client = await RawClient.connect(proxy.address);
@@ -78,7 +83,11 @@ test('does not insert an error into a partial reply when garbage follows its rem
       ],
     ],
   });
-  const proxy = createProxyServer({ address: '127.0.0.1:0', backendConnNum: 1 });
+  const proxy = createProxyServer({
+    address: '127.0.0.1:0',
+    backendConnNum: 1,
+    backendConnNumLarge: 1,
+  });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, '0-16383']], { roles: false });
   const client = await RawClient.connect(proxy.address);
@@ -101,6 +110,7 @@ test('logs a wrong backend password once', async () => {
     address: '127.0.0.1:0',
     backendPassword: 'wrong',
     backendConnNum: 1,
+    backendConnNumLarge: 1,
     backendRetryDelayMs: 0,
     backendWaitMs: 0,
     logger: { debug: drop, info: drop, error: drop, warn: (fields) => warnings.push(fields) },
@@ -147,7 +157,7 @@ test.each([
 });
 
 test('forwards a big number returned by a script without affecting other clients', async () => {
-  const fixture = await startFixture(['0-16383'], { backendConnNum: 1 });
+  const fixture = await startFixture(['0-16383'], { backendConnNum: 1, backendConnNumLarge: 1 });
   const [odd, neighbour] = [await fixture.connect(), await fixture.connect()];
   for (const client of [odd, neighbour]) await client.command('HELLO', '3');
   const script = "redis.setresp(3) return {big_number = 'ab\\r\\nc'}";

@@ -33,7 +33,11 @@ async function fetchPendingCounts(fixture: Fixture): Promise<number[]> {
 }
 
 test('keeps a client paused until both of its saturated servers have drained', async () => {
-  const fixture = await startFixture(HALVES, { backendPendingMax: 10, backendConnNum: 1 });
+  const fixture = await startFixture(HALVES, {
+    backendPendingMax: 10,
+    backendConnNum: 1,
+    backendConnNumLarge: 1,
+  });
   const client = await fixture.connect();
   await client.command('SET', onFirst, '1');
   await client.command('SET', onSecond, '1');
@@ -53,7 +57,11 @@ test('keeps a client paused until both of its saturated servers have drained', a
 });
 
 test('resumes every client of a saturated server', async () => {
-  const fixture = await startFixture(['0-16383'], { backendPendingMax: 50, backendConnNum: 1 });
+  const fixture = await startFixture(['0-16383'], {
+    backendPendingMax: 50,
+    backendConnNum: 1,
+    backendConnNumLarge: 1,
+  });
   const clients = await Promise.all(Array.from({ length: 100 }, () => fixture.connect()));
   await fixture.redis[0]?.kill('SIGSTOP');
   const loads = clients.map(async (client, i) => {

@@ -19,7 +19,7 @@ const SCRIPT = `local t = redis.call('TIME'); local e = t[1] * 1000 + t[2] / 100
   repeat t = redis.call('TIME') until t[1] * 1000 + t[2] / 1000 > e return 'done'`;
 
 test('completes a long script and the commands queued behind it', async () => {
-  const options = { backendTimeoutMs: TIMEOUT_MS, backendConnNum: 1 };
+  const options = { backendTimeoutMs: TIMEOUT_MS, backendConnNum: 1, backendConnNumLarge: 1 };
   const pair = await startStandalonePair(options, ['--busy-reply-threshold', '100']);
   // "b" belongs to the first proxy, "a" to the second.
   const near = await pair.connect(0);

@@ -44,7 +44,7 @@ class LoopFixture {
 
   static async start(): Promise<LoopFixture> {
     const redis = await startRedis();
-    const options = resolveOptions({ backendConnNum: 1 });
+    const options = resolveOptions({ backendConnNum: 1, backendConnNumLarge: 1 });
     const loop = new DataLoop(options);
     loop.transports = await chooseTransports('raw-handle', loop.arena);
     const signal: ControlSignal = new ControlSignal(new Int32Array(1), () => {
