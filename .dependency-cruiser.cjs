@@ -101,7 +101,11 @@ module.exports = {
       name: 'no-relative-cross-package',
       comment: 'import other packages by name, through their published entry points',
       severity: 'error',
-      from: { path: '^(packages|apps|tools)/([^/]+)/' },
+      // The broker's build also builds the console's page, with a script that is not published.
+      from: {
+        path: '^(packages|apps|tools)/([^/]+)/',
+        pathNot: '^apps/undermoon-broker/tsup\\.config\\.ts$',
+      },
       to: {
         path: WORKSPACE,
         pathNot: ['^$1/$2/', README_EXAMPLE],

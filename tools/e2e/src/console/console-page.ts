@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import path from 'node:path';
+import axe from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
 
 const DESKTOP = { width: 1360, height: 860 };
 const PHONE = { width: 390, height: 844 };
-const AXE_SOURCE = readFileSync(createRequire(import.meta.url).resolve('axe-core'), 'utf8');
 const RUN_AXE = `axe.run({ resultTypes: ['violations'] }).then(({ violations }) =>
   violations.flatMap(({ id, nodes }) => nodes.map((node) => [id, node.html, node.failureSummary].join('\\n'))))`;
 
@@ -96,7 +94,7 @@ export class ConsolePage {
   async assertAccessible(): Promise<void> {
     const { page } = this;
     // The page's CSP forbids script tags, but does not apply to the debugging protocol.
-    await page.evaluate(AXE_SOURCE);
+    await page.evaluate(axe.source);
     for (const [colorScheme, size] of [
       ['light', PHONE],
       ['dark', DESKTOP],
