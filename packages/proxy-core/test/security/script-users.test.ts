@@ -69,7 +69,6 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
     // A script on a connection that it has not used before would create a deleted mirror again.
     backendConnNum: 1,
     backendConnNumLarge: 1,
-    backendConnNumLarge: 1,
     redirectTimeoutMs: 60_000,
     ...options,
   });
