@@ -97,6 +97,17 @@ describe('several brokers', () => {
     }
   });
 
+  test('share the timeline, also with one that starts later', async () => {
+    const [first, second] = [await start(), await start()];
+    const waiting = second.client.events({ cursor: '0', waitMs: 60_000 });
+    await addProxies(first.client, 1);
+    expect((await waiting).events).toMatchObject([{ kind: 'proxy-added' }]);
+    await second.client.removeProxy(address('10.0.0.1:6001'));
+    const page = await first.client.events();
+    expect(page.events).toMatchObject([{ kind: 'proxy-added' }, { kind: 'proxy-removed' }]);
+    expect(await (await start()).client.events()).toEqual(page);
+  });
+
   test('lose no concurrent writes', async () => {
     const brokers = [await start(), await start()];
     const count = 40;
@@ -112,6 +123,8 @@ describe('several brokers', () => {
     expect(await brokers[0]!.client.proxyAddresses()).toHaveLength(count);
     // Each change was applied exactly once.
     expect(await brokers[1]!.client.epoch()).toBe(count);
+    const { events } = await brokers[0]!.client.events();
+    expect([events.length, new Set(events.map(({ id }) => id)).size]).toEqual([count, count]);
   });
 
   test("ignore each other's pushes", async () => {
@@ -148,6 +161,7 @@ describe('faults', () => {
     store.dropNextPut = 'after';
     await addProxies(client, 1);
     expect(await client.epoch()).toBe(1);
+    expect((await client.events()).events).toHaveLength(1);
   });
 
   test('reports an unknown outcome for a lost write and keeps the old state', async () => {
@@ -158,6 +172,7 @@ describe('faults', () => {
       status: 504,
     });
     expect(await client.proxyAddresses()).toEqual([]);
+    expect((await client.events()).events).toEqual([]);
     await addProxies(client, 1);
     expect(await client.epoch()).toBe(1);
   });

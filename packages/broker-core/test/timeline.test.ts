@@ -167,6 +167,26 @@ test('names the actor, contains no secrets, and shows a limited token only its c
   }
 });
 
+test('a new cluster does not inherit the events of a former one with its name', async () => {
+  const running = await startBroker({ token: 'bootstrap secret' });
+  const { client } = running;
+  await addProxies(client, 2);
+  await client.createCluster(DEMO, 4);
+  await client.setUser(DEMO, 'former', { rules: ['on'] });
+  await client.deleteCluster(DEMO);
+  const token = await client.createToken('next', { role: 'admin', clusters: [DEMO] });
+  const next = connect(running, { token });
+  expect((await client.events({ cluster: DEMO })).events).toHaveLength(3);
+  expect((await next.events()).events).toMatchObject([{ kind: 'cluster-deleted' }]);
+
+  await next.createCluster(DEMO, 4);
+  expect((await next.events()).events).toMatchObject([{ actor: 'token:next' }]);
+  expect((await client.events({ cluster: DEMO })).events).toHaveLength(1);
+  expect((await client.events()).events).toContainEqual(
+    expect.objectContaining({ kind: 'user-set', cluster: null }),
+  );
+});
+
 test('a long poll ends with a matching event, a revoked token or a shutdown', async () => {
   const running = await startBroker({
     token: 'bootstrap secret',

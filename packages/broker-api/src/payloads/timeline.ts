@@ -58,6 +58,7 @@ export interface TimelineEvent {
   readonly severity: TimelineSeverity;
   /** One sentence that describes the event, including its cluster and proxy but not its actor. */
   readonly message: string;
+  /** It becomes `null` when the cluster has been deleted and another one takes its name. */
   readonly cluster: string | null;
   /** The `host:port` of the proxy that the event is about. */
   readonly proxy: string | null;

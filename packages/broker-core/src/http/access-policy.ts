@@ -6,6 +6,7 @@ import {
   TOKEN_ROLES,
   type BrokerRoute,
   type RouteAccess,
+  type TimelineEvent,
   type TokenGrant,
 } from '@undermoon/broker-api';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
@@ -121,13 +122,20 @@ export function redactTokens(text: string): string {
 }
 
 /** Checks whether the caller may see a cluster. `null` stands for the free proxies. */
-export function canSeeCluster({ clusters }: Caller, name: string | null): boolean {
+function canSeeCluster({ clusters }: Caller, name: string | null): boolean {
   return clusters === null || clusters.some((each) => each === name);
 }
 
 /** Checks whether the caller may see a proxy. A token that is limited to clusters sees only their members. */
 export function canSeeProxy(caller: Caller, state: StoreState, address: NodeAddress): boolean {
   return canSeeCluster(caller, state.proxies.get(address)?.cluster ?? null);
+}
+
+/** Checks whether the caller may see an event. The name of a deleted cluster may already have been given to another team. */
+export function canSeeEvent(caller: Caller, state: StoreState, event: TimelineEvent): boolean {
+  if (caller.clusters === null) return true;
+  const name = caller.clusters.find((each) => each === event.cluster);
+  return name !== undefined && (state.clusters.has(name) || event.kind === 'cluster-deleted');
 }
 
 /** Returns the part of the state that the caller may see. */
@@ -140,7 +148,7 @@ export function getVisibleState(caller: Caller, state: StoreState): StoreState {
     proxies: new Map([...state.proxies].filter(([address]) => isVisible(address))),
     failedProxies: new Set([...state.failedProxies].filter(isVisible)),
     failures: new Map([...state.failures].filter(([address]) => isVisible(address))),
-    timeline: state.timeline?.filter(({ cluster }) => canSeeCluster(caller, cluster)),
+    timeline: state.timeline?.filter((event) => canSeeEvent(caller, state, event)),
   };
 }
 

@@ -11,8 +11,9 @@ import { readTimeline } from '../core/state/timeline.ts';
 import { isShared } from '../persistence/meta-storage.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
 import { getCaller } from './access-hook.ts';
-import { canSeeCluster } from './access-policy.ts';
+import { canSeeEvent } from './access-policy.ts';
 import { sendError } from './http-errors.ts';
+import { withoutIdleTimeout } from './request-helpers.ts';
 import type { ServerContext } from './route-definition.ts';
 
 /** How often a waiting request checks its client, its token, and a storage that other brokers write to. */
@@ -24,12 +25,8 @@ export function addEventsRoute(app: FastifyInstance, context: ServerContext, hub
   app.get(route.path, { config: { access: route } }, async (request, reply) => {
     const query = parsePayload(timelineQuerySchema, request.query);
     if (!query.ok) return sendError(reply, { ...query, code: 'INVALID_QUERY' });
-    // The wait can be longer than the normal connection timeout.
-    const { socket } = request.raw;
-    const { timeout = 0 } = socket;
-    socket.setTimeout(0);
-    const page = await pollTimeline(context, hub, request, query.value).finally(() =>
-      socket.setTimeout(timeout),
+    const page = await withoutIdleTimeout(request, () =>
+      pollTimeline(context, hub, request, query.value),
     );
     reply.header('cache-control', 'no-store').type('application/json');
     return reply.send(Buffer.from(JSON.stringify(timelinePageToJson(page))));
@@ -47,9 +44,10 @@ async function pollTimeline(
   const deadline = clock.monotonicMs() + waitMs;
   for (;;) {
     const caller = getCaller(context, request);
-    const page = readTimeline(context.runner.state, query, {
+    const { state } = context.runner;
+    const page = readTimeline(state, query, {
       nowMs: clock.now(),
-      isVisible: ({ cluster }) => canSeeCluster(caller, cluster),
+      isVisible: (event) => canSeeEvent(caller, state, event),
     });
     const leftMs = deadline - clock.monotonicMs();
     const isOver = leftMs <= 0 || hub.isClosed || request.raw.socket.destroyed;

@@ -35,10 +35,17 @@ export function getLastEventId({ timeline }: StoreState): number {
   return timeline?.at(-1)?.id ?? 0;
 }
 
-/** Appends events, and evicts others if the timeline is full. */
+/**
+ * Appends events, and evicts others if the timeline is full. A new cluster does not inherit the events of a former one
+ * with its name: they stay in the timeline, but no longer belong to a cluster.
+ */
 export function withEvents(state: StoreState, events: readonly TimelineEvent[]): StoreState {
   if (events.length === 0) return state;
-  const timeline = [...(state.timeline ?? []), ...events];
+  const created = events.find(({ kind }) => kind === 'cluster-created');
+  const earlier = (state.timeline ?? []).map((event) =>
+    event.cluster === created?.cluster ? { ...event, cluster: null } : event,
+  );
+  const timeline = [...earlier, ...events];
   return { ...state, timeline: timeline.length > TIMELINE_EVENTS_MAX ? trim(timeline) : timeline };
 }
 
