@@ -13,7 +13,7 @@ import type { MonitorView } from './view.ts';
 
 /** Options of `ClusterMonitor`. */
 export interface MonitorOptions {
-  /** Called as soon as the broker's metadata has changed, and once per interval, but at most every 5 s with 1,000 proxies. */
+  /** Called when the metadata or the health of a proxy changes, and otherwise once per interval, or about every 10 s with 1,000 proxies. */
   readonly onUpdate: (view: MonitorView) => void;
   /** Time between updates. Up to 100 proxies are polled per interval. Default: 1000. */
   readonly intervalMs?: number | undefined;
@@ -24,7 +24,7 @@ const REPLY_WAIT_MS = 250;
 /** The minimum time between two updates that are caused by metadata changes. */
 const CHANGE_GAP_MS = 250;
 /** A view takes time in proportion to the number of proxies, of which each round polls only a part. */
-const VIEW_GAP_MS_PER_ROUND = 500;
+const VIEW_GAP_MS_PER_ROUND = 1000;
 const WATCH_RETRY_MS = 1000;
 /** The `Deployment` is fetched once in this many polls of all proxies. */
 const DEPLOYMENT_CYCLES = 30;
@@ -118,8 +118,9 @@ export class ClusterMonitor {
   #publish(isWoken: boolean): void {
     const now = performance.now();
     const gapMs = VIEW_GAP_MS_PER_ROUND * (this.#state.roundsPerCycle - 1);
-    if (!isWoken && this.#published.layout === this.#layout && now - this.#published.at < gapMs)
-      return;
+    const isUrgent =
+      isWoken || this.#state.hasHealthChanged || this.#published.layout !== this.#layout;
+    if (!isUrgent && now - this.#published.at < gapMs) return;
     const view = this.#state.createView(Date.now(), this.#intervalMs);
     if (view === null) return;
     this.#published = { at: now, layout: this.#layout };

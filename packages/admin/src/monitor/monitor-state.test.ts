@@ -176,3 +176,14 @@ it('estimates the time left of a migration, and starts over after a pause', () =
     20,
   ]);
 });
+
+it('notes a change of health until the next view', () => {
+  const driver = new Driver(createLayout(2));
+  const poll = (replies: Replies): boolean => {
+    driver.state.createView(0, 1000);
+    driver.reply(driver.state.startRound(), replies);
+    return driver.state.hasHealthChanged;
+  };
+  const [up, down] = [() => ({}), () => null];
+  expect([up, down, down, up].map(poll)).toEqual([false, true, false, true]);
+});

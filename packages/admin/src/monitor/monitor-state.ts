@@ -52,6 +52,8 @@ export class MonitorState {
   /** Why the last request to the broker failed, or `null`. */
   brokerError: string | null = null;
   deployment: Deployment | undefined;
+  /** Since the last view, a poll has found that a proxy has a problem, or that it has recovered. */
+  hasHealthChanged = false;
   #metadata: { readonly layout: Layout; readonly failures: Failures } | null = null;
   #isBrokerBehind = false;
   #proxies = new Map<NodeAddress, ProxyState>();
@@ -76,9 +78,11 @@ export class MonitorState {
 
   /** @param observedEpoch Its value before the metadata was requested. A later one may be due to a concurrent change. */
   setMetadata(layout: Layout, failures: Failures, observedEpoch: number): void {
+    const isSameLayout = layout === this.#metadata?.layout;
     this.#metadata = { layout, failures };
     this.#isBrokerBehind = observedEpoch > layout.epoch;
     this.brokerError = null;
+    if (isSameLayout) return;
     this.#proxies = new Map(
       layout.proxies.map((next) => [next.address, assign(this.#proxies.get(next.address), next)]),
     );
@@ -93,24 +97,31 @@ export class MonitorState {
   /** Starts the polls of one interval. Polls in flight are not repeated. */
   startRound(): NodeAddress[] {
     const round = ++this.#round;
-    const getUrgency = (proxy: ProxyState): number =>
-      (round - proxy.round) * (isSuspect(proxy) ? SUSPECT_WEIGHT : 1);
-    const proxies = [...this.#proxies.values()].filter((each) => !each.isOutdated);
-    return this.#startPolls(proxies.toSorted((a, b) => getUrgency(b) - getUrgency(a)));
+    const ranked = [...this.#proxies.values()]
+      .filter((proxy) => !proxy.isOutdated)
+      .map((proxy) => ({
+        proxy,
+        urgency: (round - proxy.round) * (isSuspect(proxy) ? SUSPECT_WEIGHT : 1),
+      }))
+      .toSorted((a, b) => b.urgency - a.urgency);
+    return this.#startPolls(ranked.map(({ proxy }) => proxy));
   }
 
   /** Records the outcome of a poll. */
   finishPoll(address: NodeAddress, observation: Observation): void {
     const proxy = this.#proxies.get(address);
     if (proxy === undefined) return;
+    const wasSuspect = isSuspect(proxy);
     proxy.rates = computeRates(proxy.observation.report, observation.report);
     proxy.observation = observation;
     proxy.isPolling = false;
+    this.hasHealthChanged ||= isSuspect(proxy) !== wasSuspect;
   }
 
   /** Returns `null` until a request to the broker has succeeded or failed. `time` is in Unix milliseconds. */
   createView(time: number, intervalMs: number): MonitorView | null {
     const { brokerError } = this;
+    this.hasHealthChanged = false;
     const snapshot = this.#createSnapshot(time);
     if (snapshot === null && brokerError === null) return null;
     const baselines = new Map<string, Progress>();

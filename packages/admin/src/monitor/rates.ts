@@ -41,15 +41,23 @@ export function computeRates(
 
 /** Adds rates and derives the percentiles. Returns `null` if none of the rates is known. */
 export function toTraffic(all: readonly (Rates | null | undefined)[]): Traffic | null {
-  const known = all.filter((rates) => rates !== null && rates !== undefined);
-  const [first] = known;
-  if (first === undefined) return null;
-  const buckets = first.buckets.map((_, i) => sum(known.map((rates) => rates.buckets[i] ?? 0)));
+  // This runs for every shard of every view, so it creates no intermediate arrays.
+  let total: { requests: number; errors: number; readonly buckets: number[] } | null = null;
+  for (const rates of all) {
+    if (rates === null || rates === undefined) continue;
+    total ??= { requests: 0, errors: 0, buckets: rates.buckets.slice().fill(0) };
+    total.requests += rates.requests;
+    total.errors += rates.errors;
+    const { buckets } = total;
+    for (let i = 0; i < buckets.length; i++)
+      buckets[i] = (buckets[i] ?? 0) + (rates.buckets[i] ?? 0);
+  }
+  if (total === null) return null;
   return {
-    opsPerSecond: sum(known.map(({ requests }) => requests)),
-    errorsPerSecond: sum(known.map(({ errors }) => errors)),
-    p50Ms: estimateQuantile(buckets, 0.5),
-    p99Ms: estimateQuantile(buckets, 0.99),
+    opsPerSecond: total.requests,
+    errorsPerSecond: total.errors,
+    p50Ms: estimateQuantile(total.buckets, 0.5),
+    p99Ms: estimateQuantile(total.buckets, 0.99),
   };
 }
 

@@ -28,9 +28,12 @@ const PERCENT_MAX = 5;
 const WARM_UP_MS = 15_000;
 /** The requests of a page on each view, with their intervals. Every page also polls the overview. */
 const PAGES: Readonly<Record<string, readonly (readonly [string, number])[]>> = {
-  overview: [['events', 500]],
+  overview: [
+    ['events?limit=5', 500],
+    [`clusters/${CLUSTER}/history`, 1000],
+  ],
   topology: [['topology', 500]],
-  traffic: ['', '/history', '/heat'].map((view) => [`clusters/${CLUSTER}${view}`, 1000]),
+  traffic: ['', '/history'].map((view) => [`clusters/${CLUSTER}${view}`, 1000]),
   keys: ['/keys', '/heat'].map((view) => [`clusters/${CLUSTER}${view}`, 1000]),
 };
 

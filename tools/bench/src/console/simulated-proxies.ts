@@ -49,12 +49,12 @@ export class SimulatedProxy {
       decoder.push(chunk);
       for (let request = decoder.next(); request !== undefined; request = decoder.next()) {
         const args = request.type === 'array' ? request.items.map(getReplyText) : [];
-        socket.write(this.#reply(args.slice(0, 2).join(' ')));
+        socket.write(this.#reply(args.slice(0, 2).join(' '), args[2] !== 'NONAMES'));
       }
     });
   }
 
-  #reply(command: string): string {
+  #reply(command: string, hasNames: boolean): string {
     const cluster = this.#getCluster();
     if (command === 'UMCTL LISTCLUSTER') return `*1\r\n+${cluster?.name ?? ''}\r\n`;
     if (command === 'SLOWLOG GET') return '*0\r\n';
@@ -64,7 +64,7 @@ export class SimulatedProxy {
     const text =
       command === 'UMCTL REPORT'
         ? encodeProxyReport(this.#createReport(cluster, nodes))
-        : this.#encodeKeys(cluster, nodes);
+        : this.#encodeKeys(cluster, nodes, hasNames);
     return `$${text.length}\r\n${text}\r\n`;
   }
 
@@ -102,13 +102,13 @@ export class SimulatedProxy {
     };
   }
 
-  #encodeKeys({ name }: ClusterMeta, nodes: readonly NodeMeta[]): string {
+  #encodeKeys({ name }: ClusterMeta, nodes: readonly NodeMeta[], hasNames: boolean): string {
     const slot = nodes.flatMap(({ slots }) => slots)[0]?.ranges[0]?.[0] ?? 0;
     const rates = (rank: number) => ({
       readsPerSecond: (200 + 10 * (this.#index % 37)) / (rank + 1),
       writesPerSecond: 1,
     });
-    const ranks = Array.from({ length: 100 }, (_, rank) => rank);
+    const ranks = Array.from({ length: hasNames ? 100 : 0 }, (_, rank) => rank);
     return encodeKeyReport({
       cluster: name,
       isSampling: true,
