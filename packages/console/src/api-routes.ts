@@ -5,6 +5,7 @@ import {
   BROKER_ROUTES,
   CONSOLE_TIME_HEADER,
   parsePayload,
+  TIMELINE_EVENTS_MAX,
   TOKEN_ROLES,
   type BrokerRoute,
   type ConsoleHost,
@@ -27,7 +28,7 @@ import {
   buildOverview,
   buildSlotHeat,
   buildTopology,
-  isVisible,
+  listOperations,
 } from './views.ts';
 
 /** The parts of a console that has started. */
@@ -43,7 +44,6 @@ export interface ApiRoute extends Required<Pick<BrokerRoute, 'role' | 'scope'>> 
   readonly handle: (services: Services, request: ConsoleRequest) => Promise<Document>;
 }
 
-const EVENTS_MAX = 200;
 const ANY_CLUSTER = { role: 'read', scope: 'filtered' } as const;
 const ONE_CLUSTER = { role: 'read', scope: 'cluster' } as const;
 const KEY_NAMES = { role: 'operate', scope: 'cluster' } as const;
@@ -68,7 +68,9 @@ const actionSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('delete'), cluster }),
 ]);
 const confirmationSchema = z.object({ previewId: z.string(), confirmText: z.string().optional() });
-const filterSchema = z.object({ cluster: cluster.optional() });
+const eventsSchema = z.object({
+  limit: z.coerce.number().int().positive().max(TIMELINE_EVENTS_MAX).default(TIMELINE_EVENTS_MAX),
+});
 const historySchema = z.object({
   range: z.enum(['5m', '1h']).default('5m'),
   shard: z.coerce.number().int().positive().optional(),
@@ -86,27 +88,24 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
       const frame = await collector.read();
       return views.get(frame, ['overview', clusters, operations.version], () => ({
         ...buildOverview(frame, clusters, host.getRole() === 'standby'),
-        operations: operations.list().filter((each) => isVisible(clusters, each.cluster)),
+        operations: listOperations(frame, clusters, operations.list()),
       }));
     },
   },
   'GET api/topology': {
     ...ANY_CLUSTER,
-    handle: async ({ collector, views }, { caller: { clusters }, query }) => {
-      const name = parse(filterSchema, query).cluster;
-      const scope =
-        name === undefined ? clusters : [name].filter((one) => isVisible(clusters, one));
+    handle: async ({ collector, views }, { caller: { clusters } }) => {
       const frame = await collector.read();
-      return views.get(frame, ['topology', scope], () => buildTopology(frame, scope));
+      return views.get(frame, ['topology', clusters], () => buildTopology(frame, clusters));
     },
   },
   'GET api/events': {
     ...ANY_CLUSTER,
     handle: ({ host, views }, request) => {
-      const name = parse(filterSchema, request.query).cluster;
+      const { limit } = parse(eventsSchema, request.query);
       // Only a change of the state adds events.
-      const key = ['events', request.caller, name];
-      return views.get(host.state(), key, () => fetchTimeline(request, name));
+      const key = ['events', request.caller, limit];
+      return views.get(host.state(), key, () => fetchTimeline(request, limit));
     },
   },
   'GET api/clusters/:name': {
@@ -220,10 +219,10 @@ function describeSession({ isAuthenticating }: ConsoleHost, { caller }: ConsoleR
 }
 
 // The broker decides which events the caller may see.
-async function fetchTimeline(request: ConsoleRequest, name: string | undefined): Promise<Timeline> {
+async function fetchTimeline(request: ConsoleRequest, limit: number): Promise<Timeline> {
   const client = request.createClient();
   try {
-    const page = await client.events({ cluster: name, limit: EVENTS_MAX });
+    const page = await client.events({ limit });
     const events = page.events.toReversed().map((event) => {
       const { id, time, kind: type, severity, actor, message } = event;
       return { id, time, type, severity, cluster: event.cluster, actor, message };

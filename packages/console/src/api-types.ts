@@ -13,9 +13,9 @@ export interface ConsoleRoutes {
   /** 401 means that the page must ask for a token. Without broker tokens, it succeeds without one. */
   'GET api/session': { response: Session };
   'GET api/overview': { response: Overview };
-  /** `cluster` limits it to the members of one cluster. */
-  'GET api/topology': { query: { cluster?: string }; response: Topology };
-  'GET api/events': { query: { cluster?: string }; response: Timeline };
+  'GET api/topology': { response: Topology };
+  /** Without `limit`, all events that the broker keeps. */
+  'GET api/events': { query: { limit?: number }; response: Timeline };
   'GET api/clusters/:name': { response: ClusterView };
   /** Without `shard`: the cluster's totals and its busiest shards. With it: the totals and that shard. */
   'GET api/clusters/:name/history': {
@@ -118,6 +118,7 @@ export interface Overview {
   readonly health: Health;
   /** The most severe first, at most 100. */
   readonly problems: readonly ProblemView[];
+  /** The number of problems that affect `health`. */
   readonly problemCount: number;
   /** Why data is missing or stale, such as a missing password for the proxies, with the fix. */
   readonly notices: readonly string[];
@@ -127,6 +128,8 @@ export interface Overview {
     readonly healthy: number;
     readonly spare: number;
     readonly failed: number;
+    /** The health of each proxy, or `spare` for a healthy spare, sorted by address. */
+    readonly states: readonly (Health | 'spare')[];
   };
   readonly hostCount: number;
   /** Running and recent actions of this console, newest first. */
@@ -136,9 +139,6 @@ export interface Overview {
 /** A Redis server. */
 export interface ServerView extends Usage {
   readonly address: string;
-  readonly proxy: string;
-  readonly host: string;
-  readonly zone: string | null;
   readonly role: 'master' | 'replica';
   /** From 1 in slot order; `null` outside a cluster. */
   readonly shard: number | null;
@@ -178,6 +178,7 @@ export interface ShardView extends Traffic, Usage {
   readonly slotCount: number;
   readonly health: Health;
   readonly master: ServerView;
+  readonly masterProxy: string;
   readonly replica: ServerView | null;
 }
 
@@ -186,9 +187,10 @@ export interface MigrationSummary {
   /** From 0 to 1. */
   readonly done: number;
   readonly slotsLeft: number;
-  /** An estimate from the rate so far; `null` while there is none. */
+  /** An estimate from the rate so far; `null` while there is none, and unless it is running. */
   readonly remainingMs: number | null;
-  readonly isPaused: boolean;
+  /** `stalled`: the proxies have reported no progress for a while, or only a problem. */
+  readonly state: 'running' | 'paused' | 'stalled';
 }
 
 /** A planned or running slot migration. */
@@ -298,7 +300,7 @@ export interface SlowLog {
   readonly notices: readonly string[];
 }
 
-/** The latest events of the broker's timeline, newest first, at most 200. */
+/** The latest events of the broker's timeline, newest first. */
 export interface Timeline {
   readonly events: readonly {
     readonly id: number;
@@ -368,10 +370,8 @@ export interface Operation {
   readonly summary: string;
   readonly actor: string;
   readonly state: 'running' | 'succeeded' | 'failed';
-  /** The current step, the result, or the error. */
+  /** The current step, the result, or the error. The progress of migrations is in `ClusterSummary.migration`. */
   readonly message: string;
-  /** From 0 to 1, or `null` if the current step has no measure. */
-  readonly done: number | null;
   readonly startedAt: number;
   readonly endedAt: number | null;
 }

@@ -28,6 +28,8 @@ const NO_MIGRATIONS = { isPaused: false, migrations: [] };
 /** The current data of a cluster, and the stores of its past. */
 export interface ClusterFrame {
   readonly monitored: MonitoredCluster;
+  /** Unix milliseconds, or 0 if the timeline does not say. It tells clusters of the same name apart. */
+  readonly createdAt: number;
   readonly migration: MigrationState | null;
   readonly history: ClusterHistory;
   readonly sampler: KeySampler;
@@ -129,10 +131,17 @@ export class Collector {
     const update = ++this.#updateCount;
     const plans = await Promise.all(view.clusters.map(({ name }) => this.#fetchPlan(name)));
     if (update !== this.#updateCount || this.#signal.aborted) return;
+    const creations = new Map(
+      (this.#host.state().timeline ?? [])
+        .filter(({ kind }) => kind === 'cluster-created')
+        .map((event) => [event.cluster, event.time]),
+    );
     const clusters = new Map<string, ClusterFrame>();
     for (const [index, monitored] of view.clusters.entries()) {
       const { name: cluster, migrations, shards } = monitored;
-      const previous = this.#frame?.clusters.get(cluster);
+      const namesake = this.#frame?.clusters.get(cluster);
+      const createdAt = creations.get(cluster) ?? namesake?.createdAt ?? 0;
+      const previous = namesake?.createdAt === createdAt ? namesake : undefined;
       const options = { ...this.#access, broker: this.#host.client, signal: this.#signal, cluster };
       const history = previous?.history ?? new ClusterHistory();
       const sampler = previous?.sampler ?? new KeySampler(options, this.#host.clock);
@@ -140,8 +149,8 @@ export class Collector {
       // A chunk has two shards and two proxies.
       sampler.proxyCount = shards.length;
       const [plan = null, last = null] = [plans[index], previous?.migration];
-      const migration = plan === null ? last : trackMigrations(last, time, plan, migrations);
-      clusters.set(cluster, { monitored, migration, history, sampler });
+      const migration = plan === null ? last : trackMigrations(last, view, plan, migrations);
+      clusters.set(cluster, { monitored, createdAt, migration, history, sampler });
     }
     this.#frame = { ...view, snapshot, clusters };
     this.#publishedAt = this.#host.clock.monotonicMs();

@@ -1,7 +1,15 @@
-import { countTaggedSlots, formatSlots, type RunningMigration } from '@undermoon/admin';
+import {
+  countTaggedSlots,
+  formatSlots,
+  type MonitorView,
+  type RunningMigration,
+} from '@undermoon/admin';
 import type { ClusterMigrations } from '@undermoon/broker-api';
 
 import type { MigrationSummary, MigrationView } from './api-types.ts';
+
+/** Migrations count as stalled after this long without progress, plus two polls. */
+const STALL_MS = 15_000;
 
 /** The migrations of a cluster, and what is needed to continue their progress. */
 export interface MigrationState {
@@ -12,12 +20,14 @@ export interface MigrationState {
   readonly slotCount: number;
   /** The start of the period over which the rate is measured. */
   readonly baseline: { readonly time: number; readonly slotsDone: number };
+  /** When they count as stalled, unless they make progress by then. */
+  readonly stallsAt: number;
 }
 
 /** Combines the broker's plan with the progress that the proxies report. Returns `null` if nothing is planned. */
 export function trackMigrations(
   previous: MigrationState | null,
-  time: number,
+  { time, pollIntervalMs }: Pick<MonitorView, 'time' | 'pollIntervalMs'>,
   plan: Pick<ClusterMigrations, 'isPaused' | 'migrations'>,
   running: readonly RunningMigration[],
 ): MigrationState | null {
@@ -35,7 +45,7 @@ export function trackMigrations(
         from: tag.kind === 'none' ? '' : tag.meta.srcNodeAddress,
         to: tag.kind === 'none' ? '' : tag.meta.dstNodeAddress,
         state: report?.state ?? (isRunning ? 'starting' : 'pending'),
-        done: report?.done ?? 0,
+        done: Math.min(1, report?.done ?? 0),
         keys: report?.keys ?? 0,
         bytes: report?.bytes ?? 0,
         problem: report?.problem || null,
@@ -46,12 +56,17 @@ export function trackMigrations(
   const slotCount = (previous?.slotCount ?? 0) + added;
   const slotsToCopy = migrations.reduce((sum, each) => sum + each.slotCount * (1 - each.done), 0);
   const slotsDone = slotCount - slotsToCopy;
+  const done = slotsDone / slotCount;
+  const isWaiting = previous !== null && !plan.isPaused && done <= previous.summary.done;
+  const stallsAt = isWaiting ? previous.stallsAt : time + STALL_MS + 2 * pollIntervalMs;
+  const isIdle = plan.isPaused || time >= stallsAt;
   // A migration starts again after a failover.
-  const isContinued =
-    previous !== null && !plan.isPaused && slotsDone >= previous.baseline.slotsDone;
+  const isContinued = previous !== null && !isIdle && slotsDone >= previous.baseline.slotsDone;
   const baseline = isContinued ? previous.baseline : { time, slotsDone };
   const msPerSlot = (time - baseline.time) / (slotsDone - baseline.slotsDone);
   const remainingMs = Number.isFinite(msPerSlot) ? Math.round(slotsToCopy * msPerSlot) : null;
-  const summary = { done: slotsDone / slotCount, slotsLeft, remainingMs, isPaused: plan.isPaused };
-  return { summary, migrations, slotCount, baseline };
+  const isStalled = isIdle || (remainingMs === null && migrations.some(({ problem }) => problem));
+  const state = plan.isPaused ? 'paused' : isStalled ? 'stalled' : 'running';
+  const summary = { done, slotsLeft, remainingMs, state } as const;
+  return { summary, migrations, slotCount, baseline, stallsAt };
 }

@@ -8,21 +8,19 @@ import type { Action, Confirmation, Operation, Preview } from './api-types.ts';
 import { ConsoleError, describeError } from './errors.ts';
 import { ACTION_ROUTES, planAction, type Admin, type Plan } from './previews.ts';
 
-const PREVIEW_TTL_MS = 300_000;
-const PREVIEWS_MAX = 100;
 const STEPS_MAX = 50;
-const RUNNING_MAX = 20;
-const ENDED_MAX = 20;
+const PREVIEW_TTL_MS = 300_000;
 const ENDED_TTL_MS = 3_600_000;
+/** Each caller can have this many previews, running operations and ended ones, so that none can displace another's. */
+const PER_ACTOR_MAX = 10;
 
 type Sender = Pick<ConsoleRequest, 'caller' | 'checkAccess' | 'createClient'>;
-type Progress = Pick<Operation, 'message' | 'done'>;
 
 interface PendingAction {
   readonly action: Action;
   readonly plan: Plan;
   readonly actor: string;
-  readonly expiresAt: number;
+  readonly createdAt: number;
 }
 
 /** Previews actions and runs the confirmed ones in the background, each with the identity of its caller. */
@@ -56,10 +54,9 @@ export class Operations {
     const { summary, command, steps = [], warnings = [], risk } = plan;
     const id = plan.run === null ? null : randomUUID();
     if (id !== null) {
-      const expiresAt = this.#host.clock.monotonicMs() + PREVIEW_TTL_MS;
-      this.#previews.set(id, { action, plan, actor: sender.caller.actor, expiresAt });
-      for (const old of [...this.#previews.keys()].slice(0, -PREVIEWS_MAX))
-        this.#previews.delete(old);
+      const createdAt = this.#host.clock.monotonicMs();
+      this.#previews.set(id, { action, plan, actor: sender.caller.actor, createdAt });
+      evict(this.#previews, (each) => each.createdAt, createdAt - PREVIEW_TTL_MS);
     }
     return {
       id,
@@ -79,7 +76,8 @@ export class Operations {
   async start(sender: Sender, { previewId: id, confirmText }: Confirmation): Promise<Operation> {
     const { clock } = this.#host;
     const pending = this.#previews.get(id);
-    if (pending?.actor !== sender.caller.actor || pending.expiresAt < clock.monotonicMs()) {
+    const since = clock.monotonicMs() - PREVIEW_TTL_MS;
+    if (pending?.actor !== sender.caller.actor || pending.createdAt < since) {
       const message = 'the preview has expired or was already used; preview the action again';
       throw new ConsoleError('PREVIEW_EXPIRED', message);
     }
@@ -91,11 +89,10 @@ export class Operations {
     }
     this.#previews.delete(id);
     await this.#checkUnchanged(sender, pending);
-    if (this.list().filter(({ state }) => state === 'running').length >= RUNNING_MAX) {
-      throw new ConsoleError(
-        'OVERLOADED',
-        `${RUNNING_MAX} actions are running; wait for one to end`,
-      );
+    const running = this.list().filter((each) => each.actor === actor && each.endedAt === null);
+    if (running.length >= PER_ACTOR_MAX) {
+      const message = `${running.length} of your actions are running; wait for one to end`;
+      throw new ConsoleError('OVERLOADED', message);
     }
     const operation: Operation = {
       id,
@@ -104,8 +101,7 @@ export class Operations {
       summary: plan.summary,
       actor,
       state: 'running',
-      message: 'Starting.',
-      done: null,
+      message: 'In progress.',
       startedAt: clock.now(),
       endedAt: null,
     };
@@ -126,17 +122,16 @@ export class Operations {
 
   async #run(sender: Sender, operation: Operation, plan: Plan): Promise<void> {
     const { clock, logger } = this.#host;
-    const describe = createProgressDescriber();
     const onProgress = (event: ScalingEvent): void => {
-      const progress = describe(event);
-      if (progress !== null) this.#store({ ...operation, ...progress });
+      const message = describeStep(event);
+      if (message !== null) this.#store({ ...operation, message });
     };
     try {
       const message = await this.#runAs(
         sender,
         async (admin) => plan.run?.(admin, onProgress) ?? '',
       );
-      this.#store({ ...operation, state: 'succeeded', message, done: 1, endedAt: clock.now() });
+      this.#store({ ...operation, state: 'succeeded', message, endedAt: clock.now() });
     } catch (error) {
       const failure = describeError(error);
       if (failure === null) logger.error({ error }, 'an action of the console failed');
@@ -160,10 +155,26 @@ export class Operations {
   #store(operation: Operation): void {
     this.version++;
     this.#operations.set(operation.id, operation);
-    const ended = [...this.#operations.values()]
-      .filter(({ endedAt }) => endedAt !== null)
-      .toSorted((a, b) => Number(a.endedAt) - Number(b.endedAt));
-    for (const { id } of ended.slice(0, -ENDED_MAX)) this.#operations.delete(id);
+    evict(this.#operations, ({ endedAt }) => endedAt, this.#host.clock.now() - ENDED_TTL_MS);
+  }
+}
+
+/** Keeps the newest entries of each actor, if their time is at least `since`, and all entries without a time. */
+function evict<Entry extends { readonly actor: string }>(
+  entries: Map<string, Entry>,
+  getTime: (entry: Entry) => number | null,
+  since: number,
+): void {
+  const counts = new Map<string, number>();
+  const newestFirst = [...entries]
+    .toSorted(([, a], [, b]) => Number(getTime(a)) - Number(getTime(b)))
+    .toReversed();
+  for (const [id, entry] of newestFirst) {
+    const time = getTime(entry);
+    if (time === null) continue;
+    const count = (counts.get(entry.actor) ?? 0) + 1;
+    counts.set(entry.actor, count);
+    if (count > PER_ACTOR_MAX || time < since) entries.delete(id);
   }
 }
 
@@ -183,18 +194,9 @@ function checkAccess(sender: Sender, action: Action): void {
   sender.checkAccess(ACTION_ROUTES[action.kind], params);
 }
 
-function createProgressDescriber(): (event: ScalingEvent) => Progress | null {
-  let slotCount = 0;
-  return (event) => {
-    if (event.type === 'progress' && event.migrations.length > 0) {
-      const { migrations } = event;
-      const planned = migrations.reduce((sum, each) => sum + each.slotCount, 0);
-      const left = migrations.reduce((sum, each) => sum + each.slotCount * (1 - each.done), 0);
-      slotCount = Math.max(slotCount, planned);
-      return { message: `Migrating slots: ${planned} left.`, done: 1 - left / slotCount };
-    }
-    if (event.type !== 'emptying') return null;
-    const left = event.keys === null ? '' : `: ${event.keys} left`;
-    return { message: `Deleting migrated keys from the servers that leave${left}.`, done: null };
-  };
+function describeStep(event: ScalingEvent): string | null {
+  if (event.type === 'progress' && event.migrations.length > 0) return 'Migrating slots.';
+  if (event.type !== 'emptying') return null;
+  const left = event.keys === null ? '' : `: ${event.keys} left`;
+  return `Deleting migrated keys from the servers that leave${left}.`;
 }

@@ -2,7 +2,6 @@
 import {
   getProxyHealth,
   isSpare,
-  isUnresponsive,
   type NodeStatus,
   type Problem,
   type ProxyStatus,
@@ -23,7 +22,7 @@ const LIST_LENGTH_MAX = 100;
 const CHUNK_NODES = 4;
 
 /** Checks whether a caller may see a cluster. `null` stands for the spares and the installation as a whole. */
-export function isVisible(scope: Scope, cluster: string | null): boolean {
+function isVisible(scope: Scope, cluster: string | null): boolean {
   return scope === null || (cluster !== null && scope.includes(cluster));
 }
 
@@ -36,21 +35,39 @@ export function buildOverview(
   const proxies = frame.snapshot.proxies.filter(({ cluster }) => isVisible(scope, cluster));
   const problems = listProblems(frame, scope);
   const clusters = [...frame.clusters].filter(([name]) => isVisible(scope, name));
+  const states = proxies.map((proxy) => {
+    const health = getProxySeverity(proxy);
+    return health === 'ok' && isSpare(proxy) ? 'spare' : health;
+  });
   return {
     time: frame.time,
     health: getHealth(problems),
     problems: toProblemViews(frame, problems),
-    problemCount: problems.length,
+    problemCount: problems.filter(({ severity }) => severity !== 'info').length,
     notices: listNotices(frame, proxies, isStandby),
     clusters: clusters.map(([, cluster]) => summarize(frame, cluster)),
     proxies: {
       total: proxies.length,
-      healthy: proxies.filter((proxy) => getProxySeverity(proxy) === 'ok').length,
+      healthy: states.filter((state) => state === 'ok' || state === 'spare').length,
       spare: proxies.filter(isSpare).length,
       failed: proxies.filter(({ isFailed }) => isFailed).length,
+      states,
     },
     hostCount: new Set(proxies.map(({ host }) => host)).size,
   };
+}
+
+/** Selects the operations within the scope, without those on a former cluster of the same name. */
+export function listOperations(
+  { clusters }: Frame,
+  scope: Scope,
+  operations: readonly Api.Operation[],
+): Api.Operation[] {
+  return operations.filter(
+    ({ cluster, endedAt }) =>
+      isVisible(scope, cluster) &&
+      (endedAt ?? Infinity) >= (clusters.get(cluster ?? '')?.createdAt ?? 0),
+  );
 }
 
 /** Lists the proxies within the scope. */
@@ -69,7 +86,7 @@ export function buildTopology({ time, snapshot }: Frame, scope: Scope): Api.Topo
         isSpare: isSpare(proxy),
         isDrained,
         isFailed,
-        servers: proxy.nodes.map((node) => toServerView(node, { proxy: address, host, zone })),
+        servers: proxy.nodes.map((node) => toServerView(node, proxy)),
       };
     });
   return { time, proxies };
@@ -78,6 +95,9 @@ export function buildTopology({ time, snapshot }: Frame, scope: Scope): Api.Topo
 /** Describes the shards, problems and migrations of a cluster. */
 export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.ClusterView {
   const { name, shards } = cluster.monitored;
+  const proxies = new Map(frame.snapshot.proxies.map((proxy) => [proxy.address, proxy]));
+  const toView = (server: ShardMember): Api.ServerView =>
+    toServerView(server, proxies.get(server.proxy));
   return {
     time: frame.time,
     summary: summarize(frame, cluster),
@@ -86,18 +106,18 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
       frame.problems.filter((problem) => problem.cluster === name),
     ),
     shards: shards.map((shard): Api.ShardView => {
-      const master = toServerView(shard.master, shard.master);
-      const replica = shard.replica === null ? null : toServerView(shard.replica, shard.replica);
+      const master = toView(shard.master);
+      const replica = shard.replica === null ? null : toView(shard.replica);
       const { slots, slotCount } = shard.master;
       const { keys, memoryBytes, maxMemoryBytes } = master;
-      const isServing = master.state === 'ok' || slotCount === 0;
       const health = master.state === 'ok' && replica?.state === 'ok' ? 'ok' : 'warning';
       return {
         shard: shard.number,
         slots,
         slotCount,
-        health: isServing ? health : 'critical',
+        health: slotCount > 0 && isFailing(master.state) ? 'critical' : health,
         master,
+        masterProxy: shard.master.proxy,
         replica,
         keys,
         memoryBytes,
@@ -216,30 +236,24 @@ function toTraffic(traffic: MonitoredTraffic | null): Api.Traffic {
   };
 }
 
-function toServerView(
-  node: NodeStatus,
-  { proxy, host, zone }: Pick<ShardMember, 'proxy' | 'host' | 'zone'>,
-): Api.ServerView {
+function toServerView(node: NodeStatus, proxy: ProxyStatus | undefined): Api.ServerView {
   const { address, role, shard, keyCount: keys, memoryBytes, maxMemoryBytes } = node;
-  const [state, lagMs] = [getServerState(node), role === 'replica' ? round(node.lagMs) : null];
-  return {
-    address,
-    proxy,
-    host,
-    zone,
-    role,
-    shard,
-    state,
-    lagMs,
-    keys,
-    memoryBytes,
-    maxMemoryBytes,
-  };
+  const [state, lagMs] = [
+    getServerState(node, proxy),
+    role === 'replica' ? round(node.lagMs) : null,
+  ];
+  return { address, role, shard, state, lagMs, keys, memoryBytes, maxMemoryBytes };
 }
 
-function getServerState(node: NodeStatus): Api.ServerView['state'] {
+function isFailing(state: Api.ServerView['state']): boolean {
+  return state !== 'ok' && state !== 'unknown';
+}
+
+function getServerState(node: NodeStatus, proxy: ProxyStatus | undefined): Api.ServerView['state'] {
   const { role, replication } = node;
-  if (replication === null) return isUnresponsive(node) ? 'down' : 'unknown';
+  // A proxy that rejects the broker's password or certificate says nothing about its servers.
+  if (replication === null)
+    return proxy?.tlsProblem === null && !proxy.requiresAuth ? 'down' : 'unknown';
   if (node.shard === null) return 'ok';
   if (role === 'replica') {
     return node.isOutOfSync || replication.role !== role || !replication.isLinkUp
@@ -254,10 +268,10 @@ function getServerState(node: NodeStatus): Api.ServerView['state'] {
 function getProxySeverity(proxy: ProxyStatus): Api.Health {
   const status = getProxyHealth(proxy);
   if (status === 'ok' || status === 'drained') return 'ok';
-  const isFailing = proxy.nodes.some(
-    (node) => node.slotCount > 0 && !['ok', 'unknown'].includes(getServerState(node)),
+  const hasOutage = proxy.nodes.some(
+    (node) => node.slotCount > 0 && isFailing(getServerState(node, proxy)),
   );
-  return isFailing ? 'critical' : 'warning';
+  return hasOutage ? 'critical' : 'warning';
 }
 
 function getHealth(problems: readonly Pick<Problem, 'severity'>[]): Api.Health {

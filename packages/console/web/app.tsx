@@ -90,7 +90,7 @@ function Shell({ session }: { session: Session }) {
         <Loaded from={overview}>
           {(data) => <View view={view} overview={data} isStale={isStale} />}
         </Loaded>
-        <OperationToasts operations={overview.data?.operations ?? []} />
+        <OperationToasts overview={overview.data} />
       </main>
       <ActionDialog />
     </SessionContext.Provider>

@@ -186,13 +186,7 @@ describe('with tokens', () => {
       ({ cluster }) => cluster !== 'blue',
     );
     const secret = new RegExp(['\\bred\\b', ...foreign.map(({ host }) => `${host}:`)].join('|'));
-    for (const url of [
-      'overview',
-      'topology',
-      'topology?cluster=red',
-      'events',
-      'events?cluster=red',
-    ]) {
+    for (const url of ['overview', 'topology', 'events']) {
       expect((await call(broker, tokens.read, `api/${url}`)).text, url).toMatch(secret);
       expect((await call(broker, tokens.other, `api/${url}`)).text, url).not.toMatch(secret);
     }
@@ -228,11 +222,20 @@ describe('with tokens', () => {
     expect((await confirm(token, 'green')).error).toBe('PREVIEW_EXPIRED');
 
     await until('the deletion', () => !broker.state().clusters.has('green'), WAIT);
-    const { events } = (await call(broker, token, 'api/events?cluster=green')).json;
+    const { events } = (await call(broker, token, 'api/events?limit=2')).json;
     expect(events).toMatchObject([
       { type: 'cluster-deleted', actor: 'token:alice' },
       { type: 'cluster-created', actor: 'token:alice' },
     ]);
+
+    // A new cluster of the same name does not inherit them.
+    const hasNone = async () =>
+      (await call(broker, token, 'api/overview')).json.operations.every(
+        ({ id }) => id !== created.id,
+      );
+    await broker.client.createCluster('green', 4);
+    await until('the former operations are hidden', hasNone, WAIT);
+    await broker.client.deleteCluster('green');
   });
 
   it('states what a failover can lose, and reports one that the broker blocks', async () => {
@@ -261,14 +264,16 @@ describe('with tokens', () => {
     expect(text).not.toContain('route="/api/v3/topology"');
   });
 
-  it('keeps the latest 100 previews', async () => {
-    const preview = async () =>
-      (await call(broker, ADMIN, 'api/previews', { kind: 'undrain', proxy: member })).json.id;
-    const previewId = await preview();
-    for (let count = 0; count < 100; count++) await preview();
-    expect((await call(broker, ADMIN, 'api/operations', { previewId })).json.error).toBe(
-      'PREVIEW_EXPIRED',
-    );
+  it('keeps the latest 10 previews of each caller', async () => {
+    const preview = async (token: string) => {
+      const action = { kind: 'undrain', proxy: member };
+      const { id: previewId } = (await call(broker, token, 'api/previews', action)).json;
+      return async () => (await call(broker, token, 'api/operations', { previewId })).json;
+    };
+    const [confirmOther, confirmOwn] = [await preview(ADMIN), await preview(tokens.operate)];
+    for (let count = 0; count < 10; count++) await preview(tokens.operate);
+    expect((await confirmOwn()).error).toBe('PREVIEW_EXPIRED');
+    expect((await confirmOther()).state).toBe('running');
   });
 
   it('rejects a revoked token, even for a view that has not changed', async () => {
@@ -360,6 +365,9 @@ it('says that the control password is missing', async () => {
   await broker.client.addProxy({ proxyAddress, nodes: ['127.0.0.1:2', '127.0.0.1:3'], host: 'a' });
   const findNotice = async () => (await call(broker, {}, 'api/overview')).json.notices[0];
   expect(await until('a notice', findNotice, WAIT)).toContain('Set its control_password');
+  expect((await call(broker, {}, 'api/topology')).json).toMatchObject({
+    proxies: [{ servers: [{ state: 'unknown' }, { state: 'unknown' }] }],
+  });
 });
 
 it('says that a standby is one', async () => {

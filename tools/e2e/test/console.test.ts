@@ -35,11 +35,11 @@ function call<T>(url: string, body?: unknown): Promise<T> {
   });
 }
 
-/** Polls a view until it meets a condition. */
-function waitFor<T>(url: string, isDone: (view: T) => unknown): Promise<T> {
+/** Polls a view until it meets a condition. Until the first data has been collected, the response is an error. */
+function waitFor<T extends object>(url: string, isDone: (view: T) => unknown): Promise<T> {
   const probe = async () => {
     const view = await call<T>(url);
-    return Boolean(isDone(view)) && view;
+    return !('error' in view) && Boolean(isDone(view)) && view;
   };
   return until(`${url}: ${String(isDone)}`, probe, WAIT);
 }

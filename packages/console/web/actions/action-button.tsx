@@ -1,4 +1,5 @@
 import { signal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
 import { useContext } from 'preact/hooks';
 
 import type { Action, ActionKind, ClusterSummary } from '../../src/api-types.ts';
@@ -48,13 +49,18 @@ export function CreateButton({ look = '' }: { look?: string }) {
   return <ActionButton look={look} action={{ kind: 'create', cluster: '', nodes: 4 }} />;
 }
 
-export function ClusterActions({ cluster, look = '' }: { cluster: ClusterSummary; look?: string }) {
+export function ClusterActions(props: {
+  cluster: ClusterSummary;
+  look?: string;
+  children?: ComponentChildren;
+}) {
+  const { cluster, look = '', children } = props;
   const { name, nodeCount } = cluster;
   return (
     <span class="actions">
       <ActionButton look={look} action={{ kind: 'scale', cluster: name, nodes: nodeCount + 4 }} />
       <ActionButton look={look} action={{ kind: 'rebalance', cluster: name, by: 'memory' }} />
-      <ActionButton look={look} action={{ kind: 'delete', cluster: name }} />
+      {children}
     </span>
   );
 }

@@ -1,6 +1,6 @@
 import { useSignal } from '@preact/signals';
 
-import type { Operation } from '../../src/api-types.ts';
+import type { Operation, Overview } from '../../src/api-types.ts';
 import { getServerTime } from '../api.ts';
 import { Badge, IconButton } from '../components/basics.tsx';
 import { Message, Progress } from '../components/shared.tsx';
@@ -16,13 +16,19 @@ export function OperationBadge({ operation: { state } }: { operation: Operation 
 }
 
 /** Follows running actions on every view. One that was dismissed returns with its result. */
-export function OperationToasts({ operations }: { operations: readonly Operation[] }) {
+export function OperationToasts({ overview }: { overview: Overview | null }) {
+  const { operations = [], clusters = [] } = overview ?? {};
   const dismissed = useSignal<readonly string[]>([]);
   const toKey = ({ id, state }: Operation) => `${id} ${state}`;
   const visible = operations
     .filter(({ state, endedAt }) => getServerTime() - (endedAt ?? 0) < LINGER_MS[state])
     .filter((operation) => !dismissed.value.includes(toKey(operation)))
     .slice(0, 3);
+  const renderProgress = ({ action, cluster, state }: Operation) => {
+    const isMigrating = state === 'running' && ['scale', 'rebalance'].includes(action.kind);
+    const migration = isMigrating && clusters.find(({ name }) => name === cluster)?.migration;
+    return migration && <Progress label="Progress of the operation" done={migration.done} />;
+  };
   return (
     <section class="toasts" aria-label="Current operations" aria-live="polite">
       {visible.map((operation) => (
@@ -38,9 +44,7 @@ export function OperationToasts({ operations }: { operations: readonly Operation
           </div>
           <div class="muted" aria-live={operation.state === 'running' ? 'off' : 'polite'}>
             <Message text={operation.message} />
-            {operation.state === 'running' && operation.done !== null && (
-              <Progress label="Progress of the operation" done={operation.done} />
-            )}
+            {renderProgress(operation)}
           </div>
         </div>
       ))}

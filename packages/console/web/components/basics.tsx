@@ -143,7 +143,7 @@ export function Segmented<T>(props: {
     <div class="segmented" role="group" aria-label={props.label}>
       {props.options.map(([value, label]) => (
         <button
-          key={label}
+          key={value}
           type="button"
           aria-pressed={value === props.value}
           onClick={() => props.onChange(value)}

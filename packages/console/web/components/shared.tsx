@@ -93,9 +93,15 @@ export function Progress({ label, done }: { label: string; done: number }) {
   );
 }
 
-export function describeTimeLeft({ isPaused, remainingMs }: MigrationSummary): string {
-  if (isPaused) return 'Paused';
-  return remainingMs === null ? 'Estimating…' : `About ${formatDuration(remainingMs)} left`;
+/** The time that the migrations of a cluster still need, or why they do not advance. */
+export function TimeLeft({ migration: { state, remainingMs } }: { migration: MigrationSummary }) {
+  if (state === 'stalled') return <span class="warning toned">Stalled</span>;
+  if (state === 'paused') return <span>Paused</span>;
+  return (
+    <span>
+      {remainingMs === null ? 'Estimating…' : `About ${formatDuration(remainingMs)} left`}
+    </span>
+  );
 }
 
 export function Search({ label, value }: { label: string; value: Signal<string> }) {

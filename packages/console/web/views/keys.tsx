@@ -80,6 +80,7 @@ function Restricted({ title }: { title: string }) {
 
 export function KeysView({ cluster: { name } }: ClusterProps) {
   const heat = usePoll('GET api/clusters/:name/heat', { name });
+  const sampledAt = heat.data?.times.at(-1);
   return (
     <>
       <div class="columns wide-first">
@@ -94,7 +95,7 @@ export function KeysView({ cluster: { name } }: ClusterProps) {
             }
           </Loaded>
         </Card>
-        <Card title="Busiest slots" hint="Now">
+        <Card title="Busiest slots" hint={sampledAt === undefined ? '' : formatTime(sampledAt)}>
           <Loaded from={heat}>{(data) => <BusiestSlots heat={data} />}</Loaded>
         </Card>
       </div>
@@ -131,7 +132,7 @@ function KeyTables({ cluster }: { cluster: string }) {
   const keys = usePoll('GET api/clusters/:name/keys', { name: cluster });
   return (
     <Loaded from={keys}>
-      {({ hotKeys, bigKeys, users, prefixes, notices }) => (
+      {({ time, hotKeys, bigKeys, users, prefixes, notices }) => (
         <>
           <Notices messages={notices} tone="info" />
           {/* Without any reply, empty lists would claim that there are no such keys. */}
@@ -142,7 +143,7 @@ function KeyTables({ cluster }: { cluster: string }) {
               [hotKeys, bigKeys, users, prefixes].every(({ length }) => length === 0)
             }
           >
-            <Card title="Hot keys" hint="Estimated from samples">
+            <Card title="Hot keys" hint={`Estimated from samples · ${formatTime(time)}`}>
               <Table
                 label="Hot keys"
                 columns={HOT_KEY_COLUMNS}

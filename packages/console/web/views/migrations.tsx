@@ -3,7 +3,7 @@ import { describeAction } from '../actions/action-button.tsx';
 import { OperationBadge } from '../actions/operations.tsx';
 import { usePoll } from '../api.ts';
 import { Badge, Card, Empty } from '../components/basics.tsx';
-import { describeTimeLeft, Loaded, Message, Progress } from '../components/shared.tsx';
+import { Loaded, Message, Progress, TimeLeft } from '../components/shared.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { capitalize, formatBytes, formatCount, formatTime, pluralize } from '../lib/format.ts';
 import type { ClusterProps } from './cluster-page.tsx';
@@ -80,8 +80,10 @@ function Total({ migration }: { migration: MigrationSummary }) {
   return (
     <div class="migration-total">
       <p class="row">
-        <span class="stat-value">{describeTimeLeft(migration)}</span>
-        <span class="muted">{pluralize(migration.slotsLeft, 'slot')} to go</span>
+        <span class="stat-value">
+          <TimeLeft migration={migration} />
+        </span>
+        <span class="muted">{pluralize(migration.slotsLeft, 'slot')} to hand over</span>
       </p>
       <Progress label="All migrations" done={migration.done} />
     </div>

@@ -4,13 +4,13 @@ import { usePoll } from '../api.ts';
 import { Badge, Card, Stat } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
 import {
-  describeTimeLeft,
   HealthBadge,
   Loaded,
   Memory,
   Message,
   Progress,
   Notices,
+  TimeLeft,
 } from '../components/shared.tsx';
 import { type Column, Table, usePage } from '../components/table.tsx';
 import {
@@ -73,7 +73,11 @@ const CLUSTER_COLUMNS: Column<ClusterSummary>[] = [
   {
     header: 'Actions',
     isAction: true,
-    render: (cluster) => <ClusterActions cluster={cluster} look="quiet" />,
+    render: (cluster) => (
+      <ClusterActions cluster={cluster} look="quiet">
+        <ActionButton look="quiet" action={{ kind: 'delete', cluster: cluster.name }} />
+      </ClusterActions>
+    ),
   },
 ];
 
@@ -93,7 +97,9 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
                 {name} is migrating slots
               </a>
               <Progress label={`Migration of ${name}`} done={migration.done} />
-              <span class="muted">{describeTimeLeft(migration)}</span>
+              <span class="muted">
+                <TimeLeft migration={migration} />
+              </span>
             </div>
           ),
       )}
@@ -136,7 +142,26 @@ function Headline({ overview, isStale }: { overview: Overview; isStale: boolean 
           on {pluralize(hostCount, 'host')} · updated {formatTime(time)}
         </p>
       </div>
+      {proxies.total > 0 && <Fleet states={proxies.states} />}
     </div>
+  );
+}
+
+/** One square per proxy, which shows from across a room how much is affected. */
+function Fleet({ states }: Pick<Overview['proxies'], 'states'>) {
+  const sizeRem = Math.min(1.75, Math.sqrt(90 / states.length));
+  return (
+    <a
+      class="fleet"
+      href={linkTo('topology')}
+      title="One square per proxy. Spares are hollow."
+      aria-label="Proxies"
+      style={{ fontSize: `${sizeRem}rem` }}
+    >
+      {states.map((state) => (
+        <span class={state} />
+      ))}
+    </a>
   );
 }
 
@@ -144,7 +169,7 @@ function Problems({ overview: { problems, problemCount } }: { overview: Overview
   const { visible, pager } = usePage('Problems', problems, 5);
   const hint = problemCount > problems.length ? `The ${problems.length} most severe` : '';
   return (
-    <Card title="Problems" hint={hint}>
+    <Card title={problemCount > 0 ? 'Problems' : 'Notes'} hint={hint}>
       <ul>
         {visible.map((problem) => (
           <Problem key={`${problem.code} ${problem.subject}`} problem={problem} />
@@ -162,18 +187,27 @@ function Problem({ problem }: { problem: ProblemView }) {
       <Badge tone={severity}>{capitalize(severity)}</Badge>
       <div>
         <p class="strong">
-          <Message text={message} /> {cluster !== null && <span class="tag">{cluster}</span>}
+          <Message text={message} />
         </p>
-        {remediation !== null && (
-          <p class="muted">
-            <b>Automatic</b> <Message text={remediation} />
-          </p>
-        )}
-        <p class="muted">
-          <b>Fix</b> <Message text={fix} isFix />
-        </p>
+        <dl class="muted">
+          {remediation !== null && (
+            <>
+              <dt>Automatic</dt>
+              <dd>
+                <Message text={remediation} />
+              </dd>
+            </>
+          )}
+          <dt>Fix</dt>
+          <dd>
+            <Message text={fix} isFix />
+          </dd>
+        </dl>
       </div>
-      {action && <ActionButton action={action} />}
+      <div class="row">
+        {cluster !== null && <span class="tag">{cluster}</span>}
+        {action && <ActionButton action={action} look="small" />}
+      </div>
     </li>
   );
 }
@@ -210,7 +244,7 @@ function Totals({ overview: { clusters, proxies } }: { overview: Overview }) {
 }
 
 function RecentEvents() {
-  const timeline = usePoll('GET api/events');
+  const timeline = usePoll('GET api/events', { limit: 5 });
   const link = (
     <a class="link" href={linkTo('timeline')}>
       All events
@@ -218,9 +252,7 @@ function RecentEvents() {
   );
   return (
     <Card title="Recent events" aside={link}>
-      <Loaded from={timeline}>
-        {({ events }) => <EventList events={events.slice(0, 5)} isBrief />}
-      </Loaded>
+      <Loaded from={timeline}>{({ events }) => <EventList events={events} isBrief />}</Loaded>
     </Card>
   );
 }

@@ -1,48 +1,34 @@
-import { useSignal } from '@preact/signals';
-
 import type { Timeline } from '../../src/api-types.ts';
 import { getServerTime, usePoll } from '../api.ts';
-import { Card, Empty, PageHeader, Segmented } from '../components/basics.tsx';
+import { Card, Empty, PageHeader } from '../components/basics.tsx';
+import { useFilter } from '../components/filter.tsx';
 import { Icon } from '../components/icon.tsx';
-import { Loaded, Message, Search } from '../components/shared.tsx';
+import { Loaded, Message } from '../components/shared.tsx';
+import { usePage } from '../components/table.tsx';
 import { formatAge, formatDay, formatTime } from '../lib/format.ts';
-import { groupBy, matchesSearch } from '../lib/text.ts';
-
-const FILTERS = [
-  [false, 'All'],
-  [true, 'Problems'],
-] as const;
+import { groupBy } from '../lib/text.ts';
 
 export function TimelineView() {
   const timeline = usePoll('GET api/events');
-  const search = useSignal('');
-  const onlyProblems = useSignal(false);
-  const renderDays = ({ events }: Timeline) => {
-    const matching = events
-      .filter(({ severity }) => !onlyProblems.value || severity !== 'info')
-      .filter(({ message, cluster, actor, type }) =>
-        matchesSearch(search.value, [message, cluster, actor, type]),
-      );
-    if (matching.length === 0) return <Empty icon="pulse" title="No matching events" />;
-    return groupBy(matching, ({ time }) => formatDay(time)).map(([day, ofDay]) => (
-      <Card key={day} title={day}>
-        <EventList events={ofDay} />
-      </Card>
-    ));
-  };
+  const { matching, controls } = useFilter(
+    'Filter events',
+    timeline.data?.events,
+    { Problems: ({ severity }) => severity !== 'info' },
+    ({ message, cluster, actor, type }) => [message, cluster, actor, type],
+  );
+  const { visible, pager } = usePage('Timeline', matching, 100);
+  const days = groupBy(visible, ({ time }) => formatDay(time)).map(([day, events]) => (
+    <Card key={day} title={day}>
+      <EventList events={events} />
+    </Card>
+  ));
   return (
     <>
-      <PageHeader title="Timeline">
-        <span class="grow" />
-        <Search label="Filter events" value={search} />
-        <Segmented
-          label="Show"
-          options={FILTERS}
-          value={onlyProblems.value}
-          onChange={(value) => (onlyProblems.value = value)}
-        />
-      </PageHeader>
-      <Loaded from={timeline}>{renderDays}</Loaded>
+      <PageHeader title="Timeline">{controls}</PageHeader>
+      <Loaded from={timeline}>
+        {() => (days.length > 0 ? days : <Empty icon="pulse" title="No matching events" />)}
+      </Loaded>
+      {pager}
     </>
   );
 }

@@ -1,18 +1,17 @@
-import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 
-import type { Overview, ProxyView, ServerView, Topology } from '../../src/api-types.ts';
+import type { Overview, ProxyView, ServerView } from '../../src/api-types.ts';
 import { ActionButton } from '../actions/action-button.tsx';
 import { usePoll } from '../api.ts';
-import { Badge, Command, Empty, PageHeader, Segmented } from '../components/basics.tsx';
+import { Badge, Command, Empty, PageHeader } from '../components/basics.tsx';
+import { useFilter } from '../components/filter.tsx';
 import { Icon } from '../components/icon.tsx';
-import { Loaded, Memory, Search, ServerState } from '../components/shared.tsx';
+import { Loaded, Memory, ServerState } from '../components/shared.tsx';
 import { usePage } from '../components/table.tsx';
 import { capitalize, formatInteger, pluralize } from '../lib/format.ts';
-import { groupBy, matchesSearch } from '../lib/text.ts';
+import { groupBy } from '../lib/text.ts';
 
 const FILTERS = {
-  All: () => true,
   Problems: ({ health }: ProxyView) => health !== 'ok',
   Spares: ({ isSpare }: ProxyView) => isSpare,
 };
@@ -22,55 +21,36 @@ const toZoneTitle = ({ zone }: ProxyView) => (zone === null ? 'No zone' : `Zone 
 
 export function TopologyView({ overview }: { overview: Overview }) {
   const topology = usePoll('GET api/topology');
-  const search = useSignal('');
-  const filter = useSignal<keyof typeof FILTERS>('All');
-  const options = (['All', 'Problems', 'Spares'] as const).map((name) => {
-    const count = topology.data?.proxies.filter(FILTERS[name]).length;
-    return [name, `${name} ${formatInteger(count)}`] as const;
-  });
-  const isShown = (proxy: ProxyView) => {
-    const { address, host, zone, cluster, status, servers } = proxy;
-    const fields = [
-      address,
-      host,
-      zone,
-      cluster,
-      status,
-      ...servers.map((server) => server.address),
-    ];
-    return FILTERS[filter.value](proxy) && matchesSearch(search.value, fields);
-  };
+  const proxies = useMemo(
+    () =>
+      topology.data?.proxies.toSorted(
+        (a, b) => compare(a.zone ?? '', b.zone ?? '') || compare(a.host, b.host),
+      ),
+    [topology.data],
+  );
+  const { matching, controls } = useFilter('Filter proxies', proxies, FILTERS, listFields);
   return (
     <>
-      <PageHeader title="Topology">
-        <span class="grow" />
-        <Search label="Filter proxies" value={search} />
-        <Segmented
-          label="Show"
-          options={options}
-          value={filter.value}
-          onChange={(name) => (filter.value = name)}
-        />
-      </PageHeader>
+      <PageHeader title="Topology">{controls}</PageHeader>
       {overview.proxies.total === 0 ? (
         <Empty icon="server" title="No proxies are registered">
           <Command text="undermoon proxy add HOST:PORT" />
         </Empty>
       ) : (
-        <Loaded from={topology}>{(data) => <Zones topology={data} isShown={isShown} />}</Loaded>
+        <Loaded from={topology}>
+          {(data) => <Zones proxies={data.proxies} matching={matching} />}
+        </Loaded>
       )}
     </>
   );
 }
 
-function Zones(props: { topology: Topology; isShown: (proxy: ProxyView) => boolean }) {
-  const { proxies } = props.topology;
-  const sorted = useMemo(
-    () =>
-      proxies.toSorted((a, b) => compare(a.zone ?? '', b.zone ?? '') || compare(a.host, b.host)),
-    [proxies],
-  );
-  const { visible, pager } = usePage('Topology', sorted.filter(props.isShown), 36);
+function listFields({ address, host, zone, cluster, status, servers }: ProxyView) {
+  return [address, host, zone, cluster, status, ...servers.map((server) => server.address)];
+}
+
+function Zones({ proxies, matching }: Record<'proxies' | 'matching', readonly ProxyView[]>) {
+  const { visible, pager } = usePage('Topology', matching, 36);
   if (visible.length === 0) return <Empty icon="server" title="No matching proxies" />;
   const zones = groupBy(visible, toZoneTitle).map(([title, ofZone]) => {
     const all = proxies.filter((proxy) => toZoneTitle(proxy) === title);

@@ -67,10 +67,10 @@ const SHARD_COLUMNS: Column<ShardView>[] = [
   {
     header: 'Actions',
     isAction: true,
-    render: ({ master }) => (
+    render: ({ master, masterProxy }) => (
       <ActionButton
         look="quiet"
-        action={{ kind: 'failover', proxy: master.proxy, node: master.address }}
+        action={{ kind: 'failover', proxy: masterProxy, node: master.address }}
       />
     ),
   },

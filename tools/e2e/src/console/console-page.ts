@@ -4,7 +4,10 @@ import axe from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
 
 const DESKTOP = { width: 1360, height: 860 };
+const LAPTOP = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 844 };
+const LIST_SCROLLING_TABLES = `[...document.querySelectorAll('.table-scroll')]
+  .filter((table) => table.scrollWidth > table.clientWidth).map((table) => table.ariaLabel)`;
 const RUN_AXE = `axe.run({ resultTypes: ['violations'] }).then(({ violations }) =>
   violations.flatMap(({ id, nodes }) => nodes.map((node) => [id, node.html, node.failureSummary].join('\\n'))))`;
 
@@ -90,9 +93,11 @@ export class ConsolePage {
     await toast.getByRole('button', { name: 'Dismiss' }).click();
   }
 
-  /** Checks the current view with axe in both themes, and that it fits a phone. */
+  /** Checks the current view with axe in both themes, that it fits a phone, and that its tables fit a laptop. */
   async assertAccessible(): Promise<void> {
     const { page } = this;
+    await page.setViewportSize(LAPTOP);
+    assert.deepEqual(await page.evaluate(LIST_SCROLLING_TABLES), [], 'tables that scroll sideways');
     // The page's CSP forbids script tags, but does not apply to the debugging protocol.
     await page.evaluate(axe.source);
     for (const [colorScheme, size] of [

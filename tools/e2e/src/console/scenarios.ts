@@ -165,7 +165,7 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
 async function checkViews({ cluster, view }: Testbed): Promise<void> {
   await cluster.waitUntilHealthy();
   await waitUntilAllRight(view);
-  await view.page.getByRole('region', { name: 'Problems' }).waitFor({ state: 'detached' });
+  await view.page.getByRole('region', { name: 'Notes' }).waitFor({ state: 'detached' });
   for (const name of VIEWS) {
     await view.show(name);
     if (['Overview', 'Traffic', 'Keys'].includes(name)) await view.capture(name.toLowerCase());
