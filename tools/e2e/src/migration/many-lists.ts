@@ -113,6 +113,11 @@ async function scale(
     // A proxy is replaced only once it has no masters left, and an earlier round may have given it two.
     await requestCluster(cluster, 'PUT', `balance/${cluster.name}`);
     await untilRecovered(cluster);
+    if (nodes === 8) {
+      // A master is failed over only once its replica is in sync, which a transfer to a new master does not wait for.
+      await requestCluster(cluster, 'PUT', `nodes/${cluster.name}`, { cluster_node_number: nodes });
+      await untilRecovered(cluster);
+    }
   }
   const ends = await beginScaling(cluster, nodes);
   if (victim !== null) {
