@@ -62,7 +62,8 @@ async function createTarget(...servers: readonly Server[]): Promise<ImportTarget
     access: { credentials: null, tls: null },
     masters: () => Promise.resolve(nodes),
   };
-  return { ...target, keyPrefixes: PREFIXES, formats: await checkTargets(target) };
+  await checkTargets(target);
+  return { ...target, keyPrefixes: PREFIXES };
 }
 
 async function importAll(

@@ -4,7 +4,7 @@ import { describeError, getCommandName, TRANSIENT_ERROR } from './error-replies.
 import { ReplyReader } from './reply-reader.ts';
 import type { WriteFrame } from './write-batch.ts';
 import type { ServerLink, ReplyCallback, SendOptions } from './server-link.ts';
-import { WriteTranslator, type WriteTranslation } from './write-translator.ts';
+import type { WriteTranslator } from './write-translator.ts';
 
 export interface WriterEvents {
   /** Called with keys that may differ from the source and must be copied again. */
@@ -51,8 +51,8 @@ export class DestinationWriter {
   /** Sizes of the in-flight writes that may exceed the server's limits, oldest first. */
   readonly #largeSizes: number[] = [];
 
-  constructor(link: ServerLink, events: WriterEvents, translation: WriteTranslation = {}) {
-    this.#translator = new WriteTranslator(translation);
+  constructor(link: ServerLink, events: WriterEvents, translator: WriteTranslator) {
+    this.#translator = translator;
     this.#link = link;
     this.#events = events;
   }

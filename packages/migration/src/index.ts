@@ -5,6 +5,8 @@ export type {
   TransferProgress,
   TransferSpeed,
 } from './transfer-types.ts';
+export { buildFormatProbe, detectDumpFormat } from './dump-format.ts';
+export type { DumpFormat } from './dump-format.ts';
 export { describeError, redactKeys, TRANSIENT_ERROR, UNAVAILABLE_ERROR } from './error-replies.ts';
 export { readRdbFile } from './rdb-file.ts';
 export type { RdbFileItem } from './rdb-file.ts';
@@ -16,5 +18,3 @@ export { MARK_CHANNEL_PREFIX } from './source-tail.ts';
 export { NOOP_WRITE } from './stream-effect.ts';
 export { sweepSlots } from './sweep-slots.ts';
 export type { SlotSweep, SweepErrorCode, SweepOptions } from './sweep-slots.ts';
-export { detectDumpFormat, FORMAT_SAMPLE_BYTES } from './write-translator.ts';
-export type { DumpFormat, WriteTranslation } from './write-translator.ts';

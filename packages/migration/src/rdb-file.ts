@@ -1,7 +1,8 @@
 import type { Buffer } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 import { convertDump, readRdb } from '@undermoon/replication-stream';
-import { describeUnsupportedValue, type DumpFormat } from './write-translator.ts';
+import type { DumpFormat } from './dump-format.ts';
+import { describeUnsupportedValue } from './write-translator.ts';
 
 /** A key or a function library of an RDB file, or a warning about data that these items do not include. */
 export type RdbFileItem =

@@ -23,7 +23,6 @@ import type { TransferEndpoint } from './server-link.ts';
 import { SharedSource } from './shared-source.ts';
 import { sweepSlots, type SlotSweep } from './sweep-slots.ts';
 import { validateEndpoint } from './validate-endpoint.ts';
-import type { WriteTranslation } from './write-translator.ts';
 
 /** Options of `startSlotTransfer`. */
 export interface SlotTransferOptions {
@@ -34,8 +33,8 @@ export interface SlotTransferOptions {
   readonly slots: SlotRanges;
   /** The source database. Keys are always written to database 0. Transfers that are `shared` must agree on it. Default: 0. */
   readonly database?: number;
-  /** Adapts the writes to a destination that differs from the source. Default: they are not changed. */
-  readonly translation?: WriteTranslation;
+  /** Prepended to every key that is written. `slots` then refers to the prefixed keys. Default: none. */
+  readonly keyPrefix?: string;
   /** Suffix of the client names: `um-copy-<taskId>` on the destination and `um-read-<taskId>` on the source. Default: a UUID. */
   readonly taskId?: string;
   /** Default: the system clock. */
@@ -86,7 +85,7 @@ const OPTION_NAMES = {
   destination: 0,
   slots: 0,
   database: 0,
-  translation: 0,
+  keyPrefix: 0,
   taskId: 0,
   clock: 0,
   logger: 0,
@@ -107,7 +106,6 @@ type ResolvedOptions = SlotTransferOptions &
 export function startSlotTransfer(options: SlotTransferOptions): SlotTransfer {
   rejectUnknownOptions(options, OPTION_NAMES);
   rejectUnknownOptions(options.limits ?? {}, DEFAULT_TRANSFER_LIMITS, 'limits');
-  rejectUnknownOptions(options.translation ?? {}, { format: 0, keyPrefix: 0 }, 'translation');
   validateEndpoint(options.source, 'source');
   validateEndpoint(options.destination, 'destination');
   const { taskId = randomUUID(), clock = systemClock, logger = silentLogger } = options;
@@ -239,7 +237,7 @@ class Transfer implements SlotTransfer {
       destination,
       isMoving: this.#isMoving,
       database: this.#options.database ?? 0,
-      translation: this.#options.translation ?? {},
+      keyPrefix: this.#options.keyPrefix ?? '',
       name,
       sourceName: `um-read-${taskId}`,
       clock,

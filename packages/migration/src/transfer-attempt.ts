@@ -20,6 +20,7 @@ import type {
   TransferSpeed,
 } from './transfer-types.ts';
 import { DestinationWriter } from './destination-writer.ts';
+import { fetchTargetFormat } from './dump-format.ts';
 import { describeError, quoteKey, TRANSIENT_ERROR } from './error-replies.ts';
 import { EvictionMonitor } from './eviction-monitor.ts';
 import { FunctionSync } from './function-sync.ts';
@@ -29,7 +30,7 @@ import type { SharedSource } from './shared-source.ts';
 import { SourceFollower, type FollowStart } from './source-follower.ts';
 import { SourceReader } from './source-reader.ts';
 import { fetchSourceInfo, type SourceInfo } from './source-info.ts';
-import type { WriteTranslation } from './write-translator.ts';
+import { WriteTranslator } from './write-translator.ts';
 
 export interface AttemptOptions {
   readonly source: TransferEndpoint;
@@ -37,7 +38,7 @@ export interface AttemptOptions {
   readonly destination: TransferEndpoint;
   readonly isMoving: (slot: number) => boolean;
   readonly database: number;
-  readonly translation: WriteTranslation;
+  readonly keyPrefix: string;
   /** Client name of the connections to the destination. Transfers are fenced by killing connections with this name. */
   readonly name: string;
   readonly sourceName: string;
@@ -115,6 +116,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   readonly #options: AttemptOptions;
   readonly #source: ServerLink;
   readonly #destination: ServerLink;
+  readonly #translator: WriteTranslator;
   readonly #writer: DestinationWriter;
   readonly #evictions: EvictionMonitor;
   readonly #functions: FunctionSync;
@@ -151,6 +153,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     const onRejected = (reason: string): void =>
       this.#fail('DESTINATION_REFUSED', `destination error: ${reason}`, true);
     this.#evictions = new EvictionMonitor(this.#destination, onRejected);
+    this.#translator = new WriteTranslator(options.keyPrefix);
     this.#writer = new DestinationWriter(
       this.#destination,
       {
@@ -158,7 +161,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
         onRejected,
         onProgress: () => this.#step(),
       },
-      options.translation,
+      this.#translator,
     );
     const watched = [
       { link: this.#source, transfers: options.shared, probe: createLatencyProbe(source, reading) },
@@ -223,12 +226,13 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
         true,
       );
     }
-    const { database } = this.#options;
+    const { database, isMoving } = this.#options;
     if (database !== 0) await this.#source.call(['SELECT', `${database}`]);
     const sourceInfo = await fetchSourceInfo(this.#source);
     const { runId, isCluster } = sourceInfo;
     const { runId: expectedRunId = runId } = this.#options.source;
     if (runId !== expectedRunId) return this.#fail('SOURCE_LOST', SOURCE_RESTARTED, false);
+    this.#translator.format = await fetchTargetFormat(this.#source, this.#destination, isMoving);
     const followed = await this.#follower.open(runId, isCluster);
     if (!followed.ok) {
       return this.#fail(followed.code, followed.message, followed.code === 'SOURCE_REFUSED');
@@ -351,8 +355,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   }
 
   async #startReading({ offset, scan }: FollowStart, sourceInfo: SourceInfo): Promise<void> {
-    const { isMoving, limits, database } = this.#options;
-    const { keyPrefix = '' } = this.#options.translation;
+    const { isMoving, limits, database, keyPrefix } = this.#options;
     const mayEvict = await this.#evictions.begin(this.#source);
     this.#keysTotal = sourceInfo.keysTotal;
     const sequencer = new WriteSequencer<BatchValues | ValuePart>(offset, {

@@ -2,13 +2,10 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { getReplyText } from '@undermoon/resp';
 import {
-  findValkey,
-  getEngineKind,
   type Interceptor,
   jumpingClock,
   RawClient,
   startFaultRelay,
-  startRedis,
 } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
 import type { SlotTransfer, SlotTransferOptions } from '../src/slot-transfer.ts';
@@ -191,17 +188,6 @@ describe("a transfer fails with the server's error", () => {
     const ready = await fixture.startTransfer({ isDestinationSwept: true }).ready;
     expect(ready).toMatchObject({ ok: false, code: 'DESTINATION_REFUSED' });
     expect(JSON.stringify(ready)).toContain('MISCONF');
-  });
-
-  it('when the destination is too old to restore the values', async (context) => {
-    const engine = findValkey();
-    if (engine === null) return context.skip('there is no Valkey');
-    if (getEngineKind() === 'valkey') return context.skip('the destination is not older');
-    await using newer = await startRedis({ engine });
-    await using client = await RawClient.connect(newer.address);
-    await client.command('HSET', moving, 'field', 'value');
-    const ready = await fixture.startTransfer({ source: { address: getAddress(newer) } }).ready;
-    expect(JSON.stringify(ready)).toMatch(/DESTINATION_REFUSED.*older than the source/);
   });
 
   it('when a value is larger than the destination accepts', async () => {

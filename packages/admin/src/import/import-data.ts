@@ -157,11 +157,11 @@ export async function resolveTarget(context: Context, name: ClusterName): Promis
 export async function resolveEmptyTarget(
   context: Context,
   name: ClusterName,
-): Promise<ImportTarget & Required<Pick<ImportTarget, 'formats'>>> {
+): Promise<ImportTarget> {
   const target = await resolveTarget(context, name);
-  const formats = await unlessAborted(context.signal, INCOMPLETE, () => checkTargets(target));
+  await unlessAborted(context.signal, INCOMPLETE, () => checkTargets(target));
   const keys = await countKeys(target.nodes, target.access);
-  if (keys === 0) return { ...target, formats };
+  if (keys === 0) return target;
   const reason =
     keys === null
       ? 'cannot verify this because a Redis server is unreachable'

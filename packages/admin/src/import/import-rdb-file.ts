@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 
-import { readRdbFile, type DumpFormat, type RdbFileItem } from '@undermoon/migration';
+import { buildFormatProbe, detectDumpFormat, readRdbFile, type DumpFormat, type RdbFileItem } from '@undermoon/migration';
 
 import { throwIfAborted } from '../abort.ts';
 import { runOperation, toClusterName, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { countEvictedKeys } from '../key-counts.ts';
+import { withClient, type ImportClient } from './import-client.ts';
 import { resolveEmptyTarget } from './import-data.ts';
 import { checkTargetOwners, INCOMPLETE_TARGET, type ImportTarget } from './import-session.ts';
 import { formatKey, TargetClients } from './target-clients.ts';
@@ -45,23 +47,36 @@ export function importRdbFile(options: RdbImportOptions): Promise<RdbImportRepor
   return runOperation(options, ['cluster', 'path', 'onWarning'], async (context) => {
     const read = (): AsyncIterable<RdbFileItem> => readItems(options.path, context.signal);
     const target = await resolveEmptyTarget(context, toClusterName(options.cluster));
+    const formats = new Map<string, DumpFormat>();
+    for (const { address } of target.nodes)
+      formats.set(address, await withClient(address, target.access, fetchDumpFormat));
     const databases = await addOutcome(checkFile(read(), options), NOTHING_WRITTEN);
     const prefixes = await fetchKeyPrefixes(target, context.access.proxies, databases);
     const clients = new TargetClients(target, prefixes);
     const load = async (): Promise<RdbImportReport> => {
       const evicted = await countEvictedKeys(target.nodes, target.access);
-      const report = await restoreItems(read(), clients, target.formats, false);
+      const report = await restoreItems(read(), clients, formats, false);
       await checkTargetOwners(target);
       await checkEvictions(target, evicted);
       return report;
     };
     try {
-      await addOutcome(restoreItems(read(), clients, target.formats, true), NOTHING_WRITTEN);
+      await addOutcome(restoreItems(read(), clients, formats, true), NOTHING_WRITTEN);
       return await addOutcome(load(), INCOMPLETE_TARGET);
     } finally {
       clients.close();
     }
   });
+}
+
+async function fetchDumpFormat(client: ImportClient): Promise<DumpFormat> {
+  let sample;
+  for (const command of buildFormatProbe(randomUUID())) {
+    const reply = await client.call(...command);
+    if (reply.type === 'array') sample = reply.items[1];
+  }
+  if (sample?.type === 'bulk') return detectDumpFormat(sample.value);
+  throw new AdminError('IMPORT', `${client.address} sent an unexpected reply to DUMP`);
 }
 
 /** Reads the entire file, and returns the databases that have keys. */

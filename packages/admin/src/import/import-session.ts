@@ -9,12 +9,7 @@ import {
   type NodeAddress,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
-import {
-  SharedSource,
-  startSlotTransfer,
-  type DumpFormat,
-  type SlotTransfer,
-} from '@undermoon/migration';
+import { SharedSource, startSlotTransfer, type SlotTransfer } from '@undermoon/migration';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges } from '@undermoon/slots';
@@ -32,8 +27,6 @@ export interface ImportTarget {
   /** Its masters when the import started. */
   readonly nodes: readonly NodeMeta[];
   readonly access: NodeAccess;
-  /** The DUMP format of each master. Default: values are not converted. */
-  readonly formats?: ReadonlyMap<NodeAddress, DumpFormat>;
   /** The key prefix of each database that is imported. Default: there is only database 0. */
   readonly keyPrefixes?: ReadonlyMap<number, string>;
   /**
@@ -138,7 +131,7 @@ export class ImportSession {
           },
           slots,
           database,
-          translation: { keyPrefix, format: target.formats?.get(node.address) },
+          keyPrefix,
           taskId: `${taskId}-${database}`,
           clock: systemClock,
           logger: silentLogger,

@@ -1,12 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import {
-  detectDumpFormat,
-  FORMAT_SAMPLE_BYTES,
-  UNAVAILABLE_ERROR,
-  type DumpFormat,
-} from '@undermoon/migration';
+import { UNAVAILABLE_ERROR } from '@undermoon/migration';
 
 import { AdminError } from '../errors.ts';
 import type { NodeAccess } from '../node-probe.ts';
@@ -94,19 +88,10 @@ export function checkSource(server: SourceServer, isCutOver: boolean): Promise<v
 
 /**
  * Checks the versions of the target's masters and the permissions of their user, without changing anything.
- * @returns The DUMP format of each master.
  * @throws AdminError IMPORT with every missing permission
  */
-export async function checkTargets({
-  nodes,
-  access,
-}: ImportTarget): Promise<ReadonlyMap<NodeAddress, DumpFormat>> {
-  const formats = new Map<NodeAddress, DumpFormat>();
-  for (const { address } of nodes) {
-    await checkTarget(address, access);
-    formats.set(address, await withClient(address, access, fetchDumpFormat));
-  }
-  return formats;
+export async function checkTargets({ nodes, access }: ImportTarget): Promise<void> {
+  for (const { address } of nodes) await checkTarget(address, access);
 }
 
 function checkTarget(address: string, access: NodeAccess): Promise<void> {
@@ -131,19 +116,6 @@ async function fetchVersion(client: ImportClient): Promise<readonly [number, num
   const [, major, minor] = /^redis_version:(\d+)\.(\d+)/m.exec(info) ?? [];
   if (major !== undefined) return [Number(major), Number(minor)];
   throw new AdminError('IMPORT', `${client.address} does not report a redis_version in INFO`);
-}
-
-/** Dumps a sample value, which exists only within a transaction. */
-async function fetchDumpFormat(client: ImportClient): Promise<DumpFormat> {
-  const key = randomUUID();
-  await client.call('MULTI');
-  await client.call('XADD', key, '*', 'field', 'v'.repeat(FORMAT_SAMPLE_BYTES));
-  await client.call('DUMP', key);
-  await client.call('UNLINK', key);
-  const reply = await client.call('EXEC');
-  const sample = reply.type === 'array' ? reply.items[1] : undefined;
-  if (sample?.type === 'bulk') return detectDumpFormat(sample.value);
-  throw new AdminError('IMPORT', `${client.address} sent an unexpected reply to DUMP`);
 }
 
 /**

@@ -109,29 +109,19 @@ export const LINKS: readonly Schedule[] = [
   },
   {
     name: 'T18',
-    title: "the destination cannot load the source's RDB version",
-    ...(valkey && redis8 ? { testbed: { engines: { 0: valkey, 1: redis8 } } } : {}),
+    title: 'the destination is another product, and cannot represent one value',
+    ...(valkey && redis8 ? { testbed: { engines: { 0: redis8, 1: valkey } } } : {}),
     run:
       valkey === null || redis8 === null
         ? 'requires a Valkey and a Redis 8 server'
         : async (testbed) => {
             await underLoad(testbed, async (writers) => {
-              const tag = `{${newName()}}`;
-              const client = new RetryingClient(testbed.addresses);
-              // At least one of these keys must be in a migrating slot.
-              for (let i = 0; i < 50; i++)
-                await client.sendWithRetry('HSET', `${tag}${i}{${i}}`, 'a', 'b');
-              for (let i = 0; i < 50; i++)
-                await client.sendWithRetry('HSET', `hash:${i}`, 'a', 'b');
+              // The slot of this key, 15495, is in the last quarter.
+              await testbed.queryServer(0, 'XADD', 'a', 'IDMP', 'producer', 'id', '*', 'f', 'v');
               const migration = await testbed.plan(LAST_QUARTER, 1);
               await assertServedBySource(testbed, migration, writers);
-              await until('cancelled', () => testbed.cancel(migration), { timeoutMs: LATE_MS });
-              await testbed.pushMetadata();
-              for (let i = 0; i < 50; i++) {
-                const reply = await client.sendWithRetry('HGET', `hash:${i}`, 'a');
-                ensure(textOfReply(reply) === 'b', 'a value is missing');
-              }
-              await client.close();
+              await testbed.queryServer(0, 'DEL', 'a');
+              await testbed.settle();
             });
           },
   },
