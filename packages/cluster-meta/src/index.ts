@@ -74,7 +74,7 @@ export type {
   ServerState,
   ServerUsage,
 } from './umctl/proxy-report.ts';
-export { parseServerUsage } from './umctl/server-usage.ts';
+export { formatRelease, parseServerUsage } from './umctl/server-usage.ts';
 export { buildSetCluster, buildSetRepl } from './umctl/build-commands.ts';
 export type { CommandOptions } from './umctl/build-commands.ts';
 export { encodeSetCluster, parseSetCluster } from './umctl/set-cluster.ts';

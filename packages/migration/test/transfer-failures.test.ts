@@ -1,12 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { getReplyText } from '@undermoon/resp';
-import {
-  type Interceptor,
-  jumpingClock,
-  RawClient,
-  startFaultRelay,
-} from '@undermoon/testkit';
+import { type Interceptor, jumpingClock, RawClient, startFaultRelay } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
 import type { SlotTransfer, SlotTransferOptions } from '../src/slot-transfer.ts';
 import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.ts';

@@ -1,5 +1,6 @@
 import type { ResourceCheck } from '@undermoon/broker-api/client';
 import {
+  formatRelease,
   getAddressHost,
   type ClusterName,
   type ProxyReport,
@@ -150,14 +151,12 @@ function checkVersions({ snapshot, servers }: Evidence): Outcome {
     );
   }
   for (const [cluster, own] of groupBy(servers, (server) => server.cluster)) {
-    const releases = listDistinct(
-      own.map(({ engine, version }) => `${engine} ${version.split('.', 2).join('.')}`),
-    );
+    const releases = listDistinct(own.map(formatRelease));
     if (releases.length === 1) continue;
     findings.push(
       createProblem('REDIS_VERSIONS_DIFFER', 'warning', cluster ?? '', {
         cluster,
-        message: `cluster ${cluster} mixes ${releases.join(' and ')}. An older server may be unable to load the data of a newer one`,
+        message: `cluster ${cluster} mixes ${releases.join(' and ')}. A replica of another version than its master can fail to sync, miss writes or crash`,
         fix: `Install one version everywhere, and restart the servers with "undermoon upgrade ${cluster}"`,
       }),
     );

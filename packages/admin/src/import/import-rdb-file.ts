@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 
-import { buildFormatProbe, detectDumpFormat, readRdbFile, type DumpFormat, type RdbFileItem } from '@undermoon/migration';
+import {
+  buildFormatProbe,
+  detectDumpFormat,
+  readRdbFile,
+  type DumpFormat,
+  type RdbFileItem,
+} from '@undermoon/migration';
 
 import { throwIfAborted } from '../abort.ts';
 import { runOperation, toClusterName, type ClusterOptions } from '../context.ts';

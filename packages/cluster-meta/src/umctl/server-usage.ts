@@ -31,3 +31,8 @@ export function parseServerUsage(
     ),
   };
 }
+
+/** Formats a server's product and minor version, such as `redis 7.0`. Replication between releases can lose data. */
+export function formatRelease({ engine, version }: ServerUsage): string {
+  return `${engine} ${version.split('.', 2).join('.')}`;
+}

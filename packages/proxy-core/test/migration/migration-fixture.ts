@@ -29,6 +29,8 @@ export class MigrationFixture {
   epoch = 0;
   /** Cluster configuration as alternating names and values. */
   config: readonly string[] = [];
+  /** The address of each master's replica, by index. It has no proxy, so it never syncs. */
+  replicas: Readonly<Record<number, string>> = {};
 
   static async start(count: number, options: ProxyServerOptions = {}): Promise<MigrationFixture> {
     const redis = await Promise.all(Array.from({ length: count }, () => startServerFor(options)));
@@ -130,7 +132,9 @@ export class MigrationFixture {
     const peers = this.proxies.flatMap(({ address }, other) =>
       other === index ? [] : buildNodeArgs(other, address),
     );
-    const roles = ['master', 'test', server, '0'];
+    const replica = this.replicas[index];
+    const replicaArgs = replica === undefined ? ['0'] : ['1', replica, replica];
+    const roles = ['master', 'test', server, ...replicaArgs];
     const first = await this.query(index, 'UMCTL', 'SETREPL', epoch, 'NOFLAG', ...roles);
     const second = await this.query(
       index,

@@ -1,6 +1,6 @@
 import { type LogFields, silentLogger } from '@undermoon/runtime';
-import { startRedis } from '@undermoon/testkit';
-import { expect, test } from 'vitest';
+import { findRedis8, findValkey, getEngineKind, startRedis } from '@undermoon/testkit';
+import { expect, onTestFinished, test } from 'vitest';
 import { MigrationFixture, getReplyValue } from './migration-fixture.ts';
 
 const LONG_TIMEOUT = { timeout: 30_000 };
@@ -24,4 +24,18 @@ test('reports a destination that rejects the migration and keeps serving from th
   );
   expect(getReplyValue(await fixture.query(0, 'SET', 'key', 'value'))).toBe('OK');
   await Promise.all([fixture.stop(), other.stop()]);
+});
+
+const otherEngine = getEngineKind() === 'valkey' ? findRedis8() : findValkey();
+
+test.skipIf(otherEngine === null)('waits while the replica is another product', async () => {
+  const fixture = await MigrationFixture.start(2);
+  onTestFinished(() => fixture.stop());
+  await using replica = await startRedis({ engine: otherEngine ?? '' });
+  fixture.replicas = { 1: replica.address };
+  await fixture.sendMetadata(['0-8191', null], [{ range: '8192-16383', from: 0, to: 1, epoch: 1 }]);
+  await expect
+    .poll(async () => getReplyValue(await fixture.query(0, 'UMCTL', 'MIGRATIONS')), LONG_TIMEOUT)
+    .toMatch(/phase=preparing .* problem=.* runs \w+ [\d.]+, but its replica .* runs \w+ [\d.]+ /);
+  expect(getReplyValue(await fixture.query(0, 'SET', 'key', 'value'))).toBe('OK');
 });

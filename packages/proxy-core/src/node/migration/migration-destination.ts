@@ -16,6 +16,7 @@ import {
 } from './task-record.ts';
 import { OWNER_WAIT_MS_MAX, type MigrationContext, pause } from './migration-context.ts';
 import type { RecordStore } from './record-store.ts';
+import { fetchRelease } from './server-release.ts';
 
 /** The requests that a source sends to the destination. */
 export type MigrationVerb = 'claim' | 'prepare' | 'take';
@@ -37,6 +38,7 @@ interface Prepared {
 /** The suffix of an error that a command has caused inside a script. */
 const SCRIPT_LOCATION = / script: .*/;
 const RETRY_MS = 100;
+const RELEASE_RETRY_MS = 1000;
 const POLL_MS_MIN = 2;
 /** Time by which a transfer is delayed while the destination's replica is missing. */
 const REPLICA_WAIT_MS = 10_000;
@@ -204,6 +206,7 @@ export class MigrationDestination {
 
   async #makeReady(prepared: Prepared): Promise<void> {
     await this.#waitForReplica(prepared);
+    if (this.#isStopped || this.#prepared !== prepared) return;
     const isClean = await this.#clearSlots(prepared);
     if (this.#isStopped) this.#context.onAborted(this.end.meta.dstNodeAddress);
     if (this.#prepared === prepared) this.#prepared = isClean ? { ...prepared, isClean } : null;
@@ -211,17 +214,39 @@ export class MigrationDestination {
 
   /**
    * Waits for the server's replica to connect. After the handover only this server has new writes, and if it joined
-   * recently, they would be lost with it until its replica is in sync.
+   * recently, they would be lost with it until its replica is in sync. The wait has a time limit, unless the replica
+   * runs another release.
    */
   async #waitForReplica(prepared: Prepared): Promise<void> {
     const { clock } = this.#context;
     const until = this.#createdAt + REPLICA_WAIT_MS;
-    while (this.#context.hasReplica(this.end.meta.dstNodeAddress) && clock.monotonicMs() < until) {
-      const role = await this.#store.role();
-      if (role.kind === 'master' && role.replicas.length > 0) return;
+    while (this.#context.hasReplica(this.end.meta.dstNodeAddress)) {
+      const [role, releases] = await Promise.all([this.#store.role(), this.#compareReleases()]);
       if (this.#isStopped || this.#prepared !== prepared) return;
-      await pause(this.#context, computePollDelayMs(clock.monotonicMs() - this.#createdAt));
+      if (releases === 'same' && role.kind === 'master' && role.replicas.length > 0) return;
+      if (releases !== 'different' && clock.monotonicMs() >= until) return;
+      const delayMs = computePollDelayMs(clock.monotonicMs() - this.#createdAt);
+      await pause(this.#context, releases === 'different' ? RELEASE_RETRY_MS : delayMs);
     }
+  }
+
+  /**
+   * Reports a replica that runs another release than the server. The server would pass each RESTORE on unchanged, and
+   * a replica acknowledges one that it cannot read, so the next failover would lose those keys.
+   */
+  async #compareReleases(): Promise<'same' | 'different' | 'unknown'> {
+    const master = this.end.meta.dstNodeAddress;
+    const replica = this.#context.getReplica(master);
+    if (replica === null) return 'same';
+    const [own, other] = await Promise.all([
+      fetchRelease(this.#context, master),
+      fetchRelease(this.#context, replica),
+    ]);
+    if (own === null || other === null) return 'unknown';
+    if (own === other) return 'same';
+    const message = `${master} runs ${own}, but its replica ${replica} runs ${other} and could lose the migrated keys. Install the same version on both`;
+    this.#reportBlocker({ code: 'REFUSED', message });
+    return 'different';
   }
 
   /** Ends earlier transfers and deletes the keys that they left. */

@@ -25,9 +25,7 @@ export class UsageCache {
   /** `null` until the server has replied on the current connection. */
   get usage(): ServerUsage | null {
     if (this.#info === null) return null;
-    const lines = this.#info.matchAll(/^(\w+):(.*)$/gm);
-    const fields = new Map(Array.from(lines, ([, name = '', value = '']) => [name, value]));
-    return parseServerUsage(fields, this.#save);
+    return parseServerUsage(parseInfoFields(this.#info), this.#save);
   }
 
   /** Called when the connection is lost, because the next one may lead to another process. */
@@ -54,4 +52,10 @@ export class UsageCache {
     if (value !== undefined) this.#save = getReplyText(value);
     if (info.ok && info.value.type !== 'error') this.#info = getReplyText(info.value);
   }
+}
+
+/** Parses a reply to INFO. */
+export function parseInfoFields(info: string): ReadonlyMap<string, string> {
+  const lines = info.matchAll(/^(\w+):(.*)$/gm);
+  return new Map(Array.from(lines, ([, name = '', value = '']) => [name, value]));
 }
