@@ -128,15 +128,17 @@ export {
   addNodesUpToToJson,
   clusterPlanSchema,
   clusterPlanToJson,
+  createClusterSchema,
   dryRunSchema,
   forceSchema,
   nodesSchema,
   nodesToJson,
 } from './payloads/scale.ts';
-export type { ClusterPlan, NodeNumberRequest } from './payloads/scale.ts';
+export type { ClusterPlan, CreateClusterRequest, NodeNumberRequest } from './payloads/scale.ts';
 export {
   clusterNameSchema,
   countSchema,
+  durabilitySchema,
   epochSchema,
   nodeAddressSchema,
   weightSchema,

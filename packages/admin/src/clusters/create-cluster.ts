@@ -35,11 +35,13 @@ export function createCluster(options: CreateClusterOptions): Promise<CreatedClu
     if (durability !== undefined && !DURABILITIES.includes(durability)) {
       throw invalidArgument('durability', DURABILITIES.join(', '), durability);
     }
-    await broker.createCluster(name, nodes);
-    if (durability !== undefined)
-      await broker.changeClusterConfig(name, [['durability', durability]]);
+    await broker.createCluster(name, nodes, { durability });
     const meta = await broker.cluster(name);
     if (meta === null) throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
+    if (durability !== undefined && meta.config.durability !== durability) {
+      const message = `cluster ${name} was created with durability ${meta.config.durability}, not ${durability}. Upgrade the broker from undermoon 0.6, then delete and create the cluster again`;
+      throw new AdminError('REFUSED', message);
+    }
     return {
       proxies: [...new Set(meta.nodes.map(({ proxyAddress }) => proxyAddress))],
       existingKeys: await countKeysWithFallback(meta.nodes, access),

@@ -119,8 +119,15 @@ export interface ClusterCalls {
   clusterInfo(name: string): Promise<ClusterInfo>;
   /** Returns the memory usage of the cluster's masters, or `null` if any of them does not report it. */
   clusterMemory(name: string): Promise<ClusterMemory | null>;
-  /** Creates a cluster from free proxies. `nodeNumber` counts masters and replicas, and is a multiple of 4. */
-  createCluster(name: string, nodeNumber: number): Promise<void>;
+  /**
+   * Creates a cluster from free proxies. `nodeNumber` counts masters and replicas, and is a multiple of 4. The cluster
+   * has the given `durability` from the start; a broker of undermoon 0.6 ignores it.
+   */
+  createCluster(
+    name: string,
+    nodeNumber: number,
+    options?: { readonly durability?: string | undefined },
+  ): Promise<void>;
   /** Deletes a cluster and frees its proxies. Rejects with CLUSTER_NOT_FOUND. */
   deleteCluster(name: string): Promise<void>;
   /** Sets configuration values of a cluster. Rejects with INVALID_CONFIG. */

@@ -19,7 +19,8 @@ import { failoversSchema } from '../payloads/failovers.ts';
 import { syncResultSchema } from '../payloads/shard-sync.ts';
 import { REBALANCE_LIMITS, rebalancePlanSchema } from '../payloads/rebalance.ts';
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
-import { addNodesToJson, clusterPlanSchema, nodesSchema } from '../payloads/scale.ts';
+import { clusterPlanSchema, nodesSchema } from '../payloads/scale.ts';
+import { toWire } from '../payloads/wire-names.ts';
 import {
   userListSchema,
   userPayloadSchema,
@@ -192,8 +193,8 @@ function clusterCalls(api: Requests): ClusterCalls {
     clusterInfo: (name) => api.read('clusterInfo', clusterInfoSchema, { params: { name } }),
     clusterMemory: async (name) =>
       (await api.read('clusterMemory', clusterMemorySchema, { params: { name } })).memory,
-    createCluster: (name, nodeNumber) =>
-      api.execute('createCluster', { params: { name }, body: addNodesToJson({ nodeNumber }) }),
+    createCluster: (name, nodeNumber, { durability } = {}) =>
+      api.execute('createCluster', { params: { name }, body: toWire({ nodeNumber, durability }) }),
     deleteCluster: (name) => api.execute('deleteCluster', { params: { name } }),
     changeClusterConfig: (name, changes) =>
       api.execute('changeClusterConfig', { params: { name }, body: Object.fromEntries(changes) }),

@@ -19,6 +19,7 @@ import {
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
 import {
   addNodesSchema,
+  createClusterSchema,
   addNodesUpToSchema,
   clusterPlanSchema,
   dryRunSchema,
@@ -190,7 +191,7 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     summary: 'Creates a cluster from free proxies.',
     query: dryRunSchema,
     response: planOrEmpty,
-    body: addNodesSchema,
+    body: createClusterSchema,
     codes: [
       'ONE_CLUSTER_ALREADY_EXISTED',
       'INVALID_CLUSTER_NAME',

@@ -3,6 +3,7 @@ import {
   parseEpoch,
   parseNodeAddress,
   type ClusterName,
+  type Durability,
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
@@ -44,3 +45,10 @@ export const countTextSchema: z.ZodType<number, string> = z
   .string()
   .regex(/^\d{1,15}$/, 'expected an integer')
   .transform(Number);
+
+/** Parses the `durability` setting of a cluster. */
+export const durabilitySchema: z.ZodType<Durability> = z.enum([
+  'async',
+  'replicated',
+  'replicated_strict',
+]);

@@ -4,19 +4,26 @@ import {
   parseMigrationTaskJson,
   parseNodeJson,
   type ClusterName,
+  type Durability,
   type MigrationTask,
   type NodeAddress,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import { z } from 'zod';
 import { fromDocumentParser } from './parse-payload.ts';
-import { clusterNameSchema, countSchema, nodeAddressSchema } from './primitives.ts';
-import { toWire, wireObject } from './wire-names.ts';
+import { clusterNameSchema, countSchema, durabilitySchema, nodeAddressSchema } from './primitives.ts';
+import { orNull, toWire, wireObject } from './wire-names.ts';
 import { migrationTaskShape, nodeShape } from './wire-shapes.ts';
 
 /** A node count. Depending on the route, it is the number of nodes to add or the desired total. */
 export interface NodeNumberRequest {
   readonly nodeNumber: number;
+}
+
+/** Body of `POST /clusters/meta/<name>`. */
+export interface CreateClusterRequest extends NodeNumberRequest {
+  /** `null` for the broker's default. */
+  readonly durability: Durability | null;
 }
 
 /** The effect that a cluster change would have, as returned for `dry_run=true`. */
@@ -34,7 +41,13 @@ export interface ClusterPlan {
   readonly tasks: readonly MigrationTask[];
 }
 
-/** Parses `{"node_number": n}`, the number of nodes to add or create. The store validates the value. */
+/** Parses `{"node_number": n, "durability": mode}`. The store validates the number. */
+export const createClusterSchema: z.ZodType<CreateClusterRequest> = wireObject({
+  node_number: countSchema,
+  durability: orNull(z.nullable(durabilitySchema)),
+});
+
+/** Parses `{"node_number": n}`, the number of nodes to add. The store validates the value. */
 export const addNodesSchema: z.ZodType<NodeNumberRequest> = wireObject({
   node_number: countSchema,
 });

@@ -3,7 +3,7 @@
 
 import { SLOT_COUNT } from '@undermoon/slots';
 import { z } from 'zod';
-import { clusterNameSchema, countSchema, epochSchema, nodeAddressSchema } from './primitives.ts';
+import { clusterNameSchema, countSchema, durabilitySchema, epochSchema, nodeAddressSchema } from './primitives.ts';
 
 const slot = z
   .int()
@@ -48,7 +48,7 @@ export const clusterConfigShape: z.ZodType = z
     split_commands: z.boolean().optional().meta({
       description: 'Allows cluster clients to send some multi-key commands across slots.',
     }),
-    durability: z.enum(['async', 'replicated', 'replicated_strict']).optional().meta({
+    durability: durabilitySchema.optional().meta({
       description: 'Controls whether a write must reach the replica before it is acknowledged.',
     }),
     migration_bytes_per_second: countSchema.optional().meta({

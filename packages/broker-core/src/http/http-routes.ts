@@ -1,5 +1,5 @@
 import {
-  addNodesSchema,
+  createClusterSchema,
   dryRunSchema,
   addProxySchema,
   brokerConfigSchema,
@@ -174,7 +174,7 @@ function cluster({ runner, cache }: RouteContext, call: RouteCall): RouteReply {
 
 function createCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {
   const name = parseNameParam(call);
-  const command = { kind: 'create-cluster', name, ...parseBody(call, addNodesSchema) } as const;
+  const command = { kind: 'create-cluster', name, ...parseBody(call, createClusterSchema) } as const;
   const { isDryRun } = parseQuery(call, dryRunSchema);
   return isDryRun ? preview(context, name, [command]) : mutate(context, command);
 }

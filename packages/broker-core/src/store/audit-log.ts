@@ -184,7 +184,10 @@ function getSubject(command: AuditedCommand): Subject {
 }
 
 function formatDetail(command: AuditedCommand): string | null {
-  if ('nodeNumber' in command) return `node_number=${command.nodeNumber}`;
+  if ('nodeNumber' in command) {
+    const durability = ('durability' in command ? command.durability : null) ?? null;
+    return `node_number=${command.nodeNumber}${durability === null ? '' : ` durability=${durability}`}`;
+  }
   if ('task' in command) return `range_list=${JSON.stringify(command.task.slots.ranges)}`;
   switch (command.kind) {
     case 'change-config':

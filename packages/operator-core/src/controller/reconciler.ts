@@ -6,8 +6,6 @@ import {
   createBrokerClient,
 } from '@undermoon/broker-api/client';
 import {
-  type ClusterName,
-  type Durability,
   parseClusterName,
   parseNodeAddress,
   type NodeAddress,
@@ -329,10 +327,9 @@ async function executeBrokerStep(
     case 'undrain':
       return broker.undrainProxy(step.address);
     case 'create-cluster':
-      await broker.createCluster(name, step.nodes);
-      return setDurability(broker, name, resource.spec.durability);
+      return broker.createCluster(name, step.nodes, { durability: resource.spec.durability });
     case 'set-durability':
-      return setDurability(broker, name, step.durability);
+      return broker.changeClusterConfig(name, [['durability', step.durability]]);
     case 'lock-redis-settings':
       return broker.changeClusterConfig(name, [['redis_locked', step.names]]);
     case 'scale':
@@ -343,12 +340,6 @@ async function executeBrokerStep(
       return unreachable(step);
   }
 }
-
-const setDurability = (
-  broker: BrokerClient,
-  name: ClusterName,
-  durability: Durability,
-): Promise<void> => broker.changeClusterConfig(name, [['durability', durability]]);
 
 async function register(broker: BrokerClient, address: NodeAddress, index: number): Promise<void> {
   try {

@@ -66,7 +66,7 @@ function applyCommand(state: StoreState, command: StoreCommand, context: ApplyCo
     case 'remove-proxy':
       return removeProxy(state, command.address);
     case 'create-cluster':
-      return createCluster(state, command.name, command.nodeNumber, context);
+      return createCluster(state, command, context);
     case 'delete-cluster':
       return deleteCluster(state, command.name);
     case 'change-config':

@@ -15,7 +15,7 @@ import {
   createChunk,
   listProxies,
 } from '../placement/allocate.ts';
-import { done, rejected, type ApplyContext, type StoreStep } from '../state/command.ts';
+import { done, rejected, type ApplyContext, type StoreCommand, type StoreStep } from '../state/command.ts';
 import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
 import { isMigrating, withCluster, withMembership, type StoreState } from '../state/model.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
@@ -24,8 +24,7 @@ import { computeSlotQuotas } from '../placement/plan-slots.ts';
 /** Creates a cluster from free proxies and distributes all slots across its masters by weight. */
 export function createCluster(
   state: StoreState,
-  name: ClusterName,
-  nodeNumber: number,
+  { name, nodeNumber, durability }: Extract<StoreCommand, { kind: 'create-cluster' }>,
   context: ApplyContext,
 ): StoreStep {
   if (state.enableOrderedProxy && state.clusters.size > 0) {
@@ -47,7 +46,8 @@ export function createCluster(
     return [weight, weight];
   });
   const chunks = assignSlots(allocation.pairs.map(createChunk), weights);
-  const config = context.defaultClusterConfig;
+  const defaults = context.defaultClusterConfig;
+  const config = { ...defaults, durability: durability ?? defaults.durability };
   const cluster = { name, epoch: state.globalEpoch, chunks, config, isPaused: false };
   const next = bumpCluster(withMembership(state, listProxies(chunks), name), cluster);
   return done(next, [{ kind: 'cluster-created', name, nodeNumber }]);

@@ -23,6 +23,7 @@ const STORE = storeWithCluster(2, 4);
 const SHARD = listShards(STORE.chunk())[0]!;
 
 test.each<StoreCommand>([
+  { kind: 'create-cluster', name: DEMO, nodeNumber: 4, durability: 'replicated' },
   {
     kind: 'move-slots',
     name: DEMO,

@@ -3,6 +3,7 @@ import {
   clusterUserSchema,
   clusterUserToJson,
   countSchema,
+  durabilitySchema,
   documentUsersSchema,
   epochSchema,
   metaStoreSchema,
@@ -95,7 +96,7 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
     needsRecovery: z.boolean().optional(),
   }),
   'remove-proxy': addressed('remove-proxy'),
-  'create-cluster': sized('create-cluster'),
+  'create-cluster': sized('create-cluster').extend({ durability: durabilitySchema.nullish() }),
   'delete-cluster': named('delete-cluster'),
   'change-config': named('change-config').extend({
     changes: z.array(z.tuple([z.string(), z.string()])),

@@ -9,6 +9,7 @@ import type {
 import type {
   ClusterConfig,
   ClusterName,
+  Durability,
   ClusterUser,
   Epoch,
   MigrationTask,
@@ -42,7 +43,8 @@ export interface StoreCommands {
     needsRecovery?: boolean | undefined;
   };
   'remove-proxy': { address: NodeAddress };
-  'create-cluster': { name: ClusterName; nodeNumber: number };
+  'create-cluster': {
+ name: ClusterName; nodeNumber: number; durability?: Durability | null | undefined };
   'delete-cluster': { name: ClusterName };
   'change-config': { name: ClusterName; changes: ConfigChanges };
   /** Stores a user unless it differs from `previous` by now. Both have hashes only. */
