@@ -4,7 +4,8 @@ import { runAbortable, type AdminOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { describeMetadataConflicts } from './control-plane.ts';
 import { addLastCopyRisks } from './host-risks.ts';
-import { takeFullSnapshot } from './inspector.ts';
+import { takeSnapshot } from './inspector.ts';
+import { fetchRunningBrokers } from './metadata.ts';
 import type { Problem } from './problem.ts';
 import { findRedundancyWarnings } from './redundancy.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -22,11 +23,11 @@ export interface HostCheck extends ResourceCheck {
  */
 export function checkHosts(options: AdminOptions): Promise<HostCheck> {
   return runAbortable(options, [], async ({ broker, access }) => {
-    const snapshot = await takeFullSnapshot(broker, access);
+    const [snapshot, brokers] = await Promise.all([takeSnapshot(broker, access), fetchRunningBrokers(broker)]);
     checkConclusive(snapshot);
     const resources = await broker.checkResources();
     const hosts = new Map(snapshot.proxies.map(({ address, host }) => [address, host]));
-    const warnings = findRedundancyWarnings(snapshot);
+    const warnings = findRedundancyWarnings(snapshot, brokers);
     return { ...addLastCopyRisks(resources, snapshot, hosts), warnings };
   });
 }

@@ -94,10 +94,15 @@ export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
   return { failed: new Set(failed), reported: new Set(reported), unreadiness, ...failovers };
 }
 
+/** Returns `null` if the broker or its storage does not track the running brokers. */
+export function fetchRunningBrokers(broker: BrokerClient): Promise<Deployment['brokers']> {
+  return orElse(null, broker.runningBrokers());
+}
+
 /** Fetches the `Deployment`. For this, the broker connects to every proxy of every cluster. */
 export async function fetchDeployment(broker: BrokerClient): Promise<Deployment> {
   const [brokers, expiries, clusters] = await Promise.all([
-    orElse(null, broker.runningBrokers()),
+    fetchRunningBrokers(broker),
     broker.certificateExpiries(),
     broker.clusterNames(),
   ]);

@@ -41,7 +41,7 @@ export function findProblems(snapshot: Snapshot): Problem[] {
     }),
     ...(members.get(null) ?? []).flatMap(findSpareProblems),
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
-    ...findRedundancyWarnings(snapshot),
+    ...findRedundancyWarnings(snapshot, deployment?.brokers ?? null),
     ...findLeaseWarnings(snapshot),
     ...findSettingWarnings(proxies),
     ...(deployment?.users ?? []).flatMap(({ cluster, status }) =>

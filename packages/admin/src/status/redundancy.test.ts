@@ -19,8 +19,7 @@ function check(
   return findRedundancyWarnings({
     ...snapshot,
     proxies: snapshot.proxies.map((proxy, index) => ({ ...proxy, zone: zones[index] ?? null })),
-    deployment: { brokers, certificates: [], users: [] },
-  });
+  }, brokers);
 }
 
 function brokersAt(...addresses: string[]): RunningBroker[] {

@@ -1,21 +1,21 @@
 import type { RunningBroker } from '@undermoon/broker-api/client';
 import { getAddressHost } from '@undermoon/cluster-meta';
+import { isLoopbackHost } from '@undermoon/runtime/node';
 
 import { createProblem, groupBy, nameFirst, type Problem } from './problem.ts';
 import type { ProxyStatus, Snapshot } from './snapshot.ts';
 
-const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|\[?::1\]?)$/i;
 const CHUNKS_NAMED_MAX = 3;
 
 /** Checks whether all proxies have loopback addresses. Such a setup lives and dies with its one machine. */
 export function isDevelopmentSetup({ proxies }: Snapshot): boolean {
-  return proxies.every(({ address }) => LOOPBACK.test(getAddressHost(address)));
+  return proxies.every(({ address }) => isLoopbackHost(getAddressHost(address)));
 }
 
 /** Finds single points of failure in the placement of brokers and chunks, except in a development setup. */
-export function findRedundancyWarnings(snapshot: Snapshot): Problem[] {
+export function findRedundancyWarnings(snapshot: Snapshot, brokers: readonly RunningBroker[] | null): Problem[] {
   if (snapshot.clusters.length === 0 || isDevelopmentSetup(snapshot)) return [];
-  return [...findBrokerWarnings(snapshot.deployment?.brokers ?? []), ...findZoneWarnings(snapshot)];
+  return [...findBrokerWarnings(brokers ?? []), ...findZoneWarnings(snapshot)];
 }
 
 /** Warns about proxies that use no leases, whose shards can suffer split brain in a network partition. */
