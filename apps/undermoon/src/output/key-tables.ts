@@ -7,6 +7,7 @@ import { formatBytes, formatCount, formatDuration } from './units.ts';
 
 const RATE_HEADS = ['READS/S', 'WRITES/S', 'SHARE'];
 const USAGE_HEADS = ['KEYS', 'MEMORY', 'SHARE'];
+const NUMERIC_HEADS = [...RATE_HEADS, ...USAGE_HEADS, 'DB', 'SLOT'];
 /** The table shows this much of a command. The JSON output has all of it. */
 const COMMAND_LENGTH_MAX = 100;
 
@@ -97,14 +98,14 @@ export function formatSlowLog(entries: readonly SlowLogEntry[]): string {
       command.length > COMMAND_LENGTH_MAX ? `${command.slice(0, COMMAND_LENGTH_MAX)}...` : command,
     ];
   });
-  return formatTable(['TIME', 'DURATION', 'PROXY', 'CLIENT', 'COMMAND'], rows);
+  return formatTable(['TIME', 'DURATION', 'PROXY', 'CLIENT', 'COMMAND'], rows, ['DURATION']);
 }
 
 type Table = readonly [head: readonly string[], rows: readonly (readonly string[])[]];
 
 function joinSections(summary: string, tables: readonly Table[]): string {
   const filled = tables.filter(([, rows]) => rows.length > 0);
-  return [summary, ...filled.map(([head, rows]) => formatTable(head, rows))].join('\n\n');
+  return [summary, ...filled.map(([head, rows]) => formatTable(head, rows, NUMERIC_HEADS))].join('\n\n');
 }
 
 function formatPrefix(prefix: string): string {

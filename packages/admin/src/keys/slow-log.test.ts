@@ -20,11 +20,12 @@ async function startProxy(cluster: string, key: string, seconds: number[]): Prom
   return peer.address;
 }
 
-test('returns the newest entries, truncated, and none of another cluster', async () => {
+test('returns the newest entries, truncated, and none of another cluster or with an invalid time', async () => {
   const proxies = await Promise.all([
     startProxy('demo', 'a', [3, 1]),
     startProxy('demo', 'b'.repeat(1000), [2]),
     startProxy('other', 'secret', [9]),
+    startProxy('demo', 'c', [1e13]),
   ]);
   const nodes = proxies.map((proxyAddress) => ({ proxyAddress }));
   const broker = { cluster: async () => ({ nodes }) } as unknown as BrokerClient;
@@ -32,5 +33,6 @@ test('returns the newest entries, truncated, and none of another cluster', async
   expect(entries.map(({ args }) => args)).toEqual([['a'], ['b'.repeat(256)]]);
   expect(failures).toEqual([
     { proxy: proxies[2], reason: 'it has not received the metadata of this cluster' },
+    { proxy: proxies[3], reason: 'its slow log is malformed' },
   ]);
 });

@@ -84,10 +84,12 @@ function parseEntries(reply: RespValue, proxy: NodeAddress): Outcome<RawEntry[],
     const hasNumbers =
       id?.type === 'integer' && second?.type === 'integer' && duration?.type === 'integer';
     if (!hasNumbers || args?.type !== 'array') return malformed;
+    const atMs = new Date(1000 * Number(second.value)).getTime();
+    if (Number.isNaN(atMs)) return malformed;
     entries.push({
       proxy,
       id: Number(id.value),
-      atMs: 1000 * Number(second.value),
+      atMs,
       durationUs: Number(duration.value),
       args: args.items.slice(0, ARGS_MAX),
       client,

@@ -181,6 +181,14 @@ function isAmount(value: unknown): value is number {
 
 const AMOUNT = scalar((value) => (isAmount(value) ? value : null), 'a number of at least 0');
 
+/** The latest time that a `Date` can hold. */
+const UNIX_SECONDS_MAX = 8.64e12;
+
+const UNIX_SECONDS = scalar(
+  (value) => (isAmount(value) && value <= UNIX_SECONDS_MAX ? value : null),
+  'a time in Unix seconds',
+);
+
 const TEXT = scalar((value) => (typeof value === 'string' ? value : null), 'a string');
 
 function isCounts(value: unknown): value is Readonly<Record<string, number>> {
@@ -284,7 +292,7 @@ const REPORT = objectOf<ProxyReport>({
   hasControlPassword: ['has_control_password', BOOLEAN],
   hasBackendPassword: ['has_backend_password', BOOLEAN],
   tlsMode: ['tls_mode', TEXT],
-  certificateExpiresAt: ['certificate_expires_at', nullable(AMOUNT)],
+  certificateExpiresAt: ['certificate_expires_at', nullable(UNIX_SECONDS)],
   requests: ['requests', COUNTS],
   errors: ['errors', COUNTS],
   latency: ['latency', LATENCY],
