@@ -971,6 +971,9 @@ importers:
 
   tools/testkit:
     dependencies:
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../../packages/cluster-meta
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../../packages/resp

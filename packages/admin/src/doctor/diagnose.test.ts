@@ -1,7 +1,8 @@
 import type { ResourceCheck } from '@undermoon/broker-api/client';
+import type { ReportChange } from '@undermoon/testkit/reports';
 import { expect, it } from 'vitest';
 
-import { createLayout, observeLayout, type ReportChange } from '../../test/reports.ts';
+import { createLayout, observeLayout } from '../../test/reports.ts';
 import { DEMO, healthyCluster } from '../../test/snapshots.ts';
 import type { Snapshot } from '../status/snapshot.ts';
 import { runChecks } from './diagnose.ts';

@@ -1,13 +1,8 @@
 import type { Epoch, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import { createReport, createTraffic, type ReportChange } from '@undermoon/testkit/reports';
 import { expect, it } from 'vitest';
 
-import {
-  createLayout,
-  createReport,
-  createTraffic,
-  NO_FAILURES,
-  type ReportChange,
-} from '../../test/reports.ts';
+import { createLayout, NO_FAILURES } from '../../test/reports.ts';
 import type { Assignment, Layout } from '../status/metadata.ts';
 import { NO_REPLY, toObservation } from '../status/observe.ts';
 import { MonitorState } from './monitor-state.ts';

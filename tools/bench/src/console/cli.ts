@@ -8,9 +8,10 @@ import { parseArgs } from 'node:util';
 import { connectToBrokers } from '@undermoon/admin';
 import { EPOCH_ZERO, type ClusterMeta, type SyncRequest } from '@undermoon/cluster-meta';
 import { parseToolArguments, startProgram } from '@undermoon/testkit';
+import { RUN_ID } from '@undermoon/testkit/reports';
 
 import { processCpuUs, residentBytes } from '../os-counters.ts';
-import { RUN_ID, SimulatedProxy } from './simulated-proxies.ts';
+import { SimulatedProxy } from './simulated-proxies.ts';
 
 const USAGE = `usage: pnpm console-bench [--proxies N] [--seconds N] [--port N] [--keep]
 Measures the CPU time of the built broker without a page, and with one and five pages open on each view.

@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 
-import { countTaggedSlots } from '@undermoon/admin';
 import {
   encodeKeyReport,
   encodeProxyReport,
@@ -12,18 +11,13 @@ import {
   type ClusterMeta,
   type NodeMeta,
   type ProxyReport,
-  type ServerReport,
-  type ServerUsage,
 } from '@undermoon/cluster-meta';
 import { getReplyText, ValueDecoder } from '@undermoon/resp';
 import { SLOT_COUNT } from '@undermoon/slots';
-
-/** The run ID of every simulated Redis server. */
-export const RUN_ID: string = '0'.repeat(40);
+import { createReport } from '@undermoon/testkit/reports';
 
 /** The share of the commands in each latency bucket. */
 const LATENCY_SHARES = [0.2, 0.45, 0.25, 0.07, 0.025, 0.005];
-const GIB = 1024 ** 3;
 
 /** A listening proxy. It reports its part of the cluster that `getCluster` returns. */
 export class SimulatedProxy {
@@ -73,33 +67,16 @@ export class SimulatedProxy {
     // The integral of a rate that swings around its mean.
     const phase = uptimeMs / 20_000 + this.#index;
     const total = (2000 + 100 * (this.#index % 37)) * (uptimeMs / 1000 + 8 * (1 + Math.sin(phase)));
-    const { requestsTotal, latency } = createTraffic(total);
-    return {
-      bootId: `${this.#index}`.padStart(40, '0'),
-      version: '0.1.0',
-      uptimeMs,
-      cluster: name,
-      epoch,
-      coveredSlots: SLOT_COUNT,
-      coordinatorSeenMs: 100,
-      threadCount: 1,
-      residentBytes: GIB / 8,
-      cpuSeconds: uptimeMs / 10_000,
-      openFilesMax: 65_536,
-      clientCount: 50,
-      clientsMax: 10_000,
-      hasPassword: true,
-      hasControlPassword: true,
-      hasBackendPassword: true,
-      tlsMode: 'disabled',
-      certificateExpiresAt: null,
-      requests: { string: requestsTotal },
-      errors: {},
-      latency,
-      servers: nodes.map((node) => describeServer(node, this.#index, total)),
-      migrations: [],
-      settingProblems: [],
-    };
+    const keyCount = 1_000_000 + 10_007 * (this.#index % 97);
+    return createReport(
+      { cluster: name, desiredEpoch: epoch, nodes },
+      {
+        uptimeMs,
+        clientCount: 50,
+        traffic: createTraffic(total),
+        usage: { keyCount, usedBytes: 500 * keyCount },
+      },
+    );
   }
 
   #encodeKeys({ name }: ClusterMeta, nodes: readonly NodeMeta[], hasNames: boolean): string {
@@ -138,48 +115,5 @@ function createTraffic(total: number): BackendTraffic {
     requestsTotal: Math.round(total),
     errorsTotal: 0,
     latency: { counts, sumMs: total / 4 },
-  };
-}
-
-function describeServer(node: NodeMeta, index: number, total: number): ServerReport {
-  const isMaster = node.role === 'master';
-  return {
-    address: node.address,
-    role: node.role,
-    peer: node.peers[0]?.nodeAddress ?? null,
-    slotCount: countTaggedSlots(node.slots),
-    observedRole: node.role,
-    link: isMaster ? 'none' : 'connected',
-    state: 'ok',
-    downForMs: 0,
-    runId: RUN_ID,
-    hasSynced: true,
-    mode: isMaster ? 'lease' : 'replica',
-    sync: 'in-sync',
-    lagMs: isMaster ? 0 : null,
-    usage: createUsage(index),
-    traffic: createTraffic(isMaster ? total : 0),
-  };
-}
-
-function createUsage(index: number): ServerUsage {
-  const keyCount = 1_000_000 + 10_007 * (index % 97);
-  return {
-    engine: 'redis',
-    version: '8.0.0',
-    uptimeSeconds: 86_400,
-    keyCount,
-    usedBytes: 1021 * keyCount,
-    residentBytes: 1200 * keyCount,
-    maxBytes: 4 * GIB,
-    systemBytes: 16 * GIB,
-    evictionPolicy: 'noeviction',
-    evictedKeysTotal: 0,
-    expiredKeysTotal: 0,
-    hitsTotal: 0,
-    missesTotal: 0,
-    hasAof: true,
-    save: '',
-    hasSaveError: false,
   };
 }
