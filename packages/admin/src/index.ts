@@ -83,6 +83,7 @@ export {
 } from './status/snapshot.ts';
 export type {
   CertificateStatus,
+  DataLoss,
   Deployment,
   NodeStatus,
   ProxyHealth,

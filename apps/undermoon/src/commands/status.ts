@@ -123,7 +123,7 @@ function formatStatus(url: string, status: Status, style: TextStyle): string {
       ...(isComplete && snapshot.proxies.length === 0 ? [NO_PROXIES] : []),
     ],
     ...status.clusters.flatMap((cluster) => [
-      formatCluster(cluster, style),
+      formatCluster(cluster, status, style),
       formatShardTable(cluster.shards, COLUMNS, style),
     ]),
     snapshot.proxies.length === 0 ? [] : formatProxyTable(snapshot.proxies, style),
@@ -149,12 +149,16 @@ function formatCertificates({ certificates }: Status): string[] {
   return [`tls      the first certificate expires on ${date} (${first.kind} ${first.address})`];
 }
 
-function formatCluster(cluster: ClusterStatus, style: TextStyle): string[] {
+function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle): string[] {
   const { name, isHealthy, problems, migrations } = cluster;
   const health = isHealthy
     ? paint('healthy', 'good', style)
     : paint(formatAmount(problems.length, 'problem'), 'bad', style);
-  const lines = [`cluster  ${name}: ${health}`, INDENT + formatTotals(cluster)];
+  const mayHaveLostData = status.problems.some(
+    ({ code, subject }) => code === 'RECENT_DATA_LOSS' && subject === name,
+  );
+  const loss = mayHaveLostData ? `; ${paint('recent writes may be lost', 'caution', style)}` : '';
+  const lines = [`cluster  ${name}: ${health}${loss}`, INDENT + formatTotals(cluster)];
   if (migrations.length === 0) return lines;
   const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);
   const percent = Math.floor(getCompletedFraction(migrations) * 100);

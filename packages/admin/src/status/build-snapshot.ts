@@ -34,6 +34,7 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
     blocked,
     massFailures,
     differences,
+    dataLosses: layout.dataLosses,
   };
 }
 

@@ -1,6 +1,7 @@
-import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import { BrokerClientError, TIMELINE_EVENTS_MAX, type BrokerClient } from '@undermoon/broker-api/client';
 import type { ClusterMeta, ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
 
+import { DATA_LOSS_WINDOW_MS, listDataLosses } from './data-loss.ts';
 import { groupBy } from './problem.ts';
 import { numberShards } from './shards.ts';
 import type { Deployment, ProxyStatus, Snapshot } from './snapshot.ts';
@@ -14,7 +15,7 @@ export interface Assignment extends Pick<
 }
 
 /** The clusters and the registered proxies. */
-export interface Layout {
+export interface Layout extends Pick<Snapshot, 'dataLosses'> {
   readonly epoch: number;
   readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
   /** Sorted by address. */
@@ -34,18 +35,21 @@ export interface Failures extends Pick<
 
 const collator = new Intl.Collator('en', { numeric: true });
 
-/** Fetches the layout with one request, plus one for each cluster that has changed since `previous`. */
+/** Fetches the layout with two requests, plus one for each cluster that has changed since `previous`. */
 export async function fetchLayout(
   broker: BrokerClient,
   previous: Layout | null = null,
 ): Promise<Layout> {
   const store = await broker.topology();
-  const documents = await Promise.all(
-    [...store.clusters.values()].map(async ({ name, epoch }) => {
+  // The timeline is read after the topology, so it has the events that led to this epoch.
+  const query = { since: Date.now() - DATA_LOSS_WINDOW_MS, limit: TIMELINE_EVENTS_MAX };
+  const [timeline, ...documents] = await Promise.all([
+    orElse(null, broker.events(query)),
+    ...[...store.clusters.values()].map(async ({ name, epoch }) => {
       const cached = previous?.clusters.get(name);
       return cached?.epoch === epoch ? cached : broker.cluster(name);
     }),
-  );
+  ]);
   const clusters = documents
     .filter((cluster) => cluster !== null)
     .toSorted((a, b) => collator.compare(a.name, b.name));
@@ -76,6 +80,7 @@ export async function fetchLayout(
     clusters: new Map(clusters.map((cluster) => [cluster.name, cluster])),
     proxies: proxies.toSorted((a, b) => collator.compare(a.address, b.address)),
     shards: new Map(clusters.flatMap(({ nodes }) => [...numberShards(nodes)])),
+    dataLosses: clusters.flatMap((cluster) => listDataLosses(timeline?.events ?? [], cluster)),
   };
 }
 

@@ -4,6 +4,7 @@ import { describeLegacyPeer, describeMigrationProblem } from '../migrations/migr
 import { findAvailabilityProblems, findFailedProxyProblem } from './availability.ts';
 import { findCertificateWarnings, listCertificates } from './certificates.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
+import { findDataLossProblems } from './data-loss.ts';
 import { createProblem, groupBy, sortBySeverity, type Problem } from './problem.ts';
 import { findLeaseWarnings, findRedundancyWarnings } from './redundancy.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
@@ -39,6 +40,7 @@ export function findProblems(snapshot: Snapshot): Problem[] {
         ...findMigrationProblems(own, cluster),
       ];
     }),
+    ...findDataLossProblems(snapshot),
     ...(members.get(null) ?? []).flatMap(findSpareProblems),
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
     ...findRedundancyWarnings(snapshot, deployment?.brokers ?? null),

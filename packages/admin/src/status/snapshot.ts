@@ -127,8 +127,23 @@ export interface Snapshot {
   readonly massFailures: readonly SuspendedReporter[];
   /** Conflicts with newer metadata on the proxies. While there are any, the broker makes no changes. */
   readonly differences: readonly string[];
+  /** Possible data loss in the last hour, oldest first. */
+  readonly dataLosses?: readonly DataLoss[] | undefined;
   /** Absent in the snapshots of an `Inspector`, because it takes longer to collect. */
   readonly deployment?: Deployment | undefined;
+}
+
+/** An event in the broker's timeline at which a cluster may have lost acknowledged writes. */
+export interface DataLoss {
+  readonly cluster: ClusterName;
+  /**
+   * - `restart`: a master restarted, and no intact replica took over.
+   * - `forced`: a failover or a balance was forced.
+   * - `failover`: an automatic failover, in a cluster that now has `async` durability.
+   */
+  readonly cause: 'restart' | 'forced' | 'failover';
+  /** Unix milliseconds. */
+  readonly time: number;
 }
 
 /** The expiry of the TLS certificate of one process, or of one of its CAs if that is earlier. */

@@ -165,7 +165,9 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
 async function checkViews({ cluster, view }: Testbed): Promise<void> {
   await cluster.waitUntilHealthy();
   await waitUntilAllRight(view);
-  await view.page.getByRole('region', { name: 'Notes' }).waitFor({ state: 'detached' });
+  // Only the note about the failover stays.
+  const notes = view.page.getByRole('region', { name: 'Notes' }).getByRole('listitem');
+  await notes.filter({ hasNotText: 'may have lost' }).first().waitFor({ state: 'detached' });
   for (const name of VIEWS) {
     await view.show(name);
     if (['Overview', 'Traffic', 'Keys'].includes(name)) await view.capture(name.toLowerCase());

@@ -1,0 +1,46 @@
+import type { TimelineEvent } from '@undermoon/broker-api/client';
+import type { ClusterMeta } from '@undermoon/cluster-meta';
+
+import { createProblem, groupBy, type Problem } from './problem.ts';
+import type { DataLoss, Snapshot } from './snapshot.ts';
+
+/** How long a possible data loss is reported. */
+export const DATA_LOSS_WINDOW_MS = 3_600_000;
+
+const CAUSES: Readonly<Record<DataLoss['cause'], string>> = {
+  restart: 'the writes that a restarted master had not saved to disk',
+  forced: 'writes in a forced failover or balance',
+  failover: 'its last writes before a failover, because its durability is async',
+};
+
+/** Picks the timeline events at which a cluster may have lost acknowledged writes. */
+export function listDataLosses(
+  events: readonly TimelineEvent[],
+  { name: cluster, config }: Pick<ClusterMeta, 'name' | 'config'>,
+): DataLoss[] {
+  const own = events.filter((event) => event.cluster === cluster);
+  // Earlier events belong to a deleted cluster with the same name.
+  const first = own.findLastIndex(({ kind }) => kind === 'cluster-created') + 1;
+  return own.slice(first).flatMap(({ kind, severity, actor, time }): DataLoss[] => {
+    if (kind === 'master-restarted') return [{ cluster, cause: 'restart', time }];
+    if (kind !== 'failover' && kind !== 'cluster-balanced') return [];
+    if (severity === 'critical') return [{ cluster, cause: 'forced', time }];
+    // A requested failover normally finds the master running, and waits for the replica to catch up.
+    const isLossy = kind === 'failover' && actor === null && config.durability === 'async';
+    return isLossy ? [{ cluster, cause: 'failover', time }] : [];
+  });
+}
+
+/** Returns one problem per cluster and cause. They do not make a cluster unhealthy, and expire by themselves. */
+export function findDataLossProblems({ dataLosses = [], time: now }: Snapshot): Problem[] {
+  const newestFirst = dataLosses.filter(({ time }) => now - time < DATA_LOSS_WINDOW_MS).toReversed();
+  const groups = groupBy(newestFirst, ({ cluster, cause }) => `${cluster} ${cause}`);
+  return [...groups.values()].map(([{ cluster, cause, time }]) => {
+    const timestamp = new Date(time).toISOString().replace(/\.\d+/, '');
+    const message = `at ${timestamp}, cluster ${cluster} may have lost ${CAUSES[cause]}`;
+    const fix = `See "undermoon events --cluster ${cluster} --since 1h", and check the data. This is shown for an hour`;
+    // With async durability, this is the accepted cost of every failover. The other causes can lose a whole shard.
+    const severity = cause === 'failover' ? 'info' : 'warning';
+    return createProblem('RECENT_DATA_LOSS', severity, cluster, { cluster, message, fix });
+  });
+}
