@@ -141,12 +141,16 @@ it('reports the broker as behind only if it still is after the proxies were poll
   expect(listCodes(driver.round(replies))).toEqual(['BROKER_BEHIND']);
 });
 
-it('keeps measuring while the broker is unreachable', () => {
+it('keeps measuring while the broker is unreachable, and promises no failover', () => {
   const driver = new Driver(createLayout(2));
   driver.state.brokerError = 'connection refused';
   const view = driver.round(() => ({ uptimeMs: 1000, traffic: createTraffic(7) }));
   expect(listCodes(view)).toEqual(['BROKER_UNREACHABLE']);
   expect(view.clusters[0]?.traffic?.opsPerSecond).toBe(14);
+  expect(driver.round((index) => (index === 0 ? null : {})).problems).toMatchObject([
+    { code: 'BROKER_UNREACHABLE' },
+    { code: 'PROXY_UNREACHABLE', remediation: null },
+  ]);
 });
 
 it('estimates the time left of a migration, and starts over after a pause', () => {

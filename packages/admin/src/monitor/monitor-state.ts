@@ -5,7 +5,7 @@ import { describeUnreachableBroker } from '../status/control-plane.ts';
 import type { Assignment, Failures, Layout } from '../status/metadata.ts';
 import { NO_REPLY, type Observation } from '../status/observe.ts';
 import { groupBy, sortBySeverity, type Problem } from '../status/problem.ts';
-import { findProblems } from '../status/problems.ts';
+import { findProblemsWith } from '../status/problems.ts';
 import {
   getRunningMigrations,
   type Deployment,
@@ -140,15 +140,14 @@ export class MonitorState {
       brokerError,
       pollIntervalMs: intervalMs * this.roundsPerCycle,
       snapshot,
-      problems: [
-        ...(brokerError === null ? [] : [describeUnreachableBroker(brokerError)]),
-        ...(snapshot === null ? [] : this.#findProblems(snapshot)),
-      ],
+      problems: this.#findProblems(snapshot),
       clusters: clusters ?? [],
     };
   }
 
-  #findProblems(snapshot: Snapshot): Problem[] {
+  #findProblems(snapshot: Snapshot | null): Problem[] {
+    const outage = this.brokerError === null ? [] : [describeUnreachableBroker(this.brokerError)];
+    if (snapshot === null) return outage;
     const changing = new Set<string>();
     for (const proxy of this.#proxies.values()) {
       proxy.rolesChangedAt ??= snapshot.time;
@@ -159,7 +158,7 @@ export class MonitorState {
       ROLE_CHANGE_CODES.has(problem.code) && changing.has(problem.subject)
         ? { ...problem, severity: 'info' }
         : problem;
-    return sortBySeverity(findProblems(snapshot).map(adjust));
+    return sortBySeverity(findProblemsWith(snapshot, outage).map(adjust));
   }
 
   #startPolls(candidates: readonly ProxyState[]): NodeAddress[] {

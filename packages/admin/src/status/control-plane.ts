@@ -1,8 +1,8 @@
 import { createProblem, nameFirst, type Problem } from './problem.ts';
 import type { Snapshot } from './snapshot.ts';
 
-/** Running coordinators probe every proxy several times per second. */
-const COORDINATOR_TIMEOUT_MS = 15_000;
+/** By default, every coordinator probes every proxy five times per second, even while the broker is down. */
+const COORDINATOR_TIMEOUT_MS = 5000;
 
 /** Lists what keeps the broker from making changes, or the coordinators from failing over. */
 export function findControlPlaneProblems(snapshot: Snapshot): Problem[] {

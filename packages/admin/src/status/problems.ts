@@ -23,8 +23,13 @@ const HIGH_MEMORY_SHARE = 0.9;
 
 /** Lists everything that a snapshot shows to be wrong, the most severe first. */
 export function findProblems(snapshot: Snapshot): Problem[] {
+  return findProblemsWith(snapshot, []);
+}
+
+/** Like `findProblems`, with problems of the broker that the snapshot does not show. They affect the advice. */
+export function findProblemsWith(snapshot: Snapshot, brokerProblems: readonly Problem[]): Problem[] {
   const { proxies, deployment } = snapshot;
-  const controlPlane = findControlPlaneProblems(snapshot);
+  const controlPlane = [...brokerProblems, ...findControlPlaneProblems(snapshot)];
   const conditions = {
     canFailOver: controlPlane.every(({ code }) => code === 'MASS_FAILURE'),
     hasSpare: proxies.some(isSpare),
