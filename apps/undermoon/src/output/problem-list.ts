@@ -13,7 +13,7 @@ export const SEVERITY_COLORS = { critical: 'bad', warning: 'caution', info: 'fai
 /** The width of the labels at the start of a line, such as `critical` or `cluster`. */
 export const LABEL_WIDTH = 9;
 
-/** More problems with the same code are only counted. */
+/** More problems with the same code and severity are only counted. */
 const SAME_CODE_MAX = 4;
 
 /** Returns the style for stdout. Text is at most 100 columns wide. */
@@ -25,8 +25,9 @@ export function getTextStyle(hasColor: boolean): TextStyle {
 /** Formats each problem with what the system is doing about it, and its fix. */
 export function formatProblems(problems: readonly Problem[], style: TextStyle): string[] {
   const indent = ' '.repeat(LABEL_WIDTH);
-  return [...new Set(problems.map(({ code }) => code))].flatMap((code) => {
-    const same = problems.filter((problem) => problem.code === code);
+  const getKind = ({ severity, code }: Problem): string => `${severity} ${code}`;
+  return [...new Set(problems.map(getKind))].flatMap((kind) => {
+    const same = problems.filter((problem) => getKind(problem) === kind);
     const lines = same
       .slice(0, SAME_CODE_MAX)
       .flatMap(({ severity, message, remediation, fix }) => [

@@ -61,7 +61,11 @@ export function formatFrame({ brokerUrl, view, hotKeys }: Frame, style: FrameSty
     ...(style.rows === null ? [] : [paint('q to quit', 'faint', style)]),
   ];
   const head = [title.join('  '), ...formatFittingProblems(view, Math.floor(rows / 3), style)];
-  if (view.clusters.length === 0) return view.snapshot === null ? head : [...head, '', NO_CLUSTERS];
+  if (view.clusters.length === 0) {
+    // A broker that is unreachable or has lost metadata does not know whether there are clusters.
+    const isKnown = view.snapshot?.differences.length === 0;
+    return isKnown ? [...head, '', NO_CLUSTERS] : head;
+  }
   const migrations = formatMigrations(
     view.clusters.flatMap((cluster) => cluster.migrations),
     Math.floor(rows / 6),
