@@ -157,7 +157,9 @@ function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle)
   const mayHaveLostData = status.problems.some(
     ({ code, subject }) => code === 'RECENT_DATA_LOSS' && subject === name,
   );
-  const loss = mayHaveLostData ? `; ${paint('writes may have been lost recently', 'caution', style)}` : '';
+  const loss = mayHaveLostData
+    ? `; ${paint('writes may have been lost recently', 'caution', style)}`
+    : '';
   const lines = [`cluster  ${name}: ${health}${loss}`, INDENT + formatTotals(cluster)];
   if (migrations.length === 0) return lines;
   const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);

@@ -105,7 +105,9 @@ type Table = readonly [head: readonly string[], rows: readonly (readonly string[
 
 function joinSections(summary: string, tables: readonly Table[]): string {
   const filled = tables.filter(([, rows]) => rows.length > 0);
-  return [summary, ...filled.map(([head, rows]) => formatTable(head, rows, NUMERIC_HEADS))].join('\n\n');
+  return [summary, ...filled.map(([head, rows]) => formatTable(head, rows, NUMERIC_HEADS))].join(
+    '\n\n',
+  );
 }
 
 function formatPrefix(prefix: string): string {

@@ -23,7 +23,10 @@ export interface HostCheck extends ResourceCheck {
  */
 export function checkHosts(options: AdminOptions): Promise<HostCheck> {
   return runAbortable(options, [], async ({ broker, access }) => {
-    const [snapshot, brokers] = await Promise.all([takeSnapshot(broker, access), fetchRunningBrokers(broker)]);
+    const [snapshot, brokers] = await Promise.all([
+      takeSnapshot(broker, access),
+      fetchRunningBrokers(broker),
+    ]);
     checkConclusive(snapshot);
     const resources = await broker.checkResources();
     const hosts = new Map(snapshot.proxies.map(({ address, host }) => [address, host]));

@@ -13,9 +13,7 @@ const FAILOVER: Event = { kind: 'failover', severity: 'warning' };
 const RESTART: Event = { kind: 'master-restarted', severity: 'critical' };
 
 function observe(events: Event[], durability: Durability = 'async', time = 0): Snapshot {
-  const timeline = events.map(
-    (event) => ({ time: 0, cluster: DEMO, actor: null, ...event }) as TimelineEvent,
-  );
+  const timeline = events.map((event) => ({ time: 0, cluster: DEMO, ...event }) as TimelineEvent);
   const config = { ...DEFAULT_CLUSTER_CONFIG, durability };
   const dataLosses = listDataLosses(timeline, { name: DEMO, config });
   return { ...healthyCluster(), time, dataLosses };
@@ -24,8 +22,7 @@ function observe(events: Event[], durability: Durability = 'async', time = 0): S
 it.each<[Event[], Durability, string[]]>([
   [[FAILOVER, FAILOVER], 'async', ['info']],
   [[FAILOVER], 'replicated', []],
-  [[{ ...FAILOVER, actor: 'token:alice' }], 'async', []],
-  [[{ ...FAILOVER, severity: 'critical', actor: 'token:alice' }], 'replicated', ['warning']],
+  [[{ ...FAILOVER, severity: 'critical' }], 'replicated', ['warning']],
   [[{ kind: 'cluster-balanced', severity: 'info' }], 'async', []],
   [[{ kind: 'failover-blocked', severity: 'critical' }], 'async', []],
   [[RESTART, FAILOVER], 'async', ['warning', 'info']],

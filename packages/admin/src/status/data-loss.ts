@@ -21,19 +21,20 @@ export function listDataLosses(
   const own = events.filter((event) => event.cluster === cluster);
   // Earlier events belong to a deleted cluster with the same name.
   const first = own.findLastIndex(({ kind }) => kind === 'cluster-created') + 1;
-  return own.slice(first).flatMap(({ kind, severity, actor, time }): DataLoss[] => {
+  return own.slice(first).flatMap(({ kind, severity, time }): DataLoss[] => {
     if (kind === 'master-restarted') return [{ cluster, cause: 'restart', time }];
     if (kind !== 'failover' && kind !== 'cluster-balanced') return [];
     if (severity === 'critical') return [{ cluster, cause: 'forced', time }];
-    // A requested failover normally finds the master running, and waits for the replica to catch up.
-    const isLossy = kind === 'failover' && actor === null && config.durability === 'async';
+    const isLossy = kind === 'failover' && config.durability === 'async';
     return isLossy ? [{ cluster, cause: 'failover', time }] : [];
   });
 }
 
 /** Returns one problem per cluster and cause. They do not make a cluster unhealthy, and expire by themselves. */
 export function findDataLossProblems({ dataLosses = [], time: now }: Snapshot): Problem[] {
-  const newestFirst = dataLosses.filter(({ time }) => now - time < DATA_LOSS_WINDOW_MS).toReversed();
+  const newestFirst = dataLosses
+    .filter(({ time }) => now - time < DATA_LOSS_WINDOW_MS)
+    .toReversed();
   const groups = groupBy(newestFirst, ({ cluster, cause }) => `${cluster} ${cause}`);
   return [...groups.values()].map(([{ cluster, cause, time }]) => {
     const timestamp = new Date(time).toISOString().replace(/\.\d+/, '');

@@ -1,4 +1,8 @@
-import { BrokerClientError, TIMELINE_EVENTS_MAX, type BrokerClient } from '@undermoon/broker-api/client';
+import {
+  BrokerClientError,
+  TIMELINE_EVENTS_MAX,
+  type BrokerClient,
+} from '@undermoon/broker-api/client';
 import type { ClusterMeta, ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
 
 import { DATA_LOSS_WINDOW_MS, listDataLosses } from './data-loss.ts';

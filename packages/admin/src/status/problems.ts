@@ -27,7 +27,10 @@ export function findProblems(snapshot: Snapshot): Problem[] {
 }
 
 /** Like `findProblems`, with problems of the broker that the snapshot does not show. They affect the advice. */
-export function findProblemsWith(snapshot: Snapshot, brokerProblems: readonly Problem[]): Problem[] {
+export function findProblemsWith(
+  snapshot: Snapshot,
+  brokerProblems: readonly Problem[],
+): Problem[] {
   const { proxies, deployment } = snapshot;
   const controlPlane = [...brokerProblems, ...findControlPlaneProblems(snapshot)];
   const conditions = {

@@ -16,10 +16,13 @@ function check(
 ): Problem[] {
   const zones = chunkZones.flat();
   const snapshot = observeLayout(createLayout(zones.length, network));
-  return findRedundancyWarnings({
-    ...snapshot,
-    proxies: snapshot.proxies.map((proxy, index) => ({ ...proxy, zone: zones[index] ?? null })),
-  }, brokers);
+  return findRedundancyWarnings(
+    {
+      ...snapshot,
+      proxies: snapshot.proxies.map((proxy, index) => ({ ...proxy, zone: zones[index] ?? null })),
+    },
+    brokers,
+  );
 }
 
 function brokersAt(...addresses: string[]): RunningBroker[] {

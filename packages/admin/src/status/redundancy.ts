@@ -13,7 +13,10 @@ export function isDevelopmentSetup({ proxies }: Snapshot): boolean {
 }
 
 /** Finds single points of failure in the placement of brokers and chunks, except in a development setup. */
-export function findRedundancyWarnings(snapshot: Snapshot, brokers: readonly RunningBroker[] | null): Problem[] {
+export function findRedundancyWarnings(
+  snapshot: Snapshot,
+  brokers: readonly RunningBroker[] | null,
+): Problem[] {
   if (snapshot.clusters.length === 0 || isDevelopmentSetup(snapshot)) return [];
   return [...findBrokerWarnings(brokers ?? []), ...findZoneWarnings(snapshot)];
 }

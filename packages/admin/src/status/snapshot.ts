@@ -139,7 +139,7 @@ export interface DataLoss {
   /**
    * - `restart`: a master restarted, and no intact replica took over.
    * - `forced`: a failover or a balance was forced.
-   * - `failover`: an automatic failover, in a cluster that now has `async` durability.
+   * - `failover`: any other failover, in a cluster that now has `async` durability.
    */
   readonly cause: 'restart' | 'forced' | 'failover';
   /** Unix milliseconds. */

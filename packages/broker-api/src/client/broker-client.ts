@@ -20,7 +20,6 @@ import { syncResultSchema } from '../payloads/shard-sync.ts';
 import { REBALANCE_LIMITS, rebalancePlanSchema } from '../payloads/rebalance.ts';
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
 import { clusterPlanSchema, nodesSchema } from '../payloads/scale.ts';
-import { toWire } from '../payloads/wire-names.ts';
 import {
   userListSchema,
   userPayloadSchema,

@@ -11,7 +11,12 @@ import {
 } from '@undermoon/cluster-meta';
 import { z } from 'zod';
 import { fromDocumentParser } from './parse-payload.ts';
-import { clusterNameSchema, countSchema, durabilitySchema, nodeAddressSchema } from './primitives.ts';
+import {
+  clusterNameSchema,
+  countSchema,
+  durabilitySchema,
+  nodeAddressSchema,
+} from './primitives.ts';
 import { orNull, toWire, wireObject } from './wire-names.ts';
 import { migrationTaskShape, nodeShape } from './wire-shapes.ts';
 

@@ -3,7 +3,13 @@
 
 import { SLOT_COUNT } from '@undermoon/slots';
 import { z } from 'zod';
-import { clusterNameSchema, countSchema, durabilitySchema, epochSchema, nodeAddressSchema } from './primitives.ts';
+import {
+  clusterNameSchema,
+  countSchema,
+  durabilitySchema,
+  epochSchema,
+  nodeAddressSchema,
+} from './primitives.ts';
 
 const slot = z
   .int()

@@ -174,7 +174,11 @@ function cluster({ runner, cache }: RouteContext, call: RouteCall): RouteReply {
 
 function createCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {
   const name = parseNameParam(call);
-  const command = { kind: 'create-cluster', name, ...parseBody(call, createClusterSchema) } as const;
+  const command = {
+    kind: 'create-cluster',
+    name,
+    ...parseBody(call, createClusterSchema),
+  } as const;
   const { isDryRun } = parseQuery(call, dryRunSchema);
   return isDryRun ? preview(context, name, [command]) : mutate(context, command);
 }

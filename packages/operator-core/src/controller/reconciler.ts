@@ -5,11 +5,7 @@ import {
   BrokerClientError,
   createBrokerClient,
 } from '@undermoon/broker-api/client';
-import {
-  parseClusterName,
-  parseNodeAddress,
-  type NodeAddress,
-} from '@undermoon/cluster-meta';
+import { parseClusterName, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import {
   KINDS,
   type KubernetesClient,

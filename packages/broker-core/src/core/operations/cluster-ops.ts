@@ -15,7 +15,13 @@ import {
   createChunk,
   listProxies,
 } from '../placement/allocate.ts';
-import { done, rejected, type ApplyContext, type StoreCommand, type StoreStep } from '../state/command.ts';
+import {
+  done,
+  rejected,
+  type ApplyContext,
+  type StoreCommand,
+  type StoreStep,
+} from '../state/command.ts';
 import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
 import { isMigrating, withCluster, withMembership, type StoreState } from '../state/model.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';

@@ -44,7 +44,10 @@ export interface StoreCommands {
   };
   'remove-proxy': { address: NodeAddress };
   'create-cluster': {
- name: ClusterName; nodeNumber: number; durability?: Durability | null | undefined };
+    name: ClusterName;
+    nodeNumber: number;
+    durability?: Durability | null | undefined;
+  };
   'delete-cluster': { name: ClusterName };
   'change-config': { name: ClusterName; changes: ConfigChanges };
   /** Stores a user unless it differs from `previous` by now. Both have hashes only. */
