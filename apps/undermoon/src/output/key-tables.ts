@@ -115,5 +115,6 @@ function formatPrefix(prefix: string): string {
 }
 
 function formatShare(part: number, total: number): string {
-  return total === 0 ? '-' : `${((100 * part) / total).toFixed(1)}%`;
+  // Parts and totals are estimated separately.
+  return total === 0 ? '-' : `${Math.min(100, (100 * part) / total).toFixed(1)}%`;
 }

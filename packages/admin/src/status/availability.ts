@@ -19,7 +19,7 @@ interface Conditions {
 }
 
 interface ClusterConditions extends Conditions {
-  /** The cluster's Redis servers that do not reply. */
+  /** The cluster's Redis servers that do not reply, or that get no traffic after a restart. */
   readonly down: ReadonlySet<string | null>;
 }
 
@@ -35,7 +35,11 @@ export function findAvailabilityProblems(
   const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
   const blocked = snapshot.blocked.filter((failover) => failover.cluster === cluster);
   const down = new Set(
-    proxies.flatMap(({ nodes }) => nodes.filter(isUnresponsive).map(({ address }) => address)),
+    proxies.flatMap(({ nodes }) =>
+      nodes
+        .filter((node) => isUnresponsive(node) || node.hasDataLoss)
+        .map(({ address }) => address),
+    ),
   );
   const problems = [
     ...findSlotProblems(proxies, cluster),
@@ -173,7 +177,7 @@ function findAccessProblem(
 
 /** `lost` is the servers of the proxy that are unavailable. */
 function adviseOnOutage(
-  { isReported, isDrained, nodes }: ProxyStatus,
+  { address, isReported, isDrained, nodes }: ProxyStatus,
   lost: readonly NodeStatus[],
   { canFailOver, hasSpare, down }: ClusterConditions,
 ): Pick<Problem, 'remediation' | 'fix'> {
@@ -186,7 +190,9 @@ function adviseOnOutage(
   if (!isMasterLost && nodes.some(({ role }) => role === 'master')) {
     // A proxy is replaced only once it has no masters.
     const remediation = `Its master ${peers.join()} continues without a replica, and cannot be failed over`;
-    return { remediation, fix: start };
+    const replace = `replace its proxy with "undermoon proxy failover ${address}"`;
+    const other = hasSpare ? replace : `${ADD_SPARE}, then ${replace}`;
+    return { remediation, fix: `${start}. If it is gone for good, ${other}` };
   }
   const fix = hasSpare || isDrained ? start : `${start}. If it is gone for good, ${ADD_SPARE}`;
   if (!isMasterLost && (isDrained || !hasSpare)) return { remediation: null, fix };
@@ -212,7 +218,10 @@ function findServerProblem(
   if (replication === null) {
     const code = role === 'master' ? 'MASTER_UNREACHABLE' : 'REPLICA_UNREACHABLE';
     const advice = adviseOnOutage(proxy, [node], conditions);
-    return createProblem(code, severity, address, { message, ...advice });
+    return createProblem(code, severity, address, {
+      message: `Redis ${role} ${address} ${problem}`,
+      ...advice,
+    });
   }
   if (replication.role !== role || replication.masterAddress !== peer) {
     return createProblem('WRONG_ROLE', severity, address, {
@@ -221,15 +230,17 @@ function findServerProblem(
       fix: `If this lasts, look for the reason in the log of proxy ${proxy.address}`,
     });
   }
-  const advice = conditions.down.has(peer)
+  const details = conditions.down.has(peer)
     ? {
-        fix: `Bring back its master ${peer}. Do not restart the replica: it may have the only copy of the data`,
+        message: `Redis replica ${address} cannot replicate from its unavailable master ${peer}`,
+        fix: 'Do not restart the replica: it may have the only copy of the data',
       }
     : {
+        message,
         remediation: 'It is synchronizing with its master',
         fix: `If this lasts, check its log, and that it can connect and log in to ${peer}`,
       };
-  return createProblem('REPLICA_OUT_OF_SYNC', 'warning', address, { message, ...advice });
+  return createProblem('REPLICA_OUT_OF_SYNC', 'warning', address, details);
 }
 
 function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | null {

@@ -101,7 +101,7 @@ describe('findProblems', () => {
 
   it('reports an unreachable master as down, not as out of sync', () => {
     const snapshot = withProxy(0, {}, 0, { replication: null });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual(['Redis server h:11 is unreachable']);
+    expect(findClusterProblems(snapshot, DEMO)).toEqual(['Redis master h:11 is unreachable']);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('Redis down');
   });
 
@@ -214,6 +214,15 @@ describe('findProblems', () => {
       code: 'REPLICA_OUT_OF_SYNC',
       remediation: null,
     });
+    const restarted = withProxy(0, {}, 0, { hasDataLoss: true });
+    const proxies = restarted.proxies.with(
+      1,
+      withProxy(1, {}, 1, { replication: null }).proxies[1]!,
+    );
+    expect(findProblems({ ...restarted, proxies })).toMatchObject([
+      { code: 'MASTER_RESTARTED' },
+      { code: 'REPLICA_UNREACHABLE', remediation: null },
+    ]);
   });
 
   it('says whether a failed proxy leaves masters without a replica', () => {
