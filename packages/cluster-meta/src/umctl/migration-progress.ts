@@ -13,7 +13,7 @@ export interface MigrationProgress {
   readonly lagBytes: number;
   /** `source` or `destination` if that side runs undermoon 0.6; otherwise empty. */
   readonly legacy: string;
-  /** The latest problem that delayed the migration; usually empty. */
+  /** Why the migration is stalled. Empty while it makes progress. */
   readonly problem: string;
 }
 

@@ -71,6 +71,7 @@ export class SlotMigrator {
       endTransfers: (server, spared) => this.#endTransfers(server, spared),
       relay: async ({ id }, ...asked) => this.legacy.destinations.get(id)?.relay(...asked) ?? null,
       reportStall: (end, reason) => this.#reportStall(end, reason),
+      clearStall: (end) => this.#clearStall(end),
     };
     this.legacy = new LegacyPeers(this.#context, {
       getDestination: (id) => this.#destinations.get(id),
@@ -170,7 +171,7 @@ export class SlotMigrator {
       const problem =
         stallReason ??
         peer?.problem ??
-        (owner === null ? this.#stallReasons.get(end.id) : undefined);
+        (owner?.kind === 'proxy' ? undefined : this.#stallReasons.get(end.id));
       return problem === undefined ? status : `${status} problem=${problem}`;
     });
     const legacy = [...this.legacy.sources.values()].flatMap(({ line }) => line ?? []);
@@ -348,6 +349,11 @@ export class SlotMigrator {
     if (this.#stallReasons.get(id) === reason) return;
     this.#stallReasons.set(id, reason);
     this.#options.logger.warn({ task: id, reason }, 'slot migration stalled');
+  }
+
+  #clearStall({ id }: TaskEnd): void {
+    if (!this.#stallReasons.delete(id)) return;
+    this.#options.logger.info({ task: id }, 'slot migration is no longer stalled');
   }
 }
 

@@ -57,6 +57,12 @@ function listUsage({ servers }: ProxyStats): readonly (ServerState & ServerUsage
   return servers.flatMap((state) => (state.usage === null ? [] : [{ ...state, ...state.usage }]));
 }
 
+/** Two migrations between the same servers would be one series twice. A stalled one takes precedence. */
+function listMigrations({ migrations }: ProxyStats): readonly MigrationProgress[] {
+  const stalled = migrations.filter(({ problem }) => problem !== '');
+  return [...new Map([...migrations, ...stalled].map((m) => [`${m.from} ${m.to}`, m])).values()];
+}
+
 const proxy = defineFor((stats) => [stats]);
 const info = defineFor((stats) => [stats], { version: ({ version }) => version });
 const family = defineFor<FamilyStats>(({ requests }) => requests.families, {
@@ -90,11 +96,10 @@ const serverInfo = defineFor(listUsage, {
   version: ({ version }) => version,
   eviction_policy: ({ evictionPolicy }) => evictionPolicy,
 });
-const migration = defineFor<MigrationProgress>(
-  // Two migrations between the same servers would be one series twice, which fails the scrape.
-  ({ migrations }) => [...new Map(migrations.map((m) => [`${m.from} ${m.to}`, m])).values()],
-  { source: ({ from }) => from, destination: ({ to }) => to },
-);
+const migration = defineFor(listMigrations, {
+  source: ({ from }) => from,
+  destination: ({ to }) => to,
+});
 
 const CLIENT_METRICS = [
   family(
@@ -248,7 +253,7 @@ const NODE_METRICS = [
   ),
   migration(
     'migration_stalled',
-    '1 if the migration reports a problem, which "undermoon status" shows.',
+    '1 while a problem keeps the migration from making progress. "undermoon status" shows it.',
     ({ problem }) => problem !== '',
   ),
   info('info', 'Always 1.', () => 1),

@@ -62,12 +62,17 @@ test('serves the slots from a restarted source while the destination is full', a
   expect(getReplyValue(await fixture.query(0, 'STRLEN', KEY))).toBe(1000);
 });
 
-test('reports a destination that is full before the transfer starts', async () => {
+test('reports a destination that is full before the transfer starts, until it has memory', async () => {
+  // The pause keeps the migration from finishing.
+  fixture.config = ['migration_paused', 'true'];
   await limit(1, 'noeviction', '1');
   await fixture.sendMetadata(['0-8191', null], [MOVE]);
   await pollUntil(async () => /problem=.*OOM/.test(await fetchMigrations()));
-  expect(await fetchMigrations()).toContain('phase=preparing');
+  expect(await fetchMigrations()).toContain('total=0');
   await limit(1, 'noeviction', '0');
+  await pollUntil(async () => !(await fetchMigrations()).includes('problem='));
+  fixture.config = [];
+  await fixture.sendMetadata(['0-8191', null], [MOVE]);
   await pollUntil(isFinished);
 });
 

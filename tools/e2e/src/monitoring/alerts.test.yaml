@@ -486,6 +486,28 @@ tests:
           - { labels: '{alertname="UndermoonMigrationStalled"}', value: 1 }
       - { expr: *firing, eval_time: 37m }
 
+  - name: a migration that keeps starting over warns, and one that has recovered does not
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - {
+          series: 'undermoon_proxy_migration_stalled{cluster="a",source="1",destination="2"}',
+          values: 0x9 1 0x9 1 0x9 1 0x9 1 0x9 stale,
+        }
+      - {
+          series: 'undermoon_proxy_migration_stalled{cluster="a",source="1",destination="3"}',
+          values: 0 1x9 0 1 0x60,
+        }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 46m }
+      - expr: *firing
+        eval_time: 47m
+        exp_samples:
+          - { labels: '{alertname="UndermoonMigrationStalled"}', value: 1 }
+      - { expr: *firing, eval_time: 54m }
+
   - name: a shared certificate that is about to expire warns once
     interval: 1m
     input_series:

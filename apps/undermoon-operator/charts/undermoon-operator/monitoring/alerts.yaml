@@ -206,16 +206,20 @@ groups:
             that it accepts.
           runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonclientsnearlimit
 
+      # The second case is a migration that copies for a while and then fails, three times in an hour.
       - alert: UndermoonMigrationStalled
         expr: |
-          max by (namespace, installation, cluster, source, destination) (undermoon_proxy_migration_stalled) > 0
+          group by (namespace, installation, cluster, source, destination) (
+            undermoon_proxy_migration_stalled > 0
+            or undermoon_proxy_migration_stalled and changes(undermoon_proxy_migration_stalled[1h]) > 4
+          )
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: A slot migration makes no progress.
           description: >-
             The migration from {{ $labels.source }} to {{ $labels.destination }} in cluster {{ $labels.cluster }}
-            keeps failing. The source still serves the slots.
+            keeps failing.
           runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonmigrationstalled
 
       - alert: UndermoonCertificateExpiring

@@ -72,8 +72,10 @@ export interface MigrationContext extends ServerAccess {
   sweep(server: NodeAddress, sweep: Sweep): Promise<boolean>;
   /** Called when a migration was aborted that may just have written to this server's record. */
   onAborted(server: NodeAddress): void;
-  /** Logs why a migration is stalled, unless the reason is unchanged. */
+  /** Shows why a migration is stalled in its status, and logs the reason unless it is unchanged. */
   reportStall(end: TaskEnd, reason: string): void;
+  /** Called when a migration makes progress. */
+  clearStall(end: TaskEnd): void;
 }
 
 export function pause({ clock }: ServerAccess, ms: number): Promise<void> {

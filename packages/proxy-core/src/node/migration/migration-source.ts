@@ -41,6 +41,8 @@ const SHORT_HANDOVERS = 5;
 const LONG_HANDOVER_BACKOFF = 10;
 /** Closing a transfer's connections takes milliseconds, so it is delayed until clients have resumed. */
 const STOP_DELAY_MS = 100;
+/** A stall is over once a transfer has run for this long. One that fails sooner must not make the status flap. */
+const RECOVERY_MS = 2000;
 
 /** The source side of a slot migration. Performs the effects of the state machine in task-source.ts. */
 export class MigrationSource {
@@ -66,6 +68,7 @@ export class MigrationSource {
   readonly #unreported: { readonly task: string; readonly from: string; readonly to: string }[] =
     [];
   #cancelWait: CancelTimer = () => undefined;
+  #cancelRecovery: CancelTimer = () => undefined;
 
   constructor(end: TaskEnd, context: MigrationContext, isOwner: boolean, prefix: string) {
     this.end = end;
@@ -168,6 +171,7 @@ export class MigrationSource {
     this.#isStopped = true;
     this.#cancelTimer();
     this.#cancelWait();
+    this.#cancelRecovery();
     this.#peer.destroy();
     void this.#transfer?.stop();
   }
@@ -251,10 +255,7 @@ export class MigrationSource {
     if (!isOwnerUnknown(this.#state)) return;
     this.#cancelWait = this.#context.clock.after(OWNER_WAIT_MS_MAX, () => {
       this.#isWaitOver = true;
-      this.#context.reportStall(
-        this.end,
-        'the destination has not confirmed whether it owns the slots',
-      );
+      this.#reportStall('the destination has not confirmed whether it owns the slots');
       this.#context.onRoutes();
     });
   }
@@ -263,7 +264,7 @@ export class MigrationSource {
     const stateAtCall = this.#state;
     const isRecorded = verb !== 'prepare' || (await this.#recordHandover());
     const { status, ticket, problem } = isRecorded ? await this.#request(verb) : PENDING;
-    if (problem !== '') this.#context.reportStall(this.end, problem);
+    if (problem !== '') this.#reportStall(problem);
     const isAwaited =
       this.#state.phase === stateAtCall.phase && this.#state.attempt === stateAtCall.attempt;
     // The state has changed in the meantime, so this reply is stale.
@@ -292,7 +293,7 @@ export class MigrationSource {
     const entry = { ranges, state: 'handed-over', attempt: '', run: '' } as const;
     const store = this.#context.getStore(meta.srcNodeAddress);
     const written = await store.change((record) => withRecordEntry(record, entry));
-    if (!written.ok) this.#context.reportStall(this.end, written.message);
+    if (!written.ok) this.#reportStall(written.message);
     return written.ok;
   }
 
@@ -321,11 +322,13 @@ export class MigrationSource {
       isAllowed: async () => (await this.#request('prepare')).ticket === taskId,
     });
     this.#transfer = transfer;
+    this.#cancelRecovery();
+    this.#cancelRecovery = clock.after(RECOVERY_MS, () => this.#context.clearStall(this.end));
     transfer.setSpeed(this.#speed);
     if (this.#state.isPaused) transfer.pause();
     const ready = await transfer.ready;
     if (ready.ok) await this.#warmUp(transfer);
-    else if (!this.#isStopped) this.#context.reportStall(this.end, ready.message);
+    else if (!this.#isStopped) this.#reportStall(ready.message);
     this.#dispatch({ kind: ready.ok ? 'copied' : 'copy-failed', attempt });
   }
 
@@ -352,14 +355,14 @@ export class MigrationSource {
     if (isTooBusy && isLong) {
       this.#longHandoverAt = clock.monotonicMs();
       const advice = 'To allow more time, raise migration_max_blocking_time of the cluster.';
-      this.#context.reportStall(this.end, `${finished.message} ${advice}`);
+      this.#reportStall(`${finished.message} ${advice}`);
     }
     // A master without a permit may have a successor with newer writes, so it must not hand over.
     const isTimedOut = finished.ok
       ? !this.#context.isServing(this.end.meta.srcNodeAddress)
       : isTooBusy || finished.code === 'TIMED_OUT';
     if (isTimedOut) this.#resumeTransfer(transfer);
-    else if (!finished.ok) this.#context.reportStall(this.end, finished.message);
+    else if (!finished.ok) this.#reportStall(finished.message);
     this.#dispatch({
       kind: isTimedOut ? 'timed-out' : finished.ok ? 'finished' : 'copy-failed',
       attempt,
@@ -383,6 +386,11 @@ export class MigrationSource {
     const deferredTimeoutMs = Math.max(0, deferredMs - elapsedMs);
     if (isSettled && timeoutMs > 0) return transfer.finish({ timeoutMs, deferredTimeoutMs });
     return err('TIMED_OUT', 'the source still has commands in flight');
+  }
+
+  #reportStall(reason: string): void {
+    this.#cancelRecovery();
+    this.#context.reportStall(this.end, reason);
   }
 
   #resumeTransfer(transfer: SlotTransfer): void {

@@ -184,8 +184,10 @@ export class LegacySource {
       const reply = await this.#destination()?.handle('prepare', name);
       if (reply === 'TAKEN')
         return 'the slots were already handed over, and the source has stale copies of their keys';
-      const [, attempt] = reply?.split(' ') ?? [];
-      if (attempt !== undefined) {
+      const [status, ...args] = reply?.split(' ') ?? [];
+      if (status === 'PENDING' && args.length > 0) this.#reportStall(args.join(' '));
+      const [attempt] = args;
+      if (status === 'READY' && attempt !== undefined) {
         await this.#change(
           (now, run) =>
             withHandover(now, ranges, { attempt, run }) && withLegacyEntry(now, ranges, 'prepared'),
