@@ -1,10 +1,12 @@
 // Proxies that own no slots but have standalone clients: members without a master, and spares.
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { hashPassword } from '@undermoon/acl';
 import { encodeUserSet } from '@undermoon/cluster-meta';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
 import { RELAXED_TIMEOUTS } from './fixture.ts';
 import { createProxyServer } from './program-proxy.ts';
@@ -132,6 +134,29 @@ test("a spare that joins another cluster hides that one's clients from the first
   const [list] = await admin.query('CLIENT LIST');
   expect(list).toContain('id=');
   expect(list).not.toContain('foreign');
+});
+
+test('leaves a frozen spare out of CLIENT LIST', async () => {
+  const { owner } = await startCluster();
+  let [openCount, wasProbed] = [0, false];
+  const frozen = createServer((socket) => {
+    // The probe has a connection of its own.
+    if (++openCount > 1) wasProbed = true;
+    socket.on('error', () => undefined).on('close', () => openCount--);
+    socket.resume();
+  });
+  onTestFinished(() => void frozen.close());
+  await once(frozen.listen(0, '127.0.0.1'), 'listening');
+  const admin = await connect(owner.address);
+  expect(await admin.query('CONFIG SET backend_timeout 100')).toEqual(['OK']);
+  const client = await connect(owner.standaloneAddress);
+  // A command that does not probe the spare waits for a hundred times the timeout.
+  const isProbed = async (): Promise<boolean> => {
+    await control(owner, 'ATTACH', `127.0.0.1:${(frozen.address() as AddressInfo).port}`);
+    expect(await client.query('CLIENT LIST')).toEqual([expect.stringMatching(/^id=/)]);
+    return wasProbed;
+  };
+  await vi.waitUntil(isProbed, SOON);
 });
 
 test('counts the clients of proxies without slots on every standalone port', async () => {

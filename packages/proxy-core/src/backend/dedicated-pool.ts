@@ -248,6 +248,7 @@ export class DedicatedPool {
       if (isLate(entry)) late.add(entry.address);
       entry.holder.onTick?.();
     }
+    this.#tickAuxiliary(this.#controls, late);
     this.#liveness.tick(this.#getBlockedAddresses(), late);
     for (const entry of this.#idle) {
       entry.connection.checkDeadline();
@@ -255,16 +256,15 @@ export class DedicatedPool {
       this.#idle.delete(entry);
       entry.connection.destroy();
     }
-    this.#tickAuxiliary(this.#controls);
-    this.#tickAuxiliary(this.#pings);
+    this.#tickAuxiliary(this.#pings, late);
   }
 
-  #tickAuxiliary(connections: Map<NodeAddress, BackendConnection>): void {
+  #tickAuxiliary(connections: Map<NodeAddress, BackendConnection>, late: Set<NodeAddress>): void {
     for (const [address, connection] of connections) {
       // Another proxy handles PING itself, so a busy Redis server cannot explain the delay.
-      if (connections === this.#pings && connection.options.kind.isAlwaysResponsive)
-        connection.failIfLate();
-      else connection.checkDeadline();
+      const { isAlwaysResponsive } = connection.options.kind;
+      if (connections === this.#pings && isAlwaysResponsive) connection.failIfLate();
+      else if (connection.checkDeadline() && isAlwaysResponsive) late.add(address);
       if (this.#addresses.has(address) || connection.pending > 0) continue;
       connections.delete(address);
       connection.destroy();
@@ -293,10 +293,9 @@ export class DedicatedPool {
 
   #failUnresponsive(address: NodeAddress): void {
     // A Redis server may just be busy. A proxy is never busy for long, so an unresponsive one is treated as down.
-    const owing = this.#getNonBlocking(address).filter(
-      ({ options }) => options.kind.isAlwaysResponsive,
-    );
-    for (const connection of owing) connection.failIfLate();
+    for (const connection of [...this.#getNonBlocking(address), this.#controls.get(address)]) {
+      if (connection?.options.kind.isAlwaysResponsive === true) connection.failIfLate();
+    }
     for (const entry of this.#reserved) {
       if (entry.address !== address || !isWaiting(entry)) continue;
       entry.connection.checkDeadline(Number.NEGATIVE_INFINITY);

@@ -29,6 +29,12 @@ const LOSS_REASONS: Readonly<Record<BackendLoss, string>> = {
   lost: 'closed the connection',
   timeout: 'timed out',
 };
+const READING_QUERIES: ReadonlySet<ClientQuery['kind']> = new Set([
+  'list',
+  'topics',
+  'subscribers',
+  'receivers',
+]);
 
 /** Replies to the current command with the result of `query`, or with an error if any proxy fails to contribute. */
 export function queryClients(
@@ -77,7 +83,7 @@ export function queryPeers(
     if (--remaining === 0) callback(failed ?? mergeResponses(results));
   };
   for (const peer of peers) {
-    const sink = new PeerResultSink(client, peer, collect);
+    const sink = new PeerResultSink(client, peer, query, collect);
     // The connections that clients share may be blocked by CLIENT PAUSE or by a slot handover.
     const isSent = dedicated.control(peer).request(sink, 1, false, command, 0, command.length);
     if (!isSent) sink.lose('unreachable');
@@ -106,12 +112,19 @@ class PeerResultSink extends BufferingSink {
   readonly isPart = true;
   readonly #peer: NodeAddress;
   readonly #isSlotless: boolean;
+  readonly #isReading: boolean;
   readonly #callback: (outcome: QueryOutcome) => void;
 
-  constructor(client: Client, peer: NodeAddress, callback: (outcome: QueryOutcome) => void) {
+  constructor(
+    client: Client,
+    peer: NodeAddress,
+    query: ClientQuery,
+    callback: (outcome: QueryOutcome) => void,
+  ) {
     super(client);
     this.#peer = peer;
     this.#isSlotless = client.context.owners.slotlessPeers.includes(peer);
+    this.#isReading = READING_QUERIES.has(query.kind);
     this.#callback = callback;
   }
 
@@ -135,11 +148,16 @@ class PeerResultSink extends BufferingSink {
     this.lose(loss);
   }
 
-  /** A proxy without slots may be shut down at any time, and its registration outlasts it by a few seconds. */
+  /**
+   * A proxy without slots may stop or freeze at any time, and its registration outlasts it by a few seconds. A frozen
+   * one still has its clients, so a command that must act on them fails.
+   */
   lose(loss: BackendLoss): void {
     const isGone =
       this.#isSlotless &&
-      (loss !== 'timeout' || !listOtherProxies(this.client).includes(this.#peer));
+      (loss !== 'timeout' ||
+        this.#isReading ||
+        !listOtherProxies(this.client).includes(this.#peer));
     if (isGone) this.#callback(EMPTY_RESPONSE);
     else this.fail(LOSS_REASONS[loss]);
   }
