@@ -244,6 +244,27 @@ test('closes a slow subscriber at the hard limit without affecting another', asy
   await fixture.stop();
 });
 
+test('sends the queued messages of a slow subscriber before it switches the protocol', async () => {
+  const fixture = await startFixture([ALL_SLOTS], { threads: 1, outputPauseBytes: 20_000_000 });
+  const [slow, quick] = [await fixture.connect(), await fixture.connect()];
+  for (const client of [slow, quick]) {
+    await query(client, 'HELLO 3');
+    await query(client, 'SUBSCRIBE a');
+  }
+  slow.pause();
+  const publisher = await fixture.connect();
+  // More than the kernel buffers hold.
+  for (let i = 0; i < 12; i++) await query(publisher, `PUBLISH a ${'x'.repeat(1_000_000)}`);
+  await quick.replies(12);
+  await slow.send('HELLO 2\r\n');
+  const poll = { timeout: 20_000, interval: 10 };
+  await expect.poll(() => query(publisher, 'CLIENT LIST TYPE pubsub'), poll).toContain('resp=2');
+  slow.resume();
+  expect((await slow.replies(13)).findIndex(({ type }) => type !== 'push')).toBe(12);
+  await closeAll([slow, quick, publisher]);
+  await fixture.stop();
+});
+
 test('closes a slow subscriber that stays above the soft limit', async () => {
   const options = { outputSoftBytes: 100_000, outputPauseBytes: 65_536, outputSoftMs: 300 };
   const fixture = await startFixture([ALL_SLOTS], options);

@@ -158,6 +158,8 @@ function logIn(
 function completeHello(client: LocalClient, request: HelloRequest): Buffer {
   const { session } = client;
   if (session.protocol !== request.protocol) {
+    // Queued messages are encoded in the old protocol.
+    client.underlying.flushPushes();
     (client.tracking ?? client.watching)?.setProtocol(request.protocol);
   }
   session.protocol = request.protocol;
