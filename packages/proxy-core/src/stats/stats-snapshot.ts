@@ -9,9 +9,9 @@ import {
   type TrafficCounters,
 } from './traffic-counters.ts';
 
-/** What a proxy knows as a node of an undermoon cluster. In upstream mode, all of it is `null` or empty. */
+/** What a proxy knows as a node of an undermoon cluster. In upstream mode, only `cluster` is set. */
 export interface NodeStats {
-  /** `null` if the proxy is not in a cluster. */
+  /** `null` if the proxy is not in a cluster, and `upstream` in upstream mode. */
   readonly cluster: string | null;
   /** The slots of the whole cluster that have no owner or are down; `null` outside a cluster. */
   readonly unavailableSlots: number | null;

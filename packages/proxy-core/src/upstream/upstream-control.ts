@@ -47,7 +47,8 @@ export class UpstreamControl implements ProxyControl {
   }
 
   getStats(): NodeStats {
-    return NO_NODE_STATS;
+    // The alerts and the dashboard skip proxies without a cluster, which are spares.
+    return { ...NO_NODE_STATS, cluster: UPSTREAM_NAME };
   }
 
   onTableChange(listener: (table: RoutingTable) => void): void {

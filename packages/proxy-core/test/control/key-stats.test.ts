@@ -212,7 +212,7 @@ test('says so if sampling is disabled', async () => {
   expect(await run(client, 'UMCTL KEYSTATS SCAN 60001')).toContain('expected UMCTL KEYSTATS');
 });
 
-test('reports hot keys in upstream mode', async () => {
+test('reports hot keys and a cluster label in upstream mode', async () => {
   await using server = await startRedis();
   const upstream = `redis://${server.address}`;
   await using proxy = createProxyServer({ ...FROZEN, address: '127.0.0.1:0', upstream });
@@ -221,4 +221,5 @@ test('reports hot keys in upstream mode', async () => {
   await client.command('GET', 'key');
   expect((await proxy.keyStats()).hotKeys).toMatchObject([{ key: 'key', readsPerSecond: 1 }]);
   await expect(proxy.keyStats({ scanMs: 1 })).rejects.toMatchObject({ code: 'SCAN_FAILED' });
+  expect(proxy.stats().cluster).toBe('upstream');
 });
