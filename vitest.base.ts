@@ -14,7 +14,7 @@ const conditions = ['@undermoon/source', 'module', 'node', 'development|producti
  */
 export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {}): ViteUserConfig {
   return defineConfig({
-    plugins: [bundleLoopWorker()],
+    plugins: [bundleProxyEntries()],
     ssr: { resolve: { conditions } },
     test: {
       ...selectTestFiles(projectDir),
@@ -31,35 +31,50 @@ export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {
   });
 }
 
+const PROXY_CORE = path.join(import.meta.dirname, 'packages/proxy-core');
+const WORKER_SPECIFIER = "'../loop-worker.ts'";
+const PROCESS_SPECIFIER = "'proxy-process.ts'";
+
 /**
- * Points the proxy's worker threads at a bundle of the current sources. Vitest does not transform code in worker
- * threads, and loading hundreds of modules through a TypeScript loader costs seconds per thread.
+ * Points the proxy's worker threads, and its child process in tests, at bundles of the current sources. Vitest does not
+ * transform their code, and loading hundreds of modules through a TypeScript loader costs seconds of CPU per thread.
  */
-function bundleLoopWorker(): Plugin {
-  const specifier = "'../loop-worker.ts'";
-  const proxyCore = path.join(import.meta.dirname, 'packages/proxy-core');
+function bundleProxyEntries(): Plugin {
   return {
-    name: 'bundle-loop-worker',
+    name: 'bundle-proxy-entries',
     enforce: 'pre',
     async transform(code) {
-      if (!code.includes(specifier)) return null;
-      const { outputFiles } = await build({
-        entryPoints: [path.join(proxyCore, 'src/loop-worker.ts')],
-        bundle: true,
-        write: false,
-        format: 'esm',
-        platform: 'node',
-        target: 'node20',
-        conditions,
-        external: ['@bokuweb/zstd-wasm'],
-      });
-      const bundle = outputFiles.map(({ text }) => text).join('');
-      // Named by content, so that concurrent runs never replace a file that a thread is loading.
-      const hash = createHash('sha256').update(bundle).digest('hex').slice(0, 16);
-      const file = path.join(proxyCore, 'node_modules/.cache', `loop-worker-${hash}.mjs`);
-      mkdirSync(path.dirname(file), { recursive: true });
-      if (!existsSync(file)) writeFileSync(file, bundle);
-      return { code: code.replace(specifier, JSON.stringify(file)), map: null };
+      const isProcess = code.includes(PROCESS_SPECIFIER);
+      if (!isProcess && !code.includes(WORKER_SPECIFIER)) return null;
+      const worker = store(await bundle('src/loop-worker.ts'));
+      if (!isProcess) return { code: code.replace(WORKER_SPECIFIER, worker), map: null };
+      const program = await bundle('test/lease/proxy-process.ts');
+      const file = store(program.replace('"./loop-worker.js"', worker));
+      return { code: code.replace(PROCESS_SPECIFIER, file), map: null };
     },
   };
+}
+
+async function bundle(entry: string): Promise<string> {
+  const { outputFiles } = await build({
+    entryPoints: [path.join(PROXY_CORE, entry)],
+    bundle: true,
+    write: false,
+    format: 'esm',
+    platform: 'node',
+    target: 'node20',
+    conditions,
+    external: ['@bokuweb/zstd-wasm'],
+  });
+  return outputFiles.map(({ text }) => text).join('');
+}
+
+/** Writes a bundle to the cache, and returns its path as a string literal. */
+function store(code: string): string {
+  // Named by content, so that concurrent runs never replace a file that a thread is loading.
+  const hash = createHash('sha256').update(code).digest('hex').slice(0, 16);
+  const file = path.join(PROXY_CORE, 'node_modules/.cache', `proxy-${hash}.mjs`);
+  mkdirSync(path.dirname(file), { recursive: true });
+  if (!existsSync(file)) writeFileSync(file, code);
+  return JSON.stringify(file);
 }

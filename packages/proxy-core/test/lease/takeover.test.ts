@@ -52,7 +52,8 @@ describe('a replica is promoted', { timeout: 60_000 }, () => {
     const second = { proxy: (await startProxy()).address, server: serverAt(1).address };
     const shard = await ManagedShard.start(first, second, { leaseMs });
     await using client = await RawClient.connect(first.proxy);
-    expect(await query(client, 'INCRBY count 100')).toBe('100');
+    // On a busy machine, the lease can lapse for a moment.
+    await expect.poll(() => query(client, 'SET count 100'), POLL).toBe('OK');
     // Writes that have not been replicated are lost with the master.
     await using replicaClient = await RawClient.connect(second.server);
     await expect.poll(() => query(replicaClient, 'GET count'), POLL).toBe('100');
@@ -150,7 +151,9 @@ describe('a replica is promoted', { timeout: 60_000 }, () => {
     await using program = startProgram(PROCESS, ['2']);
     const shard = await startShard(1000, await program.firstLine);
     await using client = await RawClient.connect(shard.master.proxy);
-    expect(await query(client, 'GET count')).toBe('100');
+    await expect.poll(() => query(client, 'GET count'), POLL).toBe('100');
+    // A master that has gone solo after a lapse of its lease would serve when it resumes.
+    await shard.waitFor('in-sync');
     shard.unreachable.add(shard.master.proxy);
     process.kill(program.pid, 'SIGSTOP');
     shard.promote();
