@@ -1,5 +1,10 @@
 import { parseBrokerAddress } from '@undermoon/broker-core';
-import { secretFileSetting, TLS_SETTINGS, type Program } from '@undermoon/settings';
+import {
+  METRICS_SETTINGS,
+  secretFileSetting,
+  TLS_SETTINGS,
+  type Program,
+} from '@undermoon/settings';
 
 const OWN_SETTINGS = {
   address: {
@@ -8,14 +13,6 @@ const OWN_SETTINGS = {
     default: '127.0.0.1:7799',
     isListener: true,
     doc: 'Listen address of the HTTP API. Port 0 selects a free port.',
-  },
-  metrics_address: {
-    type: 'address',
-    group: 'Addresses',
-    default: null,
-    unset: 'none',
-    isListener: true,
-    doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS.',
   },
   console: {
     type: 'bool',
@@ -427,9 +424,11 @@ const OWN_SETTINGS = {
 
 /** The broker's settings. Those inherited from undermoon 0.6 keep their names, units and defaults. */
 export const BROKER_SETTINGS: typeof OWN_SETTINGS &
+  typeof METRICS_SETTINGS &
   typeof TLS_SETTINGS &
   Record<'token_file' | 'control_password_file', ReturnType<typeof secretFileSetting>> = {
   ...OWN_SETTINGS,
+  ...METRICS_SETTINGS,
   token_file: secretFileSetting('token', 'Security'),
   control_password_file: secretFileSetting('control_password', 'Security'),
   ...TLS_SETTINGS,

@@ -1,5 +1,10 @@
 import { parseBrokerAddress } from '@undermoon/failover';
-import { secretFileSetting, TLS_SETTINGS, type Program } from '@undermoon/settings';
+import {
+  METRICS_SETTINGS,
+  secretFileSetting,
+  TLS_SETTINGS,
+  type Program,
+} from '@undermoon/settings';
 
 const OWN_SETTINGS = {
   address: {
@@ -8,14 +13,6 @@ const OWN_SETTINGS = {
     default: '127.0.0.1:6699',
     isListener: true,
     doc: 'Listen address for admin commands. Port 0 selects a free port.',
-  },
-  metrics_address: {
-    type: 'address',
-    group: 'Addresses',
-    default: null,
-    unset: 'none',
-    isListener: true,
-    doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS.',
   },
   broker_address: {
     type: 'list',
@@ -206,9 +203,11 @@ const OWN_SETTINGS = {
 
 /** The coordinator's settings. Those inherited from undermoon 0.6 keep their names, units and defaults. */
 export const COORDINATOR_SETTINGS: typeof OWN_SETTINGS &
+  typeof METRICS_SETTINGS &
   typeof TLS_SETTINGS &
   Record<'control_password_file' | 'broker_token_file', ReturnType<typeof secretFileSetting>> = {
   ...OWN_SETTINGS,
+  ...METRICS_SETTINGS,
   control_password_file: secretFileSetting('control_password', 'Security'),
   broker_token_file: secretFileSetting('broker_token', 'Security'),
   ...TLS_SETTINGS,

@@ -1,4 +1,4 @@
-export { COMMON_SETTINGS } from './common-settings.ts';
+export { COMMON_SETTINGS, METRICS_SETTINGS } from './common-settings.ts';
 export type { LogLevelSetting } from './common-settings.ts';
 export type {
   AddressSetting,

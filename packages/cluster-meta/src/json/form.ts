@@ -171,6 +171,15 @@ export const ID: JsonCodec<string> = scalar(
   'an ID (1 to 128 of A-Z a-z 0-9 - _)',
 );
 
+export function isAmount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isFinite(value) && value >= 0;
+}
+
+export const AMOUNT: JsonCodec<number> = scalar(
+  (value) => (isAmount(value) ? value : null),
+  'a number of at least 0',
+);
+
 export const BOOLEAN: JsonCodec<boolean> = scalar(
   (value) => (typeof value === 'boolean' ? value : null),
   'a boolean',

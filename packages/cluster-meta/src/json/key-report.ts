@@ -2,6 +2,7 @@
 import { SLOT_COUNT } from '@undermoon/slots';
 import type { ClusterName } from '../cluster-name.ts';
 import {
+  AMOUNT,
   arrayOf,
   BOOLEAN,
   CLUSTER_NAME,
@@ -111,10 +112,6 @@ export interface KeyReport extends KeyTraffic {
 
 const LIST_LENGTH_MAX = 100;
 
-const NUMBER = scalar(
-  (value) => (typeof value === 'number' && value >= 0 && value < Infinity ? value : null),
-  'a number of at least 0',
-);
 /** A proxy is not trusted to have escaped its names. */
 const NAME = scalar(
   (value) => (typeof value === 'string' && /^[ -~]{0,1024}$/.test(value) ? value : null),
@@ -124,21 +121,21 @@ const SLOT = scalar((value) => parseIndex(value, SLOT_COUNT), 'a slot');
 const HEAT = scalar((value): readonly [number, number] | null => {
   const pair: readonly unknown[] = Array.isArray(value) ? value : [];
   const bucket = parseIndex(pair[0], HEAT_BUCKET_COUNT);
-  return bucket === null ? null : [bucket, NUMBER.read(pair[1])];
+  return bucket === null ? null : [bucket, AMOUNT.read(pair[1])];
 }, 'a bucket and its rate');
 
 const RATES = {
-  readsPerSecond: ['reads_per_second', NUMBER],
-  writesPerSecond: ['writes_per_second', NUMBER],
+  readsPerSecond: ['reads_per_second', AMOUNT],
+  writesPerSecond: ['writes_per_second', AMOUNT],
 } as const;
-const USAGE = { keyCount: ['key_count', NUMBER], bytes: ['bytes', NUMBER] } as const;
-const KEY = { key: ['key', NAME], database: ['database', NUMBER], slot: ['slot', SLOT] } as const;
-const PREFIX = { prefix: ['prefix', NAME], database: ['database', NUMBER] } as const;
+const USAGE = { keyCount: ['key_count', AMOUNT], bytes: ['bytes', AMOUNT] } as const;
+const KEY = { key: ['key', NAME], database: ['database', AMOUNT], slot: ['slot', SLOT] } as const;
+const PREFIX = { prefix: ['prefix', NAME], database: ['database', AMOUNT] } as const;
 const USER = { user: ['user', NAME] } as const;
 
 const MEMORY = objectOf<KeyMemory>({
   ...USAGE,
-  scannedKeys: ['scanned_keys', NUMBER],
+  scannedKeys: ['scanned_keys', AMOUNT],
   bigKeys: [
     'big_keys',
     listOf(objectOf<BigKey>({ ...KEY, type: ['type', NAME], bytes: USAGE.bytes })),

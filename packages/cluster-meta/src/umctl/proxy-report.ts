@@ -2,11 +2,13 @@ import type { ClusterName } from '../cluster-name.ts';
 import type { Epoch } from '../epoch.ts';
 import {
   ADDRESS,
+  AMOUNT,
   arrayOf,
   BOOLEAN,
   CLUSTER_NAME,
   EPOCH,
   ID,
+  isAmount,
   isJsonObject,
   type JsonOutcome,
   nullable,
@@ -174,12 +176,6 @@ export interface ProxyReport {
 }
 
 const SERVERS_MAX = 64;
-
-function isAmount(value: unknown): value is number {
-  return typeof value === 'number' && Number.isFinite(value) && value >= 0;
-}
-
-const AMOUNT = scalar((value) => (isAmount(value) ? value : null), 'a number of at least 0');
 
 /** The latest time that a `Date` can hold. */
 const UNIX_SECONDS_MAX = 8.64e12;

@@ -48,7 +48,7 @@ export const PROXY_OPTIONS = {
     default: null,
     unset: 'disabled',
     isListener: true,
-    doc: 'Address at which Prometheus metrics are served as `GET /metrics`, over plain HTTP without authentication. They contain no key or user names.',
+    doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS. They contain no key or user names.',
   },
   announce_address: {
     option: 'announceAddress',
