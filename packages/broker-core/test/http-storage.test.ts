@@ -14,9 +14,9 @@ beforeEach(async () => {
 });
 afterEach(() => store.close());
 
-function options(more: Partial<BrokerOptions> = {}): BrokerOptions {
+function options(more: Partial<BrokerOptions> = {}, timeoutMs = 20_000): BrokerOptions {
   const { name, password } = store;
-  const storage = { kind: 'http', address: store.address, name, password, timeoutMs: 500 } as const;
+  const storage = { kind: 'http', address: store.address, name, password, timeoutMs } as const;
   return { address: '127.0.0.1:0', storage, storageStartTimeoutMs: 1, ...more };
 }
 
@@ -157,7 +157,7 @@ describe('faults', () => {
   });
 
   test('applies a write exactly once if only its response was lost', async () => {
-    const { client } = await start();
+    const { client } = await startBroker(options({}, 1000));
     store.dropNextPut = 'after';
     await addProxies(client, 1);
     expect(await client.epoch()).toBe(1);
@@ -165,7 +165,7 @@ describe('faults', () => {
   });
 
   test('reports an unknown outcome for a lost write and keeps the old state', async () => {
-    const { client } = await start();
+    const { client } = await startBroker(options({}, 1000));
     store.dropNextPut = 'before';
     await expect(addProxies(client, 1)).rejects.toMatchObject({
       code: 'EXTERNAL_TIMEOUT',

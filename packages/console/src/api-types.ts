@@ -128,8 +128,8 @@ export interface Overview {
     readonly healthy: number;
     readonly spare: number;
     readonly failed: number;
-    /** The health of each proxy, or `spare` for a healthy spare, sorted by address. */
-    readonly states: readonly (Health | 'spare')[];
+    /** Those with a master that does not serve its slots. */
+    readonly critical: number;
   };
   readonly hostCount: number;
   /** Running and recent actions of this console, newest first. */

@@ -35,10 +35,7 @@ export function buildOverview(
   const proxies = frame.snapshot.proxies.filter(({ cluster }) => isVisible(scope, cluster));
   const problems = listProblems(frame, scope);
   const clusters = [...frame.clusters].filter(([name]) => isVisible(scope, name));
-  const states = proxies.map((proxy) => {
-    const health = getProxySeverity(proxy);
-    return health === 'ok' && isSpare(proxy) ? 'spare' : health;
-  });
+  const severities = proxies.map(getProxySeverity);
   return {
     time: frame.time,
     health: getHealth(problems),
@@ -48,10 +45,10 @@ export function buildOverview(
     clusters: clusters.map(([, cluster]) => summarize(frame, cluster)),
     proxies: {
       total: proxies.length,
-      healthy: states.filter((state) => state === 'ok' || state === 'spare').length,
+      healthy: severities.filter((severity) => severity === 'ok').length,
       spare: proxies.filter(isSpare).length,
       failed: proxies.filter(({ isFailed }) => isFailed).length,
-      states,
+      critical: severities.filter((severity) => severity === 'critical').length,
     },
     hostCount: new Set(proxies.map(({ host }) => host)).size,
   };

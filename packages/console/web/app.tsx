@@ -21,7 +21,7 @@ import { ClusterPage } from './views/cluster-page.tsx';
 import { KeysView, SlowLogView } from './views/keys.tsx';
 import { LoginView } from './views/login.tsx';
 import { MigrationsView } from './views/migrations.tsx';
-import { OverviewView } from './views/overview.tsx';
+import { getTone, OverviewView } from './views/overview.tsx';
 import { TimelineView } from './views/timeline.tsx';
 import { TopologyView } from './views/topology.tsx';
 import { TrafficView } from './views/traffic.tsx';
@@ -115,12 +115,12 @@ function View({ view, ...props }: { view: ViewName; overview: Overview; isStale:
 
 function Status({ overview }: { overview: Overview | null }) {
   if (overview === null) return null;
-  const { health, problemCount } = overview;
+  const problems = pluralize(overview.problemCount, 'problem');
+  const labels = { ok: 'Healthy', neutral: 'No clusters', warning: problems, critical: problems };
+  const tone = getTone(overview);
   return (
     <a href={linkTo('overview', route.value.cluster)}>
-      <Badge tone={health}>
-        {health === 'ok' ? 'Healthy' : pluralize(problemCount, 'problem')}
-      </Badge>
+      <Badge tone={tone}>{labels[tone]}</Badge>
     </a>
   );
 }

@@ -1,7 +1,8 @@
 import { useSignal } from '@preact/signals';
+import { useContext } from 'preact/hooks';
 
 import type { Operation, Overview } from '../../src/api-types.ts';
-import { getServerTime } from '../api.ts';
+import { getServerTime, SessionContext } from '../api.ts';
 import { Badge, IconButton } from '../components/basics.tsx';
 import { Message, Progress } from '../components/shared.tsx';
 import { capitalize } from '../lib/format.ts';
@@ -15,12 +16,14 @@ export function OperationBadge({ operation: { state } }: { operation: Operation 
   return <Badge tone={TONES[state]}>{capitalize(state)}</Badge>;
 }
 
-/** Follows running actions on every view. One that was dismissed returns with its result. */
+/** Follows the user's own actions on every view. One that was dismissed returns with its result. */
 export function OperationToasts({ overview }: { overview: Overview | null }) {
   const { operations = [], clusters = [] } = overview ?? {};
+  const session = useContext(SessionContext);
   const dismissed = useSignal<readonly string[]>([]);
   const toKey = ({ id, state }: Operation) => `${id} ${state}`;
   const visible = operations
+    .filter(({ actor }) => actor === session?.actor)
     .filter(({ state, endedAt }) => getServerTime() - (endedAt ?? 0) < LINGER_MS[state])
     .filter((operation) => !dismissed.value.includes(toKey(operation)))
     .slice(0, 3);

@@ -85,14 +85,16 @@ function createOptions(
   single: string | undefined,
   onHover: (index: number | null) => void,
 ): Omit<Plot.Options, 'width' | 'height'> {
+  // The page's font grows on a wall screen.
+  const scale = parseFloat(getComputedStyle(document.documentElement).fontSize) / 16;
   const axis = {
     stroke: readToken('muted'),
-    font: `11px ${readToken('sans')}`,
+    font: `${Math.round(11 * scale)}px ${readToken('sans')}`,
     ticks: { show: false },
   };
   return {
     ms: 1,
-    padding: [10, 26, 0, 0],
+    padding: [10, 34 * scale, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     scales: { y: { range: (_plot, _min, max) => [0, max * 1.15 || 1] } },
@@ -100,8 +102,8 @@ function createOptions(
     axes: [
       {
         ...axis,
-        size: 28,
-        space: 90,
+        size: 28 * scale,
+        space: 90 * scale,
         incrs: [1, 5, 15, 30, 60, 120, 300, 600, 900, 1800].map((seconds) => seconds * 1000),
         grid: { show: false },
         values: (_plot, ticks, _axis, _space, stepMs) =>
@@ -109,9 +111,9 @@ function createOptions(
       },
       {
         ...axis,
-        size: 62,
+        size: 62 * scale,
         ...(format === formatBytes && { incrs: POWERS_OF_TWO }),
-        space: 36,
+        space: 36 * scale,
         grid: { stroke: readToken('line'), width: 1 },
         values: (_plot, ticks) => ticks.map(format),
       },

@@ -181,7 +181,7 @@ function Usage({
   const columns: Column<GroupUsage>[] = [
     { header, render: ({ name }) => <Name text={name} /> },
     {
-      header: 'Commands/s',
+      header: 'Accesses/s',
       isNumeric: true,
       render: ({ opsPerSecond }) => (
         <Bar fraction={opsPerSecond / busiest}>{formatCount(opsPerSecond)}</Bar>

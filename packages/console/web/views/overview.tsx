@@ -1,4 +1,4 @@
-import type { ClusterSummary, Overview, ProblemView } from '../../src/api-types.ts';
+import type { ClusterSummary, Health, Overview, ProblemView } from '../../src/api-types.ts';
 import { ActionButton, ClusterActions, CreateButton } from '../actions/action-button.tsx';
 import { usePoll } from '../api.ts';
 import { Badge, Card, Stat } from '../components/basics.tsx';
@@ -122,12 +122,17 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
   );
 }
 
+/** A broker without clusters may have lost its metadata, so it never looks healthy. */
+export function getTone({ health, clusters }: Overview): Health | 'neutral' {
+  return health === 'ok' && clusters.length === 0 ? 'neutral' : health;
+}
+
 function Headline({ overview, isStale }: { overview: Overview; isStale: boolean }) {
-  const { health, problemCount, clusters, proxies, hostCount, time } = overview;
-  const tone = isStale ? 'neutral' : health;
+  const { problemCount, clusters, proxies, hostCount, time } = overview;
+  const tone = isStale ? 'neutral' : getTone(overview);
   const problems = `${pluralize(problemCount, 'problem')} ${problemCount === 1 ? 'needs' : 'need'}`;
   const titles = {
-    neutral: 'Status unknown',
+    neutral: isStale ? 'Status unknown' : 'Nothing to monitor',
     ok: 'Everything is all right',
     warning: `${problems} attention`,
     critical: `${problems} attention now`,
@@ -142,14 +147,15 @@ function Headline({ overview, isStale }: { overview: Overview; isStale: boolean 
           on {pluralize(hostCount, 'host')} · updated {formatTime(time)}
         </p>
       </div>
-      {proxies.total > 0 && <Fleet states={proxies.states} />}
+      {proxies.total > 0 && <Fleet {...proxies} />}
     </div>
   );
 }
 
 /** One square per proxy, which shows from across a room how much is affected. */
-function Fleet({ states }: Pick<Overview['proxies'], 'states'>) {
-  const sizeRem = Math.min(1.75, Math.sqrt(90 / states.length));
+function Fleet({ total, healthy, spare, critical }: Overview['proxies']) {
+  const counts = { critical, warning: total - healthy - critical, ok: healthy - spare, spare };
+  const sizeRem = Math.min(1.75, Math.sqrt(110 / total));
   return (
     <a
       class="fleet"
@@ -158,9 +164,9 @@ function Fleet({ states }: Pick<Overview['proxies'], 'states'>) {
       aria-label="Proxies"
       style={{ fontSize: `${sizeRem}rem` }}
     >
-      {states.map((state) => (
-        <span class={state} />
-      ))}
+      {Object.entries(counts).map(([state, length]) =>
+        Array.from({ length }, () => <span class={state} />),
+      )}
     </a>
   );
 }

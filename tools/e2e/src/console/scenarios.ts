@@ -224,6 +224,7 @@ async function recreate({ cluster, view }: Testbed): Promise<void> {
   await view.confirm('Delete cluster', cluster.name);
   await view.waitForSuccess('Delete cluster');
   await view.page.getByText('No clusters yet').waitFor();
+  await view.page.getByRole('heading', { name: 'Nothing to monitor' }).waitFor();
   await view.assertAccessible();
 
   const creation = await view.openAction('Create cluster');
