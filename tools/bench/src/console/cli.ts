@@ -14,9 +14,9 @@ import { processCpuUs, residentBytes } from '../os-counters.ts';
 import { SimulatedProxy } from './simulated-proxies.ts';
 
 const USAGE = `usage: pnpm console-bench [--proxies N] [--seconds N] [--port N] [--keep]
-Measures the CPU time of the built broker without a page, and with one and five pages open on each view.
+Measures the CPU time of the built broker without a page, with one page open on each view, and with five pages.
   --proxies N  an even number (default: 1000)
-  --seconds N  the duration of each row (default: 30)
+  --seconds N  the duration of each row (default: 100, the interval at which 1,000 proxies are asked for keys)
   --port N     the broker's port (default: a free one)
   --keep       measure nothing; keep the broker running for a browser until Ctrl-C
 Exits with 1 if one page costs more than 5% of a core.`;
@@ -43,7 +43,7 @@ const { values } = parseToolArguments(USAGE, (args) =>
     args,
     options: {
       proxies: { type: 'string', default: '1000' },
-      seconds: { type: 'string', default: '30' },
+      seconds: { type: 'string', default: '100' },
       port: { type: 'string', default: '0' },
       keep: { type: 'boolean', default: false },
     },
@@ -112,10 +112,8 @@ async function measureAll(url: string, durationMs: number): Promise<void> {
     };
   };
   await openPage(url, 'topology', WARM_UP_MS);
-  for (const view of Object.keys(PAGES)) {
-    await measure(view, 1);
-    await measure(view, 5);
-  }
+  for (const view of Object.keys(PAGES)) await measure(view, 1);
+  await measure('topology', 5);
   // The console notices within this time that the last page has closed.
   await sleep(25_000);
   await measure('no page', 0);
