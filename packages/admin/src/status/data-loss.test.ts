@@ -27,7 +27,6 @@ it.each<[Event[], Durability, string[]]>([
   [[{ kind: 'failover-blocked', severity: 'critical' }], 'async', []],
   [[RESTART, FAILOVER], 'async', ['warning', 'info']],
   [[{ ...RESTART, cluster: 'other' }], 'async', []],
-  [[RESTART, { kind: 'cluster-created' }], 'async', []],
 ])('rates %j with %s durability as %j', (events, durability, severities) => {
   const snapshot = observe(events, durability);
   expect(findProblems(snapshot).map(({ severity }) => severity)).toEqual(severities);

@@ -19,9 +19,7 @@ export function listDataLosses(
   { name: cluster, config }: Pick<ClusterMeta, 'name' | 'config'>,
 ): DataLoss[] {
   const own = events.filter((event) => event.cluster === cluster);
-  // Earlier events belong to a deleted cluster with the same name.
-  const first = own.findLastIndex(({ kind }) => kind === 'cluster-created') + 1;
-  return own.slice(first).flatMap(({ kind, severity, time }): DataLoss[] => {
+  return own.flatMap(({ kind, severity, time }): DataLoss[] => {
     if (kind === 'master-restarted') return [{ cluster, cause: 'restart', time }];
     if (kind !== 'failover' && kind !== 'cluster-balanced') return [];
     if (severity === 'critical') return [{ cluster, cause: 'forced', time }];
