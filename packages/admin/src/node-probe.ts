@@ -79,9 +79,10 @@ export class NodeProbe {
     return this.#tlsProblem;
   }
 
-  /** Checks whether the server replies to PING. An error reply counts. */
+  /** Checks whether a proxy replies at all, even with an error. */
   async isReachable(): Promise<boolean> {
-    return (await this.queryRaw('PING')) !== null;
+    // A PING without a login would count as a client error in the proxy's metrics.
+    return (await this.queryRaw('UMCTL', 'GETEPOCH')) !== null;
   }
 
   /** Sends a command and returns its reply as text, or `null` if there is no reply or it is not text. */

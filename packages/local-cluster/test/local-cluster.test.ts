@@ -103,6 +103,9 @@ it('restarts the processes of a secure cluster with their credentials', async ()
   const proxy = cluster.proxies[0]!;
   await Promise.all([cluster.broker, proxy, proxy.redis[1]].map((each) => each.restart()));
   await expect(cluster.waitUntilHealthy()).resolves.toBeUndefined();
+  // Health checks must not look like clients that fail to log in.
+  const { proxies } = await cluster.snapshot();
+  expect(proxies.flatMap(({ report }) => report?.errors.denied ?? [])).toEqual([]);
 }, 150_000);
 
 it.each([

@@ -32,7 +32,7 @@ export interface RegisteredProxy {
   readonly proxy: StoredProxy;
   readonly wasKnown: boolean;
   readonly wasFailed: boolean;
-  /** The proxy replied to a PING from this process. It need not be running to be registered. */
+  /** The proxy replied to this process. It need not be running to be registered. */
   readonly isReachable: boolean;
 }
 

@@ -68,7 +68,10 @@ export class Inspector {
       observeProxy(probe),
       replicaAddress === null
         ? undefined
-        : this.#getProbe(replicaAddress, { ...access.proxies, credentials: null }).isReachable(),
+        : this.#getProbe(replicaAddress, {
+            tls: access.proxies.tls,
+            credentials: null,
+          }).isReachable(),
       Promise.all(
         nodes.map(
           async ({ address: node }) =>
