@@ -19,7 +19,7 @@ interface ChartProps {
   label: string;
   /** Unix milliseconds, ascending. */
   times: readonly number[];
-  /** At most eight, the number of series colours. */
+  /** At most eight without a `color`, which is the number of series colours. */
   series: readonly Series[];
   format: (value: number | null | undefined) => string;
 }

@@ -178,8 +178,11 @@ function Shards({ name, onSelect }: { name: string; onSelect: (shard: number) =>
   );
 }
 
-function toSeries({ shards }: History, field: keyof Series) {
-  return shards.map((series) => ({ label: `Shard ${series.shard}`, values: series[field] }));
+function toSeries({ shards, total }: History, field: keyof Series) {
+  const lines = shards.map((series) => ({ label: `Shard ${series.shard}`, values: series[field] }));
+  if (field !== 'errorsPerSecond') return lines;
+  // The errors that proxies return themselves, as during a failover, belong to no shard.
+  return [...lines, { label: 'All clients', values: total[field], color: 'critical' }];
 }
 
 function ClusterStats({ cluster }: Pick<ClusterProps, 'cluster'>) {

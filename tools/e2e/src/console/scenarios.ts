@@ -91,6 +91,11 @@ async function watchFailover({ cluster, view }: Testbed): Promise<void> {
   const tile = view.page.getByRole('article', { name: `Proxy ${killed.address}` });
   await tile.getByText('Failed').waitFor();
   await view.capture('topology', 'light');
+  await view.show('Traffic');
+  await view.page
+    .getByRole('group', { name: 'Legend of Errors' })
+    .getByText('All clients')
+    .waitFor();
   await cluster.restartHost(killed);
   await waitUntilAllRight(view);
 }
@@ -159,6 +164,7 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
   assert.ok((await findMasters()).every(({ proxyAddress }) => proxyAddress !== proxy));
   await assertRecorded(cluster, 'proxy-drained');
   await perform('Undrain', proxy);
+  await cluster.waitUntilHealthy();
   await cluster.brokerClient.balanceCluster(cluster.name);
 }
 
