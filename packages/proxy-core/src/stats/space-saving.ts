@@ -2,6 +2,9 @@ import { Buffer } from 'node:buffer';
 import { NAME_BYTES_MAX, type StoredName } from './key-names.ts';
 
 const FNV_PRIME = 0x1_00_01_93;
+/** 2^32 divided by the golden ratio. Multiplying by it spreads names that differ only in their last byte. */
+const GOLDEN_RATIO = 0x9e_37_79_b9;
+const SET_SIZE = 32;
 
 /** A name and the accesses counted for it. */
 export interface NameCount extends StoredName {
@@ -19,14 +22,14 @@ export interface Access {
 /**
  * Finds the most frequent names of a stream in fixed memory, without allocating. This is the weighted form of
  * Space-Saving (Metwally, Agrawal and El Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data
- * Streams", ICDT 2005): a new name replaces the one with the lowest count, and inherits that count. Every name with
- * more than `1 / capacity` of the total weight is kept.
+ * Streams", ICDT 2005): a new name replaces the one with the lowest count, and inherits that count.
  *
- * One linear scan finds both the name and the minimum. That is cheap enough for a few thousand samples per second.
+ * As in a set-associative cache, a name's hash selects a set of 32 entries, so one short scan finds both the name and
+ * the minimum. Every name with more than 1/32 of its set's weight is kept, which is about `1 / capacity` of the total.
  */
 export class SpaceSaving {
-  readonly #capacity: number;
-  #size = 0;
+  /** The number of entries in use in each set. */
+  readonly #sizes: Uint8Array;
   readonly #hashes: Int32Array;
   /** Including the inherited part. */
   readonly #counts: Float64Array;
@@ -38,8 +41,9 @@ export class SpaceSaving {
   /** The first `NAME_BYTES_MAX` bytes of each name. */
   readonly #heads: Buffer;
 
+  /** @param capacity A multiple of 32. */
   constructor(capacity: number) {
-    this.#capacity = capacity;
+    this.#sizes = new Uint8Array(capacity / SET_SIZE);
     this.#hashes = new Int32Array(capacity);
     this.#counts = new Float64Array(capacity);
     this.#reads = new Float64Array(capacity);
@@ -57,19 +61,24 @@ export class SpaceSaving {
     for (let i = 0; i < headLength; i++) hash = Math.imul(hash ^ bytes[start + i]!, FNV_PRIME);
     const hashes = this.#hashes;
     const counts = this.#counts;
-    const size = this.#size;
-    let lowest = 0;
+    const set = ((Math.imul(hash, GOLDEN_RATIO) >>> 16) * this.#sizes.length) >>> 16;
+    const size = this.#sizes[set]!;
+    let index = set * SET_SIZE;
+    const setEnd = index + size;
+    let lowest = index;
     let lowestCount = Infinity;
-    let index = 0;
-    for (; index < size; index++) {
+    for (; index < setEnd; index++) {
       if (hashes[index] === hash && this.#hasName(index, bytes, start, length, slot)) break;
       if (counts[index]! >= lowestCount) continue;
       lowest = index;
       lowestCount = counts[index]!;
     }
-    if (index === size) {
-      if (size === this.#capacity) index = lowest;
-      else counts[this.#size++] = 0;
+    if (index === setEnd) {
+      if (size === SET_SIZE) index = lowest;
+      else {
+        counts[index] = 0;
+        this.#sizes[set] = size + 1;
+      }
       hashes[index] = hash;
       this.#lengths[index] = length;
       this.#slots[index] = slot;
@@ -83,14 +92,15 @@ export class SpaceSaving {
   }
 
   clear(): void {
-    this.#size = 0;
+    this.#sizes.fill(0);
   }
 
   // Cold path: runs for a report.
   /** Returns the `count` most frequent names. Their heads are valid until the next `add`. */
   list(count: number): readonly NameCount[] {
     const getTotal = (index: number): number => this.#reads[index]! + this.#writes[index]!;
-    return Array.from({ length: this.#size }, (_, index) => index)
+    return [...this.#sizes]
+      .flatMap((size, set) => Array.from({ length: size }, (_, i) => set * SET_SIZE + i))
       .toSorted((a, b) => getTotal(b) - getTotal(a))
       .slice(0, count)
       .map((index) => {

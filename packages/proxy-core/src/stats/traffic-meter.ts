@@ -154,6 +154,9 @@ export class ClientMeter {
   #families = 0;
   /** The family of the command that is running on the slow path, or -1. */
   #running = -1;
+  /** The last command on the fast path, or -1, and how often it was repeated since it was counted. */
+  #repeatedId = -1;
+  #repeats = 0;
   /** The timer of the batch that is being dispatched. */
   #current: BatchTimer | null = null;
   /** The queue of the timers that wait for replies. */
@@ -178,24 +181,31 @@ export class ClientMeter {
     this.#current = timer;
   }
 
-  /** Counts a command on the fast path. */
+  /** Counts a command on the fast path. Pipelines often repeat a command, so repeats are added all at once. */
   count(id: number): void {
-    this.#add(getCommandFamily(id));
+    if (id === this.#repeatedId) this.#repeats++;
+    else {
+      this.#addRepeats();
+      this.#add(getCommandFamily(id), 1);
+      this.#repeatedId = id;
+    }
   }
 
   /** Called before a command runs on the slow path, so that an immediate error counts for its family. */
   beginCommand(id: number): void {
+    this.#addRepeats();
     this.#running = getCommandFamily(id);
   }
 
   /** Counts that command, unless it will be dispatched again. */
   endCommand(isDone: boolean): void {
-    if (isDone && this.#running >= 0) this.#add(this.#running);
+    if (isDone && this.#running >= 0) this.#add(this.#running, 1);
     this.#running = -1;
   }
 
   /** The time for which a client is parked, as during a handover, is part of the latency of its next batch. */
   endBatch(pendingReplies: number, isParked: boolean): void {
+    this.#addRepeats();
     if (!isParked) this.#parkedAtMs = -1;
     else if (this.#parkedAtMs < 0) this.#parkedAtMs = this.#loop.clock.monotonicMs();
     const timer = this.#current;
@@ -237,11 +247,17 @@ export class ClientMeter {
     this.#counters[CLASS_ERRORS + classifyError(bytes, start, end)]!++;
   }
 
-  #add(family: number): void {
+  #addRepeats(): void {
+    if (this.#repeats > 0) this.#add(getCommandFamily(this.#repeatedId), this.#repeats);
+    this.#repeatedId = -1;
+    this.#repeats = 0;
+  }
+
+  #add(family: number, count: number): void {
     if (this.#session.isSystemUser) return;
-    this.#counters[family * ROW_LENGTH + REQUESTS]!++;
+    this.#counters[family * ROW_LENGTH + REQUESTS]! += count;
     this.#families |= 1 << family;
-    if (this.#current !== null) this.#current.counts[family]!++;
+    if (this.#current !== null) this.#current.counts[family]! += count;
   }
 }
 
