@@ -109,7 +109,7 @@ it('polls the proxies whose roles have changed at once, except those that are do
   expect(driver.state.startRequiredPolls()).toEqual(['10.0.0.2:6001']);
 });
 
-it('raises no alarm during a role change, unless it takes three seconds', () => {
+it.each([['has', 5], ['lacks', 4]])('raises no alarm for three seconds of a role change if a proxy %s the metadata', (_, epoch) => {
   const driver = new Driver(createLayout(2));
   const oldServers = driver.layout.proxies.map((proxy) => createReport(proxy).servers);
   const proxies = driver.layout.proxies.map((proxy, index): Assignment => {
@@ -120,7 +120,7 @@ it('raises no alarm during a role change, unless it takes three seconds', () => 
   driver.reply(driver.state.startRequiredPolls());
   const isAlarmedAt = (time: number): boolean =>
     driver
-      .round((index) => ({ servers: oldServers[index]! }), time)
+      .round((index) => ({ epoch: epoch as Epoch, servers: oldServers[index]! }), time)
       .problems.some(({ severity }) => severity !== 'info');
   expect([10_000, 12_999, 13_000].map(isAlarmedAt)).toEqual([false, false, true]);
 });

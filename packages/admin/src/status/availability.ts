@@ -26,6 +26,9 @@ interface ClusterConditions extends Conditions {
 const ADD_SPARE = 'add a spare with "undermoon proxy add <address> --redis <servers>"';
 const CHECK_COORDINATOR = 'If this lasts, check that a coordinator can reach the proxy';
 
+/** A proxy that is behind has these problems merely because it follows the old metadata. */
+const OLD_METADATA_CODES = new Set(['PROXY_NOT_SERVING', 'WRONG_ROLE', 'REPLICA_OUT_OF_SYNC']);
+
 /** Lists what keeps a cluster from serving every slot with every replica in sync. */
 export function findAvailabilityProblems(
   snapshot: Snapshot,
@@ -118,18 +121,14 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
   if (proxy.isFailed) return [findFailedProxyProblem(proxy)];
   const denied = findAccessProblem(proxy, label, 'UNDERMOON_CONTROL_PASSWORD');
   if (denied !== null) return [denied];
+  const hasSlots = proxy.nodes.some(({ slotCount }) => slotCount > 0);
   if (epoch === null) {
-    const hasSlots = proxy.nodes.some(({ slotCount }) => slotCount > 0);
     return [
       createProblem('PROXY_UNREACHABLE', hasSlots ? 'critical' : 'warning', address, {
         message: `${label} is unreachable`,
         ...adviseOnOutage(proxy, proxy.nodes, conditions),
       }),
     ];
-  }
-  if (epoch < desiredEpoch) {
-    const message = `${label} is at epoch ${epoch}, expected ${desiredEpoch}`;
-    return [createProblem('PROXY_BEHIND', 'warning', address, awaitMetadata(message, conditions))];
   }
   const problems: Problem[] = [];
   if (proxy.coveredSlots !== SLOT_COUNT) {
@@ -151,7 +150,13 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
     if (problem !== null) problems.push(problem);
     if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
   }
-  return problems;
+  if (epoch >= desiredEpoch) return problems;
+  const severity = hasSlots && proxy.coveredSlots !== SLOT_COUNT ? 'critical' : 'warning';
+  const message = `${label} is at epoch ${epoch}, expected ${desiredEpoch}`;
+  return [
+    createProblem('PROXY_BEHIND', severity, address, awaitMetadata(message, conditions)),
+    ...problems.filter(({ code }) => !OLD_METADATA_CODES.has(code)),
+  ];
 }
 
 function awaitMetadata(message: string, { canFailOver }: Conditions): ProblemDetails {

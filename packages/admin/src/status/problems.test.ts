@@ -105,6 +105,26 @@ describe('findProblems', () => {
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('Redis down');
   });
 
+  it.each<[Partial<NodeStatus>, string[]]>([
+    [{ replication: null }, ['MASTER_UNREACHABLE']],
+    [{ mode: 'waiting' }, ['MASTER_NOT_SERVING']],
+    [{ hasSaveError: true }, ['DISK_WRITE_ERROR']],
+    [{ replication: { role: 'replica', masterAddress: 'h:22', isLinkUp: true } }, []],
+  ])('reports what old metadata does not explain at a proxy that is behind: %j', (node, codes) => {
+    const problems = findProblems(withProxy(0, { epoch: 4 }, 0, node));
+    expect(problems.map(({ code }) => code)).toEqual([...codes, 'PROXY_BEHIND']);
+  });
+
+  it.each([
+    [8192, 'critical'],
+    [0, 'warning'],
+  ])('reports a proxy with %i slots and no metadata as %s', (slotCount, severity) => {
+    const snapshot = withProxy(0, { epoch: 0, coveredSlots: 0 }, 0, { slotCount });
+    expect(findProblems(snapshot).filter(({ subject }) => subject === 'h:1')).toMatchObject([
+      { code: 'PROXY_BEHIND', severity },
+    ]);
+  });
+
   it('reports a connected replica that the broker would not promote', () => {
     const snapshot = withProxy(0, {}, 1, { isOutOfSync: true });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([
