@@ -116,7 +116,7 @@ async function checkCluster(
 
 function explainFailure(message: string): string {
   if (/\b(?:NOAUTH|NOPERM|WRONGPASS)\b/.test(message)) {
-    return 'the control password is missing or wrong; set control_password';
+    return 'the control password is missing or wrong; set UNDERMOON_CONTROL_PASSWORD';
   }
   if (message === 'Invalid sub command') return 'it has no key statistics; upgrade it';
   return explainTlsError(message) ?? message.replaceAll(/[^ -~]/g, '?');

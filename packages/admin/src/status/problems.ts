@@ -117,7 +117,7 @@ function findMigrationProblems(snapshot: Snapshot, cluster: ClusterName): Proble
       createProblem('MIGRATION_DELAYED', 'warning', report.to, {
         cluster,
         message: describeMigrationProblem(report),
-        remediation: 'The source proxy keeps trying',
+        remediation: report.state === 'paused' ? null : 'The source proxy keeps trying',
         fix: `If it makes no progress, remove the cause or run "undermoon cluster migrations ${cluster} --cancel"`,
       }),
     );
