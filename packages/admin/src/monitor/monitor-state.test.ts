@@ -109,7 +109,10 @@ it('polls the proxies whose roles have changed at once, except those that are do
   expect(driver.state.startRequiredPolls()).toEqual(['10.0.0.2:6001']);
 });
 
-it.each([['has', 5], ['lacks', 4]])('raises no alarm for three seconds of a role change if a proxy %s the metadata', (_, epoch) => {
+it.each([
+  ['has', 5],
+  ['lacks', 4],
+])('raises no alarm for three seconds of a role change if a proxy %s the metadata', (_, epoch) => {
   const driver = new Driver(createLayout(2));
   const oldServers = driver.layout.proxies.map((proxy) => createReport(proxy).servers);
   const proxies = driver.layout.proxies.map((proxy, index): Assignment => {

@@ -23,7 +23,12 @@ const POLL_BUDGET = 100;
 const SUSPECT_WEIGHT = 10;
 
 /** Every role change passes through these states, so they have the severity `info` unless they last. */
-const ROLE_CHANGE_CODES = new Set(['PROXY_BEHIND', 'MASTER_NOT_SERVING', 'WRONG_ROLE', 'REPLICA_OUT_OF_SYNC']);
+const ROLE_CHANGE_CODES = new Set([
+  'PROXY_BEHIND',
+  'MASTER_NOT_SERVING',
+  'WRONG_ROLE',
+  'REPLICA_OUT_OF_SYNC',
+]);
 const ROLE_CHANGE_MS = 3000;
 
 interface ProxyState {
@@ -152,7 +157,8 @@ export class MonitorState {
     for (const proxy of this.#proxies.values()) {
       proxy.rolesChangedAt ??= snapshot.time;
       if (snapshot.time - proxy.rolesChangedAt >= ROLE_CHANGE_MS) continue;
-      for (const { address } of [proxy.assignment, ...proxy.assignment.nodes]) changing.add(address);
+      for (const { address } of [proxy.assignment, ...proxy.assignment.nodes])
+        changing.add(address);
     }
     const adjust = (problem: Problem): Problem =>
       ROLE_CHANGE_CODES.has(problem.code) && changing.has(problem.subject)
