@@ -61,7 +61,7 @@ test('records a blocked failover once, and then its end', async () => {
     });
   }
   expect(await next()).toMatchObject([
-    { kind: 'replica-out-of-sync', proxy: proxyAt(2) },
+    { kind: 'replica-out-of-sync', severity: 'warning', proxy: proxyAt(2) },
     { kind: 'replica-out-of-sync', proxy: proxyAt(1) },
     { kind: 'proxy-down', cluster: DEMO, actor: null },
     {
@@ -99,6 +99,24 @@ test('records a blocked failover once, and then its end', async () => {
   expect(await scrape(running)).toContain('undermoon_broker_failovers_total{cluster="demo"} 3\n');
   await client.deleteCluster(DEMO);
   expect(await scrape(running)).not.toContain('cluster="demo"');
+});
+
+test('records no warning for a drain', async () => {
+  const running = await startBroker();
+  const { client } = running;
+  await addProxies(client, 2);
+  await client.createCluster(DEMO, 4);
+  await syncShards(running, 'expand');
+  const next = await follow(client);
+
+  await client.drainProxy(proxyAt(1));
+  const shards = running.broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
+  const promoting = shards.filter(({ sync }) => sync.state === 'promoting');
+  await client.syncShards(promoting.map((shard) => buildSyncRequest(shard, 'shrink')));
+  expect(await next()).toMatchObject([
+    { kind: 'proxy-drained', severity: 'info' },
+    { kind: 'replica-out-of-sync', severity: 'info' },
+  ]);
 });
 
 test('records that a master has restarted, even if its replica stays in sync', async () => {

@@ -129,9 +129,10 @@ function describeShardEvent(
       ? `Former master ${replica}, now the replica of ${master} in cluster ${cluster},`
       : `Replica ${replica} of master ${master} in cluster ${cluster}`;
   const base = { kind, cluster, proxy: shard?.replicaProxy ?? proxy, actor: null };
-  return kind === 'replica-in-sync'
-    ? { ...base, message: `${subject} is in sync.` }
-    : { ...base, severity: 'warning', message: `${subject} is out of sync.` };
+  if (kind === 'replica-in-sync') return { ...base, message: `${subject} is in sync.` };
+  // A former master is out of sync after every promotion, even a planned one. A failover has its own warning.
+  const severity = previous === 'promoting' ? 'info' : 'warning';
+  return { ...base, severity, message: `${subject} is out of sync.` };
 }
 
 // A restarted master reports its new run ID unless an intact replica takes over.
