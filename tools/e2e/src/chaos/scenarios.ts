@@ -6,10 +6,10 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { drainProxy, failOverProxy, recoverMetadata, undrainProxy } from '@undermoon/admin';
 import { createCoordinator } from '@undermoon/failover';
 import { RawClient, seededRandom, until } from '@undermoon/testkit';
-import { requestBroker } from '../broker-http.ts';
+import { requestBroker, TEST_BROKER_TOKEN } from '../broker-http.ts';
 import type { ChaosCluster, ChaosClusterOptions, Placement } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
-import { crashAll } from './data-host.ts';
+import { CONTROL_PASSWORD, crashAll } from './data-host.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
 
 /** Generous, because scenarios check safety and not speed. */
@@ -167,6 +167,8 @@ export const SCENARIOS: readonly Scenario[] = [
       await createCoordinator({
         address: `${network.client.ip}:6699`,
         brokers: [brokerAddress],
+        brokerToken: TEST_BROKER_TOKEN,
+        controlPassword: CONTROL_PASSWORD,
         onEvent: ({ kind }) => void embeddedEvents.push(kind),
       }).listen();
     },
