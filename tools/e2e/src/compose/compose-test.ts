@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { until } from '@undermoon/testkit';
+import { RawClient, until } from '@undermoon/testkit';
 import { PreloadedKeys } from '../chaos/preloaded-keys.ts';
 import { openIoredis } from '../ioredis-client.ts';
 import { startHostFaultWriter } from '../writers.ts';
@@ -69,6 +69,10 @@ async function runSteps(project: ComposeProject): Promise<void> {
     },
   );
   const password = project.run('broker-c', 'cat', '/credentials/password').trim();
+  // The cluster can be healthy before the spare, which starts last, has heard from a coordinator.
+  await runStep('every proxy knows the cluster', async () => {
+    for (const address of PROXIES) await untilSeed(address, password);
+  });
   await runStep('ioredis writes and reads with any one proxy as its seed', async () => {
     for (const seed of PROXIES) await useIoredis(seed, password);
   });
@@ -138,6 +142,15 @@ function fetchStatus(project: ComposeProject): Status {
   // The command exits with a non-zero code while the cluster is unhealthy.
   const text = project.run('broker-c', 'sh', '-c', 'undermoon status --json || true');
   return JSON.parse(text) as Status;
+}
+
+async function untilSeed(address: string, password: string): Promise<void> {
+  const isSeed = async (): Promise<boolean> => {
+    await using client = await RawClient.connect(address);
+    await client.command('AUTH', password);
+    return (await client.command('CLUSTER', 'SLOTS')).type === 'array';
+  };
+  await until(`${address} lists the slots`, isSeed, { timeoutMs: OUTAGE_MS });
 }
 
 async function useIoredis(seed: string, password: string): Promise<void> {
