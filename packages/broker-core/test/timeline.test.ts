@@ -30,12 +30,12 @@ function connect({ broker }: RunningBroker, options: object): BrokerClient {
   return client;
 }
 
-async function syncShards(
-  { broker, client }: RunningBroker,
-  kind: 'shrink' | 'expand',
-): Promise<void> {
-  const shards = broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
-  await client.syncShards(shards.map((shard) => buildSyncRequest(shard, kind)));
+async function syncShards(running: RunningBroker, kind: 'shrink' | 'expand'): Promise<void> {
+  await running.client.syncShards(getShards(running).map((shard) => buildSyncRequest(shard, kind)));
+}
+
+function getShards({ broker }: RunningBroker) {
+  return broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
 }
 
 async function scrape({ broker }: RunningBroker): Promise<string> {
@@ -110,8 +110,7 @@ test('records no warning for a drain', async () => {
   const next = await follow(client);
 
   await client.drainProxy(proxyAt(1));
-  const shards = running.broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
-  const promoting = shards.filter(({ sync }) => sync.state === 'promoting');
+  const promoting = getShards(running).filter(({ sync }) => sync.state === 'promoting');
   await client.syncShards(promoting.map((shard) => buildSyncRequest(shard, 'shrink')));
   expect(await next()).toMatchObject([
     { kind: 'proxy-drained', severity: 'info' },
@@ -121,12 +120,12 @@ test('records no warning for a drain', async () => {
 
 test('records that a master has restarted, even if its replica stays in sync', async () => {
   const running = await startBroker();
-  const { broker, client } = running;
+  const { client } = running;
   await addProxies(client, 2);
   await client.createCluster(DEMO, 4);
   await syncShards(running, 'expand');
   const next = await follow(client);
-  const [shard] = broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
+  const [shard] = getShards(running);
   await client.syncShards([{ ...buildSyncRequest(shard!, 'expand'), masterRunId: 'f'.repeat(40) }]);
   expect(await next()).toMatchObject([
     { kind: 'master-restarted', severity: 'critical', proxy: shard?.masterProxy },
