@@ -39,12 +39,20 @@ class Trio {
     return client;
   }
 
-  /** Runs a line such as "a: GET k" on the named client and waits for the reply. $b expands to the ID of client b. */
+  /**
+   * Runs a line such as "a: GET k" on the named client and waits for the reply. $b expands to the ID of client b.
+   * "a: receive" waits for an invalidation. Redirected ones are not ordered with replies, so a script needs this step
+   * before the next command of the redirect target.
+   */
   async run(line: string): Promise<void> {
     const [, name = '', command = ''] = /^(\w): (.*)$/.exec(line) ?? [];
     const client = this.client(name);
     if (command === 'close') {
       await client.close();
+      return;
+    }
+    if (command === 'receive') {
+      if (!isUnsolicited(await client.reply())) throw new Error(`${name} got an unexpected reply`);
       return;
     }
     const args = command.split(' ').map((arg) => {
@@ -307,7 +315,7 @@ describe('Redis compatibility', () => {
     ],
     [
       'a redirection from RESP3 to a subscriber of another channel',
-      'b: PSUBSCRIBE other* | a: CLIENT TRACKING ON BCAST REDIRECT $b | c: SET k 1 | a: EXISTS sync | c: FLUSHALL | b: PUNSUBSCRIBE | c: SET k 2 | a: EXISTS sync',
+      'b: PSUBSCRIBE other* | a: CLIENT TRACKING ON BCAST REDIRECT $b | c: SET k 1 | b: receive | c: FLUSHALL | b: receive | b: PUNSUBSCRIBE | c: SET k 2 | a: EXISTS sync',
     ],
     [
       'a redirection to a RESP3 subscriber',
@@ -315,7 +323,7 @@ describe('Redis compatibility', () => {
     ],
     [
       'a redirection to itself',
-      'a: CLIENT TRACKING ON REDIRECT $a | a: GET k | c: SET k 1 | a: EXISTS sync | a: CLIENT GETREDIR',
+      'a: CLIENT TRACKING ON REDIRECT $a | a: GET k | c: SET k 1 | a: receive | a: CLIENT GETREDIR',
     ],
     [
       'a redirection to a client that cannot receive pushes',
