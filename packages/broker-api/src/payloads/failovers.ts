@@ -37,7 +37,7 @@ export interface BlockedReason {
   readonly loss: string;
   /** The CLI command that forces the failover. Shards of a proxy that is down as a whole have the same one. */
   readonly command: string;
-  /** Time at which the failover was first blocked for this reason, in Unix seconds. */
+  /** Time at which the failover was first blocked, in Unix seconds. It stays the same if the reason changes. */
   readonly since: number;
 }
 

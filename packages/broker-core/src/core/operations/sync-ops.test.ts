@@ -391,6 +391,13 @@ describe('a blocked failover', () => {
     expect(scenario.blocked).toEqual([]);
   });
 
+  test('keeps its start time when the reason changes', () => {
+    const scenario = block();
+    scenario.store.pass(10);
+    scenario.failover(A1, { [A2]: { isUp: false } });
+    expect(scenario.blocked).toMatchObject([{ reason: 'REPLICA_DOWN', since: 1_000_030 }]);
+  });
+
   test('is stored and logged once', () => {
     const scenario = block();
     const { state } = scenario.store;

@@ -98,7 +98,10 @@ export function dropReports(state: StoreState, address: NodeAddress): StoreState
   return { ...state, failures: withKey(state.failures, address, null) };
 }
 
-/** Records why the failover of a master on a reported proxy is blocked. `null` clears it. */
+/**
+ * Records why the failover of a master on a reported proxy is blocked. `null` clears it. A new reason keeps the time
+ * of the first one, since the outage continues.
+ */
 export function markBlocked(
   state: StoreState,
   address: NodeAddress,
@@ -111,7 +114,8 @@ export function markBlocked(
   // Skip the write if only the message changed, for example the key count in it.
   if (before?.reason === entry?.reason && before?.command === entry?.command) return state;
   const others = failure.blocked.filter((each) => each !== before);
-  const blocked = entry === null ? others : [...others, entry];
+  const blocked =
+    entry === null ? others : [...others, { ...entry, since: before?.since ?? entry.since }];
   return { ...state, failures: withKey(state.failures, address, { ...failure, blocked }) };
 }
 
