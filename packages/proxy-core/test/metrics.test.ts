@@ -95,6 +95,25 @@ test('counts a command that fails on an unreachable server as unavailable', asyn
   }
 });
 
+test.each([
+  [[], 'BLPOP {b}l 0'],
+  [['CLIENT TRACKING ON'], 'BLPOP {b}l 0'],
+  [['SET {b}s x'], 'WAIT 1 0'],
+])('counts no error if a client disconnects after %j, during %s', async (setup, command) => {
+  const pair = await startStandalonePair({});
+  onTestFinished(() => pair.stop());
+  await using server = await RawClient.connect(pair.redis[0]!.address);
+  const readClients = () => query(server, 'INFO clients');
+  await using client = await RawClient.connect(pair.proxies[0]!.address);
+  for (const line of setup) await run(client, [line]);
+  await client.send(`${command}\r\n`);
+  await expect.poll(readClients, POLL).toContain('blocked_clients:1');
+  await client.close();
+  await expect.poll(readClients, POLL).toContain('blocked_clients:0');
+  expect(sumBy(pair.proxies, 'backend_errors_total', 'backend')).toEqual({});
+  expect(sumBy(pair.proxies, 'commands_lost_total', 'cluster')).toEqual({});
+});
+
 test('reports the roles, keys and replication of a shard', async () => {
   const proxy = await startProxy({ metricsAddress: '0.0.0.0:0' });
   const partner = await startProxy();

@@ -122,6 +122,8 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   onLost: (() => void) | null = null;
   /** True from a failed connection attempt until a successful one. */
   hasFailedToConnect = false;
+  /** See `Resender.isAbandoned`. */
+  isAbandoned = false;
   readonly reader: Backpressure;
   readonly meter: BackendMeter;
   /** The mirrored users that the server has confirmed on the current socket. See `mirrored-users.ts`. */

@@ -164,9 +164,13 @@ export class DedicatedPool {
     else dedicated.connection.destroy();
   }
 
-  /** Closes a connection, which also cancels its blocking command or WATCH on the server. */
-  drop(dedicated: DedicatedConnection): void {
+  /**
+   * Closes a connection, which also cancels its blocking command or WATCH on the server.
+   * @param isAbandoned True if its client has disconnected, so that pending commands do not count as failed.
+   */
+  drop(dedicated: DedicatedConnection, isAbandoned = false): void {
     this.#reserved.delete(dedicated);
+    dedicated.connection.isAbandoned = isAbandoned;
     dedicated.connection.destroy();
   }
 

@@ -48,6 +48,8 @@ export interface LossHandler<Source, Sink> extends OrderedSink {
 export interface Resender<Sink> {
   readonly options: { readonly counters: Float64Array };
   readonly meter: Pick<BackendMeter, 'countErrors'>;
+  /** True if the connection was closed because its client disconnected. Its commands do not count as failed. */
+  readonly isAbandoned: boolean;
   /** Resends lost commands. Returns `false` if the server is unreachable. */
   resend(unit: LostUnit<Sink>): boolean;
 }
@@ -95,7 +97,7 @@ function notifyLoss<Source extends Resender<Sink>, Sink extends LossHandler<Sour
 ): void {
   const { counters } = source.options;
   const counter = loss === 'unreachable' ? COMMANDS_UNREACHABLE : COMMANDS_LOST;
-  if (sink.isInternal !== true) {
+  if (sink.isInternal !== true && !source.isAbandoned) {
     counters[counter] = (counters[counter] ?? 0) + count;
     source.meter.countErrors(count);
   }

@@ -35,6 +35,6 @@ export function closeConnection(
   dedicated: DedicatedConnection,
   holder: DedicatedConnectionHolder,
 ): void {
-  if (client.tracking === null) client.context.dedicated.drop(dedicated);
+  if (client.tracking === null) client.context.dedicated.drop(dedicated, client.isClosed);
   else client.tracking.takeBack(holder, true);
 }

@@ -131,7 +131,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     const { dedicated } = this.#client.context;
     const { reservations } = this;
     this.reservations = [];
-    for (const reservation of reservations) dedicated.drop(reservation);
+    for (const reservation of reservations) dedicated.drop(reservation, this.#client.isClosed);
   }
 
   #onReply(reply: string): void {

@@ -123,7 +123,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
 
   end(): void {
     const { dedicated } = this.#client.context;
-    if (this.#data !== null) dedicated.drop(this.#data);
+    if (this.#data !== null) dedicated.drop(this.#data, this.#client.isClosed);
     this.#data = null;
     this.#dropMailbox();
   }
