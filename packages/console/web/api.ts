@@ -7,6 +7,8 @@ import type { ApiError, ConsoleRoutes, Session } from '../src/api-types.ts';
 const TOKEN_KEY = 'undermoon-token';
 const POLL_INTERVAL_MS = 1000;
 const POLL_TIMEOUT_MS = 8000;
+/** A refresh that takes longer than this marks the data as outdated, but may still succeed on a slow network. */
+const POLL_LATE_MS = 2000;
 /** Routes with another interval. Those that show a failover are polled faster than the server collects. */
 const POLL_INTERVALS_MS: Partial<Record<Route, number>> = {
   'GET api/session': 10_000,
@@ -23,6 +25,8 @@ type Params = Record<string, string | number | undefined>;
 export interface Polled<Data> {
   readonly data: Data | null;
   readonly error: string | null;
+  /** True while the response to a refresh is overdue. */
+  readonly isLate?: boolean;
 }
 
 export const SessionContext = createContext<Session | null>(null);
@@ -110,6 +114,9 @@ export function usePoll<R extends Extract<Route, `GET ${string}`>>(
     let data: Reply<R> | null = null;
     let error: string | null = null;
     const refresh = async () => {
+      const lateTimer = setTimeout(() => {
+        if (!isStopped) setState({ url, data, error, isLate: true });
+      }, POLL_LATE_MS);
       try {
         const headers = etag === null ? {} : { 'if-none-match': etag };
         const response = await send(url, { headers, signal: AbortSignal.timeout(POLL_TIMEOUT_MS) });
@@ -120,6 +127,7 @@ export function usePoll<R extends Extract<Route, `GET ${string}`>>(
         const isLoading = data === null && thrown instanceof Error && thrown.cause === 'LOADING';
         error = isLoading ? null : describeError(thrown);
       }
+      clearTimeout(lateTimer);
       if (!isStopped) setState({ url, data, error });
     };
     const poll = async () => {

@@ -97,11 +97,12 @@ function Shell({ session }: { session: Session }) {
   );
 }
 
-function describeStaleness({ data, error }: Polled<Overview>): string | null {
+function describeStaleness({ data, error, isLate }: Polled<Overview>): string | null {
   if (data === null) return null;
   const shown = `This data is from ${formatTime(data.time)}.`;
   const impact = 'Without a broker, clusters keep serving but cannot fail over.';
   if (error !== null) return `Disconnected. ${error} ${impact} ${shown} Reconnecting…`;
+  if (isLate) return `The broker is not responding. ${shown}`;
   const isOld = getServerTime() - data.time > STALE_AFTER_MS;
   return isOld ? `The broker has not collected new data. ${shown}` : null;
 }

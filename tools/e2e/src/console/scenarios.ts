@@ -7,6 +7,7 @@ import { BIG_KEY, HOSTILE_KEY, HOT_KEY, type ShopTraffic } from './shop-traffic.
 
 const LOAD_BYTES_MAX = 200_000;
 const FAILOVER_DELAY_MS_MAX = 2000;
+const FROZEN_BROKER_DELAY_MS_MAX = 5000;
 const TIMEOUT = { timeoutMs: 60_000 };
 const VIEWS = ['Overview', 'Topology', 'Traffic', 'Keys', 'Slow log', 'Migrations', 'Timeline'];
 const TRANSFERRED_BYTES = `performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0)`;
@@ -26,6 +27,7 @@ export const SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>> = {
   'scales out and follows the migration': scaleOut,
   'fails over, drains and rebalances': maintain,
   'every view passes axe and fits a phone': checkViews,
+  'stops showing a healthy status while the broker is frozen': freezeBroker,
   'reconnects after a restart of the broker, which keeps the timeline': restartBroker,
   'a read token gets no actions and no key names, until it is revoked': useReadToken,
   'deletes and creates a cluster': recreate,
@@ -179,6 +181,19 @@ async function checkViews({ cluster, view }: Testbed): Promise<void> {
     if (['Overview', 'Traffic', 'Keys'].includes(name)) await view.capture(name.toLowerCase());
     await view.assertAccessible();
   }
+}
+
+async function freezeBroker({ cluster, view }: Testbed): Promise<void> {
+  await waitUntilAllRight(view);
+  cluster.broker.pause();
+  try {
+    const heading = view.page.getByRole('heading', { name: 'Status unknown' });
+    await heading.waitFor({ timeout: FROZEN_BROKER_DELAY_MS_MAX });
+    await view.page.getByRole('alert').getByText('The broker is not responding').waitFor();
+  } finally {
+    cluster.broker.resume();
+  }
+  await waitUntilAllRight(view);
 }
 
 async function restartBroker({ cluster, view }: Testbed): Promise<void> {
