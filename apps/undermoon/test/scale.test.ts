@@ -79,7 +79,7 @@ it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async
   const planned = await run('cluster', 'rebalance', 'demo', '--detach', '--json');
   expect(JSON.parse(planned.stdout)).toEqual({ rebalanced: 'demo', migrations: 2 });
   const paused = await run('cluster', 'migrations', 'demo', '--pause');
-  expect(paused.stdout).toMatch(/ 4096-8191 +paused\n.* 12288-16383 +paused\n$/);
+  expect(paused.stdout).toMatch(/ 4096-8191 +- +paused\n.* 12288-16383 +0 % +paused\n$/);
   const info = await run('cluster', 'info', 'demo');
   expect(info.stdout).toMatch(/^demo: \d+ nodes, epoch \d+, durability async/);
   expect(info.stdout).toMatch(/ master +0-8191 \(4096-8191 to 10\.0\.0\.3:7001\)\n/);
@@ -98,7 +98,15 @@ it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async
     limit: 0,
     speed: 0,
     migrations: [
-      { from: '10.0.0.1:7001', to: '10.0.0.3:7001', slots: '4096-8191', isRunning: true },
+      {
+        from: '10.0.0.1:7001',
+        to: '10.0.0.3:7001',
+        slots: '4096-8191',
+        isRunning: true,
+        state: 'unknown',
+        done: 0,
+        problem: '',
+      },
     ],
   });
   const refused = await run('cluster', 'remove-free', 'demo');

@@ -38,7 +38,12 @@ export type { KeyStats, KeyStatsOptions, LocatedHotKey } from './keys/key-stats.
 export type { ProxyFailure } from './keys/query-proxies.ts';
 export { getSlowLog } from './keys/slow-log.ts';
 export type { SlowLog, SlowLogEntry, SlowLogOptions } from './keys/slow-log.ts';
-export type { MigrationStatus, ScalingEvent } from './migrations/follow-migrations.ts';
+export { getMigrations } from './migrations/follow-migrations.ts';
+export type {
+  MigrationList,
+  MigrationStatus,
+  ScalingEvent,
+} from './migrations/follow-migrations.ts';
 export { describeLegacyPeer, describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';
 export { withProbe } from './node-probe.ts';

@@ -4,6 +4,7 @@ import {
   checkScaleIn,
   countTaggedSlots,
   formatSlots,
+  getMigrations,
   planRebalance,
   rebalanceCluster,
   removeFreeNodes,
@@ -22,6 +23,7 @@ import type { ClusterName, MigrationTask } from '@undermoon/cluster-meta';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
+import { formatMigrations, toMigrationsJson } from '../output/migration-table.ts';
 import { formatWarning, printJson, printText } from '../output/print.ts';
 import { formatRebalancePlan } from '../output/rebalance-plan.ts';
 import { ScalingPrinter } from '../output/scaling-printer.ts';
@@ -328,7 +330,7 @@ function formatPlanned(name: ClusterName, count: number): string {
   return `${count} migrations planned; list them with "undermoon cluster migrations ${name}"`;
 }
 
-async function manageMigrations({ broker, invocation }: Call): Promise<void> {
+async function manageMigrations({ admin, broker, invocation }: Call): Promise<void> {
   const name = readClusterName(invocation);
   const chosen = (['pause', 'resume', 'cancel'] as const).filter((flag) => invocation.has(flag));
   const [action, ...others] = chosen;
@@ -340,26 +342,19 @@ async function manageMigrations({ broker, invocation }: Call): Promise<void> {
     .filter(([flag]) => invocation.has(flag))
     .map(([flag, field]) => [field, `${readBytesPerSecond(invocation, flag)}`] as const);
   if (changes.length > 0) await broker.changeClusterConfig(name, changes);
-  const [{ isPaused, migrations: planned }, cluster] = await Promise.all([
-    broker.migrations(name),
+  const [list, cluster] = await Promise.all([
+    getMigrations({ ...admin, cluster: name }),
     broker.cluster(name),
   ]);
   const limit = (cluster?.config.migrationBytesPerSecond ?? 0) / BYTES_PER_MEGABYTE;
   const speed = (cluster?.config.migrationFixedBytesPerSecond ?? 0) / BYTES_PER_MEGABYTE;
   if (invocation.has('json')) {
-    const list = planned.map(({ task, isRunning }) => ({ ...toTaskJson(task), isRunning }));
-    printJson({ cluster: name, isPaused, limit, speed, migrations: list });
+    const { isPaused } = list;
+    printJson({ cluster: name, isPaused, limit, speed, migrations: toMigrationsJson(list) });
     return;
   }
-  if (planned.length === 0) printText(await describeIdleCluster(broker, name));
-  else {
-    const waiting = isPaused ? 'paused' : 'pending';
-    const rows = planned.map(({ task, isRunning }) => [
-      ...formatTaskRow(task),
-      isRunning && !isPaused ? 'running' : waiting,
-    ]);
-    printText(formatTable([...TASK_HEAD, 'STATE'], rows));
-  }
+  if (list.migrations.length === 0) printText(await describeIdleCluster(broker, name));
+  else printText(formatMigrations(list));
   // These settings also apply to future migrations, so remind the user that they are active.
   if (limit > 0)
     printText(

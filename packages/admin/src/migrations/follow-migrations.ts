@@ -1,10 +1,11 @@
+import type { ClusterMigrations } from '@undermoon/broker-api';
 import type { ClusterName, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import { retryWhileBrokerIsDown } from '../broker-retry.ts';
-import type { Context } from '../context.ts';
+import { runAbortable, toClusterName, type ClusterOptions, type Context } from '../context.ts';
 import { AdminError } from '../errors.ts';
-import { NodeProbe } from '../node-probe.ts';
+import { NodeProbe, type NodeAccess } from '../node-probe.ts';
 import { countTaggedSlots, formatSlots } from '../slot-ranges.ts';
 import { withBrokerRelay } from '../status/broker-relay.ts';
 import {
@@ -20,6 +21,13 @@ export interface MigrationStatus extends MigrationProgress {
   readonly slots: string;
   readonly slotCount: number;
   readonly firstSlot: number;
+}
+
+/** The result of `getMigrations`. */
+export interface MigrationList {
+  readonly isPaused: boolean;
+  /** The `state` is `pending` for a migration that waits for its turn, and `starting` if no proxy reports it. */
+  readonly migrations: readonly MigrationStatus[];
 }
 
 /** Progress of `scaleCluster`, `rebalanceCluster` and `removeFreeNodes`. */
@@ -48,6 +56,24 @@ const POLL_INTERVAL_MS = 500;
 const NO_PROGRESS = { done: 0, keys: 0, bytes: 0, lagBytes: 0, legacy: '', problem: '' };
 
 /**
+ * Lists the planned and running slot migrations of a cluster, with the progress that its proxies report. A proxy that
+ * does not reply is no error; only a failed broker request throws.
+ */
+export function getMigrations(options: ClusterOptions): Promise<MigrationList> {
+  return runAbortable(options, ['cluster'], async (context) => {
+    const { isPaused, migrations } = await context.broker.migrations(
+      toClusterName(options.cluster),
+    );
+    const reader = new ProgressReader(context);
+    try {
+      return { isPaused, migrations: await reader.read(migrations) };
+    } finally {
+      reader.close();
+    }
+  });
+}
+
+/**
  * Reports the progress of a cluster's migrations until none is left.
  * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
  */
@@ -55,22 +81,14 @@ export async function followMigrations(context: ScalingContext): Promise<void> {
   const { broker, cluster, signal, emit } = context;
   const query = <T>(request: () => Promise<T>): Promise<T> =>
     retryWhileBrokerIsDown(request, () => emit({ type: 'broker-unreachable' }), signal);
-  const probes = new Map<NodeAddress, NodeProbe>();
-  const access = withBrokerRelay(context.access.proxies, broker);
-  const fetchProgress = (proxy: NodeAddress): Promise<readonly MigrationProgress[]> => {
-    const probe = probes.get(proxy) ?? new NodeProbe(proxy, access);
-    probes.set(proxy, probe);
-    return fetchMigrationProgress(probe);
-  };
+  const reader = new ProgressReader(context);
   let previous: readonly MigrationStatus[] = [];
   let cancelledSlots = 0;
   emit({ type: 'waiting', phase: 'migration' });
   try {
     for (;;) {
       const { isPaused, migrations: tasks } = await query(() => broker.migrations(cluster));
-      const migrations = await Promise.all(
-        tasks.map(({ task, isRunning }) => getMigrationStatus(task, isRunning, fetchProgress)),
-      );
+      const migrations = await reader.read(tasks);
       // Compared by slots only: after a failover, the same slots migrate between other servers.
       const pending = new Set(migrations.map(({ slots }) => slots));
       const ended = previous.filter(({ slots }) => !pending.has(slots));
@@ -88,13 +106,38 @@ export async function followMigrations(context: ScalingContext): Promise<void> {
       throwIfAborted(signal);
     }
   } finally {
-    for (const probe of probes.values()) probe.close();
+    reader.close();
   }
   if (cancelledSlots === 0) return;
   throw new AdminError(
     'MIGRATION_CANCELLED',
     `the migration of ${cancelledSlots} slots was cancelled`,
   );
+}
+
+/** Queries the proxies of running migrations, and keeps the connections open until `close`. */
+class ProgressReader {
+  readonly #probes = new Map<NodeAddress, NodeProbe>();
+  readonly #access: NodeAccess;
+
+  constructor({ access, broker }: Context) {
+    this.#access = withBrokerRelay(access.proxies, broker);
+  }
+
+  read(tasks: ClusterMigrations['migrations']): Promise<MigrationStatus[]> {
+    const fetchProgress = (proxy: NodeAddress): Promise<readonly MigrationProgress[]> => {
+      const probe = this.#probes.get(proxy) ?? new NodeProbe(proxy, this.#access);
+      this.#probes.set(proxy, probe);
+      return fetchMigrationProgress(probe);
+    };
+    return Promise.all(
+      tasks.map(({ task, isRunning }) => getMigrationStatus(task, isRunning, fetchProgress)),
+    );
+  }
+
+  close(): void {
+    for (const probe of this.#probes.values()) probe.close();
+  }
 }
 
 async function getMigrationStatus(

@@ -1,0 +1,34 @@
+import { fileURLToPath } from 'node:url';
+
+import { scaleCluster } from '@undermoon/admin';
+import { startCluster } from '@undermoon/local-cluster';
+import { findEngine, RawClient, startProgram } from '@undermoon/testkit';
+import { expect, it } from 'vitest';
+
+const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
+
+it('lists a stalled migration with its reason', { timeout: 180_000 }, async () => {
+  await using cluster = await startCluster({ spareProxies: 2, engine: findEngine().path });
+  const { brokerClient, name } = cluster;
+  const members = await cluster.getMembers();
+  const masters = (await brokerClient.cluster(name))?.nodes.filter(({ role }) => role === 'master');
+  for (const { address } of masters ?? []) {
+    await using server = await RawClient.connect(address);
+    await server.command('EVAL', "for i = 1, 100 do redis.call('SET', i, i) end", '0');
+  }
+  for (const { redis } of cluster.proxies.filter((proxy) => !members.includes(proxy))) {
+    for (const { address } of redis) {
+      await using server = await RawClient.connect(address);
+      await server.command('CONFIG', 'SET', 'maxmemory', '1');
+    }
+  }
+  await scaleCluster({ ...cluster.adminOptions, cluster: name, nodes: 8, detach: true });
+
+  const list = async (): Promise<string> => {
+    const args = ['cluster', 'migrations', name, '--broker', cluster.brokerUrl];
+    return (await startProgram(CLI, args).ended).stdout;
+  };
+  await expect
+    .poll(list, { timeout: 120_000 })
+    .toMatch(/ \d+ % +stalled\n.*migration to \S+ was delayed: .*memory/s);
+});
