@@ -26,6 +26,19 @@ test('reports a destination that rejects the migration and keeps serving from th
   await Promise.all([fixture.stop(), other.stop()]);
 });
 
+test('reports a destination proxy that is unreachable', async () => {
+  const fixture = await MigrationFixture.start(1);
+  onTestFinished(() => fixture.stop());
+  await fixture.sendMetadata(['0-16383']);
+  const [proxy = '', server = ''] = [fixture.proxies[0]?.address, fixture.redis[0]?.address];
+  const move = ['MIGRATING', '1', '0-16383', '2', proxy, server, '127.0.0.1:1', '127.0.0.1:2'];
+  const args = ['SETCLUSTER', 'v2', '2', 'NOFLAG', 'test', server, ...move];
+  expect(getReplyValue(await fixture.query(0, 'UMCTL', ...args))).toBe('OK');
+  await expect
+    .poll(async () => getReplyValue(await fixture.query(0, 'UMCTL', 'MIGRATIONS')), LONG_TIMEOUT)
+    .toMatch(/phase=preparing .* problem=the destination proxy 127\.0\.0\.1:1 is unreachable/);
+});
+
 const otherEngine = getEngineKind() === 'valkey' ? findRedis8() : findValkey();
 
 test.skipIf(otherEngine === null)('waits while the replica is another product', async () => {

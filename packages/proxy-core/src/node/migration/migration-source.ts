@@ -279,7 +279,11 @@ export class MigrationSource {
     const command = ['UMCTL', SUBCOMMANDS[verb], MIGRATION_VERSION, ...taskArgs, arg];
     const result = await this.#peer.callRaw(command);
     const reply = await this.#context.relay(this.end, verb, arg, result.ok ? result.value : null);
-    return reply === null ? NO_REPLY : parsePeerReply(reply);
+    if (reply !== null) return parsePeerReply(reply);
+    // `#limitWait` reports the other requests if they get no reply.
+    if (result.ok || verb !== 'prepare' || this.#isStopped) return NO_REPLY;
+    const problem = `the destination proxy ${this.end.meta.dstProxyAddress} is unreachable`;
+    return { ...NO_REPLY, problem };
   }
 
   /**
