@@ -7,7 +7,7 @@ import type { ApiError, ConsoleRoutes, Session } from '../src/api-types.ts';
 const TOKEN_KEY = 'undermoon-token';
 const POLL_INTERVAL_MS = 1000;
 const POLL_TIMEOUT_MS = 8000;
-/** A refresh that takes longer than this marks the data as outdated, but may still succeed on a slow network. */
+/** A refresh is overdue after this long, or on a slow network after twice the time that the previous one took. */
 const POLL_LATE_MS = 2000;
 /** Routes with another interval. Those that show a failover are polled faster than the server collects. */
 const POLL_INTERVALS_MS: Partial<Record<Route, number>> = {
@@ -113,10 +113,12 @@ export function usePoll<R extends Extract<Route, `GET ${string}`>>(
     let etag: string | null = null;
     let data: Reply<R> | null = null;
     let error: string | null = null;
+    let lateMs = POLL_LATE_MS;
     const refresh = async () => {
+      const startedAt = performance.now();
       const lateTimer = setTimeout(() => {
         if (!isStopped) setState({ url, data, error, isLate: true });
-      }, POLL_LATE_MS);
+      }, lateMs);
       try {
         const headers = etag === null ? {} : { 'if-none-match': etag };
         const response = await send(url, { headers, signal: AbortSignal.timeout(POLL_TIMEOUT_MS) });
@@ -128,6 +130,7 @@ export function usePoll<R extends Extract<Route, `GET ${string}`>>(
         error = isLoading ? null : describeError(thrown);
       }
       clearTimeout(lateTimer);
+      lateMs = Math.max(POLL_LATE_MS, 2 * (performance.now() - startedAt));
       if (!isStopped) setState({ url, data, error });
     };
     const poll = async () => {
