@@ -104,7 +104,7 @@ it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async
         slots: '4096-8191',
         isRunning: true,
         state: 'unknown',
-        done: 0,
+        done: null,
         problem: '',
       },
     ],

@@ -14,15 +14,16 @@ type State = 'paused' | 'pending' | 'unknown' | 'stalled' | 'running';
 export function formatMigrations({ isPaused, migrations }: MigrationList): string {
   const notes = new Set<string>();
   const rows = migrations.map((migration) => {
-    const { from, to, slotCount, slots, done } = migration;
+    const { from, to, slotCount, slots } = migration;
+    const done = getDone(migration);
     const state = getState(migration, isPaused);
     if (state === 'stalled') notes.add(describeMigrationProblem(migration));
     if (state === 'unknown') {
       notes.add(
-        `no progress is reported for ${from}: the migration is starting, or its proxy is unreachable. See "undermoon status"`,
+        `no progress is reported for ${from}: the migration is starting, or its proxy is unreachable or rejects the login. See "undermoon status"`,
       );
     }
-    const progress = migration.state === 'starting' ? '-' : `${Math.floor(done * 100)} %`;
+    const progress = done === null ? '-' : `${Math.floor(done * 100)} %`;
     return [from, to, String(slotCount), slots, progress, state];
   });
   return [formatTable(HEAD, rows, ['DONE']), ...notes].join('\n');
@@ -31,10 +32,16 @@ export function formatMigrations({ isPaused, migrations }: MigrationList): strin
 /** Returns the migrations as `cluster migrations --json` prints them. */
 export function toMigrationsJson({ isPaused, migrations }: MigrationList): unknown[] {
   return migrations.map((migration) => {
-    const { from, to, slots, done, problem } = migration;
+    const { from, to, slots, problem } = migration;
+    const done = getDone(migration);
     const isRunning = migration.state !== 'pending';
     return { from, to, slots, isRunning, state: getState(migration, isPaused), done, problem };
   });
+}
+
+/** Returns the progress from 0 to 1, or `null` if no proxy reports it. */
+function getDone({ state, done }: MigrationStatus): number | null {
+  return state === 'starting' ? null : done;
 }
 
 function getState({ state, problem }: MigrationStatus, isPaused: boolean): State {

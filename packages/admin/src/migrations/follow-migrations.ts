@@ -1,4 +1,3 @@
-import type { ClusterMigrations } from '@undermoon/broker-api';
 import type { ClusterName, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 
 import { sleep, throwIfAborted } from '../abort.ts';
@@ -124,7 +123,7 @@ class ProgressReader {
     this.#access = withBrokerRelay(access.proxies, broker);
   }
 
-  read(tasks: ClusterMigrations['migrations']): Promise<MigrationStatus[]> {
+  read(tasks: readonly { task: MigrationTask; isRunning: boolean }[]): Promise<MigrationStatus[]> {
     const fetchProgress = (proxy: NodeAddress): Promise<readonly MigrationProgress[]> => {
       const probe = this.#probes.get(proxy) ?? new NodeProbe(proxy, this.#access);
       this.#probes.set(proxy, probe);
