@@ -34,6 +34,18 @@ async function syncShards(running: RunningBroker, kind: 'shrink' | 'expand'): Pr
   await running.client.syncShards(getShards(running).map((shard) => buildSyncRequest(shard, kind)));
 }
 
+/** Starts a broker with one cluster whose replicas are all in sync. */
+async function startSyncedCluster(size: {
+  proxies: number;
+  nodes: number;
+}): Promise<RunningBroker> {
+  const running = await startBroker();
+  await addProxies(running.client, size.proxies);
+  await running.client.createCluster(DEMO, size.nodes);
+  await syncShards(running, 'expand');
+  return running;
+}
+
 function getShards({ broker }: RunningBroker) {
   return broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
 }
@@ -102,11 +114,8 @@ test('records a blocked failover once, and then its end', async () => {
 });
 
 test('records no warning for a drain', async () => {
-  const running = await startBroker();
+  const running = await startSyncedCluster({ proxies: 2, nodes: 4 });
   const { client } = running;
-  await addProxies(client, 2);
-  await client.createCluster(DEMO, 4);
-  await syncShards(running, 'expand');
   const next = await follow(client);
 
   await client.drainProxy(proxyAt(1));
@@ -119,11 +128,8 @@ test('records no warning for a drain', async () => {
 });
 
 test('records that a master has restarted, even if its replica stays in sync', async () => {
-  const running = await startBroker();
+  const running = await startSyncedCluster({ proxies: 2, nodes: 4 });
   const { client } = running;
-  await addProxies(client, 2);
-  await client.createCluster(DEMO, 4);
-  await syncShards(running, 'expand');
   const next = await follow(client);
   const [shard] = getShards(running);
   await client.syncShards([{ ...buildSyncRequest(shard!, 'expand'), masterRunId: 'f'.repeat(40) }]);
@@ -133,11 +139,8 @@ test('records that a master has restarted, even if its replica stays in sync', a
 });
 
 test('records one event per operation on a large cluster', async () => {
-  const running = await startBroker();
+  const running = await startSyncedCluster({ proxies: 8, nodes: 12 });
   const { client } = running;
-  await addProxies(client, 8);
-  await client.createCluster(DEMO, 12);
-  await syncShards(running, 'expand');
   const next = await follow(client);
   await syncShards(running, 'shrink');
   await client.addNodes(DEMO, 4);
