@@ -4,6 +4,7 @@ export type { LogFields, Logger, ReservedLogKey } from './logger.ts';
 export { ok, err } from './outcome.ts';
 export type { Outcome } from './outcome.ts';
 export type { Random } from './random.ts';
+export { iterateSnapshot } from './snapshot.ts';
 export type { Step } from './step.ts';
 export { unreachable } from './unreachable.ts';
 export type { Variants } from './variants.ts';

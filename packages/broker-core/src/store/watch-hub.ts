@@ -1,5 +1,5 @@
 import type { WatchChanges, WatchCursor } from '@undermoon/broker-api';
-import type { Clock } from '@undermoon/runtime';
+import { type Clock, iterateSnapshot } from '@undermoon/runtime';
 import type { StoreState } from '../core/state/model.ts';
 import { BrokerError } from '../errors.ts';
 import { ChangeLog, type ChangeLogLimits } from './change-log.ts';
@@ -43,10 +43,12 @@ export class WatchHub {
 
   /** Publishes a state transition that has been saved and is visible. */
   publish(before: StoreState, after: StoreState): void {
-    if (before.tokens !== after.tokens) for (const listener of this.#tokenListeners) listener();
+    if (before.tokens !== after.tokens) {
+      for (const listener of iterateSnapshot(this.#tokenListeners)) listener();
+    }
     if (before.timeline !== after.timeline) for (const wake of this.#eventWaiters) wake();
     if (!this.#log.add(before, after)) return;
-    for (const watcher of this.#watchers) {
+    for (const watcher of iterateSnapshot(this.#watchers)) {
       const changes = this.#log.since(watcher.cursor);
       if (changes === null) continue;
       watcher.cursor = changes;

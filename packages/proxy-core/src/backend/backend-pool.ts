@@ -1,4 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { iterateSnapshot } from '@undermoon/runtime';
 import {
   BackendConnection,
   type BackendEndpoint,
@@ -149,7 +150,7 @@ export class BackendPool {
     for (const group of this.#groups.values()) {
       for (const connection of group.connections()) connection.rerouteWaiting();
     }
-    for (const connection of this.#draining) connection.rerouteWaiting();
+    for (const connection of iterateSnapshot(this.#draining)) connection.rerouteWaiting();
   }
 
   /**
@@ -167,7 +168,7 @@ export class BackendPool {
         else if (connection.checkDeadline()) late.add(group.address);
       }
     }
-    for (const connection of this.#draining) {
+    for (const connection of iterateSnapshot(this.#draining)) {
       connection.failIfLate();
       if (connection.state === 'closed' || connection.pending === 0) {
         connection.destroy();

@@ -1,4 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { iterateSnapshot } from '@undermoon/runtime';
 import { errorReply } from '../protocol/replies.ts';
 import {
   BackendConnection,
@@ -229,7 +230,11 @@ export class DedicatedPool {
       this.#idle.delete(entry);
       entry.connection.destroy();
     }
-    for (const { holder } of this.#reserved) holder.onTableChange?.();
+  }
+
+  /** Tells the holders about a new routing table, once all of it is installed. */
+  notifyTableChange(): void {
+    for (const { holder } of iterateSnapshot(this.#reserved)) holder.onTableChange?.();
   }
 
   #createConnection(
@@ -247,7 +252,7 @@ export class DedicatedPool {
    * @param late Servers with overdue replies on a shared connection.
    */
   tick(late: Set<NodeAddress>): void {
-    for (const entry of this.#reserved) {
+    for (const entry of iterateSnapshot(this.#reserved)) {
       entry.connection.tick();
       if (isLate(entry)) late.add(entry.address);
       entry.holder.onTick?.();
@@ -264,7 +269,7 @@ export class DedicatedPool {
   }
 
   #tickAuxiliary(connections: Map<NodeAddress, BackendConnection>, late: Set<NodeAddress>): void {
-    for (const [address, connection] of connections) {
+    for (const [address, connection] of Array.from(connections)) {
       // Another proxy handles PING itself, so a busy Redis server cannot explain the delay.
       const { isAlwaysResponsive } = connection.options.kind;
       if (connections === this.#pings && isAlwaysResponsive) connection.failIfLate();
@@ -300,7 +305,7 @@ export class DedicatedPool {
     for (const connection of [...this.#getNonBlocking(address), this.#controls.get(address)]) {
       if (connection?.options.kind.isAlwaysResponsive === true) connection.failIfLate();
     }
-    for (const entry of this.#reserved) {
+    for (const entry of iterateSnapshot(this.#reserved)) {
       if (entry.address !== address || !isWaiting(entry)) continue;
       entry.connection.checkDeadline(Number.NEGATIVE_INFINITY);
     }

@@ -1,4 +1,5 @@
 import type { Durability, Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import { iterateSnapshot } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { PermitView } from '../event-loop/server-permits.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
@@ -126,8 +127,7 @@ export class ServerGate implements ConnectionGate {
     if (isOpen || isRerouted) this.#closedSinceMs = -1;
     this.#wasTimedOut =
       this.#closedSinceMs >= 0 && this.#loop.runningMs - this.#closedSinceMs >= this.#timeoutMs;
-    for (const waiter of Array.from(this.#waiters)) {
-      if (!this.#waiters.has(waiter)) continue;
+    for (const waiter of iterateSnapshot(this.#waiters)) {
       // Unsent commands for a demoted master keep waiting, until the table says where they should go.
       if (isRerouted || (isDemoted && waiter.sentCount > 0)) waiter.abort('lost');
       else if (this.#wasTimedOut) waiter.abort('timeout');

@@ -59,6 +59,10 @@ export class Redirects implements RedirectedCommands {
     }
   }
 
+  defer(redirected: Redirected): void {
+    this.#waiting.push(redirected);
+  }
+
   repeat(repeated: Repeated): void {
     this.#repeated.push(repeated);
   }

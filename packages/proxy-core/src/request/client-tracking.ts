@@ -1,3 +1,4 @@
+import { iterateSnapshot } from '@undermoon/runtime';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type { TrackingOptions } from '../session/tracking-options.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
@@ -66,10 +67,10 @@ export class TrackingClients {
       cache.set(from, result);
       return result;
     };
-    for (const tracking of this.#all) tracking.onTableChange(isLosing);
+    for (const tracking of iterateSnapshot(this.#all)) tracking.onTableChange(isLosing);
   }
 
   tick(): void {
-    for (const tracking of this.#all) tracking.onTick();
+    for (const tracking of iterateSnapshot(this.#all)) tracking.onTick();
   }
 }

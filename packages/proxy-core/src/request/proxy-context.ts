@@ -230,6 +230,8 @@ export interface RedirectedCommands {
   follow(redirected: Redirected, source: { readonly address: string }, to: Redirection): void;
   /** Retries the command according to this proxy's routing table. */
   again(redirected: Redirected): void;
+  /** Like `again`, but at the next `wake`. For callers that may run in the middle of a routing table change. */
+  defer(redirected: Redirected): void;
   /** Retries on the same proxy after a short delay, until the deadline. */
   repeat(repeated: Repeated): void;
   /** Retries the waiting commands in arrival order. Called periodically and when the routing table changes. */

@@ -294,7 +294,20 @@ export class ServingLoop {
    * order in which they were blocked.
    */
   useTable(table: RoutingTable): void {
-    const { clock, loop, admin } = this.#contexts.cluster;
+    const { clock, loop } = this.#contexts.cluster;
+    const startMs = clock.monotonicMs();
+    this.#install(table);
+    // Each of these can run a client's next command, so the whole routing state must be in place before the first.
+    this.#dedicated.notifyTableChange();
+    this.#contexts.standalone.tracking.onTableChange();
+    this.#pool.rerouteWaiting();
+    this.#contexts.standalone.redirects.wake();
+    this.#waiting.retry();
+    loop.latency.recordSince('table-swap', startMs);
+  }
+
+  #install(table: RoutingTable): void {
+    const { loop, admin } = this.#contexts.cluster;
     this.#disconnectFormerClients(getServedCluster(table));
     this.#formerKeys.onCluster(getServedCluster(table), this.#contexts.cluster);
     this.#cancelMetadataWait?.();
@@ -305,7 +318,6 @@ export class ServingLoop {
     this.#gates.useTable(table);
     drainBeforeTable(table, this.#clients.all());
     this.#migrationNotifier.prepare(table, loop.nowMs);
-    const startMs = clock.monotonicMs();
     const retain = (addresses: readonly NodeAddress[]) => this.#pool.retain(addresses);
     const addresses = this.#contexts.useTable(table, retain);
     this.#pool.useMasters(new Set(table.localNodes));
@@ -314,12 +326,8 @@ export class ServingLoop {
     this.#contexts.compression = this.#compression.current;
     this.#waiting.useTable(findBlockedSlots(table));
     this.#migrationNotifier.notify();
-    this.#contexts.standalone.tracking.onTableChange();
-    this.#pool.rerouteWaiting();
-    this.#contexts.standalone.redirects.wake();
+    // Last, because closing a link confirms the subscriptions that waited for it, and resumes their clients.
     this.#pubsub.useTable(table, this.#contexts.standalone.table, this.#contexts.standalone.groups);
-    this.#waiting.retry();
-    loop.latency.recordSince('table-swap', startMs);
   }
 
   /**

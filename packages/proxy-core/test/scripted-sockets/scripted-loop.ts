@@ -5,7 +5,8 @@ import { parseSetCluster } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { LocalAdmin } from '../../src/control/local-admin.ts';
-import { buildRoutingTable } from '../../src/routing/routing-table.ts';
+import { buildRoutingTable, type RoutingTable } from '../../src/routing/routing-table.ts';
+import type { PortKind } from '../../src/routing/connection-label.ts';
 import { ControlSignal } from '../../src/event-loop/control-signal.ts';
 import { DataLoop } from '../../src/event-loop/data-loop.ts';
 import { LoopCounters } from '../../src/stats/loop-counters.ts';
@@ -27,6 +28,8 @@ import { createNetwork } from '../../src/serving/network.ts';
  * turn.
  */
 const TURNS = 6;
+/** Turns an endless retry loop, which no test timeout could interrupt, into an exception. */
+const CONNECTS_PER_TURN_MAX = 100;
 
 /** A fake socket whose remote end is the test. */
 export class ScriptedSocket implements Transport {
@@ -133,6 +136,7 @@ export class ScriptedLoop implements TransportFactory {
   readonly #servers = new Map<number, ScriptedSocket>();
   #accepted: ScriptedSocket | null = null;
   #clientCount = 0;
+  #connectingCount = 0;
 
   constructor(given: ProxyServerOptions = {}) {
     const options = resolveOptions({ backendConnNum: 1, backendConnNumLarge: 1, ...given });
@@ -151,15 +155,20 @@ export class ScriptedLoop implements TransportFactory {
       loopCount: 1,
       loopIndex: 0,
     });
+    this.useTable();
+  }
+
+  /** Installs the usual routing table with the given differences. */
+  useTable(change: Partial<RoutingTable> = {}): void {
     const args = 'v2 1 NOFLAG c 127.0.0.1:1 1 0-8191 127.0.0.1:2 1 8192-16383'.split(' ');
     const parsed = parseSetCluster(args);
     if (!parsed.ok) throw new Error(parsed.message);
-    this.#serving.useTable(buildRoutingTable(parsed.value));
+    this.#serving.useTable({ ...buildRoutingTable(parsed.value), ...change });
   }
 
   /** Connects a new client. */
-  client(): ScriptedSocket {
-    this.#serving.accept({}, 'cluster', ++this.#clientCount);
+  client(port: PortKind = 'cluster'): ScriptedSocket {
+    this.#serving.accept({}, port, ++this.#clientCount);
     if (this.#accepted === null) throw new Error('the client was not accepted');
     return this.#accepted;
   }
@@ -191,9 +200,11 @@ export class ScriptedLoop implements TransportFactory {
   }
 
   connect({ address }: SocketTarget, handler: ConnectHandler): Transport {
+    if (++this.#connectingCount > CONNECTS_PER_TURN_MAX) throw new Error('too many connections');
     const socket = new ScriptedSocket(handler, this.#loop.arena);
     if ('port' in address) this.#servers.set(address.port, socket);
     setImmediate(() => {
+      this.#connectingCount--;
       if (!socket.isDestroyed) handler.onConnect(socket);
     });
     return socket;

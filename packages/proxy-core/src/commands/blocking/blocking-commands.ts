@@ -276,8 +276,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#reservation = null;
     // Time spent blocked since the last retry does not count against the deadline.
     if (loop.runningMs - this.#retriedAtMs >= BLOCKED_AFTER_MS) this.#retryBudget = null;
-    if (peerRedirect === null) redirects.again(this);
-    else redirects.follow(this, source.options, peerRedirect);
+    if (peerRedirect !== null) redirects.follow(this, source.options, peerRedirect);
+    // Without a reply, the command was withdrawn by `onTableChange`, which may still be on the stack.
+    else if (error.length === 0) redirects.defer(this);
+    else redirects.again(this);
   }
 
   #finish(): void {

@@ -1,3 +1,4 @@
+import { iterateSnapshot } from '@undermoon/runtime';
 import { type ClientFilter, matchesClientFilter } from '../../session/client-filter.ts';
 import { type ClientInfo, renderClient } from '../../session/client-line.ts';
 import { getPortAddress } from '../../routing/port-addresses.ts';
@@ -127,8 +128,7 @@ export class LoopClients implements ClientDirectory {
   unpause(): void {
     this.#pause = null;
     for (const { session } of this.#clients) session.slowPath &= ~SLOW_PATH.PAUSE;
-    const blocked = [...this.#blocked];
-    for (const client of blocked) this.release(client);
+    for (const client of iterateSnapshot(this.#blocked)) this.release(client);
   }
 
   release(client: Client): void {
@@ -163,7 +163,9 @@ export class LoopClients implements ClientDirectory {
 
   tick(nowMs: number): void {
     this.#nowMs = nowMs;
-    for (const client of this.#paused) if (!client.isStillPaused()) this.#paused.delete(client);
+    for (const client of iterateSnapshot(this.#paused)) {
+      if (!client.isStillPaused()) this.#paused.delete(client);
+    }
     for (const [client, sinceMs] of this.#slow) {
       if (client.outputBytes <= this.#limits.outputSoftBytes) this.#slow.delete(client);
       else if (nowMs - sinceMs >= this.#limits.outputSoftMs) this.#limits.onSlow(client);

@@ -74,7 +74,7 @@ export class Upstreams<S> implements LinkOwner {
     const own = this.#targets(false);
     const peers = this.#targets(true);
     const current = new Set([...own, ...peers]);
-    for (const [address, link] of this.#links) {
+    for (const [address, link] of Array.from(this.#links)) {
       if (!current.has(address)) this.#end(address, link);
     }
     if (this.#ownCount > 0) for (const address of own) this.#link(address, false);
@@ -130,7 +130,7 @@ export class Upstreams<S> implements LinkOwner {
 
   tick(): void {
     const { nowMs } = this.#loop;
-    for (const [address, link] of this.#links) {
+    for (const [address, link] of Array.from(this.#links)) {
       link.tick();
       if (link.topicCount > 0) link.idleSinceMs = nowMs;
       else if (nowMs - link.idleSinceMs >= this.#options.idleMs) this.#end(address, link);
