@@ -5,7 +5,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
 import { getProcessStartTime, readRunFile } from '@undermoon/local-cluster';
-import { findEngine, startProgram, type ProgramEnd, type RunningProgram } from '@undermoon/testkit';
+import {
+  findEngine,
+  killProcessGroup,
+  startProgram,
+  type ProgramEnd,
+  type RunningProgram,
+} from '@undermoon/testkit';
 
 import type { ReadyInfo } from '../src/up/ready-info.ts';
 
@@ -64,7 +70,7 @@ export class Sandbox {
       const pids = [...this.recorded().values()];
       program.kill('SIGTERM');
       await program.ended;
-      for (const pid of pids) if (getProcessStartTime(pid) !== null) process.kill(pid, 'SIGKILL');
+      for (const pid of pids) if (getProcessStartTime(pid) !== null) killProcessGroup(pid);
     }
     rmSync(this.directory, { recursive: true });
   }

@@ -52,7 +52,10 @@ export class Child {
     this.pid = this.#process.pid ?? -1;
     this.exited = new Promise((resolve) => {
       const finish = (exit: ProcessExit): void => resolve((this.#exit ??= exit));
-      this.#process.once('exit', (code, signal) => finish({ code, signal }));
+      this.#process.once('exit', (code, signal) => {
+        killProcessGroup(this.pid);
+        finish({ code, signal });
+      });
       // A process that was never spawned emits no exit event.
       this.#process.on('error', () => {
         if (this.pid === -1) finish({ code: null, signal: null });
@@ -74,7 +77,9 @@ export class Child {
   }
 
   kill(signal: NodeJS.Signals): void {
-    if (this.#exit === null && this.pid !== -1) this.#process.kill(signal);
+    if (this.#exit !== null || this.pid === -1) return;
+    if (signal === 'SIGKILL') killProcessGroup(this.pid);
+    else this.#process.kill(signal);
   }
 
   /** Describes an unexpected exit, with the last lines of the log. */
@@ -94,6 +99,19 @@ export class Child {
       'CHILD_FAILED',
       `${name} (${address}) ${how}; ${text}\nfull log: ${logFile}`,
     );
+  }
+}
+
+/**
+ * Kills a `Child` and its forks. Redis forks to write snapshots and append-only files, and a fork that outlived its
+ * server would keep writing to a directory that is about to be removed or reused.
+ */
+export function killProcessGroup(pid: number): void {
+  try {
+    process.kill(-pid, 'SIGKILL');
+  } catch (error) {
+    // macOS reports a group of zombies with EPERM.
+    if (!['ESRCH', 'EPERM'].includes(getErrorCode(error))) throw error;
   }
 }
 

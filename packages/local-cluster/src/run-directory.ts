@@ -3,6 +3,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { makeFolders } from '@undermoon/runtime/node';
 
+import { killProcessGroup } from './child.ts';
 import { LocalClusterError, getErrorCode } from './errors.ts';
 import { getProcessStartTime } from './process-identity.ts';
 import {
@@ -186,7 +187,7 @@ async function cleanUpPreviousRun(
   onWarning(
     `cleaning up: the previous run (pid ${record.self.pid}) was killed and left ${list} running; killing them`,
   );
-  for (const { pid } of left) killIfRunning(pid);
+  for (const { pid } of left) killProcessGroup(pid);
   await waitUntilGone(left);
 }
 
@@ -197,14 +198,6 @@ function isAlive(recorded: RecordedProcess): boolean {
 function identify(name: string, pid: number): RecordedProcess | null {
   const start = getProcessStartTime(pid);
   return start === null ? null : { name, pid, start };
-}
-
-function killIfRunning(pid: number): void {
-  try {
-    process.kill(pid, 'SIGKILL');
-  } catch (error) {
-    if (getErrorCode(error) !== 'ESRCH') throw error;
-  }
 }
 
 async function waitUntilGone(left: readonly RecordedProcess[]): Promise<void> {

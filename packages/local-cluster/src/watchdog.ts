@@ -1,24 +1,24 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 
 // Redis does not exit with its parent. This shell sees its stdin close however the parent died,
-// and then kills the processes on its list. It has its own session, out of reach of Ctrl-C.
+// and then kills the process groups on its list. It has its own session, out of reach of Ctrl-C.
 const SCRIPT = `
 pids=
 while read -r word pid; do
   case $word in
-    add) pids="$pids $pid" ;;
+    add) pids="$pids -$pid" ;;
     drop)
       kept=
-      for other in $pids; do [ "$other" = "$pid" ] || kept="$kept $other"; done
+      for other in $pids; do [ "$other" = "-$pid" ] || kept="$kept $other"; done
       pids=$kept ;;
     leave) exit 0 ;;
   esac
 done
-[ -z "$pids" ] || kill -KILL $pids
+[ -z "$pids" ] || kill -s KILL -- $pids
 [ -z "$1" ] || rm -rf -- "$1"
 `;
 
-/** Kills the registered processes when this process exits, even by SIGKILL. */
+/** Kills the registered processes and their forks when this process exits, even by SIGKILL. */
 export class Watchdog {
   readonly pid: number;
   readonly #shell: ChildProcess;

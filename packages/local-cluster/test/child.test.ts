@@ -5,7 +5,8 @@ import path from 'node:path';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 
-import { Child } from '../src/child.ts';
+import { Child, readLogFile } from '../src/child.ts';
+import { getProcessStartTime } from '../src/process-identity.ts';
 
 let folder: string;
 
@@ -49,4 +50,13 @@ it('reports the exit even if the log was deleted', async () => {
   child.kill('SIGKILL');
   expect(await child.exited).toEqual({ code: null, signal: 'SIGKILL' });
   expect(child.createExitError().message).toContain('was killed by SIGKILL; its log is empty');
+});
+
+it.each(['SIGKILL', 'SIGTERM'] as const)('leaves no fork running after %s', async (signal) => {
+  const child = start('sleep 60 & echo $! >&2; wait');
+  const readForkPid = (): number => Number(readLogFile(child.spec.logFile));
+  await expect.poll(readForkPid).toBeGreaterThan(0);
+  child.kill(signal);
+  await child.exited;
+  await expect.poll(() => getProcessStartTime(readForkPid()), { timeout: 10_000 }).toBeNull();
 });

@@ -37,7 +37,7 @@ afterEach(() => {
 const claim = () => claimRunDirectory({ directory, onWarning: (text) => notes.push(text) });
 
 function sleeper(): ChildProcess & { readonly pid: number } {
-  const child = spawn('sleep', ['600'], { stdio: 'ignore' });
+  const child = spawn('sleep', ['600'], { stdio: 'ignore', detached: true });
   sleepers.push(child);
   if (child.pid === undefined) throw new Error('sleep cannot be run');
   return Object.assign(child, { pid: child.pid });

@@ -46,6 +46,7 @@ export { startScriptedPeer } from './scripted-peer.ts';
 export type { Request, ScriptedPeer, ScriptedPeerOptions, ScriptStep } from './scripted-peer.ts';
 export { installPacked, installTarballs, tryPackedServer } from './packed-command.ts';
 export type { InstalledFolder, PackedCommand, PackedServerResults } from './packed-command.ts';
+export { killProcessGroup } from './process-group.ts';
 export { ProgramGroup } from './program-group.ts';
 export { startProgram } from './program.ts';
 export type { ProgramEnd, ProgramOptions, RunningProgram } from './program.ts';

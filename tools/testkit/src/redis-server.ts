@@ -8,6 +8,7 @@ import { engineAt, findEngine, type Engine } from './engine.ts';
 import { onProcessExit } from './exit-cleanup.ts';
 import { freePort } from './free-port.ts';
 import { pingRedis } from './ping-redis.ts';
+import { killProcessGroup } from './process-group.ts';
 
 const ATTEMPTS_MAX = 5;
 const READY_LINE = 'Ready to accept connections';
@@ -48,7 +49,7 @@ export interface RedisServer {
   readonly isRunning: boolean;
   /** The tail of the server log. */
   readonly log: string;
-  /** Sends a signal. For SIGKILL, SIGTERM and SIGINT, also waits for the process to exit. */
+  /** Sends a signal. For SIGKILL, SIGTERM and SIGINT, also waits until the process and its forks have exited. */
   kill(signal?: NodeJS.Signals): Promise<void>;
   /** Kills the process if necessary, restarts it with the same port and directory, and waits until it is ready. */
   restart(): Promise<void>;
@@ -85,6 +86,8 @@ class RedisProcess implements RedisServer {
   readonly #options: RedisServerOptions;
   readonly #forgetCleanup: () => void;
   #child: ChildProcess | null = null;
+  /** Resolves when the latest process and its forks, which inherit its output pipes, have exited. */
+  #closed: Promise<unknown> = Promise.resolve();
   #pid = 0;
 
   constructor(engine: Engine, options: RedisServerOptions, port: number) {
@@ -96,7 +99,7 @@ class RedisProcess implements RedisServer {
     this.unixSocketPath = options.unixSocket ? path.join(this.dataDir, 'redis.sock') : null;
     if (options.sentinel) writeFileSync(this.#sentinelFile, options.sentinel.join('\n'));
     this.#forgetCleanup = onProcessExit(() => {
-      this.#child?.kill('SIGKILL');
+      killProcessGroup(this.#child?.pid);
       rmSync(this.dataDir, { recursive: true, force: true });
     });
   }
@@ -117,9 +120,11 @@ class RedisProcess implements RedisServer {
     const child = spawn(this.#engine.path, this.#args(), {
       argv0: this.#engine.argv0,
       cwd: this.dataDir,
+      detached: true,
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     this.#child = child;
+    this.#closed = new Promise((resolve) => child.once('close', resolve));
     this.log = '';
     const keepLog = (text: string): void => {
       this.log = (this.log + text).slice(-LOG_CHARS_MAX);
@@ -127,6 +132,7 @@ class RedisProcess implements RedisServer {
     child.stdout.setEncoding('utf8').on('data', keepLog);
     child.stderr.setEncoding('utf8').on('data', keepLog);
     const forget = (): void => {
+      killProcessGroup(child.pid);
       if (this.#child === child) this.#child = null;
     };
     child.once('exit', forget);
@@ -137,12 +143,8 @@ class RedisProcess implements RedisServer {
   }
 
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    const child = this.#child;
-    if (child === null) return;
-    const isEnd = signal === 'SIGKILL' || signal === 'SIGTERM' || signal === 'SIGINT';
-    const exited = isEnd ? once(child, 'exit') : null;
-    child.kill(signal);
-    await exited;
+    this.#child?.kill(signal);
+    if (signal === 'SIGKILL' || signal === 'SIGTERM' || signal === 'SIGINT') await this.#closed;
   }
 
   async restart(): Promise<void> {

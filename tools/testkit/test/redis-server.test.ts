@@ -7,6 +7,7 @@ import path from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { engineAt, findEngine } from '../src/engine.ts';
 import { freeClusterPort, freePort, freePorts, getPort } from '../src/free-port.ts';
+import { getProcessState } from '../src/process-state.ts';
 import { startRedis, type RedisServer, type RedisServerOptions } from '../src/redis-server.ts';
 
 const started: RedisServer[] = [];
@@ -49,6 +50,17 @@ describe('startRedis', () => {
     expect(server.isRunning).toBe(false);
     expect(() => process.kill(pid, 0)).toThrow(/ESRCH/);
     expect(existsSync(dataDir)).toBe(false);
+  });
+
+  it('kills the process that a server has forked to write a snapshot', async () => {
+    const server = await redis({ args: ['--rdb-key-save-delay', '100000000'] });
+    await ask(server, 'SET a 1\r\nBGSAVE\r\n', 'saving started');
+    const findFork = (): string | undefined => /saving started by pid (\d+)/.exec(server.log)?.[1];
+    await expect.poll(findFork).toBeDefined();
+    await server.kill();
+    const isRunning = async (): Promise<boolean> =>
+      !['gone', 'zombie'].includes(await getProcessState(Number(findFork())));
+    await expect.poll(isRunning, { timeout: 10_000 }).toBe(false);
   });
 
   it('listens on a Unix socket on request', async () => {

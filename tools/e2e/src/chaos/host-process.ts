@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import path from 'node:path';
+import { killProcessGroup } from '@undermoon/testkit';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { Heal } from './network.ts';
 
@@ -43,6 +44,7 @@ export class HostProcess {
     const log = openSync(this.#logFile, 'a');
     const child = spawn(command, rest, {
       cwd,
+      detached: true,
       env: { PATH, HOME, ...env },
       stdio: ['pipe', log, log],
     });
@@ -50,6 +52,7 @@ export class HostProcess {
     this.#child = child;
     child.stdin?.on('error', () => undefined);
     child.once('exit', () => {
+      killProcessGroup(child.pid);
       if (this.#child === child) this.#child = null;
     });
   }
@@ -60,7 +63,8 @@ export class HostProcess {
     if (child === null) return;
     logEvent(`kill ${this.name}`);
     const ended = once(child, 'exit');
-    child.kill(signal);
+    if (signal === 'SIGKILL') killProcessGroup(child.pid);
+    else child.kill(signal);
     await ended;
   }
 
