@@ -7,7 +7,7 @@ import {
   type ControlResult,
   type RedisCredentials,
 } from '@undermoon/resp/node';
-import { explainTlsError } from '@undermoon/runtime';
+import { err, explainTlsError, ok } from '@undermoon/runtime';
 
 const PROBE_TIMEOUT_MS = 1000;
 // Error codes that indicate a missing or wrong password.
@@ -82,19 +82,19 @@ export class NodeProbe {
   /** Checks whether a proxy replies at all, even with an error. */
   async isReachable(): Promise<boolean> {
     // A PING without a login would count as a client error in the proxy's metrics.
-    return (await this.queryRaw('UMCTL', 'GETEPOCH')) !== null;
+    return isReply(await this.query('UMCTL', 'GETEPOCH'));
   }
 
   /** Sends a command and returns its reply as text, or `null` if there is no reply or it is not text. */
   async queryText(...args: readonly string[]): Promise<string | null> {
-    const reply = await this.queryRaw(...args);
-    return reply === null ? null : getReplyText(reply);
+    const reply = await this.query(...args);
+    return reply.ok ? getReplyText(reply.value) : null;
   }
 
   /** Sends a command and returns its integer reply, or `null` for any other outcome. */
   async queryInteger(...args: readonly string[]): Promise<number | null> {
-    const reply = await this.queryRaw(...args);
-    return reply?.type === 'integer' ? Number(reply.value) : null;
+    const reply = await this.query(...args);
+    return reply.ok && reply.value.type === 'integer' ? Number(reply.value.value) : null;
   }
 
   /** Sends a command and parses the `name:value` lines of its reply. Returns `null` if there is no text reply. */
@@ -109,8 +109,8 @@ export class NodeProbe {
     this.#client = null;
   }
 
-  /** Sends a command and returns its raw reply, including error replies, or `null` on a timeout or connection error. */
-  async queryRaw(...args: readonly string[]): Promise<RespValue | null> {
+  /** Sends a command. An error reply is a failure with the code `ERROR_REPLY`. */
+  async query(...args: readonly string[]): Promise<ControlResult> {
     this.#client ??= new RedisControlClient({
       address: this.#address,
       credentials: this.#credentials,
@@ -119,30 +119,31 @@ export class NodeProbe {
       tls: this.#tls,
       ...LIMITS,
     });
-    const result = await this.#client.callRaw(args);
+    const result = await this.#client.call(args);
     this.#tlsProblem = await this.#findTlsProblem(result);
-    this.#failure = result.ok ? null : (this.#tlsProblem ?? result.message);
+    this.#failure = result.ok || isReply(result) ? null : (this.#tlsProblem ?? result.message);
     this.#hasTimedOut = !result.ok && result.code === 'COMMAND_TIMEOUT';
-    if (!result.ok) return null;
-    const isDenied = result.value.type === 'error' && AUTH_ERROR.test(result.value.value);
+    if (!isReply(result)) return result;
+    const isDenied = !result.ok && AUTH_ERROR.test(result.message);
     const relayed = isDenied
       ? ((await this.#relay?.(this.#address, args.join(' '))) ?? null)
       : null;
     this.#requiresAuth = isDenied && relayed === null;
     this.#wasRelayed ||= relayed !== null;
-    return relayed ?? result.value;
+    if (relayed === null) return result;
+    return relayed.type === 'error' ? err('ERROR_REPLY', relayed.value) : ok(relayed);
   }
 
   async #findTlsProblem(result: ControlResult): Promise<string | null> {
-    if (result.ok) return isTlsRequired(result.value) ? TLS_REQUIRED : null;
+    if (result.ok || isReply(result)) return isTlsRequired(result) ? TLS_REQUIRED : null;
     if (this.#tls !== null) return explainTlsError(result.message);
     // A proxy that requires TLS sends one error and disconnects. That error may have answered another command.
     const isDisconnected = result.code === 'CONNECTION_LOST' || result.code === 'NOT_CONNECTED';
     if (!isDisconnected || this.#client === null) return null;
     const client = new RedisControlClient({ address: this.#address, ...LIMITS });
-    const reply = await client.callRaw(['PING']);
+    const reply = await client.call(['PING']);
     client.destroy();
-    return reply.ok && isTlsRequired(reply.value) ? TLS_REQUIRED : null;
+    return isTlsRequired(reply) ? TLS_REQUIRED : null;
   }
 }
 
@@ -160,8 +161,13 @@ export async function withProbe<T>(
   }
 }
 
-function isTlsRequired(reply: RespValue): boolean {
-  return reply.type === 'error' && reply.value.startsWith('ERR TLS required');
+/** Checks whether the server has replied, even with an error. */
+export function isReply(result: ControlResult): boolean {
+  return result.ok || result.code === 'ERROR_REPLY';
+}
+
+function isTlsRequired(reply: ControlResult): boolean {
+  return !reply.ok && reply.message.startsWith('ERR TLS required');
 }
 
 function parseFields(text: string): ReadonlyMap<string, string> {

@@ -1,7 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
 import { describeError, TRANSIENT_ERROR } from '@undermoon/migration';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 
 import { AdminError } from '../errors.ts';
@@ -42,10 +42,10 @@ export class ImportClient {
   async call(...command: Command): Promise<SourceReply> {
     const deadline = performance.now() + REPLY_TIMEOUT_MS;
     for (;;) {
-      const reply = await this.callRaw(...command);
-      if (reply.type !== 'error') return reply;
-      if (!TRANSIENT_ERROR.test(reply.value) || performance.now() > deadline)
-        throw new AdminError('IMPORT', describeError(command[0], this.address, reply.value));
+      const reply = await this.tryCall(...command);
+      if (reply.ok) return reply.value;
+      if (!TRANSIENT_ERROR.test(reply.message) || performance.now() > deadline)
+        throw new AdminError('IMPORT', describeError(command[0], this.address, reply.message));
       await wait(RETRY_DELAY_MS);
     }
   }
@@ -58,13 +58,13 @@ export class ImportClient {
   }
 
   /**
-   * Sends a command once and returns any reply. It never reconnects, which would undo MULTI and SELECT.
+   * Sends a command once, and returns an error reply as a failure. It never reconnects, which would undo MULTI and SELECT.
    * @throws AdminError IMPORT if there is no reply
    */
-  async callRaw(...command: Command): Promise<RespValue> {
+  async tryCall(...command: Command): Promise<ControlResult> {
     const connected = await (this.#connected ??= this.#client.connect());
     const result = connected.ok ? await this.#client.request(command) : connected;
-    if (result.ok) return result.value;
+    if (result.ok || result.code === 'ERROR_REPLY') return result;
     throw new AdminError('IMPORT', `${this.address} did not reply: ${result.message}`);
   }
 

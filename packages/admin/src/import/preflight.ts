@@ -129,9 +129,9 @@ async function findDenied(client: ImportClient, commands: readonly string[]): Pr
   const denied: string[] = [];
   for (const command of commands) {
     const [name = '', ...args] = command.replace('$', key).split(' ');
-    const reply = await client.callRaw(name, ...args);
+    const reply = await client.tryCall(name, ...args);
     // A server checks permissions before it replies BUSY or OOM, so those errors mean that the command is allowed.
-    if (reply.type === 'error' && UNAVAILABLE_ERROR.test(reply.value))
+    if (!reply.ok && UNAVAILABLE_ERROR.test(reply.message))
       denied.push(command.replace(/ [^A-Z].*/, ''));
   }
   return denied;

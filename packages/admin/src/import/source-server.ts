@@ -51,19 +51,19 @@ export async function querySource(
   probe: NodeProbe,
   ...args: readonly string[]
 ): Promise<SourceReply> {
-  const reply = await probe.queryRaw(...args);
-  if (reply === null) {
+  const reply = await probe.query(...args);
+  if (reply.ok) return reply.value;
+  if (reply.code !== 'ERROR_REPLY') {
     const message = `the source ${address} did not reply: ${probe.failure ?? 'no reason given'}`;
     throw new SourceStalledError(message, probe.hasTimedOut ? TIMEOUT_RETRY_MS : 0);
   }
-  if (reply.type !== 'error') return reply;
   if (probe.requiresAuth)
     throw new AdminError(
       'IMPORT',
       `the source ${address} rejected the login: missing or wrong password`,
     );
-  const message = describeError(args.join(' '), address, reply.value);
-  if (TRANSIENT_ERROR.test(reply.value)) throw new SourceStalledError(message, BUSY_RETRY_MS);
+  const message = describeError(args.join(' '), address, reply.message);
+  if (TRANSIENT_ERROR.test(reply.message)) throw new SourceStalledError(message, BUSY_RETRY_MS);
   throw new AdminError('IMPORT', message);
 }
 

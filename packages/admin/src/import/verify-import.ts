@@ -191,8 +191,8 @@ function ownsKey({ slots }: SourceServer, key: Buffer): boolean {
 async function fetchFeatures(client: ImportClient): Promise<DigestFeatures> {
   const isSupported = async (name: string): Promise<boolean> => {
     // Without arguments, a command that exists fails with another error, whatever the user's permissions.
-    const reply = await client.callRaw(name);
-    return reply.type !== 'error' || !reply.value.startsWith('ERR unknown command');
+    const reply = await client.tryCall(name);
+    return reply.ok || !reply.message.startsWith('ERR unknown command');
   };
   return {
     hasExpireTime: await isSupported('PEXPIRETIME'),

@@ -8,7 +8,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 
-import type { NodeProbe } from '../node-probe.ts';
+import { isReply, type NodeProbe } from '../node-probe.ts';
 import { parseReplication, type ObservedServer } from './server-info.ts';
 import type { NodeStatus, ProxyStatus } from './snapshot.ts';
 
@@ -45,12 +45,12 @@ export const NO_REPLY: Observation = {
 
 /** Polls a proxy. This takes one command, unless the proxy lacks `UMCTL REPORT`. */
 export async function observeProxy(probe: NodeProbe): Promise<Observation> {
-  const reply = await probe.queryRaw('UMCTL', 'REPORT');
+  const reply = await probe.query('UMCTL', 'REPORT');
   const { requiresAuth, tlsProblem } = probe;
-  if (reply === null || requiresAuth || tlsProblem !== null) {
+  if (!isReply(reply) || requiresAuth || tlsProblem !== null) {
     return { ...NO_REPLY, requiresAuth, tlsProblem };
   }
-  const parsed = parseProxyReport(getReplyText(reply) ?? '');
+  const parsed = reply.ok ? parseProxyReport(getReplyText(reply.value) ?? '') : reply;
   if (!parsed.ok) return observeWithoutReport(probe);
   return toObservation(parsed.value);
 }
@@ -66,9 +66,9 @@ async function observeWithoutReport(probe: NodeProbe): Promise<Observation> {
   const [epoch, info, reply] = await Promise.all([
     probe.queryInteger('UMCTL', 'GETEPOCH'),
     probe.queryFields('CLUSTER', 'INFO'),
-    probe.queryRaw('UMCTL', 'INFOREPL'),
+    probe.query('UMCTL', 'INFOREPL'),
   ]);
-  const parsed = reply === null ? null : parseInfoRepl(reply);
+  const parsed = reply.ok ? parseInfoRepl(reply.value) : null;
   const backends = parsed?.ok === true ? parsed.value : [];
   return {
     ...NO_REPLY,

@@ -103,11 +103,11 @@ function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
   return withProbe(address, access, async (probe) => {
     // Unlike CLUSTER NODES, UMCTL INFO names the Redis servers, and is not affected by `client_host`.
     const [info, epoch, clusterInfo] = await Promise.all([
-      probe.queryRaw('UMCTL', 'INFO'),
+      probe.query('UMCTL', 'INFO'),
       probe.queryInteger('UMCTL', 'GETEPOCH'),
       probe.queryFields('CLUSTER', 'INFO'),
     ]);
-    const [, routing, , replication] = getItems(info);
+    const [, routing, , replication] = info.ok ? getItems(info.value) : [];
     const backends = replication === undefined ? null : parseInfoRepl(replication);
     if (backends?.ok !== true) {
       const problem = probe.requiresAuth ? 'auth required' : 'not a proxy';

@@ -1,6 +1,5 @@
 import type { ConnectionOptions } from 'node:tls';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { RespValue } from '@undermoon/resp';
 import { RedisControlClient, type ControlFailure, type ControlResult } from '@undermoon/resp/node';
 import { explainTlsError, type Clock } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
@@ -27,7 +26,7 @@ const ERROR_CODES: Partial<Record<ControlFailure, FailoverError['code']>> = {
 
 /**
  * Sends commands to one proxy. Each command has its own deadline: after a timeout, new commands use a new connection,
- * while the old one stays open for the commands still in flight on it. Error replies are returned as values; a
+ * while the old one stays open for the commands still in flight on it. An error reply is returned as a failure; a
  * missing reply rejects with a `FailoverError`.
  */
 export class ProxyChannel {
@@ -46,7 +45,7 @@ export class ProxyChannel {
   }
 
   /** Allows `timeoutMs` for connecting, and again for the reply. */
-  async call(args: readonly string[]): Promise<RespValue> {
+  async call(args: readonly string[]): Promise<ControlResult> {
     const { timeoutMs } = this.#options;
     const client = this.#acquire();
     await this.#await(client, client.connect(), timeoutMs);
@@ -54,9 +53,9 @@ export class ProxyChannel {
   }
 
   /** Allows `limitMs` for connecting and the reply together. */
-  async callWithin(args: readonly string[], limitMs: number): Promise<RespValue> {
+  async callWithin(args: readonly string[], limitMs: number): Promise<ControlResult> {
     const client = this.#acquire();
-    return this.#await(client, client.callRaw(args), limitMs);
+    return this.#await(client, client.call(args), limitMs);
   }
 
   /** Makes the next command open a new connection. */
@@ -96,14 +95,14 @@ export class ProxyChannel {
     client: RedisControlClient,
     work: Promise<ControlResult<T>>,
     limitMs: number,
-  ): Promise<T> {
+  ): Promise<ControlResult<T>> {
     const { address, clock } = this.#options;
     const expire = (): Error =>
       new FailoverError('PROXY_TIMEOUT', `${address}: no reply within ${limitMs} ms`);
     this.#count(client, 1);
     try {
       const result = await withDeadline(clock, limitMs, work, expire);
-      if (result.ok) return result.value;
+      if (result.ok || result.code === 'ERROR_REPLY') return result;
       // Like a wrong password, a rejected certificate shows that the proxy is running. It must not cause a failover.
       const tlsProblem = explainTlsError(result.message);
       if (tlsProblem !== null)

@@ -12,7 +12,8 @@ import {
   buildSetCluster,
   buildSetRepl,
 } from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
+import type { ControlResult } from '@undermoon/resp/node';
 import { type Clock, err, type Outcome } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
 import type { PushLease, PushParts, SeedTarget } from '../core/effect.ts';
@@ -95,8 +96,8 @@ export class ProxyGateway {
     if (seed !== undefined) args.push('SEED', seed.clusterName, seed.member);
     try {
       const reply = await channel.callWithin(args, this.#options.probeTimeoutMs);
-      if (reply.type === 'error') return parseProbeReply(reply.value, true);
-      return parseProbeReply(getReplyText(reply) ?? '', false);
+      if (!reply.ok) return parseProbeReply(reply.message, true);
+      return parseProbeReply(getReplyText(reply.value) ?? '', false);
     } catch (error) {
       if (!(error instanceof FailoverError) || error.code !== 'PROXY_AUTH_FAILED') throw error;
       return err(error.code, error.message);
@@ -112,9 +113,10 @@ export class ProxyGateway {
     // Leave nothing in flight when one of them fails.
     await Promise.allSettled(requests);
     const [epochReply, tasksReply] = await Promise.all(requests);
-    const epoch = parseEpochReply(getReplyText(epochReply));
-    const taskTexts = tasksReply.type === 'array' ? tasksReply.items.map(getReplyText) : null;
-    const tasks = tasksReply.type === 'error' ? null : parseFinishedTasks(taskTexts);
+    const epoch = epochReply.ok ? parseEpochReply(getReplyText(epochReply.value)) : null;
+    const list = tasksReply.ok ? tasksReply.value : null;
+    const tasks =
+      list && parseFinishedTasks(list.type === 'array' ? list.items.map(getReplyText) : null);
     const errorCode = epoch === null || tasks === null ? 'PROXY_REFUSED' : null;
     return {
       epoch,
@@ -167,8 +169,8 @@ export class ProxyGateway {
 
   async #send(address: NodeAddress, args: readonly string[]): Promise<PushReply> {
     const reply = await this.#umctl(address, args);
-    if (reply.type !== 'error') return parsePushReply(getReplyText(reply));
-    const outcome = parsePushError(reply.value);
+    if (reply.ok) return parsePushReply(getReplyText(reply.value));
+    const outcome = parsePushError(reply.message);
     if (outcome.ok) return outcome.value;
     if (outcome.code === 'PROXY_NOT_MY_META' || outcome.code === 'PROXY_RESTARTED') {
       // Either connection may lead to a process that no longer has this address.
@@ -179,7 +181,7 @@ export class ProxyGateway {
     throw new FailoverError(outcome.code, `${address}: ${outcome.message}`);
   }
 
-  async #umctl(address: NodeAddress, args: readonly string[]): Promise<RespValue> {
+  async #umctl(address: NodeAddress, args: readonly string[]): Promise<ControlResult> {
     return this.#getChannels(address).work.call(['UMCTL', ...args]);
   }
 

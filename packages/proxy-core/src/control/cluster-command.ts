@@ -51,7 +51,7 @@ export function relayTopology(
   const selfId = clusterReplies.getSelfId(table, false);
   return former.query(['CLUSTER', name]).then((reply) => {
     const writer = new RespWriter(session.protocol);
-    const text = reply === null || reply.type === 'error' ? null : getReplyText(reply);
+    const text = reply === null ? null : getReplyText(reply);
     if (reply?.type === 'array') writeRelayed(writer, reply, name === 'SHARDS' ? [1, 3] : [3], 0);
     else if (text === null) writeError(writer, NO_CLUSTER);
     else if (name === 'INFO') writer.verbatim('txt', text);

@@ -1,5 +1,6 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
+import type { ControlReply, ControlResult } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { findLocalRanges } from '../routing/departures.ts';
 import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
@@ -124,10 +125,10 @@ export class FormerCluster {
     if (wasRedirecting) this.#onChange();
   }
 
-  /** Sends a command to the redirection target. Returns `null` if there is none, or if it does not reply. */
-  async query(args: readonly string[]): Promise<RespValue | null> {
-    const reply = this.member === null ? 'gone' : await this.#calls.call(this.member, args);
-    return typeof reply === 'object' ? reply : null;
+  /** Sends a command to the redirection target. Returns `null` if there is none, or if the command fails. */
+  async query(args: readonly string[]): Promise<ControlReply | null> {
+    const reply = this.member === null ? null : await this.#calls.call(this.member, args);
+    return reply?.ok ? reply.value : null;
   }
 
   stop(): void {
@@ -183,7 +184,7 @@ export class FormerCluster {
     for (const proxy of new Set([suggested, this.member ?? [], ...others].flat())) {
       const reply = await this.#calls.call(proxy, LIST_CLUSTER);
       if (this.#former !== former) return null;
-      if (reply === 'silent') isDeleted = false;
+      if (!reply.ok && reply.code !== 'CONNECT_REFUSED') isDeleted = false;
       if (readClusterName(reply) === clusterName) return proxy;
     }
     // The proxies of a deleted cluster may soon serve another one.
@@ -193,7 +194,7 @@ export class FormerCluster {
 }
 
 /** Returns an empty string if the proxy is in no cluster or did not reply. */
-function readClusterName(reply: RespValue | string): string {
-  const [name] = typeof reply === 'object' && reply.type === 'array' ? reply.items : [];
+function readClusterName(reply: ControlResult): string {
+  const [name] = reply.ok && reply.value.type === 'array' ? reply.value.items : [];
   return (name && getReplyText(name)) ?? '';
 }

@@ -47,7 +47,6 @@ export async function fetchMoveTargets(
   const replies = await Promise.all(sample.map((peer) => calls.call(peer, command)));
   calls.retain([]);
   return replies.flatMap((reply) => {
-    const isAddress = typeof reply === 'object' && reply.type === 'bulk';
-    return (isAddress ? parseNodeAddress(getReplyText(reply) ?? '') : null) ?? [];
+    return (reply.ok ? parseNodeAddress(getReplyText(reply.value) ?? '') : null) ?? [];
   });
 }

@@ -68,9 +68,8 @@ export class SlotlessPeers {
 
   async #register(owner: NodeAddress): Promise<void> {
     const reply = await this.#calls.call(owner, ['UMCTL', 'ATTACH', this.#options.announceAddress]);
-    if (typeof reply === 'string' || reply.type !== 'array' || !this.#owners.includes(owner))
-      return;
-    this.#renew(reply.items.flatMap((item) => parseNodeAddress(getReplyText(item)) ?? []));
+    if (!reply.ok || reply.value.type !== 'array' || !this.#owners.includes(owner)) return;
+    this.#renew(reply.value.items.flatMap((item) => parseNodeAddress(getReplyText(item)) ?? []));
   }
 
   #renew(addresses: readonly NodeAddress[]): void {

@@ -282,7 +282,7 @@ export class UserChanges {
       while (this.#peerCalls.has(calls) && clock.monotonicMs() < endAt) {
         const reply = await calls.call(peer, ['UMCTL', 'INFOUSERS']);
         // An unreachable proxy gets the users with its next metadata, and one of undermoon 0.6.2 never does.
-        const info = parseUsersInfo(typeof reply === 'string' ? '' : (getReplyText(reply) ?? ''));
+        const info = parseUsersInfo(reply.ok ? (getReplyText(reply.value) ?? '') : '');
         if (!info.ok || (info.value.cluster === cluster && info.value.version >= version)) return;
         await new Promise<void>((resolve) => clock.after(PEER_POLL_INTERVAL_MS, resolve));
       }

@@ -2,6 +2,7 @@ import type { Buffer } from 'node:buffer';
 import { setImmediate as yieldToLoop, setTimeout as sleep } from 'node:timers/promises';
 import { type NodeAddress, type SlotMemoryStep, toSlotValues } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
+import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
 import { keySlot, SLOT_COUNT } from '@undermoon/slots';
 import {
@@ -12,7 +13,6 @@ import {
 } from '../protocol/measure-scripts.ts';
 import type { Connector } from '../sockets/connector.ts';
 import type { MeasuredKey } from '../stats/memory-tally.ts';
-import { CheckedClient, type CheckedFailure } from './migration/checked-client.ts';
 
 /** Processing a batch blocks the event loop for about this long at a time. */
 const SLICE_MS = 1;
@@ -32,7 +32,7 @@ const OVERHEAD_FIELDS = [
   'mem_aof_buffer',
 ];
 
-type StepOutcome = Outcome<SlotMemoryStep, CheckedFailure>;
+type StepOutcome = Outcome<SlotMemoryStep, ControlFailure>;
 type KeyListener = (key: Buffer, bytes: number) => void;
 
 interface TypedKey extends MeasuredKey {
@@ -60,7 +60,7 @@ export class MemoryScanner {
   measure(
     address: NodeAddress,
     keys: readonly Buffer[],
-  ): Promise<Outcome<readonly TypedKey[], CheckedFailure>> {
+  ): Promise<Outcome<readonly TypedKey[], ControlFailure>> {
     return this.#enqueue(address, async (client) => {
       const measured: TypedKey[] = [];
       for (let from = 0; from < keys.length; from += MEASURE_BATCH_KEYS) {
@@ -71,7 +71,7 @@ export class MemoryScanner {
         for (const [index, key] of batch.entries()) {
           const [size, type] = getItems(getItems(reply.value)[index]);
           if (size?.type !== 'integer' || type?.type !== 'bulk') {
-            return err('REFUSED', 'unexpected reply to MEMORY USAGE');
+            return err('BAD_REPLY', 'unexpected reply to MEMORY USAGE');
           }
           if (size.value > 0) measured.push({ key, bytes: Number(size.value), type: type.value });
         }
@@ -83,12 +83,12 @@ export class MemoryScanner {
 
   async #enqueue<T>(
     address: NodeAddress,
-    work: (client: CheckedClient) => Promise<Outcome<T, CheckedFailure>>,
-  ): Promise<Outcome<T, CheckedFailure>> {
+    work: (client: RedisControlClient) => Promise<Outcome<T, ControlFailure>>,
+  ): Promise<Outcome<T, ControlFailure>> {
     const queue = this.#queues.get(address) ?? [];
-    if (queue.length >= STEPS_MAX) return err('REFUSED', 'too many scans are in progress');
+    if (queue.length >= STEPS_MAX) return err('TOO_MANY_PENDING', 'too many scans are in progress');
     const timeouts = { connectTimeoutMs: TIMEOUT_MS, commandTimeoutMs: TIMEOUT_MS };
-    const client = new CheckedClient(this.#connector, { address, ...timeouts });
+    const client = this.#connector.createClient({ address, ...timeouts });
     const step = Promise.resolve(queue.at(-1)).then(() => work(client));
     this.#queues.set(address, queue);
     queue.push(step);
@@ -99,7 +99,7 @@ export class MemoryScanner {
     return outcome;
   }
 
-  async #scan(client: CheckedClient, from: string, onKey?: KeyListener): Promise<StepOutcome> {
+  async #scan(client: RedisControlClient, from: string, onKey?: KeyListener): Promise<StepOutcome> {
     const bytes = new Float64Array(SLOT_COUNT);
     const endMs = this.#clock.monotonicMs() + STEP_MS;
     let cursor = from;
@@ -110,7 +110,7 @@ export class MemoryScanner {
       if (!reply.ok) return reply;
       const [next, keys, sizes] = getItems(reply.value);
       if (next?.type !== 'bulk' || keys?.type !== 'array' || sizes?.type !== 'array') {
-        return err('REFUSED', 'unexpected reply to SCAN');
+        return err('BAD_REPLY', 'unexpected reply to SCAN');
       }
       let sliceEndMs = this.#clock.monotonicMs() + SLICE_MS;
       for (const [index, key] of keys.items.entries()) {
@@ -142,8 +142,8 @@ function getItems(value: RespValue | undefined): readonly RespValue[] {
 }
 
 async function readTotals(
-  client: CheckedClient,
-): Promise<Outcome<Omit<SlotMemoryStep, 'cursor' | 'scannedKeys' | 'slots'>, CheckedFailure>> {
+  client: RedisControlClient,
+): Promise<Outcome<Omit<SlotMemoryStep, 'cursor' | 'scannedKeys' | 'slots'>, ControlFailure>> {
   const size = await client.call(['DBSIZE']);
   if (!size.ok) return size;
   const reply = await client.call(['INFO', 'memory']);

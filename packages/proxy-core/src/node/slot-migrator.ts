@@ -9,7 +9,6 @@ import { type TaskEnd, toTaskEnd, listTaskEnds } from './migration/task-end.ts';
 import { type MovedSlots, withMovedSlots } from './migration/task-routes.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import { getSlotRuns } from '../routing/slot-runs.ts';
-import { CheckedClient } from './migration/checked-client.ts';
 import { Leftovers } from './migration/leftovers.ts';
 import { LegacyPeers } from './migration/legacy/legacy-peers.ts';
 import type { MigrationContext, Sweep } from './migration/migration-context.ts';
@@ -325,7 +324,7 @@ export class SlotMigrator {
     server: NodeAddress,
     spared?: () => Promise<readonly string[] | null>,
   ): Promise<boolean> {
-    const client = new CheckedClient(this.#options.servers, {
+    const client = this.#options.servers.createClient({
       ...this.#options,
       address: server,
       onDown: () => undefined,

@@ -138,8 +138,9 @@ export class ManagedShard {
       this.#clients.get(proxy) ??
       new RedisControlClient({ address: proxy, tls: this.#options.tls, credentials, ...timeouts });
     this.#clients.set(proxy, client);
-    const reply = await client.callRaw(args);
-    return reply.ok ? reply.value : null;
+    const reply = await client.call(args);
+    if (reply.ok) return reply.value;
+    return reply.code === 'ERROR_REPLY' ? { type: 'error', value: reply.message } : null;
   }
 
   async #coordinate(proxy: string): Promise<void> {

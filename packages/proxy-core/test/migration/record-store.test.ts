@@ -42,7 +42,7 @@ test('does not apply an abandoned update late on a cache that has evicted its re
     relay.delay(3 * ACCESS.commandTimeoutMs, ['up']);
     return buildRecord('taken');
   });
-  expect(late).toMatchObject({ ok: false, code: 'UNREACHABLE' });
+  expect(late).toMatchObject({ ok: false, code: 'COMMAND_TIMEOUT' });
   relay.delay(0);
   expect(await store.change(() => buildRecord('staged'))).toMatchObject({ ok: true });
   await server.command('CONFIG', 'SET', 'maxmemory', '1');
@@ -86,5 +86,5 @@ test('does not mistake an error reply for a missing record or memory limit', asy
   await server.command('ACL', 'SETUSER', 'default', '-info');
 
   expect(await store.mayExist()).toBeNull();
-  expect(await store.memory()).toMatchObject({ ok: false, code: 'REFUSED' });
+  expect(await store.memory()).toMatchObject({ ok: false, code: 'ERROR_REPLY' });
 });

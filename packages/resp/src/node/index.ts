@@ -4,6 +4,7 @@ export { RedisControlClient } from './redis-control-client.ts';
 export type {
   ControlCredentials,
   ControlFailure,
+  ControlReply,
   ControlResult,
   RedisControlClientOptions,
   RedisCredentials,

@@ -65,10 +65,13 @@ test('matches replies to commands in order, across chunks', async () => {
   expect(await role).toMatchObject({ value: { items: [{ type: 'bulk' }, { value: 1 }] } });
 });
 
-test('call fails on an error reply, and callRaw returns it', async () => {
-  const { client, getState } = await setUp(['-ERR no\r\n', '-ERR no\r\n']);
-  expect(await client.call(['A'])).toEqual({ ok: false, code: 'ERROR_REPLY', message: 'ERR no' });
-  expect(await client.callRaw(['A'])).toMatchObject({ ok: true, value: { type: 'error' } });
+test('an error reply is a failure, also within the reply to EXEC', async () => {
+  const replies = ['-ERR no\r\n', '-ERR no\r\n', '*2\r\n+OK\r\n-ERR no\r\n'];
+  const { client, getState } = await setUp(replies);
+  const failure = { ok: false, code: 'ERROR_REPLY', message: 'ERR no' };
+  expect(await client.call(['A'])).toEqual(failure);
+  expect(await client.request(['A'])).toEqual(failure);
+  expect(await client.request(['EXEC'])).toEqual(failure);
   expect(getState()).toEqual([true, 0]);
 });
 
@@ -111,8 +114,8 @@ test('tolerates a rejected login, and logs in again after NOAUTH', async () => {
   const logins = () => [{ username: null, password: passwords.shift()! }];
   const replies = ['-WRONGPASS no\r\n', '-NOAUTH no\r\n', '+OK\r\n', '+PONG\r\n'];
   const { client, received } = await setUp(replies, { logins });
-  expect(getCode(await client.callRaw(['PING']))).toBe('AUTH_REFUSED');
-  expect(getCode(await client.callRaw(['PING']))).toBe('ok');
+  expect(getCode(await client.call(['PING']))).toBe('AUTH_REFUSED');
+  expect(getCode(await client.call(['PING']))).toBe('ok');
   expect(received[2]).toContain('new');
 });
 

@@ -22,11 +22,14 @@ export type ControlFailure =
   | 'CONNECTION_LOST'
   /** The reply is malformed, too large or unsolicited. */
   | 'BAD_REPLY'
-  /** The server replied with an error; `message` is its text. Only `call` reports this. */
+  /** The reply is an error, or an array with one among its elements, as from EXEC. `message` is its text. */
   | 'ERROR_REPLY';
 
+/** A successful reply. An error reply is always a failure, so that it cannot be taken for success or an empty result. */
+export type ControlReply = Exclude<RespValue, { readonly type: 'error' }>;
+
 /** The result of a command. The client's promises never reject. */
-export type ControlResult<T = RespValue> =
+export type ControlResult<T = ControlReply> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly code: ControlFailure; readonly message: string };
 
@@ -133,19 +136,11 @@ export class RedisControlClient {
 
   /** Connects if necessary and sends a command. An error reply fails with `ERROR_REPLY`. */
   async call(args: readonly (string | Uint8Array)[]): Promise<ControlResult> {
-    const result = await this.callRaw(args);
-    return result.ok && result.value.type === 'error'
-      ? fail('ERROR_REPLY', result.value.value)
-      : result;
-  }
-
-  /** Like `call`, but returns an error reply as a value, for callers that relay it or only check liveness. */
-  async callRaw(args: readonly (string | Uint8Array)[]): Promise<ControlResult> {
     const opened = await this.connect();
     return opened.ok ? this.request(args) : opened;
   }
 
-  /** Like `callRaw`, but never connects, for sequences of commands that must reach the same server process. */
+  /** Like `call`, but never connects, for sequences of commands that must reach the same server process. */
   request(args: readonly (string | Uint8Array)[]): Promise<ControlResult> {
     const { clock = SYSTEM_TIMERS, commandTimeoutMs, slow, pendingMax = 64 } = this.#options;
     return new Promise((resolve) => {
@@ -188,9 +183,10 @@ export class RedisControlClient {
         this.request(username === null ? ['AUTH', password] : ['AUTH', username, password]),
     );
     for (const reply of await Promise.all(requests)) {
-      if (!reply.ok) return reply;
-      if (reply.value.type !== 'error' || logins || isAuthOptional) continue;
-      const message = omitEchoedArguments(reply.value.value);
+      if (reply.ok) continue;
+      if (reply.code !== 'ERROR_REPLY') return reply;
+      if (logins || isAuthOptional) continue;
+      const message = omitEchoedArguments(reply.message);
       this.#close('AUTH_REFUSED', message);
       return fail('AUTH_REFUSED', message);
     }
@@ -239,7 +235,7 @@ export class RedisControlClient {
           if (this.#deliverMessage(value)) continue;
           const settle = this.#pending.shift();
           if (settle === undefined) return this.#drop('BAD_REPLY', 'unsolicited reply');
-          settle({ ok: true, value });
+          settle(toResult(value));
         }
       } catch (error) {
         if (!(error instanceof RespProtocolError)) throw error;
@@ -275,6 +271,12 @@ export class RedisControlClient {
     this.#isConnected = false;
     for (const settle of this.#pending.splice(0)) settle(fail(code, message));
   }
+}
+
+function toResult(value: RespValue): ControlResult {
+  if (value.type === 'error') return fail('ERROR_REPLY', value.value);
+  const error = value.type === 'array' ? value.items.find((item) => item.type === 'error') : null;
+  return error ? fail('ERROR_REPLY', error.value) : { ok: true, value };
 }
 
 function classifyConnectError(code: string | undefined): ControlFailure {

@@ -187,13 +187,11 @@ async function call(
 ): Promise<string> {
   const timeouts = { connectTimeoutMs: TIMEOUT_MS, commandTimeoutMs: TIMEOUT_MS };
   const client = new RedisControlClient({ address, tls: { ca }, credentials, ...timeouts });
-  const reply = await client.callRaw(command.split(' '));
+  const reply = await client.call(command.split(' '));
   client.destroy();
-  if (!reply.ok) throw new Error(`${address}: ${command}: ${reply.message}`);
-  const { value } = reply;
-  return value.type === 'error' || value.type === 'integer'
-    ? String(value.value)
-    : (getReplyText(value) ?? '');
+  if (reply.ok) return getReplyText(reply.value) ?? '';
+  if (reply.code === 'ERROR_REPLY') return reply.message;
+  throw new Error(`${address}: ${command}: ${reply.message}`);
 }
 
 function request(address: string, ca: string, token: string): Promise<number | undefined> {

@@ -1,6 +1,7 @@
 // The replies to UMCTL LEASE and UMCTL YIELD, which the two proxies of a shard send to each other.
 
 import { getReplyText, type RespValue } from '@undermoon/resp';
+import type { Outcome } from '@undermoon/runtime';
 import type { Position } from './position.ts';
 import type { LeaseGrant } from './shard-state.ts';
 import type { YieldReply } from './takeover.ts';
@@ -14,10 +15,14 @@ export function parseLeaseReply(reply: RespValue): LeaseGrant | null {
 }
 
 /** Parses an array of replication ID and offset, or an empty array if the master has nothing to replicate. */
-export function parseYieldReply(reply: RespValue): YieldReply {
-  if (reply.type === 'array') return { kind: 'yielded', position: parsePosition(reply.items) };
-  const isBusy = reply.type === 'error' && /^(?:OLD_EPOCH|TRYAGAIN)/.test(reply.value);
-  return { kind: isBusy ? 'busy' : 'unavailable' };
+export function parseYieldReply(reply: Outcome<RespValue, string>): YieldReply {
+  if (reply.ok) {
+    const { value } = reply;
+    if (value.type === 'array') return { kind: 'yielded', position: parsePosition(value.items) };
+  } else if (reply.code === 'ERROR_REPLY') {
+    if (/^(?:OLD_EPOCH|TRYAGAIN)/.test(reply.message)) return { kind: 'busy' };
+  } else if (reply.code !== 'CONNECT_REFUSED') return { kind: 'timeout' };
+  return { kind: 'unavailable' };
 }
 
 function parsePosition([history, offset]: readonly RespValue[]): Position | null {

@@ -1,14 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { RespValue } from '@undermoon/resp';
-import type { RedisControlClient } from '@undermoon/resp/node';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
 import type { Connector, ControlClientOptions } from '../../sockets/connector.ts';
-
-/**
- * The result of a call to another proxy. `gone` means that the connection was refused, and `silent` any other
- * failure.
- */
-export type CallResult = RespValue | 'gone' | 'silent';
 
 /** Sends commands to other proxies, keeping one connection per proxy until `retain` drops it. */
 export class ProxyCalls {
@@ -24,13 +17,11 @@ export class ProxyCalls {
   }
 
   /** Never rejects. */
-  async call(proxy: NodeAddress, args: readonly string[]): Promise<CallResult> {
+  call(proxy: NodeAddress, args: readonly string[]): Promise<ControlResult> {
     const client =
       this.#clients.get(proxy) ?? this.#peers.createClient({ ...this.#options, address: proxy });
     this.#clients.set(proxy, client);
-    const reply = await client.callRaw(args);
-    if (reply.ok) return reply.value;
-    return reply.code === 'CONNECT_REFUSED' ? 'gone' : 'silent';
+    return client.call(args);
   }
 
   /** Closes the connections to all proxies except these. */

@@ -46,9 +46,7 @@ export class ServerProbe {
     }
     // Servers before Redis 7 accept only one section per command.
     const replies = await Promise.all(SECTIONS.map((name) => client.request(['INFO', name])));
-    const texts = replies.map((reply) =>
-      reply.ok && reply.value.type !== 'error' ? getReplyText(reply.value) : null,
-    );
+    const texts = replies.map((reply) => (reply.ok ? getReplyText(reply.value) : null));
     if (texts.includes(null) || !client.isConnected) return null;
     const reading = parseReading(texts.join('\n'), this.#connectionId);
     this.#runId = reading?.runId ?? this.#runId;

@@ -159,17 +159,14 @@ export class ShardRunner {
         calls.retain([peer.proxyAddress]);
         const args = ['UMCTL', 'LEASE', this.#state.node, `${leaseMs}`];
         const reply = await calls.call(peer.proxyAddress, args);
-        const grant = typeof reply === 'string' ? null : parseLeaseReply(reply);
+        const grant = reply.ok ? parseLeaseReply(reply.value) : null;
         return { kind: 'lease-replied', id, grant };
       }
       case 'yield': {
         const { proxyAddress, nodeAddress } = effect.source;
         const args = ['UMCTL', 'YIELD', `${this.#options.getEpoch()}`, nodeAddress];
         const reply = await this.#yields.call(proxyAddress, args);
-        if (typeof reply !== 'string')
-          return { kind: 'yield-replied', id, reply: parseYieldReply(reply) };
-        const kind = reply === 'gone' ? 'unavailable' : 'timeout';
-        return { kind: 'yield-replied', id, reply: { kind } };
+        return { kind: 'yield-replied', id, reply: parseYieldReply(reply) };
       }
       default:
         return unreachable(effect);

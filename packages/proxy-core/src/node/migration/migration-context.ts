@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SharedSource } from '@undermoon/migration';
-import type { RespValue } from '@undermoon/resp';
+import type { ControlResult } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
 import type { TaskEnd } from './task-end.ts';
@@ -41,8 +41,8 @@ export interface MigrationContext extends ServerAccess {
     end: TaskEnd,
     verb: 'claim' | 'prepare' | 'take',
     arg: string,
-    reply: RespValue | null,
-  ): Promise<RespValue | null>;
+    reply: ControlResult,
+  ): Promise<ControlResult | null>;
   /**
    * Returns the run ID of the server process whose data is trusted, `null` if none is, or `undefined` if any is.
    * See `ServerRuns`.

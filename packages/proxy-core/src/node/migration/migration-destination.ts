@@ -245,7 +245,7 @@ export class MigrationDestination {
     if (own === null || other === null) return 'unknown';
     if (own === other) return 'same';
     const message = `${master} runs ${own}, but its replica ${replica} runs ${other} and could lose the migrated keys. Install the same version on both`;
-    this.#reportBlocker({ code: 'REFUSED', message });
+    this.#reportBlocker({ code: 'ERROR_REPLY', message });
     return 'different';
   }
 
@@ -303,7 +303,7 @@ export class MigrationDestination {
       const written = await this.#store.writeWitness(this.#witness);
       this.#hasWrittenWitness ||= written.ok;
       if (written.ok) this.#blocker = null;
-      if (written.ok || written.code !== 'REFUSED') return written.ok;
+      if (written.ok || written.code !== 'ERROR_REPLY') return written.ok;
       this.#reportBlocker(written);
       await pause(this.#context, RETRY_MS);
     }
@@ -313,7 +313,7 @@ export class MigrationDestination {
   #reportBlocker({ code, message }: { readonly code: string; readonly message: string }): void {
     const reason = message.replace(SCRIPT_LOCATION, '');
     // A server that does not reply is reported as a problem of its own.
-    this.#blocker = code === 'REFUSED' ? reason : null;
+    this.#blocker = code === 'ERROR_REPLY' ? reason : null;
     this.#context.reportStall(this.end, reason);
   }
 

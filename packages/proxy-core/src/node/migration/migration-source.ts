@@ -5,8 +5,7 @@ import {
   type SlotTransfer,
   startSlotTransfer,
 } from '@undermoon/migration';
-import type { RespValue } from '@undermoon/resp';
-import type { RedisControlClient } from '@undermoon/resp/node';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { type CancelTimer, type Outcome, err } from '@undermoon/runtime';
 import type { MovedSlots } from './task-routes.ts';
 import type { TaskEnd } from './task-end.ts';
@@ -277,11 +276,12 @@ export class MigrationSource {
     const taskArgs = encodeMigrationTask(this.end.task).split(' ');
     const arg = verb === 'take' ? this.#ticket : `${this.#prefix}-${this.#state.attempt}`;
     const command = ['UMCTL', SUBCOMMANDS[verb], MIGRATION_VERSION, ...taskArgs, arg];
-    const result = await this.#peer.callRaw(command);
-    const reply = await this.#context.relay(this.end, verb, arg, result.ok ? result.value : null);
-    if (reply !== null) return parsePeerReply(reply);
+    const result = await this.#peer.call(command);
+    const reply = await this.#context.relay(this.end, verb, arg, result);
+    if (reply === null) return NO_REPLY;
+    if (reply.ok || reply.code === 'ERROR_REPLY') return parsePeerReply(reply);
     // `#limitWait` reports the other requests if they get no reply.
-    if (result.ok || verb !== 'prepare' || this.#isStopped) return NO_REPLY;
+    if (verb !== 'prepare' || this.#isStopped) return NO_REPLY;
     const problem = `the destination proxy ${this.end.meta.dstProxyAddress} is unreachable`;
     return { ...NO_REPLY, problem };
   }
@@ -420,13 +420,13 @@ const NOTHING = { ticket: '', problem: '' } as const;
 const NO_REPLY: PeerReply = { ...NOTHING, status: 'no-reply' };
 const PENDING: PeerReply = { ...NOTHING, status: 'pending' };
 
-function parsePeerReply(reply: RespValue): PeerReply {
-  if (reply.type === 'error') {
-    const isPending = reply.value.startsWith('NOT_READY_FOR_SWITCHING');
-    const problem = `destination proxy: ${reply.value}`;
+function parsePeerReply(reply: ControlResult): PeerReply {
+  if (!reply.ok) {
+    const isPending = reply.message.startsWith('NOT_READY_FOR_SWITCHING');
+    const problem = `destination proxy: ${reply.message}`;
     return isPending ? PENDING : { status: 'unsupported', ticket: '', problem };
   }
-  const [status, ...args] = reply.type === 'simple' ? reply.value.split(' ') : [];
+  const [status, ...args] = reply.value.type === 'simple' ? reply.value.value.split(' ') : [];
   const [ticket = ''] = args;
   if (status === 'READY' && ticket !== '') return { status: 'ready', ticket, problem: '' };
   if (status === 'PENDING') return { ...PENDING, problem: args.join(' ') };

@@ -1,10 +1,10 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
+import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';
 import { buildMarkerCommand, INTERNAL_DATABASE as DATABASE } from '../../protocol/commit-marker.ts';
 import { type MigrationRecord, parseRecord, formatRecord } from './task-record.ts';
 import { type ObservedRole, parseRoleReply } from '../replication/replication.ts';
-import { CheckedClient, type CheckedFailure } from './checked-client.ts';
 import { readServerRun } from '../replication/server-queries.ts';
 import type { Connectors } from '../../sockets/connector.ts';
 
@@ -53,13 +53,15 @@ export interface ServerAccess extends Connectors {
 }
 
 export type RecordErrorCode =
-  | CheckedFailure
+  | ControlFailure
+  /** The server cannot be used yet. */
+  | 'UNREACHABLE'
   /** The record was modified concurrently. */
   | 'CHANGED';
 
 /** Reads and writes the migration record of one Redis server. See `MigrationRecord`. */
 export class RecordStore {
-  readonly #client: CheckedClient;
+  readonly #client: RedisControlClient;
   readonly #getRunId: () => string | null | undefined;
   readonly #getMarker: () => readonly string[];
   /** The run ID of the connected server, or empty if no connection is ready. */
@@ -93,7 +95,7 @@ export class RecordStore {
       this.#cached = null;
       this.#flushCounts.clear();
     };
-    this.#client = new CheckedClient(access.servers, { ...access, address, onDown });
+    this.#client = access.servers.createClient({ ...access, address, onDown });
   }
 
   /** Checks whether the server may have a record; most have none. Resolves to `null` if the check fails. */
@@ -207,7 +209,7 @@ export class RecordStore {
     Outcome<{ readonly record: MigrationRecord; readonly isWritten: boolean }, RecordErrorCode>
   > {
     const record = parseRecord(text);
-    if (record === null) return err('REFUSED', `${KEY} is not a valid migration record`);
+    if (record === null) return err('ERROR_REPLY', `${KEY} is not a valid migration record`);
     const run = this.#getRunId();
     if (run !== undefined && run !== this.#run) {
       return err('UNREACHABLE', 'the server has not yet been checked for data loss');

@@ -1,7 +1,6 @@
 import { formatRelease, parseServerUsage, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { parseInfoFields } from '../replication/server-usage.ts';
-import { CheckedClient } from './checked-client.ts';
 import type { ServerAccess } from './record-store.ts';
 
 /** Fetches a server's release, such as `redis 7.0`. Resolves to `null` if the server does not report it in time. */
@@ -9,7 +8,7 @@ export async function fetchRelease(
   access: ServerAccess,
   address: NodeAddress,
 ): Promise<string | null> {
-  const client = new CheckedClient(access.servers, { ...access, address });
+  const client = access.servers.createClient({ ...access, address });
   const reply = await client.call(['INFO', 'server']);
   client.destroy();
   const info = reply.ok ? getReplyText(reply.value) : null;

@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
 import {
-  findBackendInfo,
   getAddressPort,
   type NodeAddress,
   type ReplEntry,
@@ -19,7 +18,7 @@ import { findObservedReplica } from '../../stats/proxy-role.ts';
 import type { ServerContents } from './history.ts';
 import type { NodeAssignment, ObservedRole } from './replication.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
-import { queryServer, type ServerRun } from './server-queries.ts';
+import { isRejected, readConfig, type ServerRun } from './server-queries.ts';
 
 /** A server that started at least this long before the proxy was not restarted together with it. */
 const OLDER_MS_MIN = 60_000;
@@ -146,9 +145,8 @@ export class MasterGuard {
    */
   async isCounted(client: RedisControlClient, run: ServerRun | null): Promise<boolean | null> {
     if (run === null || this.#isUnsupported) return true;
-    const userReply = await queryServer(client, ['ACL', 'GETUSER', getUserName(run.id)]);
-    if (!userReply.ok) return null;
-    if (userReply.value.type === 'error') return true;
+    const userReply = await client.request(['ACL', 'GETUSER', getUserName(run.id)]);
+    if (!userReply.ok) return isRejected(userReply) ? true : null;
     const mark = parseUserState(userReply.value);
     return mark === null ? null : mark === 'on';
   }
@@ -165,10 +163,10 @@ export class MasterGuard {
     const name = getUserName(run.id);
     if (this.#user?.username === name) return;
     this.#user = null;
-    const reply = await queryServer(client, ['ACL', 'GETUSER', name]);
-    if (!reply.ok) return;
-    if (reply.value.type === 'error') this.#disableGuard(desired, reply.value.value);
-    else if (parseUserState(reply.value) === 'on') await this.#updatePassword(client, name, false);
+    const reply = await client.request(['ACL', 'GETUSER', name]);
+    if (isRejected(reply)) this.#disableGuard(desired, reply.message);
+    else if (reply.ok && parseUserState(reply.value) === 'on')
+      await this.#updatePassword(client, name, false);
   }
 
   /** Checks a new process for data loss, and issues credentials for the replica. */
@@ -193,10 +191,10 @@ export class MasterGuard {
     if (!this.#isMarked || !isAttached(desired, peer.nodeAddress, observed)) {
       const password = this.#user === null ? [] : [`>${this.#user.password}`];
       const rules = ['on', ...REPLICA_PERMISSIONS, ...password];
-      const marked = await queryServer(client, ['ACL', 'SETUSER', name, ...rules]);
+      const marked = await client.request(['ACL', 'SETUSER', name, ...rules]);
+      if (isRejected(marked)) this.#disableGuard(desired, marked.message);
       if (!marked.ok) return;
-      this.#isMarked = marked.value.type !== 'error';
-      if (marked.value.type === 'error') this.#disableGuard(desired, marked.value.value);
+      this.#isMarked = true;
     }
     const isConnected = !this.#isAwaited && isAttached(desired, peer.nodeAddress, observed);
     await this.#updatePassword(client, name, isConnected);
@@ -209,12 +207,9 @@ export class MasterGuard {
   ): Promise<void> {
     const { client, run, observed } = master;
     this.#user = null;
-    const userReply = await queryServer(client, ['ACL', 'GETUSER', name]);
+    const userReply = await client.request(['ACL', 'GETUSER', name]);
+    if (isRejected(userReply)) this.#disableGuard(desired, userReply.message);
     if (!userReply.ok) return;
-    if (userReply.value.type === 'error') {
-      this.#disableGuard(desired, userReply.value.value);
-      return;
-    }
     this.#isUnsupported = false;
     const mark = parseUserState(userReply.value);
     if (mark === 'on') {
@@ -233,7 +228,7 @@ export class MasterGuard {
       return;
     }
     // The disabled user tells a later proxy that this process was rejected, regardless of its uptime by then.
-    if (mark === null) await queryServer(client, ['ACL', 'SETUSER', name, 'off']);
+    if (mark === null) await client.request(['ACL', 'SETUSER', name, 'off']);
     if (verdict !== this.#verdict) {
       const fields = { node, role: observed.kind, partner: desired.peers[0]?.proxyAddress };
       logger.warn(fields, verdict === 'lost' ? DATA_LOSS_MESSAGE : POSSIBLE_DATA_LOSS_MESSAGE);
@@ -256,9 +251,8 @@ export class MasterGuard {
     const { since } = this.#judged;
     const [peer] = desired.peers;
     if (run.id === this.#forcedRunId || peer === undefined) return 'serve';
-    if (contents.isLoading) return null;
-    const fsync = await queryServer(client, ['CONFIG', 'GET', 'appendfsync']);
-    if (!fsync.ok) return null;
+    if (contents.keyCount === null) return null;
+    const fsync = await readConfig(client, 'appendfsync');
     const { sync = UNTRACKED, durability } = desired;
     const ranBeforeMs = run.uptimeMs - (clock.monotonicMs() - this.#startedAt);
     const own = decideLocally({
@@ -269,11 +263,11 @@ export class MasterGuard {
       isFollowed: isExpectedReplicaAttached(desired, peer.nodeAddress, observed),
       isOld: ranBeforeMs >= OLDER_MS_MIN,
       durability,
-      aof: contents.hasAof ? parseFsyncPolicy(fsync.value) : 'none',
+      aof: contents.hasAof ? (fsync === 'always' ? 'synced' : 'buffered') : 'none',
       keyCount: contents.keyCount,
     });
     if (own !== null) return own;
-    const info = findBackendInfo((await partner?.fetchStatuses()) ?? null, peer.nodeAddress);
+    const info = (await partner?.fetchStatus(peer.nodeAddress)) ?? null;
     const replicaState = classifyReplica(info, {
       master: desired.nodeAddress,
       syncedRunId: sync.replicaRunId,
@@ -293,32 +287,19 @@ export class MasterGuard {
   ): Promise<void> {
     if (!isConnected && this.#user !== null) this.#isAwaited = false;
     if (isConnected && !this.#isClosed) {
-      const closed = await queryServer(client, ['ACL', 'SETUSER', name, 'resetpass']);
+      const closed = await client.request(['ACL', 'SETUSER', name, 'resetpass']);
       this.#isClosed = closed.ok;
       if (closed.ok) this.#user = null;
     } else if (!isConnected && this.#user === null) {
       // There is only one replica, so a full sync need not wait for others. If CONFIG SET is denied, the default
       // delay of five seconds applies.
-      await queryServer(client, ['CONFIG', 'SET', 'repl-diskless-sync-delay', '0']);
+      await client.request(['CONFIG', 'SET', 'repl-diskless-sync-delay', '0']);
       const password = randomBytes(24).toString('hex');
-      const opened = await queryServer(client, [
-        'ACL',
-        'SETUSER',
-        name,
-        'resetpass',
-        `>${password}`,
-      ]);
-      if (!opened.ok || opened.value.type === 'error') return;
+      const opened = await client.request(['ACL', 'SETUSER', name, 'resetpass', `>${password}`]);
+      if (!opened.ok) return;
       // Any connection that is left used a revoked password, so it cannot come back.
-      const dropped = await queryServer(client, [
-        'CLIENT',
-        'KILL',
-        'TYPE',
-        'replica',
-        'USER',
-        name,
-      ]);
-      if (!dropped.ok) return;
+      const dropped = await client.request(['CLIENT', 'KILL', 'TYPE', 'replica', 'USER', name]);
+      if (!dropped.ok && !isRejected(dropped)) return;
       this.#isClosed = false;
       this.#isAwaited = false;
       this.#user = { username: name, password };
@@ -367,9 +348,4 @@ function parseUserState(reply: RespValue): 'on' | 'off' | null {
   const [, flags] = reply.type === 'array' ? reply.items : [];
   if (flags?.type !== 'array') return null;
   return flags.items.some((flag) => getReplyText(flag) === 'on') ? 'on' : 'off';
-}
-
-function parseFsyncPolicy(reply: RespValue): 'synced' | 'buffered' {
-  const [, value] = reply.type === 'array' ? reply.items.map(getReplyText) : [];
-  return value === 'always' ? 'synced' : 'buffered';
 }

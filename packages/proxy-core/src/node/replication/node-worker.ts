@@ -1,6 +1,5 @@
 import {
   type BackendStatus,
-  findBackendInfo,
   type ReplEntry,
   type ServerHealth,
   type ServerState,
@@ -208,9 +207,8 @@ export class NodeWorker {
     const isGone = (): boolean => this.#connection === 'refused';
     if (this.guard.isLost || isGone()) return null;
     const reply = await this.#client.request(['INFO', 'replication']);
-    if (!reply.ok) return isGone() ? null : 'busy';
     // A server that is running a script still has its data.
-    if (reply.value.type === 'error') return 'busy';
+    if (!reply.ok) return isGone() ? null : 'busy';
     const reading = parseReading(getReplyText(reply.value) ?? '', '');
     if (reading?.following !== null) return null;
     const isCounted = await this.guard.isCounted();
@@ -330,12 +328,12 @@ export class NodeWorker {
     const from = this.#observed;
     const reply = await this.#act(action);
     const { nodeAddress: node } = this.#desired;
-    if (reply.ok && reply.value.type !== 'error') {
+    if (reply.ok) {
       this.#options.logger.info({ node, from, action }, 'changed the role of a Redis server');
       this.#lastWarning = '';
       await this.#observe();
     } else {
-      this.#warnOnce(reply.ok && reply.value.type === 'error' ? reply.value.value : 'no reply');
+      this.#warnOnce(reply.message);
     }
   }
 
@@ -376,8 +374,7 @@ export class NodeWorker {
     if (this.#desired.leaseMs === null || this.#observed.kind === 'replica' || master === null) {
       return true;
     }
-    const reply = (await this.#partner?.fetchStatuses()) ?? null;
-    const successor = findBackendInfo(reply, master.nodeAddress);
+    const successor = await this.#partner?.fetchStatus(master.nodeAddress);
     // A proxy of undermoon 0.6.2 reports no status.
     return successor?.role === 'master' && (successor.status?.state ?? 'ok') === 'ok';
   }
@@ -411,7 +408,7 @@ export class NodeWorker {
     if (contents.keyCount !== null) this.#needsMarker = contents.hasAof && contents.supportsMarker;
     const observed: ObservedRole = reply.ok
       ? parseRoleReply(reply.value)
-      : { kind: 'unreachable', reason: reply.message };
+      : { kind: reply.code === 'ERROR_REPLY' ? 'unknown' : 'unreachable', reason: reply.message };
     this.#updateAwaited(observed);
     if (observed.kind !== 'unreachable') {
       const sample = this.shard?.state.server ?? null;
@@ -431,8 +428,7 @@ export class NodeWorker {
 
   async #act(action: Exclude<ReplicationAction, { kind: 'none' }>): Promise<ControlResult> {
     const reply = await this.#client.request(buildRoleCommand(action, this.#command));
-    const isUnknown =
-      reply.ok && reply.value.type === 'error' && /^ERR unknown command/i.test(reply.value.value);
+    const isUnknown = !reply.ok && /^ERR unknown command/i.test(reply.message);
     if (!isUnknown || this.#command === 'SLAVEOF') return reply;
     this.#command = 'SLAVEOF';
     return this.#client.request(buildRoleCommand(action, this.#command));

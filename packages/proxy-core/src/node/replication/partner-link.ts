@@ -1,5 +1,5 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { type RespValue, getReplyText } from '@undermoon/resp';
+import { type BackendInfo, findBackendInfo, type NodeAddress } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient, RedisControlClientOptions } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
 import type { Connector } from '../../sockets/connector.ts';
@@ -38,20 +38,21 @@ export class PartnerLink {
     this.#client = peers.createClient({ address: proxy, clock, ...timeouts });
   }
 
-  /** Sends UMCTL INFOREPL. Resolves to `null` if there is no reply. */
-  fetchStatuses(): Promise<RespValue | null> {
-    return this.#request(['UMCTL', 'INFOREPL']);
+  /** Reads a server's entry in UMCTL INFOREPL. Resolves to `null` if there is none, or if the command fails. */
+  async fetchStatus(node: NodeAddress): Promise<BackendInfo | null> {
+    const reply = await this.#client.call(['UMCTL', 'INFOREPL']);
+    return reply.ok ? findBackendInfo(reply.value, node) : null;
   }
 
   /** Requests this replica's credentials for its master with UMCTL REPLUSER. */
   async fetchUser(master: NodeAddress, replica: NodeAddress): Promise<UserReply> {
-    const reply = await this.#request(['UMCTL', 'REPLUSER', master, replica]);
-    if (reply === null) return { kind: 'later' };
-    if (reply.type === 'error') {
+    const reply = await this.#client.call(['UMCTL', 'REPLUSER', master, replica]);
+    if (!reply.ok) {
       // Only a proxy of undermoon 0.6.2 does not know the command.
-      return { kind: reply.value.startsWith('Invalid sub command') ? 'none' : 'later' };
+      return { kind: reply.message.startsWith('Invalid sub command') ? 'none' : 'later' };
     }
-    const [username, password] = reply.type === 'array' ? reply.items.map(getReplyText) : [];
+    const [username, password] =
+      reply.value.type === 'array' ? reply.value.items.map(getReplyText) : [];
     if (typeof username === 'string' && typeof password === 'string') {
       return { kind: 'user', username, password };
     }
@@ -60,10 +61,5 @@ export class PartnerLink {
 
   stop(): void {
     this.#client.destroy();
-  }
-
-  async #request(args: readonly string[]): Promise<RespValue | null> {
-    const reply = await this.#client.callRaw(args);
-    return reply.ok ? reply.value : null;
   }
 }

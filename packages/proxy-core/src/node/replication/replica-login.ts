@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
+import { isRejected, readConfig } from './server-queries.ts';
 import type { Connector } from '../../sockets/connector.ts';
 
 const OWN_PREFIX = 'undermoon-';
@@ -90,7 +90,7 @@ export class ReplicaLogin {
       client.request(['CONFIG', 'SET', 'replica-announce-ip', getAddressHost(replica)]),
       client.request(['CONFIG', 'SET', 'replica-announce-port', `${getAddressPort(replica)}`]),
     ]);
-    this.#isAnnounced = replies.every(({ ok }) => ok);
+    this.#isAnnounced = replies.every((reply) => reply.ok || isRejected(reply));
   }
 
   #lockOut(client: RedisControlClient): Promise<void> {
@@ -113,11 +113,8 @@ export class ReplicaLogin {
       ['masteruser', username],
     ] as const) {
       const reply = await client.request(['CONFIG', 'SET', name, value]);
+      if (isRejected(reply)) this.#warnOnce(client, reply.message);
       if (!reply.ok) return;
-      if (reply.value.type === 'error') {
-        this.#warnOnce(client, reply.value.value);
-        return;
-      }
     }
     this.#applied = applied;
   }
@@ -147,14 +144,7 @@ export class ReplicaLogin {
 
 /** Reads the server's current credentials for its master, or `null` if that fails. */
 async function readCredentials(client: RedisControlClient): Promise<ReplicationUser | null> {
-  const values: string[] = [];
-  for (const name of ['masteruser', 'masterauth']) {
-    const reply = await client.request(['CONFIG', 'GET', name]);
-    const item = reply.ok && reply.value.type === 'array' ? reply.value.items[1] : undefined;
-    const value = item === undefined ? null : getReplyText(item);
-    if (value === null) return null;
-    values.push(value);
-  }
-  const [username = '', password = ''] = values;
-  return { username, password };
+  const username = await readConfig(client, 'masteruser');
+  const password = await readConfig(client, 'masterauth');
+  return username === null || password === null ? null : { username, password };
 }

@@ -88,10 +88,6 @@ test.each([
     array(bulk('slave'), bulk('h'), integer(7001), bulk('newstate'), integer(-1)),
     { kind: 'replica', masterHost: 'h', masterPort: 7001, link: 'none', offset: -1 },
   ],
-  [
-    { type: 'error', value: 'NOAUTH no' },
-    { kind: 'unknown', reason: 'NOAUTH no' },
-  ],
   [array(bulk('sentinel'), array()), { kind: 'unknown' }],
   [array(), { kind: 'unknown' }],
   [integer(1), { kind: 'unknown' }],

@@ -44,7 +44,6 @@ export type ReplicationHealth =
 export const NOT_OBSERVED: ObservedRole = { kind: 'unknown', reason: 'not checked yet' };
 
 export function parseRoleReply(reply: RespValue): ObservedRole {
-  if (reply.type === 'error') return { kind: 'unknown', reason: reply.value };
   const items = reply.type === 'array' ? reply.items : [];
   const [kind, second, third, link, offset] = items;
   const kindText = textAt(kind);

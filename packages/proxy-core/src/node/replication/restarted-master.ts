@@ -104,7 +104,7 @@ export function classifyReplica(info: BackendInfo | null, pair: RestartedPair): 
   const { status } = info;
   if (status === null) return 'untold';
   if (status.downForMs > 0) return 'silent';
-  if (status.isLoading) return 'stale';
+  if (status.isLoading || status.keyCount === null) return 'stale';
   const noCopy = (status.sampledAgoMs ?? Infinity) < seenMs ? 'no-copy' : 'stale';
   const isSyncedRun = syncedRunId !== null && status.runId === syncedRunId;
   // An AOF has no replication history, so the commit markers decide, unless the master has lost its disk.

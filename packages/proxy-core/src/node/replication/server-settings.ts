@@ -1,8 +1,7 @@
 import type { RedisSettingProblem, RedisSettings } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
-import { queryServer } from './server-queries.ts';
+import { isRejected, readConfig } from './server-queries.ts';
 
 /** The result of sending a stored value to the connected server process. */
 interface Attempt {
@@ -83,7 +82,7 @@ export class ServerSettings {
       this.forget();
       if (this.#originals.size === 0) return;
       const reply = await this.#client.request(['CONFIG', 'SET', ...[...this.#originals].flat()]);
-      if (reply.ok && reply.value.type !== 'error') this.#originals.clear();
+      if (reply.ok) this.#originals.clear();
       else {
         const fields = { node: this.#client.address, names: [...this.#originals.keys()].join(' ') };
         this.#options.logger.warn(fields, 'cannot revert the Redis settings of the former cluster');
@@ -108,8 +107,8 @@ export class ServerSettings {
     return this.#enqueue(async () => {
       await this.#saveOriginals(names);
       const reply = await this.#client.request(['CONFIG', 'SET', ...args]);
-      if (!reply.ok) return undefined;
-      return reply.value.type === 'error' ? reply.value.value : null;
+      if (reply.ok) return null;
+      return reply.code === 'ERROR_REPLY' ? reply.message : undefined;
     });
   }
 
@@ -131,9 +130,9 @@ export class ServerSettings {
   async #send(settings: readonly Setting[]): Promise<boolean> {
     await this.#saveOriginals(settings.map(([name]) => name));
     // One atomic command, so that a new `maxmemory` never meets the old eviction policy.
-    const reply = await queryServer(this.#client, ['CONFIG', 'SET', ...settings.flat()]);
-    if (!reply.ok) return false;
-    const error = reply.value.type === 'error' ? reply.value.value : null;
+    const reply = await this.#client.request(['CONFIG', 'SET', ...settings.flat()]);
+    const error = isRejected(reply) ? reply.message : null;
+    if (!reply.ok && error === null) return false;
     if (error !== null && settings.length > 1) {
       // Isolate the rejected ones. The reverse order puts `maxmemory-policy` before `maxmemory`.
       for (const setting of settings.toReversed()) if (!(await this.#send([setting]))) return false;
@@ -162,12 +161,6 @@ export class ServerSettings {
   }
 
   #read(names: readonly string[]): Promise<(string | null)[]> {
-    return Promise.all(
-      names.map(async (name) => {
-        const reply = await this.#client.request(['CONFIG', 'GET', name]);
-        const value = reply.ok && reply.value.type === 'array' ? reply.value.items[1] : undefined;
-        return value === undefined ? null : getReplyText(value);
-      }),
-    );
+    return Promise.all(names.map((name) => readConfig(this.#client, name)));
   }
 }

@@ -2,6 +2,7 @@ import { parseServerUsage, type ServerUsage } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
+import { readConfig } from './server-queries.ts';
 
 const SAVE_INTERVAL_MS = 60_000;
 
@@ -45,12 +46,10 @@ export class UsageCache {
     if (isSaveDue) this.#saveAt = now;
     const [info, save] = await Promise.all([
       this.#client.request(['INFO']),
-      isSaveDue ? this.#client.request(['CONFIG', 'GET', 'save']) : null,
+      isSaveDue ? readConfig(this.#client, 'save') : null,
     ]);
-    const value =
-      save?.ok === true && save.value.type === 'array' ? save.value.items[1] : undefined;
-    if (value !== undefined) this.#save = getReplyText(value);
-    if (info.ok && info.value.type !== 'error') this.#info = getReplyText(info.value);
+    this.#save = save ?? this.#save;
+    if (info.ok) this.#info = getReplyText(info.value);
   }
 }
 

@@ -1,5 +1,5 @@
 import type { MigrationMeta, NodeAddress } from '@undermoon/cluster-meta';
-import { CheckedClient, type CheckedReply } from '../checked-client.ts';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { MigrationContext } from '../migration-context.ts';
 
 /** An undermoon 0.6 proxy migrates one key at a time per connection. */
@@ -25,10 +25,11 @@ export class KeyFetcher {
   /** The error of the last fetch, or `null` if it succeeded. */
   failure: string | null = null;
   readonly #context: MigrationContext;
-  readonly #connections: readonly CheckedClient[];
-  readonly #free: CheckedClient[];
-  readonly #source: CheckedClient;
-  readonly #destination: CheckedClient;
+  readonly #connections: readonly RedisControlClient[];
+  readonly #free: RedisControlClient[];
+  readonly #source: RedisControlClient;
+  readonly #destination: RedisControlClient;
+  readonly #destinationAddress: NodeAddress;
   readonly #inFlight = new Map<string, Promise<boolean>>();
   readonly #jobs = new Set<Job>();
   #pullCount = 0;
@@ -36,20 +37,19 @@ export class KeyFetcher {
   constructor(meta: MigrationMeta, context: MigrationContext) {
     this.#context = context;
     const options = { ...context, commandTimeoutMs: REPLY_TIMEOUT_MS };
-    const createClient = (address: NodeAddress): CheckedClient =>
-      new CheckedClient(context.servers, { ...options, address });
-    this.#connections = Array.from(
-      { length: CONNECTION_COUNT },
-      () =>
-        new CheckedClient(context.peers, {
-          ...options,
-          address: meta.srcProxyAddress,
-          logins: null,
-        }),
+    const createClient = (address: NodeAddress): RedisControlClient =>
+      context.servers.createClient({ ...options, address });
+    this.#connections = Array.from({ length: CONNECTION_COUNT }, () =>
+      context.peers.createClient({
+        ...options,
+        address: meta.srcProxyAddress,
+        logins: null,
+      }),
     );
     this.#free = [...this.#connections];
     this.#source = createClient(meta.srcNodeAddress);
     this.#destination = createClient(meta.dstNodeAddress);
+    this.#destinationAddress = meta.dstNodeAddress;
   }
 
   /** True while a key is being pulled from the source server. The source proxy must not start scanning in that time. */
@@ -76,7 +76,7 @@ export class KeyFetcher {
     for (const client of [...this.#connections, this.#source, this.#destination]) client.destroy();
   }
 
-  async #work(connection: CheckedClient): Promise<void> {
+  async #work(connection: RedisControlClient): Promise<void> {
     for (const job of this.#jobs) {
       this.#jobs.delete(job);
       const error = await this.#migrateKey(connection, job.key);
@@ -89,8 +89,8 @@ export class KeyFetcher {
   }
 
   /** Resolves to an error message, or `null` on success. */
-  async #migrateKey(connection: CheckedClient, key: Buffer): Promise<string | null> {
-    const { address } = this.#destination;
+  async #migrateKey(connection: RedisControlClient, key: Buffer): Promise<string | null> {
+    const address = this.#destinationAddress;
     if (this.#context.getRunId(address) === null) return `${address} may have lost its data`;
     // MIGRATION_TASK_NOT_FOUND is a failure too: a restarted source replies with it while it still has the key.
     if (!this.isDirect) return describeFailure(connection, await connection.call(['UMSYNC', key]));
@@ -120,7 +120,7 @@ export class KeyFetcher {
   }
 }
 
-function describeFailure(client: CheckedClient, reply: CheckedReply): string | null {
+function describeFailure(client: RedisControlClient, reply: ControlResult): string | null {
   if (reply.ok) return null;
-  return reply.code === 'REFUSED' ? reply.message : `${client.address}: ${reply.message}`;
+  return reply.code === 'ERROR_REPLY' ? reply.message : `${client.address}: ${reply.message}`;
 }

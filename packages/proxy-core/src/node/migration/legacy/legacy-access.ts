@@ -1,20 +1,20 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type RespValue, getReplyText } from '@undermoon/resp';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import { hasSlot, keySlot, type SlotRanges } from '@undermoon/slots';
 import { findUnaccountedSlots } from './legacy-protocol.ts';
 import type { TaskEnd } from '../task-end.ts';
 import type { MigrationRecord } from '../task-record.ts';
-import { CheckedClient } from '../checked-client.ts';
 import type { ServerAccess } from '../record-store.ts';
 
-/** Sends a UMCTL command to a proxy. Resolves to `null` if there is no reply. */
+/** Sends a UMCTL command to a proxy. Resolves to `null` if it fails. */
 export async function sendUmctl(
   access: ServerAccess,
   address: NodeAddress,
   args: readonly string[],
 ): Promise<RespValue | null> {
   const client = access.peers.createClient({ ...access, address });
-  const reply = await client.callRaw(['UMCTL', ...args]);
+  const reply = await client.call(['UMCTL', ...args]);
   client.destroy();
   return reply.ok ? reply.value : null;
 }
@@ -28,9 +28,9 @@ export async function listKeys(
   access: ServerAccess,
   address: NodeAddress,
   ranges: SlotRanges,
-  onKeys: (keys: readonly Buffer[], client: CheckedClient) => boolean | Promise<boolean>,
+  onKeys: (keys: readonly Buffer[], client: RedisControlClient) => boolean | Promise<boolean>,
 ): Promise<boolean> {
-  const client = new CheckedClient(access.servers, { ...access, address });
+  const client = access.servers.createClient({ ...access, address });
   const request = async (...args: string[]): Promise<readonly RespValue[]> => {
     const reply = await client.request(args);
     return reply.ok && reply.value.type === 'array' ? reply.value.items : [];

@@ -1,4 +1,5 @@
-import type { RespValue } from '@undermoon/resp';
+import type { ControlResult } from '@undermoon/resp/node';
+import { ok } from '@undermoon/runtime';
 import { intersectRanges } from '@undermoon/slots';
 import { LEGACY_VERSION, parseLegacyInfo, withLegacyEntry } from './legacy-protocol.ts';
 import type { TaskEnd } from '../task-end.ts';
@@ -66,26 +67,26 @@ export class LegacyDestination {
   async relay(
     verb: MigrationVerb,
     arg: string,
-    reply: RespValue | null,
-  ): Promise<RespValue | null> {
-    if (reply?.type === 'simple') {
+    reply: ControlResult,
+  ): Promise<ControlResult | null> {
+    if (reply.ok && reply.value.type === 'simple') {
       this.isLegacy = false;
-      this.hasStarted ||= /^(?:READY|TAKEN)/.test(reply.value);
+      this.hasStarted ||= /^(?:READY|TAKEN)/.test(reply.value.value);
       this.problem = null;
       this.#stopEmulation();
-      if (reply.value === 'TAKEN') this.#serveFrom(null);
+      if (reply.value.value === 'TAKEN') this.#serveFrom(null);
       return reply;
     }
-    const error = reply?.type === 'error' ? reply.value : '';
+    const error = reply.ok ? '' : reply.message;
     if (error !== OTHER_VERSION) {
       // The migration must not be reported as finished if that server has since lost the data.
       if (this.servedRun !== null) await this.#read();
       // TASK_NOT_FOUND comes from a 0.6 proxy with newer metadata, in which it may own the slots.
-      return error === 'TASK_NOT_FOUND' ? { type: 'simple', value: 'PENDING' } : reply;
+      return error === 'TASK_NOT_FOUND' ? ok({ type: 'simple', value: 'PENDING' }) : reply;
     }
     this.isLegacy = true;
     const result = await this.#handle(verb, arg);
-    return result === null ? null : { type: 'simple', value: result };
+    return result === null ? null : ok({ type: 'simple', value: result });
   }
 
   stop(): void {
@@ -208,9 +209,11 @@ export class LegacyDestination {
    */
   async #findPartnerBlocker(): Promise<string | null> {
     for (const partner of this.#context.getPartners(this.end.meta.srcNodeAddress)) {
-      const reply = await sendUmctl(this.#context, partner, ['MIGRATIONS']);
-      if (reply?.type === 'bulk') continue;
-      return `${partner}, the failover partner of the source, ${reply === null ? 'is not responding' : 'runs undermoon 0.6 and must be upgraded first'}`;
+      const client = this.#context.peers.createClient({ ...this.#context, address: partner });
+      const reply = await client.call(['UMCTL', 'MIGRATIONS']);
+      client.destroy();
+      if (reply.ok) continue;
+      return `${partner}, the failover partner of the source, ${reply.code === 'ERROR_REPLY' ? 'runs undermoon 0.6 and must be upgraded first' : 'is not responding'}`;
     }
     return null;
   }
