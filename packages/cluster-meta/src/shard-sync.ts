@@ -4,12 +4,14 @@ import type { NodeAddress } from './node-address.ts';
 /**
  * Whether the replica of a shard may be promoted.
  * - `in-sync`: yes. The master serves only while it holds a lease from the replica's proxy.
+ * - `lagging`: yes. The master serves under a lease from the broker. With `async`, the replica may lack the writes of
+ *   `failover_max_loss` plus one such lease.
  * - `promoting`: the roles were just swapped and the new master has not reported yet. The old master still has
  *   every acknowledged write, so the promotion can be reversed.
  * - `out-of-sync`: no. The master may be serving solo.
  * - `untracked`: no master has reported yet. Shards of undermoon 0.6.2 proxies and coordinators stay in this state.
  */
-export type SyncState = 'in-sync' | 'promoting' | 'out-of-sync' | 'untracked';
+export type SyncState = 'in-sync' | 'lagging' | 'promoting' | 'out-of-sync' | 'untracked';
 
 /** The broker's record of one shard, which is a master and its replica. It is modelled on Kafka's in-sync replica set. */
 export interface ShardSync {
@@ -24,6 +26,8 @@ export interface ShardSync {
    */
   readonly masterRunId: string | null;
   readonly replicaRunId: string | null;
+  /** With `promoting`, true if the shard was lagging, so that a lease from the broker may still be running. */
+  readonly wasLagging?: boolean | undefined;
 }
 
 /** The record of a new shard. It is omitted from JSON documents. */
@@ -39,8 +43,8 @@ export const UNTRACKED: ShardSync = {
 export interface SyncRequest {
   /** Unique across all proxies and their restarts. */
   readonly id: string;
-  /** `shrink` marks the replica as out of sync, and `expand` as in sync. */
-  readonly kind: 'shrink' | 'expand';
+  /** `shrink` marks the replica as out of sync, `expand` as in sync, and `lease` as lagging, which grants a broker lease. */
+  readonly kind: 'shrink' | 'expand' | 'lease';
   readonly proxy: NodeAddress;
   readonly master: NodeAddress;
   readonly replica: NodeAddress;

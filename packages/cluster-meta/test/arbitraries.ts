@@ -52,7 +52,7 @@ const clusterName: fc.Arbitrary<ClusterName> = fc
 const id = fc.stringMatching(/^[\w-]{1,40}$/);
 
 const shardSync: fc.Arbitrary<ShardSync> = fc.record({
-  state: fc.constantFrom('in-sync', 'promoting', 'out-of-sync', 'untracked'),
+  state: fc.constantFrom('in-sync', 'lagging', 'promoting', 'out-of-sync', 'untracked'),
   version: epoch,
   requestId: fc.option(id),
   masterRunId: fc.option(id),
@@ -61,7 +61,7 @@ const shardSync: fc.Arbitrary<ShardSync> = fc.record({
 
 const syncRequest: fc.Arbitrary<SyncRequest> = fc.record({
   id,
-  kind: fc.constantFrom('shrink', 'expand'),
+  kind: fc.constantFrom('shrink', 'expand', 'lease'),
   proxy: nodeAddress,
   master: nodeAddress,
   replica: nodeAddress,

@@ -9,6 +9,7 @@ export type Target =
 
 /** A step of the protocol, on any shard, that can trigger a fault. */
 export type Transition =
+  | 'lease-requested'
   | 'shrink-requested'
   | 'shrunk'
   | 'expand-requested'

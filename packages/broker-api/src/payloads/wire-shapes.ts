@@ -80,18 +80,19 @@ const id = z.string().regex(/^[\w-]{1,128}$/);
 
 export const shardSyncShape: z.ZodType = z
   .object({
-    state: z.enum(['in-sync', 'promoting', 'out-of-sync', 'untracked']),
+    state: z.enum(['in-sync', 'lagging', 'promoting', 'out-of-sync', 'untracked']),
     version: epochSchema,
     request_id: z.nullable(id),
     master_run_id: z.nullable(id),
     replica_run_id: z.nullable(id),
+    was_lagging: z.boolean().optional(),
   })
   .meta({ id: 'ShardSync' });
 
 export const syncRequestShape: z.ZodType = z
   .object({
     id,
-    kind: z.enum(['shrink', 'expand']),
+    kind: z.enum(['shrink', 'expand', 'lease']),
     proxy_address: nodeAddressSchema,
     master: nodeAddressSchema,
     replica: nodeAddressSchema,

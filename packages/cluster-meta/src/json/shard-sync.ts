@@ -1,27 +1,38 @@
-import type { ShardSync, SyncRequest } from '../shard-sync.ts';
+import type { ShardSync, SyncRequest, SyncState } from '../shard-sync.ts';
 import {
   ADDRESS,
+  BOOLEAN,
   EPOCH,
   ID,
   nullable,
   objectOf,
+  omissible,
   oneOf,
   readJson,
   type JsonCodec,
   type JsonOutcome,
 } from './form.ts';
 
+export const SYNC_STATE: JsonCodec<SyncState> = oneOf([
+  'in-sync',
+  'lagging',
+  'promoting',
+  'out-of-sync',
+  'untracked',
+]);
+
 export const SHARD_SYNC: JsonCodec<ShardSync> = objectOf<ShardSync>({
-  state: ['state', oneOf(['in-sync', 'promoting', 'out-of-sync', 'untracked'])],
+  state: ['state', SYNC_STATE],
   version: ['version', EPOCH],
   requestId: ['request_id', nullable(ID)],
   masterRunId: ['master_run_id', nullable(ID)],
   replicaRunId: ['replica_run_id', nullable(ID)],
+  wasLagging: ['was_lagging', omissible(BOOLEAN)],
 });
 
 export const SYNC_REQUEST: JsonCodec<SyncRequest> = objectOf<SyncRequest>({
   id: ['id', ID],
-  kind: ['kind', oneOf(['shrink', 'expand'])],
+  kind: ['kind', oneOf(['shrink', 'expand', 'lease'])],
   proxy: ['proxy_address', ADDRESS],
   master: ['master', ADDRESS],
   replica: ['replica', ADDRESS],
@@ -40,12 +51,12 @@ export function parseShardSyncJson(value: unknown, path = ''): JsonOutcome<Shard
   return readJson(SHARD_SYNC, value, path);
 }
 
-/** Converts a shrink or expand request to its JSON form. */
+/** Converts a master's request to its JSON form. */
 export function syncRequestToJson(request: SyncRequest): unknown {
   return SYNC_REQUEST.write(request);
 }
 
-/** Parses a shrink or expand request. An error names the path of the invalid field. */
+/** Parses a master's request. An error names the path of the invalid field. */
 export function parseSyncRequestJson(value: unknown, path = ''): JsonOutcome<SyncRequest> {
   return readJson(SYNC_REQUEST, value, path);
 }

@@ -18,6 +18,7 @@ import {
   readJsonText,
   scalar,
 } from '../json/form.ts';
+import { SYNC_STATE } from '../json/shard-sync.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { Role } from '../node.ts';
 import type { RedisSettingProblem } from '../redis-settings.ts';
@@ -243,7 +244,7 @@ const SERVER = objectOf<ServerReport>({
   runId: ['run_id', nullable(ID)],
   hasSynced: ['has_synced', BOOLEAN],
   mode: ['mode', oneOf(['lease', 'solo', 'waiting', 'replica', 'unmanaged'])],
-  sync: ['sync', oneOf(['in-sync', 'promoting', 'out-of-sync', 'untracked'])],
+  sync: ['sync', SYNC_STATE],
   lagMs: ['lag_ms', nullable(AMOUNT)],
   usage: ['usage', nullable(USAGE)],
   traffic: ['traffic', TRAFFIC],

@@ -28,7 +28,7 @@ export function countProxies(
 export function countShards(
   clusters: Iterable<StoredCluster>,
 ): Readonly<Record<SyncState, number>> {
-  const counts = { 'in-sync': 0, promoting: 0, 'out-of-sync': 0, untracked: 0 };
+  const counts = { 'in-sync': 0, lagging: 0, promoting: 0, 'out-of-sync': 0, untracked: 0 };
   for (const { chunks } of clusters) {
     for (const { sync } of chunks.flatMap(({ shards }) => shards)) counts[sync.state]++;
   }
