@@ -1,4 +1,5 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
+import { readsErrors } from './escaped-errors.ts';
 import type { Client } from '../request/proxy-context.ts';
 
 /** Sends `count` commands on the given connection. Returns `false` if the server is known to be unreachable. */
@@ -11,7 +12,7 @@ export function forwardOver(
   count: number,
   mayRunLua = true,
 ): boolean {
-  if (!backend.options.kind.redirects)
+  if (!readsErrors(client, backend, mayRunLua))
     return client.forward(backend, count, bytes, start, end, mayRunLua);
   const replies = client.context.redirects.getSink(client, backend);
   if (!backend.request(replies, count, false, bytes, start, end, mayRunLua)) return false;

@@ -22,6 +22,7 @@ import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { toFailedReply, type FailedReply } from '../backend/lost-replies.ts';
 import type { Client, ProxyContext } from '../request/proxy-context.ts';
+import { readsErrors } from './escaped-errors.ts';
 import { guardLate } from './late-guard.ts';
 import { ensureScriptLoaded } from './script-loading.ts';
 import { checkSlotServed } from './moved-reply.ts';
@@ -91,7 +92,7 @@ function resendUnit(
   return lossReply(connection, toFailedReply(unit).loss);
 }
 
-/** Resends commands on a connection. If its backend redirects, their replies go to a sink that follows. */
+/** Resends commands on a connection. Their replies go to a sink that follows redirects where that is needed. */
 function resendOver(
   resender: Resender,
   connection: BackendConnection,
@@ -100,7 +101,7 @@ function resendOver(
   const { underlying } = resender;
   const { sink } = unit;
   if (sink !== resender && sink.isReplaceable !== true) return connection.resend(unit);
-  if (!connection.options.kind.redirects) return connection.resend({ ...unit, sink: resender });
+  if (!readsErrors(underlying, connection)) return connection.resend({ ...unit, sink: resender });
   const replies = underlying.context.redirects.getSink(underlying, connection);
   return connection.resend({ ...unit, sink: replies });
 }

@@ -7,6 +7,7 @@ import type { BackendGroup } from '../backend/backend-pool.ts';
 import { forwardOver } from './forward-over.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
+import { readsErrors } from './escaped-errors.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 
 /** Forwards commands and times those that the slow log samples. The caller has already counted them. */
@@ -160,7 +161,7 @@ export class TimedCall implements ReplySink {
   #getSink(source: BackendConnection): ReplySink {
     const client = this.#client;
     const { redirects } = client.context;
-    return source.options.kind.redirects ? redirects.getSink(client, source) : client;
+    return readsErrors(client, source) ? redirects.getSink(client, source) : client;
   }
 
   #elapsedUs(): number {

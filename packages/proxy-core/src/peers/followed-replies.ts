@@ -1,6 +1,7 @@
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import { lossReply } from '../backend/loss-reply.ts';
+import { translateError } from '../forwarding/escaped-errors.ts';
 import { parseRedirection } from '../routing/read-redirection.ts';
 import { CLIENTS_OVER_OUTPUT } from '../stats/loop-counters.ts';
 import type {
@@ -22,7 +23,7 @@ interface QueuedReply {
 /**
  * Receives one client's replies from a backend that redirects. A redirected command is read back from the
  * connection, which retains it anyway, and is followed. The replies behind it are queued to preserve the order. All
- * others are relayed immediately, without being scanned or copied.
+ * others are relayed immediately, without being scanned or copied. It also escapes a server's errors for another proxy.
  */
 export class FollowedReplies implements FollowingSink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
@@ -62,7 +63,8 @@ export class FollowedReplies implements FollowingSink {
     finish: FinishReply = keepUnchanged,
   ): void {
     if (request === null) {
-      const bytes = finish(reply, source.options.kind.speaksUmctl);
+      const isFromPeer = source.options.kind.speaksUmctl;
+      const bytes = finish(translateError(this.#client, reply, isFromPeer), isFromPeer);
       this.#relay(source, bytes, 0, bytes.length, 1);
     } else if (!this.#client.isClosed) this.#follow(source, reply, request, finish);
   }
@@ -117,8 +119,9 @@ export class FollowedReplies implements FollowingSink {
     if (this.#queue.length === 1) client.afterReplies(doNothing);
     // An invalidation must not arrive before the value that it invalidates.
     client.tracking?.hold();
-    const onReply = (reply: Buffer, isFromPeer: boolean): void => {
-      const bytes = finish(reply, isFromPeer);
+    const onReply = (reply: Buffer, isFromPeer: boolean, isAbandoned = false): void => {
+      const result = isAbandoned ? reply : translateError(client, reply, isFromPeer);
+      const bytes = finish(result, isFromPeer);
       placeholder.bytes = bytes;
       this.#queuedBytes += bytes.length;
       this.#release(source);

@@ -33,9 +33,11 @@ const NODE_REJECTION = /^-((?:(CLUSTERDOWN|LOADING|MASTERDOWN)|TRYAGAIN|UNBLOCKE
 
 /**
  * Parses a reply. Returns `null` if it is not a redirect.
- * @param kind The kind of backend that sent it. Defaults to a proxy.
+ * @param kind The kind of backend that sent it. Defaults to a proxy. A server without cluster mode never redirects,
+ * whatever a script makes it say.
  */
 export function parseRedirection(reply: Buffer, kind?: BackendKind): Redirection | null {
+  if (kind?.redirects === false) return null;
   if (kind?.redirectsPerCommand === true) return parseNodeRedirection(reply);
   if (NOT_SERVED.some((error) => error.equals(reply))) return NO_OWNER;
   // Most errors are not redirects, so rule them out before decoding the reply.

@@ -65,7 +65,8 @@ end`;
  * Builds the Lua guard that is prepended to a script. It rejects access to other databases, to reserved names, and
  * to keys outside the slot ranges in the last argument, which is hidden from the script. The slot is not computed
  * for keys that share the hash tag of a declared key. If a script has no declared keys and its first key is on
- * another server, it aborts without side effects, so that it can be retried there.
+ * another server, it aborts without side effects, so that it can be retried there. That error repeats
+ * the nonce that may end the last argument, after ' #'.
  *
  * FLUSHALL becomes FLUSHDB, which keeps the migration record, and other commands on the whole keyspace are limited to
  * database 0, unless the server is going to deny them anyway.
@@ -134,7 +135,7 @@ local function refuse(s)
 if type(s)=='string' then return s end
 if done or #K>0 then return '${NON_LOCAL_KEY}; ${NON_LOCAL_HINT}' end
 lost=s
-error('${NON_LOCAL_KEY} (slot '..(s-1)..')',0)
+error('${NON_LOCAL_KEY} (slot '..(s-1)..')'..(string.match(own,' #.*') or ''),0)
 end
 ${RUN_IN_DATABASE}
 return function(...) local s=check(...) if s then error(refuse(s),0) end done=true return safe(call,...) end,
@@ -176,7 +177,7 @@ function usesNamespace(body: Buffer): boolean {
 }
 
 /**
- * Returns the slot of the first key if a guarded script without declared keys aborted because that key is on
+ * Returns the slot of the first key if the reply says that a guarded script without declared keys aborted because that key is on
  * another server, or `null` for any other reply.
  */
 export function parseNonLocalSlot(reply: Buffer): number | null {

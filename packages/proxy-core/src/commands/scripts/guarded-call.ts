@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import {
   copyArgs,
   COMMAND_ID,
@@ -10,7 +11,8 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { hasSlot } from '@undermoon/slots';
-import { parseNonLocalSlot, buildGuardedScript } from '../../session/script-guard.ts';
+import { ALL_SLOTS, buildGuardedScript, parseNonLocalSlot } from '../../session/script-guard.ts';
+import { isEscaped, translateError } from '../../forwarding/escaped-errors.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import { findUserTag } from '../../protocol/script-user.ts';
 import { sendAsUser } from '../../forwarding/send-as-user.ts';
@@ -149,6 +151,14 @@ function buildGuardedCommand(client: Client, call: ParsedScriptCall, own: string
   return encodeCommand([isReading ? 'EVALSHA_RO' : 'EVALSHA', digest, ...rest, own]);
 }
 
+/**
+ * Returns a suffix for the last argument of one call. Only the guard can put it into an error, and only if the script has
+ * run no command, so it tells the guard's error from one that the script has made up.
+ */
+function createNonce(): string {
+  return ` #${randomUUID().replaceAll('-', '')}`;
+}
+
 /** Runs a keyless script on the server that owns the first key it accesses. */
 async function runKeyless(
   client: Client,
@@ -158,17 +168,25 @@ async function runKeyless(
   let { target } = call;
   for (let tried = 1; ; tried++) {
     const own = ownSlots(client.context, target);
+    const nonce = own === null || own === ALL_SLOTS ? '' : createNonce();
     const command =
       own === null
         ? encodeCommand(call.args)
-        : buildGuardedCommand(client, { ...call, target }, own);
+        : buildGuardedCommand(client, { ...call, target }, own + nonce);
     const parts = [{ target, command, keys: [] }];
     const [connection = null] = getPartConnections(client, client.context.groups, parts);
     const send = () => fetchReplies(client, parts, [connection]);
     const replies = connection === null ? send() : sendAsUser(client, connection, tag, send);
-    const [reply = Buffer.alloc(0)] = await replies;
-    const slot = parseNonLocalSlot(reply);
-    const next = slot === null ? -1 : (client.context.slots[slot] ?? -1);
+    const [result = Buffer.alloc(0)] = await replies;
+    const isFromPeer = connection?.options.kind.speaksUmctl === true;
+    const slot = parseNonLocalSlot(result);
+    // Another proxy has checked its own nonce, and has escaped the error if that was missing.
+    const isFromGuard = isFromPeer
+      ? !isEscaped(result)
+      : nonce !== '' && slot !== null && result.includes(nonce);
+    if (slot === null || !isFromGuard) return translateError(client, result, isFromPeer);
+    const reply = Buffer.from(result.toString('latin1').replace(nonce, ''), 'latin1');
+    const next = client.context.slots[slot] ?? -1;
     const isDone = next < 0 || next === target || tried === SERVERS_TRIED_MAX;
     if (isDone || client.isClosed) return reply;
     target = next;
