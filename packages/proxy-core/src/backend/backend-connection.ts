@@ -2,7 +2,8 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import { type LostUnit, type RetainedCommands, planResend } from './resend-rules.ts';
 import { Outage } from './outage.ts';
-import { type BackendCredentials, HandshakeRunner } from './backend-handshake.ts';
+import type { BackendEndpoint } from './backend-endpoint.ts';
+import { HandshakeRunner } from './backend-handshake.ts';
 import { BackendOutput } from './backend-output.ts';
 import type { PushFrames } from './push-frames.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
@@ -18,6 +19,7 @@ import {
 } from './lost-replies.ts';
 import { ReplyDemux, type ReplyReceiver } from './reply-demux.ts';
 import type { ScriptFences } from './script-fences.ts';
+import { areBusyReplies } from './server-refusal.ts';
 import { Backpressure } from './backpressure.ts';
 import { type ReplyTimeout, getHardTimeoutMs } from './reply-timeout.ts';
 import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
@@ -26,8 +28,6 @@ import { type DrainWaiter, DrainWaiters } from './drain-waiters.ts';
 import type { ConnectHandler, ConnectTarget, Transport } from '../sockets/transport.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { WaitingCommands } from './waiting-commands.ts';
-import type { Connector } from '../sockets/connector.ts';
-import type { BackendKind } from '../routing/backend-kind.ts';
 
 /** Receives replies from a backend. A sink must live as long as its own connection. */
 export interface ReplySink
@@ -48,29 +48,6 @@ export interface ReplySink
    * @returns `false` if the command cannot be sent.
    */
   sendPacked?(peer: BackendConnection): boolean;
-}
-
-export interface BackendEndpoint {
-  readonly connector: Connector;
-  /**
-   * Unix socket path to use instead of the TCP address. `{host}` and `{port}` are replaced with the parts of the
-   * address.
-   */
-  readonly socketPath: string | null;
-  /** Returns the current credentials, at least one of which must be accepted. Empty if no password is required. */
-  readonly logins: () => readonly BackendCredentials[];
-  readonly kind: BackendKind;
-  /** Set in upstream mode: the server has other clients too, and may be a replica. */
-  readonly isExternal?: boolean;
-  /** The database to select in the handshake. Default: 0. */
-  readonly database?: number;
-  /** An optional command to send in the handshake of each connection. An error reply to it is ignored. */
-  readonly request: readonly string[] | null;
-  /**
-   * Returns the `run_id` that the server must report (see `ServerRuns`), or `undefined` to accept any. The field is
-   * `null` for other proxies.
-   */
-  readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
 }
 
 export interface BackendOptions extends BackendEndpoint {
@@ -114,6 +91,8 @@ type State = 'idle' | 'connecting' | 'ready' | 'closed';
  * use another connection.
  */
 const UNRESPONSIVE_AFTER_MS = 150;
+const MINUS = 0x2d;
+const LETTER_B = 0x42;
 
 /** One pipelined connection to a Redis server, shared by many clients. */
 export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter {
@@ -298,13 +277,17 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   tick(): void {
     const nowMs = this.#loop.runningMs;
     this.reader.tick(this.isUnresponsive);
-    if (!this.#isAwaitingHandshake && this.#waiting.isLate(nowMs)) {
-      this.onLost?.();
-      this.meter.stop();
-      failOldest(this, this.#demux.queue, this.#waiting.takeLate(nowMs));
-      this.#afterEvent();
-    }
+    if (!this.#isAwaitingHandshake) this.#failWaiting(nowMs);
     if (this.#outage.isActive) this.#reconnect(nowMs);
+  }
+
+  /** Fails the commands that wait for a connection, if their deadline is not after `untilMs`. */
+  #failWaiting(untilMs: number): void {
+    if (!this.#waiting.isLate(untilMs)) return;
+    this.onLost?.();
+    this.meter.stop();
+    failOldest(this, this.#demux.queue, this.#waiting.takeLate(untilMs));
+    this.#afterEvent();
   }
 
   /**
@@ -344,8 +327,16 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   onBytes(buffer: Buffer, length: number): void {
     this.#progressMs = this.#loop.runningMs;
     if (this.#handshake.isOn) this.#onHandshakeBytes(buffer, length);
+    else if (this.#isBusyReply(buffer, length)) this.#dispatch(buffer, length);
     else if (this.#unackedReplies?.buffer(buffer, length, this.#checkReplica()) !== true)
       this.deliver(buffer, length);
+  }
+
+  /** BUSY acknowledges nothing, so it waits for neither the permit nor the replica, unless earlier replies do. */
+  #isBusyReply(buffer: Buffer, length: number): boolean {
+    if (buffer[0] !== MINUS || buffer[1] !== LETTER_B || this.isCut) return false;
+    const isNext = this.#heldReplyBytes === 0 && this.#unackedReplies?.isEmpty !== false;
+    return isNext && areBusyReplies(buffer, length);
   }
 
   /** Passes replies to their sinks. The buffer is only accessed during the call. */
@@ -400,9 +391,17 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   }
 
   #onHandshakeBytes(buffer: Buffer, length: number): void {
-    if (!this.#handshake.accept(buffer.subarray(0, length))) this.#fail('lost');
+    if (!this.#handshake.accept(buffer.subarray(0, length))) this.#onHandshakeFailure();
     else if (!this.#handshake.isOn) this.#becomeReady();
     this.#afterEvent();
+  }
+
+  /** A busy server is not an outage: commands get its error at once, and the next ones try again. */
+  #onHandshakeFailure(): void {
+    const isBusy = this.options.gate?.refusal.onHandshakeFailure(this.#handshake.failureReason);
+    if (isBusy === true) this.#outage.onReply();
+    this.#fail('lost');
+    if (isBusy === true) this.#failWaiting(Infinity);
   }
 
   /** Discards replies that must not reach clients. The clients are told that their commands may have been executed. */

@@ -9,6 +9,9 @@ import {
 } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 
+/** The reason why a handshake fails if the server is not the trusted process. */
+export const UNEXPECTED_RUN = 'unexpected run_id; the server may have restarted without its data';
+
 /** Credentials for a password-protected Redis server. */
 export interface BackendCredentials {
   /** The ACL user, or `null` for the default user. */
@@ -97,7 +100,7 @@ export class BackendHandshake {
         if (this.#pendingReplies === 0) return this.#fail('more replies than requests');
         this.#pendingReplies--;
         if (this.#pendingReplies === 0 && !this.#isExpected(reply)) {
-          return this.#fail('unexpected run_id; the server may have restarted without its data');
+          return this.#fail(UNEXPECTED_RUN);
         }
       }
       return true;
@@ -153,6 +156,8 @@ export interface HandshakeOptions {
 export class HandshakeRunner {
   /** True if the last handshake found that the server rejects MULTI. */
   rejectsMulti = false;
+  /** Why the last handshake that failed did so. */
+  failureReason = '';
   readonly #options: HandshakeOptions;
   #handshake: BackendHandshake | null = null;
   #hasLoggedFailure = false;
@@ -197,6 +202,7 @@ export class HandshakeRunner {
     const handshake = this.#handshake;
     if (handshake === null) return false;
     if (!handshake.accept(bytes)) {
+      this.failureReason = handshake.failureReason;
       // Log only the first failure: a busy proxy retries thousands of times.
       if (!this.#hasLoggedFailure) logHandshakeFailure(this.#options, handshake.failureReason);
       this.#hasLoggedFailure = true;

@@ -1,4 +1,5 @@
 import type { Durability } from '@undermoon/cluster-meta';
+import type { ServerRefusal } from './server-refusal.ts';
 import type { AckSource } from './unacked-replies.ts';
 
 /** A connection whose commands or replies wait for the permit. */
@@ -14,6 +15,7 @@ export interface GateWaiter {
 /** The part of `ServerGate` that a connection needs. */
 export interface ConnectionGate {
   readonly acks: AckSource;
+  readonly refusal: ServerRefusal;
   readonly durability: Durability;
   readonly isOpen: boolean;
   readonly isReplica: boolean;

@@ -1,11 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { iterateSnapshot } from '@undermoon/runtime';
 import { errorReply } from '../protocol/replies.ts';
-import {
-  BackendConnection,
-  type BackendEndpoint,
-  type BackendOptions,
-} from './backend-connection.ts';
+import { BackendConnection, type BackendOptions } from './backend-connection.ts';
+import type { BackendEndpoint } from './backend-endpoint.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ServerGates } from './server-gate.ts';
 import { sendTextCommand } from './reply-text.ts';
@@ -185,7 +182,8 @@ export class DedicatedPool {
 
   /**
    * Returns a connection that can be opened while a script blocks the server, for commands such as SCRIPT KILL. It
-   * selects no database, because a busy server rejects SELECT, so it must not be used for keys.
+   * selects no database and checks no run ID, because a busy server rejects SELECT and INFO, so it must not be used
+   * for keys.
    */
   urgent(address: NodeAddress): BackendConnection {
     // Another proxy may wait for its servers, which must not delay the PINGs that show whether it is alive.
@@ -194,7 +192,7 @@ export class DedicatedPool {
   }
 
   #getPing(address: NodeAddress): BackendConnection {
-    return this.#getAuxiliary(this.#pings, address, { database: 0 });
+    return this.#getAuxiliary(this.#pings, address, { database: 0, getExpectedRunId: null });
   }
 
   #getAuxiliary(

@@ -7,9 +7,12 @@ export function lossReply(source: BackendConnection, loss: BackendLoss): Buffer 
   const { address, gate } = source.options;
   switch (loss) {
     case 'unreachable':
-      return gate?.isOpen === false && !gate.isReplica
-        ? REPLY_NOT_PERMITTED
-        : unreachableReply(address);
+      return (
+        gate?.refusal.reply ??
+        (gate?.isOpen === false && !gate.isReplica
+          ? REPLY_NOT_PERMITTED
+          : unreachableReply(address))
+      );
     case 'lost':
       return errorReply(
         `ERR connection to ${address} was lost, the command may have been executed`,

@@ -37,6 +37,13 @@ const SELECT_INTERNAL = encodeCommand(['SELECT', INTERNAL_DATABASE]);
 const MASTER_OFFSET = /^\*3\r\n\$6\r\nmaster\r\n:(\d+)\r\n/;
 const REPLICA = /\*3\r\n\$\d+\r\n(.*)\r\n\$\d+\r\n(\d+)\r\n\$\d+\r\n(\d+)\r\n/g;
 const IS_REPLICA = '*5\r\n$5\r\nslave\r\n';
+const PROBE_CONNECTION = {
+  protocol: 2,
+  gate: null,
+  isDedicated: true,
+  waitMs: 0,
+  resendBytesMax: 0,
+} as const;
 
 export interface ReplicaAcksOptions {
   readonly address: NodeAddress;
@@ -45,7 +52,7 @@ export interface ReplicaAcksOptions {
   readonly counters: Float64Array;
   readonly logger: Logger;
   /** Opens a connection that is used only for probes. */
-  connect(): BackendConnection;
+  connect(options: typeof PROBE_CONNECTION): BackendConnection;
 }
 
 /** The part of `ServerGate` that the acknowledgements need. */
@@ -201,7 +208,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   }
 
   #connect(): BackendConnection {
-    const connection = this.#options.connect();
+    const connection = this.#options.connect(PROBE_CONNECTION);
     connection.onLost = () => {
       if (this.#pendingReplies === 0) this.#onMasterLost('lost');
     };

@@ -5,9 +5,14 @@ import type { PermitView } from '../event-loop/server-permits.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
 import { ReplicaAcks, type ReplicaAcksOptions } from './replica-acks.ts';
+import { ServerRefusal, type ServerRefusalOptions } from './server-refusal.ts';
 
 /** How often the permit is read while something waits for it. Changes arrive through shared memory, without an event. */
 const POLL_MS = 4;
+/** A wait that lasts longer than this may be the fault of the server, which is then asked for its state. */
+const PROBE_AFTER_MS = 100;
+
+type ServerGateOptions = ReplicaAcksOptions & Pick<ServerRefusalOptions, 'ping'>;
 
 /** What the routing table says about a server. */
 type Listing = 'master' | 'replica' | 'none';
@@ -18,6 +23,7 @@ type Listing = 'master' | 'replica' | 'none';
  */
 export class ServerGate implements ConnectionGate {
   readonly acks: ReplicaAcks;
+  readonly refusal: ServerRefusal;
   durability: Durability = 'async';
   readonly #loop: DataLoop;
   readonly #address: NodeAddress;
@@ -38,12 +44,14 @@ export class ServerGate implements ConnectionGate {
   #term = 0;
   #cancelPoll: (() => void) | null = null;
 
-  constructor(loop: DataLoop, options: ReplicaAcksOptions) {
+  constructor(loop: DataLoop, options: ServerGateOptions) {
     this.#loop = loop;
     this.#address = options.address;
     this.#permit = loop.permits.watch(options.address);
     this.#timeoutMs = options.timeoutMs;
     this.acks = new ReplicaAcks(loop, this, this.#permit, options);
+    const nowMs = (): number => loop.runningMs;
+    this.refusal = new ServerRefusal({ nowMs, ping: options.ping, onBusy: () => this.#onBusy() });
   }
 
   /** True if clients may use the server as a master. */
@@ -133,16 +141,30 @@ export class ServerGate implements ConnectionGate {
       else if (this.#wasTimedOut) waiter.abort('timeout');
       else if (isOpen) waiter.resume();
     }
+    if (this.#closedSinceMs >= 0 && this.#loop.runningMs - this.#closedSinceMs >= PROBE_AFTER_MS)
+      this.refusal.probe();
+  }
+
+  // Cold path: only while a script blocks the server.
+  /** Rejects the commands that were not sent, as Redis would. The others, such as the script, wait for it to end. */
+  #onBusy(): void {
+    if (this.#closedSinceMs < 0 || this.isOpen) return;
+    this.#wasTimedOut = true;
+    for (const waiter of Array.from(this.#waiters)) {
+      if (this.#waiters.has(waiter) && waiter.sentCount === 0) waiter.abort('timeout');
+    }
+    this.#wasTimedOut = false;
+    this.#closedSinceMs = this.#loop.runningMs;
   }
 }
 
 /** The gates of one event loop. They outlive routing tables, because connections to a former master do. */
 export class ServerGates {
   readonly #loop: DataLoop;
-  readonly #getOptions: (address: NodeAddress) => ReplicaAcksOptions;
+  readonly #getOptions: (address: NodeAddress) => ServerGateOptions;
   readonly #gates = new Map<NodeAddress, ServerGate>();
 
-  constructor(loop: DataLoop, getOptions: (address: NodeAddress) => ReplicaAcksOptions) {
+  constructor(loop: DataLoop, getOptions: (address: NodeAddress) => ServerGateOptions) {
     this.#loop = loop;
     this.#getOptions = getOptions;
   }

@@ -27,7 +27,10 @@ export function waitsForTable(client: Client): boolean {
 
 /** Like `waitsForTable`, but only for commands that can go to all servers. */
 export function waitsForServers(client: Client, id: number): boolean {
-  return isServerWide(client, id) && (waitsForTable(client) || waitsForEarlierCommands(client));
+  if (!isServerWide(client, id)) return false;
+  // The script that is to be killed may be the reason why the slots stay blocked.
+  const isKill = id === COMMAND_ID.SCRIPT_KILL || id === COMMAND_ID.FUNCTION_KILL;
+  return (!isKill && waitsForTable(client)) || waitsForEarlierCommands(client);
 }
 
 function isServerWide({ context }: Client, id: number): boolean {

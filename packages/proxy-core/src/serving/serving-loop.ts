@@ -27,9 +27,11 @@ import { SlowLog } from '../stats/slow-log.ts';
 import { TrafficSampler } from '../stats/traffic-sampler.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { findServerCredentials } from '../options/upstream-option.ts';
-import { BackendConnection, type BackendEndpoint } from '../backend/backend-connection.ts';
+import { BackendConnection } from '../backend/backend-connection.ts';
+import type { BackendEndpoint } from '../backend/backend-endpoint.ts';
 import { BackendPool, getBackendStats } from '../backend/backend-pool.ts';
 import { MirroredUsers } from '../backend/mirrored-users.ts';
+import { sendTextCommand } from '../backend/reply-text.ts';
 import { ServerGates } from '../backend/server-gate.ts';
 import { ClientConnection } from '../client/client-connection.ts';
 import { type DataLoop, TICK_MS } from '../event-loop/data-loop.ts';
@@ -212,19 +214,13 @@ export class ServingLoop {
       counters,
       logger,
     };
-    const probe = {
-      protocol: 2,
-      gate: null,
-      isDedicated: true,
-      waitMs: 0,
-      resendBytesMax: 0,
-    } as const;
     const gates = new ServerGates(loop, (address) => ({
       address,
       timeoutMs: options.replicaAckTimeoutMs,
       counters,
       logger,
-      connect: () =>
+      ping: (callback) => sendTextCommand(this.#dedicated.urgent(address), ['PING'], callback),
+      connect: (probe) =>
         new BackendConnection(loop, {
           ...backend,
           ...backend.getEndpoint(address),

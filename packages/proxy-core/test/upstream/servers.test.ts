@@ -131,6 +131,9 @@ test('kills a script in a database other than 0', async () => {
   ]);
   const result = send('EVAL', 'while true do end', '0');
   await expect.poll(() => direct('PING')).toMatch(/^-BUSY/);
+  // This needs a new connection, whose SELECT the server rejects.
+  await other('HELLO', '3');
+  expect(await other('GET', 'key')).toMatch(/^-BUSY/);
   expect(await other('SCRIPT', 'KILL')).toBe('OK');
   expect(await result).toMatch(/killed/);
 });

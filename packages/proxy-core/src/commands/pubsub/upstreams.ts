@@ -2,7 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { latin1KeySlot } from '@undermoon/slots';
 import { toPeerIndex, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
 import type { Topic, TopicRegistry } from '../../session/topic-registry.ts';
-import type { BackendEndpoint } from '../../backend/backend-connection.ts';
+import type { BackendEndpoint } from '../../backend/backend-endpoint.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import {
   type LinkOwner,

@@ -30,6 +30,8 @@ const IS_RUNNING = /\r\nrunning_script\r\n(?![*$]-1|_)/;
 const STATS_HEAD_BYTES = 64;
 /** The error for SCRIPT KILL or FUNCTION KILL when nothing is running. */
 const NOT_BUSY = '-NOTBUSY ';
+/** The replies to SCRIPT KILL or FUNCTION KILL of a server that is running a script or a function. */
+const WAS_RUNNING = /^(?:\+|-UNKILLABLE |-BUSY )/;
 const INVALID = errorReply('ERR expected UMCTL SCRIPT GET <digest> or UMCTL SCRIPT FLUSH');
 const YES = ':1\r\n';
 const NO = ':0\r\n';
@@ -195,13 +197,20 @@ function createExistsMerge({ context }: Client, digests: readonly Buffer[]): Mer
  * running a script, whether or not the kill succeeded.
  */
 function kill(client: Client, args: readonly Buffer[]): void {
-  const { dedicated, servers } = client.context;
+  const { dedicated, servers, owners } = client.context;
+  // READONLY clients run scripts on the replicas.
+  const replicas = owners.replicas?.nodes ?? [];
+  const addresses = [...new Set([...servers.map(({ address }) => address), ...replicas])];
   const merge: Merge = (parts, replies) =>
     replies.find((reply) => reply[0] === PLUS) ??
-    replies.find((reply) => reply.toString('latin1', 0, NOT_BUSY.length) !== NOT_BUSY) ??
-    MERGE_IDENTICAL(parts, replies);
-  const connections = servers.map(({ address }) => dedicated.urgent(address));
-  sendToAll(client, args, merge, connections);
+    replies.find((reply) => WAS_RUNNING.test(String(reply))) ??
+    replies.slice(0, servers.length).find((reply) => !String(reply).startsWith(NOT_BUSY)) ??
+    pickFirstReply(parts, replies);
+  const command = encodeCommand(args);
+  const parts = addresses.map((_, target) => ({ target, command, keys: [] }));
+  const connections = addresses.map((address) => dedicated.urgent(address));
+  if (addresses.length === 0) client.reply(REPLY_SLOT_DOWN);
+  else sendParts(client, parts, merge, connections);
 }
 
 /**

@@ -1,0 +1,28 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { BackendKind } from '../routing/backend-kind.ts';
+import type { Connector } from '../sockets/connector.ts';
+import type { BackendCredentials } from './backend-handshake.ts';
+
+/** How to connect and log in to a backend. */
+export interface BackendEndpoint {
+  readonly connector: Connector;
+  /**
+   * Unix socket path to use instead of the TCP address. `{host}` and `{port}` are replaced with the parts of the
+   * address.
+   */
+  readonly socketPath: string | null;
+  /** Returns the current credentials, at least one of which must be accepted. Empty if no password is required. */
+  readonly logins: () => readonly BackendCredentials[];
+  readonly kind: BackendKind;
+  /** Set in upstream mode: the server has other clients too, and may be a replica. */
+  readonly isExternal?: boolean;
+  /** The database to select in the handshake. Default: 0. */
+  readonly database?: number;
+  /** An optional command to send in the handshake of each connection. An error reply to it is ignored. */
+  readonly request: readonly string[] | null;
+  /**
+   * Returns the `run_id` that the server must report (see `ServerRuns`), or `undefined` to accept any. The field is
+   * `null` for other proxies.
+   */
+  readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
+}

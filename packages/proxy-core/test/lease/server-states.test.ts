@@ -1,0 +1,131 @@
+// Servers of a managed shard that are running but refuse commands.
+import {
+  RawClient,
+  type RedisServer,
+  type RedisServerOptions,
+  startRedis,
+} from '@undermoon/testkit';
+import { expect, onTestFinished, test } from 'vitest';
+import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
+import { RELAXED_TIMEOUTS } from '../fixture.ts';
+import { createProxyServer } from '../program-proxy.ts';
+import { formatReply, query } from '../use-replicated.ts';
+import { ManagedShard, type ManagedShardOptions, POLL, type Side } from './managed-shard.ts';
+
+const ENDLESS = 'while true do end';
+const BUSY = /^BUSY \w+ is busy running/;
+
+interface Host extends Side {
+  readonly redis: RedisServer;
+  readonly instance: ProxyServer;
+}
+
+async function startHost(
+  redisOptions: RedisServerOptions,
+  options: ProxyServerOptions,
+): Promise<Host> {
+  const redis = await startRedis(redisOptions);
+  const instance = createProxyServer({
+    ...RELAXED_TIMEOUTS,
+    address: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
+    replicationCheckIntervalMs: 50,
+    ...options,
+  });
+  onTestFinished(async () => {
+    instance.destroy();
+    await redis.kill();
+    await redis.stop();
+  });
+  await instance.listen();
+  return { redis, instance, proxy: instance.address, server: redis.address };
+}
+
+async function startShard(
+  redis: RedisServerOptions,
+  proxy: ProxyServerOptions = {},
+  options: ManagedShardOptions = {},
+): Promise<{ master: Host; replica: Host; shard: ManagedShard }> {
+  const [master, replica] = await Promise.all([startHost(redis, proxy), startHost(redis, proxy)]);
+  return { master, replica, shard: await ManagedShard.start(master, replica, options) };
+}
+
+async function connect(address: string | null): Promise<RawClient> {
+  const client = await RawClient.connect(address ?? '');
+  onTestFinished(() => client.close());
+  return client;
+}
+
+test.each([
+  ['async', 'SCRIPT', ['EVAL', ENDLESS, '1', 'key']],
+  ['replicated', 'FUNCTION', ['FCALL', 'endless', '1', 'key']],
+] as const)(
+  'with %s durability, a busy master without a lease replies BUSY until %s KILL',
+  async (durability, container, command) => {
+    const { master, replica, shard } = await startShard(
+      { requirepass: 'hidden', args: ['--busy-reply-threshold', '10'] },
+      { backendPassword: 'hidden', backendWaitMs: 60_000, replicaAckTimeoutMs: 60_000 },
+      { durability },
+    );
+    const [runner, other] = [await connect(master.proxy), await connect(master.proxy)];
+    const library = `#!lua name=endless\nredis.register_function('endless', function() ${ENDLESS} end)`;
+    await runner.command('FUNCTION', 'LOAD', library);
+    expect(await query(other, 'SET key 1')).toBe('OK');
+    const ended = runner.command(...command);
+    await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ mode: 'waiting' });
+
+    // An open connection to the server, a new one, a dedicated one, and one through another proxy.
+    const [fresh, far] = [
+      await connect(master.proxy),
+      await connect(replica.instance.standaloneAddress),
+    ];
+    await fresh.command('HELLO', '3');
+    expect(await query(other, 'SET key 2')).toMatch(BUSY);
+    expect(await query(fresh, 'GET key')).toMatch(BUSY);
+    expect(await query(other, 'BLPOP list 0')).toMatch(BUSY);
+    expect(await query(far, 'GET key')).toMatch(BUSY);
+
+    expect(await query(container === 'SCRIPT' ? fresh : far, `${container} KILL`)).toBe('OK');
+    expect(formatReply(await ended)).toMatch(/killed by user/);
+    expect(await query(other, 'INCR key')).toBe('2');
+  },
+);
+
+test('SCRIPT KILL ends a script on a replica', async () => {
+  const { replica } = await startShard({ args: ['--busy-reply-threshold', '10'] });
+  const [runner, direct] = [await connect(replica.proxy), await connect(replica.server)];
+  await runner.command('READONLY');
+  await expect.poll(() => query(runner, 'EXISTS key'), POLL).toBe('0');
+  const ended = runner.command('EVAL_RO', ENDLESS, '1', 'key');
+  await expect.poll(() => query(direct, 'PING'), POLL).toMatch(BUSY);
+  expect(await query(await connect(replica.instance.standaloneAddress), 'SCRIPT KILL')).toBe('OK');
+  expect(formatReply(await ended)).toMatch(/killed by user/);
+});
+
+test('SCRIPT KILL gets through while the script delays a switchover', async () => {
+  const { master, shard } = await startShard(
+    { args: ['--busy-reply-threshold', '10'] },
+    { backendWaitMs: 600_000 },
+  );
+  const [runner, direct] = [await connect(master.proxy), await connect(master.server)];
+  const ended = runner.command('EVAL', ENDLESS, '1', 'key');
+  await expect.poll(() => query(direct, 'PING'), POLL).toMatch(BUSY);
+  await shard.call(master, 'UMCTL', 'YIELD', `${shard.epoch + 1}`, master.server);
+  expect(await query(await connect(master.proxy), 'SCRIPT KILL')).toBe('OK');
+  await ended;
+});
+
+test('a master that is loading its data replies LOADING', async () => {
+  const args = ['--key-load-delay', '100000', '--loading-process-events-interval-bytes', '1024'];
+  const { master } = await startShard(
+    { args: [...args, '--rdbcompression', 'no'] },
+    { backendWaitMs: 200, replicaAckTimeoutMs: 200 },
+  );
+  const [client, direct] = [await connect(master.proxy), await connect(master.server)];
+  await direct.command('EVAL', "for i = 1, 600 do redis.call('SETRANGE', i, 2000, 'x') end", '0');
+  await direct.command('SAVE');
+  await master.redis.kill();
+  // This waits until the server has loaded its data, which the test does not.
+  master.redis.restart().catch(() => undefined);
+  await expect.poll(() => query(client, 'GET key'), POLL).toMatch(/^LOADING /);
+});
