@@ -98,7 +98,7 @@ describe('undermoon-proxy', () => {
       await writeFile(file, 'address = "127.0.0.1:23009"\npassword = "from file"\n');
       const env = {
         UNDERMOON_PASSWORD: 'from-env',
-        UNDERMOON_CONTROL_PASSWORD: 'control',
+        UNDERMOON_CONTROL_PASSWORD: 'control-secret',
         UNDERMOON_AUTO_SELECT_CLUSTER: 'true',
       };
       const program = programs.start([file, '--address=127.0.0.1:0', '--json'], env);

@@ -1,5 +1,11 @@
 import type { Logger, TlsOptions } from '@undermoon/runtime';
-import { isLoopbackHost, Secret, TlsContext, type SecretSource } from '@undermoon/runtime/node';
+import {
+  isLoopbackHost,
+  loadControlPassword,
+  Secret,
+  TlsContext,
+  type SecretSource,
+} from '@undermoon/runtime/node';
 import type { Authorize } from './authorize.ts';
 import { BrokerError } from './errors.ts';
 
@@ -73,7 +79,8 @@ export function resolveSecurityOptions(
     if (options.address !== undefined) tls.checkCanAccept();
     return {
       token: token === null ? null : new Secret(token, logger),
-      controlPassword: controlPassword === null ? null : new Secret(controlPassword, logger),
+      controlPassword:
+        controlPassword === null ? null : loadControlPassword(controlPassword, logger),
       authorize,
       allowUnauthenticatedControl,
       tls,

@@ -154,6 +154,19 @@ describe('requests', () => {
     ]);
   });
 
+  test('that are pipelined by the hundred close the connection', async () => {
+    const peer = new Peer(await startBroker());
+    peer.socket.write(`GET /api/v3/docs/swagger-ui-bundle.js HTTP/1.1\r\n${HEAD}\r\n`.repeat(300));
+    expect(await peer.closed()).toBe('');
+  });
+
+  test('with a wrong token close the connection at the fifth in a row', async () => {
+    const peer = new Peer(await startBroker({ token: 'right' }));
+    const guess = `GET /api/v3/epoch HTTP/1.1\r\n${HEAD}Authorization: Bearer wrong\r\n\r\n`;
+    peer.socket.write(guess.repeat(10));
+    expect((await peer.closed()).match(/HTTP\/1\.1 401/g)).toHaveLength(5);
+  });
+
   test('that follow a slower one wait for its response', async () => {
     const running = await startBroker();
     const peer = new Peer(running);

@@ -6,6 +6,7 @@ import { findLoggerError, findUnknownOption, silentLogger } from '@undermoon/run
 import type { SecretSource } from '@undermoon/runtime/node';
 import {
   isLoopbackHost,
+  loadControlPassword,
   Secret,
   systemClock,
   systemRandom,
@@ -217,7 +218,8 @@ function resolveSecurity(
     tls.checkCanAccept();
     return {
       brokerToken: brokerToken === null ? null : new Secret(brokerToken, logger),
-      controlPassword: controlPassword === null ? null : new Secret(controlPassword, logger),
+      controlPassword:
+        controlPassword === null ? null : loadControlPassword(controlPassword, logger),
       tls,
     };
   } catch (error) {

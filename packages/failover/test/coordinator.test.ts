@@ -90,7 +90,7 @@ test('protected mode refuses to listen beyond loopback without a password', () =
   const create = (options: CoordinatorOptions) => (): void =>
     createCoordinator({ address: '0.0.0.0:0', ...options }).destroy();
   expect(create({})).toThrow(/control_password_file.*allow_unauthenticated_control/);
-  expect(create({ controlPassword: 'secret' })).not.toThrow();
+  expect(create({ controlPassword: 'control-secret' })).not.toThrow();
   expect(create({ brokerToken: 'secret' })).not.toThrow();
   expect(create({ allowUnauthenticatedControl: true })).not.toThrow();
 });
@@ -275,12 +275,12 @@ test('the control password is not enough to have the broker token sent elsewhere
     address: '127.0.0.1:0',
     brokers: [],
     brokerToken: 'token',
-    controlPassword: 'control',
+    controlPassword: 'control-secret',
   });
   await subject.listen();
   const client = new RedisControlClient({
     address: subject.address,
-    credentials: { username: 'undermoon', password: 'control' },
+    credentials: { username: 'undermoon', password: 'control-secret' },
     connectTimeoutMs: 20_000,
     commandTimeoutMs: 20_000,
   });

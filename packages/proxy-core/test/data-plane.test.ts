@@ -302,7 +302,7 @@ describe.each([
 test('requires the password for all commands, including admin commands', async () => {
   const fixture = await startFixture(['0-16383'], {
     password: 'secret',
-    controlPassword: 'control',
+    controlPassword: 'control-secret',
   });
   const client = await fixture.connect();
   const first = await client.command('GET', 'a');

@@ -108,7 +108,7 @@ describe.each([
         databases: 4,
         databasesInOneSlot: '',
         authenticate: grantFromPassword,
-        controlPassword: 'control',
+        controlPassword: 'control-secret',
       };
       [redis, shards] = await Promise.all([
         startRedis({ engine: engine ?? '' }),

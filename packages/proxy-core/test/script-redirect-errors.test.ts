@@ -55,7 +55,7 @@ function listErrors({ proxies }: MovingSlots, key: string): string[] {
 
 test.each<[string, ProxyServerOptions]>([
   ['the standalone port', {}],
-  ['the standalone port, with guarded scripts', { controlPassword: 'control' }],
+  ['the standalone port, with guarded scripts', { controlPassword: 'control-secret' }],
   ['the standalone port, with timed commands', { slowLog: { sampleRate: 1 } }],
   ['the cluster port, with active redirection', { activeRedirection: true }],
 ])('on %s', async (_, options) => {

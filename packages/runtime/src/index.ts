@@ -9,6 +9,7 @@ export type { Step } from './step.ts';
 export { unreachable } from './unreachable.ts';
 export type { Variants } from './variants.ts';
 export { LoginThrottle } from './login-throttle.ts';
+export { ThrottledLog } from './throttled-log.ts';
 export type { TlsMode, TlsOptions } from './tls-options.ts';
 export { explainTlsError } from './tls-errors.ts';
 export { findNearest, findUnknownOption, rejectUnknownOptions, suggestion } from './nearest.ts';

@@ -1,4 +1,6 @@
 import type { Clock } from './clock.ts';
+import type { Logger } from './logger.ts';
+import { ThrottledLog } from './throttled-log.ts';
 
 const FREE_FAILURES = 10;
 const FIRST_DELAY_MS = 25;
@@ -7,10 +9,12 @@ const FORGET_INTERVAL_MS = 3000;
 /** Bounds the time that an address stays slow after its last failure. */
 const FAILURES_MAX = 20;
 const ADDRESSES_MAX = 10_000;
+const CONSECUTIVE_FAILURES_MAX = 5;
 
 /**
- * Computes how long to delay the logins of an address that has failed often. The first 10 failures are free; the delay
- * then starts at 25 ms and doubles with each further one. It ends at most 30 seconds after the last failure.
+ * The policy for failed logins on every listener. They are logged, and five in a row close the connection. An address
+ * gets 10 failures for free; its delay then starts at 25 ms and doubles with each further one. The delay ends at most 30
+ * seconds after the last failure.
  */
 export class LoginThrottle {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
@@ -18,8 +22,11 @@ export class LoginThrottle {
   /** When each address will have no failures left, in order of the last failure. */
   readonly #clearAt = new Map<string, number>();
   #allClearAt = 0;
+  readonly #failureCounts = new WeakMap<object, number>();
+  readonly #log: ThrottledLog;
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, maxDelayMs = 1000) {
+  constructor(clock: Pick<Clock, 'monotonicMs'>, logger: Logger, maxDelayMs = 1000) {
+    this.#log = new ThrottledLog(logger, 'login failed');
     this.#clock = clock;
     this.#maxDelayMs = maxDelayMs;
   }
@@ -38,8 +45,24 @@ export class LoginThrottle {
     return excess <= 0 ? 0 : Math.min(this.#maxDelayMs, FIRST_DELAY_MS * 2 ** (excess - 1));
   }
 
-  /** Counts a failed login, and returns the new delay in milliseconds. */
-  recordFailure(host: string): number {
+  /** Checks whether a connection has failed too often. It must then be closed, and no further password be checked. */
+  mustClose(connection: object): boolean {
+    return (this.#failureCounts.get(connection) ?? 0) >= CONSECUTIVE_FAILURES_MAX;
+  }
+
+  /** Resets the failures of a connection. Those of its address stay. */
+  recordSuccess(connection: object): void {
+    this.#failureCounts.delete(connection);
+  }
+
+  /**
+   * Counts and logs a failed login, and returns the address's new delay in milliseconds.
+   * @param connection Any object that identifies the connection.
+   */
+  recordFailure(host: string, connection: object): number {
+    this.#failureCounts.set(connection, (this.#failureCounts.get(connection) ?? 0) + 1);
+    // Without the user name, since a confused client may send its password there.
+    this.#log.warn(host, { remoteAddress: host });
     const now = this.#clock.monotonicMs();
     const clearAt = Math.max(now, this.#clearAt.get(host) ?? now) + FORGET_INTERVAL_MS;
     this.#clearAt.delete(host);

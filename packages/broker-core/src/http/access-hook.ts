@@ -6,7 +6,8 @@ import {
   type RouteAccess,
 } from '@undermoon/broker-api';
 import { LoginThrottle } from '@undermoon/runtime';
-import type { FastifyInstance, FastifyRequest } from 'fastify';
+import type { ConnectionLimit } from '@undermoon/runtime/node';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
 import {
@@ -18,7 +19,6 @@ import {
   type Caller,
   type Sender,
 } from './access-policy.ts';
-import type { ConnectionLimit } from './connection-limit.ts';
 import { identifyCaller } from './identify-caller.ts';
 import { findDelegatingSender, isInProcess } from './in-process-client.ts';
 import { isMounted } from './mount.ts';
@@ -45,12 +45,16 @@ export function addAccessHook(
   context: ServerContext,
   limit: ConnectionLimit,
 ): void {
-  const throttle = new LoginThrottle(context.options.clock);
+  const throttle = new LoginThrottle(context.options.clock, context.options.logger);
   app.addHook('onRequest', async (request, reply) => {
     try {
       await refreshTokens(context, request);
       await identify(context, request);
       const { role, clusters } = getCaller(context, request);
+      if (getAccess(request).role !== 'public') {
+        throttle.recordSuccess(request.raw.socket);
+        limit.authenticate(request.raw.socket);
+      }
       // Only such a caller can be a coordinator.
       if (role !== 'admin' || clusters !== null) return;
       limit.protect(request.raw.socket);
@@ -58,7 +62,7 @@ export function addAccessHook(
     } catch (error) {
       if (error instanceof BrokerError && error.code === 'UNAUTHORIZED') {
         reply.header('www-authenticate', 'Bearer realm="undermoon"');
-        await delayFailedLogin(context, request, throttle);
+        await delayFailedLogin(context, reply, throttle);
       }
       // Node.js would otherwise receive and discard a body of any size, to reuse the connection.
       if (mayHaveLargeBody(context, request)) reply.header('connection', 'close');
@@ -148,17 +152,15 @@ function trackReporter({ reporters }: ServerContext, { headers }: FastifyRequest
 
 // Only rejections are delayed, so an attacker cannot slow down valid callers that share its address.
 async function delayFailedLogin(
-  { options: { clock, logger } }: ServerContext,
-  request: FastifyRequest,
+  { options: { clock } }: ServerContext,
+  reply: FastifyReply,
   throttle: LoginThrottle,
 ): Promise<void> {
+  const { request } = reply;
   if (request.headers.authorization === undefined) return;
-  const ip = getPeerAddress(request);
-  const wasDelayed = throttle.getDelayMs(ip) > 0;
-  const delayMs = throttle.recordFailure(ip);
-  if (delayMs === 0) return;
-  if (!wasDelayed) logger.warn({ remoteAddress: ip }, 'repeated requests with an invalid token');
-  await new Promise<void>((resolve) => void clock.after(delayMs, resolve));
+  const delayMs = throttle.recordFailure(getPeerAddress(request), request.raw.socket);
+  if (throttle.mustClose(request.raw.socket)) reply.header('connection', 'close');
+  if (delayMs > 0) await new Promise<void>((resolve) => void clock.after(delayMs, resolve));
 }
 
 function mayHaveLargeBody({ options }: ServerContext, { headers }: FastifyRequest): boolean {

@@ -68,17 +68,19 @@ function renderPage(directory: string): string {
 `;
 }
 
-const assets = new Map<string, Buffer>();
+/** Concurrent requests share one read. */
+const assets = new Map<string, Promise<Buffer>>();
 
 async function readAsset(name: string): Promise<Buffer> {
   try {
     // `import.meta` is empty in a CommonJS bundle.
     const resolver = Module.createRequire(import.meta.url ?? __filename);
     const manifest = resolver.resolve('@fastify/swagger-ui/package.json');
-    const content = assets.get(name) ?? (await readFile(join(manifest, '../static', name)));
+    const content = assets.get(name) ?? readFile(join(manifest, '../static', name));
     assets.set(name, content);
-    return content;
+    return await content;
   } catch (cause) {
+    assets.delete(name);
     if (getErrorCode(cause) !== 'MODULE_NOT_FOUND') throw cause;
     const message = `Swagger UI is not installed; install @fastify/swagger-ui next to the application's bundle, or read ${API_PREFIX}/openapi.json`;
     throw new BrokerError('ROUTE_NOT_FOUND', message, { cause });

@@ -7,7 +7,6 @@ import { addAccessHook, getCaller, identify } from './access-hook.ts';
 import { redactTokens } from './access-policy.ts';
 import { addApiPage } from './api-page.ts';
 import { handleUnknownRoute, stripQuery, routedUrl } from './api-paths.ts';
-import { ConnectionLimit } from './connection-limit.ts';
 import { addEventsRoute } from './events-route.ts';
 import { addConsoleRoute } from './console-routes.ts';
 import { handleClientError, toApiError, sendError } from './http-errors.ts';
@@ -18,6 +17,7 @@ import { decodeBody, withoutIdleTimeout } from './request-helpers.ts';
 import { getOrigin, getRequestId } from './request-origin.ts';
 import type { ServerContext, RouteDefinition, RouteReply } from './route-definition.ts';
 import { sendReply } from './send-reply.ts';
+import { addAdmission } from './admission.ts';
 import { acceptTls } from './tls-listener.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
 import { addWatchRoute } from './watch-route.ts';
@@ -48,8 +48,9 @@ export function createHttpServer(context: ServerContext, hub: WatchHub): Fastify
     return503OnClosing: false,
   });
   acceptTls(app, options.tls);
+  const limit = addAdmission(app, options.connectionsMax);
   observeRequests(app, context);
-  addAccessHook(app, context, new ConnectionLimit(app.server, options.connectionsMax));
+  addAccessHook(app, context, limit);
   addBodyReplay(app);
   // Keep bodies as buffers. Routes that accept one check its content type and decode it themselves.
   app.removeAllContentTypeParsers();

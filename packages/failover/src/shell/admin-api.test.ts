@@ -126,7 +126,10 @@ describe('access', () => {
     const locked = create({ password: 'secret' });
     const lockedPort = await locked.listen();
     const [attacker, admin] = [new Client(lockedPort), new Client(lockedPort)];
-    for (let n = 0; n < 10; n++) await attacker.ask('AUTH', 'guess');
+    for (const guesser of [new Client(lockedPort), new Client(lockedPort)]) {
+      for (let n = 0; n < 5; n++) await guesser.ask('AUTH', 'guess');
+      await guesser.closed();
+    }
     const timerCount = clock.timerCount;
     attacker.socket.write(
       Buffer.concat([encodeCommand(['AUTH', 'guess']), encodeCommand(['PING'])]),

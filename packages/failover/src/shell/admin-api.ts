@@ -4,7 +4,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { RequestScanner } from '@undermoon/resp';
 import { LoginThrottle, type Clock, type Logger } from '@undermoon/runtime';
-import type { TlsContext } from '@undermoon/runtime/node';
+import { ConnectionLimit, type TlsContext } from '@undermoon/runtime/node';
 import { FailoverError } from '../errors.ts';
 import type { AdminContext, AdminSessionInfo } from './admin-commands.ts';
 import { AdminSession } from './admin-session.ts';
@@ -38,6 +38,7 @@ export class AdminApi {
   /** All connections, including those that have no session yet. */
   readonly #sockets = new Set<Socket>();
   readonly #throttle: LoginThrottle;
+  readonly #limit: ConnectionLimit;
   #nextId = 0;
   #cancelSweep: () => void = () => undefined;
 
@@ -49,9 +50,9 @@ export class AdminApi {
       inlineBytesMax: options.requestBytesMax,
       arrayLengthMax: REQUEST_ARGS_MAX,
     });
-    this.#throttle = new LoginThrottle(options.clock);
+    this.#throttle = new LoginThrottle(options.clock, options.logger);
     this.#server = createServer((socket) => void this.#accept(socket));
-    this.#server.maxConnections = options.sessionsMax;
+    this.#limit = new ConnectionLimit(options.sessionsMax).watch(this.#server);
   }
 
   /** Open connections. */
@@ -110,6 +111,7 @@ export class AdminApi {
       outputBytesMax,
       clock,
       throttle: this.#throttle,
+      limit: this.#limit,
     });
     this.#nextId += 1;
     this.#sessions.set(socket, session);

@@ -33,6 +33,7 @@ export interface AdminCaller {
   readonly sessionId: number;
   readonly reply: RespWriter;
   isAuthenticated: boolean;
+  readonly onLogin: () => void;
   readonly onFailedLogin: () => void;
 }
 
@@ -93,6 +94,7 @@ function authenticate(args: readonly Buffer[], password: Secret, caller: AdminCa
   if (given === undefined || args.length > 2) reply.error(formatArityError('auth'));
   else if (password.matches(given) && isUserValid) {
     caller.isAuthenticated = true;
+    caller.onLogin();
     reply.simple('OK');
   } else {
     caller.onFailedLogin();

@@ -9,6 +9,7 @@ import {
   UNBALANCED_QUOTES_TEXT,
 } from '@undermoon/resp';
 import type { CancelTimer, Clock, LoginThrottle, Millis } from '@undermoon/runtime';
+import type { ConnectionLimit } from '@undermoon/runtime/node';
 import type { AdminCaller, AdminContext, AdminSessionInfo } from './admin-commands.ts';
 import { handleCommand } from './admin-commands.ts';
 
@@ -24,6 +25,7 @@ export interface AdminSessionOptions {
   readonly outputBytesMax: number;
   readonly clock: Clock;
   readonly throttle: LoginThrottle;
+  readonly limit: ConnectionLimit;
 }
 
 /** Limits the size of a request, and of the unsent replies, until the client has logged in. */
@@ -47,10 +49,15 @@ export class AdminSession {
     const { remoteAddress, remotePort } = socket;
     this.info = { id, startedAt, peer: `${remoteAddress ?? '?'}:${remotePort ?? '?'}` };
     const isAuthenticated = options.context.password === null;
-    const onFailedLogin = (): void => {
-      this.#penaltyMs = options.throttle.recordFailure(remoteAddress ?? '');
+    const onLogin = (): void => {
+      options.throttle.recordSuccess(socket);
+      options.limit.protect(socket);
     };
-    this.#caller = { sessionId: id, reply: this.#reply, isAuthenticated, onFailedLogin };
+    const onFailedLogin = (): void => {
+      this.#penaltyMs = options.throttle.recordFailure(remoteAddress ?? '', socket);
+    };
+    this.#caller = { sessionId: id, reply: this.#reply, isAuthenticated, onLogin, onFailedLogin };
+    if (isAuthenticated) onLogin();
     this.#activeAt = options.clock.monotonicMs();
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.#onBytes(chunk));
@@ -65,11 +72,11 @@ export class AdminSession {
   }
 
   #onBytes(chunk: Buffer): void {
-    const { scanner, socket } = this.#options;
+    const { scanner, socket, throttle } = this.#options;
     this.#activeAt = this.#options.clock.monotonicMs();
     const bytes = this.#partial.length === 0 ? chunk : Buffer.concat([this.#partial, chunk]);
     let pos = 0;
-    let keepOpen = true;
+    let keepOpen = !throttle.mustClose(socket);
     while (keepOpen && this.#penaltyMs === 0 && pos < bytes.length) {
       const end = scanner.scan(bytes, pos, bytes.length);
       if (end === INCOMPLETE) break;
@@ -78,7 +85,7 @@ export class AdminSession {
         keepOpen = false;
         break;
       }
-      keepOpen = this.#onFrame(bytes, pos, end);
+      keepOpen = this.#onFrame(bytes, pos, end) && !throttle.mustClose(socket);
       pos = end;
     }
     // Copy the remainder, because a view would retain the entire chunk.

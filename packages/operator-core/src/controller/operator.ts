@@ -1,4 +1,4 @@
-import { createServer, type Server } from 'node:http';
+import type { Server } from 'node:http';
 import { once, setMaxListeners } from 'node:events';
 import {
   type Kind,
@@ -15,7 +15,7 @@ import {
   type Clock,
   type Logger,
 } from '@undermoon/runtime';
-import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
+import { createPublicServer, serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
 import { buildCrd } from '../core/crd.ts';
 import { getOwnerLabels } from '../core/names.ts';
 import { UNDERMOON } from '../core/resource.ts';
@@ -114,7 +114,7 @@ class OperatorServer implements Operator {
 
   constructor(options: OperatorOptions) {
     this.#options = options;
-    this.#server = createServer((request, response) => {
+    this.#server = createPublicServer((request, response) => {
       response.statusCode = request.url === '/healthz' || request.url === '/readyz' ? 200 : 404;
       response.end();
     });

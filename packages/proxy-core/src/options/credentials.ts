@@ -1,6 +1,11 @@
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
-import { isLoopbackHost, Secret } from '@undermoon/runtime/node';
+import {
+  isLoopbackHost,
+  loadControlPassword,
+  Secret,
+  type SecretSource,
+} from '@undermoon/runtime/node';
 import { ProxyError } from '../errors.ts';
 
 type SecretName = 'password' | 'controlPassword' | 'backendPassword';
@@ -25,16 +30,19 @@ interface ProtectedModeOptions {
 
 /** @throws if a password is given twice, or its file is unreadable or empty. */
 export function loadSecrets(options: SecretOptions, logger: Logger): ProxySecrets {
-  const load = (name: SecretName): Secret | null => {
+  const load = (
+    name: SecretName,
+    create = (source: SecretSource) => new Secret(source, logger),
+  ): Secret | null => {
     const value = options[name];
     const file = options[`${name}File`];
-    if (file === null) return value === null ? null : new Secret(value);
-    if (value === null) return new Secret({ file }, logger);
+    if (file === null) return value === null ? null : create(value);
+    if (value === null) return create({ file });
     throw new ProxyError('INVALID_OPTION', `${name}: cannot be combined with ${name}File`);
   };
   return {
     client: load('password'),
-    control: load('controlPassword'),
+    control: load('controlPassword', (source) => loadControlPassword(source, logger)),
     backend: load('backendPassword'),
   };
 }

@@ -41,6 +41,6 @@ test.each<[unknown, string]>([
 });
 
 test('rejects options of a managed cluster', () => {
-  const options = { upstream: 'redis://a', controlPassword: 'x' };
+  const options = { upstream: 'redis://a', controlPassword: 'control-secret' };
   expect(() => resolveUpstream(options)).toThrow('controlPassword: cannot be combined');
 });

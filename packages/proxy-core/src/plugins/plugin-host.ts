@@ -7,10 +7,9 @@ import {
   hasFlag,
   isInCategory,
 } from '@undermoon/commands';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { type Clock, type Logger, ThrottledLog } from '@undermoon/runtime';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { errorReply } from '../protocol/replies.ts';
-import { ThrottledLog } from '../sockets/throttled-log.ts';
 import type { CommandType } from './command.ts';
 import { InvalidResult } from './hook-result.ts';
 import type { Plugin, PluginCommand } from './parse-plugin.ts';

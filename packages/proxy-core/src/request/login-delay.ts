@@ -5,7 +5,7 @@
 // with a wrong password must get its error in time, or it reports this proxy as down.
 import type { Buffer } from 'node:buffer';
 import { argumentIs, COMMAND_ID, type CommandFrame, resolveCommand } from '@undermoon/commands';
-import { isSystemUser } from '../auth/principal.ts';
+import { isSystemUser, type Principal } from '../auth/principal.ts';
 import { DEFAULT_USER } from '../auth/user-table.ts';
 import type { Client, LocalClient } from './proxy-context.ts';
 
@@ -15,7 +15,7 @@ const waited = new WeakSet<object>();
 /** Parks the client and returns `true` if its command is a login that has to wait. It is then dispatched again. */
 export function delayLogin(client: Client, frame: CommandFrame, bytes: Buffer): boolean {
   const { session, context } = client;
-  if (context.loginThrottle.isEmpty) return false;
+  if (context.loginThrottle.isEmpty || context.loginThrottle.mustClose(session)) return false;
   const user = findLoginUser(frame, bytes);
   if (user === null || isSystemUser(user) || waited.has(session)) return false;
   const delayMs = context.loginThrottle.getDelayMs(getHost(client));
@@ -31,13 +31,31 @@ export function delayLogin(client: Client, frame: CommandFrame, bytes: Buffer): 
 
 /** Checks that a login may be attempted now. One that did not wait for its turn, as within a transaction, may not. */
 export function takeLoginTurn(client: LocalClient, user: string): boolean {
-  if (isSystemUser(user)) return true;
   const { session, context } = client;
+  if (context.loginThrottle.mustClose(session)) return false;
+  if (isSystemUser(user)) return true;
   return waited.delete(session) || context.loginThrottle.getDelayMs(getHost(client)) === 0;
 }
 
+/** Counts a failed login, and disconnects a client that has had too many once it has received the error. */
 export function recordFailedLogin(client: LocalClient): void {
-  client.context.loginThrottle.recordFailure(getHost(client));
+  const { session, context, underlying } = client;
+  if (context.loginThrottle.mustClose(session)) return;
+  context.loginThrottle.recordFailure(getHost(client), session);
+  if (!context.loginThrottle.mustClose(session)) return;
+  // The caller has not queued the error yet.
+  queueMicrotask(() => {
+    if (!underlying.isClosed) underlying.endAfterReplies();
+  });
+}
+
+/** Logs a client in whose credentials are correct. Returns the error text, or `null` on success. */
+export function completeLogin(
+  { session, context }: LocalClient,
+  principal: Principal,
+): string | null {
+  context.loginThrottle.recordSuccess(session);
+  return session.tryLogIn(principal);
 }
 
 /** Returns the start of the user name if the command is a login, otherwise `null`. */

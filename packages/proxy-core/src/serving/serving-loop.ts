@@ -75,6 +75,7 @@ import { RejectedClients } from '../sockets/listener.ts';
 import { TlsAcceptor } from '../sockets/tls-acceptor.ts';
 import type { LoopObserver } from './loop-observer.ts';
 import type { Network } from './network.ts';
+import { closeUnauthenticated } from './close-unauthenticated.ts';
 import { findCertificateUser } from './certificate-login.ts';
 
 export interface ServingLoopParts {
@@ -465,20 +466,7 @@ export class ServingLoop {
     this.#clients.tick(loop.nowMs);
     closeIdle(this.#clients.all(), loop.runningMs, this.#clients.sessionTimeoutMs);
     closeExpired(this.#clients.all(), this.#options.clock.now());
-    const crowdedCount = (CROWDED_RATIO * this.#clients.clientsMax) / this.#options.threads;
-    if (this.#clients.count >= crowdedCount) closeUnauthenticated(this.#clients.all(), loop.nowMs);
-  }
-}
-
-/** Above this share of `clientsMax`, a connection that has not logged in within the grace period is closed. */
-const CROWDED_RATIO = 0.9;
-const LOGIN_GRACE_MS = 2000;
-
-/** Frees connections for clients with credentials, and above all for the control plane. */
-function closeUnauthenticated(clients: Iterable<Client>, nowMs: number): void {
-  for (const client of clients) {
-    const { principal, createdMs } = client.session;
-    if (principal.permissions === 0 && nowMs - createdMs > LOGIN_GRACE_MS) client.destroy();
+    closeUnauthenticated(this.#clients, this.#options.threads, loop.nowMs);
   }
 }
 
@@ -534,7 +522,7 @@ function createInitialContext(
     slowLog: new SlowLog(options.slowLog, numbers),
     sampler: new TrafficSampler(options.keySamplesPerSecond, randomInt(2 ** 31), parts.loop.nowMs),
     denialLog: new DenialLog(options.aclLogEntriesMax, numbers),
-    loginThrottle: new LoginThrottle(options.clock, options.loginDelayMs),
+    loginThrottle: new LoginThrottle(options.clock, parts.logger, options.loginDelayMs),
     secondScanner: new RequestScanner(options.limits),
     monitor: new CommandMonitor(parts.loop),
     keys: new KeyPositions(),

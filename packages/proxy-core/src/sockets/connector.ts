@@ -7,8 +7,7 @@ import {
   type RedisControlClientOptions,
   type RedisCredentials,
 } from '@undermoon/resp/node';
-import type { Logger } from '@undermoon/runtime';
-import { ThrottledLog } from './throttled-log.ts';
+import { type Logger, ThrottledLog } from '@undermoon/runtime';
 import type { ConnectTarget } from './transport.ts';
 
 export interface ConnectorOptions {

@@ -1,9 +1,9 @@
 /** A handshake costs about a millisecond of CPU time, so this bounds the delay for established connections. */
 const STARTS_PER_TURN = 2;
 /** Bounds the memory of unfinished handshakes, and the work that their clients can trigger at once. */
-export const RUNNING_HANDSHAKES_MAX = 256;
+export const RUNNING_HANDSHAKES_MAX = 1024;
 /** A handshake that has run for this long gives way if all places are taken and others wait. */
-const STALLED_AFTER_MS = 3000;
+const STALLED_AFTER_MS = 2000;
 
 export interface QueuedHandshake {
   begin(): void;

@@ -1,13 +1,13 @@
 import net from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { Logger } from '@undermoon/runtime';
+import { type Logger, ThrottledLog } from '@undermoon/runtime';
 import { TLS_HANDSHAKE_BYTE, type TlsContext } from '@undermoon/runtime/node';
 import { errorReply } from '../protocol/replies.ts';
+import { isHelloComplete } from './client-hello.ts';
 import { DuplexTransport, HandedStream } from './duplex-transport.ts';
 import { HandshakeQueue, type QueuedHandshake } from './handshake-queue.ts';
 import type { Arena, Slab } from './slab.ts';
 import { takeHandle } from './stream-transport.ts';
-import { ThrottledLog } from './throttled-log.ts';
 import { TlsTransport } from './tls-transport.ts';
 import {
   type AcceptedConnection,
@@ -202,7 +202,8 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
     if (input[0].length > HELLO_BYTES_MAX) this.#fail('the ClientHello is too large');
     else {
       this.#startTimer(negotiation);
-      this.#shared.queue.add(this);
+      // A client that stalls before this point must not occupy a place in the queue.
+      if (isHelloComplete(input[0])) this.#shared.queue.add(this);
     }
   }
 

@@ -5,7 +5,7 @@ import type { ProxyServerOptions } from '../../src/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
 import { replyToString } from '../standalone-fixture.ts';
 
-const PASSWORD = 'for orders';
+const PASSWORD = 'for admin commands';
 
 async function start(options: ProxyServerOptions) {
   const proxy = createProxyServer({ address: '127.0.0.1:0', ...options });

@@ -135,13 +135,18 @@ test('shows key names only to the control user, and forgets them in another clus
   await using direct = await RawClient.connect(server.address);
   await direct.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
   const slowLog = { slowerThanUs: 0 };
-  const proxy = await startProxy({ ...FROZEN, controlPassword: 'control', slowLog });
+  const proxy = await startProxy({ ...FROZEN, controlPassword: 'control-secret', slowLog });
   await setCluster(proxy, [[server.address, ALL_SLOTS]], { users: USERS });
   await using owner = await RawClient.connect(proxy.address);
   await run(owner, 'AUTH app pw', 'SET app:secret 1', 'GET denied:secret');
 
   const routes = ['UMCTL KEYSTATS', 'UMCTL KEYSTATS NONAMES', 'UMCTL KEYSTATS SCAN 1'];
-  for (const login of ['PING', 'AUTH app pw', 'AUTH admin pw', 'AUTH undermoon-peer control']) {
+  for (const login of [
+    'PING',
+    'AUTH app pw',
+    'AUTH admin pw',
+    'AUTH undermoon-peer control-secret',
+  ]) {
     for (const address of [proxy.address, proxy.standaloneAddress ?? '']) {
       await using client = await RawClient.connect(address);
       await run(client, login);

@@ -327,7 +327,7 @@ test.each<[unknown, string, ProxyServerOptions?]>([
     createProxyServer({
       ...options,
       address: '127.0.0.1:0',
-      controlPassword: 'secret',
+      controlPassword: 'control-secret',
       plugins: [plugin as ProxyPlugin],
     }).listen();
   await expect(listen()).rejects.toMatchObject({

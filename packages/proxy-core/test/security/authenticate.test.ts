@@ -38,7 +38,7 @@ async function start(options: ProxyServerOptions = {}) {
     ...RELAXED_TIMEOUTS,
     address: '127.0.0.1:0',
     standaloneAddress: '127.0.0.1:0',
-    controlPassword: 'control',
+    controlPassword: 'control-secret',
     authenticate: grantFromPassword,
     authenticateTimeoutMs: 60_000,
     loginDelayMs: 0,
@@ -114,7 +114,6 @@ test('applies the rules and limits of an ACL user, but not to a label', async ()
 
 test('rejects invalid grants with the reason', async () => {
   const { proxy, address } = await start();
-  const client = await connect(address);
   for (const [grant, reason] of [
     [{}, 'expected user, rules or keyPrefix'],
     [{ ...A, rule: '+get' }, 'did you mean "rules"'],
@@ -136,6 +135,7 @@ test('rejects invalid grants with the reason', async () => {
     [{ keyPrefix: 'undermoon:' }, 'must not start'],
     [{ ...A, channelPrefix: '__keyevent@0__:' }, 'must not start'],
   ] as const) {
+    const client = await connect(address);
     const [reply, after] = await pipeline(client, ['AUTH', JSON.stringify(grant)], 'PING');
     expect([reply, after]).toEqual([expect.stringContaining(reason), NOAUTH]);
   }
@@ -186,10 +186,10 @@ test('limits concurrent callbacks, and aborts them when the proxy closes', async
 test('delays the logins of an address whose tokens were rejected', async () => {
   const after = vi.fn<typeof systemClock.after>((ms, callback) => systemClock.after(ms, callback));
   const clock = { ...systemClock, monotonicMs: () => 0, after };
-  const client = await connect((await start({ clock, loginDelayMs: 7 })).address);
-  await pipeline(client, ...Array.from({ length: 11 }, () => 'AUTH wrong'));
+  const { address } = await start({ clock, loginDelayMs: 7 });
+  for (let i = 0; i < 11; i++) await pipeline(await connect(address), 'AUTH wrong');
   expect(after).not.toHaveBeenCalledWith(7, expect.anything());
-  expect(await send(client, ...encodeLogin(A))).toBe('OK');
+  expect(await send(await connect(address), ...encodeLogin(A))).toBe('OK');
   expect(after).toHaveBeenCalledWith(7, expect.anything());
 });
 

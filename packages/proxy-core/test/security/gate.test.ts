@@ -54,12 +54,12 @@ const PRINCIPALS: readonly Principal[] = [
   },
   {
     name: 'peer',
-    login: ['undermoon-peer', 'control'],
+    login: ['undermoon-peer', 'control-secret'],
     rights: ['none', 'data', 'peer', 'internal'],
   },
   {
     name: 'control',
-    login: ['undermoon', 'control'],
+    login: ['undermoon', 'control-secret'],
     rights: ['none', 'data', 'peer', 'internal', 'control'],
   },
 ];
@@ -123,7 +123,7 @@ beforeAll(async () => {
     address: '127.0.0.1:0',
     standaloneAddress: '127.0.0.1:0',
     password: 'client',
-    controlPassword: 'control',
+    controlPassword: 'control-secret',
     databases: 4,
     databasesInOneSlot: '',
     loginDelayMs: 0,
@@ -310,7 +310,7 @@ describe.each(PRINCIPALS)('$name', (principal) => {
 
   test('gets exactly its rights for commands sent during CLIENT PAUSE', async () => {
     await using admin = await RawClient.connect(proxy.address);
-    await admin.command('AUTH', 'undermoon', 'control');
+    await admin.command('AUTH', 'undermoon', 'control-secret');
     // A pause holds only the first command of a connection, so the cases are spread over many.
     const batches = Array.from({ length: 64 }, (_, n) =>
       getCases(principal).filter((__, i) => i % 64 === n),
@@ -356,7 +356,7 @@ describe('single commands', () => {
 
   test('a queued command is authorized again at EXEC', async () => {
     const lines = ['MULTI', 'UMCTL HEARTBEAT', 'AUTH client', 'UMCTL HEARTBEAT', 'EXEC'];
-    const replies = await converse(proxy.address, 'AUTH undermoon control', ...lines);
+    const replies = await converse(proxy.address, 'AUTH undermoon control-secret', ...lines);
     expect(replies.at(-1)).toMatch(/^\[\{.*\} OK NOAUTH .*control_password/);
   });
 
@@ -397,7 +397,7 @@ describe('single commands', () => {
     const wrapped = ['UMFORWARD 1 GET k', 'UMCTL TRANSACTION x'];
     const replies = await converse(
       proxy.standaloneAddress!,
-      'AUTH undermoon control',
+      'AUTH undermoon control-secret',
       'SELECT 1',
       ...wrapped,
     );

@@ -63,7 +63,7 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
     ...RELAXED_TIMEOUTS,
     address: '127.0.0.1:0',
     standaloneAddress: '127.0.0.1:0',
-    controlPassword: 'control',
+    controlPassword: 'control-secret',
     databases: 4,
     databasesInOneSlot: '',
     // A script on a connection that it has not used before would create a deleted mirror again.

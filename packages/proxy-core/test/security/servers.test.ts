@@ -88,7 +88,7 @@ describe.each([
       proxy = createProxyServer({
         address: '127.0.0.1:0',
         standaloneAddress: '127.0.0.1:0',
-        controlPassword: 'control',
+        controlPassword: 'control-secret',
         databases: 4,
         databasesInOneSlot: '',
       });

@@ -52,7 +52,7 @@ async function startUpstream(): Promise<Deployment> {
 
 async function startCluster(): Promise<Deployment> {
   const options = {
-    controlPassword: 'control',
+    controlPassword: 'control-secret',
     authenticate: grantFromPassword,
     databases: 4,
     databasesInOneSlot: '',

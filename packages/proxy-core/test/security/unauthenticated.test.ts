@@ -3,13 +3,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { text } from 'node:stream/consumers';
 import { systemClock } from '@undermoon/runtime/node';
 import { RawClient } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createProxyServer, type ProxyServer, type ProxyServerOptions } from '../../src/index.ts';
+import { RecordingLogger } from '../control/control-fixture.ts';
 import { replyToString } from '../standalone-fixture.ts';
 
-const PASSWORDS = { password: 'client', controlPassword: 'control' };
+const PASSWORDS = { password: 'client', controlPassword: 'control-secret' };
 const EVENTUALLY = { timeout: 20_000 };
 
 async function start(options: ProxyServerOptions): Promise<ProxyServer> {
@@ -35,12 +37,13 @@ describe('protected mode', () => {
 
   it.each<[ProxyServerOptions, RegExp]>([
     [{ address }, /protected mode.*Set control_password.*Set password/],
-    [{ standaloneAddress: '[::]:0', controlPassword: 'control' }, /\[::\]:0.*Set password/],
+    [{ standaloneAddress: '[::]:0', controlPassword: 'control-secret' }, /\[::\]:0.*Set password/],
     [{ replicaAddress: 'db.example:0', password: 'client' }, /Set control_password/],
     [{ address, ...PASSWORDS, password: '' }, /Set password/],
     [{ address, protectedMode: false }, /Set control_password/],
     [{ address, allowUnauthenticatedControl: true }, /Set password/],
-    [{ password: 'same', controlPassword: 'same' }, /must differ/],
+    [{ password: 'control-secret', controlPassword: 'control-secret' }, /must differ/],
+    [{ controlPassword: 'short' }, /control_password must have at least 12 characters/],
   ])('rejects %j', (options, message) => {
     expect(() => createProxyServer(options)).toThrow(message);
   });
@@ -48,7 +51,7 @@ describe('protected mode', () => {
   it.each<ProxyServerOptions>([
     { address: '[::1]:0' },
     { address, ...PASSWORDS },
-    { address, controlPassword: 'control', protectedMode: false },
+    { address, controlPassword: 'control-secret', protectedMode: false },
     { address, password: 'client', allowUnauthenticatedControl: true },
   ])('accepts %j', (options) => {
     expect(() => createProxyServer(options)).not.toThrow();
@@ -72,7 +75,7 @@ describe('an unauthenticated client', () => {
     await insider.command('AUTH', 'client');
     for (let i = 0; i < 11; i++) expect(await send(proxy, 'AUTH', 'guess')).toMatch(/WRONGPASS/);
 
-    expect(await send(proxy, 'AUTH', 'undermoon', 'control')).toMatch(/OK/);
+    expect(await send(proxy, 'AUTH', 'undermoon', 'control-secret')).toMatch(/OK/);
     expect(await send(proxy, 'AUTH', 'undermoon', 'outdated')).toMatch(/WRONGPASS/);
     const disguised = ['AUTH', 'undermoon', 'guess', 'AUTH', 'default', 'client'];
     expect(await send(proxy, 'HELLO', '2', ...disguised)).toMatch(/WRONGPASS/);
@@ -88,6 +91,18 @@ describe('an unauthenticated client', () => {
       expect.stringMatching(/WRONGPASS/),
     ]);
   });
+
+  it.each(['default', 'undermoon'])(
+    'is disconnected after five wrong passwords for %s',
+    async (user) => {
+      const logger = new RecordingLogger();
+      const socket = connect(await start({ ...PASSWORDS, logger }));
+      const password = user === 'default' ? PASSWORDS.password : PASSWORDS.controlPassword;
+      socket.write(`${`AUTH ${user} guess\r\n`.repeat(5)}AUTH ${user} ${password}\r\n`);
+      expect(await text(socket)).toMatch(/^(-WRONGPASS .*\r\n){5,6}$/);
+      expect(logger.lines.filter(({ message }) => message === 'login failed')).toHaveLength(1);
+    },
+  );
 
   it('is disconnected if it does not read its replies', async () => {
     const socket = connect(await start(PASSWORDS)).pause();
@@ -106,7 +121,7 @@ describe('an unauthenticated client', () => {
     await Promise.race(
       [connect(proxy), connect(proxy)].map((idle) => once(idle.resume(), 'close')),
     );
-    expect(await send(proxy, 'AUTH', 'undermoon', 'control')).toMatch(/OK/);
+    expect(await send(proxy, 'AUTH', 'undermoon', 'control-secret')).toMatch(/OK/);
     expect(replyToString(await client.command('ACL', 'WHOAMI'))).toMatch(/default/);
   });
 });
@@ -118,7 +133,10 @@ it('follows the password files', async () => {
   const controlPasswordFile = path.join(directory, 'control');
   const write = (...versions: number[]): void => {
     writeFileSync(passwordFile, versions.map((version) => `client${version}\n`).join(''));
-    writeFileSync(controlPasswordFile, versions.map((version) => `control${version}\n`).join(''));
+    writeFileSync(
+      controlPasswordFile,
+      versions.map((version) => `control-secret${version}\n`).join(''),
+    );
   };
   write(1, 2);
   const proxy = await start({ passwordFile, controlPasswordFile, loginDelayMs: 0 });
@@ -127,7 +145,7 @@ it('follows the password files', async () => {
     for (const version of [1, 2, 3]) {
       for (const [user, name] of [
         ['default', 'client'],
-        ['undermoon', 'control'],
+        ['undermoon', 'control-secret'],
       ] as const) {
         const reply = await send(proxy, 'AUTH', user, `${name}${version}`);
         if (reply.includes('OK')) accepted.push(`${name}${version}`);
@@ -135,9 +153,14 @@ it('follows the password files', async () => {
     }
     return accepted;
   };
-  expect(await listAccepted()).toEqual(['client1', 'control1', 'client2', 'control2']);
+  expect(await listAccepted()).toEqual([
+    'client1',
+    'control-secret1',
+    'client2',
+    'control-secret2',
+  ]);
   write(2, 3);
   await expect
     .poll(listAccepted, EVENTUALLY)
-    .toEqual(['client2', 'control2', 'client3', 'control3']);
+    .toEqual(['client2', 'control-secret2', 'client3', 'control-secret3']);
 });

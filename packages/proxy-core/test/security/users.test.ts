@@ -13,7 +13,7 @@ const ALL = 'on >pw ~* &* +@all';
 const OWN = 'on >pw ~app:* &app:* +@all';
 /** Keys on the first and the second server. */
 const [LOW, HIGH] = ['app:{b}', 'app:{a}'];
-const SECURE = { password: 'client', controlPassword: 'control' };
+const SECURE = { password: 'client', controlPassword: 'control-secret' };
 const WAIT = { timeoutMs: 20_000, intervalMs: 5 };
 
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern);
@@ -99,7 +99,7 @@ describe('logins', () => {
     await Promise.all([early.closed, app.closed]);
   });
 
-  test.each([SECURE, { controlPassword: 'control' }, {}])(
+  test.each([SECURE, { controlPassword: 'control-secret' }, {}])(
     'proxies serve each other while the default user is disabled: %o',
     async (options) => {
       const { proxy, other, setUsers } = await startPair(options);
@@ -318,7 +318,9 @@ test('coordinators can log in during CLIENT PAUSE', async () => {
   const { proxy, setUsers } = await startPair();
   await setUsers([]);
   await send(await open(proxy.address, 'client'), 'CLIENT PAUSE 600000 ALL');
-  expect(await send(await open(proxy.address, 'undermoon control'), 'PING')).toEqual(['PONG']);
+  expect(await send(await open(proxy.address, 'undermoon control-secret'), 'PING')).toEqual([
+    'PONG',
+  ]);
 });
 
 describe('a change of rights', () => {
@@ -436,10 +438,10 @@ describe('limits', () => {
   });
 
   test('a limit on the default user does not lock out other users', async () => {
-    const { proxy, setUsers } = await startPair({ controlPassword: 'control' });
+    const { proxy, setUsers } = await startPair({ controlPassword: 'control-secret' });
     await setUsers([createUser('default', 'on nopass +@all', { maxConnections: 1 })]);
     expect(await send(await open(proxy.address), 'PING')).toEqual(['PONG']);
-    await open(proxy.address, 'undermoon control');
+    await open(proxy.address, 'undermoon control-secret');
     const extra = await open(proxy.address);
     expect(await send(extra, 'PING')).toEqual([matching(/^ERR max number of clients/)]);
     await extra.closed;

@@ -49,14 +49,14 @@ test('a client needs a certificate of the CA, and is then the user that it names
     tls: { ...tls.options, authClients: 'yes' },
     tlsAuthClientsUser: 'cn',
     password: 'secret',
-    controlPassword: 'control',
+    controlPassword: 'control-secret',
     logger,
   });
   await setCluster(proxy, []);
   // The certificate of `connectTo` names the control user, which must not count.
   await using admin = await connectTo(proxy);
   expect(await query(admin, 'UMCTL SHUTDOWN')).toMatch(/^NOAUTH/);
-  await query(admin, 'AUTH undermoon control');
+  await query(admin, 'AUTH undermoon control-secret');
   expect(await query(admin, 'ACL SETUSER alice on +@all')).toBe('OK');
 
   await using alice = await RawClient.connectTls(proxy.address, {

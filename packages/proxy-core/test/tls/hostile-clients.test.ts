@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { Duplex } from 'node:stream';
 import { connect } from 'node:tls';
+import { TLS_HANDSHAKE_BYTE, TlsContext } from '@undermoon/runtime/node';
 import {
   chooseSeed,
   createTestTls,
@@ -11,7 +12,7 @@ import {
   sizeForTier,
   type TestTls,
 } from '@undermoon/testkit';
-import { beforeAll, expect, onTestFinished, test } from 'vitest';
+import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { RecordingLogger } from '../control/control-fixture.ts';
 import { ManagedShard, POLL } from '../lease/managed-shard.ts';
 import { connectTo } from '../program-proxy.ts';
@@ -76,6 +77,36 @@ test('a storm of handshakes delays neither the control plane nor the lease', asy
   expect(await query(client, 'SET key 1')).toBe('OK');
   expect(shard.sync).toMatchObject({ state: 'in-sync', version });
   expect(logger.lines.slice(from).filter(({ message }) => message.includes('lease'))).toEqual([]);
+});
+
+test('a handshake starts only once its ClientHello is complete, however it is split', async () => {
+  const proxy = await startProxy({ tls: tls.options });
+  const handshake = vi.spyOn(TlsContext.prototype, 'handshake');
+  onTestFinished(() => handshake.mockRestore());
+  const hello = await new Promise<Buffer>(createWiretap);
+  const message = hello.subarray(5);
+  // The first record ends inside the message's header.
+  const records = [message.subarray(0, 2), message.subarray(2)].map((part) =>
+    Buffer.concat([hello.subarray(0, 3), Buffer.of(part.length >> 8, part.length & 0xff), part]),
+  );
+  const split = Buffer.concat(records);
+  const stalled = await Promise.all(
+    [1, 5, 7, 12, split.length - 1].map(async (length) => {
+      const socket = await openSocket(proxy.address);
+      onTestFinished(() => void socket.destroy());
+      await new Promise((resolve) => socket.write(split.subarray(0, length), resolve));
+      return { socket, rest: split.subarray(length) };
+    }),
+  );
+
+  await using client = await connectTo(proxy);
+  expect(await query(client, 'PING')).toBe('PONG');
+  expect(handshake).toHaveBeenCalledOnce();
+  for (const { socket, rest } of stalled) {
+    socket.write(rest);
+    const reply = await new Promise<Buffer>((resolve) => socket.once('data', resolve));
+    expect(reply[0]).toBe(TLS_HANDSHAKE_BYTE);
+  }
 });
 
 function mutate(bytes: Buffer, random: SeededRandom): Buffer {

@@ -1,8 +1,14 @@
+export {
+  admitRequest,
+  ConnectionLimit,
+  createPublicServer,
+  UNAUTHENTICATED_CONNECTIONS_MAX,
+} from './admission.ts';
 export { makeFolders } from './make-folders.ts';
 export { systemClock } from './system-clock.ts';
 export { systemRandom } from './system-random.ts';
 export { isLoopbackHost } from './loopback.ts';
-export { Secret } from './secret.ts';
+export { loadControlPassword, Secret } from './secret.ts';
 export type { SecretSource } from './secret.ts';
 export { TLS_HANDSHAKE_BYTE, TlsContext } from './tls-context.ts';
 export type { TlsMode, TlsOptions } from '../tls-options.ts';

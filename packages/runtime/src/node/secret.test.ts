@@ -4,7 +4,7 @@ import path from 'node:path';
 import { inspect } from 'node:util';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../logger.ts';
-import { Secret } from './secret.ts';
+import { loadControlPassword, Secret } from './secret.ts';
 
 it('matches only the whole value, and does not print it', () => {
   const secret = new Secret('abab');
@@ -34,4 +34,9 @@ it('follows its file, and keeps the last value while the file is empty', () => {
   expect(secret.all).toEqual(['new', 'old']);
   expect(error).toHaveBeenCalledOnce();
   expect(() => new Secret({ file })).toThrow('is empty');
+});
+
+it('rejects a control password of fewer than 12 characters', () => {
+  expect(() => loadControlPassword('x'.repeat(11), silentLogger)).toThrow(/at least 12 characters/);
+  expect(loadControlPassword('x'.repeat(12), silentLogger).current).toHaveLength(12);
 });

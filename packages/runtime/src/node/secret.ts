@@ -15,13 +15,28 @@ export type SecretSource = string | { readonly file: string };
 export class Secret {
   readonly #lines: { readonly value: readonly string[] };
 
-  /** Throws if the file is unreadable or empty. If that happens on a reload, it is logged and the secret is kept. */
-  constructor(source: SecretSource, logger: Logger = silentLogger) {
+  /**
+   * Throws if the file is unreadable or empty. If that happens on a reload, it is logged and the secret is kept.
+   * @param check Throws if a value is not acceptable, with the same consequences.
+   */
+  constructor(
+    source: SecretSource,
+    logger: Logger = silentLogger,
+    check?: (value: string) => void,
+  ) {
+    const accept = (values: readonly string[]): readonly string[] => {
+      for (const value of values) check?.(value);
+      return values;
+    };
     if (typeof source !== 'string') rejectUnknownOptions(source, { file: 0 });
     this.#lines =
       typeof source === 'string'
-        ? { value: [source] }
-        : new ReloadingFiles([source.file], ([text = '']) => parseLines(source.file, text), logger);
+        ? { value: accept([source]) }
+        : new ReloadingFiles(
+            [source.file],
+            ([text = '']) => accept(parseLines(source.file, text)),
+            logger,
+          );
   }
 
   /** The value to send. */
@@ -39,6 +54,21 @@ export class Secret {
     const bytes = typeof given === 'string' ? Buffer.from(given) : given;
     return this.all.filter((secret) => equalsInConstantTime(bytes, secret)).length > 0;
   }
+}
+
+const CONTROL_PASSWORD_LENGTH_MIN = 12;
+
+/**
+ * Loads `control_password`. Logins with it are never delayed, so only its length protects it against guessing.
+ * Throws INVALID_OPTION if it has fewer than 12 characters.
+ */
+export function loadControlPassword(source: SecretSource, logger?: Logger): Secret {
+  return new Secret(source, logger, ({ length }) => {
+    if (length >= CONTROL_PASSWORD_LENGTH_MIN) return;
+    throw invalidOption(
+      `control_password must have at least ${CONTROL_PASSWORD_LENGTH_MIN} characters; generate one with "openssl rand -hex 24"`,
+    );
+  });
 }
 
 function parseLines(file: string, text: string): readonly string[] {

@@ -69,12 +69,12 @@ test('serves a scrape while idle connections use up the limit', async () => {
   expect((await fetch(`http://${server.address}/metrics`)).status).toBe(200);
 });
 
-test('closes a connection that pipelines requests', async () => {
+test('closes a connection that pipelines too many requests', async () => {
   const collect = (): Promise<string> => new Promise(() => undefined);
   const server = await serveMetrics({ address: '127.0.0.1:0', collect });
   onTestFinished(() => server.close());
   const socket = await openConnection(server.address);
-  socket.write('GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(2));
+  socket.write('GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(18));
   await new Promise((resolve) => socket.once('close', resolve));
   expect(socket.bytesRead).toBe(0);
 });

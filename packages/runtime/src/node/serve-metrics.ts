@@ -1,9 +1,9 @@
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { Socket } from 'node:net';
+import type { RequestListener } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { silentLogger, type Logger } from '../logger.ts';
 import { formatMetrics, METRICS_CONTENT_TYPE, type MetricDefinition } from '../metrics.ts';
+import { createPublicServer } from './admission.ts';
 import { invalidOption } from './invalid-option.ts';
 
 /** Options for `serveMetrics`. */
@@ -23,7 +23,6 @@ export interface MetricsServer {
   close(): Promise<void>;
 }
 
-const CONNECTIONS_MAX = 64;
 /** The pause between two collections, which run on the thread that also serves clients. */
 const COLLECT_GAP_MS = 50;
 // Longer than the usual scrape intervals, so that Prometheus keeps its connection.
@@ -76,8 +75,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
   if (host === undefined || Number(port) > 65_535) {
     throw invalidOption(`metrics_address: ${JSON.stringify(address)} is not "host:port"`);
   }
-  const server = createServer(createHandler(options.collect, logger));
-  limitConnections(server);
+  const server = createPublicServer(createHandler(options.collect, logger));
   server.keepAliveTimeout = IDLE_TIMEOUT_MS;
   server.timeout = IDLE_TIMEOUT_MS;
   try {
@@ -99,20 +97,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
   };
 }
 
-// A new connection replaces the oldest one, so that idle connections cannot lock out Prometheus.
-function limitConnections(server: Server): void {
-  const sockets = new Set<Socket>();
-  server.on('connection', (socket) => {
-    sockets.add(socket.once('close', () => sockets.delete(socket)));
-    const [oldest = socket] = sockets;
-    if (sockets.size > CONNECTIONS_MAX) sockets.delete(oldest.destroy());
-  });
-}
-
-function createHandler(
-  collect: MetricsServerOptions['collect'],
-  logger: Logger,
-): (request: IncomingMessage, response: ServerResponse) => void {
+function createHandler(collect: MetricsServerOptions['collect'], logger: Logger): RequestListener {
   let inFlight: Promise<string> | null = null;
   let pause: Promise<void> | null = null;
   const scrape = async (): Promise<string> => {
@@ -123,11 +108,8 @@ function createHandler(
       pause = delay(COLLECT_GAP_MS, undefined, { ref: false });
     }
   };
-  return ({ method, url = '', socket }, response) => {
-    if (response.socket === null) {
-      // The request is pipelined. One packet could otherwise queue thousands of responses.
-      socket.destroy();
-    } else if (url.split('?')[0] !== '/metrics') {
+  return ({ method, url = '' }, response) => {
+    if (url.split('?')[0] !== '/metrics') {
       response.writeHead(404).end('Not found. Metrics are at /metrics.\n');
     } else if (method === 'GET' || method === 'HEAD') {
       inFlight ??= scrape().finally(() => (inFlight = null));

@@ -19,7 +19,7 @@ import { rejectLogin, switchPrincipal, verifyLogin } from './grant-login.ts';
 import { BAD_CLIENT_NAME, isPrintableToken } from './client-command.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
-import { takeLoginTurn } from '../../request/login-delay.ts';
+import { completeLogin, takeLoginTurn } from '../../request/login-delay.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
@@ -151,7 +151,7 @@ function logIn(
     ? authenticate(context.options, session.principal, user, credentials.password)
     : null;
   if (principal === 'loading') return USERS_LOADING;
-  if (principal !== null) return session.tryLogIn(principal);
+  if (principal !== null) return completeLogin(client, principal);
   return rejectLogin(client, command, credentials.user);
 }
 

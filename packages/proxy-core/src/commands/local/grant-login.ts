@@ -8,7 +8,7 @@ import { errorReply } from '../../protocol/replies.ts';
 import { isSameTenant } from '../../protocol/tenant.ts';
 import { getClientInfo } from '../../request/client-info.ts';
 import { failClient } from '../../request/fail-client.ts';
-import { recordFailedLogin } from '../../request/login-delay.ts';
+import { completeLogin, recordFailedLogin } from '../../request/login-delay.ts';
 import type { Client, LocalClient } from '../../request/proxy-context.ts';
 import { isInCluster } from '../../request/routes.ts';
 import type { LoginResult } from '../../session/authenticator.ts';
@@ -103,7 +103,7 @@ export function rejectLogin(
 export function switchPrincipal(client: Client, principal: Principal): string | null {
   const { session, context } = client;
   const { tenant } = session;
-  const error = session.tryLogIn(principal);
+  const error = completeLogin(client, principal);
   if (error !== null) return error;
   if (!isSameTenant(tenant, session.tenant)) endListening(client);
   // A refreshed token may grant less than the one with which the client has subscribed.

@@ -1,4 +1,4 @@
-import type { LogFields, Logger } from '@undermoon/runtime';
+import type { LogFields, Logger } from './logger.ts';
 
 const PERIOD_MS = 10_000;
 const KEYS_MAX = 16;
@@ -15,6 +15,7 @@ export class ThrottledLog {
     this.#message = message;
   }
 
+  /** Logs the warning, unless it has been logged for this key, or for too many others, in the current period. */
   warn(key: string, fields: LogFields): void {
     const now = performance.now();
     if (now >= this.#periodEndsAt) {
