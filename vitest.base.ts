@@ -22,6 +22,8 @@ export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {
       // The files of a package share processes, so modules are loaded and optimized once instead of once per file.
       isolate: false,
       unstubEnvs: true,
+      // Transforming the sources takes longer than most single test files.
+      experimental: { fsModuleCache: true },
       // These only stop a test that hangs. A test that cares about speed asserts it.
       testTimeout: 60_000,
       hookTimeout: 60_000,
@@ -43,9 +45,15 @@ function bundleProxyEntries(): Plugin {
   return {
     name: 'bundle-proxy-entries',
     enforce: 'pre',
+    configureVitest(context) {
+      // The result depends on every source in the bundle, so it must not be cached.
+      context.experimental_defineCacheKeyGenerator(({ sourceCode }) =>
+        hasEntry(sourceCode) ? false : undefined,
+      );
+    },
     async transform(code) {
+      if (!hasEntry(code)) return null;
       const isProcess = code.includes(PROCESS_SPECIFIER);
-      if (!isProcess && !code.includes(WORKER_SPECIFIER)) return null;
       const worker = store(await bundle('src/loop-worker.ts'));
       if (!isProcess) return { code: code.replace(WORKER_SPECIFIER, worker), map: null };
       const program = await bundle('test/lease/proxy-process.ts');
@@ -53,6 +61,10 @@ function bundleProxyEntries(): Plugin {
       return { code: code.replace(PROCESS_SPECIFIER, file), map: null };
     },
   };
+}
+
+function hasEntry(code: string): boolean {
+  return code.includes(PROCESS_SPECIFIER) || code.includes(WORKER_SPECIFIER);
 }
 
 async function bundle(entry: string): Promise<string> {
