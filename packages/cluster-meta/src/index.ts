@@ -55,6 +55,7 @@ export { findBackendInfo, parseInfoRepl, writeInfoRepl } from './umctl/info-repl
 export type {
   BackendInfo,
   BackendStatus,
+  ServerCondition,
   CommitMarker,
   ReplicationHistory,
   ServingMode,

@@ -142,8 +142,8 @@ export interface ServerView extends Usage {
   readonly role: 'master' | 'replica';
   /** From 1 in slot order; `null` outside a cluster. */
   readonly shard: number | null;
-  /** `syncing`: a replica that cannot be promoted yet. `waiting`: a master that is not serving. */
-  readonly state: 'ok' | 'down' | 'syncing' | 'waiting' | 'full' | 'unknown';
+  /** `syncing`: a replica that cannot be promoted yet. `waiting`: a master that is not serving. `busy`, `loading` and `write-error`: it replies BUSY, LOADING or MISCONF. */
+  readonly state: 'ok' | 'down' | 'syncing' | 'waiting' | 'full' | 'busy' | 'loading' | 'write-error' | 'unknown';
   /** For a replica, the age of the oldest write that it has not confirmed. */
   readonly lagMs: number | null;
 }

@@ -247,7 +247,9 @@ function isFailing(state: Api.ServerView['state']): boolean {
 }
 
 function getServerState(node: NodeStatus, proxy: ProxyStatus | undefined): Api.ServerView['state'] {
-  const { role, replication } = node;
+  const { role, replication, condition } = node;
+  // Loading is a normal part of a replica's full sync.
+  if (condition !== undefined && (condition !== 'loading' || role === 'master')) return condition;
   // A proxy that rejects the broker's password or certificate says nothing about its servers.
   if (replication === null)
     return proxy?.tlsProblem === null && !proxy.requiresAuth ? 'down' : 'unknown';

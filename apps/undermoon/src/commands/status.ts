@@ -54,7 +54,8 @@ export const STATUS_COMMAND: Command = {
     'Lists the problems with their fixes, then the shards with their load, then the proxies.\n' +
     'Exits with code 3 if manual action is required: a failover is blocked because it could lose data,\n' +
     'no coordinator is running, failover is suspended because most proxies failed at once,\n' +
-    'or the broker has outdated metadata or cannot persist it.\n' +
+    'the broker has outdated metadata or cannot persist it,\n' +
+    'or a master is busy with a script, is loading or cannot write to disk.\n' +
     'If no broker is available, --proxy shows what the proxies know, and also exits with code 3.',
   flags: [PROXY_FLAG, ...BROKER_FLAGS],
   examples: [

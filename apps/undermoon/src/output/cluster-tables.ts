@@ -111,7 +111,7 @@ function formatServer(server: ShardMember | null, style: TableStyle): string {
 }
 
 function formatLag({ master, replica }: ShardView, style: TableStyle): string {
-  if (replica === null || isUnresponsive(replica)) return paint('down', 'bad', style);
+  if (replica === null || isUnresponsive(replica)) return paint(replica?.condition ?? 'down', 'bad', style);
   if (isUnresponsive(master)) return '-';
   if (replica.isOutOfSync || replica.replication?.isLinkUp === false) {
     return paint('syncing', 'caution', style);
@@ -120,7 +120,7 @@ function formatLag({ master, replica }: ShardView, style: TableStyle): string {
 }
 
 function formatMemory(master: ShardMember, style: TableStyle): string {
-  if (isUnresponsive(master)) return paint('down', 'bad', style);
+  if (isUnresponsive(master)) return paint(master.condition ?? 'down', 'bad', style);
   const { memoryBytes, maxMemoryBytes, isFull } = master;
   if (memoryBytes === null || maxMemoryBytes === null) return formatBytes(memoryBytes);
   const text = `${formatBytes(memoryBytes)} ${Math.floor((100 * memoryBytes) / maxMemoryBytes)}%`;

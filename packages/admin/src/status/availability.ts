@@ -4,6 +4,7 @@ import { SLOT_COUNT } from '@undermoon/slots';
 
 import { createProblem, type Problem, type ProblemDetails } from './problem.ts';
 import {
+  findBlockingCondition,
   findReplicationProblem,
   isUnresponsive,
   isWaiting,
@@ -146,7 +147,7 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
     );
   }
   for (const node of proxy.nodes) {
-    const problem = findServerProblem(proxy, node, conditions) ?? findServingProblem(proxy, node);
+    const problem = findBlockedServerProblem(proxy, node) ?? findServerProblem(proxy, node, conditions) ?? findServingProblem(proxy, node);
     if (problem !== null) problems.push(problem);
     if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
   }
@@ -206,6 +207,26 @@ function adviseOnOutage(
     ? `Coordinators have confirmed the failure, and ${action} if that loses no data`
     : `If coordinators confirm the failure, they ${action}`;
   return { remediation, fix };
+}
+
+function findBlockedServerProblem(proxy: ProxyStatus, node: NodeStatus): Problem | null {
+  const { address, role, slotCount } = node;
+  const condition = findBlockingCondition(node);
+  if (condition === null) return null;
+  const severity = slotCount > 0 ? 'critical' : 'warning';
+  if (condition === 'loading') {
+    return createProblem('SERVER_LOADING', severity, address, {
+      message: `Redis ${role} ${address} is loading its data and replies LOADING`,
+      remediation: role === 'master' ? 'It is failed over if its replica is in sync' : null,
+      fix: 'Wait for it. Restarting it would begin the loading again',
+    });
+  }
+  return createProblem('SERVER_BUSY', severity, address, {
+    message: `Redis ${role} ${address} is running a script or function that has not ended, and replies BUSY`,
+    fix:
+      `Send "SCRIPT KILL" or, for a function, "FUNCTION KILL" to proxy ${proxy.address} or to the server. ` +
+      `If the reply is UNKILLABLE, wait, or send "SHUTDOWN NOSAVE" to ${address} and start it again`,
+  });
 }
 
 function findServerProblem(

@@ -88,6 +88,7 @@ function buildNode(node: NodeMeta, proxy: Observation, sources: SnapshotSources)
     isOutOfSync: role === 'replica' && isOutOfSync(node.sync, own, other),
     hasDataLoss: own?.state === 'data-loss',
     mode: peer === undefined ? null : mode,
+    ...(own?.condition && { condition: own.condition }),
     hasSaveError: usage?.hasSaveError ?? false,
     isFull: usage !== null && isMemoryFull(usage),
     memoryBytes: usage?.usedBytes ?? null,

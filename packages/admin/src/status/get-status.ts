@@ -21,6 +21,8 @@ import {
   type Snapshot,
 } from './snapshot.ts';
 
+const REJECTION_CODES = new Set(['SERVER_BUSY', 'SERVER_LOADING', 'DISK_WRITE_ERROR']);
+
 /** Options of `getStatus`. */
 export interface StatusOptions extends AdminOptions {
   /** Measures the traffic for this long. Default: 0, with which every `traffic` is `null`. */
@@ -46,7 +48,7 @@ export interface Status {
   /** The TLS certificates of the proxies and of the brokers in `broker`, in the order in which they expire. */
   readonly certificates: readonly CertificateStatus[];
   readonly clusters: readonly ClusterStatus[];
-  /** Automatic failover is blocked or unavailable until an administrator acts. */
+  /** Automatic failover is blocked or unavailable, or a master with slots is busy, loading or cannot write to disk. */
   readonly needsAttention: boolean;
   /** The observations that the other fields are derived from. */
   readonly snapshot: Snapshot;
@@ -67,19 +69,23 @@ export function getStatus(options: StatusOptions): Promise<Status> {
     ]);
     const rates = sampleMs === 0 ? null : await measureRates(context, snapshot, sampleMs);
     const clusters = snapshot.clusters.map((name) => {
-      const problems = findClusterProblems(snapshot, name);
+      const messages = findClusterProblems(snapshot, name);
       const migrations = getRunningMigrations(snapshot, name);
       const members = snapshot.proxies.filter(({ cluster }) => cluster === name);
       const summary = summarizeCluster(name, members, (proxy) => rates?.get(proxy));
-      return { ...summary, isHealthy: problems.length === 0, problems, migrations };
+      return { ...summary, isHealthy: messages.length === 0, problems: messages, migrations };
     });
+    const problems = findProblems(snapshot);
+    const isRejecting = problems.some(
+      ({ code, severity }) => severity === 'critical' && REJECTION_CODES.has(code),
+    );
     return {
       brokerVersion,
       brokers: snapshot.deployment?.brokers ?? null,
-      problems: findProblems(snapshot),
+      problems,
       certificates: listCertificates(snapshot),
       clusters,
-      needsAttention: snapshot.blocked.length > 0 || findControlPlaneProblems(snapshot).length > 0,
+      needsAttention: isRejecting || snapshot.blocked.length > 0 || findControlPlaneProblems(snapshot).length > 0,
       snapshot,
     };
   });

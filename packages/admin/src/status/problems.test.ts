@@ -170,6 +170,15 @@ describe('findProblems', () => {
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('disk write error');
   });
 
+  it.each([
+    ['busy', { replication: null }, /^critical SERVER_BUSY: .*"SCRIPT KILL".* to proxy h:1 /],
+    ['loading', {}, /^critical SERVER_LOADING: /],
+  ] as const)('names the cause if a master is %s', (condition, node, text) => {
+    const snapshot = withProxy(0, {}, 0, { condition, mode: 'waiting', ...node });
+    expect(describeAll(snapshot)).toEqual([expect.stringMatching(text)]);
+    expect(getProxyHealth(snapshot.proxies[0]!)).toBe(`Redis ${condition}`);
+  });
+
   it('reports a full master, but not as an availability problem', () => {
     const snapshot = withProxy(0, {}, 0, { isFull: true });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([

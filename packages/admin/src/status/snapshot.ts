@@ -10,6 +10,7 @@ import type {
   ProxyReport,
   RedisSettingProblem,
   Role,
+  ServerCondition,
   ServingMode,
 } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -44,6 +45,8 @@ export interface NodeStatus {
   readonly isIndirect: boolean;
   /** The cause and the fix if no TLS connection to it can be established. */
   readonly tlsProblem: string | null;
+  /** Present if its proxy reports that it is running but rejects commands. */
+  readonly condition?: ServerCondition;
   /** Its last write to disk failed, so it may reject client writes. */
   readonly hasSaveError: boolean;
   /** It has reached `maxmemory` with the `noeviction` policy. */
@@ -175,6 +178,8 @@ export type ProxyHealth =
   | 'TLS error'
   | 'not serving'
   | 'Redis down'
+  | 'Redis busy'
+  | 'Redis loading'
   | 'replica port down'
   | 'disk write error'
   | 'memory full'
@@ -196,6 +201,12 @@ export function isUnresponsive({ replication, requiresAuth }: NodeStatus): boole
   return replication === null && !requiresAuth;
 }
 
+/** Returns why a running server rejects all commands, or `null`. Loading is a normal part of a replica's full sync. */
+export function findBlockingCondition(node: NodeStatus): 'busy' | 'loading' | null {
+  if (node.condition === 'busy') return 'busy';
+  return node.condition === 'loading' && node.replication?.role !== 'replica' ? 'loading' : null;
+}
+
 function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.isFailed) return 'failed';
   if ([proxy, ...proxy.nodes].some(({ tlsProblem }) => tlsProblem !== null)) return 'TLS error';
@@ -203,6 +214,8 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'Redis down' : 'ok';
   if (proxy.epoch < proxy.desiredEpoch) return 'behind';
   if (proxy.requiresAuth) return 'auth required';
+  const blocked = proxy.nodes.map(findBlockingCondition).find((condition) => condition !== null);
+  if (blocked !== undefined) return `Redis ${blocked}`;
   if (proxy.coveredSlots !== SLOT_COUNT || proxy.nodes.some(isWaiting)) return 'not serving';
   if (proxy.nodes.some(isUnresponsive)) return 'Redis down';
   if (proxy.isReplicaAddressUp === false) return 'replica port down';

@@ -144,6 +144,7 @@ function describeState({ status }: BackendInfo): string {
   if (status === null) return 'unknown';
   if (status.hasDataLoss) return 'restarted with data loss';
   if (status.isLoading) return 'loading';
+  if (status.condition !== undefined) return status.condition;
   if (status.downForMs > 0) return `down for ${Math.ceil(status.downForMs / 1000)} s`;
   return status.state === 'ok' && status.mode === 'waiting' ? 'no lease' : status.state;
 }

@@ -50,7 +50,19 @@ export interface BackendStatus {
   readonly isUnresponsive: boolean;
   /** Present if the server reports no `run_id`, as Kvrocks. `runId` is then a substitute, and slots cannot migrate. */
   readonly lacksRunId?: true;
+  /** Present if the server is running but rejects commands. */
+  readonly condition?: ServerCondition | undefined;
 }
+
+/**
+ * Why a running Redis server rejects commands.
+ * - `busy`: a script or function has run for longer than `busy-reply-threshold` (BUSY).
+ * - `loading`: it is loading its data (LOADING).
+ * - `write-error`: it cannot write its AOF or snapshot, and therefore rejects writes (MISCONF).
+ */
+export type ServerCondition = 'busy' | 'loading' | 'write-error';
+
+export const SERVER_CONDITIONS: readonly ServerCondition[] = ['busy', 'loading', 'write-error'];
 
 const SERVING_MODES: readonly ServingMode[] = ['lease', 'solo', 'waiting', 'replica', 'unmanaged'];
 
@@ -141,6 +153,7 @@ function formatStatus(status: BackendStatus): string[] {
     status.hasDataLoss && 'data_loss:1',
     status.isUnresponsive && 'unresponsive:1',
     status.lacksRunId === true && 'no_run_id:1',
+    status.condition !== undefined && `condition:${status.condition}`,
   ].filter((line) => line !== false);
 }
 
@@ -172,6 +185,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     return /^\d{1,15}$/.test(text) ? Number(text) : invalid(name, text);
   };
   const [history, marker] = [get('history'), get('marker')];
+  const condition = SERVER_CONDITIONS.find((each) => each === get('condition'));
   return {
     observedRole: get('observed_role') ?? 'unknown',
     link: get('link') ?? 'none',
@@ -190,6 +204,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     hasDataLoss: get('data_loss') === '1',
     isUnresponsive: get('unresponsive') === '1',
     ...(get('no_run_id') === '1' && { lacksRunId: true }),
+    ...(condition && { condition }),
   };
 }
 

@@ -23,7 +23,7 @@ import type { NodeAddress } from '../node-address.ts';
 import type { Role } from '../node.ts';
 import type { RedisSettingProblem } from '../redis-settings.ts';
 import type { SyncState } from '../shard-sync.ts';
-import type { ServingMode } from './info-repl.ts';
+import { SERVER_CONDITIONS, type ServerCondition, type ServingMode } from './info-repl.ts';
 import type { MigrationProgress } from './migration-progress.ts';
 
 /** The inclusive upper bounds of the buckets of a `LatencyHistogram`, in milliseconds. */
@@ -103,6 +103,8 @@ export interface ServerState {
   readonly state: string;
   /** How long the server has been unreachable, or running after data loss; 0 if it is up. */
   readonly downForMs: number;
+  /** Present if the server is running but rejects commands. */
+  readonly condition?: ServerCondition | undefined;
   readonly runId: string | null;
   /** See `BackendStatus.hasSynced`. */
   readonly hasSynced: boolean;
@@ -241,6 +243,7 @@ const SERVER = objectOf<ServerReport>({
   link: ['link', TEXT],
   state: ['state', TEXT],
   downForMs: ['down_for_ms', AMOUNT],
+  condition: ['condition', omissible(oneOf(SERVER_CONDITIONS))],
   runId: ['run_id', nullable(ID)],
   hasSynced: ['has_synced', BOOLEAN],
   mode: ['mode', oneOf(['lease', 'solo', 'waiting', 'replica', 'unmanaged'])],

@@ -19,6 +19,9 @@ const SERVER_STATES: Record<Exclude<ServerView['state'], 'ok'>, [Tone, string]> 
   waiting: ['critical', 'Not serving'],
   full: ['critical', 'Memory full'],
   syncing: ['warning', 'Syncing'],
+  busy: ['critical', 'Busy'],
+  loading: ['warning', 'Loading'],
+  'write-error': ['critical', 'Cannot write'],
   unknown: ['neutral', 'Unknown'],
 };
 

@@ -44,6 +44,7 @@ function describeServer(
     link,
     state,
     downForMs,
+    condition: status.condition,
     runId,
     hasSynced,
     mode,

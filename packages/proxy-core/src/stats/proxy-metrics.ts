@@ -201,6 +201,21 @@ const SERVER_METRICS = [
     '1 if the server has its assigned role and its data, and a replica is connected to its master.',
     ({ state }) => state === 'ok',
   ),
+  server(
+    'server_busy',
+    '1 if a script or function blocks the server, which replies BUSY.',
+    ({ condition }) => condition === 'busy',
+  ),
+  server(
+    'server_loading',
+    '1 if the server is loading its data.',
+    ({ condition }) => condition === 'loading',
+  ),
+  server(
+    'server_writes_rejected',
+    '1 if the server rejects writes with MISCONF, because it cannot write to its disk.',
+    ({ condition }) => condition === 'write-error',
+  ),
   serverInfo('server_info', 'Always 1. The peer is the other server of the shard.', () => 1),
   usage('server_keys', 'Keys on the server.', ({ keyCount }) => keyCount),
   usage(

@@ -72,7 +72,7 @@ test.each([
     await runner.command('FUNCTION', 'LOAD', library);
     expect(await query(other, 'SET key 1')).toBe('OK');
     const ended = runner.command(...command);
-    await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ mode: 'waiting' });
+    await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ mode: 'waiting', condition: 'busy' });
 
     // An open connection to the server, a new one, a dedicated one, and one through another proxy.
     const [fresh, far] = [
@@ -117,7 +117,7 @@ test('SCRIPT KILL gets through while the script delays a switchover', async () =
 
 test('a master that is loading its data replies LOADING', async () => {
   const args = ['--key-load-delay', '100000', '--loading-process-events-interval-bytes', '1024'];
-  const { master } = await startShard(
+  const { master, shard } = await startShard(
     { args: [...args, '--rdbcompression', 'no'] },
     { backendWaitMs: 200, replicaAckTimeoutMs: 200 },
   );
@@ -128,4 +128,5 @@ test('a master that is loading its data replies LOADING', async () => {
   // This waits until the server has loaded its data, which the test does not.
   master.redis.restart().catch(() => undefined);
   await expect.poll(() => query(client, 'GET key'), POLL).toMatch(/^LOADING /);
+  await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ condition: 'loading' });
 });

@@ -403,6 +403,29 @@ tests:
         exp_samples:
           - { labels: '{alertname="UndermoonProxyDown"}', value: 1 }
 
+  - name: a master that is busy or rejects writes pages once, with the cause
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - series: undermoon_proxy_server_busy{cluster="a",backend="1",role="master"}
+        values: 0 1x2 0x8
+      - { series: 'undermoon_proxy_slots_unavailable{cluster="a",instance="1"}', values: 0 9x2 0x8 }
+      - { series: 'undermoon_proxy_epoch{cluster="a",instance="1"}', values: 1x12 }
+      - series: undermoon_proxy_server_writes_rejected{cluster="a",backend="2",role="master"}
+        values: 0x4 1x7
+      - { series: 'undermoon_proxy_server_save_error{cluster="a",backend="2"}', values: 0x4 1x7 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="UndermoonMasterBusy"}', value: 1 }
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="UndermoonWritesRejected"}', value: 1 }
+
   - name: a failed save warns
     interval: 1m
     input_series:

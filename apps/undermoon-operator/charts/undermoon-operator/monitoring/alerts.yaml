@@ -23,6 +23,30 @@ groups:
             the master back, or force the failover.
           runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonfailoverblocked
 
+      - alert: UndermoonMasterBusy
+        expr: |
+          max by (namespace, installation, cluster, backend) (undermoon_proxy_server_busy{role="master"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A script blocks a master.
+          description: >-
+            The master {{ $labels.backend }} of cluster {{ $labels.cluster }} replies BUSY and is not failed over. Send
+            SCRIPT KILL or FUNCTION KILL to its proxy.
+          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonmasterbusy
+
+      - alert: UndermoonWritesRejected
+        expr: |
+          max by (namespace, installation, cluster, backend) (undermoon_proxy_server_writes_rejected{role="master"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A master rejects writes because it cannot write to its disk.
+          description: >-
+            The master {{ $labels.backend }} of cluster {{ $labels.cluster }} replies MISCONF, and has no healthy
+            replica to take over. Free up disk space.
+          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonwritesrejected
+
       # Proxies with outdated metadata are ignored, because they may have been replaced. The second case is a cluster
       # whose proxies are all down, so that none can report it.
       - alert: UndermoonSlotsUnavailable
@@ -39,14 +63,14 @@ groups:
               unless on (namespace, installation, cluster) undermoon_proxy_epoch
               and on (namespace, installation) undermoon_coordinator_proxies{state="down"} > 0
           )
-          unless on (namespace, installation, cluster) ALERTS{alertname="UndermoonFailoverBlocked"}
+          unless on (namespace, installation, cluster) ALERTS{alertname=~"UndermoonFailoverBlocked|UndermoonMasterBusy"}
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: Some slots are not served.
           description: >-
             Cluster {{ $labels.cluster }} does not serve at least {{ $value }} of its 16384 slots. Commands for their
-            keys fail with CLUSTERDOWN.
+            keys fail with CLUSTERDOWN or LOADING.
           runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonslotsunavailable
 
       # The range is shorter than `for`, so the burst of errors during a failover cannot fire this.
@@ -54,7 +78,7 @@ groups:
         expr: |
           sum by (namespace, installation, cluster) (rate(undermoon_proxy_errors_total{cluster!="", class="unavailable"}[2m]))
             / sum by (namespace, installation, cluster) (rate(undermoon_proxy_requests_total[2m])) > 0.05
-          unless on (namespace, installation, cluster) ALERTS{alertstate="firing", alertname=~"UndermoonFailoverBlocked|UndermoonSlotsUnavailable"}
+          unless on (namespace, installation, cluster) ALERTS{alertstate="firing", alertname=~"Undermoon(FailoverBlocked|MasterBusy|WritesRejected|SlotsUnavailable)"}
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -169,6 +193,7 @@ groups:
       - alert: UndermoonPersistenceFailing
         expr: |
           max by (namespace, installation, cluster, backend) (undermoon_proxy_server_save_error) > 0
+          unless on (namespace, installation, cluster, backend) ALERTS{alertstate="firing", alertname="UndermoonWritesRejected"}
         for: 5m
         labels: { severity: warning }
         annotations:

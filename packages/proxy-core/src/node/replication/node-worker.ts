@@ -29,6 +29,7 @@ import {
   type ReplicationAction,
   type ReplicationHealth,
 } from './replication.ts';
+import { ConditionWatch } from './server-condition.ts';
 import { checkTlsReplication, readContents } from './server-queries.ts';
 import { ServerSettings } from './server-settings.ts';
 import { UsageCache } from './server-usage.ts';
@@ -70,6 +71,7 @@ export class NodeWorker {
   shard: ShardRunner | null = null;
   readonly guard: DataGuard;
   readonly settings: ServerSettings;
+  readonly conditions: ConditionWatch;
   readonly #options: NodeWorkerOptions;
   readonly #client: RedisControlClient;
   readonly #usage: UsageCache;
@@ -110,6 +112,7 @@ export class NodeWorker {
       onDown: () => this.#onDown(),
     });
     this.settings = new ServerSettings(this.#client, options);
+    this.conditions = new ConditionWatch(this.#client, options.clock);
     this.#usage = new UsageCache(this.#client, options.clock, options.checkIntervalMs / 2);
     this.guard = new DataGuard(desired, this.#client, options, () => this.#onTrustChange());
     this.#applyPeer();
@@ -142,6 +145,7 @@ export class NodeWorker {
       sampledAgoMs: this.#sampledAt === null ? null : Math.round(now - this.#sampledAt),
       hasDataLoss: state === 'data-loss',
       isUnresponsive: problem === 'unresponsive',
+      condition: this.conditions.condition,
       ...(this.guard.lacksRunId && { lacksRunId: true }),
     };
   }
@@ -402,6 +406,7 @@ export class NodeWorker {
       readContents(this.#client, leaseMs !== null && durability !== 'async'),
       this.settings.refresh(),
       this.#usage.refresh(),
+      this.conditions.refresh(),
     ]);
     this.#contents = contents;
     this.#sampledAt = contents.keyCount === null ? null : requestedAt;

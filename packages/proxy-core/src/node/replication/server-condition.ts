@@ -1,0 +1,42 @@
+import type { ServerCondition } from '@undermoon/cluster-meta';
+import type { RedisControlClient } from '@undermoon/resp/node';
+import type { Clock } from '@undermoon/runtime';
+
+/** Redis rejects PING with these errors exactly when it rejects the commands of clients with them. */
+const CONDITIONS = new Map<string, ServerCondition>([
+  ['BUSY', 'busy'],
+  ['LOADING', 'loading'],
+  ['MISCONF', 'write-error'],
+]);
+
+/** Tracks why a running server rejects commands, and since when. */
+export class ConditionWatch {
+  readonly #client: RedisControlClient;
+  readonly #clock: Clock;
+  #condition: ServerCondition | undefined;
+  #since = 0;
+
+  constructor(client: RedisControlClient, clock: Clock) {
+    this.#client = client;
+    this.#clock = clock;
+  }
+
+  /** `undefined` if the server accepts commands or is not connected. */
+  get condition(): ServerCondition | undefined {
+    return this.#client.isConnected ? this.#condition : undefined;
+  }
+
+  /** How long the condition has lasted. */
+  get forMs(): number {
+    return Math.round(this.#clock.monotonicMs() - this.#since);
+  }
+
+  /** Never rejects. */
+  async refresh(): Promise<void> {
+    const reply = await this.#client.request(['PING']);
+    const error = !reply.ok && reply.code === 'ERROR_REPLY' ? reply.message : '';
+    const condition = CONDITIONS.get(error.split(' ', 1)[0] ?? '');
+    if (condition !== this.#condition) this.#since = this.#clock.monotonicMs();
+    this.#condition = condition;
+  }
+}
