@@ -78,7 +78,7 @@ export const heartbeat: fc.Arbitrary<Heartbeat> = fc.record({
   servers: fc.array(
     fc.record({
       node: nodeAddress,
-      problem: fc.constantFrom('down', 'unresponsive', 'data-loss', null),
+      problem: fc.constantFrom('down', 'unresponsive', 'data-loss', 'write-error', null),
       downForMs: fc.nat(),
       hasSynced: fc.boolean(),
     }),

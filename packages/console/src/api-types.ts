@@ -143,7 +143,16 @@ export interface ServerView extends Usage {
   /** From 1 in slot order; `null` outside a cluster. */
   readonly shard: number | null;
   /** `syncing`: a replica that cannot be promoted yet. `waiting`: a master that is not serving. `busy`, `loading` and `write-error`: it replies BUSY, LOADING or MISCONF. */
-  readonly state: 'ok' | 'down' | 'syncing' | 'waiting' | 'full' | 'busy' | 'loading' | 'write-error' | 'unknown';
+  readonly state:
+    | 'ok'
+    | 'down'
+    | 'syncing'
+    | 'waiting'
+    | 'full'
+    | 'busy'
+    | 'loading'
+    | 'write-error'
+    | 'unknown';
   /** For a replica, the age of the oldest write that it has not confirmed. */
   readonly lagMs: number | null;
 }

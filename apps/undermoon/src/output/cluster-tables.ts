@@ -111,7 +111,8 @@ function formatServer(server: ShardMember | null, style: TableStyle): string {
 }
 
 function formatLag({ master, replica }: ShardView, style: TableStyle): string {
-  if (replica === null || isUnresponsive(replica)) return paint(replica?.condition ?? 'down', 'bad', style);
+  if (replica === null || isUnresponsive(replica))
+    return paint(replica?.condition ?? 'down', 'bad', style);
   if (isUnresponsive(master)) return '-';
   if (replica.isOutOfSync || replica.replication?.isLinkUp === false) {
     return paint('syncing', 'caution', style);

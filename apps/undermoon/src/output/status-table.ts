@@ -92,7 +92,9 @@ function formatNodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle
   if (proxy.cluster === null) {
     return ['', proxy.isFailed ? '' : paint('free', 'faint', style), ''];
   }
-  const role = isUnresponsive(node) ? paint(node.condition ?? 'unreachable', 'bad', style) : node.role;
+  const role = isUnresponsive(node)
+    ? paint(node.condition ?? 'unreachable', 'bad', style)
+    : node.role;
   return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.migrations)];
 }
 

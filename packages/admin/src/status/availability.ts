@@ -147,7 +147,10 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
     );
   }
   for (const node of proxy.nodes) {
-    const problem = findBlockedServerProblem(proxy, node) ?? findServerProblem(proxy, node, conditions) ?? findServingProblem(proxy, node);
+    const problem =
+      findBlockedServerProblem(proxy, node) ??
+      findServerProblem(proxy, node, conditions) ??
+      findServingProblem(proxy, node);
     if (problem !== null) problems.push(problem);
     if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
   }
@@ -196,9 +199,11 @@ function adviseOnOutage(
   if (!isMasterLost && nodes.some(({ role }) => role === 'master')) {
     // A proxy is replaced only once it has no masters.
     const remediation = `Its master ${peers.join()} continues without a replica, and cannot be failed over`;
-    const replace = `replace its proxy with "undermoon proxy failover ${address}"`;
-    const other = hasSpare ? replace : `${ADD_SPARE}, then ${replace}`;
-    return { remediation, fix: `${start}. If it is gone for good, ${other}` };
+    if (!hasSpare) return { remediation, fix: `${start}. If it is gone for good, ${ADD_SPARE}` };
+    return {
+      remediation: `${remediation}. If it stays down, a spare replaces its proxy`,
+      fix: `${start}. To replace its proxy now, run "undermoon proxy failover ${address}"`,
+    };
   }
   const fix = hasSpare || isDrained ? start : `${start}. If it is gone for good, ${ADD_SPARE}`;
   if (!isMasterLost && (isDrained || !hasSpare)) return { remediation: null, fix };
@@ -288,10 +293,14 @@ function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | nul
   });
 }
 
-function describeSaveError(proxy: ProxyStatus, { address, slotCount }: NodeStatus): Problem {
+function describeSaveError(proxy: ProxyStatus, node: NodeStatus): Problem {
+  const { address, slotCount, condition } = node;
+  const isRejecting = condition === 'write-error';
   const drain = `; meanwhile, "undermoon proxy drain ${proxy.address}" promotes its replicas`;
   return createProblem('DISK_WRITE_ERROR', slotCount === 0 ? 'warning' : 'critical', address, {
-    message: `Redis server ${address} cannot write to disk and may reject writes`,
+    message: `Redis server ${address} cannot write to disk and ${isRejecting ? 'rejects writes with MISCONF' : 'may reject writes'}`,
+    remediation:
+      isRejecting && slotCount > 0 ? 'Its replica takes over if it is in sync and can write' : null,
     fix: `Free up disk space${slotCount === 0 ? '' : drain}`,
   });
 }

@@ -85,7 +85,8 @@ export function getStatus(options: StatusOptions): Promise<Status> {
       problems,
       certificates: listCertificates(snapshot),
       clusters,
-      needsAttention: isRejecting || snapshot.blocked.length > 0 || findControlPlaneProblems(snapshot).length > 0,
+      needsAttention:
+        isRejecting || snapshot.blocked.length > 0 || findControlPlaneProblems(snapshot).length > 0,
       snapshot,
     };
   });

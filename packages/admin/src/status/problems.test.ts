@@ -217,9 +217,9 @@ describe('findProblems', () => {
     ]);
   });
 
-  it('promises a spare only for a proxy without masters', () => {
+  it('says what a spare does for a dead replica', () => {
     expect(findProblems(withProxy(0, {}, 1, { replication: null }))[0]?.remediation).toBe(
-      'Its master h:21 continues without a replica, and cannot be failed over',
+      'Its master h:21 continues without a replica, and cannot be failed over. If it stays down, a spare replaces its proxy',
     );
     const { proxies, ...rest } = failedOver();
     const [, masters, replicas] = proxies;

@@ -48,8 +48,9 @@ export interface ServerHealth {
    * - `down`: the server does not accept connections, or is a master that is still loading its data set.
    * - `unresponsive`: it accepts connections but does not reply.
    * - `data-loss`: it is a master that restarted without data that its replica may have.
+   * - `write-error`: it rejects writes with MISCONF, because it cannot write to its disk.
    */
-  readonly problem: 'down' | 'unresponsive' | 'data-loss' | null;
+  readonly problem: 'down' | 'unresponsive' | 'data-loss' | 'write-error' | null;
   /** How long the problem has lasted, or 0 if there is none. */
   readonly downForMs: number;
   /** See `BackendStatus.hasSynced`. */
@@ -65,7 +66,7 @@ const MILLISECONDS = scalar(
 
 const SERVER_HEALTH = objectOf<ServerHealth>({
   node: ['node', ADDRESS],
-  problem: ['problem', nullable(oneOf(['down', 'unresponsive', 'data-loss']))],
+  problem: ['problem', nullable(oneOf(['down', 'unresponsive', 'data-loss', 'write-error']))],
   downForMs: ['down_for_ms', MILLISECONDS],
   hasSynced: ['has_synced', BOOLEAN],
 });

@@ -2,7 +2,7 @@
 
 import type { ClusterName, NodeAddress, NodeMeta, ServerHealth } from '@undermoon/cluster-meta';
 import { findCluster } from './broker-view.ts';
-import { getHeartbeat, hasFailed } from './detector.ts';
+import { getHeartbeat, hasFailed, isAlive } from './detector.ts';
 import { countServedSlots } from './documents.ts';
 import type { FailoverScope } from './failure-handler.ts';
 import type { CoordinatorState } from './state.ts';
@@ -11,6 +11,8 @@ import type { CoordinatorState } from './state.ts';
 const UNRESPONSIVE_FACTOR = 10;
 /** Multiplies `redisDownMs` for a server on a proxy without masters, since no client is waiting for it. */
 const IDLE_FACTOR = 5;
+/** Multiplies `redisDownMs` for a replica next to a master. Replacing it moves that master, so a restart gets time. */
+const REPLICA_FACTOR = 15;
 
 /** Lists the proxies that need a failover, each with what is to be failed over. */
 export function findFailures(
@@ -41,6 +43,7 @@ export function listDownMasters(
   address: NodeAddress,
 ): readonly NodeAddress[] {
   return listUnhealthyServers(state, address)
+    .filter(({ problem }) => problem !== 'write-error')
     .filter((server) => server.problem === 'data-loss' || hasLasted(state, server, 1))
     .map(({ node }) => node)
     .filter((node) => listMasters(state, address).some((master) => master.address === node));
@@ -85,7 +88,10 @@ function findServerFailures(
     return unhealthy.some((server) => hasLasted(state, server, IDLE_FACTOR)) ? ['proxy'] : [];
   }
   const down = listDownMasters(state, address);
-  if (state.broker.isLegacy === false || down.length === 0) return down;
+  if (state.broker.isLegacy === false) {
+    return [...new Set([...down, ...listSwitchovers(state, masters, unhealthy)])];
+  }
+  if (down.length === 0) return [];
   // The broker of undermoon 0.6.2 moves all masters of the proxy, and checks nothing.
   const isReplaceable = ({ peers: [peer] }: NodeMeta): boolean =>
     peer !== undefined &&
@@ -95,9 +101,50 @@ function findServerFailures(
   return masters.every(isReplaceable) ? ['proxy'] : [];
 }
 
+/**
+ * Returns the running masters of a proxy that should hand over to their replicas: those that cannot write, and all of
+ * them if a spare can replace a failed replica next to them, since only a proxy without masters is replaced. The
+ * replica must be healthy and in sync, so nothing is lost, and a master does not move back to a server that has failed.
+ */
+function listSwitchovers(
+  state: CoordinatorState,
+  masters: readonly NodeMeta[],
+  unhealthy: readonly ServerHealth[],
+): readonly NodeAddress[] {
+  const hasFailedReplica = unhealthy.some(
+    (server) =>
+      masters.every(({ address }) => address !== server.node) &&
+      hasLasted(state, server, REPLICA_FACTOR),
+  );
+  const isReplaced = hasFailedReplica && hasSpare(state);
+  const isDue = ({ address, sync, peers: [replica] }: NodeMeta): boolean => {
+    if (replica === undefined || sync?.state !== 'in-sync') return false;
+    if (!hasSynced(state, replica.proxyAddress, replica.nodeAddress)) return false;
+    const others = listUnhealthyServers(state, replica.proxyAddress);
+    if (isReplaced && others.length === 0) return true;
+    const own = unhealthy.find(({ node }) => node === address);
+    const cannotWrite = own?.problem === 'write-error' && hasLasted(state, own, 1);
+    return cannotWrite && others.every(({ node }) => node !== replica.nodeAddress);
+  };
+  return masters.filter(isDue).map(({ address }) => address);
+}
+
+function hasSpare(state: CoordinatorState): boolean {
+  const { registered, clusterByProxy, failed } = state.broker;
+  return registered.some(
+    (proxy) =>
+      !clusterByProxy.has(proxy) &&
+      !failed.has(proxy) &&
+      isAlive(state.detector, proxy) &&
+      listUnhealthyServers(state, proxy).length === 0,
+  );
+}
+
 function hasLasted({ settings }: CoordinatorState, server: ServerHealth, factor: number): boolean {
   const isBusy = server.problem === 'unresponsive';
-  return server.downForMs >= settings.redisDownMs * (isBusy ? UNRESPONSIVE_FACTOR : factor);
+  return (
+    server.downForMs >= settings.redisDownMs * Math.max(isBusy ? UNRESPONSIVE_FACTOR : 1, factor)
+  );
 }
 
 function listMasters({ broker }: CoordinatorState, address: NodeAddress): readonly NodeMeta[] {

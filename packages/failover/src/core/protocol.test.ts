@@ -15,6 +15,7 @@ import {
   createHeartbeat,
   createShrink,
   epoch,
+  freeProxy,
   getNodeAddresses,
   stable,
 } from '../../test/fixtures.ts';
@@ -28,6 +29,7 @@ import { getStatus } from './status.ts';
 
 const A = address('10.0.0.1:6001');
 const B = address('10.0.0.2:6001');
+const SPARE = address('10.0.0.3:6001');
 const [A1, A2] = getNodeAddresses(A);
 const [B1, B2] = getNodeAddresses(B);
 const OK = { repl: { kind: 'ok' }, cluster: { kind: 'ok' } } as const;
@@ -53,6 +55,7 @@ class Chunk {
   readonly downSlots = new Map<NodeAddress, number>();
   readonly #epochs = new Map<NodeAddress, number>();
   cluster = demo(5);
+  spares: readonly NodeAddress[] = [];
   isLegacy: boolean;
 
   constructor(settings: Partial<CoordinatorSettings> = {}, isLegacy = false) {
@@ -116,7 +119,11 @@ class Chunk {
         story.event({ ...effect, kind: 'pushed', ...OK });
         return true;
       case 'read-inventory': {
-        const lists = { addresses: [A, B], failed: [], failures: [...this.reported] };
+        const lists = {
+          addresses: [A, B, ...this.spares],
+          failed: [],
+          failures: [...this.reported],
+        };
         const isLegacy = effect.withVersion ? this.isLegacy : null;
         story.event({ kind: 'inventory', id: effect.id, epoch: cluster.epoch, isLegacy, ...lists });
         return true;
@@ -137,7 +144,8 @@ class Chunk {
         story.event({
           ...effect,
           kind: 'proxy-document',
-          document: getDocument(cluster, effect.address),
+          document:
+            effect.address === SPARE ? freeProxy(SPARE, 1) : getDocument(cluster, effect.address),
         });
         return true;
       case 'report-failure':
@@ -498,7 +506,7 @@ describe('a Redis server that is down', () => {
   });
 
   test.each([
-    ['it is a replica next to a master', {}, A2],
+    ['it is a replica next to a master, and there is no spare', {}, A2],
     ['redisDownMs is 0', { redisDownMs: 0 }, A1],
   ])('is left alone if %s', (_, settings, node) => {
     const chunk = new Chunk(settings);
@@ -513,6 +521,52 @@ describe('a Redis server that is down', () => {
     expect(chunk.pass(2000).reported.size).toBe(0);
     chunk.setServers(B, { node: B1 }, { node: B2 });
     expect(chunk.pass(300).story.one('failover')).toMatchObject({ address: A, node: null });
+  });
+});
+
+describe('a running master is switched over', () => {
+  const WRITE_ERROR = { node: A1, problem: 'write-error', downForMs: 1000 } as const;
+  const DEAD_REPLICA = { node: A2, problem: 'down', downForMs: 15_000 } as const;
+
+  function createChunk(): Chunk {
+    const chunk = new Chunk();
+    chunk.spares = [SPARE];
+    chunk.setServers(B, { node: B1 }, { node: B2 });
+    return chunk;
+  }
+
+  describe.each([
+    ['it cannot write', WRITE_ERROR],
+    ['the replica next to it stays down', DEAD_REPLICA],
+  ])('if %s', (_, server) => {
+    test('after a delay', () => {
+      const chunk = createChunk();
+      chunk.setServers(A, { ...server, downForMs: server.downForMs - 1 });
+      expect(chunk.pass(2000).reported.size).toBe(0);
+      chunk.setServers(A, server);
+      expect(chunk.pass(300).story.one('failover')).toMatchObject({ address: A, node: A1 });
+      expect(chunk.downSlots.get(B)).toBe(0);
+    });
+
+    test('but not to a replica that is out of sync or cannot write', () => {
+      const [behind, full] = [createChunk(), createChunk()];
+      behind.cluster = demo(6, 'normal', 'out-of-sync');
+      full.setServers(B, { node: B1 }, { node: B2, problem: 'write-error' });
+      for (const chunk of [behind, full]) {
+        chunk.pass(2000).setServers(A, server);
+        expect(chunk.pass(2000).reported.size).toBe(0);
+      }
+    });
+  });
+
+  test('for a dead replica only if a spare is alive, and the master of that replica too', () => {
+    const [noSpare, onlyCopy] = [createChunk(), createChunk()];
+    noSpare.modes.set(SPARE, 'dead');
+    onlyCopy.setServers(B, { node: B1, problem: 'down' }, { node: B2 });
+    for (const chunk of [noSpare, onlyCopy]) {
+      chunk.pass(2000).setServers(A, DEAD_REPLICA);
+      expect(chunk.pass(2000).reported.has(A)).toBe(false);
+    }
   });
 });
 

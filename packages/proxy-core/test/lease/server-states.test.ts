@@ -1,4 +1,6 @@
 // Servers of a managed shard that are running but refuse commands.
+import { mkdirSync } from 'node:fs';
+import path from 'node:path';
 import {
   RawClient,
   type RedisServer,
@@ -72,7 +74,9 @@ test.each([
     await runner.command('FUNCTION', 'LOAD', library);
     expect(await query(other, 'SET key 1')).toBe('OK');
     const ended = runner.command(...command);
-    await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ mode: 'waiting', condition: 'busy' });
+    await expect
+      .poll(() => shard.fetchStatus(master), POLL)
+      .toMatchObject({ mode: 'waiting', condition: 'busy' });
 
     // An open connection to the server, a new one, a dedicated one, and one through another proxy.
     const [fresh, far] = [
@@ -129,4 +133,25 @@ test('a master that is loading its data replies LOADING', async () => {
   master.redis.restart().catch(() => undefined);
   await expect.poll(() => query(client, 'GET key'), POLL).toMatch(/^LOADING /);
   await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ condition: 'loading' });
+});
+
+test('a master that cannot save is reported, and hands over all its writes', async () => {
+  const { master, replica, shard } = await startShard({}, {}, { durability: 'replicated' });
+  const [client, direct] = [await connect(master.proxy), await connect(master.server)];
+  expect(await query(client, 'SET key 1')).toBe('OK');
+  // The snapshot cannot be renamed to a directory.
+  mkdirSync(path.join(master.redis.dataDir, 'dump.rdb', 'child'), { recursive: true });
+  await direct.command('BGSAVE');
+  await expect.poll(() => query(direct, 'INFO'), POLL).toContain('rdb_last_bgsave_status:err');
+  const fetchProblem = async () => (await shard.fetchHeartbeat(master))?.servers[0]?.problem;
+  expect(await query(client, 'INCR key')).toBe('2');
+  expect(await fetchProblem()).toBe(null);
+
+  // Only a server that is configured to save rejects writes.
+  await direct.command('CONFIG', 'SET', 'save', '3600 1');
+  expect(await query(client, 'INCR key')).toMatch(/^MISCONF /);
+  await expect.poll(fetchProblem, POLL).toBe('write-error');
+  shard.promote();
+  const successor = await connect(replica.proxy);
+  await expect.poll(() => query(successor, 'INCR key'), POLL).toBe('3');
 });

@@ -21,7 +21,7 @@ export interface BackendStatus {
   readonly lacksRunId?: true;
   /** True for a replica that has completed a sync from its master, however long ago. */
   readonly hasSynced: boolean;
-  /** True for a replica that is connected to its master. */
+  /** True for a replica that is connected to its master and accepts commands, so that it can take over from it. */
   readonly isLinked: boolean;
   /** The last known number of keys, or `null` if unknown. Used only in messages. */
   readonly keyCount: number | null;
@@ -48,7 +48,8 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
     runId: status.runId,
     ...(status.lacksRunId && { lacksRunId: true }),
     hasSynced: status.hasSynced,
-    isLinked: status.state === 'ok' && status.link === 'connected',
+    isLinked:
+      status.state === 'ok' && status.link === 'connected' && status.condition === undefined,
     keyCount: status.keyCount,
   };
 }

@@ -134,12 +134,13 @@ export class ReplicationRunner {
     return {
       isTakingOver: shards.some((shard) => isTakingOver(shard, at)),
       requests: shards.flatMap(({ request }) => request ?? []),
-      servers: this.statuses().map(({ desired, problem, downForMs, hasSynced }) => ({
-        node: desired.nodeAddress,
-        problem,
-        downForMs,
-        hasSynced,
-      })),
+      servers: this.statuses().map(({ desired, problem, downForMs, hasSynced }) => {
+        const node = desired.nodeAddress;
+        const conditions = this.#workers.get(node)?.conditions;
+        return problem === null && conditions?.condition === 'write-error'
+          ? { node, problem: 'write-error', downForMs: conditions.forMs, hasSynced }
+          : { node, problem, downForMs, hasSynced };
+      }),
     };
   }
 
