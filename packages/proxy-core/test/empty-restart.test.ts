@@ -197,26 +197,33 @@ describe('a restarted master', () => {
     },
   );
 
-  test('keeps serving and replicating if it persists its data', { timeout: 60_000 }, async () => {
-    const pair = await startPair({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] });
-    await write(pair);
-    await pair.master.restart();
-    await using client = await connectClient(pair.proxy);
-    await expect.poll(() => query(client, 'SET key:0 later'), POLL).toBe('OK');
-    expect(await size(pair.master)).toBe(KEYS);
-    await using replicaClient = await direct(pair.replica);
-    await expect.poll(() => query(replicaClient, 'GET key:0'), POLL).toBe('later');
-    await pair.shard.waitFor('in-sync');
-    expect(await isLost(pair)).toBe(false);
-  });
-
   test(
-    'is not trusted with an outdated AOF while its replica has all acknowledged writes',
+    'resumes with its AOF if it was solo, and replicates again',
     { timeout: 60_000 },
     async () => {
+      const pair = await startPair({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] });
+      await write(pair);
+      await pair.replica.kill();
+      await pair.shard.waitFor('out-of-sync');
+      await pair.master.restart();
+      await using client = await connectClient(pair.proxy);
+      await expect.poll(() => query(client, 'SET key:0 later'), POLL).toBe('OK');
+      expect(await size(pair.master)).toBe(KEYS);
+      await pair.replica.restart();
+      await using replicaClient = await direct(pair.replica);
+      await expect.poll(() => query(replicaClient, 'GET key:0'), POLL).toBe('later');
+      await pair.shard.waitFor('in-sync');
+      expect(await isLost(pair)).toBe(false);
+    },
+  );
+
+  test.each(['async', 'replicated'] as const)(
+    'gives way to an in-sync replica that has stayed up, although it has an AOF, with %s',
+    { timeout: 60_000 },
+    async (durability) => {
       const pair = await startPair(
         { args: ['--appendonly', 'yes', '--appendfsync', 'always'] },
-        'replicated',
+        durability,
       );
       await write(pair, 1);
       await pair.master.kill();
@@ -397,6 +404,26 @@ describe('a `replicated` master with a buffered AOF', { timeout: 60_000 }, () =>
     await Promise.all([pair.master.restart(), pair.replica.restart()]);
     pair.shard.resume();
     expect(await recover(pair)).toEqual({ server: pair[winner].address, value: 'the-tail' });
+  });
+
+  test('waits while its marker cannot be read, and wins with a newer one above maxmemory', async () => {
+    const args = ['--appendonly', 'yes', '--appendfsync', 'no'];
+    const pair = await startPair({ args }, 'replicated');
+    await write(pair);
+    await writeTail(pair);
+    pair.shard.pause();
+    await Promise.all([pair.master.kill(), pair.replica.kill()]);
+    const file = getAofPath(pair.replica);
+    truncateSync(file, readFileSync(file).indexOf('the-tail'));
+    await pair.replica.restart();
+    args.push('--maxmemory', '1', ...'--user default on nopass ~* &* +@all -xrevrange'.split(' '));
+    await pair.master.restart();
+    pair.shard.resume();
+    const readLog = (): string => JSON.stringify(logger.lines.slice(-20));
+    await expect.poll(readLog, POLL).toContain('fails to report its key count or commit marker');
+    await using client = await direct(pair.master);
+    expect(await query(client, 'ACL SETUSER default +xrevrange')).toBe('OK');
+    expect(await recover(pair)).toEqual({ server: pair.master.address, value: 'the-tail' });
   });
 });
 

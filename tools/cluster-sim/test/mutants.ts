@@ -102,8 +102,8 @@ export const MUTANTS: readonly Mutant[] = [
       { file: SHARD_STATE, from: 'server.runId !== sync.masterRunId', to: 'false' },
       {
         file: 'replication/restarted-master.ts',
-        from: "'promoting') return null",
-        to: "'promoting') return 'serve'",
+        from: "'promoting') return false",
+        to: "'promoting') return true",
       },
     ],
     violates: 'durability',

@@ -278,7 +278,7 @@ function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | nul
   const { address, peer } = node;
   if (node.hasDataLoss) {
     return createProblem('MASTER_RESTARTED', 'critical', address, {
-      message: `Redis server ${address} is not serving: it has restarted and may have less data than its replica ${peer}`,
+      message: `Redis server ${address} is not serving: it has restarted and may have less data than its replica ${peer}${node.reason === undefined ? '' : ` (${node.reason})`}`,
       remediation: 'It gets no traffic, so that it cannot overwrite the replica',
       fix:
         'Start the replica and its proxy if they are down. ' +

@@ -87,6 +87,7 @@ function buildNode(node: NodeMeta, proxy: Observation, sources: SnapshotSources)
     tlsProblem: direct?.tlsProblem ?? null,
     isOutOfSync: role === 'replica' && isOutOfSync(node.sync, own, other),
     hasDataLoss: own?.state === 'data-loss',
+    ...(own?.reason === undefined ? {} : { reason: own.reason }),
     mode: peer === undefined ? null : mode,
     ...(own?.condition && { condition: own.condition }),
     hasSaveError: usage?.hasSaveError ?? false,

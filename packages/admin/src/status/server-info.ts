@@ -12,7 +12,7 @@ export type ObservedServer = Pick<
   ServerState,
   'observedRole' | 'link' | 'state' | 'downForMs' | 'runId' | 'hasSynced' | 'mode'
 > &
-  Partial<Pick<ServerState, 'lagMs' | 'usage' | 'condition'>>;
+  Partial<Pick<ServerState, 'lagMs' | 'usage' | 'condition' | 'reason'>>;
 
 /** A server's state; `null` if its proxy runs undermoon 0.6, `undefined` if the proxy did not report the server. */
 type Reported = ObservedServer | null | undefined;

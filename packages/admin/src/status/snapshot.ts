@@ -55,6 +55,8 @@ export interface NodeStatus {
   readonly isOutOfSync: boolean;
   /** It is a master that is not served, because it has restarted and may have less data than its replica. */
   readonly hasDataLoss: boolean;
+  /** Why its proxy does not use the server: the verdict on a restarted master, or the cause of a failed reset. */
+  readonly reason?: string;
   /** How its proxy serves it. `null` if the proxy did not reply or does not know the server. */
   readonly mode: ServingMode | null;
   /** `null` if the server did not reply. */

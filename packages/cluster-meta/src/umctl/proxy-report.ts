@@ -101,6 +101,8 @@ export interface ServerState {
   readonly link: string;
   /** `ok` if the server has its assigned role and master, otherwise the problem, such as `link-down` or `data-loss`. */
   readonly state: string;
+  /** Why the proxy does not use the server, in the states `data-loss` and `not-reset`. */
+  readonly reason?: string | undefined;
   /** How long the server has been unreachable, or running after data loss; 0 if it is up. */
   readonly downForMs: number;
   /** Present if the server is running but rejects commands. */
@@ -242,6 +244,7 @@ const SERVER = objectOf<ServerReport>({
   observedRole: ['observed_role', TEXT],
   link: ['link', TEXT],
   state: ['state', TEXT],
+  reason: ['reason', omissible(TEXT)],
   downForMs: ['down_for_ms', AMOUNT],
   condition: ['condition', omissible(oneOf(SERVER_CONDITIONS))],
   runId: ['run_id', nullable(ID)],

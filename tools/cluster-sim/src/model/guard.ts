@@ -5,18 +5,13 @@ import { type BackendInfo, UNTRACKED } from '@undermoon/cluster-meta';
 import type { ServerSample } from '@undermoon/proxy-core/internal/node/lease/shard-state';
 import type { NodeAssignment } from '@undermoon/proxy-core/internal/node/replication/replication';
 import {
-  classifyReplica,
-  decideByReplica,
-  decideLocally,
-  type ReplicaState,
-  type RestartDecision,
+  isUncontested,
+  judgeMaster,
+  SERVE,
+  type Verdict,
 } from '@undermoon/proxy-core/internal/node/replication/restarted-master';
 import type { World } from '../world.ts';
 import type { NodeModel } from './node.ts';
-
-/** A server that started this long before the proxy was not restarted together with it. */
-const OLDER_MS_MIN = 60_000;
-const AOF = { none: 'none', rdb: 'none', everysec: 'buffered', always: 'synced' } as const;
 
 export class GuardModel {
   /** The run ID of the trusted process. */
@@ -27,8 +22,7 @@ export class GuardModel {
   isReplicaAwaited = false;
   readonly #node: NodeModel;
   readonly #world: World;
-  #replica: ReplicaState | null = null;
-  #decision: RestartDecision = 'serve';
+  #verdict = SERVE;
   #judged: { readonly runId: string; readonly since: number; aheadRunId: string | null } | null =
     null;
 
@@ -38,12 +32,12 @@ export class GuardModel {
   }
 
   get isLost(): boolean {
-    return this.#node.desired.role === 'master' && this.#decision !== 'serve';
+    return this.#node.desired.role === 'master' && this.#verdict !== SERVE;
   }
 
   /** True if both servers are up, but only an administrator can tell which has the newer data. */
   get needsOperator(): boolean {
-    return this.isLost && this.#replica === 'rival';
+    return this.isLost && this.#verdict.kind === 'rival';
   }
 
   getTrust(runId: string): Pick<ServerSample, 'isTrusted' | 'aheadReplicaRunId'> {
@@ -56,7 +50,7 @@ export class GuardModel {
     if (runId !== null && this.accepted === runId) return;
     this.accepted = runId;
     this.password = null;
-    this.#decision = 'serve';
+    this.#verdict = SERVE;
   }
 
   /** Checks a new process for data loss, and issues a password for the replica. */
@@ -75,13 +69,13 @@ export class GuardModel {
     if (runId === this.accepted || runId === desired.sync?.masterRunId || server.mark === 'on')
       return admit();
     this.password = null;
-    this.#decide(desired, (decision) => {
-      if (decision === null || server.runId !== runId || !server.process.isActive) return onEnd();
-      if (decision !== this.#decision || decision === 'serve')
-        this.#world.trace(() => `${server.address} is a new process: ${decision}`);
-      if (decision === 'serve') return admit();
+    this.#decide(desired, (verdict) => {
+      if (verdict === null || server.runId !== runId || !server.process.isActive) return onEnd();
+      if (verdict !== this.#verdict || verdict === SERVE)
+        this.#world.trace(() => `${server.address} is a new process: ${verdict.reason ?? 'serve'}`);
+      if (verdict === SERVE) return admit();
       server.mark = 'off';
-      this.#decision = decision;
+      this.#verdict = verdict;
       onEnd();
     });
   }
@@ -94,37 +88,29 @@ export class GuardModel {
     server.disconnectReplicas();
   }
 
-  #decide(desired: NodeAssignment, onDecision: (decision: RestartDecision | null) => void): void {
+  #decide(desired: NodeAssignment, onVerdict: (verdict: Verdict | null) => void): void {
     const { server, proxy } = this.#node;
     const { runId, contents } = server;
     if (this.#judged?.runId !== runId)
       this.#judged = { runId, since: proxy.process.monotonicMs(), aheadRunId: null };
     const judged = this.#judged;
-    if (server.isLoading) return onDecision(null);
-    const { sync = UNTRACKED, peers, durability } = desired;
-    const own = decideLocally({
-      isWatched: desired.leaseMs !== null,
-      sync,
+    if (server.isLoading) return onVerdict(null);
+    const replicaAddress = desired.peers[0]?.nodeAddress;
+    const master = {
+      ...desired,
+      sync: desired.sync ?? UNTRACKED,
+      contents,
       isFirstSeen: server.mark !== 'off' && this.accepted === null,
       isReplica: server.master !== null,
-      isFollowed: server.feeds.some(({ replica }) => replica.address === peers[0]?.nodeAddress),
-      isOld: proxy.startedAtTrueMs - server.startedAt >= OLDER_MS_MIN,
-      durability,
-      aof: AOF[this.#world.scenario.persistence],
-      keyCount: contents.keyCount,
-    });
-    if (own !== null) return onDecision(own);
+      isFollowed: server.feeds.some(({ replica }) => replica.address === replicaAddress),
+      ranBeforeMs: proxy.startedAtTrueMs - server.startedAt,
+      seenAt: judged.since,
+    };
+    if (isUncontested(master)) return onVerdict(SERVE);
     this.#node.fetchPeerInfo((info: BackendInfo | null) => {
-      const replica = classifyReplica(info, {
-        master: server.address,
-        syncedRunId: sync.replicaRunId,
-        contents,
-        seenMs: proxy.process.monotonicMs() - judged.since,
-      });
-      const decision = decideByReplica(replica);
-      this.#replica = replica;
-      judged.aheadRunId = decision === 'lost' ? (info?.status?.runId ?? null) : null;
-      onDecision(decision);
+      const verdict = judgeMaster(master, info, proxy.process.monotonicMs());
+      judged.aheadRunId = verdict?.kind === 'lost' ? (info?.status?.runId ?? null) : null;
+      onVerdict(verdict);
     });
   }
 }

@@ -64,7 +64,12 @@ export class DataGuard {
    * it joins another.
    */
   get isLost(): boolean {
-    return this.#desired.role === 'master' && this.#guard.isLost;
+    return this.#desired.role === 'master' && this.#guard.reason !== undefined;
+  }
+
+  /** Why the server is not used, or `undefined` if nothing speaks against it. */
+  get reason(): string | undefined {
+    return this.isLost ? this.#guard.reason : undefined;
   }
 
   /** The run ID of the process that was last connected, or `null` if it is unknown. */

@@ -3,7 +3,7 @@ import { type RespValue, getReplyText } from '@undermoon/resp';
 
 /** A sample of a server's data set. */
 export interface ServerContents {
-  /** `null` if the server does not report it, for example while loading. */
+  /** `null` if any part of the sample is unknown, for example while the server is loading. */
   readonly keyCount: number | null;
   /** True while the server is loading its data set from disk. */
   readonly isLoading: boolean;

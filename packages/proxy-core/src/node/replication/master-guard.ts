@@ -8,32 +8,19 @@ import {
 import { type RespValue, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
-import {
-  type RestartDecision,
-  decideLocally,
-  classifyReplica,
-  decideByReplica,
-} from './restarted-master.ts';
+import { isUncontested, judgeMaster, SERVE, type Verdict } from './restarted-master.ts';
 import { findObservedReplica } from '../../stats/proxy-role.ts';
 import type { ServerContents } from './history.ts';
 import type { NodeAssignment, ObservedRole } from './replication.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
-import { isRejected, readConfig, type ServerRun } from './server-queries.ts';
+import { isRejected, type ServerRun } from './server-queries.ts';
 
-/** A server that started at least this long before the proxy was not restarted together with it. */
-const OLDER_MS_MIN = 60_000;
 /** The commands that a replica sends to its master. */
 const REPLICA_PERMISSIONS = ['+psync', '+replconf', '+ping'] as const;
 
 export interface MasterGuardOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-}
-
-/** A server process that is being checked for data loss. */
-interface JudgedRun {
-  readonly run: string;
-  readonly since: number;
 }
 
 /** The state of a master, as input to one check. */
@@ -63,11 +50,10 @@ export class MasterGuard {
   #forcedRunId: string | null = null;
   /** True if the server has no ACL support or does not let the proxy create users. */
   #isUnsupported = false;
-  #verdict: RestartDecision = 'serve';
-  /** The run ID of the replica in the last comparison. */
-  #replicaRunId: string | null = null;
+  #verdict = SERVE;
   #user: ReplicationUser | null = null;
-  #judged: JudgedRun | null = null;
+  /** The process that was last judged, and the replica's process that has won against it. */
+  #judged = { runId: '', seenAt: 0, winnerRunId: null as string | null };
   /** True once the user's password has been removed, so that no unknown password can be valid. */
   #isClosed = false;
   #isAwaited = false;
@@ -82,14 +68,16 @@ export class MasterGuard {
     return this.#isUnsupported ? undefined : this.#accepted;
   }
 
-  /** True if the master restarted without data that its replica may have. */
-  get isLost(): boolean {
-    return this.#verdict !== 'serve';
+  /** Why the master is not served after a restart, or `undefined` if nothing speaks against it. */
+  get reason(): string | undefined {
+    return this.#verdict.reason;
   }
 
-  /** Returns the run ID of the replica if it is confirmed to have more data than this process, otherwise `null`. */
+  /** Returns the run ID of the replica if it has won against this process, otherwise `null`. */
   findAheadReplica(runId: string): string | null {
-    return this.#verdict === 'lost' && this.#judged?.run === runId ? this.#replicaRunId : null;
+    return this.#verdict.kind === 'lost' && this.#judged.runId === runId
+      ? this.#judged.winnerRunId
+      : null;
   }
 
   /**
@@ -109,7 +97,7 @@ export class MasterGuard {
     this.#isMarked = false;
     this.#isClosed = false;
     this.#user = null;
-    this.#verdict = 'serve';
+    this.#verdict = SERVE;
   }
 
   /**
@@ -135,7 +123,7 @@ export class MasterGuard {
   /** Resets the state after the server's role has changed. */
   forget(): void {
     this.#accepted = null;
-    this.#verdict = 'serve';
+    this.#verdict = SERVE;
     this.#user = null;
   }
 
@@ -205,77 +193,60 @@ export class MasterGuard {
     name: string,
     master: GuardedMaster & { readonly run: ServerRun },
   ): Promise<void> {
-    const { client, run, observed } = master;
+    const { client, run } = master;
     this.#user = null;
     const userReply = await client.request(['ACL', 'GETUSER', name]);
     if (isRejected(userReply)) this.#disableGuard(desired, userReply.message);
     if (!userReply.ok) return;
     this.#isUnsupported = false;
     const mark = parseUserState(userReply.value);
-    if (mark === 'on') {
-      this.accept(run.id);
-      this.#isMarked = true;
-      return;
-    }
-    const verdict = await this.#verdictOn(desired, master, mark === 'off');
+    const isTrusted = mark === 'on' || run.id === this.#forcedRunId;
+    const verdict = isTrusted ? SERVE : await this.#applyRule(desired, master, mark === 'off');
     if (verdict === null) return;
-    const { nodeAddress: node } = desired;
+    const { nodeAddress: node, peers } = desired;
     const { logger } = this.#options;
-    if (verdict === 'serve') {
-      const wasLost = this.isLost;
-      this.accept(run.id);
-      if (wasLost) logger.warn({ node }, 'serving master again despite its data loss');
-      return;
+    if (verdict.kind === 'serve') {
+      if (this.#verdict !== SERVE) logger.warn({ node }, 'serving restarted master');
+      return this.accept(run.id);
     }
     // The disabled user tells a later proxy that this process was rejected, regardless of its uptime by then.
     if (mark === null) await client.request(['ACL', 'SETUSER', name, 'off']);
     if (verdict !== this.#verdict) {
-      const fields = { node, role: observed.kind, partner: desired.peers[0]?.proxyAddress };
-      logger.warn(fields, verdict === 'lost' ? DATA_LOSS_MESSAGE : POSSIBLE_DATA_LOSS_MESSAGE);
+      const fields = { node, partner: peers[0]?.proxyAddress, reason: verdict.reason };
+      logger.warn(fields, verdict.kind === 'lost' ? LOST_MESSAGE : UNDECIDED_MESSAGE);
     }
     this.#verdict = verdict;
   }
 
   /** Resolves to `null` if the check must be repeated. */
-  async #verdictOn(
+  async #applyRule(
     desired: NodeAssignment,
-    master: GuardedMaster & { readonly run: ServerRun },
+    { run, observed, contents, partner }: GuardedMaster & { readonly run: ServerRun },
     wasRefused: boolean,
-  ): Promise<RestartDecision | null> {
-    const { client, run, observed, contents, partner } = master;
+  ): Promise<Verdict | null> {
     const { clock } = this.#options;
-    if (this.#judged?.run !== run.id) {
-      this.#judged = { run: run.id, since: clock.monotonicMs() };
-      this.#replicaRunId = null;
-    }
-    const { since } = this.#judged;
-    const [peer] = desired.peers;
-    if (run.id === this.#forcedRunId || peer === undefined) return 'serve';
-    if (contents.keyCount === null) return null;
-    const fsync = await readConfig(client, 'appendfsync');
-    const { sync = UNTRACKED, durability } = desired;
-    const ranBeforeMs = run.uptimeMs - (clock.monotonicMs() - this.#startedAt);
-    const own = decideLocally({
-      isWatched: desired.leaseMs !== null,
-      sync,
+    if (this.#judged.runId !== run.id)
+      this.#judged = { runId: run.id, seenAt: clock.monotonicMs(), winnerRunId: null };
+    const replica = desired.peers[0]?.nodeAddress;
+    if (contents.isLoading || replica === undefined) return null;
+    const master = {
+      ...desired,
+      sync: desired.sync ?? UNTRACKED,
+      contents,
       isFirstSeen: !wasRefused && this.#accepted === null,
       isReplica: observed.kind === 'replica',
-      isFollowed: isExpectedReplicaAttached(desired, peer.nodeAddress, observed),
-      isOld: ranBeforeMs >= OLDER_MS_MIN,
-      durability,
-      aof: contents.hasAof ? (fsync === 'always' ? 'synced' : 'buffered') : 'none',
-      keyCount: contents.keyCount,
-    });
-    if (own !== null) return own;
-    const info = (await partner?.fetchStatus(peer.nodeAddress)) ?? null;
-    const replicaState = classifyReplica(info, {
-      master: desired.nodeAddress,
-      syncedRunId: sync.replicaRunId,
-      contents,
-      seenMs: clock.monotonicMs() - since,
-    });
-    const verdict = decideByReplica(replicaState);
-    this.#replicaRunId = verdict === 'lost' ? (info?.status?.runId ?? null) : null;
+      // Other clients, such as change data capture tools, may replicate from the server too.
+      isFollowed:
+        observed.kind === 'master' &&
+        isAttached(desired, replica, observed) &&
+        observed.replicas.some(({ port }) => port === getAddressPort(replica)),
+      ranBeforeMs: run.uptimeMs - (clock.monotonicMs() - this.#startedAt),
+      seenAt: this.#judged.seenAt,
+    };
+    if (isUncontested(master)) return SERVE;
+    const info = (await partner?.fetchStatus(replica)) ?? null;
+    const verdict = judgeMaster(master, info, clock.monotonicMs());
+    this.#judged.winnerRunId = verdict?.kind === 'lost' ? (info?.status?.runId ?? null) : null;
     return verdict;
   }
 
@@ -309,14 +280,13 @@ export class MasterGuard {
   #disableGuard({ nodeAddress: node }: ReplEntry, reason: string): void {
     if (!this.#isUnsupported) this.#options.logger.warn({ node, reason }, UNSUPPORTED_MESSAGE);
     this.#isUnsupported = true;
-    this.#verdict = 'serve';
+    this.#verdict = SERVE;
   }
 }
 
-const DATA_LOSS_MESSAGE =
-  'master restarted with less data than its replica; refusing traffic until failover';
-const POSSIBLE_DATA_LOSS_MESSAGE =
-  'master restarted with possible data loss and the state of its replica is unknown; refusing traffic';
+const LOST_MESSAGE = 'master restarted; refusing traffic until its replica has taken over';
+const UNDECIDED_MESSAGE =
+  'master restarted and cannot be compared with its replica; refusing traffic';
 const UNSUPPORTED_MESSAGE =
   'cannot create a replication user on the master; if it restarts empty, its replica will lose its data too';
 
@@ -328,19 +298,6 @@ function getUserName(runId: string): string {
 function isAttached(desired: ReplEntry, replica: NodeAddress, observed: ObservedRole): boolean {
   if (observed.kind !== 'master') return false;
   return findObservedReplica(observed.replicas, replica, desired.peers.length) !== undefined;
-}
-
-/**
- * Checks that the expected replica is connected. Other clients, such as change data capture tools, may replicate
- * from the server too.
- */
-function isExpectedReplicaAttached(
-  desired: ReplEntry,
-  replica: NodeAddress,
-  observed: ObservedRole,
-): boolean {
-  if (observed.kind !== 'master' || !isAttached(desired, replica, observed)) return false;
-  return observed.replicas.some(({ port }) => port === getAddressPort(replica));
 }
 
 /** Parses the reply to ACL GETUSER. Returns whether the user is enabled, or `null` if it does not exist. */

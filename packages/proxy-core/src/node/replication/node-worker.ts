@@ -150,11 +150,12 @@ export class NodeWorker {
     };
   }
 
-  get load(): Pick<ServerState, 'lagMs' | 'usage'> {
+  get load(): Pick<ServerState, 'lagMs' | 'usage' | 'reason'> {
     const backlog = this.#desired.role === 'master' ? this.shard?.state.replica.backlog : undefined;
     return {
       lagMs: backlog === undefined ? null : getLagMs(backlog, this.#options.now()),
       usage: this.#observed.kind === 'unreachable' ? null : this.#usage.usage,
+      reason: this.guard.reason,
     };
   }
 

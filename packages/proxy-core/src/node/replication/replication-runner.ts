@@ -123,7 +123,7 @@ export class ReplicationRunner {
   }
 
   /** Returns the cached figures about a server that only monitoring needs. */
-  getLoad(server: NodeAddress): Pick<ServerState, 'lagMs' | 'usage'> {
+  getLoad(server: NodeAddress): Pick<ServerState, 'lagMs' | 'usage' | 'reason'> {
     return this.#workers.get(server)?.load ?? { lagMs: null, usage: null };
   }
 

@@ -1,9 +1,14 @@
 import { Buffer } from 'node:buffer';
-import { findBackendInfo, parseNodeAddress, UNTRACKED } from '@undermoon/cluster-meta';
+import {
+  findBackendInfo,
+  parseNodeAddress,
+  type SyncState,
+  UNTRACKED,
+} from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { parseHistory, type ServerContents, UNKNOWN_CONTENTS } from './history.ts';
-import { type ReplicaState, classifyReplica, decideLocally } from './restarted-master.ts';
+import { isUncontested, judgeMaster, type StartedMaster } from './restarted-master.ts';
 
 const [master, replica] = ['10.0.0.1:7001', '10.0.0.2:7002'].map((text) => {
   const address = parseNodeAddress(text);
@@ -26,75 +31,86 @@ const [OLD, NEW, OTHER] = ['a', 'b', 'c'].map((letter) => letter.repeat(40));
 /** Started from a snapshot of the old history, and has had a new replication ID since. */
 const SNAPSHOT = { id: NEW!, offset: 500, older: { id: OLD!, offset: 500 } };
 
-test.each([
-  ['copy', ['down_for_ms:0', 'has_synced:1', 'keys:5', 'sampled_ago_ms:900']],
-  ['no-copy', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900']],
-  ['no-copy', ['down_for_ms:0', 'has_synced:1', 'keys:0', 'sampled_ago_ms:50']],
+const MARKER = { master: master!, version: 7, timeMs: 1000, sequence: 2 };
+const MASTERS = {
+  empty: { keyCount: 0, hasAof: true },
+  snapshot: { keyCount: 3, history: SNAPSHOT },
+  'AOF without a marker': { keyCount: 3, hasAof: true },
+  AOF: { keyCount: 3, hasAof: true, marker: MARKER },
+  unreadable: { hasAof: true },
+} satisfies Record<string, Partial<ServerContents>>;
+type MasterKind = keyof typeof MASTERS;
+
+/** The replica's lines in INFOREPL, of which the first with each name counts. `recorded` is the broker's process. */
+const USUAL = ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:50', 'run_id:restarted'];
+const KEPT = 'run_id:recorded';
+
+test.each<[SyncState, MasterKind, string[], string | undefined]>([
+  ['in-sync', 'AOF', [KEPT, `marker:1000-2:7@${master}`], 'lost'],
+  ['in-sync', 'AOF without a marker', [KEPT, 'sampled_ago_ms:900'], 'lost'],
+  ['in-sync', 'snapshot', [KEPT, 'keys:0'], 'lost'],
+  ['in-sync', 'unreadable', [KEPT], 'lost'],
+  ['promoting', 'AOF', [KEPT], 'lost'],
+  ['lagging', 'empty', [KEPT, 'sampled_ago_ms:900'], 'lost'],
+  ['lagging', 'AOF', [KEPT, `marker:999-9:7@${master}`], 'serve'],
+  ['lagging', 'AOF', [KEPT, `marker:1000-3:7@${master}`], 'lost'],
+  ['lagging', 'snapshot', [KEPT, `history:${OLD}:501`], 'lost'],
+  ['lagging', 'snapshot', [KEPT, `history:${OLD}:499`], 'serve'],
+  ['in-sync', 'AOF', [KEPT, 'down_for_ms:12'], 'unknown'],
+  ['in-sync', 'unreadable', [`marker:999-9:7@${master}`], 'unknown'],
+  ['in-sync', 'AOF', ['keys:-1', 'sampled_ago_ms:-1'], 'unknown'],
+  ['in-sync', 'AOF', ['keys:-1', 'loading:1'], undefined],
+  ['in-sync', 'snapshot', ['keys:0'], 'serve'],
   // It had no keys before the master stopped, and may have received some since.
-  ['stale', ['down_for_ms:0', 'has_synced:1', 'keys:0', 'sampled_ago_ms:900']],
-  ['silent', ['down_for_ms:12', 'has_synced:1', 'keys:5', 'sampled_ago_ms:900']],
-  ['ahead', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900', `history:${OLD}:501`]],
+  ['out-of-sync', 'snapshot', ['keys:0', 'sampled_ago_ms:900'], undefined],
+  ['out-of-sync', 'empty', [], 'lost'],
+  ['out-of-sync', 'empty', ['state:not-reset'], 'rival'],
+  ['out-of-sync', 'snapshot', [`history:${OLD}:500`, 'has_synced:1'], 'serve'],
   // It was the master until recently.
-  ['ahead', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900', `history:${OTHER}:800:${OLD}:600`]],
-  [
-    'no-copy',
-    ['down_for_ms:0', 'has_synced:1', 'keys:5', 'sampled_ago_ms:50', `history:${OLD}:500`],
-  ],
-  [
-    'stale',
-    ['down_for_ms:0', 'has_synced:1', 'keys:5', 'sampled_ago_ms:900', `history:${OLD}:500`],
-  ],
+  ['out-of-sync', 'snapshot', [`history:${OTHER}:800:${OLD}:600`], 'lost'],
   // It diverged before the snapshot, so each has writes that the other lacks.
-  ['copy', ['down_for_ms:0', 'has_synced:1', 'keys:5', `history:${OTHER}:800:${OLD}:400`]],
-  ['stale', ['down_for_ms:0', 'keys:-1', 'loading:1']],
+  ['out-of-sync', 'snapshot', [`history:${OTHER}:800:${OLD}:400`, 'has_synced:1'], 'lost'],
+  ['out-of-sync', 'snapshot', [`history:${OTHER}:800`], 'rival'],
   // Both started from snapshots, and the histories between the two are forgotten.
-  ['ahead', ['down_for_ms:0', 'keys:5', `history:${OTHER}:800:${NEW}:800`]],
-  ['no-copy', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:50', `history:${OTHER}:400:${NEW}:400`]],
-  // The broker has recorded it as in sync, but it has not followed this master yet.
-  ['copy', ['down_for_ms:0', 'run_id:recorded', 'keys:5', 'sampled_ago_ms:900']],
-  ['untold', []],
-])('classifies the replica of a master first seen 100 ms ago as %s given %s', (expected, lines) => {
-  const contents = { keyCount: 3, isLoading: false, history: SNAPSHOT };
-  expect(classify(lines, contents)).toBe(expected);
+  ['in-sync', 'snapshot', [`history:${OTHER}:800:${NEW}:800`], 'lost'],
+  ['in-sync', 'snapshot', [`history:${OTHER}:400:${NEW}:400`], 'serve'],
+  ['out-of-sync', 'AOF', [`marker:1000-3:7@${master}`], 'lost'],
+  ['out-of-sync', 'AOF', [`marker:1000-2:7@${master}`], 'serve'],
+  ['out-of-sync', 'AOF', ['has_synced:1'], 'serve'],
+  // It was the master before, with a clock that is ahead.
+  ['out-of-sync', 'AOF', [`marker:5000-0:6@${replica}`], 'serve'],
+  // It has been the master since, of this shard or of another.
+  ['out-of-sync', 'AOF', [`marker:500-0:8@${replica}`], 'rival'],
+])('%s, master %s, replica %j: %s', (state, kind, lines, expected) => {
+  const info = findBackendInfo(createReplicaReply(...lines, ...USUAL), replica!);
+  expect(judgeMaster(createMaster(state, kind), info, 100)?.kind).toBe(expected);
 });
 
-test('a replica that is out of sync and further along in an unknown history is a rival', () => {
-  const lines = ['down_for_ms:0', 'keys:5', `history:${OTHER}:800`];
-  expect(classify(lines, { keyCount: 3, isLoading: false, history: SNAPSHOT }, null)).toBe('rival');
-});
-
-test('a replica that was never in sync is ahead of an empty master', () => {
-  const lines = ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900'];
-  expect(classify(lines, { keyCount: 0, isLoading: false, history: null })).toBe('ahead');
+test('waits for an unreachable proxy, but not for one of undermoon 0.6.2', () => {
+  const started = createMaster('in-sync', 'AOF');
+  expect(judgeMaster(started, null, 100)?.kind).toBe('unknown');
+  const legacy = findBackendInfo(createReplicaReply(), replica!);
+  expect(judgeMaster(started, legacy, 100)?.kind).toBe('serve');
 });
 
 test.each([
-  ['ahead', `marker:1000-3:7@${master}`],
-  ['no-copy', `marker:1000-2:7@${master}`],
-  ['no-copy', `marker:999-9:7@${master}`],
-  ['no-copy', 'has_synced:1'],
-  // It was the master before, with a clock that is ahead.
-  ['no-copy', `marker:5000-0:6@${replica}`],
-  // It has been the master since, of this shard or of another.
-  ['rival', `marker:500-0:8@${replica}`],
-])(
-  'classifies the out-of-sync replica of a master with an AOF as %s given %s',
-  (expected, line) => {
-    const marker = { master: master!, version: 7, timeMs: 1000, sequence: 2 };
-    const lines = ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:50', line];
-    expect(classify(lines, { keyCount: 3, hasAof: true, marker }, null)).toBe(expected);
-  },
-);
+  ['in-sync', 'AOF without a marker', false],
+  ['lagging', 'AOF without a marker', true],
+  ['out-of-sync', 'AOF without a marker', true],
+  ['out-of-sync', 'empty', false],
+  ['out-of-sync', 'unreadable', false],
+  ['out-of-sync', 'snapshot', false],
+] as const)('with `async` and %s, a master (%s) is uncontested: %s', (state, kind, expected) => {
+  expect(isUncontested({ ...createMaster(state, kind), durability: 'async' })).toBe(expected);
+  expect(isUncontested(createMaster(state, kind))).toBe(false);
+});
 
-test.each([{ isReplica: true }, { isOld: true }])(
+test.each([{ isReplica: true }, { ranBeforeMs: 60_000 }])(
   'a new proxy trusts a master with %o only if no master has reported for the shard',
   (fields) => {
-    const usual = { isWatched: true, isFirstSeen: true, isFollowed: false, keyCount: 0 };
-    const volatile = { durability: 'async', aof: 'none' } as const;
-    const started = { ...usual, ...volatile, isReplica: false, isOld: false, ...fields };
-    expect(decideLocally({ ...started, sync: UNTRACKED })).toBe('serve');
-    const sync = { ...UNTRACKED, state: 'out-of-sync', requestId: 'shrink' } as const;
-    expect(decideLocally({ ...started, sync })).toBe(null);
+    const started = { ...createMaster('out-of-sync', 'empty'), ...fields };
+    expect(isUncontested({ ...started, sync: UNTRACKED })).toBe(true);
+    expect(isUncontested(started)).toBe(false);
   },
 );
 
@@ -113,17 +129,19 @@ test('parses the replication history from INFO', () => {
   expect(parseHistory({ type: 'error', value: 'LOADING' })).toBe(null);
 });
 
-function classify(
-  lines: readonly string[],
-  contents: Partial<ServerContents>,
-  syncedRunId: string | null = 'recorded',
-): ReplicaState {
-  if (master === undefined || replica === undefined) throw new Error('no addresses');
-  const info = findBackendInfo(createReplicaReply(...lines), replica);
-  return classifyReplica(info, {
-    master,
-    syncedRunId,
-    contents: { ...UNKNOWN_CONTENTS, ...contents },
-    seenMs: 100,
-  });
+/** Returns a `replicated` master that was first seen at time 0. */
+function createMaster(state: SyncState, kind: MasterKind): StartedMaster {
+  const replicaRunId = state === 'out-of-sync' ? null : 'recorded';
+  return {
+    nodeAddress: master!,
+    leaseMs: 1000,
+    durability: 'replicated',
+    sync: { ...UNTRACKED, state, requestId: 'request', masterRunId: 'former', replicaRunId },
+    contents: { ...UNKNOWN_CONTENTS, ...MASTERS[kind] },
+    isFirstSeen: true,
+    isReplica: false,
+    isFollowed: false,
+    ranBeforeMs: 0,
+    seenAt: 0,
+  };
 }

@@ -55,15 +55,18 @@ export async function readContents(
     client.request(['INFO', 'persistence']),
   ]);
   const supportsMarker = selected?.ok === true && entries?.ok === true;
-  // What could not be read must not be mistaken for something that is missing.
-  const isComplete = [selected, entries, back, replication, persistence].every(
+  const hasAof = persistence.ok && /^aof_enabled:1/m.test(getReplyText(persistence.value) ?? '');
+  // A marker is absent only if it was read, or if the server has no database for it. One that is denied may exist.
+  const lacksDatabase = selected?.ok === false && selected.message.startsWith('ERR DB index');
+  const isMarkerKnown = !withMarker || !hasAof || supportsMarker || lacksDatabase;
+  const isComplete = [back, replication, persistence].every(
     (reply) => reply === undefined || reply.ok || isRejected(reply),
   );
   return {
     isLoading: !size.ok && size.message.startsWith('LOADING'),
-    keyCount: isComplete && size.ok ? Number(getReplyText(size.value)) : null,
+    keyCount: isComplete && isMarkerKnown && size.ok ? Number(getReplyText(size.value)) : null,
     history: replication.ok ? parseHistory(replication.value) : null,
-    hasAof: persistence.ok && /^aof_enabled:1/m.test(getReplyText(persistence.value) ?? ''),
+    hasAof,
     supportsMarker,
     marker: supportsMarker ? parseMarker(entries.value) : null,
   };
