@@ -5,7 +5,7 @@ import { getKeyStats } from '@undermoon/admin';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { numberArgument, parseToolArguments } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
-import { startTestCluster } from './test-cluster.ts';
+import { startIdleCluster } from './test-cluster.ts';
 
 const USAGE =
   'usage: hot-keys-test [--threads N] [RATE...]   (default rates: 3000 30000 per second)';
@@ -37,7 +37,7 @@ process.exitCode = (await run()) ? 0 : 1;
 
 async function run(): Promise<boolean> {
   const settings = { proxy: { thread_number: threads } };
-  const cluster = await startTestCluster({ nodes: 4, spareProxies: 0, settings });
+  const cluster = await startIdleCluster({ nodes: 4, spareProxies: 0, settings });
   try {
     let isPassed = true;
     // Each round has its own keys, so the heat of the previous one must disappear as well.

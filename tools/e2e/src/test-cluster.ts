@@ -5,7 +5,7 @@ import {
   type LocalProxy,
   startCluster,
 } from '@undermoon/local-cluster';
-import { findEngine } from '@undermoon/testkit';
+import { BackgroundClients, findEngine } from '@undermoon/testkit';
 import { registerProxy } from './broker-http.ts';
 import { untilHealthy } from './cluster-state.ts';
 
@@ -13,13 +13,28 @@ const START_TIMEOUT_MS = 60_000;
 /** A restarted Redis server loads the RDB file of its last full sync, as it does in production. */
 const KEEP_DATA = { keepData: true };
 
+/** Starts a cluster as `startIdleCluster` does, and runs `BackgroundClients` on it. `stop` rejects if a proxy froze. */
+export async function startTestCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
+  const cluster = await startIdleCluster({ standalonePorts: true, ...options });
+  const clients = new BackgroundClients(() => cluster.proxies);
+  const stop = cluster.stop.bind(cluster);
+  cluster.stop = async () => {
+    try {
+      await clients.stop();
+    } finally {
+      await stop();
+    }
+  };
+  return cluster;
+}
+
 /**
  * Starts a local cluster, by default with two spare proxies, and waits until it is able to fail over.
  *
  * Masters are not moved back after a failover unless `balance_roles` is set. Such a switchover starts on a timer and
  * leaves the replica out of sync for a moment, so a test's next fault would block the failover at random.
  */
-export async function startTestCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
+export async function startIdleCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
   const cluster = await startCluster({
     preset: 'production',
     spareProxies: 2,

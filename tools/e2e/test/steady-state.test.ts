@@ -4,7 +4,7 @@ import { clusterDocument, type NodeDocument } from '../src/broker-http.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { queryFields, queryText } from '../src/query-node.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
-import { startTestCluster } from '../src/test-cluster.ts';
+import { startIdleCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
@@ -12,7 +12,7 @@ const WORK_MS = 3000;
 const SLOTS_TIMEOUT_MS = 20_000;
 
 // Eight nodes, so that two of the four masters are behind proxies that are not among the clients' seeds.
-const running = useCluster(() => startTestCluster({ nodes: 8, spareProxies: 0 }));
+const running = useCluster(() => startIdleCluster({ nodes: 8, spareProxies: 0 }));
 
 const CLIENTS = [
   { name: 'ioredis RESP3', open: openIoredis, protocol: 3 },

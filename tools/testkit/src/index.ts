@@ -1,3 +1,4 @@
+export { BackgroundClients } from './background-clients.ts';
 export { findEngine, getEngineKind } from './engine.ts';
 export type { Engine, EngineKind } from './engine.ts';
 export { toRedis7Wording } from './server-differences.ts';

@@ -1,6 +1,6 @@
 import { requestBroker, clusterDocument } from '@undermoon/e2e/broker-http';
 import { untilHealthy } from '@undermoon/e2e/cluster-state';
-import { startTestCluster } from '@undermoon/e2e/test-cluster';
+import { startIdleCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { stringKeySlot } from '@undermoon/slots';
 import { flood, type LoadDestination } from '../load.ts';
@@ -58,7 +58,7 @@ export async function runDurability(command: DurabilityCommand): Promise<number>
       buildApp(REPOSITORY, name);
     }
   }
-  const cluster = await startTestCluster({ spareProxies: 0 });
+  const cluster = await startIdleCluster({ spareProxies: 0 });
   const rows: Row[] = [];
   try {
     for (const pipeline of [1, 16])

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { requestBroker, clusterDocument } from '@undermoon/e2e/broker-http';
 import { untilHealthy } from '@undermoon/e2e/cluster-state';
-import { startTestCluster } from '@undermoon/e2e/test-cluster';
+import { startIdleCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { RawClient, slotTags, until } from '@undermoon/testkit';
 import { ClusterLoad, type LoadStats } from '../cluster-load.ts';
@@ -147,7 +147,7 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
 
 /** Fills a one-chunk cluster, scales it to two chunks under load, and stops it. */
 async function measure(contents: Contents): Promise<Round> {
-  const cluster = await startTestCluster();
+  const cluster = await startIdleCluster();
   try {
     const owners = await fill(cluster, contents);
     await untilHealthy(cluster, READY_MS);

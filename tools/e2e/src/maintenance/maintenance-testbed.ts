@@ -2,7 +2,7 @@ import assert from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createCluster } from '@undermoon/admin';
 import { type LocalCluster, type LocalProxy, startCluster } from '@undermoon/local-cluster';
-import { freePort } from '@undermoon/testkit';
+import { BackgroundClients, freePort } from '@undermoon/testkit';
 import { LoadBalancer } from './load-balancer.ts';
 
 /** The time limit for each operation on the cluster. */
@@ -15,6 +15,7 @@ export const WAIT = { timeoutMs: 180_000 };
 export class MaintenanceTestbed implements AsyncDisposable {
   readonly cluster: LocalCluster;
   readonly #port: number;
+  readonly #backgroundClients: BackgroundClients;
   readonly #balancer = new LoadBalancer();
   #balancerAddress: string | null = null;
 
@@ -38,6 +39,12 @@ export class MaintenanceTestbed implements AsyncDisposable {
   private constructor(cluster: LocalCluster, port: number) {
     this.cluster = cluster;
     this.#port = port;
+    this.#backgroundClients = new BackgroundClients(() =>
+      cluster.proxies.map((proxy) => {
+        const { pid, exited, address } = proxy;
+        return { pid, exited, address, standaloneAddress: this.#getStandaloneAddress(proxy) };
+      }),
+    );
   }
 
   /** Makes these proxies the backends of the load balancer. Returns its address, or else that of the first proxy. */
@@ -55,8 +62,12 @@ export class MaintenanceTestbed implements AsyncDisposable {
     await proxy.start(this.#getStartOptions(proxy));
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.cluster.stop();
+  async [Symbol.asyncDispose](): Promise<void> {
+    try {
+      await this.#backgroundClients.stop();
+    } finally {
+      await this.cluster.stop();
+    }
   }
 
   #getStandaloneAddress(proxy: LocalProxy): string {

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { RespValue } from '@undermoon/resp';
 import {
+  BackgroundClients,
   type FaultRelay,
   freePort,
   RawClient,
@@ -24,7 +25,7 @@ export interface TestbedOptions {
   readonly parts?: readonly (readonly string[])[];
   /** Server binaries by proxy index. Defaults to `findEngine`. */
   readonly engines?: Readonly<Record<number, string>>;
-  /** Bypasses the relays, whose overhead would distort latency measurements. */
+  /** Omits the relays and the background clients, whose overhead would distort latency measurements. */
   readonly isDirect?: boolean;
   /** Proxies forward commands instead of redirecting clients. */
   readonly isForwarding?: boolean;
@@ -68,6 +69,7 @@ export class MigrationTestbed {
   /** Indexes of the proxies that currently receive no metadata. */
   readonly absent: Set<number> = new Set();
   replicaOf: Readonly<Record<number, number>>;
+  #backgroundClients: BackgroundClients | null = null;
   readonly #isDirect: boolean;
   readonly #isForwarding: boolean;
   readonly #parts: readonly (readonly string[])[];
@@ -78,6 +80,13 @@ export class MigrationTestbed {
       testbed.nodes.push(await testbed.#startNode(options.engines?.[index]));
     }
     await testbed.pushMetadata();
+    if (!testbed.#isDirect) {
+      testbed.#backgroundClients = new BackgroundClients(() =>
+        testbed.nodes.map(({ program: { pid, ended }, port }) => {
+          return { pid, exited: ended, address: `127.0.0.1:${port}`, standaloneAddress: null };
+        }),
+      );
+    }
     return testbed;
   }
 
@@ -257,10 +266,15 @@ export class MigrationTestbed {
     node.program = await this.#startProxy(node.port, node.address);
   }
 
+  /** Stops all processes. Rejects if a proxy has frozen or crashed. */
   async stop(): Promise<void> {
-    for (const { program, redis, relay, redisRelay } of this.nodes) {
-      program.kill('SIGKILL');
-      await Promise.all([program.ended, redis.stop(), relay.close(), redisRelay.close()]);
+    try {
+      await this.#backgroundClients?.stop();
+    } finally {
+      for (const { program, redis, relay, redisRelay } of this.nodes) {
+        program.kill('SIGKILL');
+        await Promise.all([program.ended, redis.stop(), relay.close(), redisRelay.close()]);
+      }
     }
   }
 
