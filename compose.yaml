@@ -26,6 +26,10 @@ x-undermoon: &undermoon
     UNDERMOON_BROKER_TOKEN_FILE: /credentials/broker-token
     UNDERMOON_CONTROL_PASSWORD_FILE: /credentials/control-password
     UNDERMOON_BACKEND_PASSWORD_FILE: /credentials/redis-password
+    # The name of a stopped container is looked up outside, which takes 10 s if no name server answers. By default,
+    # Node.js runs two lookups at a time, so it could not resolve the other names meanwhile.
+    RES_OPTIONS: timeout:1 attempts:1
+    UV_THREADPOOL_SIZE: '64'
 
 # Brokers manage the cluster metadata. They elect a leader, and any of them accepts requests.
 x-broker: &broker
@@ -37,6 +41,7 @@ x-broker: &broker
     UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9799
     UNDERMOON_STORAGE_TYPE: etcd
     UNDERMOON_ETCD_ENDPOINTS: etcd-a:2379,etcd-b:2379,etcd-c:2379
+    UNDERMOON_ETCD_LEASE_TTL: '1'
 
 # Stores the metadata, and stays available while two of its three members are running. It has no password, so
 # only the brokers share its network.
@@ -50,13 +55,15 @@ x-etcd: &etcd
     ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
     ETCD_INITIAL_CLUSTER: a=http://etcd-a:2380,b=http://etcd-b:2380,c=http://etcd-c:2380
     ETCD_AUTO_COMPACTION_RETENTION: 1h
+    # A failover may have to wait for an election in etcd, and then for the lease of the leading broker to expire.
+    ETCD_HEARTBEAT_INTERVAL: '50'
+    ETCD_ELECTION_TIMEOUT: '400'
 
-# Coordinators detect failures and push metadata to the proxies.
+# Coordinators detect failures and push metadata to the proxies. Each prefers the broker on its own host.
 x-coordinator: &coordinator
   <<: *undermoon
   environment:
     <<: *environment
-    UNDERMOON_BROKER_ADDRESS: broker-a:7799,broker-b:7799,broker-c:7799
     UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9699
 
 x-proxy: &proxy
@@ -73,6 +80,9 @@ x-proxy: &proxy
 x-redis: &redis
   image: ${REDIS_IMAGE:-valkey/valkey:8}
   command: valkey-server /credentials/redis.conf --appendonly yes
+  environment:
+    # A replica serves nobody while it looks up the name of a lost master.
+    RES_OPTIONS: timeout:1 attempts:1
   restart: unless-stopped
   depends_on: *credentials
 
@@ -126,7 +136,7 @@ services:
     command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-a:7799
   coordinator-a:
     <<: *coordinator
-    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id a
+    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id a --broker-address broker-a:7799,broker-b:7799,broker-c:7799
   etcd-a:
     <<: *etcd
     command: etcd --name a --advertise-client-urls http://etcd-a:2379 --initial-advertise-peer-urls http://etcd-a:2380
@@ -147,7 +157,7 @@ services:
     command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-b:7799
   coordinator-b:
     <<: *coordinator
-    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id b
+    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id b --broker-address broker-b:7799,broker-c:7799,broker-a:7799
   etcd-b:
     <<: *etcd
     command: etcd --name b --advertise-client-urls http://etcd-b:2379 --initial-advertise-peer-urls http://etcd-b:2380
@@ -169,7 +179,7 @@ services:
     ports: [127.0.0.1:7799:7799]
   coordinator-c:
     <<: *coordinator
-    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id c
+    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id c --broker-address broker-c:7799,broker-a:7799,broker-b:7799
   etcd-c:
     <<: *etcd
     command: etcd --name c --advertise-client-urls http://etcd-c:2379 --initial-advertise-peer-urls http://etcd-c:2380

@@ -242,9 +242,9 @@ const OWN_SETTINGS = {
     type: 'int',
     group: 'etcd storage',
     default: 2,
-    min: 2,
+    min: 1,
     unit: 'seconds',
-    doc: 'TTL of the leader lease. If the leader fails, another broker takes over after this time.',
+    doc: 'TTL of the leader lease, after which another broker takes over. etcd raises it to 1.5 election timeouts.',
   },
   etcd_timeout: {
     type: 'int',

@@ -271,6 +271,14 @@ describe.skipIf(findEtcd() === null)(
       }
     });
 
+    test('keep a change for the next leader if the name of the last one does not resolve', async () => {
+      const etcd = await createEtcd();
+      // The resolver rejects an empty label without asking a name server.
+      await claimToLead(etcd, 'http://lost..invalid:7799');
+      const { client } = await start(etcd, { forwardTimeoutMs: 300 });
+      await expect(add(client, 1)).rejects.toMatchObject({ code: 'RETRY', status: 409 });
+    });
+
     test('tolerate a slow etcd', async () => {
       const etcd = await createEtcd();
       const { client } = await start(etcd);

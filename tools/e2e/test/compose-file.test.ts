@@ -104,7 +104,11 @@ it('every host has a broker and an etcd member that all their clients know', () 
     expect(services[broker]?.command).toContain(`--advertise-address ${broker}:7799`);
     expect(services[etcd]?.command).toContain(`--initial-advertise-peer-urls http://${etcd}:2380`);
     expect(getVariable('setup', 'UNDERMOON_BROKER')).toContain(`http://${broker}:7799`);
-    expect(getVariable('coordinator-a', 'UNDERMOON_BROKER_ADDRESS')).toContain(`${broker}:7799`);
+    const known = /--broker-address (\S+)/.exec(String(services[`coordinator-${host}`]?.command));
+    expect(known?.[1]?.split(',').toSorted()).toEqual(
+      ['a', 'b', 'c'].map((one) => `broker-${one}:7799`),
+    );
+    expect(known?.[1]?.split(',')[0]).toBe(`${broker}:7799`);
     expect(getVariable('broker-a', 'UNDERMOON_ETCD_ENDPOINTS')).toContain(`${etcd}:2379`);
     expect(getVariable('etcd-a', 'ETCD_INITIAL_CLUSTER')).toContain(`${host}=http://${etcd}:2380`);
   }

@@ -1,3 +1,4 @@
+import { isConnectFailure } from './connector.ts';
 import { BrokerClientError } from './errors.ts';
 import type { BrokerExchange, ExchangeResponse, ExchangeRequest } from './exchange.ts';
 import { checkBrokers } from './options.ts';
@@ -72,18 +73,7 @@ export function isBrokerUnavailable({ code }: BrokerClientError): boolean {
   );
 }
 
-const NEVER_CONNECTED: ReadonlySet<string> = new Set([
-  'ECONNREFUSED',
-  'EHOSTUNREACH',
-  'ENETUNREACH',
-  'ENOTFOUND',
-  'EAI_AGAIN',
-  'UND_ERR_CONNECT_TIMEOUT',
-]);
-
 function mayHaveArrived(error: BrokerClientError): boolean {
   if (error.code === 'BROKER_TLS_FAILED' || error.code === 'NOT_RUNNING') return false;
-  const cause = error.cause;
-  if (typeof cause !== 'object' || cause === null || !('code' in cause)) return true;
-  return !(typeof cause.code === 'string' && NEVER_CONNECTED.has(cause.code));
+  return !isConnectFailure(error.cause);
 }

@@ -13,6 +13,25 @@ export function createConnector(tls: TlsContext, timeoutMs: number): buildConnec
   };
 }
 
+const CONNECT_FAILURES: ReadonlySet<unknown> = new Set([
+  'ECONNREFUSED',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'UND_ERR_CONNECT_TIMEOUT',
+]);
+
+/** Checks whether an error of undici means that no connection was established, so that the request was not sent. */
+export function isConnectFailure(error: unknown): boolean {
+  return (
+    typeof error === 'object' &&
+    error !== null &&
+    'code' in error &&
+    CONNECT_FAILURES.has(error.code)
+  );
+}
+
 /** Returns the base URL of a broker. An address without a scheme uses TLS in the modes `prefer` and `require`. */
 export function toBrokerUrl(address: string, tls: TlsContext): string {
   if (address.includes('://')) return address;

@@ -41,7 +41,7 @@ export type {
   TimelineQuery,
   TimelineSeverity,
 } from '../payloads/timeline.ts';
-export { createConnector, toBrokerUrl } from './connector.ts';
+export { createConnector, isConnectFailure, toBrokerUrl } from './connector.ts';
 export type { ProxyReplies, RelayedReply } from '../payloads/proxy-replies.ts';
 export { REBALANCE_LIMITS } from '../payloads/rebalance.ts';
 export type {

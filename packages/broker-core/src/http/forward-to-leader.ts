@@ -8,13 +8,13 @@ import {
   type BrokerErrorCode,
   type BrokerMethod,
 } from '@undermoon/broker-api';
-import { createConnector, toBrokerUrl } from '@undermoon/broker-api/client';
+import { createConnector, isConnectFailure, toBrokerUrl } from '@undermoon/broker-api/client';
 import { explainTlsError, type Clock, type Logger } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { Agent, request as sendRequest } from 'undici';
 import type { Authorize } from '../authorize.ts';
-import { BrokerError, getErrorCode } from '../errors.ts';
+import { BrokerError } from '../errors.ts';
 import { FORWARDED_HEADER, getPeerAddress } from './request-origin.ts';
 import type { SharedStorage, Writer } from '../persistence/meta-storage.ts';
 
@@ -39,6 +39,8 @@ type Access = 'local' | 'read' | 'timed' | 'write';
 type OtherWriter = Extract<Writer, { readonly kind: 'other' }>;
 
 const LEADER_WAIT_MS = 100;
+/** undici cannot abort a request while it connects, so this is how long a lost leader can delay the next one. */
+const CONNECT_TIMEOUT_MS = 1000;
 
 const FORWARDED_REQUEST_HEADERS = [
   'content-type',
@@ -79,7 +81,7 @@ export class Forwarding {
   constructor(options: ForwardingOptions) {
     this.#options = options;
     this.#agent = new Agent({
-      connect: createConnector(options.tls, options.forwardTimeoutMs),
+      connect: createConnector(options.tls, Math.min(options.forwardTimeoutMs, CONNECT_TIMEOUT_MS)),
       headersTimeout: options.forwardResponseTimeoutMs,
       bodyTimeout: options.forwardResponseTimeoutMs,
       maxResponseSize: options.responseBytesMax,
@@ -150,7 +152,7 @@ export class Forwarding {
     try {
       response = await this.#send(request, leader);
     } catch (cause) {
-      if (NEVER_CONNECTED.has(getErrorCode(cause))) return false;
+      if (isConnectFailure(cause)) return false;
       const tlsProblem = explainTlsError(String(cause));
       if (tlsProblem !== null) {
         throw new BrokerError('EXTERNAL', `cannot connect to the leader: ${tlsProblem}`, { cause });
@@ -217,13 +219,6 @@ interface ForwardedResponse {
 }
 
 const NOT_APPLIED: ReadonlySet<string> = new Set(['RETRY', 'NOT_RUNNING']);
-
-const NEVER_CONNECTED: ReadonlySet<string> = new Set([
-  'ECONNREFUSED',
-  'EHOSTUNREACH',
-  'ENETUNREACH',
-  'UND_ERR_CONNECT_TIMEOUT',
-]);
 
 // The config route is local, because each broker has its own list of standby brokers.
 const LOCAL_PATHS: ReadonlySet<string> = new Set([
