@@ -114,7 +114,7 @@ pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--wri
                     [--overload MINUTES] [--control-plane-down MINUTES]
   Measures the write outage after a fault and the impact of a planned switchover, compared with Redis Cluster.
   The default is 30 rounds per row. Exits with 1 if a goal is missed, and 77 without network namespaces.
-  --only NAME   a subject (undermoon, redis-2000, or redis-15000, which runs only on request) or a row (host-killed,
+  --only NAME   a subject (undermoon, redis-1200, or redis-15000, which runs only on request) or a row (host-killed,
                 host-frozen, host-partitioned, redis-killed, replica-lost, planned); repeatable
   --clusters N  clusters that run rounds concurrently (default: 3 of undermoon, 6 of Redis Cluster)
   --overload MINUTES            write while 10 busy loops per core run

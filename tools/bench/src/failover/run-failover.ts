@@ -37,7 +37,8 @@ interface Candidate {
 
 const CANDIDATES: readonly Candidate[] = [
   { name: 'undermoon', title: 'undermoon', clusters: 3, start: startUndermoon },
-  ...[2000, 15_000].map((timeoutMs): Candidate => ({
+  // The first equals the coordinators' `proxy_down_time`, and the second is the default of Redis.
+  ...[1200, 15_000].map((timeoutMs): Candidate => ({
     name: `redis-${timeoutMs}`,
     title: `Redis Cluster, node timeout ${timeoutMs / 1000} s`,
     clusters: 6,
@@ -45,14 +46,14 @@ const CANDIDATES: readonly Candidate[] = [
   })),
 ];
 
-/** The title of each row, and the upper limit for undermoon's p99 or maximum. */
-const GOALS: Readonly<Record<Row, { title: string; of: 'p99Ms' | 'maxMs'; limitMs: number }>> = {
-  'host-killed': { title: 'host killed', of: 'p99Ms', limitMs: 2000 },
-  'host-frozen': { title: 'host frozen', of: 'p99Ms', limitMs: 2500 },
-  'host-partitioned': { title: 'host partitioned', of: 'p99Ms', limitMs: 2500 },
-  'redis-killed': { title: 'Redis killed', of: 'p99Ms', limitMs: 2500 },
-  'replica-lost': { title: "replica's host lost, with `replicated`", of: 'maxMs', limitMs: 1500 },
-  planned: { title: 'planned switchover, slowest write', of: 'maxMs', limitMs: Infinity },
+/** The title of each row, and the upper limit for undermoon's slowest round. */
+const GOALS: Readonly<Record<Row, { title: string; limitMs: number }>> = {
+  'host-killed': { title: 'host killed', limitMs: 2000 },
+  'host-frozen': { title: 'host frozen', limitMs: 2500 },
+  'host-partitioned': { title: 'host partitioned', limitMs: 2500 },
+  'redis-killed': { title: 'Redis killed', limitMs: 2500 },
+  'replica-lost': { title: "replica's host lost, with `replicated`", limitMs: 1500 },
+  planned: { title: 'planned switchover, slowest write', limitMs: Infinity },
 };
 
 /** Consecutive rounds hit different shards, because Redis Cluster delays a second election in the same shard. */
@@ -171,8 +172,8 @@ async function measureCandidate(
 
 function findMissedGoals({ samples, overload, controlPlaneDown }: SubjectResult): string[] {
   const missed = ROWS.flatMap((row) => {
-    const { of, limitMs } = GOALS[row];
-    const ms = summarizeTimings(samples[row]?.map((sample) => sample.ms) ?? [])[of];
+    const { limitMs } = GOALS[row];
+    const ms = summarizeTimings(samples[row]?.map((sample) => sample.ms) ?? []).maxMs;
     return ms > limitMs ? [`${row}: ${formatMs(ms)}, goal ${formatMs(limitMs)}`] : [];
   });
   if (countErrors(samples.planned ?? []) > 0) missed.push('planned: commands failed');
@@ -205,7 +206,7 @@ function buildSection(
     lines.push([title, ...subjects.map(({ overload }) => formatEndurance(overload))]);
   }
   return {
-    title: `Write outage: median / p99 / maximum of ${rounds} rounds`,
+    title: `Write outage: median / maximum of ${rounds} rounds`,
     head: ['', ...subjects.map(({ title }) => title)],
     rows: lines,
   };
@@ -213,8 +214,8 @@ function buildSection(
 
 function formatSamples(row: Row, samples: readonly Sample[] | undefined): string {
   if (samples === undefined) return 'n/a';
-  const { p50Ms, p99Ms, maxMs } = summarizeTimings(samples.map(({ ms }) => ms));
-  const times = [p50Ms, p99Ms, maxMs].map(formatMs).join(' / ');
+  const { p50Ms, maxMs } = summarizeTimings(samples.map(({ ms }) => ms));
+  const times = [p50Ms, maxMs].map(formatMs).join(' / ');
   return row === 'planned' ? `${times}, ${countErrors(samples)} errors` : times;
 }
 

@@ -2,7 +2,6 @@
 export interface Timing {
   readonly count: number;
   readonly p50Ms: number;
-  readonly p99Ms: number;
   readonly maxMs: number;
 }
 
@@ -11,5 +10,5 @@ export function summarizeTimings(samplesMs: readonly number[]): Timing {
   const at = (share: number): number => {
     return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN;
   };
-  return { count: sorted.length, p50Ms: at(0.5), p99Ms: at(0.99), maxMs: at(1) };
+  return { count: sorted.length, p50Ms: at(0.5), maxMs: at(1) };
 }
