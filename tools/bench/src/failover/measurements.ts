@@ -4,7 +4,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { Clients } from '@undermoon/e2e/chaos/clients';
 import {
   checkHistory,
-  isAcknowledgedWrite,
+  findLongestPauseMs,
   isRedirected,
   type Operation,
 } from '@undermoon/e2e/chaos/history';
@@ -131,16 +131,6 @@ export function startBusyLoops(): Heal {
   return () => {
     for (const loop of loops) loop.kill('SIGKILL');
   };
-}
-
-/** `history` is in order of completion. */
-function findLongestPauseMs(history: readonly Operation[], since: number): number {
-  let [last, longestMs] = [since, 0];
-  for (const { endedAt } of history.filter(isAcknowledgedWrite)) {
-    longestMs = Math.max(longestMs, endedAt - last);
-    last = Math.max(last, endedAt);
-  }
-  return longestMs;
 }
 
 function countErrors(history: readonly Operation[]): number {

@@ -31,7 +31,7 @@ export async function startRedisSubject(
   const flags = ['--cluster-enabled', 'yes', '--cluster-node-timeout', `${nodeTimeoutMs}`];
   const startNode = (name: string): Node => {
     const host = network.host(`${prefix}${name}`);
-    const server = new LabRedis(network, host, PORT, flags);
+    const server = new LabRedis(network, host, PORT, { flags });
     server.start();
     return { host, server };
   };

@@ -1,5 +1,4 @@
 import { balanceMasters, drainProxy, undrainProxy } from '@undermoon/admin';
-import { requestBroker } from '@undermoon/e2e/broker-http';
 import { ChaosCluster } from '@undermoon/e2e/chaos/chaos-cluster';
 import { crashAll, freezeAll } from '@undermoon/e2e/chaos/data-host';
 import type { Network } from '@undermoon/e2e/chaos/network';
@@ -19,25 +18,21 @@ export async function startUndermoon(network: Network, prefix: string): Promise<
   });
   await cluster.start();
   const untilHealthy = async (): Promise<void> => {
-    await cluster.untilHealthy(READY_MS);
+    await cluster.repair(READY_MS);
     // Otherwise the coordinators would move a master back during the next round.
     const balance = (): Promise<boolean> =>
       balanceMasters({ ...cluster.admin(), cluster: cluster.name }).then(() => true);
     await until('the masters are balanced', balance, { timeoutMs: READY_MS });
-    await cluster.untilHealthy(READY_MS);
+    await cluster.repair(READY_MS);
   };
   return {
     nodes: cluster.proxyAddresses,
     untilHealthy,
     async setDurability(durability) {
       if (durability === currentDurability) return;
-      const path = `/clusters/config/${cluster.name}`;
-      const { status, text } = await requestBroker(cluster.brokerUrl, 'PATCH', path, {
-        durability,
-      });
-      if (status !== 200) throw new Error(`cannot set the durability: ${status} ${text}`);
+      await cluster.configure({ durability });
       currentDurability = durability;
-      await cluster.untilHealthy(READY_MS);
+      await cluster.repair(READY_MS);
     },
     async prepareFault(kind, key) {
       const { master, masterServer, replica } = await cluster.locate(key);
@@ -53,7 +48,7 @@ export async function startUndermoon(network: Network, prefix: string): Promise<
     async switchOver(key) {
       const address = (await cluster.locate(key)).master.proxyAddress;
       await drainProxy({ ...cluster.admin(READY_MS), address, waitMs: READY_MS });
-      await cluster.untilHealthy(READY_MS);
+      await cluster.repair(READY_MS);
       await undrainProxy({ ...cluster.admin(), address });
       await untilHealthy();
     },

@@ -7,7 +7,7 @@ import {
   listProxies,
   registerProxy,
 } from '@undermoon/admin';
-import { keySlot, until } from '@undermoon/testkit';
+import { BackgroundClients, keySlot, until } from '@undermoon/testkit';
 import { clusterDocument, requestBroker, TEST_BROKER_TOKEN } from '../broker-http.ts';
 import { memberAddresses } from '../cluster-state.ts';
 import { programFile } from '../programs.ts';
@@ -16,7 +16,7 @@ import { runTool, type ToolRun } from '../run-tool.ts';
 import { CONTROL_PASSWORD, createProgram, DataHost, type LabRedis } from './data-host.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { HostProcess } from './host-process.ts';
-import type { Host, Network } from './network.ts';
+import type { Heal, Host, Network } from './network.ts';
 
 /** Starting two dozen processes can be slow on a busy machine. */
 const START = { timeoutMs: 120_000, intervalMs: 100 };
@@ -31,6 +31,8 @@ export interface ChaosClusterOptions {
   /** Number of hosts with a spare proxy. */
   readonly spares: number;
   readonly durability: string;
+  /** In seconds. */
+  readonly failoverMaxLoss?: number | undefined;
   /** Default: 2. */
   readonly coordinators?: number;
   /** Prefix of the host names, for several clusters in one lab. */
@@ -59,6 +61,8 @@ export class ChaosCluster {
   readonly dataHosts: readonly DataHost[];
   readonly proxyAddresses: readonly string[];
   readonly processes: readonly HostProcess[];
+  /** Reconnects the hosts that were lost for good. */
+  readonly #plugIns: Heal[] = [];
 
   constructor(network: Network, options: ChaosClusterOptions) {
     const { chunks, spares, coordinators = 2, prefix = '' } = options;
@@ -115,6 +119,8 @@ export class ChaosCluster {
   /** Starts an empty cluster, discarding any previous one, and waits until it is healthy. */
   async start(): Promise<void> {
     await this.stop();
+    for (const plugIn of this.#plugIns.splice(0)) plugIn();
+    for (const process_ of this.processes) process_.isLost = false;
     this.wipeBroker();
     for (const server of this.dataHosts.flatMap(({ servers }) => servers)) server.wipe();
     for (const process_ of this.processes) process_.start();
@@ -126,14 +132,23 @@ export class ChaosCluster {
       }
       await registerProxy({ ...this.admin(START.timeoutMs), address, redis });
     }
-    const { chunks, durability } = this.options;
+    const { chunks, durability, failoverMaxLoss } = this.options;
     await createCluster({
       ...this.admin(START.timeoutMs),
       cluster: this.name,
       nodes: 4 * chunks,
       durability,
     });
-    await this.untilHealthy(START.timeoutMs);
+    if (failoverMaxLoss !== undefined)
+      await this.configure({ failover_max_loss: `${failoverMaxLoss}` });
+    await this.repair(START.timeoutMs);
+  }
+
+  /** Changes settings of the cluster. */
+  async configure(settings: Readonly<Record<string, string>>): Promise<void> {
+    const route = `/clusters/config/${this.name}`;
+    const { status, text } = await requestBroker(this.brokerUrl, 'PATCH', route, settings);
+    if (status !== 200) throw new Error(`cannot configure the cluster: ${status} ${text}`);
   }
 
   /** Kills all processes. */
@@ -147,17 +162,48 @@ export class ChaosCluster {
     mkdirSync(this.brokerDir);
   }
 
-  /** Ends all crashes and freezes, and all network faults in the lab. */
+  /** Whether anything has been lost for good since `start`. */
+  get hasLosses(): boolean {
+    return this.processes.some(({ isLost }) => isLost);
+  }
+
+  /** Kills a process, or cuts off and kills a whole host. It does not return until the next `start`. */
+  async lose(victim: HostProcess | DataHost): Promise<void> {
+    const isHost = victim instanceof DataHost;
+    if (isHost) this.#plugIns.push(this.network.unplug(victim.host));
+    const processes = isHost ? victim.processes : [victim];
+    for (const process_ of processes) process_.isLost = true;
+    await Promise.all(processes.map((process_) => process_.kill()));
+  }
+
+  /** Ends all faults, including the network faults of other clusters in the lab, except what `lose` has done. */
   healAll(): void {
     this.network.healAll();
+    for (const { disk } of this.dataHosts) disk.healAll();
     for (const process_ of this.processes) process_.healAll();
   }
 
+  /** Starts `BackgroundClients` on every proxy. */
+  startBackgroundClients(): BackgroundClients {
+    return new BackgroundClients(() =>
+      this.dataHosts.flatMap(
+        ({ proxy: { pid, exited }, proxyAddress: address, standaloneAddress }) =>
+          pid === null ? [] : [{ pid, exited, address, standaloneAddress }],
+      ),
+    );
+  }
+
   /**
-   * Runs `undermoon proxy add` for each failed proxy that responds again. Coordinators do the same, but they wait
-   * longer after each failure.
+   * Acts as an operator who runs `undermoon proxy add` for each failed proxy that responds again, until the cluster is
+   * healthy. Coordinators do the same, but they wait longer after each failure.
    */
-  async registerFailedProxies(): Promise<void> {
+  async repair(timeoutMs: number): Promise<void> {
+    const isHealthy = (): Promise<true> =>
+      this.#registerFailedProxies().then(() => this.#checkHealth());
+    await until('the cluster is healthy', isHealthy, { timeoutMs, intervalMs: 200 });
+  }
+
+  async #registerFailedProxies(): Promise<void> {
     for (const { address, redis, state } of await listProxies(this.admin())) {
       if (state !== 'failed') continue;
       const pings = await Promise.allSettled(
@@ -169,18 +215,21 @@ export class ChaosCluster {
     }
   }
 
-  /** Waits until `status` reports no problem and no slots are migrating. Its only repair is `registerFailedProxies`. */
+  /** Waits, without helping, until `status` reports no problem and no slots are migrating. */
   async untilHealthy(timeoutMs: number): Promise<void> {
-    const isHealthy = async (): Promise<boolean> => {
-      await this.registerFailedProxies();
-      const { json } = await requestBroker(this.brokerUrl, 'GET', `/clusters/info/${this.name}`);
-      const [status] = (await getStatus(this.admin())).clusters;
-      if (status?.isHealthy !== true) throw new Error(status?.problems.join('; ') ?? 'no cluster');
-      if ((json as { is_migrating?: boolean }).is_migrating !== false)
-        throw new Error('slots are migrating');
-      return true;
-    };
-    await until('the cluster is healthy', isHealthy, { timeoutMs, intervalMs: 200 });
+    await until('the cluster is healthy', () => this.#checkHealth(), {
+      timeoutMs,
+      intervalMs: 200,
+    });
+  }
+
+  async #checkHealth(): Promise<true> {
+    const { json } = await requestBroker(this.brokerUrl, 'GET', `/clusters/info/${this.name}`);
+    const [status] = (await getStatus(this.admin())).clusters;
+    if (status?.isHealthy !== true) throw new Error(status?.problems.join('; ') ?? 'no cluster');
+    if ((json as { is_migrating?: boolean }).is_migrating !== false)
+      throw new Error('slots are migrating');
+    return true;
   }
 
   /** Runs `undermoon status`. */

@@ -2,17 +2,21 @@ import { parseArgs } from 'node:util';
 import { DURABILITIES } from '@undermoon/admin';
 import {
   chooseSeed,
+  findEtcd,
   numberArgument,
   parseToolArguments,
   exitWithUsage,
   SKIPPED_EXIT_CODE,
 } from '@undermoon/testkit';
+import { measureHostLoss } from '../compose/host-loss.ts';
 import { continueInLab, isInLab, findLabBlocker, initLab } from './enter-lab.ts';
-import { runChaos, runScenario } from './run-chaos.ts';
+import { runChaos, runDegradedLoss, runScenario } from './run-chaos.ts';
 import { SCENARIOS } from './scenarios.ts';
 
 const USAGE = `\
-usage: chaos [--faults N] [--durability ${DURABILITIES.join('|')}] [--seed N] [--max-loss-ms N] [--bail]
+usage: chaos [--faults N | --degrade ROUNDS] [--durability ${DURABILITIES.join('|')}]
+             [--seed N] [--failover-max-loss SECONDS] [--bail]
+       chaos --compose ROUNDS [--dns-offline]
        chaos --scenario NAME
        chaos --list`;
 
@@ -21,9 +25,12 @@ const { values } = parseToolArguments(USAGE, (args) =>
     args,
     options: {
       faults: { type: 'string', default: '300' },
+      degrade: { type: 'string' },
+      compose: { type: 'string' },
+      'dns-offline': { type: 'boolean', default: false },
       durability: { type: 'string', default: 'replicated' },
       seed: { type: 'string', default: String(chooseSeed(process.env['E2E_SEED'])) },
-      'max-loss-ms': { type: 'string', default: '2500' },
+      'failover-max-loss': { type: 'string' },
       bail: { type: 'boolean', default: false },
       scenario: { type: 'string' },
       list: { type: 'boolean', default: false },
@@ -33,11 +40,20 @@ const { values } = parseToolArguments(USAGE, (args) =>
 
 const { durability, bail } = values;
 const faults = numberArgument(USAGE, 'faults', values.faults, { isInteger: true, min: 1 });
+const [degradeRounds = null, composeRounds = null] = (['degrade', 'compose'] as const).map(
+  (name) => {
+    const text = values[name];
+    return text === undefined
+      ? null
+      : numberArgument(USAGE, name, text, { isInteger: true, min: 1 });
+  },
+);
 const seed = numberArgument(USAGE, 'seed', values.seed, { isInteger: true, min: 0 });
-const maxLossMs = numberArgument(USAGE, 'max-loss-ms', values['max-loss-ms'], {
-  isInteger: true,
-  min: 0,
-});
+const maxLoss = values['failover-max-loss'];
+const failoverMaxLoss =
+  maxLoss === undefined
+    ? undefined
+    : numberArgument(USAGE, 'failover-max-loss', maxLoss, { isInteger: true, min: 0 });
 if (!DURABILITIES.includes(durability))
   exitWithUsage(USAGE, `--durability: unknown mode ${durability}`);
 const scenario = SCENARIOS.find(({ name }) => name === values.scenario);
@@ -45,16 +61,23 @@ if (values.scenario !== undefined && scenario === undefined) {
   exitWithUsage(USAGE, `--scenario: unknown scenario ${values.scenario}; see --list`);
 }
 
+function run(): Promise<boolean> {
+  if (scenario !== undefined) return runScenario(scenario);
+  if (composeRounds !== null) return measureHostLoss(composeRounds, values['dns-offline']);
+  const options = { durability, seed, failoverMaxLoss, bail };
+  return degradeRounds === null
+    ? runChaos(faults, options)
+    : runDegradedLoss(degradeRounds, options);
+}
+
 if (values.list) {
   for (const { name, title } of SCENARIOS) console.info(`${name}\n  ${title}`);
 } else if (isInLab()) {
   initLab();
-  const hasPassed = await (scenario === undefined
-    ? runChaos({ faults, durability, seed, maxLossMs, bail })
-    : runScenario(scenario, maxLossMs));
-  process.exit(hasPassed ? 0 : 1);
+  process.exit((await run()) ? 0 : 1);
 } else {
-  const skipReason = findLabBlocker();
+  const lacksEtcd = composeRounds !== null && findEtcd() === null;
+  const skipReason = lacksEtcd ? 'etcd not found; set UNDERMOON_ETCD' : findLabBlocker();
   if (skipReason === null) continueInLab();
   else {
     console.info(`skipped: ${skipReason}`);

@@ -5,6 +5,8 @@ import { isAcknowledgedWrite, type Operation } from './history.ts';
 export interface ClientsOptions {
   /** `host:port` of every node, including spares. */
   readonly nodes: readonly string[];
+  /** Default: none. */
+  readonly password?: string;
   /** The slot of each list. Default: eight slots, spread evenly. */
   readonly slots?: readonly [number, ...number[]];
   /** Pause between the writes of one client. Default: 100. */
@@ -38,6 +40,7 @@ export class Clients {
   /** The completed operations on each list. */
   readonly histories: Map<string, Operation[]> = new Map();
   readonly #nodes: readonly string[];
+  readonly #password: string | undefined;
   readonly #timeoutMs: number;
   readonly #retryPauseMs: number;
   readonly #loops: Promise<void>[] = [];
@@ -54,6 +57,7 @@ export class Clients {
       timeoutMs = 2000,
     } = options;
     this.#nodes = nodes;
+    this.#password = options.password;
     this.#timeoutMs = timeoutMs;
     this.#retryPauseMs = options.retryPauseMs ?? 200;
     instances += 1;
@@ -99,7 +103,11 @@ export class Clients {
 
   /** Reads a list from its master, following redirects. */
   async readList(key: string, timeoutMs: number): Promise<readonly string[]> {
-    const client = new ClusterClient({ seeds: this.#nodes, timeoutMs: this.#timeoutMs });
+    const client = new ClusterClient({
+      seeds: this.#nodes,
+      password: this.#password,
+      timeoutMs: this.#timeoutMs,
+    });
     const read = (): Promise<unknown> => client.send(key, ['LRANGE', key, '0', '-1']);
     try {
       return (await until(`${key} is readable`, read, { timeoutMs })) as readonly string[];
@@ -115,7 +123,11 @@ export class Clients {
       const startedAt = performance.now();
       let outcome: Pick<Operation, 'length' | 'error'>;
       try {
-        connection ??= await RawClient.connect(node, this.#timeoutMs);
+        if (connection === null) {
+          connection = await RawClient.connect(node, this.#timeoutMs);
+          if (this.#password !== undefined)
+            await within('AUTH', connection.command('AUTH', this.#password), this.#timeoutMs);
+        }
         connection.forgetReceived();
         const request = connection.command(command, key, ...(value === null ? [] : [value]));
         const reply = await within('a reply', request, this.#timeoutMs);

@@ -3,11 +3,13 @@ import path from 'node:path';
 import { findEngine } from '@undermoon/testkit';
 import { TEST_BROKER_TOKEN } from '../broker-http.ts';
 import { programFile, type ProgramName } from '../programs.ts';
+import { Disk } from './disk.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import { HostProcess } from './host-process.ts';
 import type { Heal, Host, Network } from './network.ts';
 
 const PROXY_PORT = 6001;
+const STANDALONE_PORT = 6379;
 const SERVER_PORTS = [7001, 7002];
 
 export const CONTROL_PASSWORD = 'test-control-password';
@@ -19,15 +21,20 @@ const CREDENTIALS: Partial<Record<ProgramName, Readonly<Record<string, string>>>
   'undermoon-coordinator': { UNDERMOON_BROKER_TOKEN: TEST_BROKER_TOKEN },
 };
 
-/** A Redis server with an append-only file, so that a crash loses no write unless `wipe` is called. */
+/** A Redis server with an append-only file and the default `appendfsync`. */
 export class LabRedis extends HostProcess {
   readonly address: string;
   readonly #dir: string;
 
-  constructor(network: Network, host: Host, port: number, flags: readonly string[] = []) {
+  constructor(
+    network: Network,
+    host: Host,
+    port: number,
+    { flags = [], parentDir = LAB_DIR }: { flags?: readonly string[]; parentDir?: string },
+  ) {
     const name = `${host.name}-redis-${port}`;
-    const cwd = path.join(LAB_DIR, name);
-    const settings = `--port ${port} --bind ${host.ip} --protected-mode no --appendonly yes --appendfsync always --repl-diskless-sync-delay 0`;
+    const cwd = path.join(parentDir, name);
+    const settings = `--port ${port} --bind ${host.ip} --protected-mode no --appendonly yes --repl-diskless-sync-delay 0`;
     const args = [
       ...network.on(host),
       serverFile(),
@@ -36,7 +43,8 @@ export class LabRedis extends HostProcess {
       '',
       ...flags,
     ];
-    super({ name, cwd, args });
+    // A replica exits when it cannot write to its disk.
+    super({ name, cwd, args, isSupervised: true });
     mkdirSync(cwd, { recursive: true });
     this.address = `${host.ip}:${port}`;
     this.#dir = cwd;
@@ -55,6 +63,8 @@ export class LabRedis extends HostProcess {
 export class DataHost {
   readonly host: Host;
   readonly proxyAddress: string;
+  readonly standaloneAddress: string;
+  readonly disk: Disk;
   readonly proxy: HostProcess;
   readonly servers: readonly LabRedis[];
   readonly processes: readonly HostProcess[];
@@ -64,8 +74,17 @@ export class DataHost {
     this.#network = network;
     this.host = host;
     this.proxyAddress = `${host.ip}:${PROXY_PORT}`;
-    this.proxy = createProgram(network, host, 'undermoon-proxy', ['--address', this.proxyAddress]);
-    this.servers = SERVER_PORTS.map((port) => new LabRedis(network, host, port));
+    this.standaloneAddress = `${host.ip}:${STANDALONE_PORT}`;
+    this.disk = new Disk(host);
+    this.proxy = createProgram(network, host, 'undermoon-proxy', [
+      '--address',
+      this.proxyAddress,
+      '--standalone-address',
+      this.standaloneAddress,
+    ]);
+    this.servers = SERVER_PORTS.map(
+      (port) => new LabRedis(network, host, port, { parentDir: this.disk.path }),
+    );
     this.processes = [...this.servers, this.proxy];
   }
 
@@ -84,7 +103,7 @@ export class DataHost {
 
   /** Delays the replication streams that this host's Redis servers send. See `Network.delay`. */
   delayReplication(intervalMs: number): Heal {
-    return this.#network.delay(this.host, SERVER_PORTS, intervalMs);
+    return this.#network.delay(this.host, intervalMs, SERVER_PORTS);
   }
 }
 
@@ -118,7 +137,7 @@ function combineHeals(heals: readonly Heal[]): Heal {
 }
 
 /** Returns a symlink to the server binary, named so that it runs as a server. */
-function serverFile(): string {
+export function serverFile(): string {
   const file = path.join(LAB_DIR, 'redis-server');
   if (!existsSync(file)) symlinkSync(findEngine().path, file);
   return file;

@@ -20,3 +20,15 @@ it('blocks at least one link in every partition', () => {
   const partitions = plans.flat().filter(({ type }) => type.startsWith('partition'));
   expect(Math.min(...partitions.map(({ links }) => links.length))).toBeGreaterThan(0);
 });
+
+it('never crashes a Redis server in a round with a full disk', () => {
+  const filling = plans.filter((plan) => plan.some(({ type }) => type === 'fill-disk'));
+  expect(filling.length).toBeGreaterThan(0);
+  const types = filling.flat().map(({ type }) => type);
+  expect(types.filter((type) => /^(wipe|crash|lose)-(redis|host)$/.test(type))).toEqual([]);
+});
+
+it('plans at most one fault that never heals', () => {
+  const counts = plans.map((plan) => plan.filter(({ type }) => type.startsWith('lose')).length);
+  expect(Math.max(...counts)).toBe(1);
+});

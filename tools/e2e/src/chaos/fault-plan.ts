@@ -1,6 +1,7 @@
 // Chooses random faults. A plan refers to hosts by their role at the time of the fault, so that it keeps hitting
 // members after spares have replaced them.
 import type { SeededRandom } from '@undermoon/testkit';
+import { type Degradation, planDegradation } from './degrade.ts';
 
 /** Two chunks, two hosts for scaling out, and one that is always spare. */
 export const DATA_HOSTS = 7;
@@ -20,6 +21,10 @@ const WEIGHTS = {
   'partition-drop-replies': 2,
   'partition-reject': 4,
   'delay-replication': 4,
+  'packet-loss': 4,
+  'delay-host': 2,
+  'pause-host': 2,
+  'fill-disk': 8,
   'crash-redis': 3,
   'crash-proxy': 2,
   'crash-host': 3,
@@ -34,10 +39,29 @@ const WEIGHTS = {
   scale: 2,
 } as const;
 
-/** `wipe-…` is a crash after which Redis restarts empty. */
-export type FaultType = keyof typeof WEIGHTS | 'wipe-redis' | 'wipe-host';
+/**
+ * The themes of rounds, and the faults that each one omits. A master may run without its replica at any time, so
+ * these combinations could destroy the last copy of a write.
+ */
+const OMITTED = {
+  crash: ['fill-disk'],
+  loss: ['fill-disk'],
+  // A restarted replica is no longer known to be in sync, and a full disk makes a replica exit.
+  wipe: ['fill-disk', 'crash-redis', 'crash-host'],
+  // With a full disk, the latest writes are only in memory.
+  disk: ['crash-redis', 'crash-host'],
+} as const;
 
-export interface Fault {
+/** After `wipe-…`, Redis restarts empty. After `lose-…`, the victim never returns. */
+export type FaultType =
+  | keyof typeof WEIGHTS
+  | `wipe-${'redis' | 'host'}`
+  | `lose-${'redis' | 'host' | 'coordinator'}`;
+
+/** The latest position in a plan of the fault that never heals. */
+const LOSS_INDEX_MAX = 30;
+
+export interface Fault extends Degradation {
   readonly type: FaultType;
   /** Time since the start of the round. */
   readonly atMs: number;
@@ -53,19 +77,24 @@ export interface Fault {
 }
 
 /**
- * Plans one round of overlapping faults. No plan destroys the last copy of a write: a master may run without its
- * replica at any time, so data is wiped only by the first fault, while the cluster is healthy. No other Redis server
- * crashes in such a round, because a restarted replica is no longer known to be in sync.
+ * Plans one round of overlapping faults. Data is wiped only by the first fault, while the cluster is healthy. At most
+ * one fault never heals. That one may take the last copy of a write with it, and then the shard must wait for an operator.
  */
 export function planFaults(random: SeededRandom, count: number): Fault[] {
-  const hasWipe = random.chance(1 / 3);
+  const theme = random.pick(['crash', 'loss', 'wipe', 'disk'] as const);
+  const omitted: readonly FaultType[] = OMITTED[theme];
   const types = (Object.keys(WEIGHTS) as (keyof typeof WEIGHTS)[])
-    .filter((type) => !hasWipe || (type !== 'crash-redis' && type !== 'crash-host'))
+    .filter((type) => !omitted.includes(type))
     .flatMap((type) => Array.from({ length: WEIGHTS[type] }, () => type));
+  const lossIndex = random.int(LOSS_INDEX_MAX + 1);
+  const listChoices = (index: number): readonly FaultType[] => {
+    if (theme === 'wipe' && index === 0) return ['wipe-redis', 'wipe-host'];
+    if (theme !== 'loss' || index !== lossIndex) return types;
+    return ['lose-host', 'lose-host', 'lose-host', 'lose-redis', 'lose-coordinator'];
+  };
   let nextAtMs = 0;
   return Array.from({ length: count }, (_, index) => {
-    const isWipe = hasWipe && index === 0;
-    const type = random.pick<FaultType>(isWipe ? ['wipe-redis', 'wipe-host'] : types);
+    const type = random.pick(listChoices(index));
     const host = random.int(random.chance(0.75) ? MEMBERS : DATA_HOSTS);
     const atMs = nextAtMs;
     nextAtMs += random.int(MAX_GAP_MS) + (random.chance(PAUSE_PROBABILITY) ? PAUSE_MS : 0);
@@ -81,6 +110,7 @@ export function planFaults(random: SeededRandom, count: number): Fault[] {
       host,
       instance: random.int(2),
       delayMs: random.pick([20, 50, 100, 200, 500]),
+      ...planDegradation(random),
       links: type.startsWith('partition') ? planLinks(random, host) : [],
     };
   });

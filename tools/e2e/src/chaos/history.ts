@@ -82,6 +82,16 @@ export function isAcknowledgedWrite(operation: Operation): operation is Success 
   return operation.value !== null && operation.length !== null;
 }
 
+/** Returns the longest time after `since` that ended with an acknowledged write. `history` is in order of completion. */
+export function findLongestPauseMs(history: readonly Operation[], since: number): number {
+  let [last, longestMs] = [since, 0];
+  for (const { endedAt } of history.filter(isAcknowledgedWrite)) {
+    longestMs = Math.max(longestMs, endedAt - last);
+    last = Math.max(last, endedAt);
+  }
+  return longestMs;
+}
+
 /** Checks whether an operation was redirected, and therefore not executed. */
 export function isRedirected({ error }: Operation): boolean {
   return error?.startsWith('MOVED ') === true;

@@ -1,10 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { killProcessGroup } from '@undermoon/testkit';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { Heal } from './network.ts';
+
+const RESTART_DELAY_MS = 1000;
 
 export interface HostProgram {
   readonly name: string;
@@ -13,14 +14,21 @@ export interface HostProgram {
   /** Defaults to the lab directory. */
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
+  /** Restarts the program when it exits by itself, as a service manager does. */
+  readonly isSupervised?: boolean;
 }
 
 /** A restartable process on a lab host. All of its runs append to one log file. */
 export class HostProcess {
   readonly name: string;
+  /** While this is set, nothing starts the process. */
+  isLost = false;
+  /** Resolves when the latest run exits. */
+  exited: Promise<{ code: number | null; signal: string | null }> = new Promise(() => undefined);
   readonly #program: HostProgram;
   readonly #logFile: string;
   #child: ChildProcess | null = null;
+  #isWanted = false;
   readonly #crashes = new Set<Heal>();
   readonly #freezes = new Set<Heal>();
 
@@ -34,9 +42,15 @@ export class HostProcess {
     return existsSync(this.#logFile) ? readFileSync(this.#logFile, 'utf8') : '';
   }
 
+  /** `null` while the process is not running. */
+  get pid(): number | null {
+    return this.#child?.pid ?? null;
+  }
+
   /** Starts the process unless it is already running. */
   start(): void {
-    if (this.#child !== null) return;
+    if (this.#child !== null || this.isLost) return;
+    this.#isWanted = true;
     logEvent(`start ${this.name}`);
     const { args, cwd = LAB_DIR, env } = this.#program;
     const [command = '', ...rest] = args;
@@ -51,21 +65,30 @@ export class HostProcess {
     closeSync(log);
     this.#child = child;
     child.stdin?.on('error', () => undefined);
-    child.once('exit', () => {
-      killProcessGroup(child.pid);
-      if (this.#child === child) this.#child = null;
+    this.exited = new Promise((resolve) => {
+      child.once('exit', (code, signal) => {
+        killProcessGroup(child.pid);
+        this.#child = null;
+        resolve({ code, signal });
+        if (this.#isWanted && this.#program.isSupervised === true) this.#restartLater();
+      });
     });
+  }
+
+  #restartLater(): void {
+    logEvent(`${this.name} has exited by itself`);
+    setTimeout(() => this.#isWanted && this.start(), RESTART_DELAY_MS);
   }
 
   /** Sends the signal and waits for the process to exit. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#child;
+    this.#isWanted = false;
     if (child === null) return;
     logEvent(`kill ${this.name}`);
-    const ended = once(child, 'exit');
     if (signal === 'SIGKILL') killProcessGroup(child.pid);
     else child.kill(signal);
-    await ended;
+    await this.exited;
   }
 
   /** Kills the process. It restarts when all overlapping crashes are healed. */

@@ -4,19 +4,19 @@ import { until } from '@undermoon/testkit';
 import { clusterDocument } from '../broker-http.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { type DataHost, freezeAll } from './data-host.ts';
+import { degradeHost } from './degrade.ts';
 import { logEvent } from './enter-lab.ts';
 import type { Fault, FaultType } from './fault-plan.ts';
 import type { Heal, Link } from './network.ts';
 
-const OPERATOR_INTERVAL_MS = 1000;
+const REFRESH_INTERVAL_MS = 1000;
 const DRAIN_WAIT_MS = 3000;
 /** Scaling needs spares and the broker, which other faults often take away for a moment. */
 const SCALE = { timeoutMs: 8000, intervalMs: 500 };
 const RETRY = { timeoutMs: 120_000, intervalMs: 200 };
 
 /**
- * Executes a plan, and resolves when all its faults have ended. Meanwhile, failed proxies are registered again, so that
- * the cluster does not run out of spares and replicas.
+ * Executes a plan, and resolves when all its faults have ended.
  * @param onApplied Called for each fault that took effect. The broker may reject a drain or a scaling request.
  */
 export async function injectFaults(
@@ -26,17 +26,16 @@ export async function injectFaults(
 ): Promise<void> {
   let hosts = await cluster.fetchHostsByRole();
   const stopped = new AbortController();
-  const operate = async (): Promise<void> => {
+  const followRoles = async (): Promise<void> => {
     while (!stopped.signal.aborted) {
-      await wait(OPERATOR_INTERVAL_MS);
-      // These fail while the broker is down.
+      await wait(REFRESH_INTERVAL_MS);
+      // This fails while the broker is down.
       hosts = await cluster.fetchHostsByRole().catch(() => hosts);
-      await cluster.registerFailedProxies().catch(() => undefined);
     }
   };
   // A wipe is safe only if all replicas are in sync at that moment.
   await cluster.untilHealthy(RETRY.timeoutMs);
-  const operator = operate();
+  const following = followRoles();
   const outcomes = await Promise.allSettled(
     plan.map(async (fault) => {
       await wait(fault.atMs);
@@ -45,7 +44,7 @@ export async function injectFaults(
     }),
   );
   stopped.abort();
-  await operator;
+  await following;
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
 }
 
@@ -58,7 +57,7 @@ async function runFault(
   if (fault.type === 'drain') return drain(cluster, getItem(hosts, fault.host), fault);
   const heal = await breakSomething(cluster, hosts, fault.type, fault);
   await wait(fault.durationMs);
-  heal();
+  heal?.();
   return true;
 }
 
@@ -67,18 +66,22 @@ async function breakSomething(
   hosts: readonly DataHost[],
   type: Exclude<FaultType, 'scale' | 'drain'>,
   fault: Fault,
-): Promise<Heal> {
+): Promise<Heal | void> {
   const { network, broker } = cluster;
   const host = getItem(hosts, fault.host);
   const server = getItem(host.servers, fault.instance);
   const coordinator = getItem(cluster.coordinators, fault.instance);
   const ends = [...hosts.map((one) => one.host), ...cluster.controlHosts];
   const links = fault.links.map(([from, to]): Link => [getItem(ends, from), getItem(ends, to)]);
-  const actions: Record<typeof type, () => Heal | Promise<Heal>> = {
+  const actions: Record<typeof type, () => Heal | Promise<Heal | void>> = {
     'partition-drop': () => network.block(links, 'drop'),
     'partition-drop-replies': () => network.block(links, 'drop-replies'),
     'partition-reject': () => network.block(links, 'reject'),
     'delay-replication': () => host.delayReplication(fault.delayMs),
+    'packet-loss': () => degradeHost(network, host, 'packet-loss', fault),
+    'delay-host': () => degradeHost(network, host, 'delay-host', fault),
+    'pause-host': () => degradeHost(network, host, 'pause-host', fault),
+    'fill-disk': () => degradeHost(network, host, 'fill-disk', fault),
     'crash-redis': () => server.crash(),
     'crash-proxy': () => host.proxy.crash(),
     'crash-host': () => host.powerOff(),
@@ -91,6 +94,9 @@ async function breakSomething(
     'freeze-coordinator': () => coordinator.freeze(),
     'wipe-redis': () => server.crash().finally(() => server.wipe()),
     'wipe-host': () => host.destroy(),
+    'lose-redis': () => cluster.lose(server),
+    'lose-host': () => cluster.lose(host),
+    'lose-coordinator': () => cluster.lose(coordinator),
   };
   return actions[type]();
 }

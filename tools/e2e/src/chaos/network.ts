@@ -12,7 +12,9 @@ table netdev umc {
   set drop-requests { type ipv4_addr . ipv4_addr; }
   set drop-replies { type ipv4_addr . ipv4_addr; }
   set reset-both { type ipv4_addr . ipv4_addr; }
+  chain losses {}
   chain faults {
+    jump losses
     tcp dport < 32768 ip saddr . ip daddr @drop-requests drop
     tcp sport < 32768 ip daddr . ip saddr @drop-replies drop
     tcp dport < 32768 ip saddr . ip daddr @reset-both tcp flags & rst == 0 reject with tcp reset
@@ -53,6 +55,8 @@ export class Network {
   readonly #hosts: Host[] = [this.client];
   /** The set elements of each active partition. */
   readonly #partitions = new Map<Heal, readonly string[]>();
+  /** The rules of each active packet loss. */
+  readonly #losses = new Map<Heal, readonly string[]>();
   readonly #delays = new Map<Host, Heal>();
 
   constructor() {
@@ -127,20 +131,48 @@ export class Network {
     );
   }
 
+  /** Takes a host off the network, so that not even ARP requests are answered. `healAll` does not end this. */
+  unplug(host: Host): Heal {
+    const setLink = (state: string): void => {
+      inside(getNamespace(host), 'ip', ['link', 'set', 'eth0', state]);
+      logEvent(`link of ${host.name} is ${state}`);
+    };
+    setLink('down');
+    return () => setLink('up');
+  }
+
+  /** Drops a percentage of the packets between a host and other servers, in each direction. Clients lose none. */
+  losePackets(host: Host, percent: number): Heal {
+    const heal = (): void => {
+      if (!this.#losses.delete(heal)) return;
+      this.#applyLosses();
+      logEvent(`heal packet loss of ${host.name}`);
+    };
+    const drop = `numgen random mod 100 < ${percent} drop`;
+    this.#losses.set(heal, [
+      `ip saddr ${host.ip} ip daddr != ${this.client.ip} ${drop}`,
+      `ip daddr ${host.ip} ip saddr != ${this.client.ip} ${drop}`,
+    ]);
+    this.#applyLosses();
+    logEvent(`${host.name} loses ${percent}% of its packets`);
+    return heal;
+  }
+
   /**
-   * Delays what a host sends from `ports` to other servers, replacing any earlier delay. It lets one packet through
+   * Delays what a host sends to other servers, from `ports` or else from any port, replacing any earlier delay. It lets one packet through
    * every `intervalMs`, so a busy connection lags by a small multiple of that. Many kernels lack netem, which would
    * add a constant delay.
    */
-  delay(host: Host, ports: readonly number[], intervalMs: number): Heal {
+  delay(host: Host, intervalMs: number, ports?: readonly number[]): Heal {
     this.#delays.get(host)?.();
     const rate = Math.round((PACKET_OVERHEAD_BYTES * 8000) / intervalMs);
     const filter = 'filter add dev eth0 parent 1: protocol ip';
+    const matches = ports?.map((port) => `sport ${port} 0xffff`) ?? ['dst 0.0.0.0/0'];
     const commands = [
       'qdisc add dev eth0 root handle 1: htb',
       `class add dev eth0 parent 1: classid 1:1 htb rate ${rate}bit burst 1 cburst 1 quantum 1500 overhead ${PACKET_OVERHEAD_BYTES}`,
       `${filter} prio 1 u32 match ip dst ${this.client.ip} flowid 1:0`,
-      ...ports.map((port) => `${filter} prio 2 u32 match ip sport ${port} 0xffff flowid 1:1`),
+      ...matches.map((match) => `${filter} prio 2 u32 match ip ${match} flowid 1:1`),
     ];
     inside(getNamespace(host), 'tc', ['-batch', '-'], `${commands.join('\n')}\n`);
     logEvent(`delay ${host.name} by ${intervalMs} ms per packet`);
@@ -154,9 +186,17 @@ export class Network {
     return heal;
   }
 
-  /** Ends all partitions and delays. */
+  /** Ends all partitions, packet loss and delays. */
   healAll(): void {
-    for (const heal of [...this.#partitions.keys(), ...this.#delays.values()]) heal();
+    const heals = [...this.#partitions.keys(), ...this.#losses.keys(), ...this.#delays.values()];
+    for (const heal of heals) heal();
+  }
+
+  #applyLosses(): void {
+    const rules = [...this.#losses.values()]
+      .flat()
+      .map((rule) => `add rule netdev umc losses ${rule}`);
+    inside(SWITCH, 'nft', ['-f', '-'], `flush chain netdev umc losses\n${rules.join('\n')}\n`);
   }
 
   /** Replaces the contents of all sets in one transaction. */

@@ -5,11 +5,12 @@ import { requestBroker } from '../broker-http.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { Clients } from './clients.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
-import { checkHistory, type Operation } from './history.ts';
+import { checkHistory, findLongestPauseMs, type Operation } from './history.ts';
+import { JobQueue } from './job-queue.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
+import { type Interventions, recover } from './recover.ts';
 
-/** Time in which the cluster must recover after all faults are healed. It includes pending slot migrations. */
-const RECOVERY_MS = 120_000;
+const SETTLE_MS = 60_000;
 const READ_MS = 20_000;
 
 /** A broken guarantee: a `Violation` of the history, a failed recovery, or an unmet expectation of a scenario. */
@@ -23,10 +24,18 @@ export interface Failure {
 export interface RoundResult {
   readonly acknowledged: number;
   readonly lost: number;
+  /** Writes that a forced failover has lost. They are not included in `lost` and `lossMs`. */
+  readonly givenUp: number;
   /** The largest `lossMs` of any list. */
   readonly lossMs: number;
   /** Summed over the lists. A round without any has tested no failover. */
   readonly masterChanges: number;
+  /** Number of jobs that workers moved between lists. */
+  readonly moves: number;
+  /** The longest time without an acknowledged write to one list, counted from when `inject` had finished. */
+  readonly outageMs: number;
+  /** The commands that an operator had to run. */
+  readonly interventions: readonly string[];
   /** Time from healing all faults until the cluster was healthy, or `null` if it did not recover. */
   readonly recoveryMs: number | null;
   readonly failures: readonly Failure[];
@@ -60,40 +69,62 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
     }
   };
   const clients = new Clients({ nodes: cluster.proxyAddresses });
+  const queue = new JobQueue(cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress));
+  const backgroundClients = cluster.startBackgroundClients();
   await attempt('expectation', async () => {
-    await clients.untilWritable(RECOVERY_MS);
+    await queue.start(SETTLE_MS);
+    await clients.untilWritable(SETTLE_MS);
     await inject(clients);
   });
-  cluster.healAll();
-  logEvent('all faults are healed');
   const healedAt = performance.now();
-  const isRecovered = await attempt('no-recovery', async () => {
-    await cluster.untilHealthy(RECOVERY_MS);
-    await clients.untilWritable(READ_MS);
-  });
+  cluster.healAll();
+  logEvent('all temporary faults are healed');
+  const interventions: Interventions = { commands: new Set(), forcedKeys: new Set() };
+  const isRecovered = await attempt('no-recovery', () => recover(cluster, clients, interventions));
   const recoveryMs = isRecovered ? performance.now() - healedAt : null;
-  await clients.stop();
-  const totals = { acknowledged: 0, lost: 0, lossMs: 0, masterChanges: 0 };
+  await Promise.all([
+    clients.stop(),
+    queue.stop(),
+    attempt('dead-proxy', () => backgroundClients.stop()),
+  ]);
+  const outageMs = measureOutageMs(clients, healedAt);
+  const totals = { acknowledged: 0, lost: 0, givenUp: 0, lossMs: 0, masterChanges: 0 };
   const lists = new Map<string, readonly string[]>();
   const check = async (key: string, history: readonly Operation[]): Promise<void> => {
     const list = await clients.readList(key, READ_MS);
-    const report = checkHistory(history, list, maxLossMs);
+    const isForced = interventions.forcedKeys.has(key);
+    const report = checkHistory(history, list, isForced ? Infinity : maxLossMs);
     lists.set(key, list);
     totals.acknowledged += report.acknowledged;
     totals.masterChanges += report.masterChanges;
-    totals.lost += report.lost;
-    totals.lossMs = Math.max(totals.lossMs, report.lossMs);
     failures.push(...report.violations.map((violation) => ({ key, ...violation })));
+    if (isForced) totals.givenUp += report.lost;
+    else {
+      totals.lost += report.lost;
+      totals.lossMs = Math.max(totals.lossMs, report.lossMs);
+    }
   };
   await Promise.all(
     [...clients.histories].map(([key, history]) =>
       attempt('unreadable', () => check(key, history)),
     ),
   );
-  if (isRecovered) await attempt('damaged-keys', () => preloaded.verify(RECOVERY_MS));
+  if (isRecovered && !interventions.commands.has('proxy failover --force')) {
+    await attempt('damaged-keys', () => preloaded.verify(SETTLE_MS));
+    // With `async`, a failover may lose the push of a move whose pop survives.
+    if (maxLossMs === null) await attempt('lost-job', () => queue.verify(SETTLE_MS));
+  }
   const evidenceDir =
     failures.length === 0 ? null : await saveEvidence(cluster, clients, lists, failures);
-  return { ...totals, recoveryMs, failures, evidenceDir };
+  const measured = { ...totals, moves: queue.moves, outageMs, recoveryMs };
+  return { ...measured, interventions: [...interventions.commands], failures, evidenceDir };
+}
+
+function measureOutageMs(clients: Clients, since: number): number {
+  const outages = [...clients.histories].map(([key, history]) =>
+    clients.findWrite(key, { since }) === undefined ? Infinity : findLongestPauseMs(history, since),
+  );
+  return Math.max(...outages);
 }
 
 /** Formats the totals of a round, and the first failure of each kind. */
@@ -103,7 +134,8 @@ export function describeRound(result: RoundResult): string {
   const recovery =
     recoveryMs === null ? 'did not recover' : `recovered in ${(recoveryMs / 1000).toFixed(1)} s`;
   const lines = [
-    `${lost} of ${acknowledged} acknowledged writes lost${age}, ${result.masterChanges} master changes, ${recovery}`,
+    `${lost} of ${acknowledged} acknowledged writes lost${age}, ${result.masterChanges} master changes, ${result.moves} jobs moved, ${recovery}`,
+    ...result.interventions.map((command) => `  OPERATOR had to run \`${command}\``),
   ];
   for (const kind of new Set(failures.map((failure) => failure.kind))) {
     const same = failures.filter((failure) => failure.kind === kind);

@@ -1,0 +1,66 @@
+import { failOverProxy, getStatus } from '@undermoon/admin';
+import type { ChaosCluster } from './chaos-cluster.ts';
+import type { Clients } from './clients.ts';
+import { logEvent } from './enter-lab.ts';
+
+/** How long writes may fail after the last fault before an operator looks for a blocked failover. */
+const OUTAGE_MS = 30_000;
+/** How long the cluster may take to become healthy. It includes pending slot migrations. */
+const RECOVERY_MS = 120_000;
+
+/** What an operator had to do in one round. */
+export interface Interventions {
+  /** The commands, without their arguments. */
+  readonly commands: Set<'proxy failover --force' | 'proxy add'>;
+  /** The lists whose shard was failed over by force, and which may therefore lack writes. */
+  readonly forcedKeys: Set<string>;
+}
+
+/**
+ * Waits until the cluster is writable and healthy. If it does not get there by itself, acts as an operator would.
+ * Throws if that does not help either.
+ */
+export async function recover(
+  cluster: ChaosCluster,
+  clients: Clients,
+  interventions: Interventions,
+): Promise<void> {
+  const isHealthy = async (): Promise<boolean> => {
+    const deadline = performance.now() + RECOVERY_MS;
+    while (!(await succeeds(clients.untilWritable(OUTAGE_MS)))) {
+      if (performance.now() > deadline) return false;
+      await forceFailovers(cluster, clients.keys, interventions);
+    }
+    return succeeds(cluster.untilHealthy(Math.max(OUTAGE_MS, deadline - performance.now())));
+  };
+  if (!(await isHealthy())) {
+    interventions.commands.add('proxy add');
+    await cluster.repair(RECOVERY_MS);
+  }
+  await clients.untilWritable(OUTAGE_MS);
+}
+
+/** Forces the blocked failovers of masters that are lost for good. Any other master must come back by itself. */
+async function forceFailovers(
+  cluster: ChaosCluster,
+  keys: readonly string[],
+  { commands, forcedKeys }: Interventions,
+): Promise<void> {
+  const servers = cluster.dataHosts.flatMap((host) => host.servers);
+  for (const { address, node, reason } of (await getStatus(cluster.admin())).snapshot.blocked) {
+    if (!servers.some((server) => server.address === node && server.isLost)) continue;
+    for (const key of keys) {
+      if ((await cluster.locate(key)).masterServer.address === node) forcedKeys.add(key);
+    }
+    commands.add('proxy failover --force');
+    logEvent(`OPERATOR forces the failover of ${node} (${reason})`);
+    await failOverProxy({ ...cluster.admin(), address, node, force: true });
+  }
+}
+
+function succeeds(work: Promise<void>): Promise<boolean> {
+  return work.then(
+    () => true,
+    () => false,
+  );
+}
