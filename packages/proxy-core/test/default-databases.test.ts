@@ -121,7 +121,13 @@ test.each([
 ])('keeps the other databases after FLUSHDB %s, on every port', async (_, commands) => {
   await fillOtherDatabases();
   const before = await listDatabases(client);
-  for (const address of pair.proxies.flatMap((one) => [one.address, one.standaloneAddress])) {
+  // A script on the standalone port cannot flush all shards.
+  const isScript = commands[0]?.startsWith('EVAL') === true;
+  const addresses = pair.proxies.flatMap((one) => [
+    one.address,
+    ...(isScript ? [] : [one.standaloneAddress]),
+  ]);
+  for (const address of addresses) {
     await send('MSET', 'a', '1', 'b', '1');
     await using caller = await RawClient.connect(address ?? '');
     await new TextClient(caller).query(...commands);
@@ -149,7 +155,9 @@ test('flushes a large database 0 in steps, and finds its only key among many oth
 test('rejects FLUSHDB with an unknown option in a script', async () => {
   await fillOtherDatabases();
   await send('MSET', 'a', '1', 'b', '1');
-  expect(await send('EVAL', "return redis.call('flushdb','no')", '0')).toMatch('syntax error');
+  await using node = await RawClient.connect(pair.proxies[0]?.address ?? '');
+  const reply = await node.command('EVAL', "return redis.call('flushdb','no')", '0');
+  expect(replyToString(reply)).toMatch('syntax error');
   expect(await send('DBSIZE')).toBe('2');
 });
 

@@ -16,8 +16,8 @@ import {
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { prependCode, buildSandbox, skipCode } from './script-sandbox.ts';
 
-/** Commands that return key names, operate on all keys, or select a database themselves. */
-const FIRST_DATABASE_ONLY: ReadonlySet<number> = new Set([
+/** Commands that return key names, operate on all keys, or select a database themselves. A prefix is not enough. */
+const NOT_PREFIXED: ReadonlySet<number> = new Set([
   COMMAND_ID.SCAN,
   COMMAND_ID.KEYS,
   COMMAND_ID.RANDOMKEY,
@@ -48,7 +48,7 @@ const NEWER = NEWER_KEY_COMMANDS.map((name) => ` ${name}:111`).join('');
 const KEY_POSITIONS = `${COMMAND_NAMES.map(formatKeyPositions).join('')}${COUNTED}${COUNTED_AND_STORED}${KEY_SUBCOMMANDS}${NEWER} `;
 
 function formatKeyPositions(name: string, id: number): string {
-  if (name.includes('|') || FIRST_DATABASE_ONLY.has(id)) return '';
+  if (name.includes('|') || NOT_PREFIXED.has(id)) return '';
   const finder = COMMAND_KEY_FINDER[id];
   // The server itself rejects commands that are not allowed in scripts.
   const isNoScript = hasFlag(id, COMMAND_FLAG.NOSCRIPT);
@@ -57,6 +57,37 @@ function formatKeyPositions(name: string, id: number): string {
   if (!isListed || COMMAND_FAMILY[id] !== FAMILY.KEYS) return '';
   return ` ${name}:${FIRST_KEY[id]}${Math.max(0, LAST_KEY[id] ?? 0)}${KEY_STEP[id]}`;
 }
+
+/**
+ * Defines `keyspace(run, name, ...)`, which limits a command on all keys to the prefix `p`, and `whole(c)`, which returns
+ * the name of such a command. The guard decides whether one server has all the keys that match.
+ */
+const KEYSPACE_FUNCTIONS = `local function whole(c)
+c=not keys and type(c)=='string' and string.lower(c)
+return (c=='keys' or c=='scan' or c=='dbsize' or c=='randomkey' or c=='flushdb') and c
+end
+local function keyspace(run,name,...)
+local a={...}
+if R.acl_check_cmd and not R.acl_check_cmd(name,...) then return run(name,...) end
+if name=='keys' or name=='scan' then
+if #a==0 then return run(name) end
+for i=2,#a-1,2 do if string.find(string.lower(a[i]),'^match') then a[i+1]=p..a[i+1] end end
+local r=name=='keys' and run(name,p..a[1],unpack(a,2)) or run(name,a[1],'MATCH',p..'*',unpack(a,2))
+local found=name=='keys' and r or r[2] or {}
+for i=1,#found do found[i]=string.sub(found[i],#p+1) end
+return r
+end
+if #a>1 or a[1] and not (name=='flushdb' and string.find(string.lower(a[1]),'^a?sync$')) then error('syntax error',0) end
+local page,found,seen={'0'},{},{}
+repeat
+page=R.call('SCAN',page[1],'MATCH',p..'*','COUNT',1000)
+for _,k in ipairs(page[2]) do if not seen[k] then seen[k],found[#found+1]=true,k end end
+until page[1]=='0'
+if name=='dbsize' then return #found end
+if name=='randomkey' then return #found>0 and string.sub(found[math.random(#found)],#p+1) end
+for i=1,#found do R.call('UNLINK',found[i]) end
+return {ok='OK'}
+end`;
 
 /**
  * Lua code that is prepended to the scripts of tenants and in databases other than 0. The last argument, which is
@@ -88,13 +119,18 @@ if first==3 then put(1,p) end
 if first>0 then for i=first,math.min(last,n),tonumber(step) do put(i,p) end end
 return c,unpack(a,1,n)
 end
-return function(...) return R.call(full(...)) end,
+${KEYSPACE_FUNCTIONS}
+return function(...)
+if whole(...) then return keyspace(R.call,whole(...),select(2,...)) end
+return R.call(full(...))
+end,
 function(...)
+if whole(...) then return keyspace(R.pcall,whole(...),select(2,...)) end
 local isKnown,fault=pcall(full,...)
 if not isKnown then return {err='ERR '..fault} end
 return R.pcall(full(...))
 end,
-function(...) if pcall(full,...) then return R.acl_check_cmd(full(...)) end return R.acl_check_cmd(...) and false end`);
+function(...) if pcall(full,...) then return R.acl_check_cmd(full(...)) end return R.acl_check_cmd(...) and whole(...)~=false end`);
 
 /** Wraps a script for a tenant or a database other than 0. The result expects the namespace as its last argument. */
 export function buildNamespacedScript(body: Buffer): Buffer {

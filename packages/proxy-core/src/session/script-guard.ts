@@ -25,8 +25,15 @@ export const ALL_SLOTS: string = `0-${SLOT_COUNT - 1}`;
 
 /** The Redis Cluster error for a script that accesses keys of another node. */
 const NON_LOCAL_KEY = 'Script attempted to access a non local key in a cluster node';
-const NON_LOCAL_HINT =
-  'use the same {tag} in all its keys, or a single-slot database on the standalone port, by default redis://host:port/1';
+const DATABASE_HINT =
+  'a single-slot database on the standalone port, by default redis://host:port/1';
+const NON_LOCAL_HINT = `use the same {tag} in all its keys, or ${DATABASE_HINT}`;
+
+/** The error for a command that would silently leave out the keys of other servers. */
+export const ONE_SHARD_ONLY: string = `Script attempted to use keys of all shards, but can see only one; send the command outside the script, start its pattern with a {tag}, or use ${DATABASE_HINT}`;
+
+/** Follows the slots in the last argument if the server is a whole node to a cluster client, which expects only its keys. */
+export const WHOLE_NODE = ' node';
 
 /**
  * Commands whose only key is the first argument. This is a string because a Lua table would be rebuilt on every
@@ -40,15 +47,15 @@ const UNAVAILABLE = ` ${COMMAND_NAMES.filter((name, id) => getUnsupportedError(i
 /** Commands that show the arguments of other commands, including writes to reserved keys. */
 const COMMAND_LOGS = 'slowlog commandlog ';
 
-const KEYSPACE_COMMANDS = ' flushall flushdb dbsize randomkey keys scan ';
+export const KEYSPACE_COMMANDS = ' flushall flushdb dbsize randomkey keys scan ';
 
 const OTHER_DATABASE = 'Script attempted to access another database';
 const RESERVED_NAME = 'Script attempted to access a reserved key or channel';
 
 /** Defines `safe(run, ...)`, which calls a command with `call` or `try` and keeps it away from other databases. */
-const RUN_IN_DATABASE = `local function safe(run,c,...)
+const buildRunInDatabase = (commands: string): string => `local function safe(run,c,...)
 local name=type(c)=='string' and string.lower(c)
-if not name or not string.find('${KEYSPACE_COMMANDS}',' '..name..' ',1,true) then return run(c,...) end
+if not name or not string.find('${commands}',' '..name..' ',1,true) then return run(c,...) end
 local function denied(...) return R.acl_check_cmd and select(2,pcall(R.acl_check_cmd,...))==false end
 if denied(c,...) then return run(c,...) end
 if name=='flushall' then return run('flushdb',...) end
@@ -62,6 +69,30 @@ return failure or reply
 end`;
 
 /**
+ * Part of `check`. A command that finds keys by itself needs a pattern with a literal hash tag of this server. Even
+ * `redis.pcall` raises these errors, because a script would take an error table for an empty list of keys.
+ */
+const CHECK_PATTERNS = `local patterns
+if name=='sort' or name=='sort_ro' then
+local a={...}
+patterns={}
+for i=2,#a do
+local option=string.lower(tostring(a[i-1]))
+if (option=='by' or option=='get') and string.find(tostring(a[i]),'*',1,true) then patterns[#patterns+1]=a[i] end
+end
+elseif string.find('${KEYSPACE_COMMANDS}',' '..name..' ',1,true) and not string.find(own,'${WHOLE_NODE}',1,true)
+and not (R.acl_check_cmd and select(2,pcall(R.acl_check_cmd,c,unpack({k,...})))==false) then
+local a={...}
+patterns={name=='keys' and k or '*'}
+for i=2,name=='scan' and #a or 0,2 do if string.lower(tostring(a[i-1]))=='match' then patterns={a[i]} end end
+end
+for i=1,patterns and #patterns or 0 do
+local p=tostring(patterns[i])
+local s=not string.find(p,'^[^{*?%[\\\\]*{[^}*?%[\\\\]+}') and '${ONE_SHARD_ONLY}' or far(p)
+if s then error(refuse(s),0) end
+end`;
+
+/**
  * Builds the Lua guard that is prepended to a script. It rejects access to other databases, to reserved names, and
  * to keys outside the slot ranges in the last argument, which is hidden from the script. The slot is not computed
  * for keys that share the hash tag of a declared key. If a script has no declared keys and its first key is on
@@ -69,7 +100,7 @@ end`;
  * the nonce that may end the last argument, after ' #'.
  *
  * FLUSHALL becomes FLUSHDB, which keeps the migration record, and other commands on the whole keyspace are limited to
- * database 0, unless the server is going to deny them anyway.
+ * database 0, unless the server is going to deny them anyway. They are rejected if they would miss other servers.
  *
  * Servers compare names and options only up to a NUL byte, so options are matched by prefix.
  *
@@ -118,6 +149,12 @@ for a,b in string.gmatch(own,'(%d+)-(%d+)') do if s>=tonumber(a) and s<=tonumber
 known[t]=s+1
 return s+1
 end
+local function refuse(s)
+if type(s)=='string' then return s end
+if done or #K>0 then return '${NON_LOCAL_KEY}; ${NON_LOCAL_HINT}' end
+lost=s
+error('${NON_LOCAL_KEY} (slot '..(s-1)..')'..(string.match(own,' #.*') or ''),0)
+end
 local function check(c,k,...)
 if lost or type(c)~='string' then return lost end
 local name=string.lower(c)
@@ -125,19 +162,15 @@ if string.find('${FIRST_KEY_ONLY}',' '..name..' ',1,true) then
 return reserved(k) and '${RESERVED_NAME}' or k~=nil and far(k)
 end
 local denied=deny(name,k,...)
-if denied or k==nil or own=='${ALL_SLOTS}' then return denied end
+if denied or own=='${ALL_SLOTS}' then return denied end
+${CHECK_PATTERNS}
+if k==nil then return false end
 local keys=try('COMMAND','GETKEYS',c,k,...)
 if type(keys)~='table' or keys.err then return false end
 for i=1,#keys do local s=far(keys[i]) if s then return s end end
 return false
 end
-local function refuse(s)
-if type(s)=='string' then return s end
-if done or #K>0 then return '${NON_LOCAL_KEY}; ${NON_LOCAL_HINT}' end
-lost=s
-error('${NON_LOCAL_KEY} (slot '..(s-1)..')'..(string.match(own,' #.*') or ''),0)
-end
-${RUN_IN_DATABASE}
+${buildRunInDatabase(isNamespaced ? ' flushall ' : KEYSPACE_COMMANDS)}
 return function(...) local s=check(...) if s then error(refuse(s),0) end done=true return safe(call,...) end,
 function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=true return safe(try,...) end`);
 

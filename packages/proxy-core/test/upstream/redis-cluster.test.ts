@@ -101,6 +101,15 @@ describe('a stable cluster', () => {
     expect(await call(client, 'EVAL', "return {err='LOADING x'}", 0)).toBe('-LOADING x');
   });
 
+  test('rejects KEYS in a script, unless its pattern has a hash tag', async () => {
+    const client = await fixture.connect();
+    const key = `${fixture.createTag(2)}:found`;
+    const script = "return redis.call('keys', ARGV[1])";
+    await call(client, 'SET', key, 1);
+    expect(await call(client, 'EVAL', script, 0, '*')).toMatch('can see only one');
+    expect(await call(client, 'EVAL', script, 0, `${key}*`)).toEqual([key]);
+  });
+
   test('runs a transaction slot by slot', async () => {
     const proxy = await fixture.startProxy();
     const [client, other] = [await fixture.connect(proxy), await fixture.connect(proxy)];

@@ -11,8 +11,16 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { hasSlot } from '@undermoon/slots';
-import { ALL_SLOTS, buildGuardedScript, parseNonLocalSlot } from '../../session/script-guard.ts';
-import { isEscaped, translateError } from '../../forwarding/escaped-errors.ts';
+import {
+  ALL_SLOTS,
+  buildGuardedScript,
+  ONE_SHARD_ONLY,
+  parseNonLocalSlot,
+  WHOLE_NODE,
+} from '../../session/script-guard.ts';
+import { findKeyspaceUse, type KeyspaceUse } from '../../session/keyspace-calls.ts';
+import { isInCluster } from '../../request/routes.ts';
+import { isEscaped, isPeerProxy, translateError } from '../../forwarding/escaped-errors.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import { findUserTag } from '../../protocol/script-user.ts';
 import { sendAsUser } from '../../forwarding/send-as-user.ts';
@@ -33,6 +41,10 @@ const SERVERS_TRIED_MAX = 3;
 const SLOT_IMPORTING = errorReply(
   'TRYAGAIN the script may access undeclared keys, and its slot is still being migrated from an undermoon 0.6 proxy',
 );
+
+const REPLY_ONE_SHARD = errorReply(`ERR ${ONE_SHARD_ONLY}`);
+/** By the source in the script cache. */
+const keyspaceUses = new WeakMap<Buffer, KeyspaceUse>();
 
 /** The most recently scanned command, and the index of its server. */
 export interface ScriptCall {
@@ -63,18 +75,42 @@ export function guardScript(client: Client, call: ScriptCall): Span | Progress {
   const digest = resolveDigest(client, call);
   if (digest === 'waits') return 'parked';
   if (digest === null) return span;
-  if (isImportingFromLegacy(client, call)) {
-    session.transaction?.abort(SLOT_IMPORTING);
-    if (session.transaction?.isPacked !== true) client.reply(SLOT_IMPORTING);
-    return 'done';
-  }
+  if (isImportingFromLegacy(client, call)) return reject(client, SLOT_IMPORTING);
   const parsed = { args: copyArgs(scanner, span.bytes), id, digest, target };
+  const isPartial = own !== null && own !== ALL_SLOTS && !isWholeNode(client, target);
+  if (isPartial && needsAllShards(client, parsed)) return reject(client, REPLY_ONE_SHARD);
   if (isAnywhere) {
     replyAsync(client, runKeyless(client, parsed, findUserTag(id, span.bytes, scanner)));
     return 'done';
   }
   const bytes = buildGuardedCommand(client, parsed, own ?? '');
   return { bytes, start: 0, end: bytes.length };
+}
+
+function reject(client: Client, error: Buffer): Progress {
+  const { transaction } = client.session;
+  transaction?.abort(error);
+  if (transaction?.isPacked !== true) client.reply(error);
+  return 'done';
+}
+
+/**
+ * Checks whether the client expects KEYS to cover only the server `target`, as a node of Redis Cluster does. After a
+ * failover, a node can have two servers. Another proxy's clients expect the whole cluster.
+ */
+function isWholeNode(client: Client, target: number): boolean {
+  const { servers, groups } = client.context;
+  const isOnlyServer = servers.length === 1 && servers[0] === groups[target];
+  return isOnlyServer && isInCluster(client) && !isPeerProxy(client);
+}
+
+/** Checks whether the source and the arguments show that the script is going to need the keys of all shards. */
+function needsAllShards({ context }: Client, { args, id, digest }: ParsedScriptCall): boolean {
+  const source = isScriptText(id) ? args[1] : context.scripts.getBody(digest);
+  if (source === null || source === undefined) return false;
+  const use = keyspaceUses.get(source) ?? findKeyspaceUse(source);
+  if (!isScriptText(id)) keyspaceUses.set(source, use);
+  return use === 'all' || (use === 'pattern' && !args.slice(3).some((arg) => arg.includes('{')));
 }
 
 /** Checks whether the slot of any declared key is still being migrated from an undermoon 0.6 proxy. */
@@ -135,8 +171,15 @@ interface ParsedScriptCall {
  * Builds the command that runs the guarded script, with the allowed slots appended. For a call by digest, the
  * guarded script is loaded first.
  */
-function buildGuardedCommand(client: Client, call: ParsedScriptCall, own: string): Buffer {
+function buildGuardedCommand(
+  client: Client,
+  call: ParsedScriptCall,
+  slots: string,
+  nonce = '',
+): Buffer {
   const { args, id, target } = call;
+  const own =
+    slots + (slots !== ALL_SLOTS && isWholeNode(client, target) ? WHOLE_NODE : '') + nonce;
   const [name = '', script = Buffer.alloc(0), ...rest] = args;
   if (isScriptText(id)) return encodeCommand([name, buildGuardedScript(script), ...rest, own]);
   const { scripts, groups } = client.context;
@@ -172,7 +215,7 @@ async function runKeyless(
     const command =
       own === null
         ? encodeCommand(call.args)
-        : buildGuardedCommand(client, { ...call, target }, own + nonce);
+        : buildGuardedCommand(client, { ...call, target }, own, nonce);
     const parts = [{ target, command, keys: [] }];
     const [connection = null] = getPartConnections(client, client.context.groups, parts);
     const send = () => fetchReplies(client, parts, [connection]);
