@@ -51,6 +51,7 @@ const SMOKE_TESTS = [
 /** Benchmarks, model checking, randomized fault injection and other Redis-compatible servers. */
 const LONG_TESTS = [
   'packages/migration/test/documented-writes.test.ts',
+  'packages/proxy-core/test/security/script-gate.test.ts',
   'tools/bench/test/smoke.test.ts',
   'tools/cluster-sim/test/model-check.test.ts',
   'tools/e2e/test/broker-faults.test.ts',

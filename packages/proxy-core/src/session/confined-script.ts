@@ -14,7 +14,18 @@ import { buildSandbox, prependCode, skipCode } from './script-sandbox.ts';
 const NOT_MIRRORED =
   "TRYAGAIN the script did not run because the server does not have its user's rules yet";
 
-const AMBIGUOUS_KEYS = 'NOPERM a script of this user cannot repeat STORE, STOREDIST or STREAMS';
+const AMBIGUOUS_KEYS =
+  'NOPERM a script of this user cannot repeat STORE, STOREDIST or STREAMS, or put a NUL byte in such options';
+const UNKNOWN_KEYS = 'NOPERM this command names no keys, so it needs read access to all keys';
+
+const NOT_READABLE =
+  'NOPERM this user has no permissions to read and write the key, which a comparison needs';
+
+/** Every selector has this command, to test for full access to a key. Neither scripts nor the proxy run it as a mirror. */
+const READ_WRITE_PROBE = 'evalsha';
+
+/** A mirror may also MOVE its key with this suffix if its user may read all keys. */
+const READS_ALL = ':all';
 
 /** Commands that no script may call, whatever its user may do. */
 const DENIED = ['-@admin', '-select', '-swapdb', '-move', '-migrate'];
@@ -41,8 +52,12 @@ return json[k] end}) end)(cjson)`,
  * A mirror is recognized by its permission to MOVE a single key, which is named after the user tag. Any other mirror
  * may not move that key, and the proxy's own user, if it may, may also move similar keys.
  *
- * If the keyword in front of a key occurs twice, the server checks one key and uses another, so such commands are
- * denied here. Servers compare keywords only up to a NUL byte.
+ * `check` covers what the gate denies but a server would allow (`script-gate.test.ts` compares the two):
+ * - If the keyword in front of a key occurs twice, the server checks one key and uses another. Servers compare keywords
+ *   only up to a NUL byte.
+ * - Some servers find no key in PFMERGE without sources, or do not count a comparison as a read. `need` tests a form of
+ *   the command that they check fully, and runs it only to get the server's denial.
+ * - A module command without keys, such as FT.SEARCH, can read any key.
  */
 const CONFINEMENT = buildSandbox(
   `
@@ -50,21 +65,33 @@ local key,may,try='${RESERVED_KEY_PREFIX}'..(table.remove(A,1) or ''),R.acl_chec
 if not (may and may('move',key,1) and not may('move',key..'0',1)) then
 error({err="${NOT_MIRRORED}"})
 end
+local function need(...) return select(2,pcall(may,...))==false and try(...) end
 local function keyword(s) return type(s)=='string' and string.lower(string.match(string.sub(s,1,18),'^[^%z]*')) end
-local function ambiguous(c,...)
-c=keyword(c)
-if c~='sort' and c~='georadius' and c~='georadiusbymember' and c~='xreadgroup' then return false end
+local function check(name,...)
+local c,count=keyword(name),select('#',...)
+if c=='sort' or c=='sort_ro' or c=='georadius' or c=='georadiusbymember' or c=='xreadgroup' then
 local a,seen={...},{}
-for i=2,select('#',...) do
+for i=2,count do
 local k=keyword(a[i])
-if k=='store' or k=='storedist' or k=='streams' then
-if seen[k] then return {err='${AMBIGUOUS_KEYS}'} end
-seen[k]=true
+local isKeyword=k=='store' or k=='storedist' or k=='streams'
+local hasNul=k and (isKeyword or c=='sort' or c=='sort_ro') and string.find(a[i],'%z')
+if hasNul or isKeyword and seen[k] then return {err='${AMBIGUOUS_KEYS}'} end
+if isKeyword then seen[k]=true end
 end
+elseif c=='set' then
+for i=3,count do
+if string.find(keyword((select(i,...))) or '','^ifd?[en][qe]$') then return need(c,(...),'','get') end
+end
+elseif c=='pfmerge' and count==1 then return need(c,...,...)
+elseif (c=='delex' or c=='delifeq') and count>0 then
+return select(2,pcall(may,'${READ_WRITE_PROBE}','',1,(...)))==false and {err='${NOT_READABLE}'}
+elseif c=='cluster' and keyword((...))=='getkeysinslot'
+or c and string.find(name,'.',1,true) and try('command','getkeys',name,...).err then
+return not may('move',key..'${READS_ALL}',1) and {err='${UNKNOWN_KEYS}'}
 end
 end
 local function run(raises,...)
-local r=ambiguous(...) or try(...)
+local r=check(...) or try(...)
 if type(r)~='table' or not r.err then return r end
 r.err=string.gsub(r.err,'${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:','')
 if raises then error(r) end
@@ -95,11 +122,15 @@ export interface MirrorScope {
 
 /** Returns the ACL SETUSER rules that give a new user the permissions that a user has in one database. */
 export function buildMirrorRules(user: UserDefinition, scope: MirrorScope): readonly string[] {
+  const key = `~${RESERVED_KEY_PREFIX}${scope.tag}`;
+  const readsAll = [user.root, ...user.selectors].some((selector) =>
+    splitRules(describeSelector(selector).keys).some((rule) => rule === '~*' || rule === '%R~*'),
+  );
   return [
     ...listRules(user.root, scope),
     ...user.selectors.map((selector) => `(${listRules(selector, scope).join(' ')})`),
     REQUIRED,
-    `(~${RESERVED_KEY_PREFIX}${scope.tag} resetchannels +move)`,
+    `(${key}${readsAll ? ` ${key}${READS_ALL}` : ''} resetchannels +move)`,
   ];
 }
 
@@ -141,6 +172,7 @@ function listRules(selector: Selector, scope: MirrorScope): string[] {
     ...splitRules(channels).map((rule) => rule.replace('&', `&${channelPrefix}`)),
     ...splitRules(commands),
     ...DENIED,
+    `+${READ_WRITE_PROBE}`,
   ];
 }
 

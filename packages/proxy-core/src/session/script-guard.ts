@@ -172,7 +172,7 @@ return false
 end
 ${buildRunInDatabase(isNamespaced ? ' flushall ' : KEYSPACE_COMMANDS)}
 return function(...) local s=check(...) if s then error(refuse(s),0) end done=true return safe(call,...) end,
-function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=true return safe(try,...) end`);
+function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=done or (...)~='command' return safe(try,...) end`);
 
 const GUARD = buildGuard(false);
 const NAMESPACED_GUARD = buildGuard(true);
