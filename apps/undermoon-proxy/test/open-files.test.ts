@@ -31,14 +31,14 @@ it.runIf(process.platform === 'linux').each([1, 2])(
     const port = Number(line.slice(line.lastIndexOf(':') + 1));
     const clients = await Promise.all(Array.from({ length: 400 }, () => sayPing(port)));
     const answers = clients.map(({ answer }) => answer);
-    expect(answers.filter((answer) => answer === '+PONG\r\n')).toHaveLength(72);
-    expect(answers.filter((answer) => answer === FULL)).toHaveLength(400 - 72);
-    expect(program.stderr).toContain('"openFilesMax":256,"clientsMax":72');
+    expect(answers.filter((answer) => answer === '+PONG\r\n')).toHaveLength(60);
+    expect(answers.filter((answer) => answer === FULL)).toHaveLength(400 - 60);
+    expect(program.stderr).toContain('"openFilesMax":256,"clientsMax":60');
     const served = clients.filter(({ answer }) => answer !== FULL).map(({ socket }) => socket);
     const [first] = served;
     if (first === undefined) return;
-    expect(await ask(first, 'CONFIG SET maxclients 73')).toContain(
-      'The operating system is not able to handle the specified number of clients, try with 72',
+    expect(await ask(first, 'CONFIG SET maxclients 61')).toContain(
+      'The operating system is not able to handle the specified number of clients, try with 60',
     );
     for (const { socket } of clients) if (socket !== first) socket.destroy();
     await expect.poll(() => ask(first, 'INFO clients')).toContain('connected_clients:1\r\n');

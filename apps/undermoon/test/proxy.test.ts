@@ -1,13 +1,18 @@
-import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 import { parseClusterName, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
-import { freePort, startProgram, type ProgramEnd, type RunningProgram } from '@undermoon/testkit';
+import {
+  freePort,
+  startProgram,
+  type ProgramEnd,
+  type RunningProgram,
+  listenAsProxy,
+} from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
@@ -220,8 +225,7 @@ it.each([
 it('prints no warning for a reachable proxy', async () => {
   // Any reply counts as reachable, even an error.
   const server = createServer((socket) => socket.on('data', () => socket.write('-ERR no\r\n')));
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const at = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const at = await listenAsProxy(server);
   const added = await run('proxy', 'add', at, '--redis', 'a:1,a:2');
   server.close();
   expect(added.stdout).toBe(`proxy ${at} added: Redis servers a:1 a:2, host 127.0.0.1\n`);

@@ -47,7 +47,7 @@ export function createClusterAccess(options: AccessOptions = {}): ClusterAccess 
   const tls = loadCertificates(options.tls);
   return {
     tls,
-    proxies: { credentials: proxies, tls: tls.peerOptions },
+    proxies: { credentials: proxies, tls: tls.peerOptions, usesControlPort: true },
     servers: { credentials: servers, tls: options.backendTls === true ? tls.connectOptions : null },
   };
 }

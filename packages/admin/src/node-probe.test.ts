@@ -1,10 +1,12 @@
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 
+import { getAddressPort } from '@undermoon/cluster-meta';
+import { listenAsProxy } from '@undermoon/testkit';
 import { afterEach, expect, it } from 'vitest';
 
 import { address } from '../test/snapshots.ts';
-import { NodeProbe, type Credentials } from './node-probe.ts';
+import { NodeProbe, withProbe, type Credentials } from './node-probe.ts';
 
 const servers: Server[] = [];
 const probes: NodeProbe[] = [];
@@ -98,4 +100,33 @@ it('returns null if the connection is refused', async () => {
   const [server] = servers.splice(0);
   server?.close();
   expect(await probe.queryText('PING')).toBeNull();
+});
+
+it("prefers a proxy's control port, and without a password falls back to the only port of undermoon 0.6", async () => {
+  const [control, cluster] = ['control', 'cluster'].map((name) =>
+    createServer((socket) => socket.on('data', () => socket.write(`+${name}\r\n`))),
+  ) as [Server, Server];
+  servers.push(control, cluster);
+  const at = address(await listenAsProxy(control));
+  await once(cluster.listen(getAddressPort(at), '127.0.0.1'), 'listening');
+  const ask = (credentials: Credentials | null): Promise<string | null> =>
+    withProbe(at, { credentials, tls: null, usesControlPort: true }, (probe) =>
+      probe.queryText('PING'),
+    );
+  expect(await ask(null)).toBe('control');
+  control.close();
+  expect(await ask(null)).toBe('cluster');
+  expect(await ask({ username: 'undermoon', password: 'secret' })).toBeNull();
+});
+
+it('asks the relay if connecting times out, as behind a firewall', async () => {
+  // It never completes the TLS handshake.
+  const silent = createServer((socket) => socket.on('error', () => undefined).resume());
+  servers.push(silent);
+  const relay = async () => ({ type: 'integer', value: 7 }) as const;
+  const access = { credentials: null, tls: {}, usesControlPort: true, relay };
+  const probe = new NodeProbe(address(await listenAsProxy(silent)), access);
+  probes.push(probe);
+  expect(await probe.queryInteger('UMCTL', 'GETEPOCH')).toBe(7);
+  expect(probe.failure).toBeNull();
 });

@@ -1,10 +1,11 @@
 import type { ConnectionOptions } from 'node:tls';
 
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getControlTarget, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import {
   RedisControlClient,
   type ControlResult,
+  type RedisControlClientOptions,
   type RedisCredentials,
 } from '@undermoon/resp/node';
 import { err, explainTlsError, ok } from '@undermoon/runtime';
@@ -28,18 +29,28 @@ export type Credentials = RedisCredentials;
 export interface NodeAccess {
   readonly credentials: Credentials | null;
   readonly tls: ConnectionOptions | null;
-  /** Obtains the reply to a command that the server rejects for lack of a login, or `null` if it cannot. */
+  /** Connects to the control port that belongs to each address, which must be a proxy's. Default: false. */
+  readonly usesControlPort?: boolean;
+  /** Obtains the reply to a command that the server rejects for lack of a login or that a firewall drops, or `null` if it cannot. */
   readonly relay?: (address: NodeAddress, command: string) => Promise<RespValue | null>;
 }
 
 const PLAINTEXT: NodeAccess = { credentials: null, tls: null };
 
+/** Returns the client options that say where to connect and how to log in. */
+export function getConnectOptions(
+  address: string,
+  { credentials, tls, usesControlPort = false }: NodeAccess,
+): Omit<RedisControlClientOptions, 'connectTimeoutMs' | 'commandTimeoutMs'> {
+  const target = usesControlPort ? getControlTarget(address, credentials !== null) : { address };
+  // A server without a password rejects AUTH but serves commands. A wrong password shows in the next reply.
+  return { ...target, credentials, tls, isAuthOptional: true };
+}
+
 /** Queries one proxy or Redis server over a single connection, and reconnects if it breaks. */
 export class NodeProbe {
   readonly #address: NodeAddress;
-  readonly #credentials: Credentials | null;
-  readonly #tls: ConnectionOptions | null;
-  readonly #relay: NodeAccess['relay'];
+  readonly #access: NodeAccess;
   #client: RedisControlClient | null = null;
   #requiresAuth = false;
   #wasRelayed = false;
@@ -47,11 +58,9 @@ export class NodeProbe {
   #failure: string | null = null;
   #hasTimedOut = false;
 
-  constructor(address: NodeAddress, { credentials, tls, relay }: NodeAccess = PLAINTEXT) {
+  constructor(address: NodeAddress, access: NodeAccess = PLAINTEXT) {
     this.#address = address;
-    this.#credentials = credentials;
-    this.#tls = tls;
-    this.#relay = relay;
+    this.#access = access;
   }
 
   /** True if the last reply was an authentication error. */
@@ -61,7 +70,7 @@ export class NodeProbe {
 
   /** True if the probe has a password for the server, or has needed the relay for lack of one. */
   get isProtected(): boolean {
-    return this.#credentials !== null || this.#wasRelayed;
+    return this.#access.credentials !== null || this.#wasRelayed;
   }
 
   /** Why the last command got no reply, or `null` if it got one. */
@@ -111,36 +120,36 @@ export class NodeProbe {
 
   /** Sends a command. An error reply is a failure with the code `ERROR_REPLY`. */
   async query(...args: readonly string[]): Promise<ControlResult> {
-    this.#client ??= new RedisControlClient({
-      address: this.#address,
-      credentials: this.#credentials,
-      // A server without a password rejects AUTH but serves commands. A wrong password shows in the next reply.
-      isAuthOptional: true,
-      tls: this.#tls,
-      ...LIMITS,
-    });
+    this.#client ??= this.#createClient(this.#access);
     const result = await this.#client.call(args);
     this.#tlsProblem = await this.#findTlsProblem(result);
     this.#failure = result.ok || isReply(result) ? null : (this.#tlsProblem ?? result.message);
     this.#hasTimedOut = !result.ok && result.code === 'COMMAND_TIMEOUT';
-    if (!isReply(result)) return result;
+    const mayBeFirewalled = !result.ok && result.code === 'CONNECT_TIMEOUT';
+    if (!isReply(result) && !mayBeFirewalled) return result;
     const isDenied = !result.ok && AUTH_ERROR.test(result.message);
-    const relayed = isDenied
-      ? ((await this.#relay?.(this.#address, args.join(' '))) ?? null)
-      : null;
+    const relayed =
+      isDenied || mayBeFirewalled
+        ? ((await this.#access.relay?.(this.#address, args.join(' '))) ?? null)
+        : null;
     this.#requiresAuth = isDenied && relayed === null;
     this.#wasRelayed ||= relayed !== null;
     if (relayed === null) return result;
+    this.#failure = null;
     return relayed.type === 'error' ? err('ERROR_REPLY', relayed.value) : ok(relayed);
+  }
+
+  #createClient(access: NodeAccess): RedisControlClient {
+    return new RedisControlClient({ ...getConnectOptions(this.#address, access), ...LIMITS });
   }
 
   async #findTlsProblem(result: ControlResult): Promise<string | null> {
     if (result.ok || isReply(result)) return isTlsRequired(result) ? TLS_REQUIRED : null;
-    if (this.#tls !== null) return explainTlsError(result.message);
+    if (this.#access.tls !== null) return explainTlsError(result.message);
     // A proxy that requires TLS sends one error and disconnects. That error may have answered another command.
     const isDisconnected = result.code === 'CONNECTION_LOST' || result.code === 'NOT_CONNECTED';
     if (!isDisconnected || this.#client === null) return null;
-    const client = new RedisControlClient({ address: this.#address, ...LIMITS });
+    const client = this.#createClient({ ...this.#access, credentials: null });
     const reply = await client.call(['PING']);
     client.destroy();
     return isTlsRequired(reply) ? TLS_REQUIRED : null;

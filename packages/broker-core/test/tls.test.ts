@@ -1,11 +1,19 @@
 // Tests TLS on the broker's listener and on the connections that it opens.
 import { once } from 'node:events';
 import { copyFile, readFile } from 'node:fs/promises';
-import { connect, type AddressInfo, type Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { createServer, type TLSSocket } from 'node:tls';
 import { createBrokerClient, type BrokerClientOptions } from '@undermoon/broker-api/client';
 import { Secret, TlsContext } from '@undermoon/runtime/node';
-import { createTestTls, findEtcd, findOpenssl, startEtcd, type TestTls } from '@undermoon/testkit';
+import {
+  createTestTls,
+  findEtcd,
+  findOpenssl,
+  startEtcd,
+  type TestTls,
+  listenAsProxy,
+} from '@undermoon/testkit';
+import { getControlAddress } from '@undermoon/cluster-meta';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { fetchProxyEpoch } from '../src/proxies/fetch-epoch.ts';
 import { ContractStore } from './contract-store.ts';
@@ -25,7 +33,7 @@ async function fetchEpoch(broker: string, options: BrokerClientOptions['tls']): 
   }
 }
 
-/** Starts a TLS server that requires a client certificate, and returns its address. */
+/** Starts a TLS server that requires a client certificate, and returns the address whose control port it has. */
 async function listen(onSocket: (socket: TLSSocket) => void): Promise<string> {
   const [cert, key] = await Promise.all([
     readFile(tls.options.certFile),
@@ -34,9 +42,8 @@ async function listen(onSocket: (socket: TLSSocket) => void): Promise<string> {
   const server = createServer({ cert, key, ca: tls.ca, requestCert: true }, (socket) =>
     onSocket(socket.on('error', () => socket.destroy())),
   );
-  await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return listenAsProxy(server);
 }
 
 function connectTo(target: string): Socket {
@@ -141,7 +148,13 @@ describe.skipIf(findOpenssl() === null)(
       onTestFinished(() => store.close());
       const front = await listen((socket) => socket.pipe(connectTo(store.address)).pipe(socket));
       const { name, password } = store;
-      const storage = { kind: 'http', address: front, isTls: true, name, password } as const;
+      const storage = {
+        kind: 'http',
+        address: getControlAddress(front),
+        isTls: true,
+        name,
+        password,
+      } as const;
       const { client } = await startBroker({ storage, tls: tls.options });
       await addProxies(client, 1);
       expect(store.store).toMatchObject({ global_epoch: 1 });

@@ -25,6 +25,8 @@ export {
 } from './json/documents.ts';
 export type { JsonOutcome } from './json/form.ts';
 export { parseTaggedSlotsJson, taggedSlotsToJson } from './json/tagged-slots.ts';
+export { getControlAddress, getControlPort, getControlTarget } from './control-address.ts';
+export type { ControlTarget } from './control-address.ts';
 export { NO_TAG } from './migration.ts';
 export type { MigrationMeta, MigrationTag, MigrationTask, TaggedSlots } from './migration.ts';
 export { getAddressHost, joinHostPort, parseNodeAddress, getAddressPort } from './node-address.ts';

@@ -1,7 +1,8 @@
 import { createServer } from 'node:net';
-import type { AddressInfo, Server, Socket } from 'node:net';
+import type { Server, Socket } from 'node:net';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { RespWriter, getReplyText, ValueDecoder } from '@undermoon/resp';
+import { listenAsProxy } from '@undermoon/testkit';
 import { address } from './fixtures.ts';
 
 /** Returns the reply to a command, or `null` to send none. */
@@ -18,6 +19,7 @@ export class PeerProxy {
   isFrozen = false;
   handler: Handler = replyAsProxy;
   readonly #server: Server;
+  #address = '';
   #waiting: (() => void)[] = [];
 
   constructor() {
@@ -25,11 +27,11 @@ export class PeerProxy {
   }
 
   get address(): NodeAddress {
-    return address(`127.0.0.1:${(this.#server.address() as AddressInfo).port}`);
+    return address(this.#address);
   }
 
-  async listen(port = 0): Promise<this> {
-    await new Promise<void>((resolve) => this.#server.listen(port, '127.0.0.1', resolve));
+  async listen(port?: number): Promise<this> {
+    this.#address = await listenAsProxy(this.#server, port);
     return this;
   }
 

@@ -1,11 +1,11 @@
 // Tests TLS on the admin port and towards proxies.
-import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { connect, type AddressInfo } from 'node:net';
+import { connect } from 'node:net';
 import { createServer } from 'node:tls';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { systemClock, TlsContext } from '@undermoon/runtime/node';
-import { createTestTls, findOpenssl } from '@undermoon/testkit';
+import { createTestTls, findOpenssl, listenAsProxy } from '@undermoon/testkit';
+import { getAddressPort, getControlPort } from '@undermoon/cluster-meta';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createCoordinator } from '../src/index.ts';
 import { ProxyGateway } from '../src/shell/proxy-gateway.ts';
@@ -54,11 +54,11 @@ describe.skipIf(findOpenssl() === null)(
         readFile(tls.options.keyFile),
       ]);
       const server = createServer({ cert, key }, (socket) => {
-        const inner = connect(Number(peer.address.split(':')[1]), '127.0.0.1');
+        const inner = connect(getControlPort(getAddressPort(peer.address)), '127.0.0.1');
         for (const each of [socket, inner]) each.on('error', () => each.destroy());
         socket.pipe(inner).pipe(socket);
       });
-      await once(server.listen(0, '127.0.0.1'), 'listening');
+      const proxy = address(await listenAsProxy(server));
       onTestFinished(() => void server.close());
       const probe = ({ peerOptions }: TlsContext): Promise<unknown> => {
         const limits = { timeoutMs: TIMEOUT_MS, probeTimeoutMs: TIMEOUT_MS };
@@ -68,7 +68,6 @@ describe.skipIf(findOpenssl() === null)(
           compress: false,
           tls: peerOptions,
         });
-        const proxy = address(`127.0.0.1:${(server.address() as AddressInfo).port}`);
         return gateway.probe(proxy, 0).finally(() => gateway.destroy());
       };
       expect(await probe(new TlsContext(tls.options))).toMatchObject({ ok: true });

@@ -39,7 +39,8 @@ export interface LocalClusterOptions {
   readonly secure?: boolean | undefined;
   /**
    * Port of the first proxy. The other proxies follow it; Redis servers start 1000 ports higher,
-   * replica addresses 1800 and standalone ports 2600. Hosts that `scale()` starts use free ports. Default: free ports.
+   * replica addresses 1800, standalone ports 2600 and control ports 10,000.
+   * Hosts that `scale()` starts use free ports. Default: free ports.
    */
   readonly port?: number | undefined;
   /** Port of the broker. The coordinators use the next ports. Default: free ports. */

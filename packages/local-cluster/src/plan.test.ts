@@ -73,8 +73,8 @@ describe('planCluster', () => {
           const proxyCount = 2 * chunks + spareProxies;
           expect(proxies).toHaveLength(proxyCount);
           expect(new Set(proxies.map(({ host }) => host)).size).toBe(proxyCount);
-          expect(new Set(fixedPorts.map(({ port }) => port)).size).toBe(5 * proxyCount + 3);
-          expect(new Set(fixedPorts.map(({ owner }) => owner)).size).toBe(5 * proxyCount + 3);
+          expect(new Set(fixedPorts.map(({ port }) => port)).size).toBe(6 * proxyCount + 3);
+          expect(new Set(fixedPorts.map(({ owner }) => owner)).size).toBe(6 * proxyCount + 3);
         },
       ),
     );
@@ -116,6 +116,6 @@ describe('planCluster', () => {
     expect(await getError({ port: 64_000 })).toBe(
       'proxy-64000 as a replica would listen on port 65800: the highest valid port is 65535',
     );
-    expect((await plan({ port: 62_932 })).fixedPorts.at(-1)?.port).toBe(65_535);
+    expect((await plan({ port: 62_932 })).fixedPorts.at(-2)?.port).toBe(65_535);
   });
 });

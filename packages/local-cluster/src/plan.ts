@@ -1,6 +1,7 @@
 import {
   parseNodeAddress,
   getAddressPort,
+  getControlPort,
   type ClusterName,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
@@ -62,8 +63,8 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
   const proxyPorts = Array.from({ length: proxyCount }, (_, index) =>
     listProxyPorts(topology, index),
   );
-  const controlPorts = listControlPorts(topology, proxyPorts.flat());
-  const fixedPorts = [...controlPorts, ...proxyPorts.flat()];
+  const brokerPorts = listBrokerPorts(topology, proxyPorts.flat());
+  const fixedPorts = [...brokerPorts, ...proxyPorts.flat()];
   checkFixedPorts(fixedPorts);
 
   const excluded = new Set(fixedPorts.map(({ port }) => port));
@@ -71,10 +72,10 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
     assignAddress(topology, () => reserve(excluded), fixed);
 
   const metrics = () => planMetrics(topology, assign);
-  const broker = { name: 'broker', address: await assign(controlPorts[0]), ...(await metrics()) };
+  const broker = { name: 'broker', address: await assign(brokerPorts[0]), ...(await metrics()) };
   const coordinators: PlannedProcess[] = [];
   for (let number = 1; number <= topology.coordinators; number++) {
-    const address = await assign(controlPorts[number]);
+    const address = await assign(brokerPorts[number]);
     coordinators.push({ name: `coordinator-${number}`, address, ...(await metrics()) });
   }
   const proxies: PlannedProxy[] = [];
@@ -117,7 +118,7 @@ async function planMetrics(
   return metricsPorts ? { metricsAddress: await assign() } : {};
 }
 
-/** Lists the ports of a proxy, its two Redis servers, its replica address and its standalone port, in that order. */
+/** Lists the ports of a proxy, its two Redis servers, its replica address, its standalone port and its control port, in that order. */
 function listProxyPorts(
   { port: firstPort, standalonePorts }: Topology,
   index: number,
@@ -137,11 +138,12 @@ function listProxyPorts(
     { port: redisPort + 1, owner: `redis-${redisPort + 1}`, option },
     { port: port + REPLICA_PORT_OFFSET, owner: `proxy-${port} as a replica`, option },
     ...(standalonePorts ? [standalone] : []),
+    { port: getControlPort(port), owner: `the control port of proxy-${port}`, option },
   ];
 }
 
 /** Lists the port of the broker, then those of the coordinators, which skip the ports in `taken`. */
-function listControlPorts(topology: Topology, taken: readonly FixedPort[]): FixedPort[] {
+function listBrokerPorts(topology: Topology, taken: readonly FixedPort[]): FixedPort[] {
   const { brokerPort, coordinators } = topology;
   if (brokerPort === null) return [];
   const option = 'options.brokerPort';

@@ -3,20 +3,21 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 
+import { getControlPort } from '@undermoon/cluster-meta';
 import { isLoopbackHost } from '@undermoon/runtime/node';
 
 import { LocalClusterError, getErrorCode } from './errors.ts';
 import type { FixedPort } from './plan.ts';
 
 const TAKEN_SHOWN_MAX = 5;
-// Below the ephemeral range, so that the kernel does not give the port of a process that is
-// being restarted to an outgoing connection.
-const FIRST_PORT = 14_000;
+// These and their control ports are below the ephemeral range, so that the kernel does not give the port of a process
+// that is being restarted to an outgoing connection. They are above the control ports of the usual fixed ports.
+const FIRST_PORT = 18_000;
 const LAST_PORT = 19_999;
 const ATTEMPTS_MAX = 2000;
 
 /**
- * Picks free TCP ports. Each is locked against other local clusters, in any process, by binding
+ * Picks free TCP ports whose control ports are free too. Each is locked against other local clusters, in any process, by binding
  * the UDP port of the same number. The kernel releases the lock if this process dies.
  */
 export class PortReservations {
@@ -31,10 +32,12 @@ export class PortReservations {
   async reserve(excluded: ReadonlySet<number>): Promise<number> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const port = randomInt(FIRST_PORT, LAST_PORT + 1);
-      const lock = excluded.has(port) ? null : await tryLock(port);
+      const pair = [port, getControlPort(port)];
+      const lock = pair.some((each) => excluded.has(each)) ? null : await tryLock(port);
       if (lock === null) continue;
       this.#locks.push(lock);
-      if ((await findBindProblem(this.#host, port)) === null) return port;
+      const problems = await Promise.all(pair.map((each) => findBindProblem(this.#host, each)));
+      if (problems.every((problem) => problem === null)) return port;
     }
     throw new LocalClusterError('PORT_TAKEN', `no free port from ${FIRST_PORT} to ${LAST_PORT}`);
   }

@@ -59,13 +59,18 @@ export interface ProxyServer<Data = unknown>
    * @throws ProxyError NOT_LISTENING before `listen` has resolved, or if the `address` option is `null`.
    */
   readonly url: string;
+  /**
+   * The address of the control port after `listen`, on which brokers, coordinators and other proxies connect. Its port
+   * is 10,000 above that of `address` (below, if that is over 55535). `null` with `upstream` or `address: null`.
+   */
+  readonly controlAddress: string | null;
   /** The address of the standalone port, or `null` if it is disabled. */
   readonly standaloneAddress: string | null;
   /** The address of the replica port, or `null` if it is disabled. */
   readonly replicaAddress: string | null;
   /** The address of the metrics port after `listen`, or `null` if it is disabled. */
   readonly metricsAddress: string | null;
-  /** The number of connected clients. */
+  /** The number of connected clients, without the connections to the control port. */
   readonly clientCount: number;
   /** The epoch of the routing metadata, or 0 if none has been received. */
   readonly epoch: number;

@@ -127,6 +127,10 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     return formatUrl(address, this.#network.tls.mode);
   }
 
+  get controlAddress(): string | null {
+    return this.#ports.controlAddress;
+  }
+
   get standaloneAddress(): string | null {
     return this.#ports.addresses.standaloneAddress;
   }
@@ -187,6 +191,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     );
     const logFields = {
       ...Object.fromEntries(enabledPorts),
+      ...(this.controlAddress !== null && { controlAddress: this.controlAddress }),
       ...(this.#metrics !== null && { metricsAddress: this.#metrics.address }),
       sockets: kind,
       tls: this.#network.tls.mode,
@@ -493,7 +498,9 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   #accept(connection: AcceptedConnection, port: PortKind): void {
     this.#hub.onAccept();
     this.#connectionsReceived++;
-    const isRejected = !this.#isAccepting || this.clientCount >= this.#options.clientsMax;
+    // The event loop that serves a control connection applies its limit.
+    const isFull = port !== 'control' && this.clientCount >= this.#options.clientsMax;
+    const isRejected = !this.#isAccepting || isFull;
     if (isRejected) this.#connectionsRejected++;
     if (isRejected) this.#running?.loops.rejectClient(connection);
     else {
@@ -516,7 +523,9 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     this.#running?.loops.endClients();
     await new Promise<void>((resolve) => {
       const check = (): void => {
-        const isDone = this.clientCount === 0 || this.#options.clock.monotonicMs() >= deadline;
+        const isDone =
+          (this.#running?.loops.connectionCount ?? 0) === 0 ||
+          this.#options.clock.monotonicMs() >= deadline;
         if (isDone || this.#isClosed) resolve();
         else this.#options.clock.after(10, check);
       };

@@ -1,11 +1,10 @@
 // Fetching scripts that were loaded through another proxy of the cluster.
 import { createHash } from 'node:crypto';
 import { createServer, type Server } from 'node:net';
-import { once } from 'node:events';
 import type { Clock } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { RawClient, type RedisServer, startRedis, listenAsProxy } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
@@ -159,7 +158,9 @@ test('does not remember a script that failed to compile, on any proxy', async ()
 });
 
 /** Starts a fake proxy that records requests and replies with nothing or with the wrong script. */
-async function startFaultyPeer(reply: string): Promise<{ server: Server; asked: string[] }> {
+async function startFaultyPeer(
+  reply: string,
+): Promise<{ server: Server; address: string; asked: string[] }> {
   const asked: string[] = [];
   const server = createServer((socket) => {
     socket.on('data', (bytes) => {
@@ -168,18 +169,14 @@ async function startFaultyPeer(reply: string): Promise<{ server: Server; asked: 
     });
     socket.on('error', () => undefined);
   });
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  return { server, asked };
+  return { server, address: await listenAsProxy(server), asked };
 }
 
 test.each(['', '$8\r\nreturn 2\r\n', '$-1\r\n', '-ERR Invalid sub command\r\n'])(
   'queries a peer that replies %j once for all waiting clients and does not hang',
   async (reply) => {
-    const { server, asked } = await startFaultyPeer(reply);
-    const bound = server.address();
-    const port = typeof bound === 'object' ? bound?.port : 0;
-    const peers = [[`127.0.0.1:${port}`, '8192-16383']] as const;
+    const { server, address, asked } = await startFaultyPeer(reply);
+    const peers = [[address, '8192-16383']] as const;
     const fixture = await startFixture([RANGES[0]], { scriptLookupMs: 50 }, peers);
     const waiting = await Promise.all(Array.from({ length: 5 }, () => fixture.connect()));
     const digest = sha1Hex('return 1');
@@ -199,9 +196,7 @@ test.each(['', '$8\r\nreturn 2\r\n', '$-1\r\n', '-ERR Invalid sub command\r\n'])
 );
 
 test('limits concurrent script lookups and cached results', async () => {
-  const { server, asked } = await startFaultyPeer('');
-  const bound = server.address();
-  const port = typeof bound === 'object' ? bound?.port : 0;
+  const { server, address, asked } = await startFaultyPeer('');
   const limits = { scriptLookupsMax: 1, scriptDigestsMax: 2, scriptLookupMs: 54_321 };
   let giveUp = (): void => undefined;
   const after: Clock['after'] = (delayMs, callback) => {
@@ -210,7 +205,7 @@ test('limits concurrent script lookups and cached results', async () => {
     return () => undefined;
   };
   const options = { ...limits, clock: { ...systemClock, after } };
-  const fixture = await startFixture([ALL_SLOTS], options, [[`127.0.0.1:${port}`, '0-16383']]);
+  const fixture = await startFixture([ALL_SLOTS], options, [[address, '0-16383']]);
   const waiting = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()));
   const digests = waiting.map((_, i) => sha1Hex(`return ${i}`));
   const [first = '', ...others] = digests;

@@ -196,13 +196,11 @@ describe.each([
 
   test('keeps the temporary keys of other databases on FLUSHDB', async () => {
     const client = await connect();
-    await client.query(
-      'SELECT 0',
-      ['AUTH', 'undermoon', ''],
-      'MSET a 1 undermoon:moving:1:{b} 1',
-      'FLUSHDB',
-    );
-    expect(await client.query('KEYS *')).toEqual(['[undermoon:moving:1:{b}]']);
+    await using server = await RawClient.connect(shards.redis[0]?.address ?? '');
+    const direct = new TextClient(server);
+    await direct.query('SET undermoon:moving:1:{b} 1');
+    await client.query('SELECT 0', 'MSET a 1 b 1', 'FLUSHDB');
+    expect(await direct.query('KEYS *')).toEqual(['[undermoon:moving:1:{b}]']);
   });
 
   test('isolates databases and copies keys between them with COPY', async () => {

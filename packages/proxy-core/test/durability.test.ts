@@ -58,7 +58,8 @@ test("acknowledges a restricted user's script like any other write", async () =>
 });
 
 test("does not wait for the replica to answer another proxy's DBSIZE and RANDOMKEY", async () => {
-  const { client, replica } = await startShard(replicated, 'replicated');
+  const { connect, proxy, replica } = await startShard(replicated, 'replicated');
+  const client = await connect(proxy.controlAddress ?? '');
   expect(await query(client, 'AUTH undermoon-peer any')).toBe('OK');
   await query(client, 'FLUSHDB');
   await query(client, 'SET a 1');

@@ -87,6 +87,7 @@ test('reports the limits in INFO and CONFIG', async () => {
   const limits = await fetchInfo(fixture.proxy.address, 'limits');
   expect([...limits.keys()].filter((name) => /^[a-z_]+$/.test(name))).toEqual([
     'clients_max',
+    'control_connections_max',
     'output_bytes_max',
     'output_pause_bytes',
     'output_shared_bytes_max',

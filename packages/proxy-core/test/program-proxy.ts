@@ -42,9 +42,14 @@ export function connectTo(proxy: ProxyServer, address: string = proxy.address): 
     : RawClient.connectTls(address, readTlsFiles(tls));
 }
 
-/** Connects as a coordinator does: with the control password, if the proxy requires one. */
+/** Connects to the control port, or in upstream mode to the only port, without logging in. */
+export function connectToControl(proxy: ProxyServer): Promise<RawClient> {
+  return connectTo(proxy, proxy.controlAddress ?? proxy.address);
+}
+
+/** Connects as a coordinator does: to the control port, with the control password if the proxy requires one. */
 export async function connectAsAdmin(proxy: ProxyServer): Promise<RawClient> {
-  const client = await connectTo(proxy);
+  const client = await connectToControl(proxy);
   const password = ADMIN_PASSWORDS.get(proxy) ?? null;
   if (password !== null) await client.command('AUTH', 'undermoon', password);
   return client;

@@ -1,7 +1,7 @@
 // Two proxies with one master and one replica each, as in a chunk before any failover. Clients reach the replicas
 // through the replica port.
 import { createHash } from 'node:crypto';
-import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { parseNodeAddress, getControlPort } from '@undermoon/cluster-meta';
 import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, type RedisServer } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
@@ -62,7 +62,7 @@ describe('the replica address', () => {
   test('is listed as a separate node by every proxy, and as myself on its own port', async () => {
     const [{ proxy: a, replicaProxy: b }] = await startPairs();
     const line = (address: string, flags: string, master: string, slots: string): string =>
-      `${sha1(address)} ${address}@${portAt(address) + 10_000} ${flags} ${master} 0 0 1 connected${slots}`;
+      `${sha1(address)} ${address}@${getControlPort(portAt(address))} ${flags} ${master} 0 0 1 connected${slots}`;
     const linesFor = (myself: string): string[] => {
       const flags = (address: string, role: string): string =>
         address === myself ? `myself,${role}` : role;

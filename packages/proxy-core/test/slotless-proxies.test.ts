@@ -1,9 +1,8 @@
 // Proxies that own no slots but have standalone clients: members without a master, and spares.
-import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
+import { createServer } from 'node:net';
 import { hashPassword } from '@undermoon/acl';
 import { encodeUserSet } from '@undermoon/cluster-meta';
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { RawClient, startRedis, listenAsProxy } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -146,13 +145,13 @@ test('leaves a frozen spare out of CLIENT LIST', async () => {
     socket.resume();
   });
   onTestFinished(() => void frozen.close());
-  await once(frozen.listen(0, '127.0.0.1'), 'listening');
+  const address = await listenAsProxy(frozen);
   const admin = await connect(owner.address);
   expect(await admin.query('CONFIG SET backend_timeout 100')).toEqual(['OK']);
   const client = await connect(owner.standaloneAddress);
   // A command that does not probe the spare waits for a hundred times the timeout.
   const isProbed = async (): Promise<boolean> => {
-    await control(owner, 'ATTACH', `127.0.0.1:${(frozen.address() as AddressInfo).port}`);
+    await control(owner, 'ATTACH', address);
     expect(await client.query('CLIENT LIST')).toEqual([expect.stringMatching(/^id=/)]);
     return wasProbed;
   };

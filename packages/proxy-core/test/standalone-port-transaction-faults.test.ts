@@ -172,7 +172,7 @@ test('stays atomic while connections between proxies are closed', async () => {
         'TYPE',
         'normal',
         'LADDR',
-        shards.proxies[1]?.address ?? '',
+        shards.proxies[1]?.controlAddress ?? '',
       );
       await waitRoundTrips(2);
     }

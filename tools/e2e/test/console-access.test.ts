@@ -1,8 +1,7 @@
 // The console of an embedded broker whose proxies are all down. console.test.ts has a running cluster.
-import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { get } from 'node:http';
-import { createServer, type AddressInfo } from 'node:net';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
@@ -19,7 +18,7 @@ import {
   type Timeline,
 } from '@undermoon/console';
 import { ValueDecoder } from '@undermoon/resp';
-import { findEtcd, startEtcd, until } from '@undermoon/testkit';
+import { findEtcd, startEtcd, until, listenAsProxy } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 
 /** The fields of all responses that the tests read. */
@@ -358,10 +357,9 @@ it('says that the control password is missing', async () => {
       while (decoder.next() !== undefined) socket.write('-NOAUTH Authentication required.\r\n');
     });
   });
-  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const proxyAddress = await listenAsProxy(proxy);
   onTestFinished(() => void proxy.close());
   await using broker = await startBroker();
-  const proxyAddress = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
   await broker.client.addProxy({ proxyAddress, nodes: ['127.0.0.1:2', '127.0.0.1:3'], host: 'a' });
   const findNotice = async () => (await call(broker, {}, 'api/overview')).json.notices[0];
   expect(await until('a notice', findNotice, WAIT)).toContain('Set its control_password');

@@ -39,8 +39,8 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
 
   beforeAll(async () => {
     port = await freeClusterPort();
-    // The proxies, the control plane and the import source; the Redis servers; the replica ports; the standalone ports.
-    const ranges = [0, 1000, 1800, 2600].map(
+    // The proxies, the control plane and the import source; the Redis servers; the replica ports; the standalone ports; the control ports.
+    const ranges = [0, 1000, 1800, 2600, 10_000].map(
       (offset) => [port + offset, port + offset + 49] as const,
     );
     if (captureBlocker === null) capture = await PacketCapture.start(ranges);

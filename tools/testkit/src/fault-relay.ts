@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { getPort } from './free-port.ts';
+import { getControlPort } from '@undermoon/cluster-meta';
+import { freePort, getPort } from './free-port.ts';
 
 /** `up` is from the client to the target; `down` is the reverse. */
 export type Direction = 'up' | 'down';
@@ -19,6 +20,8 @@ export type Interceptor = (bytes: Buffer, direction: Direction) => ChunkFault;
 export interface FaultRelayOptions {
   readonly target: { readonly port: number; readonly host?: string };
   readonly port?: number;
+  /** Set it if the target is a proxy. The relay then also forwards its control port, with the same faults. */
+  readonly isProxy?: boolean;
   /** Called once for each connection. */
   readonly intercept?: () => Interceptor;
 }
@@ -51,12 +54,15 @@ export class FaultRelay {
   freezeRepliesAfter: string | null = null;
   readonly #options: FaultRelayOptions;
   readonly #server: Server;
+  readonly #controlServer: Server;
   readonly #pipes = new Set<Pipe>();
   #isRefusing = false;
 
   constructor(options: FaultRelayOptions) {
     this.#options = options;
-    this.#server = createServer((client) => this.#accept(client));
+    const { port } = options.target;
+    this.#server = createServer((client) => this.#accept(client, port));
+    this.#controlServer = createServer((client) => this.#accept(client, getControlPort(port)));
   }
 
   get address(): string {
@@ -68,7 +74,10 @@ export class FaultRelay {
   }
 
   async listen(): Promise<void> {
-    this.#server.listen(this.#options.port ?? 0, '127.0.0.1');
+    const { isProxy = false, port = isProxy ? await freePort() : 0 } = this.#options;
+    if (isProxy)
+      await once(this.#controlServer.listen(getControlPort(port), this.host), 'listening');
+    this.#server.listen(port, this.host);
     await once(this.#server, 'listening');
     this.port = getPort(this.#server);
   }
@@ -110,6 +119,7 @@ export class FaultRelay {
     if (!this.#server.listening) return;
     const closed = once(this.#server, 'close');
     this.#server.close();
+    this.#controlServer.close();
     this.cut();
     await closed;
   }
@@ -126,13 +136,13 @@ export class FaultRelay {
     return allowed;
   }
 
-  #accept(client: Socket): void {
+  #accept(client: Socket, port: number): void {
     this.acceptedCount += 1;
     if (this.#isRefusing) {
       client.resetAndDestroy();
       return;
     }
-    const { host = '127.0.0.1', port } = this.#options.target;
+    const { host = '127.0.0.1' } = this.#options.target;
     // Allow half-open connections, so that a FIN is forwarded after the bytes that precede it.
     const target = connect({ host, port, allowHalfOpen: true });
     client.allowHalfOpen = true;

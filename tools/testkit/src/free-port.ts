@@ -2,25 +2,29 @@ import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { type EventEmitter, once } from 'node:events';
 import { createServer, type Server } from 'node:net';
+import { getControlPort } from '@undermoon/cluster-meta';
 
 // Stay below the ephemeral port range. Otherwise the kernel could assign the port of a temporarily stopped server
-// to another test's outgoing connection. A Redis server in cluster mode also uses its port + 10,000.
+// to another test's outgoing connection. A proxy, like a Redis server in cluster mode, also uses its port + 10,000.
+// Nothing else uses those, so the reservation of a port covers them.
 const FIRST_PORT = 10_000;
 const PORT_COUNT = 4000;
 const ATTEMPTS_MAX = 2000;
 
-/** Offsets from `--port` at which `undermoon up` places its proxy ports, Redis ports, replica ports and standalone ports. */
-const CLUSTER_OFFSETS = [0, 1000, 1800, 2600] as const;
+/** Offsets from `--port` at which `undermoon up` places its proxy, Redis, replica, standalone and control ports. */
+const CLUSTER_OFFSETS = [0, 1000, 1800, 2600, 10_000] as const;
 const CLUSTER_PORTS = 50;
-// Above the cluster bus ports. With more clusters, one cluster's replica ports would overlap another's Redis ports.
-const FIRST_CLUSTER_PORT = 24_000;
+// Between the ports above and those that a local cluster picks itself. With more clusters, one cluster's replica ports
+// would overlap another's Redis ports.
+const FIRST_CLUSTER_PORT = 14_000;
 const CLUSTER_COUNT = 16;
 
-/** Returns an unused TCP port on 127.0.0.1. It stays reserved against other tests until this process exits. */
+/** Returns an unused TCP port on 127.0.0.1. It and its control port stay reserved against other tests until this process exits. */
 export async function freePort(): Promise<number> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const port = randomInt(FIRST_PORT, FIRST_PORT + PORT_COUNT);
-    if ((await tryReserve(port)) && (await isFree(port))) return port;
+    if ((await tryReserve(port)) && (await isFree(port)) && (await isFree(getControlPort(port))))
+      return port;
   }
   throw new Error(`no free port between ${FIRST_PORT} and ${FIRST_PORT + PORT_COUNT - 1}`);
 }
@@ -31,7 +35,7 @@ export function freePorts(count: number): Promise<number[]> {
 }
 
 /**
- * Reserves the ports of a local cluster until this process exits: four blocks of 50, at offsets 0, 1000, 1800 and 2600.
+ * Reserves the ports of a local cluster until this process exits: a block of 50 at each of `CLUSTER_OFFSETS`.
  * At most 16 clusters can be reserved per machine.
  * @returns The first port.
  */
@@ -92,6 +96,16 @@ export interface TakenPort {
 export async function takePort(): Promise<TakenPort> {
   const server = await listenAnywhere();
   return { port: getPort(server), [Symbol.asyncDispose]: () => closeServer(server) };
+}
+
+/**
+ * Makes a server stand in for a proxy: it listens on the control port of the returned address, which is reserved.
+ * @returns The address of the proxy, on which nothing listens.
+ */
+export async function listenAsProxy(server: Server, reservedPort?: number): Promise<string> {
+  const port = reservedPort ?? (await freePort());
+  await once(server.listen(getControlPort(port), '127.0.0.1'), 'listening');
+  return `127.0.0.1:${port}`;
 }
 
 /** Returns the TCP port of a listening server. */

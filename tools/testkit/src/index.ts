@@ -25,7 +25,7 @@ export {
 } from './find-program.ts';
 export { FaultRelay, startFaultRelay } from './fault-relay.ts';
 export type { ChunkFault, Direction, FaultRelayOptions, Interceptor } from './fault-relay.ts';
-export { freeClusterPort, freePort, freePorts, takePort } from './free-port.ts';
+export { freeClusterPort, freePort, freePorts, listenAsProxy, takePort } from './free-port.ts';
 export type { TakenPort } from './free-port.ts';
 export { RawClient } from './raw-client.ts';
 export type { RawTarget } from './raw-client.ts';

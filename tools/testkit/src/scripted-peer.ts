@@ -1,7 +1,8 @@
 import { once } from 'node:events';
-import { createServer, type Server, type Socket } from 'node:net';
+import { createServer, type Socket } from 'node:net';
+import { getControlPort } from '@undermoon/cluster-meta';
 import { ValueDecoder, type RespValue } from '@undermoon/resp';
-import { getPort } from './free-port.ts';
+import { freePort } from './free-port.ts';
 
 /** The arguments of one request. */
 export type Request = readonly Buffer[];
@@ -43,7 +44,7 @@ export interface ScriptedPeer {
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Starts a scripted peer on 127.0.0.1. */
+/** Starts a scripted peer on 127.0.0.1. It also accepts connections on its control port, so it can play a proxy. */
 export async function startScriptedPeer(options: ScriptedPeerOptions): Promise<ScriptedPeer> {
   const peer = new Peer(options);
   await peer.listen();
@@ -56,7 +57,8 @@ class Peer implements ScriptedPeer {
   readonly done: Promise<void>;
   port = 0;
   readonly #options: ScriptedPeerOptions;
-  readonly #server: Server;
+  readonly #server = createServer((socket) => this.#accept(socket));
+  readonly #controlServer = createServer((socket) => this.#accept(socket));
   readonly #sockets = new Set<Socket>();
   #accepted = 0;
   #played = 0;
@@ -71,7 +73,6 @@ class Peer implements ScriptedPeer {
     });
     // Avoid an unhandled rejection in tests that never await `done`.
     this.done.catch(() => undefined);
-    this.#server = createServer((socket) => this.#accept(socket));
   }
 
   get address(): string {
@@ -79,17 +80,18 @@ class Peer implements ScriptedPeer {
   }
 
   async listen(): Promise<void> {
-    this.#server.listen(this.#options.port ?? 0, '127.0.0.1');
-    await once(this.#server, 'listening');
-    this.port = getPort(this.#server);
+    this.port = this.#options.port ?? (await freePort());
+    await once(this.#server.listen(this.port, this.host), 'listening');
+    await once(this.#controlServer.listen(getControlPort(this.port), this.host), 'listening');
   }
 
   async close(): Promise<void> {
     if (!this.#server.listening) return;
-    const closed = once(this.#server, 'close');
-    this.#server.close();
+    const closed = [this.#server, this.#controlServer].map((server) =>
+      once(server.close(), 'close'),
+    );
     for (const socket of this.#sockets) socket.destroy();
-    await closed;
+    await Promise.all(closed);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

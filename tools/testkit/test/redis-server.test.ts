@@ -202,13 +202,13 @@ describe('freePorts', () => {
 });
 
 describe('freeClusterPort', () => {
-  it('returns ranges that overlap neither each other, `freePort` nor cluster bus ports', async () => {
+  it('returns ranges that overlap neither each other, `freePort` nor its control ports', async () => {
     const firsts = await Promise.all(Array.from({ length: 4 }, freeClusterPort));
     const ports = firsts
-      .flatMap((first) => [first, first + 1000, first + 1800])
+      .flatMap((first) => [first, first + 1000, first + 1800, first + 10_000])
       .flatMap((first) => Array.from({ length: 50 }, (_, index) => first + index));
-    expect(new Set(ports).size).toBe(600);
-    expect(Math.min(...ports)).toBeGreaterThan(Math.max(...(await freePorts(20))) + 10_000);
+    expect(new Set(ports).size).toBe(800);
+    expect(ports.filter((port) => port < 14_000 || (port >= 20_000 && port < 24_000))).toEqual([]);
     expect(Math.max(...ports)).toBeLessThan(32_768);
   });
 });

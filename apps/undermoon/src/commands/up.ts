@@ -40,7 +40,7 @@ export const UP_COMMAND: Command = {
     {
       name: 'port',
       value: 'port',
-      doc: `Port of the first proxy. Other proxies use the next ports; Redis servers start at +1000, replica ports at +1800, standalone ports at +2600 (default: ${DEFAULTS.port})`,
+      doc: `Port of the first proxy. Other proxies use the next ports; Redis servers start at +1000, replica ports at +1800, standalone ports at +2600, control ports at +10000 (default: ${DEFAULTS.port})`,
     },
     {
       name: 'broker-port',

@@ -5,7 +5,7 @@ import { getReplyText } from '@undermoon/resp';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 
 import { AdminError } from '../errors.ts';
-import type { NodeAccess } from '../node-probe.ts';
+import { getConnectOptions, type NodeAccess } from '../node-probe.ts';
 import type { SourceReply } from './source-server.ts';
 
 /** A command name and its arguments. */
@@ -22,13 +22,10 @@ export class ImportClient {
   readonly #client: RedisControlClient;
   #connected: Promise<ControlResult<null>> | null = null;
 
-  constructor(address: string, { credentials, tls }: NodeAccess) {
+  constructor(address: string, access: NodeAccess) {
     this.address = address;
     this.#client = new RedisControlClient({
-      address,
-      credentials,
-      tls,
-      isAuthOptional: true,
+      ...getConnectOptions(address, access),
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
       commandTimeoutMs: REPLY_TIMEOUT_MS,
       pendingMax: Infinity,

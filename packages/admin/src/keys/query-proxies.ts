@@ -6,6 +6,7 @@ import { err, explainTlsError, type Outcome } from '@undermoon/runtime';
 import { throwIfAborted } from '../abort.ts';
 import { toClusterName, type Context } from '../context.ts';
 import { AdminError } from '../errors.ts';
+import { getConnectOptions } from '../node-probe.ts';
 
 /** A proxy that is missing from a merged result. */
 export interface ProxyFailure {
@@ -83,10 +84,7 @@ async function queryBatch<T>(
     return await Promise.all(
       proxies.map(async (proxy) => {
         const client = new RedisControlClient({
-          address: proxy,
-          credentials: access.proxies.credentials,
-          isAuthOptional: true,
-          tls: access.proxies.tls,
+          ...getConnectOptions(proxy, access.proxies),
           connectTimeoutMs: CONNECT_TIMEOUT_MS,
           commandTimeoutMs: REPLY_TIMEOUT_MS + query.durationMs,
           replyBytesMax: REPLY_BYTES_MAX,

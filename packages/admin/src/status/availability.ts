@@ -1,5 +1,5 @@
 import type { BlockedFailover } from '@undermoon/broker-api/client';
-import type { ClusterName } from '@undermoon/cluster-meta';
+import { type ClusterName, getControlAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 
 import { createProblem, type Problem, type ProblemDetails } from './problem.ts';
@@ -282,7 +282,7 @@ function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | nul
       remediation: 'It gets no traffic, so that it cannot overwrite the replica',
       fix:
         'Start the replica and its proxy if they are down. ' +
-        `Only if the replica's data is lost for good, send "UMCTL SERVE ${address}" to proxy ${proxy.address}, which overwrites the replica and loses the writes that only it has`,
+        `Only if the replica's data is lost for good, send "UMCTL SERVE ${address}" to the proxy's control port ${getControlAddress(proxy.address)}, which overwrites the replica and loses the writes that only it has`,
     });
   }
   if (!isWaiting(node)) return null;

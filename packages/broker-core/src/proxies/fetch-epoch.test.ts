@@ -1,6 +1,5 @@
-import assert from 'node:assert/strict';
 import { createServer, type Server, type Socket } from 'node:net';
-import { once } from 'node:events';
+import { listenAsProxy } from '@undermoon/testkit';
 import { afterEach, expect, test } from 'vitest';
 import { address } from '../../test/store-fixture.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
@@ -24,11 +23,7 @@ async function startFakeProxy(
     });
   });
   servers.push(server);
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const bound = server.address();
-  assert(bound !== null && typeof bound === 'object');
-  return { at: `127.0.0.1:${bound.port}`, got: () => got };
+  return { at: await listenAsProxy(server), got: () => got };
 }
 
 test('fetches the epoch', async () => {

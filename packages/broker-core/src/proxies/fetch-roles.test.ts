@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import { encodeCommand } from '@undermoon/resp';
+import { listenAsProxy } from '@undermoon/testkit';
 import { afterEach, expect, test } from 'vitest';
 import { address } from '../../test/store-fixture.ts';
 import { fetchRoles, collectRoleReports } from './fetch-roles.ts';
@@ -21,11 +21,7 @@ async function startFakeProxy(replies: Readonly<Record<string, string>>): Promis
     });
   });
   proxies.push(server);
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const bound = server.address();
-  assert(bound !== null && typeof bound === 'object');
-  return `127.0.0.1:${bound.port}`;
+  return listenAsProxy(server);
 }
 
 const list = (...args: readonly string[]): string => Buffer.from(encodeCommand(args)).toString();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
+import { listenAsProxy } from '@undermoon/testkit';
 import { afterEach, expect, test } from 'vitest';
 import { address } from '../../test/store-fixture.ts';
 import { fetchStatus, collectStatuses } from './fetch-status.ts';
@@ -21,11 +21,7 @@ async function startFakeProxy(...parts: readonly string[]): Promise<string> {
     });
   });
   listeners.push(server);
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const bound = server.address();
-  assert(bound !== null && typeof bound === 'object');
-  return `127.0.0.1:${bound.port}`;
+  return listenAsProxy(server);
 }
 
 function node(...lines: readonly string[]): string {
@@ -105,11 +101,7 @@ test('times out on a reply that trickles in', async () => {
     socket.write(':');
   });
   listeners.push(server);
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const bound = server.address();
-  assert(bound !== null && typeof bound === 'object');
-  expect(await fetchStatus(address(`127.0.0.1:${bound.port}`))).toBeNull();
+  expect(await fetchStatus(address(await listenAsProxy(server)))).toBeNull();
 });
 
 test('returns null for an unreachable proxy', async () => {

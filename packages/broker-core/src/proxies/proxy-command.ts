@@ -1,4 +1,4 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getControlTarget, type NodeAddress } from '@undermoon/cluster-meta';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 import { explainTlsError, type Clock, type Logger } from '@undermoon/runtime';
 import type { Secret, TlsContext } from '@undermoon/runtime/node';
@@ -66,7 +66,7 @@ export function createProxyClient(
 ): RedisControlClient {
   const password = controlPassword?.current ?? null;
   return new RedisControlClient({
-    address,
+    ...getControlTarget(address, password !== null),
     credentials: password === null ? null : { username: 'undermoon', password },
     tls: tls?.peerOptions,
     // The time limit includes the handshake, which a busy proxy may be slow to complete.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import { parseMigrationTask, type MigrationTask } from '@undermoon/cluster-meta';
+import { listenAsProxy } from '@undermoon/testkit';
 import { afterEach, expect, test } from 'vitest';
 import { requestCancel } from './request-cancel.ts';
 
@@ -22,11 +22,7 @@ async function startFakeSource(reply: string): Promise<{ task: MigrationTask; go
     });
   });
   servers.push(server);
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const bound = server.address();
-  assert(bound !== null && typeof bound === 'object');
-  const words = `demo MIGRATING 1 0-99 7 127.0.0.1:${bound.port} 10.0.0.1:7001 10.0.0.2:6001 10.0.0.2:7001`;
+  const words = `demo MIGRATING 1 0-99 7 ${await listenAsProxy(server)} 10.0.0.1:7001 10.0.0.2:6001 10.0.0.2:7001`;
   const task = parseMigrationTask(words);
   assert(task.ok);
   return { task: task.value, got: () => got };

@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from 'node:tls';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getControlTarget, type NodeAddress } from '@undermoon/cluster-meta';
 import { RedisControlClient, type ControlFailure, type ControlResult } from '@undermoon/resp/node';
 import { explainTlsError, type Clock } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
@@ -76,7 +76,7 @@ export class ProxyChannel {
     const { address, controlPassword, tls, timeoutMs } = this.#options;
     const password = controlPassword?.current ?? null;
     const client: RedisControlClient = new RedisControlClient({
-      address,
+      ...getControlTarget(address, password !== null),
       credentials: password === null ? null : { username: 'undermoon', password },
       tls,
       connectTimeoutMs: timeoutMs,

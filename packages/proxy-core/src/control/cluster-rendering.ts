@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import type { AddressSlots, TaggedSlots } from '@undermoon/cluster-meta';
+import { type AddressSlots, getControlPort, type TaggedSlots } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import { SLOT_COUNT } from '@undermoon/slots';
 import {
@@ -10,12 +10,6 @@ import {
   type ViewSource,
 } from './cluster-view.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
-
-/**
- * Offset of the cluster bus port from the client port, as in Redis. The proxy has no cluster bus, so nothing
- * listens there.
- */
-const BUS_PORT_OFFSET = 10_000;
 
 export type RespProtocol = 2 | 3;
 
@@ -33,7 +27,7 @@ export function renderNodes(view: ClusterView, protocol: RespProtocol, selfId: s
 /** Formats a CLUSTER NODES line without its slot ranges. */
 export function formatNodeLine(view: ClusterView, member: ClusterMember, selfId: string): string {
   const flags = `${member.nodeId === selfId ? 'myself,' : ''}${member.masterId === null ? 'master' : 'slave'}`;
-  const address = `${member.host}:${member.port}@${member.port + BUS_PORT_OFFSET}`;
+  const address = `${member.host}:${member.port}@${getControlPort(member.port)}`;
   return `${member.nodeId} ${address} ${flags} ${member.masterId ?? '-'} 0 0 ${view.epoch} connected`;
 }
 

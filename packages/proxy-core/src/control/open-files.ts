@@ -21,9 +21,15 @@ export function applyOpenFileLimit(options: ProxyOptions): ProxyOptions {
     fitting.clientsMax < requested.clientsMax ||
     fitting.dedicatedConnectionsMax < requested.dedicated
   ) {
-    const { clientsMax, dedicatedConnectionsMax } = fitting;
+    const { clientsMax, dedicatedConnectionsMax, controlConnectionsMax } = fitting;
     options.logger.warn(
-      { openFilesMax: filesMax, clientsMax, dedicatedConnectionsMax, requested },
+      {
+        openFilesMax: filesMax,
+        clientsMax,
+        dedicatedConnectionsMax,
+        controlConnectionsMax,
+        requested,
+      },
       'connection limits lowered to fit the open file limit; raise ulimit -n',
     );
   }

@@ -18,10 +18,11 @@ export interface HandleOptions<Data = unknown> {
    */
   address?: string | undefined;
   /**
-   * Serves the client as the cluster port does (with MOVED) or as the standalone port does. 'standalone' requires
-   * `standaloneAddress`. Default: 'cluster'. With `upstream`, all clients are standalone clients.
+   * Serves the client as the cluster port does (with MOVED), as the standalone port does, or as the control port does.
+   * 'standalone' requires `standaloneAddress`. 'control' is for brokers, coordinators and other proxies, if the
+   * application accepts their connections itself. Default: 'cluster'. With `upstream`, all clients are standalone clients.
    */
-  port?: 'cluster' | 'standalone' | undefined;
+  port?: 'cluster' | 'standalone' | 'control' | undefined;
   /**
    * Logs the client in, for an application that has authenticated it already. If the grant has expired, or its user
    * is missing, disabled or at its connection limit, the client gets an error and is closed. Default: the client is
@@ -41,7 +42,7 @@ export function parseHandleArguments(
   stream: Duplex,
   options: HandleOptions,
   proxy: ProxyOptions,
-): { connection: HandedStream; port: 'cluster' | 'standalone' } {
+): { connection: HandedStream; port: NonNullable<HandleOptions['port']> } {
   if (!hasMethods(stream, ['read', 'write', 'end', 'destroy', 'on'])) {
     throw invalid(
       'stream: expected a Node.js Duplex. Use createWebSocketStream() for a WebSocket, or Duplex.fromWeb() for web streams',
@@ -49,8 +50,11 @@ export function parseHandleArguments(
   }
   checkOptionNames(options, OPTION_NAMES);
   const { port = 'cluster', address } = options;
-  if (port !== 'cluster' && port !== 'standalone') {
-    throw invalid("port: expected 'cluster' or 'standalone'");
+  if (port !== 'cluster' && port !== 'standalone' && port !== 'control') {
+    throw invalid("port: expected 'cluster', 'standalone' or 'control'");
+  }
+  if (port === 'control' && proxy.upstream !== null) {
+    throw invalid("port: 'control' cannot be combined with upstream");
   }
   if (port === 'standalone' && proxy.standaloneAddress === null && proxy.upstream === null) {
     throw invalid("port: 'standalone' requires the standaloneAddress option");

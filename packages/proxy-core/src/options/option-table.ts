@@ -12,7 +12,7 @@ export const PROXY_OPTIONS = {
     group: 'Addresses',
     default: '127.0.0.1:5299',
     isListener: true,
-    doc: 'Address to listen on for cluster clients. Port 0 selects a free port.',
+    doc: 'Address to listen on for cluster clients. Port 0 selects a free port. Brokers, coordinators and other proxies connect to the control port, which is 10000 higher (lower, for a port above 55535).',
   },
   standalone_address: {
     option: 'standaloneAddress',
@@ -56,7 +56,7 @@ export const PROXY_OPTIONS = {
     group: 'Addresses',
     default: null,
     unset: 'the value of `address`',
-    doc: 'Address at which clients and other proxies reach this proxy. It is registered with the broker.',
+    doc: 'Address at which clients and other proxies reach this proxy. It is registered with the broker. Behind NAT, also map its port + 10000 to the control port.',
   },
   announce_replica_address: {
     option: 'announceReplicaAddress',
@@ -149,7 +149,7 @@ export const PROXY_OPTIONS = {
     type: 'bool',
     group: 'Clients',
     default: false,
-    doc: 'Accepts admin commands without `password`, as undermoon 0.6 coordinators, brokers and proxies send them. Anyone who reaches the port can then take over the proxy and obtain its passwords. Cannot be combined with `control_password`.',
+    doc: 'Accepts admin commands without `password`, also on the cluster port, as undermoon 0.6 coordinators, brokers and proxies send them. Anyone who reaches the port can then take over the proxy and obtain its passwords. Cannot be combined with `control_password`.',
   },
   tls_auth_clients_user: {
     option: 'tlsAuthClientsUser',
@@ -184,6 +184,16 @@ export const PROXY_OPTIONS = {
     unit: 'clients',
     isLimit: true,
     doc: 'Maximum number of connected clients; further connections are rejected. Lowered, with a warning, if the open file limit is too low.',
+  },
+  control_connections_max: {
+    option: 'controlConnectionsMax',
+    type: 'int',
+    group: 'Clients',
+    default: 10_000,
+    min: 8,
+    unit: 'connections',
+    isLimit: true,
+    doc: 'Maximum number of connections to the control port, divided among the event loops. They do not count toward `clients_max`. Commands that other proxies forward may take three quarters. Lowered if the open file limit is too low.',
   },
   output_bytes_max: {
     option: 'outputBytesMax',

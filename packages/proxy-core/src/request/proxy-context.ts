@@ -142,6 +142,7 @@ export interface ProxyContext extends Routes {
   readonly refresh: (client: Client) => void;
   readonly admin: AdminCommands;
   readonly dedicated: DedicatedPool;
+  readonly controlBudget: ControlBudget;
   readonly directory: ClientDirectory;
   readonly loops: AllLoops;
   readonly tracking: TrackingClients;
@@ -334,6 +335,12 @@ export interface ClientDirectory {
   deferIfPaused(client: Client, isWrite: boolean, action: () => void): boolean;
   /** Resumes a paused client before the pause ends. */
   release(client: Client): void;
+}
+
+/** The limit on an event loop's connections to the control port. */
+export interface ControlBudget {
+  /** Checks whether another connection may log in to forward the commands of another proxy's clients. */
+  hasRoomForPeer(): boolean;
 }
 
 /** A command that is blocked on its server, such as BLPOP. */

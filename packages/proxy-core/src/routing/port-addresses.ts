@@ -1,4 +1,4 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getControlAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import type { TlsMode } from '@undermoon/runtime';
 import type { PortKind } from './connection-label.ts';
 
@@ -27,5 +27,7 @@ export function getPortAddress(addresses: PortAddresses, port: PortKind): NodeAd
       return standaloneAddress ?? address;
     case 'replica':
       return replicaAddress ?? address;
+    case 'control':
+      return getControlAddress(address);
   }
 }

@@ -21,7 +21,15 @@ export function createNetwork(options: ProxyOptions): Network {
       credentials: getBackendCredentials(options),
       logger,
     }),
-    peers: new Connector({ tls: tls.peerOptions, logins: () => getControlLogins(options), logger }),
+    peers: new Connector({
+      tls: tls.peerOptions,
+      logins: () => getControlLogins(options),
+      logger,
+      peers: {
+        hasControlPassword: options.secrets.control !== null,
+        forwardsToClusterPort: options.allowUnauthenticatedControl,
+      },
+    }),
   };
 }
 

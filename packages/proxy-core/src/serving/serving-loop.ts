@@ -9,9 +9,7 @@ import { DenialLog } from '../auth/denial-log.ts';
 import { getInitialPrincipal } from '../auth/principal.ts';
 import type { UserTable } from '../auth/user-table.ts';
 import { refreshClient } from '../dispatch/user-refresh.ts';
-import { getPeerLogins } from '../auth/proxy-logins.ts';
 import { findBlockedSlots, type SlotMarks } from '../routing/blocked-slots.ts';
-import { BACKEND_KINDS, type BackendKind } from '../routing/backend-kind.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import {
   EMPTY_TABLE,
@@ -26,14 +24,13 @@ import { Session } from '../session/session.ts';
 import { SlowLog } from '../stats/slow-log.ts';
 import { TrafficSampler } from '../stats/traffic-sampler.ts';
 import type { ProxyOptions } from '../options/options.ts';
-import { findServerCredentials } from '../options/upstream-option.ts';
 import { BackendConnection } from '../backend/backend-connection.ts';
-import type { BackendEndpoint } from '../backend/backend-endpoint.ts';
 import { BackendPool, getBackendStats } from '../backend/backend-pool.ts';
 import { MirroredUsers } from '../backend/mirrored-users.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
 import { ServerGates } from '../backend/server-gate.ts';
 import { ClientConnection } from '../client/client-connection.ts';
+import { ControlConnections } from '../client/control-connections.ts';
 import { type DataLoop, TICK_MS } from '../event-loop/data-loop.ts';
 import { ArrivingKeys } from '../event-loop/arriving-keys.ts';
 import type { ControlSignal } from '../event-loop/control-signal.ts';
@@ -44,6 +41,7 @@ import { PubsubHub, getPubsubOptions } from '../commands/pubsub/pubsub-hub.ts';
 import { DiscoveredCommands } from '../dispatch/discovered-commands.ts';
 import { applyGrant, closeExpired } from '../commands/local/grant-login.ts';
 import { LoopClients } from '../commands/local/client-directory.ts';
+import { createPeerEndpoint, createServerEndpoint } from './endpoints.ts';
 import { FormerKeys } from './former-keys.ts';
 import { ParkedClients } from './parked-clients.ts';
 import { LoopRequestHandler } from './loop-request-handler.ts';
@@ -63,7 +61,6 @@ import type {
 } from '../request/proxy-context.ts';
 import { FunctionLookup } from '../commands/scripts/function-lookup.ts';
 import { ScriptLookup } from '../commands/scripts/script-lookup.ts';
-import { REDIRECT_COMMAND } from '../peers/redirect-request.ts';
 import { Redirects } from '../peers/redirects.ts';
 import { MigrationNotifier } from './migration-notifier.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
@@ -113,6 +110,9 @@ export class ServingLoop {
   readonly #compression: LoopCompression;
   readonly #waiting: ParkedClients;
   readonly #acceptor: TlsAcceptor;
+  /** Has a handshake queue of its own. */
+  readonly #controlAcceptor: TlsAcceptor;
+  readonly #controlConnections: ControlConnections;
   readonly #rejected = new RejectedClients();
   readonly #migrationNotifier = new MigrationNotifier(
     () => this.#contexts,
@@ -129,6 +129,9 @@ export class ServingLoop {
     this.#options = options;
     this.#observer = parts.observer;
     this.#acceptor = new TlsAcceptor(loop, parts.network.tls, parts.logger);
+    this.#controlAcceptor = new TlsAcceptor(loop, parts.network.tls, parts.logger);
+    const controlMax = divideAmongLoops(options.controlConnectionsMax, parts.loopCount);
+    this.#controlConnections = new ControlConnections(controlMax, parts.counters);
     const { outputSoftBytes, outputSoftMs } = options;
     this.#clients = new LoopClients({
       sessionTimeoutMs: options.sessionTimeoutMs,
@@ -177,6 +180,7 @@ export class ServingLoop {
       dedicated: this.#dedicated,
       pubsub: this.#pubsub,
       directory: this.#clients,
+      controlBudget: this.#controlConnections,
       loops: parts.loops ?? this.requestHandler,
       sharedConnectionCount: lanes.usual,
       replyTimeout: backend.replyTimeout,
@@ -256,10 +260,17 @@ export class ServingLoop {
 
   /** Serves a new connection under the given client id. */
   accept(connection: AcceptedConnection, port: PortKind, id: number): void {
+    if (port === 'control' && !this.#controlConnections.makeRoom()) {
+      const { counters } = this.#contexts.cluster;
+      counters[CLIENTS_CLOSED] = (counters[CLIENTS_CLOSED] ?? 0) + 1;
+      this.rejectClient(connection);
+      return;
+    }
+    const acceptor = port === 'control' ? this.#controlAcceptor : this.#acceptor;
     const session = this.#createSession(id, port, 0);
     this.#contexts.cluster.loop.requests.expect();
     const client = this.#createClient(session);
-    const transport = this.#acceptor.accept(connection, client, (socket) => {
+    const transport = acceptor.accept(connection, client, (socket) => {
       const name = findCertificateUser(socket, this.#options);
       if (name !== null) session.useCertificate(name);
     });
@@ -431,6 +442,7 @@ export class ServingLoop {
     const context = this.#contexts.of(session);
     const client = new ClientConnection(context, session);
     this.#clients.add(client);
+    this.#controlConnections.add(client);
     const { counters } = context;
     counters[CLIENTS_ACTIVE] = (counters[CLIENTS_ACTIVE] ?? 0) + 1;
     return client;
@@ -438,6 +450,7 @@ export class ServingLoop {
 
   #forget(client: Client): void {
     this.#clients.delete(client);
+    this.#controlConnections.delete(client);
     if (!client.hasLeft) this.#observer?.onClose(client);
     client.session.close();
     this.#pubsub.forget(client);
@@ -454,6 +467,7 @@ export class ServingLoop {
     this.#contexts.cluster.sampler.tick(loop.nowMs);
     this.#migrationNotifier.tick(loop.nowMs);
     this.#acceptor.tick();
+    this.#controlAcceptor.tick();
     this.#gates.tick();
     this.#dedicated.tick(this.#pool.tick());
     if (this.#pool.hasFailingServer()) refreshTopology(this.#contexts.standalone);
@@ -490,6 +504,7 @@ function createInitialContext(
     | 'dedicated'
     | 'pubsub'
     | 'directory'
+    | 'controlBudget'
     | 'loops'
     | 'sharedConnectionCount'
     | 'replyTimeout'
@@ -538,42 +553,6 @@ function createInitialContext(
     servers: [],
     ownPort: null,
     splitBy: null,
-  };
-}
-
-function createServerEndpoint(
-  { options, loop, network }: ServingLoopParts,
-  address: NodeAddress,
-  kind: BackendKind,
-): BackendEndpoint {
-  const { upstream } = options;
-  const credentials =
-    (upstream && findServerCredentials(upstream, address)) ?? network.servers.credentials;
-  const logins = credentials === null ? [] : [credentials];
-  return {
-    connector: network.servers,
-    // For a server on another host, the Unix socket path would lead to a different server on this host.
-    socketPath: loop.arriving?.isForeign(address) === true ? null : options.backendSocketPath,
-    logins: () => logins,
-    isExternal: upstream !== null,
-    database: upstream?.database ?? 0,
-    kind,
-    request: null,
-    getExpectedRunId: null,
-  };
-}
-
-function createPeerEndpoint({ options, network }: ServingLoopParts): BackendEndpoint {
-  const logins = () => getPeerLogins(options);
-  // Two proxies that both follow redirects on each other's behalf could deadlock.
-  const request = options.activeRedirection ? REDIRECT_COMMAND : null;
-  return {
-    connector: network.peers,
-    socketPath: null,
-    logins,
-    kind: BACKEND_KINDS.proxy,
-    request,
-    getExpectedRunId: null,
   };
 }
 

@@ -1,5 +1,11 @@
 import type { ConnectionOptions } from 'node:tls';
-import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  type ControlTarget,
+  getAddressHost,
+  getAddressPort,
+  getControlTarget,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import type { TransferEndpoint } from '@undermoon/migration';
 import {
   type ControlCredentials,
@@ -18,10 +24,19 @@ export interface ConnectorOptions {
   readonly credentials?: RedisCredentials | null;
   /** Replaces `credentials` where several logins are tried. */
   readonly logins?: ControlCredentials;
+  /** Set if the addresses are those of proxies, which are reached on their control ports. */
+  readonly peers?: {
+    readonly hasControlPassword: boolean;
+    /** Sends client commands to the cluster port, which is the only one that proxies of undermoon 0.6 have. */
+    readonly forwardsToClusterPort: boolean;
+  };
 }
 
 /** Options of a control connection. `credentials` and `logins` default to those of the connector. */
-export type ControlClientOptions = Omit<RedisControlClientOptions, 'tls' | 'onError'>;
+export type ControlClientOptions = Omit<
+  RedisControlClientOptions,
+  'fallbackAddress' | 'tls' | 'onError'
+>;
 
 /** The two connectors of an event loop. */
 export interface Connectors {
@@ -32,8 +47,8 @@ export interface Connectors {
 }
 
 /**
- * Decides whether connections to one kind of process use TLS, and logs why TLS failed. Every outgoing connection of
- * the proxy starts here.
+ * Decides which port connections to one kind of process go to and whether they use TLS, and logs why TLS failed. Every
+ * outgoing connection of the proxy starts here.
  */
 export class Connector {
   readonly #options: ConnectorOptions;
@@ -59,7 +74,7 @@ export class Connector {
     const { isAuthOptional, replyBytesMax, pendingMax, onMessage } = options;
     const { credentials, logins } = { ...this.#options, ...options };
     return new RedisControlClient({
-      address,
+      ...this.#resolve(address),
       connectTimeoutMs,
       commandTimeoutMs,
       slow,
@@ -87,7 +102,8 @@ export class Connector {
    */
   getTarget(address: NodeAddress, socketPath: string | null, timeoutMs: number): ConnectTarget {
     const host = getAddressHost(address);
-    const port = getAddressPort(address);
+    const isDirect = this.#options.peers?.forwardsToClusterPort === true;
+    const port = getAddressPort(isDirect ? address : this.#resolve(address).address);
     if (socketPath !== null) {
       const path = socketPath.replaceAll('{host}', host).replaceAll('{port}', `${port}`);
       return { address: { path }, timeoutMs, tls: null };
@@ -95,6 +111,13 @@ export class Connector {
     const { tls: options } = this.#options;
     const onError = (error: Error): void => this.#report(address, error);
     return { address: { host, port }, timeoutMs, tls: options && { options, onError } };
+  }
+
+  #resolve(address: string): ControlTarget {
+    const { peers } = this.#options;
+    return peers
+      ? getControlTarget(address, peers.hasControlPassword)
+      : { address, fallbackAddress: null };
   }
 
   /** Network errors are left to the callers, which report them as outages. */

@@ -1,4 +1,5 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressPort, getControlAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import { ProxyError } from '../errors.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import { Listener } from './listener.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
@@ -10,12 +11,17 @@ interface EarlyConnection {
   readonly port: PortKind;
 }
 
-/** The listeners of a proxy: the cluster port, and the optional standalone and replica ports. */
+/** How many ports that the system selects are tried in order to find one whose control port is free too. */
+const PORT_ATTEMPTS_MAX = 20;
+
+/** The listeners of a proxy: the cluster port and its control port, and the optional standalone and replica ports. */
 export class Ports {
   readonly #configured: PortAddresses;
   readonly #hasMainPort: boolean;
-  readonly #listeners: Readonly<Record<PortKind, Listener>>;
+  readonly #hasControlPort: boolean;
+  readonly #listeners = new Map<PortKind, Listener>();
   readonly #onAccepted: (connection: AcceptedConnection, port: PortKind) => void;
+  readonly #onError: (error: Error) => void;
   #addresses: PortAddresses;
   #transports: TransportFactory | null = null;
   /** Set to `null` by `begin`. */
@@ -23,25 +29,17 @@ export class Ports {
 
   /** @param onAccepted Not called until `begin`. */
   constructor(
-    options: PortAddresses & { readonly hasMainPort: boolean },
+    options: PortAddresses & { readonly hasMainPort: boolean; readonly upstream: object | null },
     onAccepted: (connection: AcceptedConnection, port: PortKind) => void,
     onError: (error: Error) => void,
   ) {
     const { address, standaloneAddress, replicaAddress } = options;
     this.#hasMainPort = options.hasMainPort;
+    this.#hasControlPort = options.hasMainPort && options.upstream === null;
     this.#onAccepted = onAccepted;
-    const listener = (port: PortKind): Listener =>
-      new Listener((connection) => {
-        if (this.#early === null) onAccepted(connection, port);
-        else this.#early.push({ connection, port });
-      }, onError);
+    this.#onError = onError;
     this.#configured = { address, standaloneAddress, replicaAddress };
     this.#addresses = { address, standaloneAddress: null, replicaAddress: null };
-    this.#listeners = {
-      cluster: listener('cluster'),
-      standalone: listener('standalone'),
-      replica: listener('replica'),
-    };
   }
 
   /** The bound addresses. Before `listen`, only the cluster port's configured address is set. */
@@ -49,22 +47,25 @@ export class Ports {
     return this.#addresses;
   }
 
+  /** `null` if the proxy has no control port. */
+  get controlAddress(): NodeAddress | null {
+    return this.#listeners.has('control') ? getControlAddress(this.#addresses.address) : null;
+  }
+
   /** Listens on all configured ports, or on none if one fails. Throws the errors of `Listener.listen`. */
   async listen(transports: TransportFactory): Promise<void> {
     this.#transports = transports;
     const { address, standaloneAddress, replicaAddress } = this.#configured;
-    const { cluster, standalone, replica } = this.#listeners;
     const listenIf = async (
-      listener: Listener,
+      port: PortKind,
       configured: NodeAddress | null,
     ): Promise<NodeAddress | null> =>
-      configured === null ? null : await listener.listen(configured, transports);
-    const bound = this.#hasMainPort ? await cluster.listen(address, transports) : address;
+      configured === null ? null : await this.#open(port, configured, transports);
     try {
       this.#addresses = {
-        address: bound,
-        standaloneAddress: await listenIf(standalone, standaloneAddress),
-        replicaAddress: await listenIf(replica, replicaAddress),
+        address: this.#hasMainPort ? await this.#openMainPort(transports) : address,
+        standaloneAddress: await listenIf('standalone', standaloneAddress),
+        replicaAddress: await listenIf('replica', replicaAddress),
       };
     } catch (error) {
       this.close();
@@ -80,14 +81,40 @@ export class Ports {
   }
 
   closeListener(port: PortKind): void {
-    this.#listeners[port].close();
+    this.#listeners.get(port)?.close();
   }
 
   close(): void {
-    for (const listener of Object.values(this.#listeners)) listener.close();
+    for (const listener of this.#listeners.values()) listener.close();
     const early = this.#early?.splice(0) ?? [];
     for (const { connection } of early) {
       this.#transports?.accepted(connection, IGNORING_HANDLER).destroy();
     }
+  }
+
+  async #openMainPort(transports: TransportFactory): Promise<NodeAddress> {
+    const { address } = this.#configured;
+    for (let attempt = 1; ; attempt++) {
+      const bound = await this.#open('cluster', address, transports);
+      try {
+        if (this.#hasControlPort) await this.#open('control', getControlAddress(bound), transports);
+        return bound;
+      } catch (error) {
+        if (!(error instanceof ProxyError) || error.code !== 'LISTEN_FAILED') throw error;
+        this.closeListener('cluster');
+        if (getAddressPort(address) === 0 && attempt < PORT_ATTEMPTS_MAX) continue;
+        const message = `${error.message}. It is the control port of ${bound}: free it, or change address`;
+        throw new ProxyError('LISTEN_FAILED', message, { cause: error.cause });
+      }
+    }
+  }
+
+  #open(port: PortKind, address: NodeAddress, transports: TransportFactory): Promise<NodeAddress> {
+    const listener = new Listener((connection) => {
+      if (this.#early === null) this.#onAccepted(connection, port);
+      else this.#early.push({ connection, port });
+    }, this.#onError);
+    this.#listeners.set(port, listener);
+    return listener.listen(address, transports);
   }
 }

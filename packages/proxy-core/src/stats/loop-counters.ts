@@ -47,7 +47,10 @@ export const COMMANDS_DENIED = 18;
 export const KEYS_DENIED = 19;
 export const CHANNELS_DENIED = 20;
 
-const COUNTER_COUNT = 21;
+/** Open connections to the control port. This one is a gauge, to be read with `total`. */
+export const CONTROL_CONNECTIONS = 21;
+
+const COUNTER_COUNT = 22;
 
 /** The counters of a proxy. Each event loop writes only to its own array. */
 export class LoopCounters {
@@ -71,14 +74,15 @@ export class LoopCounters {
 
   /** Returns the sum over all event loops since the last reset. */
   sum(counter: number): number {
-    return this.#total(counter) - (this.#baseline[counter] ?? 0);
+    return this.total(counter) - (this.#baseline[counter] ?? 0);
   }
 
   reset(): void {
-    for (let i = 0; i < COUNTER_COUNT; i++) this.#baseline[i] = this.#total(i);
+    for (let i = 0; i < COUNTER_COUNT; i++) this.#baseline[i] = this.total(i);
   }
 
-  #total(counter: number): number {
+  /** Returns the sum over all event loops, regardless of resets. */
+  total(counter: number): number {
     return this.#loops.reduce((sum, counters) => sum + (counters[counter] ?? 0), 0);
   }
 }

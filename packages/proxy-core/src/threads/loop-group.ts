@@ -3,7 +3,7 @@ import type { PortKind } from '../routing/connection-label.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import { ClientBalancer, type ClientBalancerParts, countThreadClients } from './client-balancer.ts';
-import type { LoopCounters } from '../stats/loop-counters.ts';
+import { CONTROL_CONNECTIONS, type LoopCounters } from '../stats/loop-counters.ts';
 import type { TrafficCounters } from '../stats/traffic-counters.ts';
 import type { LoopBroadcaster } from './loop-broadcaster.ts';
 import type { LoopThread } from './loop-thread.ts';
@@ -43,10 +43,16 @@ export class LoopGroup {
   }
 
   get clientCount(): number {
+    // A worker thread updates its two counters one after the other.
+    return Math.max(0, this.connectionCount - this.#counters.total(CONTROL_CONNECTIONS));
+  }
+
+  /** The number of clients and control connections. */
+  get connectionCount(): number {
     return this.clientCounts().reduce((sum, count) => sum + count, 0);
   }
 
-  /** Returns the number of clients on each event loop. */
+  /** Returns the number of clients and control connections on each event loop. */
   clientCounts(): readonly number[] {
     const counters = this.#counters;
     return [

@@ -7,10 +7,10 @@ import { replyToString } from '../standalone-fixture.ts';
 
 const PASSWORD = 'for admin commands';
 
-async function start(options: ProxyServerOptions) {
+async function start(options: ProxyServerOptions, port: 'address' | 'controlAddress' = 'address') {
   const proxy = createProxyServer({ address: '127.0.0.1:0', ...options });
   await proxy.listen();
-  const client = await RawClient.connect(proxy.address);
+  const client = await RawClient.connect(proxy[port] ?? '');
   const query = async (...args: string[]): Promise<string> =>
     replyToString(await client.command(...args));
   return {
@@ -38,6 +38,20 @@ test.each([1, 2])(
       expect(await query(...adminCommand)).toMatch(/^NOAUTH .*control_password/);
     }
     expect(await query('UMCTL', 'GETEPOCH')).toBe('0');
+    expect(await query('AUTH', 'undermoon', PASSWORD)).toMatch(/^WRONGPASS .*control port/);
+    expect(await query(...ADMIN_COMMAND)).toMatch(/^NOAUTH/);
+    await stop();
+  },
+);
+
+test.each([{}, { password: 'for clients' }])(
+  'requires the control password on the control port, with %j',
+  async (password) => {
+    const { query, stop } = await start(
+      { ...password, controlPassword: PASSWORD },
+      'controlAddress',
+    );
+    expect(await query(...ADMIN_COMMAND)).toMatch(/^NOAUTH/);
     expect(await query('AUTH', 'undermoon', 'wrong')).toMatch(/^WRONGPASS/);
     expect(await query(...ADMIN_COMMAND)).toMatch(/^NOAUTH/);
     expect(await query('AUTH', 'undermoon', PASSWORD)).toBe('OK');
@@ -50,12 +64,15 @@ test.each([1, 2])(
 );
 
 test('never accepts the client password for admin commands', async () => {
-  const { query, stop } = await start({
-    password: 'for clients',
-    allowUnauthenticatedControl: false,
-  });
+  const { query, stop } = await start(
+    {
+      password: 'for clients',
+      allowUnauthenticatedControl: false,
+    },
+    'controlAddress',
+  );
   expect(await query('UMCTL', 'GETEPOCH')).toMatch(/^NOAUTH/);
-  expect(await query('AUTH', 'for clients')).toBe('OK');
+  expect(await query('AUTH', 'for clients')).toMatch(/^WRONGPASS this is the control port/);
   expect(await query('AUTH', 'undermoon', 'for clients')).toMatch(/^WRONGPASS/);
   expect(await query('AUTH', 'undermoon-peer', 'for clients')).toMatch(/^WRONGPASS/);
   expect(await query(...ADMIN_COMMAND)).toMatch(/^NOAUTH/);

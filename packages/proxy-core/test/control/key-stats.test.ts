@@ -147,7 +147,11 @@ test('shows key names only to the control user, and forgets them in another clus
     'AUTH admin pw',
     'AUTH undermoon-peer control-secret',
   ]) {
-    for (const address of [proxy.address, proxy.standaloneAddress ?? '']) {
+    for (const address of [
+      proxy.address,
+      proxy.standaloneAddress ?? '',
+      proxy.controlAddress ?? '',
+    ]) {
       await using client = await RawClient.connect(address);
       await run(client, login);
       for (const route of routes) expect(await run(client, route), login).toMatch(/NOAUTH|NOPERM/);

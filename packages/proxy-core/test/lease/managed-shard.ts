@@ -20,6 +20,7 @@ import {
   type SyncRequest,
   type SyncState,
   UNTRACKED,
+  getControlAddress,
 } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
@@ -136,7 +137,12 @@ export class ManagedShard {
     const timeouts = { connectTimeoutMs: 5000, commandTimeoutMs: 5000 };
     const client =
       this.#clients.get(proxy) ??
-      new RedisControlClient({ address: proxy, tls: this.#options.tls, credentials, ...timeouts });
+      new RedisControlClient({
+        address: getControlAddress(proxy),
+        tls: this.#options.tls,
+        credentials,
+        ...timeouts,
+      });
     this.#clients.set(proxy, client);
     const reply = await client.call(args);
     if (reply.ok) return reply.value;

@@ -20,7 +20,9 @@ export class LegacyMigration {
   readonly fixture: MigrationFixture;
 
   static async start(options: ProxyServerOptions = {}, count = 2): Promise<LegacyMigration> {
-    const migration = new LegacyMigration(await MigrationFixture.start(count, options));
+    // As docs/guides/upgrade-from-0.6.md requires.
+    const compatible = { allowUnauthenticatedControl: !options.controlPassword, ...options };
+    const migration = new LegacyMigration(await MigrationFixture.start(count, compatible));
     onTestFinished(() => migration.fixture.stop());
     await migration.server(
       0,

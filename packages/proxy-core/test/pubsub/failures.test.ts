@@ -1,6 +1,5 @@
-import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, listenAsProxy } from '@undermoon/testkit';
 import { stringKeySlot } from '@undermoon/slots';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from '../program-proxy.ts';
@@ -200,12 +199,9 @@ test('rejects PUBLISH but accepts SUBSCRIBE without a cluster', async () => {
 test('delays a subscription by at most the backend timeout when a proxy hangs', async () => {
   const sockets: { destroy(): void }[] = [];
   const hanging = createServer((socket) => sockets.push(socket));
-  hanging.listen(0, '127.0.0.1');
-  await once(hanging, 'listening');
-  const address = hanging.address();
-  const port = typeof address === 'object' ? (address?.port ?? 0) : 0;
+  const address = await listenAsProxy(hanging);
   const options = { backendTimeoutMs: 300 };
-  const fixture = await startFixture(['0-8000'], options, [[`127.0.0.1:${port}`, '8001-16383']]);
+  const fixture = await startFixture(['0-8000'], options, [[address, '8001-16383']]);
   await using subscriber = await fixture.connect();
   expect(await query(subscriber, 'SUBSCRIBE a')).toBe('subscribe a 1');
   // The proxy is now marked unresponsive, so later subscriptions do not wait for it.

@@ -92,7 +92,7 @@ test('tries passwords first, and never lets a client in without one', async () =
   const client = await connect((await start({ authenticate })).address);
   expect(
     await pipeline(client, 'AUTH any', 'AUTH open any', 'AUTH undermoon any', 'AUTH reader pw'),
-  ).toEqual([WRONGPASS, WRONGPASS, WRONGPASS, 'OK']);
+  ).toEqual([WRONGPASS, WRONGPASS, expect.stringMatching(/^WRONGPASS system users/), 'OK']);
   expect(authenticate.mock.calls.map(([{ username }]) => username)).toEqual(['default', 'open']);
   const withPassword = await connect((await start({ authenticate, password: 'pw' })).address);
   expect(await pipeline(withPassword, 'AUTH pw', 'PING')).toEqual(['OK', 'PONG']);

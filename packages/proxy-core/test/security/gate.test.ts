@@ -4,8 +4,8 @@ import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
-import { ALL_SLOTS, createUser, RELAXED_TIMEOUTS, setCluster } from '../fixture.ts';
-import { createProxyServer } from '../program-proxy.ts';
+import { ALL_SLOTS, createUser, RELAXED_TIMEOUTS, setCluster, startFixture } from '../fixture.ts';
+import { connectAsAdmin, createProxyServer } from '../program-proxy.ts';
 import { formatReply } from '../use-replicated.ts';
 
 type Args = readonly string[];
@@ -230,18 +230,28 @@ function getCases({ isRestricted }: Principal): readonly Case[] {
   return isRestricted === true ? restrictedCases : cases;
 }
 
+function isSystemUser({ rights }: Principal): boolean {
+  return rights.includes('internal');
+}
+
+/** Connects to the cluster port, or for a system user to the control port. */
+function connectAs(principal: Principal): Promise<RawClient> {
+  return RawClient.connect(isSystemUser(principal) ? proxy.controlAddress! : proxy.address);
+}
+
 /** Sends the cases in one pipeline and returns the text of the replies to each. RESET separates them. */
 async function run(
-  { login }: Principal,
+  principal: Principal,
   route: Route,
   batch: readonly Case[],
   connected?: RawClient,
 ): Promise<readonly string[]> {
   await using client =
     connected ??
-    (await RawClient.connect(
-      route.port === 'standalone' ? proxy.standaloneAddress! : proxy.address,
-    ));
+    (await (route.port === 'standalone'
+      ? RawClient.connect(proxy.standaloneAddress!)
+      : connectAs(principal)));
+  const { login } = principal;
   const before = login === null ? [] : encodeAll(['AUTH', ...login]);
   const after = encodeCommand(['RESET']);
   await client.send(
@@ -293,7 +303,8 @@ test('the generated cases cover the command table', () => {
 });
 
 describe.each(PRINCIPALS)('$name', (principal) => {
-  test.each(ROUTES)('gets exactly its rights through $name', async (route) => {
+  const routes = ROUTES.filter(({ port }) => port === undefined || !isSystemUser(principal));
+  test.each(routes)('gets exactly its rights through $name', async (route) => {
     const batch = getCases(principal);
     const results = await run(principal, route, batch);
     expect(findViolations(principal, route, batch, results)).toEqual([]);
@@ -301,7 +312,7 @@ describe.each(PRINCIPALS)('$name', (principal) => {
 
   test('gets exactly its rights on both threads', async () => {
     // Connections that are open at the same time are spread over the threads.
-    const clients = await Promise.all([1, 2].map(() => RawClient.connect(proxy.address)));
+    const clients = await Promise.all([1, 2].map(() => connectAs(principal)));
     for (const client of clients) {
       const results = await run(principal, DIRECT, getCases(principal), client);
       expect(findViolations(principal, DIRECT, getCases(principal), results)).toEqual([]);
@@ -309,13 +320,12 @@ describe.each(PRINCIPALS)('$name', (principal) => {
   });
 
   test('gets exactly its rights for commands sent during CLIENT PAUSE', async () => {
-    await using admin = await RawClient.connect(proxy.address);
-    await admin.command('AUTH', 'undermoon', 'control-secret');
+    await using admin = await connectAsAdmin(proxy);
     // A pause holds only the first command of a connection, so the cases are spread over many.
     const batches = Array.from({ length: 64 }, (_, n) =>
       getCases(principal).filter((__, i) => i % 64 === n),
     );
-    const clients = await Promise.all(batches.map(() => RawClient.connect(proxy.address)));
+    const clients = await Promise.all(batches.map(() => connectAs(principal)));
     const { login } = principal;
     if (login !== null) await Promise.all(clients.map((one) => one.command('AUTH', ...login)));
     await admin.command('CLIENT', 'PAUSE', '50', 'ALL');
@@ -355,8 +365,18 @@ describe('single commands', () => {
   });
 
   test('a queued command is authorized again at EXEC', async () => {
-    const lines = ['MULTI', 'UMCTL HEARTBEAT', 'AUTH client', 'UMCTL HEARTBEAT', 'EXEC'];
-    const replies = await converse(proxy.address, 'AUTH undermoon control-secret', ...lines);
+    const lines = [
+      'MULTI',
+      'UMCTL HEARTBEAT',
+      'AUTH undermoon-peer control-secret',
+      'UMCTL HEARTBEAT',
+      'EXEC',
+    ];
+    const replies = await converse(
+      proxy.controlAddress!,
+      'AUTH undermoon control-secret',
+      ...lines,
+    );
     expect(replies.at(-1)).toMatch(/^\[\{.*\} OK NOAUTH .*control_password/);
   });
 
@@ -395,13 +415,11 @@ describe('single commands', () => {
 
   test('wrapped commands cannot leave the selected database', async () => {
     const wrapped = ['UMFORWARD 1 GET k', 'UMCTL TRANSACTION x'];
-    const replies = await converse(
-      proxy.standaloneAddress!,
-      'AUTH undermoon control-secret',
-      'SELECT 1',
-      ...wrapped,
-    );
-    expect(replies.slice(2)).toEqual(
+    // Without passwords, every client may send them.
+    const open = await startFixture([ALL_SLOTS], { standaloneAddress: '127.0.0.1:0' });
+    const replies = await converse(open.proxy.standaloneAddress!, 'SELECT 1', ...wrapped);
+    await open.stop();
+    expect(replies.slice(1)).toEqual(
       wrapped.map((): unknown => expect.stringMatching(/database 0 only/)),
     );
   });

@@ -22,7 +22,10 @@ async function start(options: ProxyServerOptions): Promise<ProxyServer> {
 }
 
 async function send(proxy: ProxyServer, ...args: string[]): Promise<string> {
-  await using client = await RawClient.connect(proxy.address);
+  const isSystemLogin = args[0] === 'AUTH' && args[1] === 'undermoon';
+  await using client = await RawClient.connect(
+    isSystemLogin ? proxy.controlAddress! : proxy.address,
+  );
   return replyToString(await client.command(...args));
 }
 
@@ -121,7 +124,7 @@ describe('an unauthenticated client', () => {
     await Promise.race(
       [connect(proxy), connect(proxy)].map((idle) => once(idle.resume(), 'close')),
     );
-    expect(await send(proxy, 'AUTH', 'undermoon', 'control-secret')).toMatch(/OK/);
+    expect(await send(proxy, 'AUTH', 'client')).toMatch(/OK/);
     expect(replyToString(await client.command('ACL', 'WHOAMI'))).toMatch(/default/);
   });
 });

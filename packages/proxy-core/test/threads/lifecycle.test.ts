@@ -37,6 +37,7 @@ test.each([2, 3])(
       message: 'proxy listening',
       fields: {
         address: fixture.proxy.address,
+        controlAddress: fixture.proxy.controlAddress,
         sockets: 'raw-handle',
         tls: 'disabled',
         loops: threads,

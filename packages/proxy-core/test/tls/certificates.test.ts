@@ -13,7 +13,7 @@ import type { ProxyServer } from '../../src/index.ts';
 import { RecordingLogger } from '../control/control-fixture.ts';
 import { ALL_SLOTS, setCluster } from '../fixture.ts';
 import { POLL } from '../lease/managed-shard.ts';
-import { connectTo } from '../program-proxy.ts';
+import { connectTo, connectToControl } from '../program-proxy.ts';
 import { query } from '../use-replicated.ts';
 import { startProxy } from './tls-fixture.ts';
 
@@ -53,8 +53,8 @@ test('a client needs a certificate of the CA, and is then the user that it names
     logger,
   });
   await setCluster(proxy, []);
-  // The certificate of `connectTo` names the control user, which must not count.
-  await using admin = await connectTo(proxy);
+  // The certificate of `connectToControl` names the control user, which must not count.
+  await using admin = await connectToControl(proxy);
   expect(await query(admin, 'UMCTL SHUTDOWN')).toMatch(/^NOAUTH/);
   await query(admin, 'AUTH undermoon control-secret');
   expect(await query(admin, 'ACL SETUSER alice on +@all')).toBe('OK');

@@ -15,7 +15,7 @@ import {
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { RecordingLogger } from '../control/control-fixture.ts';
 import { ManagedShard, POLL } from '../lease/managed-shard.ts';
-import { connectTo } from '../program-proxy.ts';
+import { connectTo, connectToControl } from '../program-proxy.ts';
 import { query } from '../use-replicated.ts';
 import { startProxy, startSide } from './tls-fixture.ts';
 
@@ -56,13 +56,13 @@ test('a storm of handshakes delays neither the control plane nor the lease', asy
   });
   const { version } = shard.sync;
   const from = logger.lines.length;
-  await using coordinator = await connectTo(replica.proxy);
+  await using coordinator = await connectToControl(replica.proxy);
   const hello = await new Promise<Buffer>(createWiretap);
   const sockets = await Promise.all(
     Array.from({ length: 100 }, () => openSocket(replica.proxy.address)),
   );
   onTestFinished(() => sockets.forEach((socket) => socket.destroy()));
-  await expect.poll(() => replica.proxy.clientCount, POLL).toBeGreaterThan(sockets.length);
+  await expect.poll(() => replica.proxy.clientCount, POLL).toBe(sockets.length);
 
   let handshakes = 0;
   const started = sockets.map((socket) => once(socket, 'data').then(() => handshakes++));
@@ -70,6 +70,9 @@ test('a storm of handshakes delays neither the control plane nor the lease', asy
   await Promise.race(started);
   // The proxy shares this event loop, so the count depends on iterations, not on the speed of the machine.
   expect(await query(coordinator, 'UMCTL HEARTBEAT')).toContain('lease_epoch');
+  // A new control connection does not queue behind the clients.
+  await using broker = await connectToControl(replica.proxy);
+  expect(await query(broker, 'UMCTL HEARTBEAT')).toContain('lease_epoch');
   expect(handshakes).toBeLessThan(sockets.length / 2);
   await Promise.all(started);
 

@@ -46,6 +46,8 @@ export type ControlCredentials = () => readonly RedisCredentials[];
 export interface RedisControlClientOptions {
   /** `host:port`. */
   readonly address: string;
+  /** A `host:port` to try whenever `address` refuses the connection. Default: none. */
+  readonly fallbackAddress?: string | null | undefined;
   /** Options of `tls.connect`. Default: no TLS. */
   readonly tls?: ConnectionOptions | null | undefined;
   readonly credentials?: RedisCredentials | null | undefined;
@@ -82,6 +84,7 @@ export interface RedisControlClientOptions {
 
 const OPTION_NAMES = {
   address: 0,
+  fallbackAddress: 0,
   tls: 0,
   credentials: 0,
   isAuthOptional: 0,
@@ -175,8 +178,10 @@ export class RedisControlClient {
   async #connect(): Promise<ControlResult<null>> {
     if (this.#isConnected) return CONNECTED;
     if (this.#isDestroyed) return fail('NOT_CONNECTED', 'the client was closed');
-    const { credentials, logins, isAuthOptional = false } = this.#options;
-    const opened = await this.#open();
+    const { address, fallbackAddress, credentials, logins, isAuthOptional = false } = this.#options;
+    let opened = await this.#open(address);
+    if (!opened.ok && opened.code === 'CONNECT_REFUSED' && fallbackAddress && !this.#isDestroyed)
+      opened = await this.#open(fallbackAddress);
     if (!opened.ok) return opened;
     const requests = (logins?.() ?? (credentials ? [credentials] : [])).map(
       ({ username, password }) =>
@@ -193,8 +198,8 @@ export class RedisControlClient {
     return CONNECTED;
   }
 
-  #open(): Promise<ControlResult<null>> {
-    const { address, tls, clock, connectTimeoutMs: timeoutMs } = this.#options;
+  #open(address: string): Promise<ControlResult<null>> {
+    const { tls, clock, connectTimeoutMs: timeoutMs } = this.#options;
     return new Promise((resolve) => {
       const onConnect = (): void => {
         this.#isConnected = true;

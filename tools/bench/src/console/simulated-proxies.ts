@@ -1,6 +1,5 @@
 // Proxies that reply to the console's queries with plausible figures, and have no Redis servers.
-import { once } from 'node:events';
-import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 
 import {
   encodeKeyReport,
@@ -13,6 +12,7 @@ import {
   type ProxyReport,
 } from '@undermoon/cluster-meta';
 import { getReplyText, ValueDecoder } from '@undermoon/resp';
+import { listenAsProxy } from '@undermoon/testkit';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { createReport } from '@undermoon/testkit/reports';
 
@@ -32,8 +32,7 @@ export class SimulatedProxy {
   }
 
   async listen(): Promise<void> {
-    await once(this.#server.listen(0, '127.0.0.1').unref(), 'listening');
-    this.address = `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+    this.address = await listenAsProxy(this.#server.unref());
   }
 
   #serve(socket: Socket): void {

@@ -12,6 +12,7 @@ import { ADMIN_DIR, CREDENTIALS, type Site } from './site.ts';
 const TIMEOUT_MS = 60_000;
 const ROUND_PAUSE_MS = 500;
 const PROXY_PORT = 6001;
+const CONTROL_PORT = 16_001;
 const COORDINATOR_PORT = 6699;
 const BROKER_PORT = 7799;
 const REDIS_PORTS = [7001, 7002];
@@ -90,7 +91,7 @@ export class Reconnector {
   async #run(): Promise<void> {
     const site = this.#site;
     while (!this.#isStopped) {
-      for (const address of listAddresses(site, [PROXY_PORT])) {
+      for (const address of listAddresses(site, [CONTROL_PORT])) {
         const clients = await send(site, address, 'control', 'CLIENT LIST');
         for (const [, id] of clients.matchAll(/^id=(\d+) .* user=undermoon/gm)) {
           if ((await send(site, address, 'control', `CLIENT KILL ID ${id}`)) === '1') {
@@ -114,7 +115,7 @@ export class Reconnector {
 export async function expectRejected(site: Site, old: Credentials): Promise<void> {
   const now = readCredentials(site);
   const logins = [
-    [[PROXY_PORT, COORDINATOR_PORT], 'control'],
+    [[CONTROL_PORT, COORDINATOR_PORT], 'control'],
     [[PROXY_PORT], 'shop'],
     [REDIS_PORTS, 'redis'],
   ] as const;
@@ -136,7 +137,7 @@ export async function expectRejected(site: Site, old: Credentials): Promise<void
   assert.ok(!now.ca.includes(old.ca.trim()), 'the old CA is still trusted');
   const newCa = new X509Certificate(now.ca);
   for (const { host } of site.machines) {
-    for (const port of [PROXY_PORT, COORDINATOR_PORT, BROKER_PORT, ...REDIS_PORTS]) {
+    for (const port of [PROXY_PORT, CONTROL_PORT, COORDINATOR_PORT, BROKER_PORT, ...REDIS_PORTS]) {
       const socket = connect({ host: host.ip, port, ca: now.ca });
       await once(socket, 'secureConnect');
       assert.ok(socket.getPeerX509Certificate()?.checkIssued(newCa));
@@ -149,12 +150,12 @@ export async function expectRejected(site: Site, old: Credentials): Promise<void
 async function readHistory(site: Site): Promise<string[]> {
   return [
     ...(await readFields(site, REDIS_PORTS, /^(?:run_id|role|master_replid2?|sync_full):.*/gm)),
-    ...(await readFields(site, [PROXY_PORT], /^(?:run_id|acl_access_denied_auth):.*/gm)),
+    ...(await readFields(site, [CONTROL_PORT], /^(?:run_id|acl_access_denied_auth):.*/gm)),
   ];
 }
 
 function readFields(site: Site, ports: readonly number[], pattern: RegExp): Promise<string[]> {
-  const login = ports.includes(PROXY_PORT) ? 'control' : 'redis';
+  const login = ports.includes(CONTROL_PORT) ? 'control' : 'redis';
   return Promise.all(
     listAddresses(site, ports).map(async (address) => {
       const info = await send(site, address, login, 'INFO');

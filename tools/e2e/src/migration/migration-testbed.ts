@@ -293,7 +293,7 @@ export class MigrationTestbed {
     const redis = await startRedis(engine === undefined ? { args } : { args, engine });
     const redisRelay = await startFaultRelay({ target: redis });
     const port = await freePort();
-    const relay = await startFaultRelay({ target: { port } });
+    const relay = await startFaultRelay({ target: { port }, isProxy: true });
     const address = this.#isDirect ? `127.0.0.1:${port}` : relay.address;
     const redisAddress = this.#isDirect ? redis.address : redisRelay.address;
     const program = await this.#startProxy(port, address);

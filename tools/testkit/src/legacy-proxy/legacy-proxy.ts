@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { freePort } from '../free-port.ts';
 import { createServer, type Socket } from 'node:net';
 import { type RespValue, RespWriter } from '@undermoon/resp';
 import { getBulkStrings, errorReply, LegacyLinks, readValues, writeSoon } from './legacy-links.ts';
@@ -61,7 +62,7 @@ class SimulatedProxy implements LegacyProxy {
   }
 
   async listen(): Promise<void> {
-    const [host, port] = (this.#options.address ?? '127.0.0.1:0').split(':');
+    const [host, port] = (this.#options.address ?? `127.0.0.1:${await freePort()}`).split(':');
     await once(this.#server.listen(Number(port), host), 'listening');
     const bound = this.#server.address();
     this.address = `${host}:${typeof bound === 'object' ? bound?.port : port}`;

@@ -112,3 +112,16 @@ test('opens the metrics port of every pod, and only that port, to Prometheus', (
     ingress: [],
   });
 });
+
+test("opens the control port only to the cluster's own pods and the operator", () => {
+  const objects = build({});
+  expect(JSON.stringify(objects['StatefulSet um-a'])).toContain('"control","containerPort":15299');
+  const { ingress } = objects['NetworkPolicy um-storage'] as { ingress: object[] };
+  const rules = ingress
+    .map((rule) => JSON.stringify(rule))
+    .filter((rule) => rule.includes('15299'));
+  expect(rules).toEqual([
+    expect.stringMatching(/^\{"from":.*storage.*broker.*coordinator.*undermoon-operator/),
+  ]);
+  expect(JSON.stringify(objects['Service um'])).not.toContain('15299');
+});

@@ -1,3 +1,4 @@
+import { getControlPort } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import {
   type Component,
@@ -17,17 +18,17 @@ const COMPONENTS: readonly Component[] = ['storage', 'broker', 'coordinator'];
 export function buildProtectionObjects(resource: Undermoon, chunks: number): KubernetesObject[] {
   const { port, externalAccess } = resource.spec;
   const clientPorts = externalAccess === undefined ? [port] : [port, PORTS.standalone];
+  const controlPlane = [
+    ...COMPONENTS.map((component) => selectPods(resource, component)),
+    OPERATOR,
+  ];
   return [
     buildNetworkPolicy(resource, 'storage', [
       { ports: clientPorts.map(tcp) },
+      { from: controlPlane, ports: [tcp(getControlPort(port))] },
       { from: [selectPods(resource, 'storage')], ports: PORTS.redis.map(tcp) },
     ]),
-    buildNetworkPolicy(resource, 'broker', [
-      {
-        from: [...COMPONENTS.map((component) => selectPods(resource, component)), OPERATOR],
-        ports: [tcp(PORTS.broker)],
-      },
-    ]),
+    buildNetworkPolicy(resource, 'broker', [{ from: controlPlane, ports: [tcp(PORTS.broker)] }]),
     buildNetworkPolicy(resource, 'coordinator', []),
     buildDisruptionBudget(resource, 'broker'),
     buildDisruptionBudget(resource, 'coordinator'),

@@ -1,3 +1,4 @@
+import { getControlPort } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { z } from 'zod';
 import {
@@ -186,6 +187,7 @@ function proxyContainer(resource: Undermoon): Json {
     volumeMounts: [mountSecrets()],
     ports: [
       { name: 'redis', containerPort: port },
+      { name: 'control', containerPort: getControlPort(port) },
       METRICS_PORT,
       ...(isExposed ? [{ name: 'standalone', containerPort: PORTS.standalone }] : []),
     ],

@@ -17,6 +17,7 @@ import { authenticate, isSystemUser, USERS_LOADING } from '../../auth/principal.
 import { DEFAULT_USER } from '../../auth/user-table.ts';
 import { rejectLogin, switchPrincipal, verifyLogin } from './grant-login.ts';
 import { BAD_CLIENT_NAME, isPrintableToken } from './client-command.ts';
+import { checkLoginPort } from './port-logins.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 import { completeLogin, takeLoginTurn } from '../../request/login-delay.ts';
@@ -114,6 +115,8 @@ function logInWithGrants(
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
   const hasTurn = takeLoginTurn(client, user);
   const run = (done: (error: string | null) => void): void => {
+    const portError = checkLoginPort(client, command, credentials.user);
+    if (portError !== null) return done(portError);
     const { principal: current, pinned } = client.session;
     const own =
       hasTurn && pinned === null
@@ -146,6 +149,8 @@ function logIn(
   credentials: Credentials,
 ): string | null {
   const { context, session } = client;
+  const portError = checkLoginPort(client, command, credentials.user);
+  if (portError !== null) return portError;
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
   const principal = takeLoginTurn(client, user)
     ? authenticate(context.options, session.principal, user, credentials.password)

@@ -1,0 +1,51 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getPeerLogins } from '../auth/proxy-logins.ts';
+import type { BackendEndpoint } from '../backend/backend-endpoint.ts';
+import type { DataLoop } from '../event-loop/data-loop.ts';
+import type { ProxyOptions } from '../options/options.ts';
+import { findServerCredentials } from '../options/upstream-option.ts';
+import { REDIRECT_COMMAND } from '../peers/redirect-request.ts';
+import { BACKEND_KINDS, type BackendKind } from '../routing/backend-kind.ts';
+import type { Network } from './network.ts';
+
+interface EndpointParts {
+  readonly options: ProxyOptions;
+  readonly loop: DataLoop;
+  readonly network: Network;
+}
+
+export function createServerEndpoint(
+  { options, loop, network }: EndpointParts,
+  address: NodeAddress,
+  kind: BackendKind,
+): BackendEndpoint {
+  const { upstream } = options;
+  const credentials =
+    (upstream && findServerCredentials(upstream, address)) ?? network.servers.credentials;
+  const logins = credentials === null ? [] : [credentials];
+  return {
+    connector: network.servers,
+    // For a server on another host, the Unix socket path would lead to a different server on this host.
+    socketPath: loop.arriving?.isForeign(address) === true ? null : options.backendSocketPath,
+    logins: () => logins,
+    isExternal: upstream !== null,
+    database: upstream?.database ?? 0,
+    kind,
+    request: null,
+    getExpectedRunId: null,
+  };
+}
+
+export function createPeerEndpoint({ options, network }: EndpointParts): BackendEndpoint {
+  const logins = () => getPeerLogins(options);
+  // Two proxies that both follow redirects on each other's behalf could deadlock.
+  const request = options.activeRedirection ? REDIRECT_COMMAND : null;
+  return {
+    connector: network.peers,
+    socketPath: null,
+    logins,
+    kind: BACKEND_KINDS.proxy,
+    request,
+    getExpectedRunId: null,
+  };
+}
