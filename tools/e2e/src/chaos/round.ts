@@ -137,6 +137,7 @@ export function describeRound(result: RoundResult): string {
     `${lost} of ${acknowledged} acknowledged writes lost${age}, ${result.masterChanges} master changes, ${result.moves} jobs moved, ${recovery}`,
     ...result.interventions.map((command) => `  OPERATOR had to run \`${command}\``),
   ];
+  if (result.givenUp > 0) lines.push(`  forcing gave up ${result.givenUp} more writes`);
   for (const kind of new Set(failures.map((failure) => failure.kind))) {
     const same = failures.filter((failure) => failure.kind === kind);
     lines.push(`  FAILED ${kind} (${same.length}): ${same[0]?.key ?? ''} ${same[0]?.message}`);

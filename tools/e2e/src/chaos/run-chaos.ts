@@ -156,7 +156,8 @@ export async function runScenario(scenario: Scenario): Promise<boolean> {
     },
   });
   console.info(`${scenario.name}: ${describeRound(result)}`);
-  return isUneventful(result);
+  const isHelpExpected = result.interventions.join() === (scenario.intervention ?? '');
+  return result.failures.length === 0 && isHelpExpected;
 }
 
 function summarize(

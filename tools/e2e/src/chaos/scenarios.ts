@@ -30,6 +30,8 @@ export interface Scenario {
   /** The fault and the expected outcome. */
   readonly title: string;
   readonly cluster: ChaosClusterOptions;
+  /** The only command that an operator must have to run. Default: none. */
+  readonly intervention?: string;
   beforeStart?(cluster: ChaosCluster): Promise<void>;
   /** Injects the fault, and throws if an expectation is not met. Whatever is still broken is healed afterwards. */
   inject(stage: Stage): Promise<void>;
@@ -105,6 +107,21 @@ export const SCENARIOS: readonly Scenario[] = [
       assert(!isPromoted(), 'the stale replica was promoted');
       assert.match(status, /undermoon [^"]*--force/);
       assert.match(status, /(not|out)[ _-](in|of)[ _-]sync/i);
+    },
+  },
+  {
+    name: 'only-copy-lost',
+    title:
+      'the host of a solo master never returns: the shard waits for --force, and then recovers',
+    cluster: { ...ONE_CHUNK, spares: 1 },
+    intervention: 'proxy failover --force',
+    async inject({ cluster, clients, key, master, replica }) {
+      cluster.network.split([master.host], [replica.host]);
+      const since = performance.now();
+      const findSoloWrite = (): unknown =>
+        clients.findWrite(key, { since, node: master.proxyAddress });
+      await until('the master writes without its replica', findSoloWrite, WAIT);
+      await cluster.lose(master);
     },
   },
   {
