@@ -12,6 +12,7 @@ import {
   type ProxyStatus,
   type Snapshot,
 } from './snapshot.ts';
+import { findSyncFailures } from './sync-failures.ts';
 
 /** What the system can do by itself. It affects only the advice, not which problems are found. */
 interface Conditions {
@@ -48,6 +49,7 @@ export function findAvailabilityProblems(
   const problems = [
     ...findSlotProblems(proxies, cluster),
     ...blocked.map(describeBlockedFailover),
+    ...findSyncFailures(proxies),
     ...proxies.flatMap((proxy) => {
       const isBlocked = blocked.some(({ address }) => address === proxy.address);
       const canFailOver = conditions.canFailOver && !isBlocked;

@@ -9,19 +9,16 @@ import type { ClusterSummary } from '../monitor/view.ts';
 import { withProbe } from '../node-probe.ts';
 import { withBrokerRelay } from './broker-relay.ts';
 import { listCertificates } from './certificates.ts';
-import { findControlPlaneProblems } from './control-plane.ts';
 import { takeFullSnapshot } from './inspector.ts';
 import { observeProxy } from './observe.ts';
 import type { Problem } from './problem.ts';
-import { findClusterProblems, findProblems } from './problems.ts';
+import { findClusterProblems, findProblems, needsAttention } from './problems.ts';
 import {
   getRunningMigrations,
   type CertificateStatus,
   type RunningMigration,
   type Snapshot,
 } from './snapshot.ts';
-
-const REJECTION_CODES = new Set(['SERVER_BUSY', 'SERVER_LOADING', 'DISK_WRITE_ERROR']);
 
 /** Options of `getStatus`. */
 export interface StatusOptions extends AdminOptions {
@@ -69,24 +66,19 @@ export function getStatus(options: StatusOptions): Promise<Status> {
     ]);
     const rates = sampleMs === 0 ? null : await measureRates(context, snapshot, sampleMs);
     const clusters = snapshot.clusters.map((name) => {
-      const messages = findClusterProblems(snapshot, name);
+      const problems = findClusterProblems(snapshot, name);
       const migrations = getRunningMigrations(snapshot, name);
       const members = snapshot.proxies.filter(({ cluster }) => cluster === name);
       const summary = summarizeCluster(name, members, (proxy) => rates?.get(proxy));
-      return { ...summary, isHealthy: messages.length === 0, problems: messages, migrations };
+      return { ...summary, isHealthy: problems.length === 0, problems, migrations };
     });
-    const problems = findProblems(snapshot);
-    const isRejecting = problems.some(
-      ({ code, severity }) => severity === 'critical' && REJECTION_CODES.has(code),
-    );
     return {
       brokerVersion,
       brokers: snapshot.deployment?.brokers ?? null,
-      problems,
+      problems: findProblems(snapshot),
       certificates: listCertificates(snapshot),
       clusters,
-      needsAttention:
-        isRejecting || snapshot.blocked.length > 0 || findControlPlaneProblems(snapshot).length > 0,
+      needsAttention: needsAttention(snapshot),
       snapshot,
     };
   });

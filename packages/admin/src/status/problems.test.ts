@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { parseMigrationProgress } from '@undermoon/cluster-meta';
 import { findMigrationProgress } from '../migrations/migration-progress.ts';
 import { findAvailabilityProblems } from './availability.ts';
-import { findClusterProblems, findProblems } from './problems.ts';
+import { findClusterProblems, findProblems, needsAttention } from './problems.ts';
 import {
   getProxyHealth,
   getCompletedFraction,
@@ -168,6 +168,7 @@ describe('findProblems', () => {
       `${index === 0 ? 'critical' : 'warning'} DISK_WRITE_ERROR: Redis server h:1${index + 1} cannot write to disk and may reject writes. Free up disk space${advice}`,
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('disk write error');
+    expect(needsAttention(snapshot)).toBe(index === 0);
   });
 
   it.each([
@@ -177,6 +178,7 @@ describe('findProblems', () => {
     const snapshot = withProxy(0, {}, 0, { condition, mode: 'waiting', ...node });
     expect(describeAll(snapshot)).toEqual([expect.stringMatching(text)]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe(`Redis ${condition}`);
+    expect(needsAttention(snapshot)).toBe(true);
   });
 
   it('reports a full master, but not as an availability problem', () => {

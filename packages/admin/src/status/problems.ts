@@ -20,6 +20,7 @@ import { findUserWarnings } from './user-warnings.ts';
 
 /** A master that does not evict keys gets a warning at this share of `maxmemory`. */
 const HIGH_MEMORY_SHARE = 0.9;
+const REJECTION_CODES = new Set(['SERVER_BUSY', 'SERVER_LOADING', 'DISK_WRITE_ERROR']);
 
 /** Lists everything that a snapshot shows to be wrong, the most severe first. */
 export function findProblems(snapshot: Snapshot): Problem[] {
@@ -71,6 +72,14 @@ export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): s
     .flatMap(findMemoryProblems)
     .filter(({ severity }) => severity === 'critical');
   return [...findAvailabilityProblems(snapshot, cluster), ...full].map(({ message }) => message);
+}
+
+/** Checks whether failover is blocked or unavailable, or a master with slots is busy, loading or cannot write. */
+export function needsAttention(snapshot: Snapshot): boolean {
+  if (snapshot.blocked.length > 0 || findControlPlaneProblems(snapshot).length > 0) return true;
+  return findProblems(snapshot).some(
+    ({ code, severity }) => severity === 'critical' && REJECTION_CODES.has(code),
+  );
 }
 
 // Replicas ignore `maxmemory` for replicated writes.

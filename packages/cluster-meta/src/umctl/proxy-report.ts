@@ -119,6 +119,8 @@ export interface ServerState {
    * It is measured a few times per lease, so a shorter lag reads as 0.
    */
   readonly lagMs: number | null;
+  /** For a master, the full syncs that its replica has failed since it was last in sync. Absent if fewer than two. */
+  readonly failedSyncCount?: number | undefined;
   /** About a second old. `null` while the server is unreachable. */
   readonly usage: ServerUsage | null;
 }
@@ -252,6 +254,7 @@ const SERVER = objectOf<ServerReport>({
   mode: ['mode', oneOf(['lease', 'solo', 'waiting', 'replica', 'unmanaged'])],
   sync: ['sync', SYNC_STATE],
   lagMs: ['lag_ms', nullable(AMOUNT)],
+  failedSyncCount: ['failed_syncs', omissible(AMOUNT)],
   usage: ['usage', nullable(USAGE)],
   traffic: ['traffic', TRAFFIC],
 });

@@ -1,5 +1,5 @@
 // Servers of a managed shard that are running but refuse commands.
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import {
   RawClient,
@@ -7,6 +7,7 @@ import {
   type RedisServerOptions,
   startRedis,
 } from '@undermoon/testkit';
+import { parseProxyReport } from '@undermoon/cluster-meta';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
 import { RELAXED_TIMEOUTS } from '../fixture.ts';
@@ -154,4 +155,23 @@ test('a master that cannot save is reported, and hands over all its writes', asy
   shard.promote();
   const successor = await connect(replica.proxy);
   await expect.poll(() => query(successor, 'INCR key'), POLL).toBe('3');
+});
+
+test('full syncs that keep failing are reported and paused, and resume by themselves', async () => {
+  const [master, replica] = await Promise.all([startHost({}, {}), startHost({}, {})]);
+  const [proxy, direct] = [await connect(master.proxy), await connect(master.server)];
+  const obstacle = path.join(replica.redis.dataDir, 'dump.rdb');
+  mkdirSync(path.join(obstacle, 'child'), { recursive: true });
+  const shard = new ManagedShard(master, replica);
+  const fetchFailedCount = async (): Promise<number> => {
+    const report = parseProxyReport(await query(proxy, 'UMCTL REPORT'));
+    return report.ok ? (report.value.servers[0]?.failedSyncCount ?? 0) : -1;
+  };
+  await expect.poll(fetchFailedCount, POLL).toBeGreaterThanOrEqual(2);
+  await expect.poll(() => replica.redis.log, POLL).toContain('WRONGPASS');
+  expect(await query(direct, 'SET key 1')).toBe('OK');
+
+  rmSync(obstacle, { recursive: true });
+  await shard.waitFor('in-sync');
+  await expect.poll(fetchFailedCount, POLL).toBe(0);
 });

@@ -21,6 +21,7 @@ interface CheckInput {
   readonly observed: ObservedRole;
   readonly contents: ServerContents;
   readonly partner: PartnerLink | null;
+  readonly isSyncPaused: boolean;
 }
 
 /** Verifies that a server has the right data before clients use it as a master, and before a replica syncs from it. */

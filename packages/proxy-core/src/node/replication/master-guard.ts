@@ -31,6 +31,8 @@ export interface GuardedMaster {
   readonly observed: ObservedRole;
   readonly contents: ServerContents;
   readonly partner: PartnerLink | null;
+  /** Withholds the replica's password. See `SyncBackoff`. */
+  readonly isSyncPaused: boolean;
 }
 
 /**
@@ -185,7 +187,7 @@ export class MasterGuard {
       this.#isMarked = true;
     }
     const isConnected = !this.#isAwaited && isAttached(desired, peer.nodeAddress, observed);
-    await this.#updatePassword(client, name, isConnected);
+    await this.#updatePassword(client, name, isConnected || master.isSyncPaused);
   }
 
   async #judge(

@@ -33,6 +33,7 @@ import { ConditionWatch } from './server-condition.ts';
 import { checkTlsReplication, readContents } from './server-queries.ts';
 import { ServerSettings } from './server-settings.ts';
 import { UsageCache } from './server-usage.ts';
+import { SyncBackoff } from './sync-backoff.ts';
 
 export interface NodeWorkerOptions extends DataGuardOptions, ShardRunnerOptions {
   /** Interval between role checks of a healthy server. */
@@ -58,7 +59,7 @@ export interface ReplicationStatus extends BackendStatus, Pick<ServerHealth, 'pr
 const BUSY_TIMEOUT_FACTOR = 5;
 /** After a role change or a restart, a server is checked at this interval, because its shard is waiting for it. */
 const SETTLING = { intervalMs: 25, durationMs: 3000 } as const;
-/** Interval between checks of a replica that is catching up before its promotion. */
+/** Interval between checks of a replica that is catching up before its promotion, and of a master that expects a sync. */
 const TAKEOVER_INTERVAL_MS = 100;
 
 /** Reconciles the role of one server. Checks run one at a time, each with the latest assignment. */
@@ -75,6 +76,7 @@ export class NodeWorker {
   readonly #options: NodeWorkerOptions;
   readonly #client: RedisControlClient;
   readonly #usage: UsageCache;
+  readonly #syncs: SyncBackoff;
   #desired: NodeAssignment;
   #observed: ObservedRole = NOT_OBSERVED;
   #contents: ServerContents = UNKNOWN_CONTENTS;
@@ -113,6 +115,7 @@ export class NodeWorker {
     });
     this.settings = new ServerSettings(this.#client, options);
     this.conditions = new ConditionWatch(this.#client, options.clock);
+    this.#syncs = new SyncBackoff(this.#client, options);
     this.#usage = new UsageCache(this.#client, options.clock, options.checkIntervalMs / 2);
     this.guard = new DataGuard(desired, this.#client, options, () => this.#onTrustChange());
     this.#applyPeer();
@@ -150,12 +153,13 @@ export class NodeWorker {
     };
   }
 
-  get load(): Pick<ServerState, 'lagMs' | 'usage' | 'reason'> {
+  get load(): Pick<ServerState, 'lagMs' | 'usage' | 'reason' | 'failedSyncCount'> {
     const backlog = this.#desired.role === 'master' ? this.shard?.state.replica.backlog : undefined;
     return {
       lagMs: backlog === undefined ? null : getLagMs(backlog, this.#options.now()),
       usage: this.#observed.kind === 'unreachable' ? null : this.#usage.usage,
       reason: this.guard.reason,
+      failedSyncCount: this.#syncs.failedCount,
     };
   }
 
@@ -408,6 +412,7 @@ export class NodeWorker {
       this.settings.refresh(),
       this.#usage.refresh(),
       this.conditions.refresh(),
+      this.#syncs.refresh(this.#desired),
     ]);
     this.#contents = contents;
     this.#sampledAt = contents.keyCount === null ? null : requestedAt;
@@ -425,7 +430,8 @@ export class NodeWorker {
       }
       // The guard admits clients to a master that has restarted or joined, so the settings go first.
       if (this.settings.isDue) await this.settings.apply();
-      await this.guard.check({ observed, contents, partner: this.#partner });
+      const isSyncPaused = this.#syncs.isPaused;
+      await this.guard.check({ observed, contents, partner: this.#partner, isSyncPaused });
       // The connection may have been lost in the meantime.
       if (!this.#client.isConnected) return;
     }
@@ -490,6 +496,7 @@ export class NodeWorker {
     if (this.#health === 'ok' && this.guard.run !== null) {
       this.#retryMs = retryMinMs;
       this.#lastWarning = '';
+      if (this.#syncs.isExpecting) delayMs = TAKEOVER_INTERVAL_MS;
     } else if (this.#desired.leaseMs !== null && clock.monotonicMs() < this.#settlingUntil) {
       delayMs = SETTLING.intervalMs;
     } else if (this.isAwaited) delayMs = TAKEOVER_INTERVAL_MS;

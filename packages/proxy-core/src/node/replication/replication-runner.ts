@@ -123,7 +123,9 @@ export class ReplicationRunner {
   }
 
   /** Returns the cached figures about a server that only monitoring needs. */
-  getLoad(server: NodeAddress): Pick<ServerState, 'lagMs' | 'usage' | 'reason'> {
+  getLoad(
+    server: NodeAddress,
+  ): Pick<ServerState, 'lagMs' | 'usage' | 'reason' | 'failedSyncCount'> {
     return this.#workers.get(server)?.load ?? { lagMs: null, usage: null };
   }
 
