@@ -59,6 +59,7 @@ const LONG_TESTS = [
   'tools/e2e/test/hardening.test.ts',
   'tools/e2e/test/kvrocks.test.ts',
   'tools/e2e/test/rebalance.test.ts',
+  'tools/e2e/test/reliable-queue.test.ts',
   'tools/e2e/test/soak.test.ts',
 ];
 

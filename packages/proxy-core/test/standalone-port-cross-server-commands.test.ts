@@ -30,6 +30,7 @@ test.each([
     [`SET ${a} x`, `LMOVE ${a} ${c} LEFT LEFT`, `LMOVE ${b} ${c} UP LEFT`],
   ],
   ['SMOVE', [`SADD ${a} 1 2`, `SMOVE ${a} ${c} 1`, `SMOVE ${a} ${c} 7`, `SMOVE ${b} ${c} 1`]],
+  ['a destination that is not a set', [`SADD ${a} 1`, `SET ${c} x`, `SMOVE ${a} ${c} 7`]],
   ['RENAME', [`HSET ${a} f v`, `EXPIRE ${a} 100`, `SET ${c} old`, `RENAME ${a} ${c}`, `TTL ${c}`]],
   ['RENAMENX', [`SET ${a} 1`, `SET ${c} 2`, `RENAMENX ${a} ${c}`, `RENAMENX ${a} ${d}`]],
   ['a missing source key', [`RENAME ${a} ${c}`, `RENAMENX ${a} ${c}`, `COPY ${a} ${c}`]],
@@ -132,4 +133,14 @@ test('gives each element to exactly one worker and leaves no temporary keys', as
   expect(sorted(taken.flat())).toEqual(jobs);
   expect(sorted(replyToStrings(await client.client.command('LRANGE', c, '0', '-1')))).toEqual(jobs);
   expect(replyToStrings(await client.client.command('KEYS', '*'))).toEqual([c]);
+});
+
+test('lets exactly one of several concurrent SMOVE calls move a member, and keeps it', async () => {
+  const callers = await Promise.all([0, 1, 0, 1].map((index) => shards.connect(index)));
+  for (let round = 0; round < 50; round++) {
+    await client.query(`SADD ${a} ${round}`);
+    const replies = await Promise.all(callers.map((one) => one.query(`SMOVE ${a} ${c} ${round}`)));
+    expect(replies.flat().toSorted()).toEqual(['0', '0', '0', '1']);
+  }
+  expect(await client.query(`SCARD ${a}`, `SCARD ${c}`)).toEqual(['0', '50']);
 });

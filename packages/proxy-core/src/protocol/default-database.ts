@@ -7,7 +7,11 @@ import { errorReply } from './replies.ts';
 import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
 
 /** Temporary keys of cross-slot commands in flight, which may belong to a client of another database. */
-export const TEMPORARY_PREFIXES: readonly string[] = ['undermoon:moving:', 'undermoon:reading:'];
+export const TEMPORARY_PREFIXES: readonly string[] = [
+  'undermoon:moving:',
+  'undermoon:journal:',
+  'undermoon:reading:',
+];
 
 const NEEDS_SCAN = 'NEEDSCAN the server has too many keys to handle them in one step';
 /** The reply of a server, or of another proxy, whose keys have to be scanned. Clients never get it. */

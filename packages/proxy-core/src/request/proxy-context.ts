@@ -27,6 +27,7 @@ import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ClientHandover } from './client-handover.ts';
 import type { CommandOwner } from '../backend/lost-replies.ts';
 import type { ControlSignal } from '../event-loop/control-signal.ts';
+import type { Moves } from './moves.ts';
 import type { Replying } from './replying.ts';
 import type { Routes } from './routes.ts';
 import type { Waiting } from './waiting.ts';
@@ -128,6 +129,8 @@ export interface ProxyContext extends Routes {
   readonly options: ProxyOptions;
   addresses: PortAddresses;
   readonly loop: DataLoop;
+  /** The index of this event loop in its proxy, starting at 0. */
+  readonly loopIndex: number;
   readonly logger: Logger;
   readonly clock: Clock;
   /** The counters for INFO. See `loop-counters.ts`. */
@@ -152,6 +155,7 @@ export interface ProxyContext extends Routes {
   readonly functions: FunctionFinder;
   readonly mirrors: MirroredUsers;
   readonly redirects: RedirectedCommands;
+  readonly moves: Moves<Client>;
   readonly discovered: ServerCommands;
   readonly plugins: PluginHost;
   /** Number of running scans for the keys of a slot. */

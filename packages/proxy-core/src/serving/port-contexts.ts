@@ -1,4 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getAnonymousPrincipal } from '../auth/principal.ts';
+import { ClientConnection } from '../client/client-connection.ts';
+import { MoveJournal } from '../commands/fan-out/move-journal.ts';
+import { Session } from '../session/session.ts';
 import type { Compression } from '../protocol/compressed-arguments.ts';
 import { type SlotMarks, withBlockedSlots } from '../routing/blocked-slots.ts';
 import { buildReadonlyTable, buildReplicaPortTable } from '../routing/replica-slots.ts';
@@ -22,6 +26,7 @@ type Retain = (addresses: readonly NodeAddress[]) => readonly BackendGroup[];
 export class PortContexts {
   readonly cluster: ProxyContext;
   readonly standalone: ProxyContext;
+  readonly moves: MoveJournal;
   /** The other proxies in the latest routing table. */
   peers: ReadonlySet<NodeAddress> = new Set();
   /** The kind of the Redis servers in the latest routing table. */
@@ -37,7 +42,9 @@ export class PortContexts {
   readonly #forwarding: ProxyContext;
   readonly #hasStandaloneClients: boolean;
 
-  constructor(base: Omit<ProxyContext, 'getContext'>, hasStandaloneClients: boolean) {
+  constructor(parts: Omit<ProxyContext, 'getContext' | 'moves'>, hasStandaloneClients: boolean) {
+    this.moves = new MoveJournal(() => createInternalClient(this.standalone), hasStandaloneClients);
+    const base = { ...parts, moves: this.moves };
     const getContext = (session: SessionMode): ProxyContext => this.of(session);
     this.cluster = { ...base, getContext };
     this.#readonly = { ...base, getContext };
@@ -169,6 +176,21 @@ export class PortContexts {
       this.standalone,
     ];
   }
+}
+
+/** Creates a client without a connection, whose commands are routed and redirected like those of any other. */
+function createInternalClient(context: ProxyContext): ClientConnection {
+  const { options: auth } = context;
+  const principal = getAnonymousPrincipal(auth);
+  const session = new Session({
+    id: 0,
+    lane: 0,
+    port: 'standalone',
+    createdMs: 0,
+    auth,
+    principal,
+  });
+  return new ClientConnection(context, session);
 }
 
 function setServers(

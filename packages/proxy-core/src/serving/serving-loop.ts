@@ -405,6 +405,7 @@ export class ServingLoop {
     clearInterval(this.#timer);
     this.#cancelMetadataWait?.();
     for (const client of this.#clients.all()) client.destroy();
+    this.#contexts.moves.isStopped = true;
     this.#rejected.destroy();
     this.#pool.destroy();
     this.#dedicated.destroy();
@@ -473,6 +474,7 @@ export class ServingLoop {
     if (this.#pool.hasFailingServer()) refreshTopology(this.#contexts.standalone);
     this.#contexts.standalone.tracking.tick();
     this.#pubsub.tick();
+    this.#contexts.moves.tick();
     mirrors.tick(loop.nowMs, () => getOwnServers(owners).map((address) => this.control(address)));
     this.#contexts.cluster.monitor.tick(this.#contexts.cluster);
     this.#contexts.sharedConnectionCount = this.#load.next(this.#clients.count);
@@ -509,7 +511,7 @@ function createInitialContext(
     | 'sharedConnectionCount'
     | 'replyTimeout'
   >,
-): Omit<ProxyContext, 'getContext'> {
+): Omit<ProxyContext, 'getContext' | 'moves'> {
   const { options } = parts;
   const { plugins = [] } = parts;
   const customCommands = plugins.flatMap(({ commands }) => commands.map(({ info }) => info));

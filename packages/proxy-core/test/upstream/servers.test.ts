@@ -12,7 +12,7 @@ async function listCalledCommands(send: Send): Promise<readonly string[]> {
   return [...stats.matchAll(/^cmdstat_([^:]+):/gm)].map(([, name]) => name ?? '').toSorted();
 }
 
-test('sends only AUTH, HELLO and PING of its own, and has no admin commands', async () => {
+test('sends only AUTH, HELLO, PING and MEMORY USAGE of its own, and has no admin commands', async () => {
   const shards = await Promise.all([useRedis(), useRedis()]);
   const [first, second] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
   // A managed proxy would copy the library and delete the leftover user.
@@ -41,7 +41,7 @@ test('sends only AUTH, HELLO and PING of its own, and has no admin commands', as
   await expect.poll(() => second('INFO', 'commandstats')).toMatch(/ping:calls=([4-9]|\d\d)/);
   for (const server of [first, second]) {
     const called = (await listCalledCommands(server)).filter(
-      (name) => !/^(info|config\|resetstat)$/.test(name),
+      (name) => !/^(info|config\|resetstat|memory\|usage)$/.test(name),
     );
     expect(called).toEqual(['hello', 'mset', 'ping']);
   }

@@ -1,21 +1,35 @@
-// Emulates commands that move data between keys on different servers. The element or value first moves to a
-// temporary key in the source slot, prefixed "undermoon:moving:", which is deleted only after the destination has
-// stored it. Two clients therefore never get the same element, and after a crash the data remains in the temporary
-// key.
+// Emulates commands that move data between keys on different servers. Both keys are checked first, so that most
+// errors change nothing. The data then moves atomically to a temporary key in the source slot, so two clients never
+// get the same element. See `move-journal.ts` for what happens if a later step fails.
 import { COMMAND_ID, readKeyword } from '@undermoon/commands';
 import { getBulkPayload } from '../../protocol/split-command.ts';
 import { randomBytes } from 'node:crypto';
 import { encodeCommand } from '@undermoon/resp';
 import { createKeyInSameSlot } from './key-in-slot.ts';
-import { REPLY_OK, REPLY_SYNTAX, isError } from '../../protocol/replies.ts';
+import {
+  errorReply,
+  REPLY_OK,
+  REPLY_SLOT_DOWN,
+  REPLY_SYNTAX,
+  isError,
+} from '../../protocol/replies.ts';
 import type { Client } from '../../request/proxy-context.ts';
+import type { Move } from '../../request/moves.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import { replyAsync, sendByKey, restoreFrom } from './send-by-key.ts';
-import { popAcross, type PopStrategy } from './pop-across.ts';
+import {
+  hasErrorCode,
+  isNothing,
+  replyAsync,
+  sendByKey,
+  sendEachByKey,
+  restoreFrom,
+} from './send-by-key.ts';
+import { pollAcross } from './pop-across.ts';
 
-const COLON = 0x3a;
 const ONE = Buffer.from(':1\r\n');
 const ZERO = Buffer.from(':0\r\n');
+const NO_SUCH_KEY = errorReply('ERR no such key');
+const DISCONNECTED = errorReply('ERR the client has disconnected');
 
 /** Commands that move or copy data from their first key to their second. */
 export const MOVE_COMMANDS: ReadonlySet<number> = new Set([
@@ -32,10 +46,7 @@ export const MOVE_COMMANDS: ReadonlySet<number> = new Set([
 /** Runs a command whose two keys are on different servers. Returns `false` if it cannot be emulated. */
 export function moveAcross(client: Client, id: number, args: readonly Buffer[]): boolean {
   const [, source = Buffer.alloc(0), destination = source, ...rest] = args;
-  const temporary = createKeyInSameSlot(
-    source,
-    `undermoon:moving:${randomBytes(8).toString('hex')}`,
-  );
+  const temporary = createTemporaryKey(source);
   if (temporary === null) return false;
   const keys = { source, destination, temporary };
   switch (id) {
@@ -65,12 +76,12 @@ export function moveAcross(client: Client, id: number, args: readonly Buffer[]):
   }
 }
 
-interface MovedKeys {
-  readonly source: Buffer;
-  readonly destination: Buffer;
-  /** A key in the slot of `source` that stores the element or value in transit. */
-  readonly temporary: Buffer;
+/** Names the temporary key for one move from `source`. Returns `null` if no name maps to its slot. */
+export function createTemporaryKey(source: Buffer): Buffer | null {
+  return createKeyInSameSlot(source, `undermoon:moving:${randomBytes(8).toString('hex')}`);
 }
+
+type MovedKeys = Pick<Move, 'source' | 'destination' | 'temporary'>;
 
 const LEFT = Buffer.from('LEFT');
 const RIGHT = Buffer.from('RIGHT');
@@ -78,65 +89,78 @@ const RIGHT = Buffer.from('RIGHT');
 /** Emulates LMOVE and its variants. `timeout` is undefined for the non-blocking ones. */
 function moveElement(
   client: Client,
-  { source, destination, temporary }: MovedKeys,
+  keys: MovedKeys,
   given: { from: Buffer | undefined; to: Buffer | undefined; timeout: Buffer | undefined },
 ): void {
-  const end = readKeyword(given.to);
-  const from = given.from ?? LEFT;
-  if (end !== 'LEFT' && end !== 'RIGHT') {
+  const { source, destination } = keys;
+  const { from = LEFT, to, timeout = null } = given;
+  if (![from, to].map(readKeyword).every((end) => end === 'LEFT' || end === 'RIGHT')) {
     client.reply(REPLY_SYNTAX);
     return;
   }
-  const restore = ['LMOVE', temporary, source, 'LEFT', from];
-  const strategy: PopStrategy = {
-    command: () => encodeCommand(['LMOVE', source, temporary, from, 'RIGHT']),
-    restore: () => restore,
-    timeoutReply: () => encodeClientReply(client, (writer) => writer.null()),
-    deliver: async (_, reply) => {
-      const push = [end === 'LEFT' ? 'LPUSH' : 'RPUSH', destination, getBulkPayload(reply)];
-      const pushed = await sendByKey(client, destination, push);
-      if (pushed[0] === COLON) await sendByKey(client, temporary, ['UNLINK', temporary]);
-      else if (!isOutcomeUnknown(pushed)) await sendByKey(client, source, restore);
-      return pushed[0] === COLON ? reply : pushed;
-    },
-  };
-  popAcross(client, strategy, [source], given.timeout ?? null);
+  const push = readKeyword(to) === 'LEFT' ? 'LPUSH' : 'RPUSH';
+  const timeoutReply = () => encodeClientReply(client, (writer) => writer.null());
+  pollAcross(client, timeout, timeoutReply, async () => {
+    const lengths = await sendEachByKey(client, [source], [encodeCommand(['LLEN', source])]);
+    if (lengths === 'blocked') return lengths;
+    const [length = REPLY_SLOT_DOWN] = lengths;
+    if (isNothing(length)) return 'empty';
+    const checked = isError(length)
+      ? length
+      : await sendByKey(client, destination, ['LLEN', destination]);
+    if (isError(checked)) return checked;
+    // The journal entry of an earlier attempt may not have been deleted yet, so each needs its own name.
+    const temporary = createTemporaryKey(source) ?? keys.temporary;
+    const reply = await client.context.moves.run(
+      { kind: 'element', source, destination, temporary, detail: from },
+      {
+        take: ['LMOVE', source, temporary, from, 'RIGHT'],
+        // A worker that is gone would never process the element.
+        store: async (own, taken) =>
+          client.isClosed
+            ? DISCONNECTED
+            : sendByKey(own, destination, [push, destination, getBulkPayload(taken)]),
+      },
+    );
+    return isNothing(reply) ? 'empty' : reply;
+  });
 }
 
-/** Emulates SMOVE. The member is briefly in both sets. If clients race, the one whose SREM succeeds has moved it. */
-async function moveMember(
-  client: Client,
-  { source, destination }: MovedKeys,
-  member: Buffer,
-): Promise<Buffer> {
-  const isMember = await sendByKey(client, source, ['SISMEMBER', source, member]);
-  if (!isSame(isMember, ONE)) return isMember;
-  const added = await sendByKey(client, destination, ['SADD', destination, member]);
-  if (added[0] !== COLON) return added;
-  const removed = await sendByKey(client, source, ['SREM', source, member]);
-  if (isSame(removed, ZERO) && isSame(added, ONE)) {
-    await sendByKey(client, destination, ['SREM', destination, member]);
-  }
-  return removed;
+async function moveMember(client: Client, keys: MovedKeys, member: Buffer): Promise<Buffer> {
+  const { source, destination, temporary } = keys;
+  const size = await sendByKey(client, source, ['SCARD', source]);
+  if (isError(size) || isNothing(size)) return size;
+  const checked = await sendByKey(client, destination, ['SCARD', destination]);
+  if (isError(checked)) return checked;
+  return client.context.moves.run(
+    { kind: 'member', ...keys, detail: member },
+    {
+      take: ['SMOVE', source, temporary, member],
+      store: (own) => sendByKey(own, destination, ['SADD', destination, member]),
+    },
+  );
 }
 
 /** Emulates RENAME and RENAMENX. */
-async function rename(
-  client: Client,
-  { source, destination, temporary }: MovedKeys,
-  isReplacing: boolean,
-): Promise<Buffer> {
-  const renamed = await sendByKey(client, source, ['RENAME', source, temporary]);
-  if (isError(renamed)) return renamed;
-  const stored = await restoreFrom(client, temporary, destination, { isReplacing });
-  if (isSame(stored, REPLY_OK)) {
-    await sendByKey(client, temporary, ['UNLINK', temporary]);
-    return isReplacing ? REPLY_OK : ONE;
-  }
-  // Roll back. If another client has written to the source meanwhile, its value wins and the old one stays in the
-  // temporary key.
-  await sendByKey(client, source, ['RENAMENX', temporary, source]);
-  return !isReplacing && isBusyKey(stored) ? ZERO : stored;
+async function rename(client: Client, keys: MovedKeys, isReplacing: boolean): Promise<Buffer> {
+  const { source, destination, temporary } = keys;
+  const found = await sendByKey(client, source, ['EXISTS', source]);
+  if (!found.equals(ONE)) return isError(found) ? found : NO_SUCH_KEY;
+  const checked = await sendByKey(client, destination, ['EXISTS', destination]);
+  if (isError(checked)) return checked;
+  if (!isReplacing && checked.equals(ONE)) return ZERO;
+  const reply = await client.context.moves.run(
+    { kind: 'value', ...keys },
+    {
+      take: ['RENAME', source, temporary],
+      async store(own) {
+        const stored = await restoreFrom(own, temporary, destination, { isReplacing });
+        return isNothing(stored) ? NO_SUCH_KEY : stored;
+      },
+    },
+  );
+  if (hasErrorCode(reply, 'BUSYKEY')) return ZERO;
+  return isReplacing || isError(reply) ? reply : ONE;
 }
 
 async function copy(
@@ -145,19 +169,6 @@ async function copy(
   isReplacing: boolean,
 ): Promise<Buffer> {
   const stored = await restoreFrom(client, source, destination, { isReplacing });
-  if (isSame(stored, REPLY_OK)) return ONE;
-  return isBusyKey(stored) || !isError(stored) ? ZERO : stored;
-}
-
-function isSame(one: Buffer, other: Buffer): boolean {
-  return one.equals(other);
-}
-
-function isBusyKey(reply: Buffer): boolean {
-  return reply.toString('latin1', 0, 9) === '-BUSYKEY ';
-}
-
-/** Checks for an error reply that leaves the outcome of the command unknown. */
-function isOutcomeUnknown(reply: Buffer): boolean {
-  return isError(reply) && reply.includes('may have been executed');
+  if (stored.equals(REPLY_OK)) return ONE;
+  return hasErrorCode(stored, 'BUSYKEY') || !isError(stored) ? ZERO : stored;
 }

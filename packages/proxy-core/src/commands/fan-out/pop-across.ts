@@ -10,14 +10,14 @@ import { sendEachByKey } from './send-by-key.ts';
 import { type PollResult, PollingCall } from './polling-call.ts';
 
 /** The command-specific steps of a cross-server pop. */
-export interface PopStrategy {
+interface PopStrategy {
   readonly command: (key: Buffer) => Buffer;
   /** Builds the command that puts an element back if the client has disconnected. */
   readonly restore: (key: Buffer, reply: Buffer) => readonly (string | Buffer)[];
   /** Builds the reply for a timeout. */
   readonly timeoutReply: () => Buffer;
   /** Builds the client's reply from the server's reply to a successful pop. */
-  readonly deliver: (key: Buffer, reply: Buffer) => Buffer | Promise<Buffer>;
+  readonly deliver: (key: Buffer, reply: Buffer) => Buffer;
 }
 
 const DOLLAR = 0x24;
@@ -63,7 +63,10 @@ export function isPop(id: number): boolean {
 export function runPopCommand(client: Client, id: number, args: readonly Buffer[]): void {
   const pop = POPS.get(id)?.(client, args) ?? null;
   if (pop === null) client.reply(REPLY_SYNTAX);
-  else popAcross(client, pop.strategy, pop.keys, pop.timeout);
+  else
+    pollAcross(client, pop.timeout, pop.strategy.timeoutReply, (call) =>
+      popOnce(client, pop, call),
+    );
 }
 
 /** Parses commands of the form `BLPOP key… timeout`. */
@@ -125,28 +128,28 @@ function readScalar(reply: Buffer): Buffer {
 }
 
 /**
- * Pops from the first non-empty key, trying the keys one at a time and in order.
- * @param given The client's timeout in seconds, or `null` to try each key only once.
+ * Calls `poll` until it has a reply for the client.
+ * @param given The client's timeout in seconds, or `null` to poll only once.
  */
-export function popAcross(
+export function pollAcross(
   client: Client,
-  strategy: PopStrategy,
-  keys: readonly Buffer[],
   given: Buffer | null,
+  timeoutReply: () => Buffer,
+  poll: (call: PollingCall) => Promise<PollResult>,
 ): void {
   const timeout = given === null ? 0 : Number(given);
   if (!Number.isFinite(timeout)) client.reply(NO_TIMEOUT);
   else if (timeout < 0) client.reply(NEGATIVE_TIMEOUT);
   else {
-    const call = new PollingCall(client, strategy.timeoutReply);
-    call.begin(given === null ? null : timeout * 1000, () => popOnce(client, strategy, keys, call));
+    const call = new PollingCall(client, timeoutReply);
+    call.begin(given === null ? null : timeout * 1000, () => poll(call));
   }
 }
 
+/** Pops from the first non-empty key, trying the keys one at a time and in order. */
 async function popOnce(
   client: Client,
-  strategy: PopStrategy,
-  keys: readonly Buffer[],
+  { strategy, keys }: Pop,
   call: PollingCall,
 ): Promise<PollResult> {
   for (const key of keys) {

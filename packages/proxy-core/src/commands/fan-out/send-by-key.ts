@@ -1,14 +1,13 @@
 import { getBulkPayload } from '../../protocol/split-command.ts';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import { isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import { isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import { failClient } from '../../request/fail-client.ts';
 import type { LocalClient, Client } from '../../request/proxy-context.ts';
 import { fetchReplies } from './fan-out-call.ts';
 
 const BLOCKED_RETRY_MS = 5;
-const DOLLAR = 0x24;
 const NULL_BULK = Buffer.from('$-1\r\n');
 
 /** Defers the reply to the client's current command until `reply` resolves. */
@@ -31,11 +30,12 @@ export async function sendByKey(
   key: Buffer,
   args: readonly (string | Buffer)[],
 ): Promise<Buffer> {
-  for (;;) {
+  while (!client.context.moves.isStopped) {
     const replies = await sendEachByKey(client, [key], [encodeCommand(args)]);
     if (replies !== 'blocked') return replies[0] ?? REPLY_SLOT_DOWN;
     await pause(client, BLOCKED_RETRY_MS);
   }
+  return REPLY_SLOT_DOWN;
 }
 
 /**
@@ -59,7 +59,7 @@ export async function sendEachByKey(
 
 /**
  * Copies a value with DUMP and RESTORE. The copy keeps the TTL of the source unless `ttlMs` is given.
- * @returns The reply to RESTORE, or the reply to DUMP if that returned no value.
+ * @returns The reply to RESTORE, or an error from the source, or a null reply if the source does not exist.
  */
 export async function restoreFrom(
   client: Client,
@@ -71,8 +71,26 @@ export async function restoreFrom(
     sendByKey(client, source, ['DUMP', source]),
     ttlMs === undefined ? sendByKey(client, source, ['PTTL', source]) : Buffer.from(`:${ttlMs}`),
   ]);
-  if (dump[0] !== DOLLAR || dump.equals(NULL_BULK)) return dump;
-  const remainingMs = Math.max(0, Number(ttl.toString('latin1', 1)) || 0);
+  if (isError(dump) || isNothing(dump)) return dump;
+  if (isError(ttl)) return ttl;
+  // PTTL is -2 or 0 for a key that has expired since DUMP, and -1 without a TTL, which is 0 for RESTORE.
+  const pttl = Number(ttl.toString('latin1', 1));
+  if (pttl === -2 || pttl === 0) return NULL_BULK;
+  const remainingMs = Math.max(0, pttl);
   const restore = ['RESTORE', destination, String(remainingMs), getBulkPayload(dump)];
   return sendByKey(client, destination, isReplacing ? [...restore, 'REPLACE'] : restore);
+}
+
+/** Checks for a null reply or the integer 0. */
+export function isNothing(reply: Buffer): boolean {
+  return /^(?:\$-1|_|:0)\r/.test(reply.toString('latin1', 0, 4));
+}
+
+export function hasErrorCode(reply: Buffer, code: string): boolean {
+  return reply.toString('latin1', 0, 1 + code.length) === `-${code}`;
+}
+
+/** Checks for an error reply that leaves the outcome of the command unknown. */
+export function isOutcomeUnknown(reply: Buffer): boolean {
+  return isError(reply) && reply.includes('may have been executed');
 }

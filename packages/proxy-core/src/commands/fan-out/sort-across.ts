@@ -1,11 +1,10 @@
 // Emulates SORT with BY and GET patterns, which can refer to keys on any server. The elements and the referenced
 // keys are read separately, so the result is not a consistent snapshot.
-import { randomBytes } from 'node:crypto';
 import { COMMAND_ID } from '@undermoon/commands';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
-import { createKeyInSameSlot } from './key-in-slot.ts';
+import { createTemporaryKey } from './move-across.ts';
 import { parseSort, expandPattern, sortElements, type SortRequest } from './sort-elements.ts';
-import { errorReply, REPLY_OK, REPLY_SYNTAX, isError } from '../../protocol/replies.ts';
+import { errorReply, REPLY_SYNTAX, isError } from '../../protocol/replies.ts';
 import { isReservedKey } from '../../protocol/reserved-names.ts';
 import type { Client } from '../../request/proxy-context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
@@ -126,20 +125,18 @@ async function storeList(
   key: Buffer,
   values: readonly (Buffer | null)[],
 ): Promise<Buffer> {
-  const temporary = createKeyInSameSlot(key, `undermoon:storing:${randomBytes(8).toString('hex')}`);
+  const temporary = createTemporaryKey(key);
   if (values.length === 0 || temporary === null) {
     const deleted = await sendByKey(client, key, ['DEL', key]);
-    if (values.length === 0) return isError(deleted) ? deleted : Buffer.from(':0\r\n');
+    if (isError(deleted)) return deleted;
+    if (values.length === 0) return Buffer.from(':0\r\n');
   }
-  const listKey = temporary ?? key;
-  const pushed = await sendByKey(client, listKey, [
-    'RPUSH',
-    listKey,
-    ...values.map((value) => value ?? ''),
-  ]);
-  if (isError(pushed) || temporary === null) return pushed;
-  const renamed = await sendByKey(client, key, ['RENAME', temporary, key]);
-  return renamed.equals(REPLY_OK) ? pushed : renamed;
+  const take = ['RPUSH', temporary ?? key, ...values.map((value) => value ?? '')];
+  if (temporary === null) return sendByKey(client, key, take);
+  return client.context.moves.run(
+    { kind: 'copy', source: key, destination: key, temporary },
+    { take, store: (own) => sendByKey(own, key, ['RENAME', temporary, key]) },
+  );
 }
 
 function isNull(reply: Buffer): boolean {
