@@ -7,8 +7,9 @@ import { getControlPort } from '@undermoon/cluster-meta';
 // Stay below the ephemeral port range. Otherwise the kernel could assign the port of a temporarily stopped server
 // to another test's outgoing connection. A proxy, like a Redis server in cluster mode, also uses its port + 10,000.
 // Nothing else uses those, so the reservation of a port covers them.
-const FIRST_PORT = 10_000;
-const PORT_COUNT = 4000;
+// Tests use ports such as 1 for an unreachable proxy, so the control ports of those stay unused.
+const FIRST_PORT = 10_010;
+const PORT_COUNT = 3990;
 const ATTEMPTS_MAX = 2000;
 
 /** Offsets from `--port` at which `undermoon up` places its proxy, Redis, replica, standalone and control ports. */

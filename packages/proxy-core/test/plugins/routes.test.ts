@@ -81,7 +81,8 @@ describe.each(['sync', 'async'] as const)('a %s hook', (mode) => {
   });
 
   test('is skipped only while the client is a system user', async () => {
-    const { client, seen } = await start();
+    const { proxy, seen, connect } = await start();
+    const client = await connect(proxy.controlAddress);
     const login = `auth undermoon ${CONTROL_PASSWORD}`;
     const replies = await run(client, 'set s secret', login, 'get s', 'del s', 'reset', 'del s');
     expect(replies).toEqual(['OK', 'OK', 'secret', '1', 'RESET', 'DENIED']);
@@ -138,8 +139,8 @@ describe.each(['sync', 'async'] as const)('a %s hook', (mode) => {
   });
 
   test('runs once for a command that CLIENT PAUSE delays', async () => {
-    const { client, seen, connect } = await start();
-    const admin = await connect();
+    const { proxy, client, seen, connect } = await start();
+    const admin = await connect(proxy.controlAddress);
     await run(admin, `auth undermoon ${CONTROL_PASSWORD}`, 'client pause 60000 write');
     const replies = run(client, 'set s secret', 'get s');
     await expect.poll(() => seen).toEqual(['set s secret']);

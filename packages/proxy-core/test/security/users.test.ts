@@ -318,7 +318,7 @@ test('coordinators can log in during CLIENT PAUSE', async () => {
   const { proxy, setUsers } = await startPair();
   await setUsers([]);
   await send(await open(proxy.address, 'client'), 'CLIENT PAUSE 600000 ALL');
-  expect(await send(await open(proxy.address, 'undermoon control-secret'), 'PING')).toEqual([
+  expect(await send(await open(proxy.controlAddress, 'undermoon control-secret'), 'PING')).toEqual([
     'PONG',
   ]);
 });
@@ -441,7 +441,7 @@ describe('limits', () => {
     const { proxy, setUsers } = await startPair({ controlPassword: 'control-secret' });
     await setUsers([createUser('default', 'on nopass +@all', { maxConnections: 1 })]);
     expect(await send(await open(proxy.address), 'PING')).toEqual(['PONG']);
-    await open(proxy.address, 'undermoon control-secret');
+    await open(proxy.controlAddress, 'undermoon control-secret');
     const extra = await open(proxy.address);
     expect(await send(extra, 'PING')).toEqual([matching(/^ERR max number of clients/)]);
     await extra.closed;
