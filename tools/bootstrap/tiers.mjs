@@ -55,7 +55,7 @@ const listServerSteps = (server) => [
 export const LONG_STEPS = {
   tests: vitestStep('long'),
   guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
-  simulation: { title: 'cluster simulation', args: ['run', 'sim', '--hours', '2000'] },
+  simulation: { title: 'cluster simulation', args: ['run', 'sim', '--incidents', '2000'] },
   chaos: { title: 'host and network faults', args: ['run', 'chaos'] },
   migration: { title: 'slot migration under faults', args: ['run', 'migration-test'] },
   maintenance: { title: 'clients during maintenance', args: ['run', 'maintenance-test'] },

@@ -154,7 +154,10 @@ export const storeAction: fc.Arbitrary<StoreAction> = fc.oneof(
   {
     weight: 12,
     arbitrary: fc
-      .tuple(fc.nat({ max: 1000 }), fc.constantFrom('expand', 'expand', 'shrink'))
+      .tuple(
+        fc.nat({ max: 1000 }),
+        fc.constantFrom('expand', 'expand', 'expand', 'shrink', 'lease'),
+      )
       .map(([choice, change]) => ({ kind: 'sync-some', choice, change }) as const),
   },
   {

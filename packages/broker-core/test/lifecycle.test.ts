@@ -63,6 +63,7 @@ describe('options', () => {
       migration: { maxMigrationTime: 1, maxBlockingTime: 2, scanInterval: 3, scanCount: 4 },
       splitCommands: false,
       durability: 'async',
+      failoverMaxLoss: 30,
       migrationBytesPerSecond: 0,
       migrationFixedBytesPerSecond: 0,
       isMigrationPaused: false,

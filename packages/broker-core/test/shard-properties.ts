@@ -39,6 +39,9 @@ function checkShard(was: Shard, now: Shard, action: StoreAction): void {
   if (now.sync.state === 'in-sync' && now.sync !== was.sync) {
     assert.equal(action.kind, 'sync-some', `in sync without a request: ${where}`);
   }
+  if (now.sync.state === 'lagging') {
+    assert(['in-sync', 'lagging'].includes(was.sync.state), `lease while out of sync: ${where}`);
+  }
   const isChanged = isPromoted || isReplaced || now.sync !== was.sync;
   if (isChanged && was.sync.state !== 'untracked') {
     assert(now.sync.version > was.sync.version, `same version: ${where}`);

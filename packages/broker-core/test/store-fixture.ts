@@ -110,7 +110,6 @@ export function getRunId(node: NodeAddress): string {
 export function buildSyncRequest(shard: Shard, kind: SyncRequest['kind']): SyncRequest {
   const { masterProxy: proxy, master, replica } = shard;
   const { version } = shard.sync;
-  const isExpand = kind === 'expand';
   return {
     id: `${kind}-${version}`,
     kind,
@@ -119,7 +118,7 @@ export function buildSyncRequest(shard: Shard, kind: SyncRequest['kind']): SyncR
     replica,
     version,
     masterRunId: getRunId(master),
-    replicaRunId: isExpand ? getRunId(replica) : null,
+    replicaRunId: kind === 'shrink' ? null : getRunId(replica),
   };
 }
 

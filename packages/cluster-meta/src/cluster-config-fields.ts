@@ -24,6 +24,7 @@ export type ClusterConfigFieldName =
   | 'migration_scan_count'
   | 'split_commands'
   | 'durability'
+  | 'failover_max_loss'
   | 'migration_bytes_per_second'
   | 'migration_fixed_bytes_per_second'
   | 'migration_paused'
@@ -85,6 +86,7 @@ const LOCKED_FIELD: ConfigField = {
 export const ADDED_FIELDS: readonly ConfigField[] = [
   field('split_commands', 'splitCommands', BOOLEAN),
   field('durability', 'durability', oneOf(['async', 'replicated', 'replicated_strict'])),
+  field('failover_max_loss', 'failoverMaxLoss', integerFrom(0)),
   field('migration_bytes_per_second', 'migrationBytesPerSecond', integerFrom(0)),
   field('migration_fixed_bytes_per_second', 'migrationFixedBytesPerSecond', integerFrom(0)),
   field('migration_paused', 'isMigrationPaused', BOOLEAN),

@@ -22,6 +22,11 @@ export interface ClusterConfig {
   readonly splitCommands: boolean;
   /** Encoded only if it is not `async`, for the same reason. */
   readonly durability: Durability;
+  /**
+   * How many seconds a replica may fall behind and still be promoted, with `async` and `replicated_strict`. With 0, it
+   * must be in sync. Encoded only if it is not the default, 30.
+   */
+  readonly failoverMaxLoss: number;
   /** Bandwidth limit per proxy for slot migration. 0 (not encoded) means no limit besides adaptive throttling. */
   readonly migrationBytesPerSecond: number;
   /** Fixed transfer rate within that limit, regardless of client latency. 0 (not encoded) means adaptive. */
@@ -60,6 +65,7 @@ export const DEFAULT_CLUSTER_CONFIG: ClusterConfig = {
   },
   splitCommands: false,
   durability: 'async',
+  failoverMaxLoss: 30,
   migrationBytesPerSecond: 0,
   migrationFixedBytesPerSecond: 0,
   isMigrationPaused: false,

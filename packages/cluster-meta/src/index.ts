@@ -42,7 +42,7 @@ export {
   REDIS_UNSET_FIELD,
 } from './redis-settings.ts';
 export type { RedisSettingProblem, RedisSettings } from './redis-settings.ts';
-export { UNTRACKED } from './shard-sync.ts';
+export { BROKER_LEASE_MS, getLaggingLossSeconds, UNTRACKED } from './shard-sync.ts';
 export type { ShardSync, SyncRequest, SyncState } from './shard-sync.ts';
 export {
   parseShardSyncJson,

@@ -1,3 +1,4 @@
+import type { ClusterConfig } from './cluster-config.ts';
 import { type Epoch, EPOCH_ZERO } from './epoch.ts';
 import type { NodeAddress } from './node-address.ts';
 
@@ -28,6 +29,14 @@ export interface ShardSync {
   readonly replicaRunId: string | null;
   /** With `promoting`, true if the shard was lagging, so that a lease from the broker may still be running. */
   readonly wasLagging?: boolean | undefined;
+}
+
+/** How long a lease from the broker lasts, in milliseconds. It is fixed, so that both proxies of a shard agree on it. */
+export const BROKER_LEASE_MS = 3000;
+
+/** Returns how many seconds of acknowledged writes the promotion of a lagging replica can lose. */
+export function getLaggingLossSeconds({ durability, failoverMaxLoss }: ClusterConfig): number {
+  return durability === 'async' ? failoverMaxLoss + BROKER_LEASE_MS / 1000 : 0;
 }
 
 /** The record of a new shard. It is omitted from JSON documents. */

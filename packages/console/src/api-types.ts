@@ -142,11 +142,12 @@ export interface ServerView extends Usage {
   readonly role: 'master' | 'replica';
   /** From 1 in slot order; `null` outside a cluster. */
   readonly shard: number | null;
-  /** `syncing`: a replica that cannot be promoted yet. `waiting`: a master that is not serving. `busy`, `loading` and `write-error`: it replies BUSY, LOADING or MISCONF. */
+  /** `syncing`: a replica that cannot be promoted yet. `lagging`: one that is behind, but can be. `waiting`: a master that is not serving. `busy`, `loading` and `write-error`: it replies BUSY, LOADING or MISCONF. */
   readonly state:
     | 'ok'
     | 'down'
     | 'syncing'
+    | 'lagging'
     | 'waiting'
     | 'full'
     | 'busy'

@@ -15,7 +15,7 @@ import {
 } from '@undermoon/admin';
 import type { BrokerRouteName, ClusterPlan } from '@undermoon/broker-api';
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
-import type { ClusterMeta, NodeMeta } from '@undermoon/cluster-meta';
+import { getLaggingLossSeconds, type ClusterMeta, type NodeMeta } from '@undermoon/cluster-meta';
 
 import type { Action, ActionKind, Preview } from './api-types.ts';
 import { ConsoleError } from './errors.ts';
@@ -254,8 +254,15 @@ async function describeFailoverLoss(
     const loss = losses.join(', and ') || 'every write that only this proxy’s servers have';
     return `A forced failover irreversibly loses ${loss}. Make sure that the old master is really down: if it is only partitioned, it keeps serving.`;
   }
-  const { config } = await fetchCluster(broker, cluster);
+  const { config, nodes } = await fetchCluster(broker, cluster);
   if (!hasMasters || config.durability !== 'async') return null;
+  if (
+    nodes.some(
+      ({ proxyAddress, role, sync }) =>
+        proxyAddress === proxy && role === 'master' && sync?.state === 'lagging',
+    )
+  )
+    return `A replica is lagging, so a failover can lose up to ${getLaggingLossSeconds(config)} s of writes.`;
   return 'With the durability "async", a failover can lose the writes of the last few seconds. If the proxy is healthy, drain it instead, which loses nothing.';
 }
 

@@ -255,6 +255,7 @@ function getServerState(node: NodeStatus, proxy: ProxyStatus | undefined): Api.S
     return proxy?.tlsProblem === null && !proxy.requiresAuth ? 'down' : 'unknown';
   if (node.shard === null) return 'ok';
   if (role === 'replica') {
+    if (node.lagging) return 'lagging';
     return node.isOutOfSync || replication.role !== role || !replication.isLinkUp
       ? 'syncing'
       : 'ok';

@@ -10,7 +10,7 @@ import { shrink } from './shrink.ts';
 const USAGE = `Simulates clusters under faults. Every run checks every invariant:
 single-master, durability, failover, self-healing and epochs.
 
-  pnpm sim --hours 20000          run many seeds, with about one incident per hour
+  pnpm sim --incidents 20000      run many seeds of ten incidents each
   pnpm sim --seed 17              run one seed and print its trace
   pnpm sim --seed 17 --shrink     first reduce it to the fewest faults that violate the rule
 
@@ -18,13 +18,14 @@ single-master, durability, failover, self-healing and epochs.
   --threads <count>   worker threads (default: number of cores)
 `;
 /** Long enough to accumulate history, and short enough for a readable trace. */
-const HOURS_PER_SEED = 10;
+const INCIDENTS_PER_SEED = 10;
 const HOUR_MS = 3_600_000;
 const PROGRESS_MS = 30_000;
 const DURABILITIES = ['async', 'replicated', 'replicated_strict'] as const;
 const ROWS: readonly (readonly [Count, string])[] = [
   ['incidents', 'incidents'],
   ['promotions', 'promotions'],
+  ['laggingPromotions', 'of a lagging replica'],
   ['shrinks', 'shrinks'],
   ['replacements', 'replaced hosts'],
   ['migrations', 'slot migrations'],
@@ -36,7 +37,7 @@ const ROWS: readonly (readonly [Count, string])[] = [
 
 const { values } = parseArgs({
   options: {
-    hours: { type: 'string', default: '1000' },
+    incidents: { type: 'string', default: '1000' },
     first: { type: 'string', default: '1' },
     seed: { type: 'string' },
     shrink: { type: 'boolean', default: false },
@@ -49,7 +50,7 @@ else if (values.seed === undefined) await runMany();
 else traceSeed(parsePositiveInteger('seed', values.seed));
 
 function traceSeed(seed: number): void {
-  let scenario = planScenario(seed, HOURS_PER_SEED);
+  let scenario = planScenario(seed, INCIDENTS_PER_SEED);
   if (values.shrink) {
     const { violation } = run(scenario);
     if (violation === null) return print(`seed ${seed} violates no rule`);
@@ -63,10 +64,10 @@ async function runMany(): Promise<void> {
   const startedAt = performance.now();
   let reportedAt = startedAt;
   const results: SeedResult[] = [];
-  const count = Math.ceil(parsePositiveInteger('hours', values.hours) / HOURS_PER_SEED);
+  const count = Math.ceil(parsePositiveInteger('incidents', values.incidents) / INCIDENTS_PER_SEED);
   const first = parsePositiveInteger('first', values.first);
   const threads = parsePositiveInteger('threads', values.threads);
-  await runSeeds({ first, count, hours: HOURS_PER_SEED, threads }, (result) => {
+  await runSeeds({ first, count, incidents: INCIDENTS_PER_SEED, threads }, (result) => {
     results.push(result);
     if (performance.now() - reportedAt >= PROGRESS_MS) {
       reportedAt = performance.now();

@@ -5,14 +5,14 @@ import type { SeedJob, SeedResult } from './seed-worker.ts';
 export interface SeedRange {
   readonly first: number;
   readonly count: number;
-  /** Simulated hours per seed. */
-  readonly hours: number;
+  /** Simulated incidents per seed. */
+  readonly incidents: number;
   readonly threads: number;
 }
 
 /** Runs seeds on worker threads and reports each result as it arrives. Rejects if a worker fails. */
 export async function runSeeds(
-  { first, count, hours, threads }: SeedRange,
+  { first, count, incidents, threads }: SeedRange,
   onResult: (result: SeedResult) => void,
 ): Promise<void> {
   let next = first;
@@ -24,7 +24,7 @@ export async function runSeeds(
           resolve(worker.terminate().then(() => undefined));
           return;
         }
-        const job: SeedJob = { seed: next++, hours };
+        const job: SeedJob = { seed: next++, incidents };
         worker.postMessage(job);
       };
       worker.on('error', reject);

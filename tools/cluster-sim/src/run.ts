@@ -14,6 +14,8 @@ export interface RunResult {
   readonly counts: Readonly<Record<Count, number>>;
   /** The longest period whose acknowledged writes were lost although a copy was left, in leases. */
   readonly longestLossLeases: number;
+  /** The longest period for which a shard was not served, to within `POLL_INTERVAL_MS`. */
+  readonly longestOutageMs: number;
   /** Virtual time with and without the idle time that was skipped. */
   readonly coveredMs: number;
   readonly simulatedMs: number;
@@ -22,6 +24,7 @@ export interface RunResult {
 export type Count =
   | 'incidents'
   | 'promotions'
+  | 'laggingPromotions'
   | 'shrinks'
   | 'replacements'
   | 'migrations'
@@ -46,7 +49,7 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
   let skippedMs = 0;
   world.start();
   heal(world, watch);
-  let backup = broker.state;
+  broker.backup = broker.state;
   for (const { idleMs, restoresBroker = false, faults } of scenario.incidents) {
     if (world.violation !== null) break;
     world.isWriting = false;
@@ -57,8 +60,8 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     world.isWriting = true;
     advance(world, watch, WAKE_MS);
     const { state } = broker;
-    if (restoresBroker) restoreBroker(world, watch, backup);
-    backup = state;
+    if (restoresBroker) restoreBroker(world, watch, broker.backup);
+    broker.backup = state;
     runFaults(world, watch, faults);
     heal(world, watch);
     if (world.violation === null) incidents++;
@@ -67,6 +70,7 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
   const counts = {
     incidents,
     promotions: world.counts.get('replica-promoted') ?? 0,
+    laggingPromotions: world.laggingPromotions,
     shrinks: world.counts.get('replica-out-of-sync') ?? 0,
     replacements: world.counts.get('proxy-replaced') ?? 0,
     migrations: world.counts.get('migration-committed') ?? 0,
@@ -79,6 +83,7 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     violation: world.violation,
     counts,
     longestLossLeases: ledger.longestLossMs / scenario.leaseMs,
+    longestOutageMs: watch.longestOutageMs,
     coveredMs: queue.now,
     simulatedMs: queue.now - skippedMs,
   };

@@ -10,6 +10,7 @@ export type Target =
 /** A step of the protocol, on any shard, that can trigger a fault. */
 export type Transition =
   | 'lease-requested'
+  | 'lagging'
   | 'shrink-requested'
   | 'shrunk'
   | 'expand-requested'
@@ -33,6 +34,14 @@ export type FaultDetails =
     }
   /** A power loss. */
   | { readonly kind: 'host-down'; readonly target: Target; readonly keepsDisk: boolean }
+  /** All links of the host have this fault for `degradedMs`, which is part of `forMs`. Then it loses power. */
+  | {
+      readonly kind: 'host-degraded';
+      readonly target: Target;
+      readonly fault: LinkFault;
+      readonly degradedMs: number;
+      readonly keepsDisk: boolean;
+    }
   /** The target's Redis dies, and so does the chunk's other master. */
   | { readonly kind: 'masters-down'; readonly target: Target }
   /** Every machine in the target's zone, including brokers and coordinators, loses power. */
@@ -52,10 +61,18 @@ export type FaultDetails =
   | { readonly kind: 'coordinator-stale'; readonly index: number }
   /** `control-down` includes all coordinators. */
   | { readonly kind: 'broker-down' | 'control-down' }
+  /** The broker restarts with its state from the start of the incident, or its epochs are raised as after a restore. */
+  | { readonly kind: 'broker-restored' | 'epochs-raised' }
   | { readonly kind: 'broker-clock'; readonly byMs: number }
   /** Actions of an operator. `drain` is undone when it ends. `scale` migrates slots to or from the last chunk. */
   | { readonly kind: 'drain'; readonly target: Target }
-  | { readonly kind: 'balance' | 'scale' };
+  | { readonly kind: 'balance' | 'scale' }
+  /** Changes a cluster setting, and resets it when it ends. */
+  | {
+      readonly kind: 'configure';
+      readonly field: 'durability' | 'failover_max_loss';
+      readonly value: string;
+    };
 
 /** It starts `at` milliseconds after the start of its incident or after a transition, and lasts `forMs`. */
 export type Fault = FaultDetails & {
@@ -76,6 +93,8 @@ export interface Incident {
 export interface Scenario {
   readonly seed: number;
   readonly durability: Durability;
+  /** `failover_max_loss`, in seconds. */
+  readonly maxLoss: number;
   readonly chunks: number;
   readonly spares: number;
   readonly zones: number;

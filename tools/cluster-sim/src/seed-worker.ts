@@ -8,7 +8,7 @@ import { run, type RunResult } from './run.ts';
 /** A request to run one seed. */
 export interface SeedJob {
   readonly seed: number;
-  readonly hours: number;
+  readonly incidents: number;
 }
 
 /** The result of a SeedJob. */
@@ -17,8 +17,8 @@ export interface SeedResult extends RunResult {
   readonly durability: Durability;
 }
 
-parentPort?.on('message', ({ seed, hours }: SeedJob) => {
-  const scenario = planScenario(seed, hours);
+parentPort?.on('message', ({ seed, incidents }: SeedJob) => {
+  const scenario = planScenario(seed, incidents);
   const result: SeedResult = { seed, durability: scenario.durability, ...run(scenario) };
   parentPort?.postMessage(result);
 });

@@ -14,13 +14,12 @@ import { RedisServer } from './model/redis-server.ts';
 import type { Scenario, Transition } from './scenario.ts';
 import { formatTime } from './format-time.ts';
 
-/** With `async`, a failover may lose the writes of this many leases. */
-const LOSS_LEASES_MAX = 2.5;
 /** Clock rates differ by just under the 5% that the protocol allows. */
 const CLOCK_RATES = [1, 1, 1.02, 1.049];
 const WRITE_INTERVAL_MS = { low: 5, high: 55 };
 
 const BROKER_TRANSITIONS: Partial<Record<StoreEvent['kind'], Transition>> = {
+  'replica-lagging': 'lagging',
   'replica-out-of-sync': 'shrunk',
   'replica-in-sync': 'expanded',
   'replica-promoted': 'promoted',
@@ -43,6 +42,7 @@ export class World {
   readonly counts: Map<StoreEvent['kind'], number> = new Map();
   violation: Violation | null = null;
   operatorDecisions = 0;
+  laggingPromotions = 0;
   isWriting = false;
   onTransition: (transition: Transition) => void = () => undefined;
   readonly #onLine: ((line: string) => void) | undefined;
@@ -55,7 +55,6 @@ export class World {
     this.random = new SeededRandom(scenario.seed);
     this.network = new Network(this.queue, this.random.fork());
     this.ledger = new Ledger({
-      lossMsMax: scenario.durability === 'async' ? LOSS_LEASES_MAX * scenario.leaseMs : null,
       listCopies: (key) => this.#listCopies(key),
       onViolation: (message) => this.fail('durability', message),
     });
@@ -86,11 +85,8 @@ export class World {
     for (const component of [...this.#servers.values(), ...this.proxies, broker]) component.start();
     for (const proxy of this.proxies) broker.register(proxy.address);
     broker.run({ kind: 'create-cluster', name: CLUSTER, nodeNumber: 4 * scenario.chunks });
-    broker.run({
-      kind: 'change-config',
-      name: CLUSTER,
-      changes: [['durability', scenario.durability]],
-    });
+    broker.configure('durability', scenario.durability);
+    broker.configure('failover_max_loss', `${scenario.maxLoss}`);
     for (const coordinator of this.coordinators) coordinator.start();
     this.#write();
   }
@@ -108,6 +104,9 @@ export class World {
   recordBrokerEvent({ kind, ...fields }: StoreEvent): void {
     this.trace(() => `broker: ${kind} ${Object.values(fields).join(' ')}`);
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
+    const promoted = kind === 'replica-promoted' && 'replica' in fields ? fields.replica : null;
+    if (this.broker.listShards().some(({ master, sync }) => master === promoted && sync.wasLagging))
+      this.laggingPromotions++;
     const transition = BROKER_TRANSITIONS[kind];
     if (transition !== undefined) this.notify(transition);
   }

@@ -17,21 +17,44 @@ export interface Mutant {
   readonly violates: Rule;
   readonly setup?: Partial<Scenario>;
   readonly faults: readonly Fault[];
+  /** The number of seeds to try, if the faults need luck with the timing. Default: 1. */
+  readonly seeds?: number;
 }
+
+type LinkFault = Extract<Fault, { kind: 'link' }>;
 
 const SHARD = 'node/lease/shard.ts';
 const SHARD_STATE = 'node/lease/shard-state.ts';
-const MASTER: Target = { chunk: 0, part: 0, role: 'master' };
+const BROKER_LEASE = 'node/lease/broker-lease.ts';
+const SYNC_OPS = 'operations/sync-ops.ts';
+const ASYNC = { durability: 'async' } as const;
+export const MASTER = { chunk: 0, part: 0, role: 'master' } as const;
 const REPLICA: Target = { chunk: 0, part: 0, role: 'replica' };
-const LINK = {
+export const LINK: Omit<LinkFault, 'from'> = {
   kind: 'link',
   target: MASTER,
   direction: 'both',
   fault: { mode: 'drop' },
   at: 0,
   forMs: 8000,
-} as const;
+};
 const REPLICA_RESTART: Fault = { kind: 'redis-down', target: REPLICA, at: 0, forMs: 1000 };
+/** Stalls the replication to the first shard's replica. The proxies still reach each other. */
+export const STALL: LinkFault = {
+  ...LINK,
+  from: 'partner',
+  direction: 'out',
+  fault: { mode: 'drop', isReplicationOnly: true },
+};
+/** Cuts off the first master's host in a way that coordinators notice quickly. */
+export const ISOLATE: LinkFault = { ...LINK, from: 'all', fault: { mode: 'reject' } };
+export const HOST_LOSS: Extract<Fault, { kind: 'host-down' }> = {
+  kind: 'host-down',
+  target: MASTER,
+  keepsDisk: true,
+  at: 0,
+  forMs: 10_000,
+};
 
 export const MUTANTS: readonly Mutant[] = [
   {
@@ -52,8 +75,8 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SHARD_STATE,
-        from: 'Infinity : leaseUntil, isSolo }',
-        to: "Infinity : leaseUntil, isSolo: isSolo || state.request?.kind === 'shrink' }",
+        from: 'brokerLeaseUntil), isSolo }',
+        to: "brokerLeaseUntil), isSolo: isSolo || state.request?.kind === 'shrink' }",
       },
     ],
     violates: 'durability',
@@ -118,7 +141,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a restarted proxy does not wait for the leases of its predecessor',
     patches: [
-      { file: SHARD, from: 'grantedUntil: processStartedAt +', to: 'grantedUntil: -Infinity +' },
+      { file: SHARD, from: 'grantedUntil = processStartedAt +', to: 'grantedUntil = -Infinity +' },
     ],
     violates: 'single-master',
     setup: { leaseMs: 4000 },
@@ -143,6 +166,113 @@ export const MUTANTS: readonly Mutant[] = [
       { ...LINK, from: 'partner', at: 1500, forMs: 5600 },
       { kind: 'broker-down', at: 6900, forMs: 6000 },
       { kind: 'proxy-down', target: { chunk: 0, part: 0, role: 'master' }, at: 7000, forMs: 20 },
+    ],
+  },
+  {
+    name: 'the new master does not wait for the broker lease',
+    patches: [{ file: BROKER_LEASE, from: 'return wasLagging === true ||', to: 'return' }],
+    violates: 'single-master',
+    setup: ASYNC,
+    faults: [STALL, { ...ISOLATE, after: 'lagging', at: 100 }],
+  },
+  {
+    name: 'the broker lease is counted from the reply',
+    patches: [{ file: BROKER_LEASE, from: 'state.requestedAt +', to: 'state.sampledAt +' }],
+    violates: 'single-master',
+    setup: ASYNC,
+    faults: [
+      STALL,
+      { ...LINK, from: 'partner', after: 'lagging', forMs: 15_000 },
+      {
+        ...LINK,
+        from: 'control',
+        direction: 'in',
+        fault: { mode: 'delay', delayMs: 12_000 },
+        after: 'lagging',
+        forMs: 15_000,
+      },
+    ],
+  },
+  {
+    name: 'a renewal of the broker lease keeps the version',
+    patches: [
+      {
+        file: SYNC_OPS,
+        from: 'const record = { state, version,',
+        to: "const record = { state, version: state === 'lagging' && sync.state === state ? sync.version : version,",
+      },
+    ],
+    violates: 'single-master',
+    setup: { ...ASYNC, coordinators: 2 },
+    seeds: 4,
+    // An expand is delayed on its way to the broker until the master has lost its replica again.
+    faults: [
+      { ...STALL, forMs: 2500 },
+      { kind: 'coordinator-stale', index: 0, after: 'expand-requested', at: 0, forMs: 3000 },
+      { kind: 'coordinator-down', index: 1, after: 'expand-requested', at: 0, forMs: 1200 },
+      { ...LINK, from: 'partner', after: 'expand-requested', at: 400 },
+      { ...ISOLATE, after: 'expanded' },
+    ],
+  },
+  {
+    name: 'the master keeps the broker lease when it requests an expand',
+    patches: [{ file: SHARD, from: "change.kind === 'expand' ? -Infinity :", to: '' }],
+    violates: 'single-master',
+    setup: ASYNC,
+    faults: [
+      { ...STALL, forMs: 2500 },
+      { ...ISOLATE, after: 'expanded' },
+    ],
+  },
+  {
+    name: 'the broker grants a lease while the replica is out of sync',
+    patches: [
+      { file: SYNC_OPS, from: 'isEligible && isAllowed', to: 'isAllowed' },
+      {
+        file: BROKER_LEASE,
+        from: "if (sync.state !== 'in-sync' &&",
+        to: "if (sync.state === 'out-of-sync') return replica.runId !== null; if (sync.state !== 'in-sync' &&",
+      },
+      {
+        file: SHARD,
+        from: 'if (state.isSolo) return sync',
+        to: 'if (state.isSolo && !mayLag(state, at)) return sync',
+      },
+      {
+        file: SHARD,
+        from: "'lease', masterRunId, replicaRunId }",
+        to: "'lease', masterRunId, replicaRunId: state.replica.runId }",
+      },
+    ],
+    violates: 'durability',
+    // The master has acknowledged `replicated` writes solo by the time that it may ask for a lease.
+    faults: [
+      { ...STALL, forMs: 12_000 },
+      { kind: 'configure', field: 'durability', value: 'replicated_strict', at: 4000, forMs: 8000 },
+      { ...ISOLATE, at: 6000 },
+    ],
+  },
+  {
+    name: 'the window of failover_max_loss never ends',
+    patches: [{ file: BROKER_LEASE, from: 'reachedAt + maxLossMs', to: 'reachedAt + 1e9' }],
+    violates: 'durability',
+    setup: { ...ASYNC, maxLoss: 2 },
+    faults: [
+      { ...STALL, forMs: 20_000 },
+      { ...ISOLATE, at: 10_000 },
+    ],
+  },
+  {
+    name: 'a record that the broker has reset rules out a broker lease',
+    patches: [{ file: BROKER_LEASE, from: 'requestId === null', to: 'false' }],
+    violates: 'single-master',
+    setup: ASYNC,
+    // The new master hears of its promotion only afterwards.
+    faults: [
+      STALL,
+      { ...ISOLATE, after: 'lagging', at: 100 },
+      { kind: 'coordinator-down', index: 0, after: 'promoted', at: 0, forMs: 1 },
+      { kind: 'epochs-raised', after: 'promoted', at: 0, forMs: 0 },
     ],
   },
 ];

@@ -4,14 +4,17 @@ import path from 'node:path';
 import { createRequire } from 'node:module';
 import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
-import { planScenario } from '../src/faults/plan.ts';
-import type { run } from '../src/run.ts';
+import type { Violation } from '../src/checks/rule.ts';
+import { SeededRandom } from '../src/engine/index.ts';
+import { planDegradedHost, planScenario } from '../src/faults/plan.ts';
+import type { run, RunResult } from '../src/run.ts';
 import type { Fault, Scenario } from '../src/scenario.ts';
-import { MUTANTS, type Patch } from './mutants.ts';
+import { HOST_LOSS, ISOLATE, LINK, MASTER, MUTANTS, type Patch, STALL } from './mutants.ts';
 
 const SETUP: Omit<Scenario, 'incidents'> = {
   seed: 1,
   durability: 'replicated',
+  maxLoss: 30,
   chunks: 1,
   spares: 0,
   zones: 2,
@@ -62,7 +65,7 @@ describe('the simulated cluster', () => {
         { kind: 'redis-down', target, after: 'handed-over', at: 1500, forMs: 20 },
       ];
       const scenario = { ...SETUP, spares: 2, incidents: [{ idleMs: 0, faults }] };
-      const seeds = Array.from({ length: 12 }, (_, index) => index + 1);
+      const seeds = listSeeds(12);
       expect(seeds.flatMap((seed) => runOriginal({ ...scenario, seed }).violation ?? [])).toEqual(
         [],
       );
@@ -78,12 +81,128 @@ describe('the simulated cluster', () => {
         ...mutant.setup,
         incidents: [{ idleMs: 0, faults: mutant.faults }],
       };
-      expect(runOriginal(scenario).violation).toBeNull();
-      const runMutant = await bundle(mutant.patches);
-      expect(runMutant(scenario).violation).toMatchObject({ rule: mutant.violates });
+      const listViolations = (runOne: typeof run): Violation[] =>
+        listSeeds(mutant.seeds ?? 1).flatMap(
+          (seed) => runOne({ ...scenario, seed }).violation ?? [],
+        );
+      expect(listViolations(runOriginal)).toEqual([]);
+      const rules = listViolations(await bundle(mutant.patches)).map(({ rule }) => rule);
+      expect(rules).toContain(mutant.violates);
     },
   );
 });
+
+describe('a lagging replica', { timeout: 60_000 }, () => {
+  function simulate(faults: readonly Fault[], setup: Partial<Scenario> = {}): RunResult {
+    const incidents = [{ idleMs: 0, faults }];
+    const result = runOriginal({ ...SETUP, durability: 'async', ...setup, incidents });
+    expect(result.violation).toBeNull();
+    return result;
+  }
+
+  it.each(['async', 'replicated_strict'] as const)(
+    'takes over from a host that degrades and then dies, with %s',
+    (durability) => {
+      const results = listSeeds(9).map((seed) =>
+        simulate([planDegradedHost(new SeededRandom(seed), MASTER)], { seed, durability }),
+      );
+      const outages = results
+        .map(({ longestOutageMs }) => longestOutageMs)
+        .toSorted((a, b) => a - b);
+      expect(results.some(({ counts }) => counts.laggingPromotions > 0)).toBe(true);
+      expect(outages[Math.floor(outages.length / 2)]).toBeLessThanOrEqual(6000);
+      // The host stays down for 15 s.
+      expect(outages.at(-1)).toBeLessThan(12_000);
+    },
+  );
+
+  const LONG_STALL: Fault = { ...STALL, forMs: 20_000 };
+  const LOSS: Fault = { ...HOST_LOSS, at: 5000 };
+
+  it('is promoted within the window, and loses writes only with async', () => {
+    const { counts, longestLossLeases } = simulate([LONG_STALL, LOSS], { persistence: 'always' });
+    expect(counts.laggingPromotions).toBe(1);
+    expect(longestLossLeases).toBeGreaterThan(2.5);
+    const strict = simulate([LONG_STALL, LOSS], { durability: 'replicated_strict' });
+    expect(strict.counts).toMatchObject({ laggingPromotions: 1, lost: 0, destroyed: 0 });
+  });
+
+  it.each<[string, Partial<Scenario>, readonly Fault[]]>([
+    ['with replicated', { durability: 'replicated' }, []],
+    ['if failover_max_loss is 0', { maxLoss: 0 }, []],
+    ['after the window', { maxLoss: 3 }, []],
+    [
+      'once failover_max_loss is lowered',
+      {},
+      [{ kind: 'configure', field: 'failover_max_loss', value: '1', at: 5001, forMs: 8000 }],
+    ],
+    [
+      'once the durability is changed',
+      {},
+      [
+        {
+          kind: 'configure',
+          field: 'durability',
+          value: 'replicated_strict',
+          at: 5001,
+          forMs: 8000,
+        },
+      ],
+    ],
+    [
+      'after the restart of the master’s proxy',
+      {},
+      [{ kind: 'proxy-down', target: MASTER, at: 2500, forMs: 20 }],
+    ],
+    ['by a restored broker', {}, [{ kind: 'broker-restored', at: 3000, forMs: 20 }]],
+  ])('is not promoted %s', (_, setup, faults) => {
+    const { counts } = simulate([LONG_STALL, LOSS, ...faults], { persistence: 'always', ...setup });
+    expect(counts).toMatchObject({ laggingPromotions: 0, lost: 0, destroyed: 0 });
+  });
+
+  it('is not promoted once it needs a full sync', () => {
+    const fault = { mode: 'reject', isReplicationOnly: true } as const;
+    const faults = [
+      { ...STALL, fault, forMs: 25_000 },
+      { ...HOST_LOSS, at: 27_500 },
+    ];
+    const setup = { maxLoss: 60, fullSyncMs: 8000, persistence: 'always' } as const;
+    expect(simulate(faults, setup).counts).toMatchObject({ laggingPromotions: 0, lost: 0 });
+  });
+
+  it('keeps the mark of its promotion when that is reversed', () => {
+    const faults: Fault[] = [
+      LONG_STALL,
+      { ...LINK, from: 'partner', after: 'lagging', forMs: 20_000 },
+      { ...ISOLATE, after: 'lagging', at: 100, forMs: 1500 },
+      { ...ISOLATE, from: 'control', after: 'promoted', at: 10, forMs: 2500 },
+    ];
+    expect(simulate(faults).counts.laggingPromotions).toBeGreaterThan(1);
+  });
+
+  it('is promoted at the destination of a migration, but not at a source that has handed over', () => {
+    const countPromotions = (chunk: number, others: readonly Fault[]): number => {
+      const target = { ...MASTER, chunk };
+      const faults: Fault[] = [
+        { kind: 'scale', at: 0, forMs: 0 },
+        { ...STALL, target, at: 1000, forMs: 20_000 },
+        { ...HOST_LOSS, target, at: 12_000 },
+        ...others,
+      ];
+      return simulate(faults, { spares: 2, persistence: 'always' }).counts.laggingPromotions;
+    };
+    expect(countPromotions(1, [])).toBe(1);
+    // The migration waits for the destination's replica, and by then the source's is lagging.
+    const target = { ...MASTER, chunk: 1 };
+    expect(countPromotions(0, [{ ...STALL, target, direction: 'both', at: 1, forMs: 4000 }])).toBe(
+      0,
+    );
+  });
+});
+
+function listSeeds(length: number): readonly number[] {
+  return Array.from({ length }, (_, index) => index + 1);
+}
 
 /** Bundles the simulator together with the product's source, and patches that on the way. */
 async function bundle(patches: readonly Patch[]): Promise<typeof run> {

@@ -47,7 +47,11 @@ export interface NodeDocument {
   readonly repl: {
     readonly role: 'master' | 'replica';
     readonly peers: readonly { readonly node_address: string; readonly proxy_address: string }[];
-    readonly sync?: { readonly state: string; readonly replica_run_id: string | null };
+    readonly sync?: {
+      readonly state: string;
+      readonly version: number;
+      readonly replica_run_id: string | null;
+    };
   };
 }
 

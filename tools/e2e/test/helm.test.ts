@@ -31,6 +31,7 @@ const EVERYTHING = {
   maxMemory: 512,
   maxMemoryPolicy: 'allkeys-lru',
   durability: 'async',
+  failoverMaxLoss: 10,
   port: 6379,
   passwordSecret: 'login',
   credentialsSecret: 'credentials',

@@ -95,9 +95,13 @@ async function showCluster({ broker, invocation }: Call): Promise<void> {
   const [info, meta] = await Promise.all([broker.clusterInfo(name), fetchCluster(broker, name)]);
   const { epoch, nodes, config } = meta;
   if (invocation.has('json')) {
-    // `clusterConfigFields` omits the durability if it has the default value.
-    const { durability } = config;
-    const settings = { durability, ...Object.fromEntries(clusterConfigFields(config)) };
+    // `clusterConfigFields` omits these if they have their default values.
+    const { durability, failoverMaxLoss } = config;
+    const settings = {
+      durability,
+      failover_max_loss: `${failoverMaxLoss}`,
+      ...Object.fromEntries(clusterConfigFields(config)),
+    };
     printJson({ ...info, epoch, config: settings, nodes: nodes.map(toNodeJson) });
     return;
   }

@@ -114,6 +114,7 @@ function formatLag({ master, replica }: ShardView, style: TableStyle): string {
   if (replica === null || isUnresponsive(replica))
     return paint(replica?.condition ?? 'down', 'bad', style);
   if (isUnresponsive(master)) return '-';
+  if (replica.lagging) return paint('lagging', 'caution', style);
   if (replica.isOutOfSync || replica.replication?.isLinkUp === false) {
     return paint('syncing', 'caution', style);
   }

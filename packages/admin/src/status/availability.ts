@@ -263,6 +263,16 @@ function findServerProblem(
       fix: `If this lasts, look for the reason in the log of proxy ${proxy.address}`,
     });
   }
+  if (node.lagging && !conditions.down.has(peer)) {
+    const { maxLossSeconds: seconds } = node.lagging;
+    const loss = seconds === 0 ? 'no acknowledged write' : `up to ${seconds} s of writes`;
+    return createProblem('REPLICA_LAGGING', 'warning', address, {
+      message: `${message}; a failover would lose ${loss}`,
+      remediation:
+        'It is catching up, and can be promoted until it is more than failover_max_loss behind',
+      fix: `If this lasts, check its load and its connection to ${peer}`,
+    });
+  }
   const details = conditions.down.has(peer)
     ? {
         message: `Redis replica ${address} cannot replicate from its unavailable master ${peer}`,

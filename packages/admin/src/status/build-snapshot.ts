@@ -1,9 +1,20 @@
-import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import {
+  type ClusterConfig,
+  getLaggingLossSeconds,
+  type NodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 
 import { countTaggedSlots, formatSlots, getNodeMigrations, getOwnedSlots } from '../slot-ranges.ts';
 import type { Assignment, Failures, Layout } from './metadata.ts';
 import { NO_REPLY, type DirectObservation, type Observation } from './observe.ts';
-import { isMemoryFull, isOutOfSync, isUnmanaged, toReplication } from './server-info.ts';
+import {
+  isLaggingReplica,
+  isMemoryFull,
+  isOutOfSync,
+  isUnmanaged,
+  toReplication,
+} from './server-info.ts';
 import type { NodeStatus, ProxyStatus, Replication, Snapshot } from './snapshot.ts';
 
 /** The inputs of a snapshot. */
@@ -39,7 +50,8 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
 }
 
 function buildProxy(assignment: Assignment, sources: SnapshotSources): ProxyStatus {
-  const { address, nodes } = assignment;
+  const { address, cluster, nodes } = assignment;
+  const config = cluster === null ? undefined : sources.layout.clusters.get(cluster)?.config;
   const observation = sources.proxies.get(address) ?? NO_REPLY;
   const { report } = observation;
   const settingProblems = report?.settingProblems ?? [];
@@ -57,14 +69,19 @@ function buildProxy(assignment: Assignment, sources: SnapshotSources): ProxyStat
     isReported: sources.failures.reported.has(address),
     // V8 is several times slower at a literal that starts with a spread.
     ...assignment,
-    nodes: nodes.map((node) => buildNode(node, observation, sources)),
+    nodes: nodes.map((node) => buildNode(node, config, observation, sources)),
     progress: report?.migrations ?? [],
     ...(settingProblems.length === 0 ? {} : { settingProblems }),
     ...(report === null ? {} : { report }),
   };
 }
 
-function buildNode(node: NodeMeta, proxy: Observation, sources: SnapshotSources): NodeStatus {
+function buildNode(
+  node: NodeMeta,
+  config: ClusterConfig | undefined,
+  proxy: Observation,
+  sources: SnapshotSources,
+): NodeStatus {
   const { address, role, peers } = node;
   const [peer] = peers;
   const own = proxy.servers.get(address);
@@ -72,6 +89,7 @@ function buildNode(node: NodeMeta, proxy: Observation, sources: SnapshotSources)
   const direct = sources.servers?.get(address);
   const usage = direct?.usage ?? own?.usage ?? null;
   const owned = getOwnedSlots(node.slots);
+  const isLagging = role === 'replica' && isLaggingReplica(node.sync, own);
   const mode = isUnmanaged(own) ? 'unmanaged' : (own?.mode ?? null);
   return {
     address,
@@ -86,6 +104,7 @@ function buildNode(node: NodeMeta, proxy: Observation, sources: SnapshotSources)
     requiresAuth: direct?.requiresAuth ?? false,
     tlsProblem: direct?.tlsProblem ?? null,
     isOutOfSync: role === 'replica' && isOutOfSync(node.sync, own, other),
+    ...(isLagging && config && { lagging: { maxLossSeconds: getLaggingLossSeconds(config) } }),
     hasDataLoss: own?.state === 'data-loss',
     ...(own?.reason === undefined ? {} : { reason: own.reason }),
     mode: peer === undefined ? null : mode,

@@ -19,27 +19,33 @@ export function listDataLosses(
   { name: cluster, config }: Pick<ClusterMeta, 'name' | 'config'>,
 ): DataLoss[] {
   const own = events.filter((event) => event.cluster === cluster);
-  return own.flatMap(({ kind, severity, time }): DataLoss[] => {
+  return own.flatMap(({ kind, severity, time, loss }): DataLoss[] => {
     if (kind === 'master-restarted') return [{ cluster, cause: 'restart', time }];
     if (kind !== 'failover' && kind !== 'cluster-balanced') return [];
     if (severity === 'critical') return [{ cluster, cause: 'forced', time }];
+    if (loss !== undefined) return [{ cluster, cause: 'failover', time, loss }];
     const isLossy = kind === 'failover' && config.durability === 'async';
     return isLossy ? [{ cluster, cause: 'failover', time }] : [];
   });
 }
 
-/** Returns one problem per cluster and cause. They do not make a cluster unhealthy, and expire by themselves. */
+/** Returns one problem per cluster and kind of loss. They do not make a cluster unhealthy, and expire by themselves. */
 export function findDataLossProblems({ dataLosses = [], time: now }: Snapshot): Problem[] {
   const newestFirst = dataLosses
     .filter(({ time }) => now - time < DATA_LOSS_WINDOW_MS)
     .toReversed();
-  const groups = groupBy(newestFirst, ({ cluster, cause }) => `${cluster} ${cause}`);
-  return [...groups.values()].map(([{ cluster, cause, time }]) => {
+  const groups = groupBy(
+    newestFirst,
+    ({ cluster, cause, loss = '' }) => `${cluster} ${cause} ${loss}`,
+  );
+  return [...groups.values()].map(([{ cluster, cause, time, loss }]) => {
     const timestamp = new Date(time).toISOString().replace(/\.\d+/, '');
-    const message = `at ${timestamp}, cluster ${cluster} may have lost ${CAUSES[cause]}`;
+    const what =
+      loss === undefined ? CAUSES[cause] : `${loss}, because a lagging replica was promoted`;
+    const message = `at ${timestamp}, cluster ${cluster} may have lost ${what}`;
     const fix = `See "undermoon events --cluster ${cluster} --since 1h", and check the data. This is shown for an hour`;
     // With async durability, this is the accepted cost of every failover. The other causes can lose a whole shard.
-    const severity = cause === 'failover' ? 'info' : 'warning';
+    const severity = cause === 'failover' && loss === undefined ? 'info' : 'warning';
     return createProblem('RECENT_DATA_LOSS', severity, cluster, { cluster, message, fix });
   });
 }

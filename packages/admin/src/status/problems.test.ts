@@ -133,6 +133,14 @@ describe('findProblems', () => {
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica out of sync');
   });
 
+  it('reports a lagging replica, and what its promotion could lose', () => {
+    const snapshot = withProxy(0, {}, 1, { isOutOfSync: true, lagging: { maxLossSeconds: 33 } });
+    expect(findClusterProblems(snapshot, DEMO)).toEqual([
+      'Redis server h:12 is lagging behind h:21; a failover would lose up to 33 s of writes',
+    ]);
+    expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica lagging');
+  });
+
   it('reports a master that has no lease and is not solo', () => {
     const snapshot = withProxy(0, {}, 0, { mode: 'waiting' });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([

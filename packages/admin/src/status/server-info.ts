@@ -57,7 +57,12 @@ export function isMemoryFull(
   return maxBytes > 0 && evictionPolicy === 'noeviction' && usedBytes >= maxBytes * FULL_SHARE;
 }
 
-/** Checks whether the broker would reject the promotion of a replica, given the record of its shard. */
+/** Checks whether a replica is lagging, and is still the process that the broker would promote. */
+export function isLaggingReplica(sync: ShardSync | undefined, replica: Reported): boolean {
+  return sync?.state === 'lagging' && (replica?.runId ?? sync.replicaRunId) === sync.replicaRunId;
+}
+
+/** Checks whether a replica may lack acknowledged writes, given the record of its shard. */
 export function isOutOfSync(
   sync: ShardSync | undefined,
   replica: Reported,

@@ -51,8 +51,10 @@ export interface NodeStatus {
   readonly hasSaveError: boolean;
   /** It has reached `maxmemory` with the `noeviction` policy. */
   readonly isFull: boolean;
-  /** It is a replica that the broker would not promote, because it may lack acknowledged writes. */
+  /** It is a replica that may lack acknowledged writes. The broker would not promote it, unless it is lagging. */
   readonly isOutOfSync: boolean;
+  /** Present for a lagging replica: the seconds of acknowledged writes that its promotion could lose. */
+  readonly lagging?: { readonly maxLossSeconds: number };
   /** It is a master that is not served, because it has restarted and may have less data than its replica. */
   readonly hasDataLoss: boolean;
   /** Why its proxy does not use the server: the verdict on a restarted master, or the cause of a failed reset. */
@@ -147,6 +149,8 @@ export interface DataLoss {
    * - `failover`: any other failover, in a cluster that now has `async` durability.
    */
   readonly cause: 'restart' | 'forced' | 'failover';
+  /** After a failover to a lagging replica, the writes that may have been lost, in words. */
+  readonly loss?: string;
   /** Unix milliseconds. */
   readonly time: number;
 }
@@ -185,6 +189,7 @@ export type ProxyHealth =
   | 'replica port down'
   | 'disk write error'
   | 'memory full'
+  | 'replica lagging'
   | 'replica out of sync';
 
 /** Summarizes the health of a proxy and its Redis servers. */
@@ -222,8 +227,9 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.nodes.some(isUnresponsive)) return 'Redis down';
   if (proxy.isReplicaAddressUp === false) return 'replica port down';
   if (proxy.nodes.some(({ requiresAuth }) => requiresAuth)) return 'auth required';
-  if (proxy.nodes.some((node) => findReplicationProblem(node) !== null))
-    return 'replica out of sync';
+  const behind = proxy.nodes.filter((node) => findReplicationProblem(node) !== null);
+  if (behind.length > 0)
+    return behind.every(({ lagging }) => lagging) ? 'replica lagging' : 'replica out of sync';
   if (proxy.nodes.some(({ hasSaveError }) => hasSaveError)) return 'disk write error';
   return proxy.nodes.some(rejectsWritesForMemory) ? 'memory full' : 'ok';
 }
@@ -247,6 +253,7 @@ export function findReplicationProblem(node: NodeStatus): string | null {
   if (actual.masterAddress !== node.peer) {
     return `replicates from ${actual.masterAddress ?? 'no master'}, expected ${node.peer ?? 'no master'}`;
   }
+  if (node.lagging) return `is lagging behind ${node.peer}`;
   if (!actual.isLinkUp) return `is not yet in sync with ${node.peer}`;
   return node.isOutOfSync
     ? `is out of sync with ${node.peer} and cannot be promoted until it has caught up`

@@ -50,7 +50,7 @@ export type RolePosition = 'Normal' | 'FirstChunkMaster' | 'SecondChunkMaster' |
 /** The stored record of a shard. */
 export interface StoredShard {
   readonly sync: ShardSync;
-  /** When the replica was last marked out of sync, in Unix seconds, or `null` if unknown. Used only in messages. */
+  /** When the replica stopped being in sync, in Unix seconds, or `null` if unknown. Used only in messages. */
   readonly shrunkAt: number | null;
 }
 

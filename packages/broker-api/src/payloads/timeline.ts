@@ -8,6 +8,7 @@ export const TIMELINE_EVENT_KINDS = [
   'failover-blocked',
   'failover-unblocked',
   'master-restarted',
+  'replica-lagging',
   'replica-out-of-sync',
   'replica-in-sync',
   'proxy-added',
@@ -70,6 +71,8 @@ export interface TimelineEvent {
   readonly actor: string | null;
   /** The global epoch after the change. */
   readonly epoch: number;
+  /** For a failover to a lagging replica, the writes that may have been lost, in words. */
+  readonly loss?: string | undefined;
 }
 
 /** Response of `GET /events`. */
@@ -113,6 +116,7 @@ export const timelineEventSchema: z.ZodType<TimelineEvent> = z.object({
   proxy: z.nullable(z.string()),
   actor: z.nullable(z.string()),
   epoch: countSchema,
+  loss: z.string().optional(),
 });
 
 /** Parses the response of `GET /events`. */

@@ -57,6 +57,9 @@ export const clusterConfigShape: z.ZodType = z
     durability: durabilitySchema.optional().meta({
       description: 'Controls whether a write must reach the replica before it is acknowledged.',
     }),
+    failover_max_loss: countSchema.optional().meta({
+      description: 'Seconds that a replica may fall behind and still be promoted. If absent, 30.',
+    }),
     migration_bytes_per_second: countSchema.optional().meta({
       description:
         'Upper limit on the migration rate of each proxy. If absent or 0, only client load limits it.',

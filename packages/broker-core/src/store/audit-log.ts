@@ -7,7 +7,7 @@ import {
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import type { AuditFile } from '../persistence/audit-file.ts';
-import type { AuditedCommand, Mutation } from './mutation.ts';
+import { type AuditedCommand, type Mutation, SHARD_CHANGES } from './mutation.ts';
 
 export interface AuditLogOptions {
   readonly clock: Clock;
@@ -61,9 +61,9 @@ export class AuditLog {
     // Every coordinator relays the same requests until they are confirmed, so only the applied ones are logged.
     if (command.kind === 'sync-shards') {
       for (const event of events) {
-        if (event.kind !== 'replica-in-sync' && event.kind !== 'replica-out-of-sync') continue;
+        const change = SHARD_CHANGES.get(event.kind);
+        if (change === undefined || !('master' in event)) continue;
         const { name: cluster, address: proxy, master, replica } = event;
-        const change = event.kind === 'replica-in-sync' ? 'expand' : 'shrink';
         const detail = `change=${change} master=${master} replica=${replica}`;
         this.#append(mutation, { cluster, proxy, reporter: null, detail });
       }

@@ -41,11 +41,13 @@ export interface FailoverBlockedEvent extends BrokerShardEvent {
   readonly command: string;
 }
 
-/** A replica fell out of sync or caught up. */
+/** A replica began to lag, fell out of sync or caught up. */
 export interface ReplicaChangedEvent extends BrokerShardEvent {
   readonly replica: string;
   /** Only a replica that is in sync can be promoted without data loss. */
   readonly isInSync: boolean;
+  /** A lagging replica is still promoted if its master fails, within the cluster's `failover_max_loss`. */
+  readonly isLagging: boolean;
 }
 
 /** Slot migrations were planned, to scale or rebalance a cluster. */
@@ -175,10 +177,12 @@ function toBrokerEvent(event: StoreEvent, mutation: Mutation): NamedEvent | null
       ];
     }
     case 'replica-in-sync':
+    case 'replica-lagging':
     case 'replica-out-of-sync': {
       const { name: cluster, address: proxy, master, replica } = event;
       const isInSync = event.kind === 'replica-in-sync';
-      return ['replicaChanged', { ...base, cluster, proxy, master, replica, isInSync }];
+      const isLagging = event.kind === 'replica-lagging';
+      return ['replicaChanged', { ...base, cluster, proxy, master, replica, isInSync, isLagging }];
     }
     case 'migrations-planned':
       return ['migrationStarted', { ...base, cluster: event.name, taskCount: event.taskCount }];

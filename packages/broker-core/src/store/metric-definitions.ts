@@ -48,7 +48,7 @@ export const BROKER_GAUGES: readonly Gauge[] = [
   leaderGauge(
     'shards',
     ['cluster', 'state'],
-    'Number of shards by state: in-sync, promoting, out-of-sync or untracked.',
+    'Number of shards by state: in-sync, lagging, promoting, out-of-sync or untracked.',
     ({ state }) =>
       [...state.clusters].flatMap(([name, cluster]) =>
         Object.entries(countShards([cluster])).map(([sync, count]): MetricSample => [
@@ -60,7 +60,7 @@ export const BROKER_GAUGES: readonly Gauge[] = [
   leaderGauge(
     'shard_replica_state',
     ['cluster', 'shard', 'state'],
-    '1 for the state of the replica of each shard with slots: in-sync, promoting, out-of-sync, untracked, missing (its proxy is down) or drained (not in sync, and its proxy is drained).',
+    '1 for the state of the replica of each shard with slots: in-sync, lagging, promoting, out-of-sync, untracked, missing (its proxy is down) or drained (not in sync, and its proxy is drained).',
     ({ state }) => [...state.clusters.values()].flatMap((cluster) => listReplicas(state, cluster)),
   ),
   leaderGauge(

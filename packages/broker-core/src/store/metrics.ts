@@ -1,11 +1,10 @@
 import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
 import type { Logger } from '@undermoon/runtime';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
-import type { StoreEvent } from '../core/state/command.ts';
 import { BrokerError, getErrorCode } from '../errors.ts';
 import { isShared, type MetaStorage } from '../persistence/meta-storage.ts';
 import { BROKER_GAUGES, type BrokerStats } from './metric-definitions.ts';
-import { isStandbyPush, type Mutation } from './mutation.ts';
+import { isStandbyPush, type Mutation, SHARD_CHANGES } from './mutation.ts';
 
 /** Provides gauge values at scrape time. */
 export interface MetricSources {
@@ -27,12 +26,6 @@ const REQUEST_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0
 const SAVE_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 2, 10];
 /** A scrape does not check a shared storage that was read this recently. */
 const STORAGE_CHECK_AGE_MS = 5000;
-
-const SHARD_CHANGES: ReadonlyMap<StoreEvent['kind'], string> = new Map([
-  ['replica-out-of-sync', 'shrink'],
-  ['replica-in-sync', 'expand'],
-  ['replica-promoted', 'promotion'],
-]);
 
 /** The Prometheus metrics of one broker, in their own registry. */
 export class BrokerMetrics {
@@ -76,7 +69,7 @@ export class BrokerMetrics {
     });
     this.#shardChanges = new Counter({
       name: `${PREFIX}shard_changes_total`,
-      help: 'Changes of shards: shrink (replica out of sync), expand (back in sync) or promotion.',
+      help: 'Changes of shards: lagging, shrink (replica out of sync), expand (back in sync) or promotion.',
       labelNames: ['change'],
       registers,
     });

@@ -42,3 +42,11 @@ export interface Mutation {
 export function isStandbyPush(command: AuditedCommand): boolean {
   return command.kind === 'restore' && command.store.timeline !== undefined;
 }
+
+/** The names of the changes to a shard's record in the audit log and the metrics. */
+export const SHARD_CHANGES: ReadonlyMap<StoreEvent['kind'], string> = new Map([
+  ['replica-out-of-sync', 'shrink'],
+  ['replica-lagging', 'lagging'],
+  ['replica-in-sync', 'expand'],
+  ['replica-promoted', 'promotion'],
+]);

@@ -69,6 +69,7 @@ const ATTEMPTS_MAX = 5;
 const WARNINGS: ReadonlySet<StoreEvent['kind']> = new Set([
   'failover-blocked',
   'replacement-pending',
+  'replica-lagging',
   'replica-out-of-sync',
 ]);
 

@@ -10,6 +10,7 @@ import type {
 } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
+import { describeLaggingLoss } from '../core/placement/promotion.ts';
 import type { ShardEvent, StoreCommand, StoreEvent, StoreStep } from '../core/state/command.ts';
 import { findMember, isMigrating, type StoreState } from '../core/state/model.ts';
 import { listMasterShards, type Shard } from '../core/state/shard.ts';
@@ -34,6 +35,7 @@ interface Draft {
   readonly proxy?: NodeAddress;
   /** Defaults to the caller. It is `null` for side effects, which any mutation can trigger. */
   readonly actor?: string | null;
+  readonly loss?: string;
 }
 
 const MESSAGE_LENGTH_MAX = 500;
@@ -67,6 +69,7 @@ export function describeChange(change: PendingChange, nowMs: number): TimelineEv
       proxy,
       actor: actor === null ? null : sanitize(actor, ACTOR_LENGTH_MAX),
       epoch: step.state.globalEpoch,
+      ...(draft.loss && { loss: draft.loss }),
     };
   });
 }
@@ -107,22 +110,34 @@ function describeShardEvent(
   { kind, name: cluster, address: proxy, master, replica }: Extract<StoreEvent, ShardEvent>,
   { command, before }: PendingChange,
 ): Draft | null {
+  const shard = findShard(before, proxy, master);
   if (kind === 'replica-promoted') {
     // A drain has its own event.
     if (command.kind !== 'failover') return null;
     const promotion = `in cluster ${cluster}: replica ${replica} replaced master ${master}`;
+    const config = before.clusters.get(cluster)?.config;
+    const loss = shard && config && describeLaggingLoss(shard, config);
     const [severity, message] = command.isForced
       ? (['critical', `Forced failover ${promotion}, and writes may have been lost.`] as const)
-      : (['warning', `Failover ${promotion}.`] as const);
-    return { kind: 'failover', severity, cluster, proxy, message };
+      : ([
+          'warning',
+          `Failover ${promotion}${loss ? ` while lagging, and ${loss} may have been lost` : ''}.`,
+        ] as const);
+    return {
+      kind: 'failover',
+      severity,
+      cluster,
+      proxy,
+      message,
+      ...(loss && !command.isForced && { loss }),
+    };
   }
-  const shard = findShard(before, proxy, master);
   const previous = shard?.sync.state;
   // Masters also report their first state, and renew a record without changing it.
   const isChanged =
     kind === 'replica-in-sync'
-      ? previous === 'out-of-sync'
-      : previous === 'in-sync' || previous === 'promoting';
+      ? previous === 'out-of-sync' || previous === 'lagging'
+      : previous !== 'out-of-sync' && previous !== 'untracked';
   if (!isChanged) return null;
   const subject =
     previous === 'promoting'
@@ -130,6 +145,10 @@ function describeShardEvent(
       : `Replica ${replica} of master ${master} in cluster ${cluster}`;
   const base = { kind, cluster, proxy: shard?.replicaProxy ?? proxy, actor: null };
   if (kind === 'replica-in-sync') return { ...base, message: `${subject} is in sync.` };
+  if (kind === 'replica-lagging') {
+    const message = `${subject} is lagging, and can still be promoted.`;
+    return { ...base, severity: 'warning', message };
+  }
   // A former master is out of sync after every promotion, even a planned one. A failover has its own warning.
   const severity = previous === 'promoting' ? 'info' : 'warning';
   return { ...base, severity, message: `${subject} is out of sync.` };
@@ -333,7 +352,7 @@ function summarize(drafts: readonly Draft[]): Draft[] {
     const [first] = group;
     if (first === undefined || group.length <= REPEATS_MAX) return group;
     const { proxy: _, ...shared } = first;
-    const state = first.kind === 'replica-in-sync' ? 'in sync' : 'out of sync';
+    const state = first.kind.slice('replica-'.length).replaceAll('-', ' ');
     return {
       ...shared,
       message: `${group.length} replicas in cluster ${first.cluster} are ${state}.`,

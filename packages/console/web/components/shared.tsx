@@ -18,6 +18,7 @@ const SERVER_STATES: Record<Exclude<ServerView['state'], 'ok'>, [Tone, string]> 
   down: ['critical', 'Down'],
   waiting: ['critical', 'Not serving'],
   full: ['critical', 'Memory full'],
+  lagging: ['warning', 'Lagging'],
   syncing: ['warning', 'Syncing'],
   busy: ['critical', 'Busy'],
   loading: ['warning', 'Loading'],

@@ -30,9 +30,10 @@ export function describeClusterChange(
     if (peer.proxyAddress !== proxy) replacements.set(proxy, peer.proxyAddress);
     const shard = { clusterName, master, replica: peer.nodeAddress };
     const oldState = old.sync?.state ?? 'untracked';
-    if (sync?.state === 'out-of-sync' && (oldState === 'in-sync' || oldState === 'promoting')) {
-      notices.push({ kind: 'replica-out-of-sync', ...shard });
-    } else if (sync?.state === 'in-sync' && oldState === 'out-of-sync') {
+    if (oldState === 'untracked' || oldState === sync?.state) continue;
+    if (sync?.state === 'out-of-sync' || sync?.state === 'lagging') {
+      notices.push({ kind: `replica-${sync.state}`, ...shard });
+    } else if (sync?.state === 'in-sync' && oldState !== 'promoting') {
       notices.push({ kind: 'replica-in-sync', ...shard });
     }
   }

@@ -27,6 +27,8 @@ export interface CoordinatorNotices {
     problem: NonNullable<ServerHealth['problem']>;
   };
   'server-recovered': { address: NodeAddress; node: NodeAddress };
+  /** The master serves under a lease from the broker, and can still be failed over. */
+  'replica-lagging': ShardNotice;
   /** The master continues without its replica, and cannot be failed over until that is back in sync. */
   'replica-out-of-sync': ShardNotice;
   'replica-in-sync': ShardNotice;

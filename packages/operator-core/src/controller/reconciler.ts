@@ -324,6 +324,8 @@ async function executeBrokerStep(
       return broker.undrainProxy(step.address);
     case 'create-cluster':
       return broker.createCluster(name, step.nodes, { durability: resource.spec.durability });
+    case 'set-failover-max-loss':
+      return broker.changeClusterConfig(name, [['failover_max_loss', `${step.seconds}`]]);
     case 'set-durability':
       return broker.changeClusterConfig(name, [['durability', step.durability]]);
     case 'lock-redis-settings':

@@ -115,6 +115,10 @@ const clusterSchemas = (): Schema => ({
     'Write acknowledgement mode. async acknowledges once the master has the write, as Redis does; replicated also waits for the replica while one is available; replicated_strict always requires the replica.',
     { enum: ['async', 'replicated', 'replicated_strict'], default: 'replicated' },
   ),
+  failoverMaxLoss: integerField(
+    'Seconds that a replica may fall behind and still be promoted automatically. With async, a failover can lose this much plus 3 seconds of writes; replicated_strict loses none, and replicated ignores the setting. With 0, the replica must be in sync.',
+    { minimum: 0, default: 30 },
+  ),
   port: integerField('Port that clients connect to.', {
     minimum: 1,
     maximum: 65_535,

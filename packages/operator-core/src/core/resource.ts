@@ -34,6 +34,8 @@ export interface UndermoonSpec {
   readonly maxMemoryPolicy: string;
   /** `async` acknowledges a write once the master has it; the other modes also wait for the replica. */
   readonly durability: Durability;
+  /** Seconds that a replica may fall behind and still be promoted. If absent, the cluster's setting is left as it is. */
+  readonly failoverMaxLoss?: number | undefined;
   readonly port: number;
   /** The image that the resource names, or else the operator's default. */
   readonly image: string;
@@ -124,6 +126,7 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
   maxMemory: z.int().min(1),
   maxMemoryPolicy: z.string(),
   durability: z.enum(['async', 'replicated', 'replicated_strict']),
+  failoverMaxLoss: z.int().min(0).optional(),
   port: z.int().min(1).max(65_535),
   image: z.string(),
   redisImage: z.string(),

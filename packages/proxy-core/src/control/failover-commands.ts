@@ -57,6 +57,7 @@ export async function handleLease(state: ControlState, args: readonly Buffer[]):
   }
   const grant = await state.replication.grantLease(master, leaseMs);
   if (grant === null) return errorReply('NOLEASE no local server is replicating this master');
+  if (grant === 'resync') return errorReply('RESYNC the replica has stopped or needs a full sync');
   const { history, offset } = grant.position;
   const writer = new RespWriter().array(4).integer(grant.leaseMs).bulk(grant.runId);
   return writer.bulk(history).integer(offset).take();

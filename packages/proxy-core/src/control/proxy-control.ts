@@ -203,7 +203,7 @@ function createState(
       forgetFormerKeys(state, table);
       state.metadata = table;
       replication.setRedisSettings(table.clusterName, table.config.redis ?? {});
-      replication.onTable(table.config.durability, table.epoch >= state.replicationEpoch);
+      replication.onTable(table.config, table.epoch >= state.replicationEpoch);
       migrator.onTable(table);
       former.onTable(table, state.table, listOwnPartners(replication));
       state.table = migrator.applyProgress(table);

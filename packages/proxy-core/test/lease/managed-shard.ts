@@ -39,6 +39,8 @@ export interface ManagedShardOptions {
   readonly leaseMs?: number;
   /** Default: `async`. */
   readonly durability?: Durability;
+  /** `failover_max_loss`. Default: 0, so that a master shrinks as soon as it loses its replica. */
+  readonly maxLoss?: number;
   /** The control password of both proxies. */
   readonly password?: string;
   readonly tls?: ConnectionOptions;
@@ -94,8 +96,9 @@ export class ManagedShard {
   promote(): void {
     const { state, masterRunId, replicaRunId } = this.sync;
     [this.master, this.replica] = [this.replica, this.master];
+    const swapped = { masterRunId: replicaRunId, replicaRunId: masterRunId };
     if (state === 'out-of-sync') this.#record({ state });
-    else this.#record({ state: 'promoting', masterRunId: replicaRunId, replicaRunId: masterRunId });
+    else this.#record({ state: 'promoting', ...swapped, wasLagging: state === 'lagging' });
   }
 
   replaceReplica(replica: Side): void {
@@ -169,7 +172,7 @@ export class ManagedShard {
 
   #apply({ id, kind, master, version, masterRunId, replicaRunId }: SyncRequest): void {
     if (master !== this.master.server || version !== this.sync.version) return;
-    const state = kind === 'shrink' ? 'out-of-sync' : 'in-sync';
+    const state = ({ shrink: 'out-of-sync', expand: 'in-sync', lease: 'lagging' } as const)[kind];
     this.#record({ state, requestId: id, masterRunId, replicaRunId });
   }
 
@@ -200,7 +203,11 @@ export class ManagedShard {
       nodes: isMember ? [node] : [],
       peers: isMaster || !isMember ? [] : [{ proxyAddress: peer.proxyAddress, slots }],
       replicas: null,
-      clusterConfig: { ...DEFAULT_CLUSTER_CONFIG, durability: this.#options.durability ?? 'async' },
+      clusterConfig: {
+        ...DEFAULT_CLUSTER_CONFIG,
+        durability: this.#options.durability ?? 'async',
+        failoverMaxLoss: this.#options.maxLoss ?? 0,
+      },
     };
   }
 }

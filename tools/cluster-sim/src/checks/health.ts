@@ -1,7 +1,7 @@
 // The liveness rules.
 
 import type { Shard } from '@undermoon/broker-core/core/state/shard';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { BROKER_LEASE_MS, type NodeAddress } from '@undermoon/cluster-meta';
 import { KEYS } from '../model/dataset.ts';
 import type { World } from '../world.ts';
 
@@ -38,9 +38,15 @@ export function findHealthProblem(world: World): string | null {
 
 /** Checks that no shard stays down while it could be failed over. */
 export class FailoverWatch {
+  longestOutageMs = 0;
   readonly #world: World;
+  /** When each shard was last seen to be served. */
+  readonly #servedAt = new Map<number, number>();
   /** For each shard that could be failed over, the time by which it must be served. */
-  readonly #outages = new Map<number, { readonly since: number; extraMs: number }>();
+  readonly #outages = new Map<
+    number,
+    { readonly since: number; extraMs: number; fenceMs: number }
+  >();
 
   constructor(world: World) {
     this.#world = world;
@@ -48,6 +54,7 @@ export class FailoverWatch {
 
   reset(): void {
     this.#outages.clear();
+    this.#servedAt.clear();
   }
 
   check(): void {
@@ -57,20 +64,26 @@ export class FailoverWatch {
       const { master, masterProxy, replica, replicaProxy } = shard;
       const isServed =
         isServing(world, masterProxy, master) || isServing(world, replicaProxy, replica);
+      if (isServed) this.#servedAt.set(index, now);
+      this.longestOutageMs = Math.max(
+        this.longestOutageMs,
+        now - (this.#servedAt.get(index) ?? now),
+      );
       if (isServed || !canFailOver(world, shard)) {
         this.#outages.delete(index);
         continue;
       }
-      const outage = this.#outages.get(index) ?? { since: now, extraMs: 0 };
+      const outage = this.#outages.get(index) ?? { since: now, extraMs: 0, fenceMs: 0 };
       this.#outages.set(index, outage);
       const takeover = world.getProxy(masterProxy).nodes.get(master)?.shard?.state.takeover;
       if (takeover?.phase === 'catching-up') outage.extraMs = CATCH_UP_MS;
       if (world.getServer(master).process.isFrozen) outage.extraMs ||= UNRESPONSIVE_MS;
-      const limitMs = FAILOVER_MS + 2 * world.scenario.leaseMs + outage.extraMs;
+      if (shard.sync.wasLagging === true) outage.fenceMs = BROKER_LEASE_MS;
+      const limitMs = FAILOVER_MS + 2 * world.scenario.leaseMs + outage.extraMs + outage.fenceMs;
       if (now - outage.since > limitMs) {
         world.fail(
           'failover',
-          `${master} has not served for ${limitMs} ms, although ${replica} is in sync`,
+          `${master} has not served for ${limitMs} ms, although ${replica} can be promoted`,
         );
       }
     }

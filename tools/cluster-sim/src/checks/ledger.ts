@@ -7,13 +7,13 @@ interface Acknowledged {
   readonly at: number;
   /** The master that acknowledged it. */
   readonly server: string;
+  /** How long before it the first lost write may lie if it is lost too, or `null` if it must not be lost. */
+  readonly lossMsMax: number | null;
   /** True once a crash has destroyed its last copy. */
   isDestroyed: boolean;
 }
 
 export interface LedgerOptions {
-  /** The longest period whose writes a failover may lose, or `null` if it may lose none. */
-  readonly lossMsMax: number | null;
   /** Lists the values of a key on the servers that the broker assigns it to. */
   readonly listCopies: (key: number) => readonly Value[];
   readonly onViolation: (message: string) => void;
@@ -35,10 +35,10 @@ export class Ledger {
     this.#options = options;
   }
 
-  acknowledge(write: Write, server: string, at: number): void {
+  acknowledge(write: Write, server: string, at: number, lossMsMax: number | null): void {
     this.verify(write.key, write, server);
     this.acknowledged++;
-    this.#writes[write.key]?.push({ write, at, server, isDestroyed: false });
+    this.#writes[write.key]?.push({ write, at, server, lossMsMax, isDestroyed: false });
   }
 
   /** Call it after a server has crashed, with the values that it had. */
@@ -61,9 +61,8 @@ export class Ledger {
     if (first === undefined) return;
     const lossMs = (lost.at(-1)?.at ?? 0) - first.at;
     this.longestLossMs = Math.max(this.longestLossMs, lossMs);
-    const { lossMsMax, onViolation } = this.#options;
-    if (lossMsMax !== null && lossMs <= lossMsMax) return;
-    onViolation(
+    if (lost.every(({ at, lossMsMax }) => lossMsMax !== null && at - first.at <= lossMsMax)) return;
+    this.#options.onViolation(
       `${server} serves key ${key} without ${lost.length} writes that ${first.server} acknowledged over ${Math.round(lossMs)} ms`,
     );
   }

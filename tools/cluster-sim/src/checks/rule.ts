@@ -4,10 +4,10 @@ export type Rule =
   | 'single-master'
   /**
    * A master has every acknowledged write, unless a crash destroyed its last copy. With `async`, it may also lack
-   * those of the last 2.5 leases.
+   * those of the last 2.5 leases, or under a broker lease those of `failover_max_loss` plus that lease.
    */
   | 'durability'
-  /** A shard is served again soon, as long as its in-sync replica, a coordinator and the broker reach each other. */
+  /** A shard is served again soon, as long as its in-sync or lagging replica, a coordinator and the broker reach each other. */
   | 'failover'
   /** Once all faults have ended, the cluster becomes healthy without an operator. */
   | 'self-healing'

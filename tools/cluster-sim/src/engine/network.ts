@@ -4,8 +4,8 @@ import type { SeededRandom } from './seeded-random.ts';
 
 /** A fault on one direction of a link. */
 export interface LinkFault {
-  /** `drop` discards packets, `reject` resets connections, and `delay` adds latency. */
-  readonly mode: 'drop' | 'reject' | 'delay';
+  /** `drop` discards packets, `reject` resets connections, `delay` adds latency, and `loss` discards 30% of them. */
+  readonly mode: 'drop' | 'reject' | 'delay' | 'loss';
   /** For `delay`. Each message takes between half of this and all of it. */
   readonly delayMs?: number;
   /** Affects only the connections between Redis servers. */
@@ -36,6 +36,9 @@ export interface Call<T> {
 }
 
 const DELAY_MS = { low: 0.1, high: 1 };
+const LOSS_RATE = 0.3;
+/** TCP's retransmission timeout on a fast network. It doubles with each loss of the same packet. */
+const RTO_MS = 200;
 /** Maximum retransmission delay after a link is restored. */
 const RETRANSMIT_MS_MAX = 2000;
 
@@ -98,6 +101,10 @@ export class Network {
         if (mode === 'reject') {
           if (onReset !== undefined) this.#queue.after(transitMs, onReset);
           return;
+        }
+        if (mode === 'loss') {
+          for (let rtoMs = RTO_MS; rtoMs < 60_000 && this.#random.chance(LOSS_RATE); rtoMs *= 2)
+            transitMs += rtoMs;
         }
         transitMs += delayMs * this.#random.between(0.5, 1);
       }

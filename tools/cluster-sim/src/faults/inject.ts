@@ -1,5 +1,6 @@
 // Injects faults and reverts them.
 
+import { nextEpoch } from '@undermoon/cluster-meta';
 import { unreachable } from '@undermoon/runtime';
 import { type LinkFault, type Machine, type Process, SeededRandom } from '../engine/index.ts';
 import type { ProxyModel } from '../model/proxy.ts';
@@ -51,6 +52,12 @@ export function inject(world: World, fault: FaultDetails): Revert {
       return restart([broker]);
     case 'control-down':
       return restart([broker, ...coordinators]);
+    case 'broker-restored':
+      broker.process.kill();
+      return () => broker.start(broker.backup);
+    case 'epochs-raised':
+      broker.run({ kind: 'set-epoch', epoch: nextEpoch(broker.state.globalEpoch) });
+      return NOTHING;
     case 'broker-clock':
       machine.wallOffsetMs += fault.byMs;
       return () => void (machine.wallOffsetMs -= fault.byMs);
@@ -60,6 +67,12 @@ export function inject(world: World, fault: FaultDetails): Revert {
     case 'scale':
       if (broker.isListening) broker.scale();
       return NOTHING;
+    case 'configure': {
+      const { durability, maxLoss } = world.scenario;
+      const initial = fault.field === 'durability' ? durability : `${maxLoss}`;
+      if (broker.isListening) broker.configure(fault.field, fault.value);
+      return () => retry(world, () => broker.configure(fault.field, initial));
+    }
     default:
       return unreachable(fault);
   }
@@ -77,6 +90,14 @@ function injectAt(world: World, victim: Victim, fault: TargetedFault): Revert {
       return restartServers(victim.masters);
     case 'host-down':
       return powerOff(world, [machine], fault.keepsDisk);
+    case 'host-degraded': {
+      const others = world.machines.filter((each) => each !== machine);
+      let revert = impair(world, [machine], others, 'both', fault.fault);
+      world.queue.after(fault.degradedMs, () => {
+        revert = combine([revert, powerOff(world, [machine], fault.keepsDisk)]);
+      });
+      return () => revert();
+    }
     case 'zone-down':
       return powerOff(
         world,
@@ -104,16 +125,16 @@ function injectAt(world: World, victim: Victim, fault: TargetedFault): Revert {
     }
     case 'drain':
       if (world.broker.isListening) world.broker.drain(proxy.address);
-      return () => undrain(world, proxy);
+      return () =>
+        retry(world, () => world.broker.run({ kind: 'undrain', address: proxy.address }).ok);
     default:
       return unreachable(fault);
   }
 }
 
-function undrain(world: World, proxy: ProxyModel): void {
-  const isDone =
-    world.broker.isListening && world.broker.run({ kind: 'undrain', address: proxy.address }).ok;
-  if (!isDone) world.queue.after(500, () => undrain(world, proxy));
+/** Repeats a request to the broker until it succeeds. */
+function retry(world: World, request: () => boolean): void {
+  if (!world.broker.isListening || !request()) world.queue.after(500, () => retry(world, request));
 }
 
 function restart(components: readonly { readonly process: Process; start(): void }[]): Revert {

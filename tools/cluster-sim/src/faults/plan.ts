@@ -8,7 +8,11 @@ type Setup = Omit<Scenario, 'incidents'>;
 const HOUR_MS = 3_600_000;
 /** From well below one lease to above every timeout of the protocol. */
 const DURATIONS_MS = [20, 200, 700, 1200, 1200, 2000, 2000, 3000, 3000, 5000, 8000, 14_000, 24_000];
+const DURABILITIES = ['async', 'async', 'replicated', 'replicated', 'replicated_strict'] as const;
 const TRANSITIONS: readonly Transition[] = [
+  'lease-requested',
+  'lagging',
+  'lagging',
   'shrink-requested',
   'shrunk',
   'expand-requested',
@@ -20,18 +24,13 @@ const TRANSITIONS: readonly Transition[] = [
   'replaced',
 ];
 
-/** Generates a scenario of about `hours` hours with one incident per hour. */
-export function planScenario(seed: number, hours: number): Scenario {
+/** Generates a scenario with this many incidents, about an hour apart. */
+export function planScenario(seed: number, length: number): Scenario {
   const random = new SeededRandom(seed);
   const setup: Setup = {
     seed,
-    durability: random.pick([
-      'async',
-      'async',
-      'replicated',
-      'replicated',
-      'replicated_strict',
-    ] as const),
+    durability: random.pick(DURABILITIES),
+    maxLoss: random.pick([0, 2, 5, 30, 30]),
     chunks: random.pick([1, 1, 1, 2, 2, 3]),
     spares: random.pick([0, 0, 1, 2]),
     zones: random.pick([2, 3]),
@@ -43,7 +42,7 @@ export function planScenario(seed: number, hours: number): Scenario {
   };
   // A backup from before a migration needs an operator.
   const isScaling = (setup.chunks > 1 || setup.spares > 1) && random.chance(0.6);
-  const incidents = Array.from({ length: hours }, () => planIncident(random, setup, isScaling));
+  const incidents = Array.from({ length }, () => planIncident(random, setup, isScaling));
   return { ...setup, incidents };
 }
 
@@ -64,15 +63,28 @@ function planIncident(random: SeededRandom, setup: Setup, isScaling: boolean): I
     const after = hasMigration && random.chance(0.5) ? 'handed-over' : random.pick(TRANSITIONS);
     return { ...details, after, at: random.pick([0, 0, 2, 10, 100, 500]), forMs };
   });
+  if (random.chance(0.2)) faults.push(planDegradedHost(random, { chunk, part, role: 'master' }));
   if (hasMigration) faults.push({ kind: 'scale', at: random.below(1000), forMs: 0 });
   const idleMs = Math.round(random.between(0.5, 1.5) * HOUR_MS);
   return { idleMs, restoresBroker: !isScaling && random.chance(0.1), faults };
 }
 
+/** A host loses packets, or delays them, for 1 to 10 s, and then loses power. */
+export function planDegradedHost(random: SeededRandom, target: Target): Fault {
+  const degradedMs = Math.round(random.between(1000, 10_000));
+  const fault = random.pick<LinkFault>([
+    { mode: 'loss' },
+    { mode: 'loss' },
+    { mode: 'delay', delayMs: 400 },
+  ]);
+  const [keepsDisk, forMs] = [random.chance(0.5), degradedMs + 15_000];
+  return { kind: 'host-degraded', target, fault, degradedMs, keepsDisk, at: 0, forMs };
+}
+
 function planFault(random: SeededRandom, setup: Setup, target: Target): FaultDetails {
   const index = random.below(setup.coordinators);
   const direction = random.pick(['both', 'both', 'in', 'out'] as const);
-  const mode = random.pick(['drop', 'drop', 'reject', 'reject', 'delay'] as const);
+  const mode = random.pick(['drop', 'drop', 'reject', 'reject', 'delay', 'loss'] as const);
   const fault: LinkFault =
     mode === 'delay' ? { mode, delayMs: random.pick([50, 300, 1500]) } : { mode };
   const link = { kind: 'link', target, direction, fault } as const;
@@ -103,6 +115,8 @@ function planFault(random: SeededRandom, setup: Setup, target: Target): FaultDet
       ]),
     ],
     [3, { kind: 'drain', target }],
+    [1, { kind: 'configure', field: 'failover_max_loss', value: random.pick(['0', '1', '60']) }],
+    [1, { kind: 'configure', field: 'durability', value: random.pick(DURABILITIES) }],
   ];
   return random.pick(
     weighted.flatMap(([weight, details]) => Array.from({ length: weight }, () => details)),

@@ -64,6 +64,8 @@ const RECOVERY_RETRY_MS = 5000;
 export class BrokerModel {
   readonly process: Process;
   state: StoreState = emptyStore(false);
+  /** The state at the start of the last incident. */
+  backup: StoreState = this.state;
   cluster: ClusterMeta | null = null;
   /** True while proxies have newer metadata that could not be adopted. */
   isBehind = false;
@@ -157,6 +159,11 @@ export class BrokerModel {
       weight: null,
       replicaAddress: null,
     });
+  }
+
+  /** Changes a cluster setting. Returns false if that is rejected. */
+  configure(field: string, value: string): boolean {
+    return this.run({ kind: 'change-config', name: CLUSTER, changes: [[field, value]] }).ok;
   }
 
   balance(respond: Respond): void {

@@ -129,7 +129,7 @@ export class NodeModel {
 
   setDesired(desired: NodeAssignment): void {
     const { desired: before, guard } = this;
-    const { role, peers, leaseMs, sync = UNTRACKED, durability } = desired;
+    const { role, peers, leaseMs, sync = UNTRACKED, durability, maxLossMs } = desired;
     const [peer] = peers;
     this.desired = desired;
     this.hasSuccessor = false;
@@ -138,7 +138,14 @@ export class NodeModel {
       this.shard?.stop();
       this.shard = null;
     } else {
-      const assignment = { role, peer, leaseMs, sync, durability: durability ?? 'async' };
+      const assignment = {
+        role,
+        peer,
+        leaseMs,
+        sync,
+        durability: durability ?? 'async',
+        maxLossMs,
+      };
       this.shard ??= new ShardDriver(this, assignment, this.#world);
       this.shard.dispatch({ kind: 'assigned', assignment });
     }

@@ -11,7 +11,7 @@ import {
 } from '@undermoon/cluster-meta';
 import type { ReportedRoles } from '@undermoon/broker-core/core/state/reported-roles';
 import { isTakingOver } from '@undermoon/proxy-core/internal/node/lease/shard';
-import type { LeaseGrant } from '@undermoon/proxy-core/internal/node/lease/shard-state';
+import type { LeaseReply } from '@undermoon/proxy-core/internal/node/lease/shard-state';
 import type { YieldReply } from '@undermoon/proxy-core/internal/node/lease/takeover';
 import { getMaster } from '@undermoon/proxy-core/internal/node/replication/replication';
 import {
@@ -117,8 +117,9 @@ export class ProxyModel {
   setCluster(meta: ProxyMeta, options: PushOptions): MetadataRejection | null {
     const rejection = this.#checkMetadata(meta, options, this.epoch);
     if (rejection !== null) return rejection;
-    const isOtherDurability =
-      meta.clusterConfig?.durability !== this.meta?.clusterConfig?.durability;
+    const isOtherConfig = (['durability', 'failoverMaxLoss'] as const).some(
+      (name) => meta.clusterConfig?.[name] !== this.meta?.clusterConfig?.[name],
+    );
     this.migrations.setMetadata(meta);
     this.meta = meta;
     this.#routes = KEYS.map(
@@ -129,7 +130,7 @@ export class ProxyModel {
             slots.some(({ ranges, tag }) => tag.kind !== 'importing' && containsKey(ranges, key)),
         )?.address,
     );
-    if (isOtherDurability) this.#applyRoles();
+    if (isOtherConfig) this.#applyRoles();
     this.onServingChange();
     return null;
   }
@@ -179,11 +180,7 @@ export class ProxyModel {
   }
 
   /** UMCTL LEASE. */
-  grantLease(
-    master: NodeAddress,
-    leaseMs: number,
-    reply: (grant: LeaseGrant | null) => void,
-  ): void {
+  grantLease(master: NodeAddress, leaseMs: number, reply: (grant: LeaseReply) => void): void {
     for (const { desired, shard } of this.nodes.values()) {
       if (shard !== null && getMaster(desired)?.nodeAddress === master)
         return shard.grant({ master, leaseMs }, reply);
@@ -303,7 +300,8 @@ export class ProxyModel {
           ({ replica, ackedOffset }) =>
             ackedOffset >= offset && replica.address === desired.peers[0]?.nodeAddress,
         );
-      if (isSafe) this.#world.ledger.acknowledge(write, server.address, this.#world.queue.now);
+      const { ledger, queue } = this.#world;
+      if (isSafe) ledger.acknowledge(write, server.address, queue.now, shard.lossMsMax);
       return !isSafe;
     });
   }
@@ -327,9 +325,10 @@ export class ProxyModel {
   #applyRoles(): void {
     const leaseMs = this.#roles?.leaseMs ?? null;
     const durability = this.meta?.clusterConfig?.durability ?? null;
+    const maxLossMs = (this.meta?.clusterConfig?.failoverMaxLoss ?? 0) * 1000;
     for (const entry of this.#roles?.entries ?? []) {
       const { nodeAddress: address } = entry;
-      const desired = { ...entry, leaseMs, durability };
+      const desired = { ...entry, leaseMs, durability, maxLossMs };
       const node =
         this.nodes.get(address) ??
         new NodeModel(this, this.#world.getServer(address), desired, this.#world);

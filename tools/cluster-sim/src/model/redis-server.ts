@@ -264,7 +264,7 @@ export class RedisServer {
       if (replica.#source !== feed) return this.#close(feed);
       replica.#heardAt = replica.process.monotonicMs();
       for (const entry of entries) replica.execute(entry);
-      if (this.#world.scenario.durability !== 'async') replica.#acknowledge(feed);
+      if (this.#world.broker.cluster?.config.durability !== 'async') replica.#acknowledge(feed);
       if (this.feeds.includes(feed)) this.#flush(feed);
     });
   }

@@ -1,5 +1,7 @@
 // Runs the real shard state machine over the simulated network, as `ShardRunner` does over sockets.
 
+import { BROKER_LEASE_MS } from '@undermoon/cluster-meta';
+import { needsResync } from '@undermoon/proxy-core/internal/node/lease/broker-lease';
 import {
   createShard,
   getNextTickAt,
@@ -11,7 +13,7 @@ import {
 import {
   getPermit,
   getServingMode,
-  type LeaseGrant,
+  type LeaseReply,
   mayPromote,
   type Permit,
   type ServerSample,
@@ -26,6 +28,8 @@ import type { NodeModel } from './node.ts';
 const YIELD_TIMEOUT_MS = 1000;
 const SAMPLE_TIMEOUT_MS = 5000;
 const LOOPBACK_MS = 0.3;
+/** With `async`, the promotion of an in-sync replica may lose the writes of this many leases. */
+const LOSS_LEASES_MAX = 2.5;
 
 export class ShardDriver {
   state: ShardState;
@@ -36,6 +40,8 @@ export class ShardDriver {
   #cancelTimer: CancelTimer = () => undefined;
   #tickAt = Infinity;
   #isStopped = false;
+  /** `failover_max_loss` when the master last requested a broker lease. */
+  #windowMs = 0;
 
   /** Follow it with a `tick`. */
   constructor(node: NodeModel, assignment: ShardAssignment, world: World) {
@@ -47,11 +53,19 @@ export class ShardDriver {
       proxy: proxy.address,
       instanceId: world.random.hex(6),
     };
-    this.state = createShard(identity, assignment, proxy.startedAt);
+    this.state = createShard(identity, assignment, proxy.startedAt, proxy.process.monotonicMs());
   }
 
   get hasPermit(): boolean {
     return this.#node.proxy.process.monotonicMs() < this.permit.until;
+  }
+
+  /** The longest period of writes that may be lost with one that is acknowledged now, or `null` if it must not be. */
+  get lossMsMax(): number | null {
+    if (this.state.assignment.durability !== 'async') return null;
+    const isLagging = this.#node.proxy.process.monotonicMs() < this.state.brokerLeaseUntil;
+    const inSyncMs = LOSS_LEASES_MAX * this.#world.scenario.leaseMs;
+    return Math.max(inSyncMs, isLagging ? this.#windowMs + BROKER_LEASE_MS : 0);
   }
 
   dispatch(event: ShardEvent): void {
@@ -69,6 +83,7 @@ export class ShardDriver {
       this.#world.trace(
         () => `${state.node} requests ${request.kind} at version ${request.version}`,
       );
+      if (request.kind === 'lease') this.#windowMs = state.assignment.maxLossMs;
       this.#world.notify(`${request.kind}-requested`);
     }
     if (takeover !== null && takeover.phase !== before.takeover?.phase) {
@@ -85,16 +100,16 @@ export class ShardDriver {
   }
 
   /** Handles UMCTL LEASE. */
-  grant(
-    request: Parameters<typeof grantLease>[1],
-    reply: (grant: LeaseGrant | null) => void,
-  ): void {
+  grant(request: Parameters<typeof grantLease>[1], reply: (grant: LeaseReply) => void): void {
     this.#sample((sample) => {
       const at = this.#node.proxy.process.monotonicMs();
       const granted =
         sample && !this.#isStopped ? grantLease(this.state, request, sample, at) : null;
       this.state = granted?.state ?? this.state;
-      reply(granted?.grant ?? null);
+      const isGone = sample
+        ? needsResync(this.state, sample)
+        : !this.#node.server.process.isRunning;
+      reply(granted?.grant ?? (isGone ? 'resync' : null));
     });
   }
 
@@ -122,7 +137,7 @@ export class ShardDriver {
         return this.#sample((sample) => this.dispatch({ kind: 'sampled', id, sample }));
       case 'lease': {
         const { peer, leaseMs } = effect;
-        return proxy.callPeer<LeaseGrant | null>(
+        return proxy.callPeer<LeaseReply>(
           peer.proxyAddress,
           leaseMs,
           (other, reply) => other.grantLease(server.address, leaseMs, reply),

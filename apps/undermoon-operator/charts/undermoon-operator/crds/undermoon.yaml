@@ -137,6 +137,13 @@
                     ],
                     "default": "replicated"
                   },
+                  "failoverMaxLoss": {
+                    "type": "integer",
+                    "format": "int32",
+                    "description": "Seconds that a replica may fall behind and still be promoted automatically. With async, a failover can lose this much plus 3 seconds of writes; replicated_strict loses none, and replicated ignores the setting. With 0, the replica must be in sync.",
+                    "minimum": 0,
+                    "default": 30
+                  },
                   "port": {
                     "type": "integer",
                     "format": "int32",

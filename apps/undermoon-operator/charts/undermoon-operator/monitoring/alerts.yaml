@@ -151,15 +151,15 @@ groups:
       # One alert per shard, so that the short syncs of a rolling upgrade do not add up.
       - alert: UndermoonShardWithoutReplica
         expr: |
-          group by (namespace, installation, cluster, shard) (undermoon_broker_shard_replica_state{state=~"out-of-sync|missing"})
+          group by (namespace, installation, cluster, shard) (undermoon_broker_shard_replica_state{state=~"out-of-sync|lagging|missing"})
           unless on (namespace, installation, cluster) ALERTS{alertstate="firing", alertname="UndermoonFailoverBlocked"}
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: A master has no replica that is in sync.
           description: >-
-            Shard {{ $labels.shard }} of cluster {{ $labels.cluster }} cannot be failed over, and its recent writes
-            exist only on its master.
+            Shard {{ $labels.shard }} of cluster {{ $labels.cluster }} cannot be failed over without data loss, and its
+            recent writes exist only on its master.
           runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonshardwithoutreplica
 
       - alert: UndermoonDrainedTooLong

@@ -2,6 +2,7 @@ import type { Chunk, ConfigChanges, StoredCluster } from '@undermoon/broker-api'
 import {
   applyConfigField,
   clusterConfigFields,
+  nextEpoch,
   REDIS_FIELD_PREFIX,
   REDIS_UNSET_FIELD,
   type ClusterConfigFieldName,
@@ -23,6 +24,7 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
+import { endLagging } from '../state/shard.ts';
 import { isMigrating, withCluster, withMembership, type StoreState } from '../state/model.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
 import { computeSlotQuotas } from '../placement/plan-slots.ts';
@@ -81,6 +83,7 @@ function canChangeDuringMigration(key: string): boolean {
   return (
     MIGRATION_RATE_FIELDS.has(key) ||
     key === 'migration_max_blocking_time' ||
+    key === 'failover_max_loss' ||
     key === REDIS_UNSET_FIELD ||
     key === LOCKED_FIELD ||
     key.startsWith(REDIS_FIELD_PREFIX)
@@ -115,7 +118,15 @@ export function changeConfig(
     config = changed.value;
   }
   if (isSameConfig(config, cluster.config)) return done(state, []);
-  return done(bumpCluster(state, { ...cluster, config }), [{ kind: 'config-changed', name }]);
+  // A replica that fell behind under the old settings may lack more than the new ones allow.
+  const isStricter =
+    config.durability !== cluster.config.durability ||
+    config.failoverMaxLoss < cluster.config.failoverMaxLoss;
+  const version = nextEpoch(state.globalEpoch);
+  const chunks = cluster.chunks.map((chunk) => (isStricter ? endLagging(chunk, version) : chunk));
+  return done(bumpCluster(state, { ...cluster, config, chunks }), [
+    { kind: 'config-changed', name },
+  ]);
 }
 
 export function clusterNotFound(state: StoreState, name: ClusterName): StoreStep {

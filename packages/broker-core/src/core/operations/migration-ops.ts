@@ -11,6 +11,7 @@ import {
   withEntry,
   type StoreState,
 } from '../state/model.ts';
+import { endLagging } from '../state/shard.ts';
 
 /**
  * Commits a migration: its slots become stable slots of the destination. A task is identified by its slots and
@@ -35,12 +36,15 @@ export function commitMigration(state: StoreState, task: MigrationTask): StoreSt
     const message = `cluster ${cluster.name} has no such migration at epoch ${tag.meta.epoch}`;
     return rejected(state, 'MIGRATION_TASK_NOT_FOUND', message);
   }
-  const { dstChunkIndex, dstChunkPart } = destination.meta;
+  const { srcChunkIndex, srcChunkPart, dstChunkIndex, dstChunkPart } = destination.meta;
   const isOther = (entry: StoredMigration): boolean => entry !== source && entry !== destination;
   const chunks = cluster.chunks.map((chunk, index): Chunk => {
     const [first, second] = chunk.migratingSlots;
     const rest: Chunk = {
-      ...chunk,
+      // A lagging replica of the source may not know of the handover, and would never delete the keys.
+      ...(index === srcChunkIndex
+        ? endLagging(chunk, nextEpoch(state.globalEpoch), [srcChunkPart])
+        : chunk),
       migratingSlots: [first.filter(isOther), second.filter(isOther)],
     };
     if (index !== dstChunkIndex) return rest;

@@ -33,6 +33,7 @@ import {
   withMembership,
   type StoreState,
 } from '../state/model.ts';
+import { endLagging } from '../state/shard.ts';
 import { listShards } from '../state/shard.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
 import {
@@ -273,7 +274,10 @@ function planMoves(
   moves: readonly SlotMigrationPlan[],
   isQueued: boolean,
 ): StoreStep {
-  const planned = withMigrations(cluster, moves, { epoch: nextEpoch(state.globalEpoch), isQueued });
+  const epoch = nextEpoch(state.globalEpoch);
+  // A lagging replica may still have the record of an earlier migration, by which it would own the slots.
+  const chunks = cluster.chunks.map((chunk) => endLagging(chunk, epoch));
+  const planned = withMigrations({ ...cluster, chunks }, moves, { epoch, isQueued });
   const { name } = cluster;
   const event: StoreEvent = { kind: 'migrations-planned', name, taskCount: moves.length };
   return done(bumpCluster(state, planned), [event]);

@@ -105,6 +105,58 @@ class Scenario {
 
 const startInSync = (store?: CheckedStore): Scenario => new Scenario(store).expandAll();
 
+describe('the broker lease', () => {
+  function startLagging(): Scenario {
+    const scenario = startInSync();
+    scenario.relay(buildSyncRequest(scenario.shard(A1), 'lease'));
+    return scenario;
+  }
+
+  test('is renewed with a new version and no event, and never after a promotion', () => {
+    const scenario = startLagging();
+    const { version } = scenario.shard(A1).sync;
+    expect(scenario.relay(buildSyncRequest(scenario.shard(A1), 'lease'))).toBe(0);
+    expect(scenario.shard(A1).sync).toMatchObject({ state: 'lagging', version: version + 1 });
+    const late = buildSyncRequest(scenario.shard(A1), 'lease');
+    scenario.failover(A1);
+    scenario.relay(late);
+    expect(scenario.shard(A2).sync).toMatchObject({ state: 'promoting', wasLagging: true });
+  });
+
+  test('stays in the record through reversals of the promotion', () => {
+    const scenario = startLagging();
+    for (const master of [A1, A2, A1]) scenario.failover(master);
+    expect(scenario.shard(A2).sync).toMatchObject({ state: 'promoting', wasLagging: true });
+  });
+
+  test.each([
+    ['durability', 'replicated'],
+    ['failover_max_loss', '0'],
+  ])('ends, and is not granted again, with %s = %s', (field, value) => {
+    const scenario = startLagging();
+    scenario.store.run({ kind: 'change-config', name: DEMO, changes: [[field, value]] });
+    scenario.relay(buildSyncRequest(scenario.shard(B1), 'lease'));
+    expect(scenario.shards.map(({ sync }) => sync.state)).toEqual(['out-of-sync', 'out-of-sync']);
+  });
+
+  test('ends when a migration is planned', () => {
+    const scenario = startInSync(storeWithCluster(4, 4));
+    scenario.store.run({ kind: 'add-nodes', name: DEMO, nodeNumber: 4 });
+    scenario.relay(...scenario.shards.slice(0, 1).map((shard) => buildSyncRequest(shard, 'lease')));
+    expect(scenario.shards[0]?.sync.state).toBe('lagging');
+    scenario.store.run({ kind: 'expand', name: DEMO });
+    expect(scenario.shards[0]?.sync.state).toBe('out-of-sync');
+  });
+
+  test('allows no planned switchover, and no promotion of a replica that has restarted', () => {
+    const scenario = startLagging();
+    expect(scenario.drain(1)).not.toBeNull();
+    expect(scenario.failover(A1, { [A2]: { runId: 'other' } })).toMatchObject({
+      reason: 'REPLICA_RESTARTED',
+    });
+  });
+});
+
 describe('shrink and expand', () => {
   test('a batch raises the epoch once, and both proxies get the record', () => {
     const scenario = new Scenario();

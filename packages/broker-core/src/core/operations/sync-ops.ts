@@ -1,5 +1,10 @@
 import type { StoredShard } from '@undermoon/broker-api';
-import { nextEpoch, type Epoch, type SyncRequest } from '@undermoon/cluster-meta';
+import {
+  type ClusterConfig,
+  nextEpoch,
+  type Epoch,
+  type SyncRequest,
+} from '@undermoon/cluster-meta';
 import { done, type ApplyContext, type StoreEvent, type StoreStep } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
 import { markBlocked } from '../state/failure-reports.ts';
@@ -7,8 +12,10 @@ import { findMember, withChunk, withCluster, withEntry, type StoreState } from '
 import { listMasterShards, type Shard } from '../state/shard.ts';
 import { renewMigrations } from './migration-ops.ts';
 
+type GrantedState = 'in-sync' | 'lagging' | 'out-of-sync';
+
 /**
- * Applies shrink and expand requests, each as a compare-and-swap on the record of its shard. Outdated requests are
+ * Applies the masters' requests, each as a compare-and-swap on the record of its shard. Outdated requests are
  * ignored. Each changed cluster gets one new epoch, which is also the new version of its changed records.
  */
 export function syncShards(
@@ -27,7 +34,8 @@ export function syncShards(
     const { cluster, chunk, chunkIndex } = member;
     const isBumped = cluster.epoch > state.globalEpoch;
     const version = isBumped ? cluster.epoch : nextEpoch(next.globalEpoch);
-    const record = createRecord(shard, request, version, context.nowSeconds);
+    const granted = decideState(shard, request, cluster.config);
+    const record = createRecord(shard, request, granted, version, context.nowSeconds);
     const shards = withEntry(chunk.shards, shard.part, record);
     const updated = withChunk(cluster, chunkIndex, { ...chunk, shards });
     // A restarted destination may have lost slots that it had taken, and their commit may still be in flight.
@@ -36,11 +44,11 @@ export function syncShards(
     const imports = chunk.migratingSlots[shard.part].filter(({ isMigrating }) => !isMigrating);
     const changed = isRestarted ? renewMigrations(updated, imports, version) : updated;
     next = isBumped ? withCluster(next, cluster.name, changed) : bumpCluster(next, changed);
-    const kind = request.kind === 'shrink' ? 'replica-out-of-sync' : 'replica-in-sync';
     const { proxy: address, master, replica } = request;
     // The master is alive, so the reason for which its failover was blocked is outdated.
     next = markBlocked(next, address, master, null);
-    events.push({ kind, name: cluster.name, address, master, replica });
+    if (granted === 'lagging' && shard.sync.state === 'lagging') continue;
+    events.push({ kind: `replica-${granted}`, name: cluster.name, address, master, replica });
   }
   return done(next, events);
 }
@@ -51,21 +59,30 @@ function matches({ master, replica, sync }: Shard, request: SyncRequest): boolea
   );
 }
 
+/** A request for a lease that cannot be granted marks the replica out of sync, which makes the master shrink. */
+function decideState({ sync }: Shard, request: SyncRequest, config: ClusterConfig): GrantedState {
+  if (request.kind !== 'lease') return request.kind === 'expand' ? 'in-sync' : 'out-of-sync';
+  const isEligible =
+    (sync.state === 'in-sync' || sync.state === 'lagging') &&
+    sync.masterRunId === request.masterRunId &&
+    sync.replicaRunId === request.replicaRunId;
+  // The master may not know the current settings yet.
+  const isAllowed = config.durability !== 'replicated' && config.failoverMaxLoss > 0;
+  return isEligible && isAllowed ? 'lagging' : 'out-of-sync';
+}
+
 function createRecord(
   { sync, shrunkAt }: Shard,
-  { kind, id: requestId, masterRunId, replicaRunId }: SyncRequest,
+  { id: requestId, masterRunId, replicaRunId }: SyncRequest,
+  state: GrantedState,
   version: Epoch,
   nowSeconds: number,
 ): StoredShard {
-  if (kind === 'expand') {
-    return {
-      sync: { state: 'in-sync', version, requestId, masterRunId, replicaRunId },
-      shrunkAt: null,
-    };
-  }
+  const record = { state, version, requestId, masterRunId, replicaRunId };
+  if (state === 'in-sync') return { sync: record, shrunkAt: null };
   const wasInSync = sync.state === 'in-sync' || sync.state === 'promoting';
   return {
-    sync: { state: 'out-of-sync', version, requestId, masterRunId, replicaRunId: null },
+    sync: state === 'lagging' ? record : { ...record, replicaRunId: null },
     shrunkAt: wasInSync ? nowSeconds : shrunkAt,
   };
 }

@@ -1,5 +1,5 @@
 // The promotion rule, for failover, drain and balance alike. It is that of Kafka's in-sync replica set (KIP-903): a
-// replica is promoted only if the shard's record says that it is in sync, and it is still the recorded Redis process.
+// replica is promoted only if the shard's record says that it is in sync or lagging, and it is still the recorded process.
 // No timestamps are involved. The statuses are fetched before the command is applied, but the record is the one that
 // the command meets, so of a shrink and a promotion exactly one wins.
 //
@@ -7,7 +7,13 @@
 // completed a sync is promoted then, without protection against split brain.
 
 import type { BlockedReason, Chunk, StoredShard } from '@undermoon/broker-api';
-import { UNTRACKED, type Epoch, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  getLaggingLossSeconds,
+  type ClusterConfig,
+  UNTRACKED,
+  type Epoch,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import {
   getMasterHalves,
   otherHalf,
@@ -105,10 +111,20 @@ function createPromotedRecord(
     return createOutOfSync(version, status?.runId ?? null);
   }
   const { masterRunId: replicaRunId, replicaRunId: masterRunId } = shard.sync;
-  return {
-    sync: { state: 'promoting', version, requestId: null, masterRunId, replicaRunId },
-    shrunkAt: null,
-  };
+  const sync = { state: 'promoting', version, requestId: null, masterRunId, replicaRunId } as const;
+  // Reversals keep the mark, because the master that holds the broker lease may have heard of none of them.
+  if (!isLagging(shard)) return { sync, shrunkAt: null };
+  return { sync: { ...sync, wasLagging: true }, shrunkAt: shard.shrunkAt };
+}
+
+/** States what promoting the shard's replica may lose because it is lagging, or returns `null` if nothing. */
+export function describeLaggingLoss(shard: Shard, config: ClusterConfig): string | null {
+  const seconds = isLagging(shard) ? getLaggingLossSeconds(config) : 0;
+  return seconds === 0 ? null : `up to ${seconds} s of ${describeMissedWrites(shard)}`;
+}
+
+function isLagging({ sync }: Shard): boolean {
+  return sync.state === 'lagging' || sync.wasLagging === true;
 }
 
 function isRecordValid({ sync }: Shard, replica: BackendStatus): boolean {

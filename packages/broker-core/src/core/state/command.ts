@@ -152,6 +152,8 @@ export interface StoreEvents {
   'migration-committed': { name: ClusterName };
   'replica-promoted': ShardEvent;
   'replica-in-sync': ShardEvent;
+  /** Renewals of the broker lease have no event. */
+  'replica-lagging': ShardEvent;
   'replica-out-of-sync': ShardEvent;
   'failover-blocked': { name: ClusterName; address: NodeAddress } & Omit<BlockedReason, 'since'>;
   'proxy-replaced': { name: ClusterName; address: NodeAddress; replacement: NodeAddress };

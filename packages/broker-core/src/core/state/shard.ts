@@ -7,6 +7,7 @@ import {
   getPeerIndex,
   isIdle,
   type MemberPosition,
+  withEntry,
 } from './model.ts';
 
 /** A master and its replica, which serve one part of a chunk, together with their record. */
@@ -45,6 +46,22 @@ export function listMasterShards({ chunk, half }: MemberPosition): Shard[] {
 /** Creates the record of a shard whose replica may lack any amount of data. */
 export function createOutOfSync(version: Epoch, masterRunId: string | null = null): StoredShard {
   return { sync: { ...UNTRACKED, state: 'out-of-sync', version, masterRunId }, shrunkAt: null };
+}
+
+/** Returns the chunk with its lagging replicas marked out of sync, which makes their masters shrink. */
+export function endLagging(
+  chunk: Chunk,
+  version: Epoch,
+  parts: readonly ChunkPart[] = CHUNK_PARTS,
+): Chunk {
+  let next = chunk;
+  for (const part of parts) {
+    const { sync, shrunkAt } = chunk.shards[part];
+    if (sync.state !== 'lagging') continue;
+    const record = { ...createOutOfSync(version, sync.masterRunId), shrunkAt };
+    next = { ...next, shards: withEntry(next.shards, part, record) };
+  }
+  return next;
 }
 
 /** Returns the chunk with the record of each tracked shard replaced. */

@@ -182,6 +182,14 @@ describe('cluster creation', () => {
     ]);
   });
 
+  test('applies failoverMaxLoss', () => {
+    const resource = createResource(1);
+    const spec = { ...resource.spec, failoverMaxLoss: 0 };
+    expect(planSteps(createState({ resource: { ...resource, spec } }))).toEqual([
+      { kind: 'set-failover-max-loss', seconds: 0 },
+    ]);
+  });
+
   test('does not recreate a cluster whose metadata was lost', () => {
     const resource = createResource(1, { created: true });
     const store = createStore({ chunks: 0, known: TWO });

@@ -12,6 +12,7 @@ export type ReconcileStep =
   | { readonly kind: 'unregister' | 'drain' | 'undrain'; readonly address: NodeAddress }
   | { readonly kind: 'create-cluster' | 'scale'; readonly nodes: number }
   | { readonly kind: 'set-durability'; readonly durability: Durability }
+  | { readonly kind: 'set-failover-max-loss'; readonly seconds: number }
   | { readonly kind: 'lock-redis-settings'; readonly names: string }
   | { readonly kind: 'remove-free' }
   | {
@@ -153,7 +154,7 @@ const findPartner = (members: readonly Member[], { pod, index }: Member): Member
 
 /** Creates the cluster, or scales it out or in to the requested number of chunks. */
 function planScaling(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
-  const { chunkNumber, durability } = state.resource.spec;
+  const { chunkNumber, durability, failoverMaxLoss: seconds } = state.resource.spec;
   const nodes = NODES_PER_CHUNK * chunkNumber;
   const cluster = findCluster(state);
   const registered = members.filter(
@@ -166,6 +167,8 @@ function planScaling(state: ObservedState, members: readonly Member[]): readonly
   }
   const names = formatLockedSettings(listRedisParameters(state.resource));
   if (cluster.config.redisLocked !== names) return [{ kind: 'lock-redis-settings', names }];
+  if (seconds !== undefined && seconds !== cluster.config.failoverMaxLoss)
+    return [{ kind: 'set-failover-max-loss', seconds }];
   if (isMigrating(cluster)) return [];
   if (cluster.config.durability !== durability) return [{ kind: 'set-durability', durability }];
   if (cluster.chunks.length < chunkNumber) return isComplete ? [{ kind: 'scale', nodes }] : [];

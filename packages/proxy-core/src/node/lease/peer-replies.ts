@@ -3,11 +3,12 @@
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import type { Outcome } from '@undermoon/runtime';
 import type { Position } from './position.ts';
-import type { LeaseGrant } from './shard-state.ts';
+import type { LeaseReply } from './shard-state.ts';
 import type { YieldReply } from './takeover.ts';
 
 /** Parses an array of lease duration, run ID, replication ID and offset. Anything else is not a grant. */
-export function parseLeaseReply(reply: RespValue): LeaseGrant | null {
+export function parseLeaseReply(reply: RespValue): LeaseReply {
+  if (reply.type === 'error' && reply.value.startsWith('RESYNC ')) return 'resync';
   const [leaseMs, runId, ...rest] = reply.type === 'array' ? reply.items : [];
   const position = parsePosition(rest);
   if (leaseMs?.type !== 'integer' || runId?.type !== 'bulk' || position === null) return null;

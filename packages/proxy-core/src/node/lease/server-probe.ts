@@ -13,6 +13,8 @@ const SECTIONS = ['server', 'replication', 'persistence'] as const;
 
 /** Samples a local server over a connection of its own, so that no other control traffic delays a lease. */
 export class ServerProbe {
+  /** True if the last attempt to connect was refused, as it is once the process has ended. */
+  isRefused = false;
   readonly #client: RedisControlClient;
   readonly #onUnreachable: (reason: string) => void;
   /** Stands in for the run ID of a server that reports none, since any new connection may lead to a new process. */
@@ -40,6 +42,7 @@ export class ServerProbe {
   async read(): Promise<ServerReading | null> {
     const client = this.#client;
     const opened = await client.connect();
+    this.isRefused = !opened.ok && opened.code === 'CONNECT_REFUSED';
     if (!opened.ok) {
       if (opened.code !== 'AUTH_REFUSED') this.#onUnreachable(opened.message);
       return null;

@@ -31,6 +31,9 @@ export class ShardLog {
     if (mode !== 'replica' && assignment.sync.state === 'in-sync' && syncBefore !== 'in-sync') {
       logger.info(fields, 'replica is in sync');
     }
+    if (mode !== 'replica' && assignment.sync.state === 'lagging' && syncBefore !== 'lagging') {
+      logger.warn(fields, 'replica is lagging; serving under a lease from the broker');
+    }
     if (mode === previous) return;
     this.#mode = mode;
     if (mode === 'solo') {

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { type CancelTimer, type Clock, type Logger, unreachable } from '@undermoon/runtime';
 import type { ServerPermit } from '../../event-loop/server-permits.ts';
+import { needsResync } from './broker-lease.ts';
 import { ProxyCalls } from './proxy-calls.ts';
 import { parseLeaseReply, parseYieldReply } from './peer-replies.ts';
 import { ServerProbe, type ServerProbeOptions } from './server-probe.ts';
@@ -17,7 +18,7 @@ import {
 import { ShardLog } from './shard-log.ts';
 import {
   getPermit,
-  type LeaseGrant,
+  type LeaseReply,
   mayPromote,
   type ServerSample,
   type ShardAssignment,
@@ -78,7 +79,8 @@ export class ShardRunner {
     this.#log = new ShardLog(options.logger);
     this.#yields = new ProxyCalls(options.clock, YIELD_TIMEOUT_MS, options.peers);
     const instanceId = randomBytes(12).toString('hex');
-    this.#state = createShard({ node, proxy: options.announceAddress, instanceId }, assignment, 0);
+    const identity = { node, proxy: options.announceAddress, instanceId };
+    this.#state = createShard(identity, assignment, 0, options.now());
     this.dispatch({ kind: 'tick' });
   }
 
@@ -117,13 +119,14 @@ export class ShardRunner {
     if (mayPromote(state) && !mayPromote(before)) this.#server.onPromotable();
   }
 
-  /** Handles a master's request for a lease. Resolves to `null` if it is denied. */
-  async grant(master: NodeAddress, leaseMs: number): Promise<LeaseGrant | null> {
+  /** Handles a master's request for a lease. */
+  async grant(master: NodeAddress, leaseMs: number): Promise<LeaseReply> {
     const reading = await this.#probe.read();
-    if (reading === null || this.#isStopped) return null;
+    if (this.#isStopped) return null;
+    if (reading === null) return this.#probe.isRefused ? 'resync' : null;
     const at = this.#readClock();
     const granted = grantLease(this.#state, { master, leaseMs }, reading, at);
-    if (granted === null) return null;
+    if (granted === null) return needsResync(this.#state, reading) ? 'resync' : null;
     this.#state = granted.state;
     return granted.grant;
   }

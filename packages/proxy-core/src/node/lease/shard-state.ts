@@ -23,6 +23,8 @@ export interface ShardAssignment {
   readonly leaseMs: number | null;
   readonly sync: ShardSync;
   readonly durability: Durability;
+  /** The cluster's `failover_max_loss`. */
+  readonly maxLossMs: number;
 }
 
 /** The state of the Redis server at one instant. */
@@ -48,6 +50,9 @@ export interface LeaseGrant {
   readonly position: Position;
 }
 
+/** `resync` denies the lease because the replica has restarted or needs a full sync, and `null` for any other reason. */
+export type LeaseReply = LeaseGrant | 'resync' | null;
+
 /** A recurring request, of which at most one is in flight. */
 export interface Call {
   /** `null` if none is in flight. Results with another ID are ignored. */
@@ -62,6 +67,8 @@ export interface ReplicaProgress {
   readonly backlog: Backlog;
   /** The replica process of the last accepted lease. */
   readonly runId: string | null;
+  /** The replica process of the last grant, accepted or not, or `null` if it has needed a resync since. */
+  readonly intactRunId: string | null;
   /**
    * The first position sampled since solo mode ended and that process appeared. It covers every write that was
    * acknowledged without it.
@@ -76,6 +83,7 @@ export interface ReplicaProgress {
 export const NO_PROGRESS: ReplicaProgress = {
   backlog: EMPTY_BACKLOG,
   runId: null,
+  intactRunId: null,
   barrier: null,
   caughtUpRunId: null,
   unansweredSince: null,
@@ -97,16 +105,18 @@ export interface ShardState {
   readonly sampledAt: number;
   /** A process that may serve although it is not the one that the broker promoted. */
   readonly acceptedRunId: string | null;
-  /** Until this time the peer may hold a lease from this proxy, or from its previous process. */
+  /** Until this time the peer may hold a lease from this proxy, from its previous process or from the broker. */
   readonly grantedUntil: number;
-  /** The expiry of the lease that this server holds. */
+  /** The expiry of the leases that this server holds from its replica's proxy and from the broker. */
   readonly leaseUntil: number;
+  readonly brokerLeaseUntil: number;
   readonly isSolo: boolean;
   readonly replica: ReplicaProgress;
   /** The last takeover. It is kept until the broker has heard from the new master. */
   readonly takeover: Takeover | null;
   /** The request that coordinators are to relay to the broker. */
   readonly request: SyncRequest | null;
+  readonly requestedAt: number;
   readonly calls: Readonly<Record<'sample' | 'lease' | 'yield', Call>>;
 }
 
@@ -127,10 +137,10 @@ export function getLeaseMs({ assignment }: ShardState): number {
 
 /** Returns the permit at this time. It must reach the data path before the effects of the same step are started. */
 export function getPermit(state: ShardState, at: number): Permit {
-  const { assignment, leaseUntil, grantedUntil } = state;
+  const { assignment, leaseUntil, brokerLeaseUntil, grantedUntil } = state;
   if (assignment.leaseMs === null) return { until: Infinity, isSolo: at >= leaseUntil };
   const isSolo = state.isSolo && isReadyMaster(state) && at >= grantedUntil;
-  return { until: isSolo ? Infinity : leaseUntil, isSolo };
+  return { until: isSolo ? Infinity : Math.max(leaseUntil, brokerLeaseUntil), isSolo };
 }
 
 export function getServingMode(state: ShardState, at: number): ServingMode {

@@ -52,7 +52,8 @@ class Shard {
     const sync = createRecord('in-sync', 1);
     this.state = createShard(
       { node: NODE, proxy: 'a:5299' as NodeAddress, instanceId: 'boot' },
-      { role, peer: PEER, leaseMs: LEASE_MS, sync, durability: 'replicated' },
+      { role, peer: PEER, leaseMs: LEASE_MS, sync, durability: 'replicated', maxLossMs: 30_000 },
+      0,
       0,
     );
     this.send({ kind: 'tick' });
@@ -223,6 +224,53 @@ describe('a master', () => {
   });
 });
 
+describe('a master whose replica is lagging', () => {
+  /** Returns an `async` master that has just requested its first broker lease. */
+  function loseReplica(): Shard {
+    const master = startMaster();
+    master.send({
+      kind: 'assigned',
+      assignment: { ...master.state.assignment, durability: 'async' },
+    });
+    master.replica = null;
+    expect(master.wait(500).request).toMatchObject({ kind: 'lease', replicaRunId: 'b1' });
+    return master;
+  }
+
+  function confirmLease(master: Shard): void {
+    const version = master.state.assignment.sync.version + 1;
+    master.assign('master', createRecord('lagging', version, master.request?.id));
+  }
+
+  it('counts the broker lease from its request, and accepts no other confirmation', () => {
+    const master = loseReplica();
+    master.wait(1000).assign('master', createRecord('lagging', 2, 'previous-process'));
+    expect(master.mode).toBe('waiting');
+    confirmLease(master.wait(1000));
+    expect(master.wait(1999).mode).toBe('lease');
+    expect(master.wait(1).mode).toBe('waiting');
+  });
+
+  it('renews the lease every second, and shrinks without a pause after failover_max_loss', () => {
+    const master = loseReplica();
+    const startedAt = master.at;
+    for (; master.request?.kind !== 'shrink'; master.wait(100)) {
+      if (master.request !== null) confirmLease(master);
+      expect(master.mode).toBe('lease');
+    }
+    expect(master.at - startedAt).toBeGreaterThan(29_000);
+    expect(master.at - startedAt).toBeLessThan(30_000);
+    expect(master.state.assignment.sync.version).toBeGreaterThan(25);
+  });
+
+  it('does not request an expand when its own Redis dies', () => {
+    const master = loseReplica();
+    confirmLease(master);
+    master.server = null;
+    expect(master.wait(5000).request).toBeNull();
+  });
+});
+
 describe('a promoted replica', () => {
   function promote(prepare: (replica: Shard) => void = () => undefined): Shard {
     const replica = new Shard('replica').wait(5000);
@@ -247,6 +295,15 @@ describe('a promoted replica', () => {
     shard.send({ kind: 'tick' });
     expect(mayPromote(shard.wait(LEASE_MS).state)).toBe(false);
     expect(mayPromote(shard.wait(50).state)).toBe(true);
+  });
+
+  it('waits for a broker lease, and keeps the record, even if its Redis is a master already', () => {
+    const shard = new Shard('replica').wait(5000);
+    shard.replica = null;
+    shard.change({ following: null, isLinked: false });
+    shard.assign('master', { ...createRecord('promoting', 2), wasLagging: true });
+    expect(shard.wait(3000).request).toBeNull();
+    expect(shard.wait(400).request).toMatchObject({ kind: 'shrink' });
   });
 
   it('waits for a full lease after a restart of its proxy', () => {

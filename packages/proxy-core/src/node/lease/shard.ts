@@ -1,21 +1,28 @@
 // The proxy's side of the failover protocol: one state machine per local Redis server. It combines the lease between
 // primary and secondary of PacificA (Lin et al., 2008) with Kafka's in-sync replica set (KIP-903, KIP-966).
 //
-// Serving   A master serves while it holds a lease from its replica's proxy, or while it is solo.
+// Serving   A master serves while it holds a lease from its replica's proxy or the broker, or while it is solo.
 // Lease     It counts from when the master sent the request, but for the grantor from when it replied, so it always
 //           expires at the master first. The master accepts it only while the replication lag is below one lease.
-// Shrink    A master that gets no lease asks the broker to mark the replica out of sync. It is solo once metadata
+// Lagging   A master that gets no lease may ask the broker for one, for a limited time. See broker-lease.ts.
+// Shrink    Otherwise it asks the broker to mark the replica out of sync. It is solo once metadata
 //           arrives with the ID of that very request, and never because of a timeout.
 // Expand    The master leaves solo mode, waits for the replica to catch up, and only then asks the broker to mark it
 //           in sync.
 // Fencing   A promoted server grants no more leases, and serves only after the last one has expired or the old master
 //           has confirmed that it stopped. It then needs a lease or a shrink, like any other master.
 //
-// Invariant: while the broker may consider the replica in sync, the master is not solo. Since the broker promotes
-// only such a replica, the old master is then bound by a lease, and every `replicated` write is on both servers.
+// Invariant: while the broker may consider the replica in sync or lagging, the master is not solo. Since the broker
+// promotes only such a replica, the old master is then bound by a lease, and every `replicated` write is on both servers.
 
-import type { NodeAddress, ReplPeer, SyncRequest } from '@undermoon/cluster-meta';
+import {
+  BROKER_LEASE_MS,
+  type NodeAddress,
+  type ReplPeer,
+  type SyncRequest,
+} from '@undermoon/cluster-meta';
 import { type Step, unreachable, type Variants } from '@undermoon/runtime';
+import { getBrokerLeaseUntil, isRenewalDue, mayHaveBrokerLease, mayLag } from './broker-lease.ts';
 import { hasReached } from './position.ts';
 import { addPosition, dropReached } from './replica-lag.ts';
 import {
@@ -23,6 +30,7 @@ import {
   IDLE,
   isReadyMaster,
   type LeaseGrant,
+  type LeaseReply,
   NO_PROGRESS,
   type ServerSample,
   type ShardAssignment,
@@ -48,8 +56,7 @@ export type ShardEvent = Variants<{
   assigned: { assignment: ShardAssignment };
   /** `null` if the server did not reply or is loading. */
   sampled: { id: number; sample: ServerSample | null };
-  /** `null` if the lease was not granted, for whatever reason. */
-  'lease-replied': { id: number; grant: LeaseGrant | null };
+  'lease-replied': { id: number; grant: LeaseReply };
   'yield-replied': { id: number; reply: YieldReply };
   /** The server's role, process or trust has changed, so it should be sampled now. */
   'server-changed': object;
@@ -67,7 +74,7 @@ type Change = Pick<SyncRequest, 'kind' | 'masterRunId' | 'replicaRunId'>;
 /** Fractions of the lease. Renewal and grace add up to one half, which leaves the other half for the broker. */
 const RENEWAL_FRACTION = 0.2;
 const GRACE_FRACTION = 0.3;
-/** Solo mode ends only well below the lag limit, so that a slow replica does not flap. */
+/** Solo mode and lagging end only well below the lag limit, so that a slow replica does not flap. */
 const REJOIN_LAG_FRACTION = 0.5;
 /** The grantor waits this much longer than the lease, which covers clocks that run at different rates. */
 const DRIFT_FACTOR = 1.05;
@@ -85,7 +92,9 @@ export function createShard(
   identity: Pick<ShardState, 'node' | 'proxy' | 'instanceId'>,
   assignment: ShardAssignment,
   processStartedAt: number,
+  at: number,
 ): ShardState {
+  const grantedUntil = processStartedAt + (assignment.leaseMs ?? 0) * DRIFT_FACTOR;
   return {
     ...identity,
     nextId: 1,
@@ -94,12 +103,14 @@ export function createShard(
     server: null,
     sampledAt: -Infinity,
     acceptedRunId: null,
-    grantedUntil: processStartedAt + (assignment.leaseMs ?? 0) * DRIFT_FACTOR,
+    grantedUntil: Math.max(grantedUntil, getBrokerFence(assignment, at)),
     leaseUntil: -Infinity,
+    brokerLeaseUntil: -Infinity,
     isSolo: false,
     replica: NO_PROGRESS,
     takeover: null,
     request: null,
+    requestedAt: -Infinity,
     calls: { sample: IDLE, lease: IDLE, yield: IDLE },
   };
 }
@@ -115,12 +126,13 @@ export function stepShard(state: ShardState, event: ShardEvent, at: number): Sha
 
 /** Returns the time of the next `tick`, or `Infinity` if only another event can change anything. */
 export function getNextTickAt(state: ShardState, at: number): number {
-  const { takeover, grantedUntil, leaseUntil } = state;
+  const { takeover, grantedUntil, leaseUntil, brokerLeaseUntil } = state;
   let tickAt = takeover === null ? Infinity : getDeadline(takeover, grantedUntil);
   for (const kind of CALL_KINDS) tickAt = Math.min(tickAt, getDueAt(state, kind, at));
   // The permit changes at these times. The data path checks the expiry too, but on a wall clock that may be set back.
   if (state.isSolo && at < grantedUntil) tickAt = Math.min(tickAt, grantedUntil);
   if (at < leaseUntil) tickAt = Math.min(tickAt, leaseUntil);
+  if (at < brokerLeaseUntil) tickAt = Math.min(tickAt, brokerLeaseUntil);
   return tickAt;
 }
 
@@ -162,7 +174,7 @@ export function isTakingOver(state: ShardState, at: number): boolean {
 function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardState {
   switch (event.kind) {
     case 'assigned':
-      return onAssigned(state, event.assignment);
+      return onAssigned(state, event.assignment, at);
     case 'sampled':
       if (event.id !== state.calls.sample.id) return state;
       return onSample(endCall(state, 'sample'), event.sample, at);
@@ -186,7 +198,13 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
   }
 }
 
-function onAssigned(state: ShardState, assignment: ShardAssignment): ShardState {
+/** Returns the time by which the old master's broker lease has expired, for a server that becomes a master now. */
+function getBrokerFence({ role, sync }: ShardAssignment, at: number): number {
+  const isFenced = role === 'master' && mayHaveBrokerLease(sync);
+  return isFenced ? at + BROKER_LEASE_MS * DRIFT_FACTOR : -Infinity;
+}
+
+function onAssigned(state: ShardState, assignment: ShardAssignment, at: number): ShardState {
   const { role, peer, sync } = assignment;
   const before = state.assignment;
   const formerMaster = role === 'replica' ? peer : state.formerMaster;
@@ -202,8 +220,10 @@ function onAssigned(state: ShardState, assignment: ShardAssignment): ShardState 
       server: null,
       sampledAt: -Infinity,
       acceptedRunId: null,
+      grantedUntil: Math.max(state.grantedUntil, getBrokerFence(assignment, at)),
       // A demoted master may deliver the replies that are in flight, since its successor waits for the lease.
       leaseUntil: role === 'replica' ? state.leaseUntil : -Infinity,
+      brokerLeaseUntil: -Infinity,
       isSolo: false,
       replica: NO_PROGRESS,
       takeover: null,
@@ -215,7 +235,8 @@ function onAssigned(state: ShardState, assignment: ShardAssignment): ShardState 
   const isSolo = (state.isSolo || isConfirmed) && sync.state === 'out-of-sync';
   const isReported = sync.state !== 'promoting' && isReadyMaster(state);
   const takeover = isReported ? null : state.takeover;
-  const next = { ...state, assignment, formerMaster, isSolo, takeover };
+  const brokerLeaseUntil = getBrokerLeaseUntil(state, sync);
+  const next = { ...state, assignment, formerMaster, isSolo, brokerLeaseUntil, takeover };
   if (isSamePeer(peer, before.peer)) return next;
   // The old lease stays valid. A new replica starts out of sync, and expanding it requires a lease from its own proxy.
   return { ...next, replica: NO_PROGRESS, calls: { ...state.calls, lease: IDLE } };
@@ -235,7 +256,8 @@ function onSample(state: ShardState, sample: ServerSample | null, at: number): S
   const takeover = state.takeover?.phase === 'done' ? state.takeover : null;
   if (!isReadyMaster(next)) {
     const calls = { ...state.calls, lease: IDLE };
-    return { ...next, takeover, calls, leaseUntil: -Infinity, replica: NO_PROGRESS };
+    const leases = { leaseUntil: -Infinity, brokerLeaseUntil: -Infinity };
+    return { ...next, ...leases, takeover, calls, replica: NO_PROGRESS };
   }
   const replica = isSameRun ? state.replica : NO_PROGRESS;
   const { position } = sample;
@@ -244,20 +266,23 @@ function onSample(state: ShardState, sample: ServerSample | null, at: number): S
   return { ...next, takeover, replica: { ...replica, backlog, barrier } };
 }
 
-function onGrant(state: ShardState, grant: LeaseGrant | null): ShardState {
+function onGrant(state: ShardState, grant: LeaseReply): ShardState {
+  if (grant === 'resync') return { ...state, replica: { ...state.replica, intactRunId: null } };
   if (grant === null || grant.position.history !== state.server?.position.history) return state;
   const { sentAt } = state.calls.lease;
   const { runId, barrier, unansweredSince } = state.replica;
   const backlog = dropReached(state.replica.backlog, grant.position);
-  const maxLagMs = getLeaseMs(state) * (state.isSolo ? REJOIN_LAG_FRACTION : 1);
+  const progress = { ...state.replica, backlog, intactRunId: grant.runId };
+  const isRejoining = state.isSolo || sentAt < state.brokerLeaseUntil;
+  const maxLagMs = getLeaseMs(state) * (isRejoining ? REJOIN_LAG_FRACTION : 1);
   if (sentAt - backlog.reachedAt > maxLagMs) {
     // If the replica has reached every sample, it is the master's own Redis that is late.
     const since = backlog.pending.length === 0 ? null : unansweredSince;
-    return { ...state, replica: { ...state.replica, backlog, unansweredSince: since } };
+    return { ...state, replica: { ...progress, unansweredSince: since } };
   }
   const caughtUpRunId =
     barrier !== null && hasReached(grant.position, barrier) ? grant.runId : null;
-  const replica = { backlog, runId: grant.runId, barrier, caughtUpRunId, unansweredSince: null };
+  const replica = { ...progress, runId: grant.runId, caughtUpRunId, unansweredSince: null };
   const next = { ...state, leaseUntil: sentAt + grant.leaseMs, isSolo: false, replica };
   return grant.runId === runId ? next : resetBarrier(next);
 }
@@ -289,7 +314,9 @@ function updateRequest(state: ShardState, at: number): ShardState {
     ...state,
     nextId: nextId + 1,
     isSolo: state.isSolo && change.kind === 'shrink',
+    brokerLeaseUntil: change.kind === 'expand' ? -Infinity : state.brokerLeaseUntil,
     request: { id: `${state.instanceId}-${nextId}`, ...change, ...shard, version },
+    requestedAt: at,
   };
 }
 
@@ -303,10 +330,18 @@ function chooseChange(state: ShardState, at: number): Change | null {
     return { kind: 'expand', masterRunId: null, replicaRunId: server.aheadReplicaRunId };
   }
   if (!isReadyMaster(state)) return null;
+  // The record must stay as it is until the wait is over, so that a restarted proxy would wait again.
+  if (at < state.grantedUntil && mayHaveBrokerLease(sync)) return null;
   const shrink = { kind: 'shrink', masterRunId: server.runId, replicaRunId: null } as const;
   // A solo master that has restarted keeps serving, but the broker must learn its new run ID.
   if (state.isSolo) return sync.masterRunId === server.runId ? null : shrink;
-  if (hasLostReplica(state, at)) return shrink;
+  if (hasLostReplica(state, at)) {
+    if (!mayLag(state, at)) return shrink;
+    const { masterRunId, replicaRunId } = sync;
+    return isRenewalDue(state, at) ? { kind: 'lease', masterRunId, replicaRunId } : null;
+  }
+  // Only a current lease from the replica shows that it has the writes that were acknowledged under the broker's.
+  if (sync.state === 'lagging' && at >= state.leaseUntil) return null;
   const { caughtUpRunId } = state.replica;
   const isRecorded =
     sync.state === 'in-sync' &&

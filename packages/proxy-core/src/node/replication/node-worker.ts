@@ -265,7 +265,15 @@ export class NodeWorker {
 
   /** Updates the connection to the partner proxy and the shard's state machine. */
   #applyPeer(): void {
-    const { nodeAddress, role, peers, leaseMs, sync = UNTRACKED, durability } = this.#desired;
+    const {
+      nodeAddress,
+      role,
+      peers,
+      leaseMs,
+      sync = UNTRACKED,
+      durability,
+      maxLossMs,
+    } = this.#desired;
     const [peer] = peers;
     if (peer?.proxyAddress !== this.#partner?.proxy) {
       this.#partner?.stop();
@@ -276,7 +284,7 @@ export class NodeWorker {
       this.shard = null;
       return;
     }
-    const assignment = { role, peer, leaseMs, sync, durability: durability ?? 'async' };
+    const assignment = { role, peer, leaseMs, sync, durability: durability ?? 'async', maxLossMs };
     this.shard?.dispatch({ kind: 'assigned', assignment });
     this.shard ??= new ShardRunner(nodeAddress, assignment, this.#describeServer(), this.#options);
   }

@@ -1,4 +1,5 @@
 import type {
+  ClusterConfig,
   Durability,
   Epoch,
   Heartbeat,
@@ -12,7 +13,7 @@ import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
 import type { MasterPosition } from '../lease/position.ts';
 import { isTakingOver } from '../lease/shard.ts';
-import { getPermit, isRecordedMaster, type LeaseGrant } from '../lease/shard-state.ts';
+import { getPermit, isRecordedMaster, type LeaseReply } from '../lease/shard-state.ts';
 import { NodeWorker, type NodeWorkerOptions, type ReplicationStatus } from './node-worker.ts';
 import { UNKNOWN_CONTENTS } from './history.ts';
 import type { ReplicationUser } from './partner-link.ts';
@@ -39,6 +40,7 @@ export class ReplicationRunner {
   #entries: readonly ReplEntry[] = [];
   #leaseMs: number | null = null;
   #durability: Durability | null = null;
+  #maxLossMs = 0;
   #redisSettings: RedisSettings = {};
   /** The last cluster whose settings were applied. */
   #settingsOwner: string | null = null;
@@ -72,9 +74,11 @@ export class ReplicationRunner {
   }
 
   /** Applies new routing metadata. `isCurrent` means that it is at least as new as the roles. */
-  onTable(durability: Durability, isCurrent: boolean): void {
-    if (durability !== this.#durability) {
+  onTable({ durability, failoverMaxLoss }: ClusterConfig, isCurrent: boolean): void {
+    const maxLossMs = failoverMaxLoss * 1000;
+    if (durability !== this.#durability || maxLossMs !== this.#maxLossMs) {
       this.#durability = durability;
+      this.#maxLossMs = maxLossMs;
       this.#syncWorkers();
     }
     if (!isCurrent || this.#retired.size === 0) return;
@@ -161,8 +165,8 @@ export class ReplicationRunner {
     return this.#workers.get(master)?.markerVersion ?? null;
   }
 
-  /** Handles a master's request for a lease from its local replica. Resolves to `null` if it is denied. */
-  async grantLease(master: NodeAddress, leaseMs: number): Promise<LeaseGrant | null> {
+  /** Handles a master's request for a lease from its local replica. */
+  async grantLease(master: NodeAddress, leaseMs: number): Promise<LeaseReply> {
     const replica = [...this.#workers.values()].find(
       ({ desired }) => getMaster(desired)?.nodeAddress === master,
     );
@@ -241,7 +245,12 @@ export class ReplicationRunner {
     if (entries.size + this.#retired.size > LOCAL_NODES_MAX) this.#releaseRetired();
     for (const [address, entry] of entries) {
       if (entry.peers.length > 0) this.#retired.delete(address);
-      const assignment = { ...entry, leaseMs: this.#leaseMs, durability: this.#durability };
+      const assignment = {
+        ...entry,
+        leaseMs: this.#leaseMs,
+        durability: this.#durability,
+        maxLossMs: this.#maxLossMs,
+      };
       const worker = this.#workers.get(address);
       if (worker === undefined) {
         const created = new NodeWorker(assignment, this.#options);

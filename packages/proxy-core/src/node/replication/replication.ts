@@ -18,6 +18,8 @@ export interface NodeAssignment extends ReplEntry {
   readonly leaseMs: number | null;
   /** `null` until the first routing metadata has arrived. */
   readonly durability: Durability | null;
+  /** The cluster's `failover_max_loss`, or 0 until then. */
+  readonly maxLossMs: number;
 }
 
 /** The command needed to bring a server into its desired role. */
