@@ -1,8 +1,10 @@
 // Handling of a server's existing keys when it becomes a master in a cluster.
-import { RawClient } from '@undermoon/testkit';
+import { getReplyText } from '@undermoon/resp';
+import { RawClient, startRedis } from '@undermoon/testkit';
 import { beforeEach, expect, test } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
 import { RecordingLogger } from './control/control-fixture.ts';
+import { ManagedShard } from './lease/managed-shard.ts';
 import { query, useReplicated } from './use-replicated.ts';
 
 const POLL = { timeout: 10_000, interval: 10 };
@@ -83,3 +85,64 @@ test('flushes a server that rejoins without slots, since its keys have migrated'
   await assignCluster(proxy, 'fifth');
   expect(await firstReply(proxy)).toBe('null');
 });
+
+const LIBRARY = "#!lua name=old\nredis.register_function('old', function() return 1 end)";
+
+test('removes the settings, functions and scripts of the former cluster', async () => {
+  const proxy = await startProxy();
+  await assignCluster(proxy, 'red');
+  await using client = await RawClient.connect(proxy.address);
+  await client.command('FUNCTION', 'LOAD', LIBRARY);
+  const digest = getReplyText(await client.command('SCRIPT', 'LOAD', 'return 1'));
+  expect(await query(client, 'CONFIG SET min-replicas-to-write 1')).toBe('OK');
+  await assignCluster(proxy, '');
+  await assignCluster(proxy, 'blue');
+  expect(await firstReply(proxy)).toBe('null');
+  expect(await query(client, 'SET a new')).toBe('OK');
+  expect(await query(client, 'FUNCTION LIST')).not.toContain('old');
+  expect(await query(client, `EVALSHA ${digest} 0`)).toMatch(/^NOSCRIPT/);
+});
+
+test(
+  'uses neither role until it is empty, even after a restart of the proxy',
+  { timeout: 60_000 },
+  async () => {
+    await using master = await startRedis();
+    await using replica = await startRedis();
+    await using first = await RawClient.connect(master.address);
+    await using second = await RawClient.connect(replica.address);
+    const sides = [];
+    const proxies = [await startProxy(), await startProxy()];
+    for (const [index, server] of [first, second].entries()) {
+      await query(server, 'SET a old');
+      await query(server, 'ACL SETUSER default -flushall');
+      const side = { proxy: proxies[index]!.address, server: [master, replica][index]!.address };
+      await using admin = await RawClient.connect(side.proxy);
+      await admin.command('UMCTL', 'SETREPL', '1', 'NOFLAG', 'master', '', side.server, '0');
+      sides.push(side);
+    }
+    const countFailures = (node: string): number =>
+      logger.lines.filter(
+        ({ message, fields }) =>
+          message.startsWith('cannot reset') && JSON.stringify(fields).includes(node),
+      ).length;
+    const shard = new ManagedShard(sides[0]!, sides[1]!);
+    shard.epoch = 2;
+    await expect.poll(() => countFailures(master.address), POLL).toBe(1);
+    proxies[0]!.destroy();
+    const proxy = await startProxy({ address: proxies[0]!.address, backendWaitMs: 100 });
+    await expect.poll(() => countFailures(master.address), POLL).toBe(2);
+    await using client = await RawClient.connect(proxy.address);
+    await expect
+      .poll(() => query(client, 'UMCTL REPORT'), POLL)
+      .toMatch(/"not-reset","reason":"it still has keys after FLUSHALL ASYNC: NOPERM/);
+
+    await query(first, 'ACL SETUSER default +flushall');
+    await expect.poll(() => countFailures(replica.address), POLL).toBe(1);
+    expect(await query(second, 'INFO replication')).toContain('role:master');
+    await query(second, 'ACL SETUSER default +flushall');
+    await shard.waitFor('in-sync');
+    expect(await firstReply(proxy)).toBe('null');
+    expect(await query(first, 'ACL USERS')).not.toContain('reset');
+  },
+);

@@ -150,6 +150,7 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
   }
   for (const node of proxy.nodes) {
     const problem =
+      findResetProblem(node) ??
       findBlockedServerProblem(proxy, node) ??
       findServerProblem(proxy, node, conditions) ??
       findServingProblem(proxy, node);
@@ -284,6 +285,15 @@ function findServerProblem(
         fix: `If this lasts, check its log, and that it can connect and log in to ${peer}`,
       };
   return createProblem('REPLICA_OUT_OF_SYNC', 'warning', address, details);
+}
+
+function findResetProblem({ address, reason, hasDataLoss, slotCount }: NodeStatus): Problem | null {
+  if (reason === undefined || hasDataLoss) return null;
+  return createProblem('SERVER_NOT_RESET', slotCount > 0 ? 'critical' : 'warning', address, {
+    message: `Redis server ${address} is not used, because it cannot be reset for this cluster: ${reason}`,
+    remediation: 'Its proxy keeps trying',
+    fix: 'Remove the cause, or delete its data files and restart it',
+  });
 }
 
 function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | null {

@@ -108,6 +108,7 @@ describe('findProblems', () => {
   it.each<[Partial<NodeStatus>, string[]]>([
     [{ replication: null }, ['MASTER_UNREACHABLE']],
     [{ mode: 'waiting' }, ['MASTER_NOT_SERVING']],
+    [{ mode: 'waiting', reason: 'it still has keys' }, ['SERVER_NOT_RESET']],
     [{ hasSaveError: true }, ['DISK_WRITE_ERROR']],
     [{ replication: { role: 'replica', masterAddress: 'h:22', isLinkUp: true } }, []],
   ])('reports what old metadata does not explain at a proxy that is behind: %j', (node, codes) => {

@@ -32,7 +32,7 @@ export async function storeRedisSettings(
     settings[name] = value;
   }
   const errors = await Promise.all(
-    replication.listServerSettings().map((server) => server.set(args, Object.keys(settings))),
+    replication.listServerSettings().map((server) => server.set(args)),
   );
   if (!errors.includes(null)) {
     const error = errors.find((text) => typeof text === 'string');

@@ -5,7 +5,7 @@ import { splitElements } from '../protocol/split-command.ts';
 import {
   READ_ONLY_SERVER_PARAMETERS,
   UNSTORED_SERVER_PARAMETERS,
-} from './server-parameter-names.ts';
+} from '../protocol/server-parameter-names.ts';
 import type { Fields } from '../stats/info.ts';
 
 const SET_SEPARATELY =

@@ -1,4 +1,5 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
+import { clearScriptCache } from '../commands/scripts/script-broadcast.ts';
 import type { ProxyContext } from '../request/proxy-context.ts';
 
 /** Keeps the key names and arguments that an event loop has recorded in one cluster from the users of the next. */
@@ -7,10 +8,13 @@ export class FormerKeys {
   #cluster: ClusterName | null | undefined;
 
   /** Must be called for each routing table, with the cluster that it serves. */
-  onCluster(next: ClusterName | null, { sampler, slowLog, denialLog, loop }: ProxyContext): void {
+  onCluster(next: ClusterName | null, context: ProxyContext): void {
+    const { sampler, slowLog, denialLog, loop } = context;
     const served = this.#cluster;
     this.#cluster = served === undefined ? (next ?? undefined) : next;
     if (served === undefined || served === next) return;
+    clearScriptCache(context);
+    context.functions.forget();
     sampler.recent.clear(loop.nowMs);
     slowLog.clear();
     denialLog.clear();

@@ -7,7 +7,9 @@ import type { NodeAssignment, ObservedRole } from './replication.ts';
 import { MasterGuard, type MasterGuardOptions } from './master-guard.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 import { ReplicaLogin, type ReplicaLoginOptions } from './replica-login.ts';
-import { emptyServer, readServerRun, type ServerRun } from './server-queries.ts';
+import { isRejected, readServerRun, type ServerRun } from './server-queries.ts';
+import { emptyServer } from './server-reset.ts';
+import type { ServerSettings } from './server-settings.ts';
 
 export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOptions {
   /** Returns the epoch of the newest metadata. */
@@ -15,6 +17,8 @@ export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOption
   /** Classifies a master that was free until `freeUntil` by its slots. */
   readonly useOf: (master: NodeAddress, freeUntil: Epoch) => MasterUse;
 }
+
+const NOT_RESET_MESSAGE = 'cannot reset a server that is joining a cluster; not using it';
 
 /** The input to one check. */
 interface CheckInput {
@@ -41,6 +45,12 @@ export class DataGuard {
   #lastTrust: string;
   /** True if another proxy has taken over this master and its replica has requested credentials since. */
   #hasSuccessor = false;
+  /** Why the last attempt to reset the server failed. */
+  #resetProblem: string | undefined;
+  /** False until the server has been asked whether an earlier proxy process failed to reset it. */
+  #hasReadResetMark = false;
+  /** A master's process that has been reset. `check` trusts it, after the cluster's settings have been applied. */
+  #resetRunId: string | null = null;
 
   /** `onChange` is called when `run` or the result of `getTrust` has changed. */
   constructor(
@@ -70,7 +80,13 @@ export class DataGuard {
 
   /** Why the server is not used, or `undefined` if nothing speaks against it. */
   get reason(): string | undefined {
+    if (this.mustReset) return this.#resetProblem;
     return this.isLost ? this.#guard.reason : undefined;
+  }
+
+  /** True while the server may have data or settings from an earlier use. */
+  get mustReset(): boolean {
+    return this.#resolveOrigin().mustEmpty;
   }
 
   /** The run ID of the process that was last connected, or `null` if it is unknown. */
@@ -95,7 +111,7 @@ export class DataGuard {
     const { role, peers } = this.#desired;
     if (role !== 'master') return undefined;
     const { mustEmpty, freeUntil } = this.#resolveOrigin();
-    if (mustEmpty || freeUntil !== null) return null;
+    if (mustEmpty || freeUntil !== null || this.#resetRunId !== null) return null;
     return peers.length === 0 ? undefined : this.#guard.run;
   }
 
@@ -136,6 +152,7 @@ export class DataGuard {
     this.#epoch = this.#options.getEpoch();
     if (from.role !== entry.role) {
       this.#guard.forget();
+      this.#resetRunId = null;
       // A promoted replica's data is trusted, unless it has restarted in the meantime and must be checked first.
       const isPromoted = entry.role === 'master' && observed.kind === 'replica';
       const id = this.processId;
@@ -157,7 +174,60 @@ export class DataGuard {
     this.#isConnected = false;
   }
 
-  /** Checks a master for data loss, and deletes the old keys of one that is joining a cluster. */
+  /**
+   * Resets a server that is joining a cluster, if it needs that. Until then it is neither served nor replicated.
+   * Resolves to false if it must be tried again.
+   */
+  async reset(settings: ServerSettings, { keyCount }: ServerContents): Promise<boolean> {
+    if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
+    const [client, run, desired] = [this.#client, this.#process, this.#desired];
+    if (run === 'busy') return !this.mustReset;
+    // A disabled ACL user, which tells the next proxy process that the reset is still due.
+    const mark = `undermoon-reset-${run?.id}-${desired.clusterName}`;
+    const isNewShard =
+      desired.leaseMs !== null && (desired.sync?.state ?? 'untracked') === 'untracked';
+    if (!this.#hasReadResetMark && isNewShard && desired.clusterName !== null) {
+      const user = await client.request(['ACL', 'GETUSER', mark]);
+      if ((!user.ok && !isRejected(user)) || this.#desired !== desired) return false;
+      if (user.ok && user.value.type === 'array')
+        this.#origin = { cluster: null, mustEmpty: true, freeUntil: null };
+    }
+    this.#hasReadResetMark = true;
+    this.#origin = this.#resolveOrigin();
+    if (!this.#origin.mustEmpty) return true;
+    // The former cluster's settings go first, because they can make the server reject writes.
+    const isOther = ![null, desired.clusterName].includes(this.#origin.cluster);
+    const unreverted = isOther ? await settings.restore() : null;
+    if (this.#desired !== desired) return false;
+    // Only a master can be flushed.
+    if (desired.role === 'replica') await client.request(['REPLICAOF', 'NO', 'ONE']);
+    const problem = unreverted ?? (await emptyServer(client));
+    const { logger } = this.#options;
+    const node = desired.nodeAddress;
+    if (problem !== null) {
+      await client.request(['ACL', 'SETUSER', mark, 'off']);
+      if (problem !== this.#resetProblem)
+        logger.error({ node, reason: problem }, NOT_RESET_MESSAGE);
+      this.#resetProblem = problem;
+      return false;
+    }
+    const unmarked = await client.request(['ACL', 'DELUSER', mark]);
+    if (keyCount !== 0) {
+      logger.warn(
+        { node, keys: keyCount },
+        'flushed old keys from a server that is joining a cluster',
+      );
+      // Even without persistence, a full sync leaves a snapshot that the next start would load.
+      await client.request(['SAVE']);
+    }
+    if ((!unmarked.ok && !isRejected(unmarked)) || this.#desired !== desired) return false;
+    this.#resetProblem = undefined;
+    this.#origin = { cluster: desired.clusterName, mustEmpty: false, freeUntil: null };
+    this.#resetRunId = desired.role === 'master' ? (run?.id ?? null) : null;
+    return true;
+  }
+
+  /** Checks a master for data loss. */
   async check({ observed, ...input }: CheckInput): Promise<void> {
     if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
     const desired = this.#desired;
@@ -168,16 +238,10 @@ export class DataGuard {
       if (isLeft) await this.#guard.letSuccessorIn(desired, client, run);
       return;
     }
-    this.#origin = this.#resolveOrigin();
-    if (this.#origin.freeUntil !== null) return;
-    if (this.#origin.mustEmpty) {
-      const { keyCount } = input.contents;
-      if (observed.kind !== 'master' || keyCount === null) return;
-      const isDone = await emptyServer(client, keyCount, this.#options.logger);
-      if (!isDone || this.#desired !== desired) return;
-      this.#origin = { cluster: desired.clusterName, mustEmpty: false, freeUntil: null };
-      if (run !== null) this.#guard.accept(run.id);
-    }
+    if (this.#origin.freeUntil !== null || this.#origin.mustEmpty || !this.#hasReadResetMark)
+      return;
+    if (this.#resetRunId !== null) this.#guard.accept(this.#resetRunId);
+    this.#resetRunId = null;
     await this.#guard.check(desired, { ...input, client, run, observed });
     this.#noteRun();
   }

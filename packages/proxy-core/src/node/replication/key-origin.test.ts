@@ -3,16 +3,16 @@ import {
   parseSetCluster,
   parseSetRepl,
   type Epoch,
-  type ReplEntry,
   UNTRACKED,
 } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { getMasterUse, updateOrigin, resolveOrigin, type KeyOrigin } from './key-origin.ts';
+import type { NodeAssignment } from './replication.ts';
 
-function createEntry(role: string, cluster: string): ReplEntry {
+function createEntry(role: string, cluster: string): NodeAssignment {
   const parsed = parseSetRepl(['1', 'NOFLAG', role, cluster, '10.0.0.1:7001', '0']);
   if (!parsed.ok) throw new Error(parsed.message);
-  return parsed.value.entries[0]!;
+  return { ...parsed.value.entries[0]!, leaseMs: 1000, durability: null };
 }
 
 function toEpoch(value: number): Epoch {
@@ -26,14 +26,23 @@ const FREE = createEntry('master', '');
 const MASTER = createEntry('master', 'db');
 const REPLICA = createEntry('replica', 'db');
 const OTHER = createEntry('master', 'other');
-const RESTORED: ReplEntry = { ...MASTER, sync: { ...UNTRACKED, state: 'out-of-sync' } };
+const RESTORED: NodeAssignment = { ...MASTER, sync: { ...UNTRACKED, state: 'out-of-sync' } };
+const IN_SYNC = { ...UNTRACKED, state: 'in-sync', replicaRunId: 'recorded' } as const;
 
 test.each([
   ['a free server becomes a master', [FREE, MASTER], true],
   ['it is told so again before it was emptied', [FREE, MASTER, MASTER], true],
   ['the proxy does not know what it was before', [MASTER], false],
-  ['a free server becomes a replica, and is promoted later', [FREE, REPLICA, MASTER], false],
-  ['it was to be emptied, but became a replica first', [FREE, MASTER, REPLICA, MASTER], false],
+  ['a free server becomes a replica', [FREE, REPLICA], true],
+  ['it is promoted before it was emptied', [OTHER, FREE, REPLICA, RESTORED], true],
+  [
+    'restored metadata names it as an in-sync replica',
+    [FREE, { ...REPLICA, sync: IN_SYNC }],
+    false,
+  ],
+  ['it is back in its cluster as a replica', [MASTER, FREE, REPLICA], false],
+  ['it is not freed between two clusters', [MASTER, OTHER], true],
+  ['its cluster is renamed by hand', [MASTER, { ...OTHER, leaseMs: null }], false],
   ['it was to be emptied, but is free again', [FREE, MASTER, FREE], false],
   ['it was free until the metadata of its cluster was restored', [FREE, RESTORED], false],
   ['it was used by another cluster before that', [OTHER, FREE, RESTORED], true],
@@ -41,7 +50,7 @@ test.each([
   ['it goes from one cluster to another', [MASTER, FREE, OTHER], true],
 ] as const)('%s', (_, entries, mustEmpty) => {
   const [first, ...others] = entries;
-  let from: ReplEntry = first;
+  let from: NodeAssignment = first;
   let origin: KeyOrigin = { cluster: first.clusterName, mustEmpty: false, freeUntil: null };
   for (const to of others) {
     origin = resolveOrigin(updateOrigin(origin, from, to, toEpoch(1)), 'owner');

@@ -1,10 +1,11 @@
-import type {
-  ClusterName,
-  Epoch,
-  NodeAddress,
-  ReplEntry,
-  SetCluster,
+import {
+  type ClusterName,
+  type Epoch,
+  type NodeAddress,
+  type SetCluster,
+  UNTRACKED,
 } from '@undermoon/cluster-meta';
+import type { NodeAssignment } from './replication.ts';
 
 /** The cluster that a server's keys belong to, as observed by its proxy. */
 export interface KeyOrigin {
@@ -29,29 +30,34 @@ export interface KnownMetadata {
 export type MasterUse = 'owner' | 'new' | 'unknown';
 
 /**
- * Updates the key origin when a server's role changes. Keys are deleted only if a free server becomes a master in
- * another cluster, or a new master in its former one (see `resolveOrigin`). `lastEpoch` is the epoch of the
- * previous metadata.
+ * Updates the key origin when a server's role changes. A server is reset if it joins another cluster, or its former
+ * one as a new master (see `resolveOrigin`). `cluster` changes only once that is done. `lastEpoch` is the epoch of
+ * the previous metadata.
  */
 export function updateOrigin(
   before: KeyOrigin,
-  from: ReplEntry,
-  to: ReplEntry,
+  from: NodeAssignment,
+  to: NodeAssignment,
   lastEpoch: Epoch,
 ): KeyOrigin {
   const { cluster } = before;
-  const isMaster = to.clusterName !== null && to.role === 'master';
   if (to.clusterName === null) return { cluster, mustEmpty: false, freeUntil: null };
-  if (from.clusterName === null && isMaster) {
-    // A new shard is untracked. One that a master has already reported for comes from restored metadata, and its
-    // keys are the shard's own although the proxy, which has restarted since, does not remember that.
-    const isRestored = cluster === null && (to.sync?.state ?? 'untracked') !== 'untracked';
-    if (isRestored) return { cluster: to.clusterName, mustEmpty: false, freeUntil: null };
-    const isOther = to.clusterName !== cluster;
-    return { cluster, mustEmpty: isOther, freeUntil: isOther ? null : lastEpoch };
+  const isMaster = to.role === 'master';
+  const kept = { cluster: to.clusterName, mustEmpty: false, freeUntil: null };
+  if (to.clusterName === cluster) {
+    if (!isMaster) return kept;
+    return from.clusterName === null ? { ...kept, freeUntil: lastEpoch } : before;
   }
-  if (isMaster && to.clusterName === from.clusterName) return before;
-  return { cluster: to.clusterName, mustEmpty: false, freeUntil: null };
+  // A new shard is untracked, and a new replica has not been in sync. Any other comes from restored metadata, and its
+  // keys are the shard's own although the proxy, which has restarted since, does not remember that.
+  const { state, replicaRunId } = to.sync ?? UNTRACKED;
+  const isRestored = isMaster
+    ? state !== 'untracked'
+    : replicaRunId !== null || to.leaseMs === null;
+  // A coordinator may skip the push that frees a server. Roles that are set by hand only rename the cluster.
+  const isRenamed = to.leaseMs === null && from.clusterName !== null && !before.mustEmpty;
+  if ((cluster === null && isRestored) || isRenamed) return kept;
+  return { cluster, mustEmpty: true, freeUntil: null };
 }
 
 /** Resolves the origin of a rejoined master once its slots are known. */

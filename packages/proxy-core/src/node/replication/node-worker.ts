@@ -173,6 +173,7 @@ export class NodeWorker {
     // A spare server needs no data.
     const isLost = this.guard.isLost && this.#desired.clusterName !== null;
     if (isLost || (this.shard !== null && isWrongRun(this.shard.state))) return 'data-loss';
+    if (this.guard.mustReset && this.#observed.kind !== 'unreachable') return 'not-reset';
     return getHealth(this.#desired, this.#observed);
   }
 
@@ -335,8 +336,12 @@ export class NodeWorker {
       await this.#keepSource();
       return;
     }
-    const isNew = action.kind === 'follow';
+    const mustReset = this.#desired.role === 'replica' && this.guard.mustReset;
+    const isNew = action.kind === 'follow' || mustReset;
     if (isNew && !(await this.#mayFollow())) return;
+    // Not before its master is up, since a full sync would then replace its data anyway.
+    if (mustReset && (this.#isStale || !(await this.guard.reset(this.settings, this.#contents))))
+      return;
     const context = { observed: this.#observed, partner: this.#partner };
     const master = getMaster(this.#desired)?.nodeAddress ?? null;
     const isReady = await this.guard.logIn(context, { master, isNew });
@@ -362,7 +367,10 @@ export class NodeWorker {
     const opened = await this.#client.connect();
     if (opened.ok) {
       this.#connection = 'accepted';
+      const { processId } = this.guard;
       await this.guard.onConnected();
+      if (processId !== null && (this.guard.processId ?? processId) !== processId)
+        this.settings.onRestart();
       if (this.#options.servers.usesTls)
         await checkTlsReplication(this.#client, this.#options.logger);
       if (this.#client.isConnected) this.#beginSettling();
@@ -436,6 +444,8 @@ export class NodeWorker {
       if (sample === null || sampledKind !== observed.kind || isOtherRun) {
         this.shard?.dispatch({ kind: 'server-changed' });
       }
+      if (this.#desired.role === 'master' && (observed.kind === 'master' || !this.guard.mustReset))
+        await this.guard.reset(this.settings, contents);
       // The guard admits clients to a master that has restarted or joined, so the settings go first.
       if (this.settings.isDue) await this.settings.apply();
       const isSyncPaused = this.#syncs.isPaused;

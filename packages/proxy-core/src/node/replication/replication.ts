@@ -41,7 +41,9 @@ export type ReplicationHealth =
    * The master restarted without its replica's data. `getHealth` never returns this, because ROLE does not reveal
    * it.
    */
-  | 'data-loss';
+  | 'data-loss'
+  /** The server may still have the data of an earlier use. `getHealth` never returns this either. */
+  | 'not-reset';
 
 export const NOT_OBSERVED: ObservedRole = { kind: 'unknown', reason: 'not checked yet' };
 
@@ -103,6 +105,7 @@ export function nextAction(desired: ReplEntry, observed: ObservedRole): Replicat
     case 'ok':
     case 'link-down':
     case 'data-loss':
+    case 'not-reset':
     case 'unreachable':
     case 'no-master-named':
       return { kind: 'none' };

@@ -72,25 +72,6 @@ export async function readContents(
   };
 }
 
-/** Deletes the keys left from a server's earlier use. Resolves to false if that fails. */
-export async function emptyServer(
-  client: RedisControlClient,
-  keyCount: number,
-  logger: Logger,
-): Promise<boolean> {
-  // The keys are invisible once the reply arrives; their memory is freed in the background.
-  const reply = await client.request(['FLUSHALL', 'ASYNC']);
-  const fields = { node: client.address, keys: keyCount };
-  if (!reply.ok) {
-    logger.error(
-      { ...fields, reason: reply.message },
-      'cannot flush a server that is joining a cluster',
-    );
-  } else if (keyCount > 0)
-    logger.warn(fields, 'flushed old keys from a server that is joining a cluster');
-  return reply.ok;
-}
-
 /** Logs an error if a server that is reached over TLS would connect to its master's TLS port in plaintext. */
 export async function checkTlsReplication(
   client: RedisControlClient,

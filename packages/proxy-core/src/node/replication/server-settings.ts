@@ -1,6 +1,12 @@
-import type { RedisSettingProblem, RedisSettings } from '@undermoon/cluster-meta';
-import type { RedisControlClient } from '@undermoon/resp/node';
-import type { Clock, Logger } from '@undermoon/runtime';
+import {
+  findRedisSettingName,
+  type RedisSettingProblem,
+  type RedisSettings,
+} from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
+import { type Clock, type Logger, ok } from '@undermoon/runtime';
+import { UNSTORED_SERVER_PARAMETERS } from '../../protocol/server-parameter-names.ts';
 import { isRejected, readConfig } from './server-queries.ts';
 
 /** The result of sending a stored value to the connected server process. */
@@ -26,8 +32,8 @@ export class ServerSettings {
   readonly #options: { readonly clock: Clock; readonly logger: Logger };
   #desired: RedisSettings = {};
   readonly #attempts = new Map<string, Attempt>();
-  /** The values that the server had before this proxy first changed them. */
-  readonly #originals = new Map<string, string>();
+  /** The parameters that a cluster can change, as they were when this proxy first saw the process. */
+  #originals: ReadonlyMap<string, string> | null = null;
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -74,24 +80,36 @@ export class ServerSettings {
     });
   }
 
-  /** Restores the server's own values, so that another cluster does not inherit an eviction policy, for example. */
-  async restore(): Promise<void> {
+  /**
+   * Restores the server's own values, so that another cluster does not inherit an eviction policy, for example.
+   * Resolves to the reason if that fails, and otherwise to `null`.
+   */
+  restore(): Promise<string | null> {
     this.forget();
-    await this.#enqueue(async () => {
+    return this.#enqueue(async () => {
       // Settings that were in flight have been recorded since.
       this.forget();
-      if (this.#originals.size === 0) return;
-      const reply = await this.#client.request(['CONFIG', 'SET', ...[...this.#originals].flat()]);
-      if (reply.ok) this.#originals.clear();
-      else {
-        const fields = { node: this.#client.address, names: [...this.#originals.keys()].join(' ') };
-        this.#options.logger.warn(fields, 'cannot revert the Redis settings of the former cluster');
+      if (this.#originals === null) return null;
+      const current = await this.#readAll();
+      if (!current.ok) return `cannot read its settings: ${current.message}`;
+      let problem = null;
+      for (const [name, value] of this.#originals) {
+        if ((current.value.get(name) ?? value) === value) continue;
+        const reply = await this.#client.request(['CONFIG', 'SET', name, value]);
+        if (!reply.ok) problem = `cannot revert the setting ${name}: ${reply.message}`;
       }
+      return problem;
     });
+  }
+
+  /** Called for a new server process, whose own values are those of its configuration file. */
+  onRestart(): void {
+    this.#originals = null;
   }
 
   /** Reads the current values, in order to detect drift. */
   async refresh(): Promise<void> {
+    if (this.#originals === null) await this.#enqueue(() => this.#saveOriginals());
     if (this.#attempts.size === 0) return;
     await this.#enqueue(async () => {
       const attempts = [...this.#attempts];
@@ -103,9 +121,9 @@ export class ServerSettings {
   }
 
   /** Runs a client's CONFIG SET. Resolves to the server's error, `null` on success, or `undefined` without a reply. */
-  set(args: readonly string[], names: readonly string[]): Promise<string | null | undefined> {
+  set(args: readonly string[]): Promise<string | null | undefined> {
     return this.#enqueue(async () => {
-      await this.#saveOriginals(names);
+      await this.#saveOriginals();
       const reply = await this.#client.request(['CONFIG', 'SET', ...args]);
       if (reply.ok) return null;
       return reply.code === 'ERROR_REPLY' ? reply.message : undefined;
@@ -128,7 +146,7 @@ export class ServerSettings {
 
   /** Resolves to false if the server did not reply. */
   async #send(settings: readonly Setting[]): Promise<boolean> {
-    await this.#saveOriginals(settings.map(([name]) => name));
+    await this.#saveOriginals();
     // One atomic command, so that a new `maxmemory` never meets the old eviction policy.
     const reply = await this.#client.request(['CONFIG', 'SET', ...settings.flat()]);
     const error = isRejected(reply) ? reply.message : null;
@@ -153,11 +171,25 @@ export class ServerSettings {
     return true;
   }
 
-  async #saveOriginals(names: readonly string[]): Promise<void> {
-    const missing = names.filter((name) => !this.#originals.has(name));
-    for (const [index, value] of (await this.#read(missing)).entries()) {
-      if (value !== null) this.#originals.set(missing[index] ?? '', value);
+  async #saveOriginals(): Promise<void> {
+    if (this.#originals !== null) return;
+    const values = await this.#readAll();
+    if (values.ok) this.#originals = values.value;
+  }
+
+  /** Reads the parameters that clients may set. There are none if the server rejects CONFIG. */
+  async #readAll(): Promise<ControlResult<ReadonlyMap<string, string>>> {
+    const reply = await this.#client.request(['CONFIG', 'GET', '*']);
+    const values = new Map<string, string>();
+    if (isRejected(reply)) return ok(values);
+    if (!reply.ok) return reply;
+    const items = reply.value.type === 'array' ? reply.value.items.map(getReplyText) : [];
+    for (let index = 0; index + 1 < items.length; index += 2) {
+      const name = items[index] ?? '';
+      if (UNSTORED_SERVER_PARAMETERS.has(name) || findRedisSettingName(name) !== null)
+        values.set(name, items[index + 1] ?? '');
     }
+    return ok(values);
   }
 
   #read(names: readonly string[]): Promise<(string | null)[]> {
