@@ -27,6 +27,7 @@ import { Replicator } from './store/standby-push.ts';
 import { RoleRecovery } from './store/role-recovery.ts';
 import { checkMigrationSupport } from './store/migration-support.ts';
 import { ScaleJobs } from './store/scale-jobs.ts';
+import { SpareSurvey } from './store/spare-survey.ts';
 import { StoreRunner } from './store/store-runner.ts';
 import { WatchHub } from './store/watch-hub.ts';
 
@@ -324,13 +325,9 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const options = this.#options;
     const { storage, logger, clock, queueLengthMax } = options;
     const reporters = new ReporterRegistry(clock);
-    const applyContext = (): ApplyContext => createApplyContext(options, reporters);
-    const hub = new WatchHub(initial, {
-      historyMax: options.watchHistoryMax,
-      namesMax: options.watchNamesMax,
-      watchersMax: options.watchersMax,
-      clock,
-    });
+    const spares = new SpareSurvey(options, () => runner.run({ kind: 'purge-failures' }));
+    const applyContext = (): ApplyContext => createApplyContext(options, reporters, spares);
+    const hub = createWatchHub(initial, options);
     const metrics = new BrokerMetrics({
       storage,
       stats: () => getStats(options, { runner, hub, reporters, recovery }),
@@ -349,6 +346,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       context: applyContext,
       now: () => clock.now(),
       findBlocker: (command) => recovery.findBlocker(command),
+      prepare: (state, command) => spares.prepare(state, command, applyContext()),
       checkStep: (before, step) => checkMigrationSupport(before, step, options.fetchStatus),
       onCommitted: (before, after) => hub.publish(before, after),
       aroundSave: (save) => metrics.timeSave(save),
@@ -384,6 +382,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     };
     const app: FastifyInstance = createHttpServer(context, hub);
     app.addHook('preClose', async () => scaleJobs.stop());
+    app.addHook('preClose', async () => spares.stop());
     this.#closeConnectionsWhenClosing(app);
     const forwarding = this.#installForwarding(app);
     return { app, runner, replicator, metrics, audit, recovery, forwarding };
@@ -441,9 +440,19 @@ function createReplicator(options: ResolvedBrokerOptions, runner: StoreRunner): 
   });
 }
 
+function createWatchHub(initial: StoreState, options: ResolvedBrokerOptions): WatchHub {
+  return new WatchHub(initial, {
+    historyMax: options.watchHistoryMax,
+    namesMax: options.watchNamesMax,
+    watchersMax: options.watchersMax,
+    clock: options.clock,
+  });
+}
+
 function createApplyContext(
   options: ResolvedBrokerOptions,
   registry: ReporterRegistry,
+  spares: SpareSurvey,
 ): ApplyContext {
   const { failureQuorum } = options;
   const reporters = registry.listActive();
@@ -455,6 +464,7 @@ function createApplyContext(
     defaultClusterConfig: options.clusterConfig,
     migrationLimit: options.migrationLimit,
     hostMigrationLimit: options.hostMigrationLimit,
+    servers: spares.profiles,
   };
 }
 

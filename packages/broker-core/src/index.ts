@@ -48,6 +48,8 @@ export { toBackendStatus } from './core/state/proxy-status.ts';
 export type { BackendStatus, ProxyStatus } from './core/state/proxy-status.ts';
 export type { ReportedRoles, ReportedServer, RoleReport } from './core/state/reported-roles.ts';
 export type { FetchMemory } from './proxies/fetch-memory.ts';
+export type { FetchServers } from './proxies/fetch-servers.ts';
+export type { ServerProfile, ServerProfiles } from './core/state/proxy-status.ts';
 export type { FetchSlotStats } from './proxies/sample-cluster.ts';
 export type { FetchRoles } from './proxies/fetch-roles.ts';
 export type { FetchStatus } from './proxies/fetch-status.ts';

@@ -48,6 +48,7 @@ export const OPTION_NAMES = {
   fetchUsersInfo: 0,
   requestCancel: 0,
   fetchMemory: 0,
+  fetchServers: 0,
   fetchSlotStats: 0,
   relayStatus: 0,
   scaleSyncTimeoutMs: 0,

@@ -23,6 +23,7 @@ import { AuditFile } from './persistence/audit-file.ts';
 import { fetchRoles, type FetchRoles } from './proxies/fetch-roles.ts';
 import { fetchMemory, type FetchMemory } from './proxies/fetch-memory.ts';
 import { fetchSlotStats, type FetchSlotStats } from './proxies/sample-cluster.ts';
+import { fetchServers, type FetchServers } from './proxies/fetch-servers.ts';
 import { fetchStatus, type FetchStatus } from './proxies/fetch-status.ts';
 import { fetchUsersInfo, type FetchUsersInfo } from './proxies/fetch-users.ts';
 import { createRejectionLog, type ProxyAccess } from './proxies/proxy-command.ts';
@@ -177,6 +178,8 @@ export interface BrokerOptions extends SecurityOptions {
   readonly requestCancel?: RequestCancel;
   /** Fetches the memory usage of a proxy's masters. Defaults to `INFO memory` with a one-second timeout. */
   readonly fetchMemory?: FetchMemory;
+  /** Fetches the versions and memory of a spare's servers. Defaults to `UMCTL REPORT` with a one-second timeout. */
+  readonly fetchServers?: FetchServers;
   /** Fetches a proxy's memory or traffic per slot. Defaults to `UMCTL SLOTSTATS` with a ten-second timeout. */
   readonly fetchSlotStats?: FetchSlotStats;
   /** Queries a proxy for `GET /proxies/status`. Defaults to sending the commands with a one-second timeout. */
@@ -304,6 +307,7 @@ function toProxyQueries(options: BrokerOptions, access: ProxyAccess): ProxyQueri
     fetchRoles: options.fetchRoles ?? ((proxy) => fetchRoles(proxy, access)),
     requestCancel: options.requestCancel ?? ((task) => requestCancel(task, access)),
     fetchMemory: options.fetchMemory ?? ((proxy) => fetchMemory(proxy, access)),
+    fetchServers: options.fetchServers ?? ((proxy, nodes) => fetchServers(proxy, nodes, access)),
     fetchSlotStats:
       options.fetchSlotStats ?? ((proxy, args) => fetchSlotStats(proxy, args, access)),
     fetchUsersInfo: options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, access)),

@@ -50,6 +50,7 @@ export async function startBroker(options: BrokerOptions = {}): Promise<RunningB
       const status = buildStatuses(broker.state()).find((each) => each.proxy === proxy);
       return Promise.resolve(status?.servers ?? null);
     },
+    fetchServers: () => Promise.resolve([]),
     relayStatus: () => Promise.resolve(null),
     fetchRoles: () => Promise.resolve(null),
     fetchUsersInfo: () => Promise.resolve(null),

@@ -35,6 +35,8 @@ export interface StoreRunnerOptions {
    * needs no check.
    */
   checkStep?(before: StoreState, step: StoreStep): Promise<StoreError | null> | null;
+  /** Fetches what `context` must contain for this command. Returns `null` if it needs nothing. */
+  prepare?(state: StoreState, command: StoreCommand): Promise<void> | null;
   /** Returns the current time and settings for `apply`. */
   context(): ApplyContext;
   /** Returns the time of timeline events, in Unix milliseconds. */
@@ -131,18 +133,24 @@ export class StoreRunner {
     });
   }
 
-  /** Runs only `checkStep` for a command, and changes nothing. */
+  /** Runs only `prepare` and `checkStep` for a command, and changes nothing. */
   check(command: StoreCommand): Promise<StoreError | null> | null {
-    if (this.#options.checkStep === undefined || !('name' in command)) return null;
     const { state } = this;
-    let step: StoreStep;
+    const options = this.#options;
     try {
-      step = apply(state, command, this.#options.context());
+      const prepared = options.prepare?.(state, command) ?? null;
+      const step =
+        'name' in command
+          ? apply(state, command, { ...options.context(), servers: undefined })
+          : null;
+      const checked = step && (options.checkStep?.(state, step) ?? null);
+      return prepared === null
+        ? checked
+        : Promise.all([checked, prepared]).then(([error]) => error);
     } catch {
       // The error is reported when the queued command is applied.
       return null;
     }
-    return this.#options.checkStep(state, step);
   }
 
   #enqueue(command: StoreCommand, origin: Origin | null): Promise<StoreStep> {

@@ -80,9 +80,9 @@ function applyCommand(state: StoreState, command: StoreCommand, context: ApplyCo
     case 'balance':
       return balance(state, command);
     case 'add-nodes':
-      return addNodes(state, command.name, command.nodeNumber);
+      return addNodes(state, command.name, command.nodeNumber, context);
     case 'add-nodes-up-to':
-      return addNodesUpTo(state, command.name, command.nodeNumber);
+      return addNodesUpTo(state, command.name, command.nodeNumber, context);
     case 'delete-free-nodes':
       return deleteFreeNodes(state, command.name);
     case 'expand':

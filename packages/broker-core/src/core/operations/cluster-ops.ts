@@ -47,7 +47,7 @@ export function createCluster(
   if (chunkCount === null) return invalidNodeNumber(state, number);
   const allocation = state.enableOrderedProxy
     ? allocateOrdered(state, chunkCount, 0)
-    : allocateChunks(state, chunkCount);
+    : allocateChunks(state, chunkCount, null, context.servers);
   if (!allocation.ok) return { state, events: [], outcome: allocation };
   const weights = allocation.pairs.flatMap(([first, second]) => {
     const weight = Math.min(first.weight, second.weight);

@@ -16,11 +16,13 @@ import {
   type BlockedReasonCode,
   type BlockedReason,
   type Chunk,
+  type StoredProxy,
 } from '@undermoon/broker-api';
 import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { isAllocatable } from '../placement/allocate.ts';
 import { findPromotionBlocker, promote } from '../placement/promotion.ts';
 import { chooseReplacement } from '../placement/replacement.ts';
+import { findMisfit } from '../placement/server-fit.ts';
 import {
   done,
   rejected,
@@ -83,7 +85,7 @@ export function failover(state: StoreState, command: Failover, context: ApplyCon
   const { chunk } = findMember(step.state, address) ?? member;
   const isNeeded = isPromoting(chunk) || findUnavailableMaster(chunk, command) !== undefined;
   if (isNeeded && !command.isForced) return step;
-  return markFailedAndReplace(step.state, address, step.events);
+  return markFailedAndReplace(step.state, address, step.events, context);
 }
 
 /** Returns the proxies whose status must be fetched before `address` is failed over. That is only its partner. */
@@ -124,7 +126,7 @@ export function retryReplacements(state: StoreState, context: ApplyContext): Sto
     // This runs after every mutation, so skip halves that cannot be replaced as cheaply as possible.
     if (!hasFree || isDown(next, getPartner(member), context)) continue;
     if (isPromoting(member.chunk)) continue;
-    const step = replace(next, address, []);
+    const step = replace(next, address, [], context);
     next = step.state;
     events.push(...step.events);
   }
@@ -209,7 +211,7 @@ function failMember(
     const message = `${survivor} or one of its masters is down too, and ${address} may have the only copy of its data; restart that first`;
     return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
   }
-  if (isForced) return markFailedAndReplace(state, address, []);
+  if (isForced) return markFailedAndReplace(state, address, [], context);
   // One coordinator may be slow to notice that the proxy is back, and its replicas may be in sync again by then.
   if (state.failures.has(address) && !isDown(state, address, context)) return done(state, []);
   if (isPromoting(member.chunk)) return done(state, []);
@@ -218,7 +220,7 @@ function failMember(
     const message = `the master ${unavailable.master} is not known to be up, so ${address} may have the only copy of its data; "${force}" would discard that copy`;
     return block(state, 'ONLY_COPY', message, force);
   }
-  return markFailedAndReplace(state, address, []);
+  return markFailedAndReplace(state, address, [], context);
 }
 
 /** Until a new master has reported, the old one may have the only copy, and the promotion can be reversed. */
@@ -254,32 +256,46 @@ function markFailedAndReplace(
   state: StoreState,
   address: NodeAddress,
   events: readonly StoreEvent[],
+  context: ApplyContext,
 ): StoreStep {
-  if (state.failedProxies.has(address)) return replace(state, address, events);
-  return replace(markFailed(state, address, true), address, [
-    ...events,
-    { kind: 'proxy-failed', address },
-    { kind: 'replacement-pending', address },
-  ]);
+  if (state.failedProxies.has(address)) return replace(state, address, events, context);
+  return replace(
+    markFailed(state, address, true),
+    address,
+    [...events, { kind: 'proxy-failed', address }, { kind: 'replacement-pending', address }],
+    context,
+  );
 }
 
 function replace(
   state: StoreState,
   address: NodeAddress,
   events: readonly StoreEvent[],
+  context: ApplyContext,
 ): StoreStep {
   const member = findMember(state, address);
   if (member === null) throw new Error(`member ${address} vanished during its failover`);
   const { cluster, chunk, chunkIndex, half } = member;
   const survivorHost = chunk.hosts[otherHalf(half)];
+  const misfits: string[] = [];
+  const isSuitable = ({ proxyAddress }: StoredProxy): boolean => {
+    if (context.servers === undefined) return true;
+    const { [proxyAddress]: own, [getPartner(member)]: masters } = context.servers;
+    const setsMaxmemory = cluster.config.redis?.['maxmemory'] !== undefined;
+    const misfit = own && masters ? findMisfit(own, masters, setsMaxmemory) : 'not checked yet';
+    if (misfit !== null) misfits.push(`${proxyAddress} (${misfit})`);
+    return misfit === null;
+  };
   const replacement = chooseReplacement(state, {
+    isSuitable,
     failedHost: chunk.hosts[half],
     survivorHost,
     survivorZone: state.proxies.get(getPartner(member))?.zone ?? null,
     weight: state.proxies.get(address)?.weight ?? DEFAULT_WEIGHT,
   });
   if (replacement === null) {
-    const message = `no free proxy outside host ${survivorHost}, where ${getPartner(member)} runs`;
+    const except = misfits.length === 0 ? '' : `, except ${misfits.slice(0, 3).join(', ')}`;
+    const message = `no free proxy outside host ${survivorHost}, where ${getPartner(member)} runs${except}`;
     return rejected(state, 'NO_AVAILABLE_RESOURCE', message, events);
   }
   const nodes = chunk.nodeAddresses;

@@ -44,7 +44,12 @@ import {
 } from '../placement/plan-slots.ts';
 
 /** Adds chunks without slots to a cluster. */
-export function addNodes(state: StoreState, name: ClusterName, nodeNumber: number): StoreStep {
+export function addNodes(
+  state: StoreState,
+  name: ClusterName,
+  nodeNumber: number,
+  context: ApplyContext,
+): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   if (isMigrating(cluster)) return migrationRunning(state, name);
@@ -54,7 +59,7 @@ export function addNodes(state: StoreState, name: ClusterName, nodeNumber: numbe
   if (chunkCount === null) return invalidNodeNumber(state, number);
   const allocation = state.enableOrderedProxy
     ? allocateOrdered(state, chunkCount, current * PROXIES_PER_CHUNK)
-    : allocateChunks(state, chunkCount, cluster);
+    : allocateChunks(state, chunkCount, cluster, context.servers);
   if (!allocation.ok) return { state, events: [], outcome: allocation };
   const added = allocation.pairs.map(createChunk);
   const chunks = [...cluster.chunks, ...added];
@@ -64,7 +69,12 @@ export function addNodes(state: StoreState, name: ClusterName, nodeNumber: numbe
 }
 
 /** Adds nodes until the cluster has `nodeNumber` of them. */
-export function addNodesUpTo(state: StoreState, name: ClusterName, nodeNumber: number): StoreStep {
+export function addNodesUpTo(
+  state: StoreState,
+  name: ClusterName,
+  nodeNumber: number,
+  context: ApplyContext,
+): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   const current = cluster.chunks.length * NODES_PER_CHUNK;
@@ -75,7 +85,7 @@ export function addNodesUpTo(state: StoreState, name: ClusterName, nodeNumber: n
       `cluster ${name} already has ${current} nodes`,
     );
   }
-  return addNodes(state, name, nodeNumber - current);
+  return addNodes(state, name, nodeNumber - current, context);
 }
 
 /** Removes the chunks without slots from a cluster and frees their proxies. */
@@ -195,13 +205,14 @@ export function scale(
   if (desired === null) return invalidNodeNumber(state, number);
   const current = cluster.chunks.length;
   if (desired === current) return done(state, []);
-  if (desired > current) return addNodes(state, name, nodeNumber - current * NODES_PER_CHUNK);
+  if (desired > current)
+    return addNodes(state, name, nodeNumber - current * NODES_PER_CHUNK, context);
   const trimmed = cluster.chunks.some(isFree) ? deleteFreeNodes(state, name) : done(state, []);
   const left = (trimmed.state.clusters.get(name)?.chunks.length ?? 0) * NODES_PER_CHUNK;
   if (left === nodeNumber) return trimmed;
   const then =
     left < nodeNumber
-      ? addNodes(trimmed.state, name, nodeNumber - left)
+      ? addNodes(trimmed.state, name, nodeNumber - left, context)
       : shrink(trimmed.state, { name, nodeNumber }, context);
   if (!then.outcome.ok) return { state, events: [], outcome: then.outcome };
   return { ...then, events: [...trimmed.events, ...then.events] };

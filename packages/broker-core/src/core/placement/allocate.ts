@@ -22,6 +22,8 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { StoreError } from '../state/command.ts';
 import { HostPool, isInZones, type FreeHost } from './host-pool.ts';
 import { LinkTable } from './link-table.ts';
+import { getReleaseKey } from './server-fit.ts';
+import type { ServerProfiles } from '../state/proxy-status.ts';
 import { compareText, PROXIES_PER_CHUNK, type StoreState } from '../state/model.ts';
 
 /** Two proxies that form a chunk. The first is half 0. */
@@ -30,13 +32,34 @@ export type ProxyPair = readonly [StoredProxy, StoredProxy];
 /** The pairs for the new chunks, or an error if there are not enough suitable proxies. */
 export type Allocation = { readonly ok: true; readonly pairs: readonly ProxyPair[] } | StoreError;
 
-/** Chooses proxies for `chunkCount` additional chunks. Pass `null` as `cluster` for a new cluster. */
+/**
+ * Chooses proxies for `chunkCount` additional chunks. Pass `null` as `cluster` for a new cluster. Each half replicates
+ * the other, so two proxies are not paired if their `servers` are known to run different releases.
+ */
 export function allocateChunks(
   state: StoreState,
   chunkCount: number,
   cluster: StoredCluster | null = null,
+  servers: ServerProfiles = {},
 ): Allocation {
-  const hosts = freeHosts(state, cluster);
+  const getRelease = (proxy: StoredProxy): string =>
+    getReleaseKey(servers[proxy.proxyAddress] ?? []);
+  const free = [...state.proxies.values()].filter((proxy) => isAllocatable(state, proxy));
+  const allocation = allocateFrom(state, freeHosts(free, cluster), chunkCount);
+  const isMixed = (pair: ProxyPair): boolean =>
+    new Set(pair.map(getRelease).filter(Boolean)).size > 1;
+  if (!allocation.ok || !allocation.pairs.some(isMixed)) return allocation;
+  for (const release of new Set(free.map(getRelease).toSorted().toReversed())) {
+    const alike = free.filter((proxy) => [release, ''].includes(getRelease(proxy)));
+    const uniform = allocateFrom(state, freeHosts(alike, cluster), chunkCount);
+    if (uniform.ok) return uniform;
+  }
+  return noResource(
+    `need ${chunkCount * PROXIES_PER_CHUNK} proxies whose servers run the same product and minor version, since they replicate each other; the free ones differ`,
+  );
+}
+
+function allocateFrom(state: StoreState, hosts: FreeHost[], chunkCount: number): Allocation {
   const cap = findLowestCap(hosts, chunkCount);
   if (cap === null) {
     const total = hosts.reduce((sum, host) => sum + host.proxies.length, 0);
@@ -118,14 +141,13 @@ export function isAllocatable(state: StoreState, proxy: StoredProxy): boolean {
   );
 }
 
-function freeHosts(state: StoreState, cluster: StoredCluster | null): FreeHost[] {
+function freeHosts(free: readonly StoredProxy[], cluster: StoredCluster | null): FreeHost[] {
   const masters = new Map<string, number>();
   for (const host of cluster?.chunks.flatMap((chunk) => chunk.hosts) ?? []) {
     masters.set(host, (masters.get(host) ?? 0) + 1);
   }
   const hosts = new Map<string, FreeHost>();
-  for (const proxy of state.proxies.values()) {
-    if (!isAllocatable(state, proxy)) continue;
+  for (const proxy of free) {
     const { host: name } = proxy;
     const existing = hosts.get(name);
     if (existing === undefined) {

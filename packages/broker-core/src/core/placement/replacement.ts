@@ -10,6 +10,8 @@ export interface BrokenChunk {
   readonly survivorZone: string | null;
   /** The weight that the failed proxy was registered with. */
   readonly weight: number;
+  /** Excludes spares that cannot hold the chunk's data. */
+  readonly isSuitable?: (spare: StoredProxy) => boolean;
 }
 
 interface Candidate {
@@ -42,11 +44,12 @@ export function chooseReplacement(state: StoreState, chunk: BrokenChunk): Stored
 /** Returns the free proxy with the closest weight on each eligible host. */
 function listCandidates(
   state: StoreState,
-  { survivorHost, weight }: BrokenChunk,
+  { survivorHost, weight, isSuitable }: BrokenChunk,
 ): Iterable<Candidate> {
   const candidates = new Map<string, Candidate>();
   for (const proxy of state.proxies.values()) {
     if (proxy.host === survivorHost || !isAllocatable(state, proxy)) continue;
+    if (isSuitable?.(proxy) === false) continue;
     const candidate = candidates.get(proxy.host);
     if (candidate === undefined) {
       candidates.set(proxy.host, { name: proxy.host, proxy, count: 1 });

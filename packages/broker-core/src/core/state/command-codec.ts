@@ -171,6 +171,14 @@ const clusterConfigSchema: z.ZodType<ClusterConfig> = z
     return z.NEVER;
   });
 
+const profileSchema = z.object({
+  engine: z.string(),
+  version: z.string(),
+  usedBytes: z.number(),
+  maxBytes: z.number(),
+  systemBytes: z.number(),
+});
+
 const contextSchema: z.ZodType<ApplyContext> = z.object({
   nowSeconds: z.number(),
   failureTtlSeconds: z.number(),
@@ -179,6 +187,7 @@ const contextSchema: z.ZodType<ApplyContext> = z.object({
   defaultClusterConfig: clusterConfigSchema,
   migrationLimit: z.number(),
   hostMigrationLimit: z.number(),
+  servers: z.optional(z.record(z.string(), z.array(profileSchema))),
 });
 
 /** Serializes a command for the command log. */

@@ -18,7 +18,7 @@ import type {
   UserRequest,
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
-import type { ProxyStatus } from './proxy-status.ts';
+import type { ProxyStatus, ServerProfiles } from './proxy-status.ts';
 import type { RoleReport } from './reported-roles.ts';
 import type { StoreState } from './model.ts';
 
@@ -121,6 +121,8 @@ export interface ApplyContext {
   readonly migrationLimit: number;
   /** Maximum number of concurrent migrations per host, as source or destination, or 0 for no limit. */
   readonly hostMigrationLimit: number;
+  /** What spares and their future partners have just reported. Without it, every spare counts as suitable. */
+  readonly servers?: ServerProfiles | undefined;
 }
 
 /** An event produced by a mutation, for logging. */

@@ -1,4 +1,4 @@
-import type { BackendInfo, NodeAddress } from '@undermoon/cluster-meta';
+import type { BackendInfo, NodeAddress, ServerUsage } from '@undermoon/cluster-meta';
 
 /**
  * The status of one Redis server, as reported by its proxy. An undermoon 0.6.2 proxy does not monitor its servers, so
@@ -33,6 +33,18 @@ export interface ProxyStatus {
   /** `null` if the proxy did not reply, or replied with an error. */
   readonly servers: readonly BackendStatus[] | null;
 }
+
+/** What placement needs to know about a Redis server. */
+export type ServerProfile = Pick<
+  ServerUsage,
+  'engine' | 'version' | 'usedBytes' | 'maxBytes' | 'systemBytes'
+>;
+
+/**
+ * The servers of proxies, by proxy address and in the order of its nodes. The list is empty if the proxy cannot
+ * report them, as with undermoon 0.6.2. A proxy that has not reported them yet is missing.
+ */
+export type ServerProfiles = Readonly<Record<string, readonly ServerProfile[]>>;
 
 /** Extracts the fields that placement decisions use and that the command log stores. */
 export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInfo): BackendStatus {

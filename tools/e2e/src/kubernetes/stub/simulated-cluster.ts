@@ -38,6 +38,7 @@ export class SimulatedCluster {
       fetchEpoch: async () => this.#broker.state().globalEpoch,
       fetchStatus: async (proxy) => getBackendStatuses(this.#broker, proxy),
       fetchRoles: async () => null,
+      fetchServers: async () => [],
       fetchMemory: async () => ({ usedBytes: DATA_BYTES, maxBytes: null, isEvicting: false }),
     });
   }

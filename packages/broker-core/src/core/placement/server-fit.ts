@@ -1,0 +1,46 @@
+// Whether the servers of one proxy can be replicas of those of another. A full sync sends the master's snapshot as it
+// is, so a replica that cannot load it tries again for ever.
+
+import type { ServerProfile } from '../state/proxy-status.ts';
+
+/** Valkey was forked from this release of Redis, and cannot load the snapshots of later ones. */
+const FORK_RELEASE = 7002;
+
+/**
+ * Returns the reason why a proxy's servers cannot replicate those of its partner, or `null` if they can.
+ * @param setsMaxmemory True if the cluster's settings will replace the servers' own `maxmemory`.
+ */
+export function findMisfit(
+  replicas: readonly ServerProfile[],
+  masters: readonly ServerProfile[],
+  setsMaxmemory: boolean,
+): string | null {
+  const getLimit = ({ maxBytes, systemBytes }: ServerProfile): number =>
+    Math.min((!setsMaxmemory && maxBytes) || Infinity, systemBytes || Infinity);
+  for (const [index, replica] of replicas.entries()) {
+    // The first server of each proxy is paired with the second of the other.
+    const master = masters[1 - index];
+    if (master === undefined) continue;
+    const isSameFamily =
+      replica.engine === master.engine ||
+      (replica.engine === 'valkey' &&
+        master.engine === 'redis' &&
+        toRelease(master) <= FORK_RELEASE);
+    if (!isSameFamily || toRelease(replica) < toRelease(master))
+      return `${replica.engine} ${replica.version} cannot load the data of ${master.engine} ${master.version}`;
+    // A full cache can be slightly above its limit, and still fits on an equal server.
+    if (getLimit(replica) < Math.min(master.usedBytes, getLimit(master)))
+      return `${getLimit(replica)} bytes of memory cannot hold ${master.usedBytes} bytes of data`;
+  }
+  return null;
+}
+
+/** Names the products and minor versions of a proxy's servers. Only equal ones can replicate in both directions. */
+export function getReleaseKey(servers: readonly ServerProfile[]): string {
+  return [...new Set(servers.map((each) => `${each.engine} ${toRelease(each)}`))].toSorted().join();
+}
+
+function toRelease({ version }: ServerProfile): number {
+  const [major = 0, minor = 0] = version.split('.').map(Number);
+  return major * 1000 + minor;
+}

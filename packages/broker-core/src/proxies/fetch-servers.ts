@@ -1,0 +1,32 @@
+import { type NodeAddress, parseProxyReport } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import type { ServerProfile } from '../core/state/proxy-status.ts';
+import { sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
+
+/**
+ * Fetches the versions and memory of a proxy's Redis servers, in the order of `nodes`. Resolves to `null` if they are
+ * not known yet, and to an empty list if the broker cannot learn them from this proxy.
+ */
+export type FetchServers = (
+  proxy: NodeAddress,
+  nodes: readonly NodeAddress[],
+) => Promise<readonly ServerProfile[] | null>;
+
+/** Sends `UMCTL REPORT`. A proxy of undermoon 0.6.2 rejects it, and only coordinators decide that a proxy is down. */
+export async function fetchServers(
+  proxy: NodeAddress,
+  nodes: readonly NodeAddress[],
+  access: ProxyAccess,
+): Promise<readonly ServerProfile[] | null> {
+  const reply = await sendProxyCommand(proxy, ['UMCTL', 'REPORT'], access);
+  if (!reply.ok) return reply.code === 'COMMAND_TIMEOUT' ? null : [];
+  const report = parseProxyReport(getReplyText(reply.value) ?? '');
+  if (!report.ok) return [];
+  const profiles = nodes.flatMap((node) => {
+    const usage = report.value.servers.find(({ address }) => address === node)?.usage;
+    if (!usage) return [];
+    const { engine, version, usedBytes, maxBytes, systemBytes } = usage;
+    return { engine, version, usedBytes, maxBytes, systemBytes };
+  });
+  return profiles.length === nodes.length ? profiles : null;
+}

@@ -1,0 +1,92 @@
+import type { StoredProxy } from '@undermoon/broker-api';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { Clock } from '@undermoon/runtime';
+import { apply } from '../core/operations/apply.ts';
+import { isAllocatable } from '../core/placement/allocate.ts';
+import type { ServerProfiles } from '../core/state/proxy-status.ts';
+import type { ApplyContext, StoreCommand, StoreStep } from '../core/state/command.ts';
+import { isDown } from '../core/state/failure-reports.ts';
+import { findMember, getPartner, type StoreState } from '../core/state/model.ts';
+import type { FetchServers } from '../proxies/fetch-servers.ts';
+import { mapInBatches } from '../proxies/proxy-command.ts';
+
+/** How long a survey is used. It only has to last until its command is applied. */
+const VALID_MS = 10_000;
+/** A spare reports its servers shortly after a coordinator has sent it its first metadata. */
+const RETRY_MS = 500;
+const PLACEMENTS: ReadonlySet<string> = new Set([
+  'cluster-created',
+  'nodes-added',
+  'proxy-replaced',
+]);
+
+/** Fetches the spares' versions and memory before a mutation that would choose among them. */
+export class SpareSurvey {
+  readonly #options: { readonly clock: Clock; readonly fetchServers: FetchServers };
+  readonly #retry: () => Promise<unknown>;
+  #last = { at: -Infinity, profiles: {} as ServerProfiles };
+  #cancelRetry: (() => void) | null = () => undefined;
+
+  /** `retry` runs a mutation, so that pending replacements are tried again. */
+  constructor(
+    options: { readonly clock: Clock; readonly fetchServers: FetchServers },
+    retry: () => Promise<unknown>,
+  ) {
+    this.#options = options;
+    this.#retry = retry;
+  }
+
+  /** See `ApplyContext.servers`. */
+  get profiles(): ServerProfiles {
+    const { at, profiles } = this.#last;
+    return this.#options.clock.monotonicMs() - at < VALID_MS ? profiles : {};
+  }
+
+  /** Updates `profiles` if the command needs them. Returns `null` at once if it does not. */
+  prepare(state: StoreState, command: StoreCommand, context: ApplyContext): Promise<void> | null {
+    // Clients may be waiting for these. Coordinators repeat the failover of a proxy until it has been replaced.
+    if (command.kind === 'sync-shards' || command.kind === 'report-failure') return null;
+    if (!('name' in command) && command.kind !== 'failover' && state.failedProxies.size === 0)
+      return null;
+    const step = apply(state, command, { ...context, servers: undefined });
+    if (!step.events.some(({ kind }) => PLACEMENTS.has(kind))) return null;
+    const proxies = new Set<NodeAddress>();
+    for (const proxy of step.state.proxies.values()) {
+      const { proxyAddress: address, cluster } = proxy;
+      const hasJoined = cluster !== null && cluster !== state.proxies.get(address)?.cluster;
+      if (hasJoined || isAllocatable(step.state, proxy)) proxies.add(address);
+      // A spare that does not fit one chunk is offered to the next.
+      const member =
+        hasJoined || step.state.failedProxies.has(address) ? findMember(step.state, address) : null;
+      if (member !== null && !isDown(step.state, getPartner(member), context))
+        proxies.add(getPartner(member));
+    }
+    return this.#fetch(
+      [...proxies].flatMap((address) => step.state.proxies.get(address) ?? []),
+      step,
+    );
+  }
+
+  stop(): void {
+    this.#cancelRetry?.();
+    this.#cancelRetry = null;
+  }
+
+  async #fetch(proxies: readonly StoredProxy[], { events }: StoreStep): Promise<void> {
+    const { clock, fetchServers } = this.#options;
+    const results = await mapInBatches(proxies, (proxy) =>
+      fetchServers(proxy.proxyAddress, proxy.nodeAddresses),
+    );
+    const profiles: Record<string, ServerProfiles[string]> = {};
+    for (const [index, { proxyAddress }] of proxies.entries()) {
+      const servers = results[index];
+      if (servers) profiles[proxyAddress] = servers;
+    }
+    this.#last = { at: clock.monotonicMs(), profiles };
+    const isReplacement = events.some(({ kind }) => kind === 'proxy-replaced');
+    if (!isReplacement || !results.includes(null) || this.#cancelRetry === null) return;
+    this.#cancelRetry();
+    // If the mutation fails, the next one tries again.
+    this.#cancelRetry = clock.after(RETRY_MS, () => void this.#retry().catch(() => undefined));
+  }
+}

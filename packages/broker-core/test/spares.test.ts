@@ -1,0 +1,96 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { expect, test } from 'vitest';
+import { findMisfit } from '../src/core/placement/server-fit.ts';
+import type { ServerProfile } from '../src/index.ts';
+import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
+import { address, DEMO, proxyAt } from './store-fixture.ts';
+
+function createServers(release: string, fields: Partial<ServerProfile> = {}): ServerProfile[] {
+  const [engine = '', version = ''] = release.split(' ');
+  const server = { engine, version, usedBytes: 100, maxBytes: 0, systemBytes: 1000, ...fields };
+  return [server, server];
+}
+
+test.each([
+  ['redis 7.2.1', 'redis 7.2.9', true],
+  ['redis 8.10.0', 'redis 8.8.0', true],
+  ['redis 7.0.15', 'redis 7.2.0', false],
+  ['valkey 9.1.0', 'redis 7.2.0', true],
+  ['valkey 9.1.0', 'redis 7.4.0', false],
+  ['redis 8.8.0', 'valkey 8.1.0', false],
+  ['redis 8.8.0', 'kvrocks 2.9.0', false],
+])('%s can replicate %s: %s', (replica, master, fits) => {
+  expect(findMisfit(createServers(replica), createServers(master), false) === null).toBe(fits);
+});
+
+test.each([
+  [{ maxBytes: 99 }, {}, false, false],
+  [{ maxBytes: 99 }, {}, true, true],
+  [{ systemBytes: 99 }, {}, true, false],
+  [{ maxBytes: 99 }, { maxBytes: 99 }, false, true],
+])('%o holds the data of %o, with a cluster setting %s: %s', (own, other, isSet, fits) => {
+  const misfit = findMisfit(
+    createServers('redis 7.0', own),
+    createServers('redis 7.0', other),
+    isSet,
+  );
+  expect(misfit === null).toBe(fits);
+});
+
+/** Starts a broker whose proxy `n` runs `releases[n - 1]`. `null` is a proxy that has not reported its servers. */
+function start(releases: readonly (string | null)[]): Promise<RunningBroker> {
+  return startBroker({
+    fetchServers: async (proxy) => {
+      const release = releases.find((_, index) => proxyAt(index + 1) === proxy);
+      return release ? createServers(release) : null;
+    },
+  });
+}
+
+function listMembers({ broker }: RunningBroker): NodeAddress[][] {
+  const chunks = broker.state().clusters.get(DEMO)?.chunks ?? [];
+  return chunks.map(({ proxyAddresses }) => proxyAddresses.toSorted());
+}
+
+test('a failover passes over a spare that cannot load the data', async () => {
+  const running = await start(['valkey 9.1.0', 'valkey 9.1.0', 'redis 7.0.15', 'valkey 9.1.0']);
+  const { client } = running;
+  await addProxies(client, 4);
+  await client.createCluster(DEMO, 4);
+  await client.failover(proxyAt(1), { isForced: true });
+  expect(listMembers(running)).toEqual([[proxyAt(2), proxyAt(4)]]);
+});
+
+test('a pending replacement waits until a spare is known to fit', async () => {
+  const releases = ['redis 8.8.0', 'redis 8.8.0', 'redis 7.0.15', null];
+  const running = await start(releases);
+  const { client } = running;
+  await addProxies(client, 3);
+  await client.createCluster(DEMO, 4);
+  await expect(client.failover(proxyAt(1), { isForced: true })).rejects.toThrow(
+    'redis 7.0.15 cannot load the data of redis 8.8.0',
+  );
+  await client.reportFailure(proxyAt(1), 'coordinator');
+  const nodes = [address('10.0.0.4:7001'), address('10.0.0.4:7002')] as const;
+  await client.addProxy({ proxyAddress: proxyAt(4), nodes });
+  expect(listMembers(running)).toEqual([[proxyAt(1), proxyAt(2)]]);
+  releases[3] = 'redis 8.8.0';
+  await expect
+    .poll(() => listMembers(running), { timeout: 10_000 })
+    .toEqual([[proxyAt(2), proxyAt(4)]]);
+});
+
+test('new chunks pair only equal releases', async () => {
+  const running = await start([
+    'redis 7.0.1',
+    'redis 8.8.0',
+    'valkey 9.1.0',
+    'redis 7.0.2',
+    'redis 7.2.0',
+  ]);
+  const { client } = running;
+  await addProxies(client, 5);
+  await client.createCluster(DEMO, 4);
+  expect(listMembers(running)).toEqual([[proxyAt(1), proxyAt(4)]]);
+  await expect(client.addNodes(DEMO, 4)).rejects.toThrow('same product and minor version');
+});
