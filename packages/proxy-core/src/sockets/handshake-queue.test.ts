@@ -9,6 +9,7 @@ test('limits handshakes per iteration and in total, and evicts only stalled ones
   const begun: number[] = [];
   const evicted: number[] = [];
   const handshakes = Array.from({ length: RUNNING_HANDSHAKES_MAX + 3 }, (_, i) => ({
+    host: 'a',
     begin: () => void begun.push(i),
     evict: () => void evicted.push(i),
   }));
@@ -27,4 +28,20 @@ test('limits handshakes per iteration and in total, and evicts only stalled ones
   queue.tick();
   await nextTurn();
   expect([begun.length, evicted]).toEqual([RUNNING_HANDSHAKES_MAX + 2, [1]]);
+});
+
+test('lets another address go first, even when one has stalled in all places', async () => {
+  const queue = new HandshakeQueue(() => 0);
+  const begun: string[] = [];
+  const add = (host: string): void =>
+    queue.add({ host, begin: () => void begun.push(host), evict: () => undefined });
+  for (let i = 0; i < 3 * RUNNING_HANDSHAKES_MAX; i++) add('stranger');
+  add('coordinator');
+  await nextTurn();
+  expect(begun).toEqual(['stranger', 'coordinator']);
+
+  while (begun.length < RUNNING_HANDSHAKES_MAX) await nextTurn();
+  add('broker');
+  await nextTurn();
+  expect(begun.slice(RUNNING_HANDSHAKES_MAX)).toEqual(['broker']);
 });

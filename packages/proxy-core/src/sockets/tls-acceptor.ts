@@ -88,6 +88,7 @@ interface Negotiation {
 
 /** Detects TLS by the first byte, runs the handshake, and then delegates to the transport of that protocol. */
 class NegotiatedTransport implements Transport, QueuedHandshake {
+  readonly host: string;
   readonly #shared: Shared;
   readonly #handler: TransportHandler;
   #negotiation: Negotiation | null;
@@ -114,6 +115,7 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
       isEnding: false,
     };
     this.#negotiation = negotiation;
+    this.host = socket.remoteAddress ?? '';
     const abandon = (): void => this.#fail(null);
     socket.on('error', abandon).on('end', abandon);
     socket.on('data', (bytes: Buffer) => this.#onInput(bytes));
