@@ -41,7 +41,8 @@ export class HandshakeQueue {
   /** Removes a handshake that has completed, failed or been abandoned. */
   delete(handshake: QueuedHandshake): void {
     const waiting = this.#waiting.get(handshake.host);
-    if (waiting?.delete(handshake) === true && waiting.size === 0) this.#waiting.delete(handshake.host);
+    if (waiting?.delete(handshake) === true && waiting.size === 0)
+      this.#waiting.delete(handshake.host);
     if (!this.#running.delete(handshake)) return;
     this.#count(handshake.host, -1);
     this.#schedule();
