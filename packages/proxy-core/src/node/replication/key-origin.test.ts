@@ -12,7 +12,7 @@ import type { NodeAssignment } from './replication.ts';
 function createEntry(role: string, cluster: string): NodeAssignment {
   const parsed = parseSetRepl(['1', 'NOFLAG', role, cluster, '10.0.0.1:7001', '0']);
   if (!parsed.ok) throw new Error(parsed.message);
-  return { ...parsed.value.entries[0]!, leaseMs: 1000, durability: null };
+  return { ...parsed.value.entries[0]!, leaseMs: 1000, durability: null, maxLossMs: 0 };
 }
 
 function toEpoch(value: number): Epoch {
