@@ -28,6 +28,7 @@ export { AdminError } from './errors.ts';
 export type { AdminErrorCode } from './errors.ts';
 export { importData } from './import/import-data.ts';
 export type { ImportEvent, ImportOptions, ImportReport } from './import/import-data.ts';
+export type { CommonImportOptions, ConflictPolicy, DatabaseMap } from './import/import-options.ts';
 export { importRdbFile } from './import/import-rdb-file.ts';
 export type { RdbImportOptions, RdbImportReport } from './import/import-rdb-file.ts';
 export type { ImportProgress } from './import/import-session.ts';

@@ -8,6 +8,11 @@ export type {
 export { buildFormatProbe, detectDumpFormat } from './dump-format.ts';
 export type { DumpFormat } from './dump-format.ts';
 export { describeError, redactKeys, TRANSIENT_ERROR, UNAVAILABLE_ERROR } from './error-replies.ts';
+export { KeyOwner, KeyOwners } from './key-owners.ts';
+export type { KeyDecision, KeyWrite } from './key-owners.ts';
+export { formatRecord, parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
+export type { MigrationRecord, RecordEntry } from './migration-record.ts';
+export { NAMESPACE_PREFIX, parseNamespacedKey } from './namespaced-key.ts';
 export { readRdbFile } from './rdb-file.ts';
 export type { RdbFileItem } from './rdb-file.ts';
 export type { TransferEndpoint } from './server-link.ts';

@@ -19,6 +19,7 @@ import {
   type TransferProgress,
   type TransferSpeed,
 } from './transfer-types.ts';
+import type { KeyOwner } from './key-owners.ts';
 import type { TransferEndpoint } from './server-link.ts';
 import { SharedSource } from './shared-source.ts';
 import { sweepSlots, type SlotSweep } from './sweep-slots.ts';
@@ -45,6 +46,14 @@ export interface SlotTransferOptions {
   readonly waitForReplica?: boolean;
   /** Set this if the destination is known to have no keys in these slots. Default: `false` (they are deleted first). */
   readonly isDestinationSwept?: boolean;
+  /**
+   * Set this if the destination has other keys in these slots. The transfer then never sweeps the slots, and fails if
+   * another owner has one of its keys. A restart copies all keys again and then deletes those of its own that the
+   * source no longer has. Losing the destination ends the transfer.
+   */
+  readonly owner?: KeyOwner;
+  /** Called with the reason when the transfer restarts. Not called again until it has been ready. */
+  readonly onRestart?: (reason: string) => void;
   /**
    * Called after the destination connection has been named and before any value is written; `false` fails the
    * transfer. To fence transfers, make this return `false` and kill the connections with that name.
@@ -91,6 +100,8 @@ const OPTION_NAMES = {
   logger: 0,
   waitForReplica: 0,
   isDestinationSwept: 0,
+  owner: 0,
+  onRestart: 0,
   isAllowed: 0,
   detectSwapDb: 0,
   limits: 0,
@@ -126,6 +137,8 @@ class Transfer implements SlotTransfer {
   /** Reported while no attempt is running. */
   #lastProgress = NO_PROGRESS;
   #isPaused = false;
+  /** True from a successful `finish` until `resume`. */
+  #isFinished = false;
   #speed: TransferSpeed = {};
   #end: AttemptEnd | null = null;
 
@@ -153,6 +166,7 @@ class Transfer implements SlotTransfer {
     const startedAt = clock.monotonicMs();
     const finished = await attempt.finish(options);
     if (!finished.ok) return this.#explainUnfinished(attempt, finished);
+    this.#isFinished = !waitForReplica;
     if (!waitForReplica) return finished;
     const elapsedMs = clock.monotonicMs() - startedAt;
     const { timeoutMs: shortMs, deferredTimeoutMs = 0 } = options;
@@ -179,6 +193,7 @@ class Transfer implements SlotTransfer {
 
   resume(): void {
     this.#isPaused = false;
+    this.#isFinished = false;
     this.#attempt?.resume();
   }
 
@@ -200,20 +215,23 @@ class Transfer implements SlotTransfer {
   }
 
   async #run(): Promise<void> {
-    const { logger, taskId, isDestinationSwept = false } = this.#options;
+    const { logger, taskId, owner, onRestart, isDestinationSwept = false } = this.#options;
     let isSwept = isDestinationSwept;
     for (let failures = 0; this.#end === null;) {
-      const end = await this.#runAttempt(isSwept);
+      const end = await this.#runAttempt(isSwept || owner !== undefined);
       if (this.#end !== null) return;
       isSwept = false;
       failures = end.wasReady ? 1 : failures + 1;
-      if (end.isFinal || failures > this.#limits.restartsMax) {
+      // The destination may have lost the keys of other owners too.
+      const isFinal = end.isFinal || (owner !== undefined && end.code === 'DESTINATION_LOST');
+      if (isFinal || failures > this.#limits.restartsMax) {
         this.#endWith(end);
         return;
       }
       logger.warn({ taskId, reason: end.message }, 'restarting slot transfer');
       this.#restarts += 1;
-      await this.#delay();
+      if (failures === 1) onRestart?.(end.message);
+      await this.#delayRestart();
     }
   }
 
@@ -238,6 +256,8 @@ class Transfer implements SlotTransfer {
       isMoving: this.#isMoving,
       database: this.#options.database ?? 0,
       keyPrefix: this.#options.keyPrefix ?? '',
+      owner: this.#options.owner ?? null,
+      isRestart: this.#restarts > 0,
       name,
       sourceName: `um-read-${taskId}`,
       clock,
@@ -259,6 +279,12 @@ class Transfer implements SlotTransfer {
     this.#attempt = null;
     await attempt.halt();
     return { ...end, wasReady: attempt.isReady };
+  }
+
+  /** An owner's keys are complete after `finish`, and a restart that is stopped midway would leave them incomplete. */
+  async #delayRestart(): Promise<void> {
+    do await this.#delay();
+    while (this.#isFinished && this.#options.owner !== undefined && this.#end === null);
   }
 
   #delay(): Promise<void> {

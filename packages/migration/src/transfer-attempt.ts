@@ -24,6 +24,8 @@ import { fetchTargetFormat } from './dump-format.ts';
 import { describeError, quoteKey, TRANSIENT_ERROR } from './error-replies.ts';
 import { EvictionMonitor } from './eviction-monitor.ts';
 import { FunctionSync } from './function-sync.ts';
+import type { KeyOwner } from './key-owners.ts';
+import { OwnedWrites } from './owned-writes.ts';
 import { ServerLink, findUnresponsive, type TransferEndpoint } from './server-link.ts';
 import { createLatencyProbe } from './latency-probe.ts';
 import type { SharedSource } from './shared-source.ts';
@@ -39,6 +41,8 @@ export interface AttemptOptions {
   readonly isMoving: (slot: number) => boolean;
   readonly database: number;
   readonly keyPrefix: string;
+  readonly owner: KeyOwner | null;
+  readonly isRestart: boolean;
   /** Client name of the connections to the destination. Transfers are fenced by killing connections with this name. */
   readonly name: string;
   readonly sourceName: string;
@@ -118,6 +122,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   readonly #destination: ServerLink;
   readonly #translator: WriteTranslator;
   readonly #writer: DestinationWriter;
+  readonly #owned: OwnedWrites | null;
   readonly #evictions: EvictionMonitor;
   readonly #functions: FunctionSync;
   readonly #follower: SourceFollower;
@@ -163,6 +168,8 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       },
       this.#translator,
     );
+    this.#owned =
+      options.owner && new OwnedWrites(options.owner, options.keyPrefix, options.isRestart);
     const watched = [
       { link: this.#source, transfers: options.shared, probe: createLatencyProbe(source, reading) },
       {
@@ -186,6 +193,11 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     return this.end !== null;
   }
 
+  /** True once every key of the source has been seen, and those that it no longer has are deleted. */
+  get #isScanned(): boolean {
+    return this.#sequencer?.isScanned === true && this.#owned?.hasStaleKeys !== true;
+  }
+
   get progress(): Omit<TransferProgress, 'restarts'> {
     const sequencer = this.#sequencer;
     const { follows } = this.#follower;
@@ -194,7 +206,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     // Count each pending key as one byte, so that the lag is 0 only when nothing is left.
     const keysLeft = (sequencer?.recopies.size ?? 0) + (sequencer?.recopies.staleFields.bytes ?? 0);
     return {
-      phase: sequencer === null ? 'connecting' : sequencer.isScanned ? 'following' : 'copying',
+      phase: sequencer === null ? 'connecting' : this.#isScanned ? 'following' : 'copying',
       // Keys at the boundary of two scan partitions can be listed twice.
       keysListed: Math.min(this.#reader?.keys.scannedCount ?? 0, this.#keysTotal),
       keysTotal: this.#keysTotal,
@@ -313,7 +325,9 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   }
 
   forward(frame: Buffer, keys: readonly string[], isChecked: boolean): void {
-    this.#writer.forward(frame, keys, isChecked);
+    const recopied = this.#owned?.admitCommand(frame, keys) ?? null;
+    if (recopied === null) this.#writer.forward(frame, keys, isChecked);
+    else this.#sequencer?.onFailedWrite(recopied);
   }
 
   syncFunctions(): void {
@@ -326,7 +340,11 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
 
   replace(batch: Batch, values: BatchValues | ValuePart): void {
     if ('copier' in values) return this.#writePart(batch, values);
-    const write = writeBatch(values, (size) => this.#writer.buffer(size));
+    const write = writeBatch(
+      values,
+      (size) => this.#writer.buffer(size),
+      this.#owned?.admit.bind(this.#owned),
+    );
     const count = values.frames.count - write.otherKeys.length;
     this.#keysCopied += count;
     if (batch.kind === 'recopy') this.#recopies += values.frames.count;
@@ -338,6 +356,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   #writePart(batch: Batch, part: ValuePart): void {
     try {
       for (const frame of this.#reader?.large.buildWrites(part) ?? []) {
+        if (this.#owned?.admit(part.copier.name, 'value') === false) return;
         this.#recordSent(frame.length, part.copier.charge(frame.length));
         this.#writer.forward(frame, batch.keys, part.copier.needsExistingKey);
         part.copier.needsExistingKey = false;
@@ -408,6 +427,9 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       this.#fail(code, message, isFinal);
       return;
     }
+    const conflict = this.#options.owner?.conflict ?? null;
+    if (conflict !== null) return this.#fail('DESTINATION_REFUSED', conflict, true);
+    if (this.#owned !== null) this.#stepOwned(this.#owned, sequencer);
     this.#applyBackpressure();
     if (this.#finishing !== null) this.#releaseDeferred(sequencer, this.#finishing);
     const { windowBytes } = this.#options.limits;
@@ -416,7 +438,8 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       this.#writer.inFlightBytes < windowBytes &&
       this.#reader?.next(this.#rate.isGentle)
     );
-    if (!this.isReady && sequencer.isScanned) this.#checkReady(sequencer);
+    if (!this.#isScanned) return;
+    if (!this.isReady) this.#checkReady(sequencer);
     const finishing = this.#finishing;
     if (finishing === null || sequencer.receivedOffset < finishing.offset) return;
     if (sequencer.isExact) this.#reader?.large.recountGroups(finishing.offset);
@@ -424,6 +447,17 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     this.#isSealed = true;
     this.#applyBackpressure();
     this.#evictions.check(finishing.settle);
+  }
+
+  #stepOwned(
+    owned: OwnedWrites,
+    { isScanned, recopies }: WriteSequencer<BatchValues | ValuePart>,
+  ): void {
+    if (this.#writer.isIdle) owned.releaseDeleted(recopies);
+    if (!isScanned || !owned.hasStaleKeys) return;
+    void owned
+      .deleteStaleKeys(this.#destination, this.#writer, recopies, () => this.#isEnded)
+      .then((isDone) => isDone && this.#step());
   }
 
   /** Waits until all other writes have been executed, since any of them could invalidate a deferred value again. */

@@ -22,15 +22,23 @@ export interface WriteFrame {
 /**
  * Encodes the commands that write a batch. Strings without a TTL use MSET, which is cheapest for both sides.
  * @param allocate Returns a buffer of at least the given size.
+ * @param admit Returns `false` for a key that must be left alone. Default: all keys are written.
  */
-export function writeBatch(values: BatchValues, allocate: (size: number) => Buffer): WriteFrame {
+export function writeBatch(
+  values: BatchValues,
+  allocate: (size: number) => Buffer,
+  admit?: (key: string, write: 'value' | 'delete') => boolean,
+): WriteFrame {
   const { frames, starts, expiries } = values;
   const out = new Output(values, allocate);
   const missing: number[] = [];
   const persistent: number[] = [];
   for (let i = 0; i < frames.count; i++) {
     const expiry = expiries?.[i] ?? -1;
-    if ((starts[i] ?? -1) < 0) missing.push(i);
+    const isMissing = (starts[i] ?? -1) < 0;
+    const isWritten = !isMissing || values.form === 'dumps';
+    if (isWritten && admit?.(frames.key(i), isMissing ? 'delete' : 'value') === false) continue;
+    if (isMissing) missing.push(i);
     else if (values.form === 'dumps') out.restore(i, expiry);
     else if (expiry < 0) persistent.push(i);
     else {

@@ -4,6 +4,7 @@ import {
   importData,
   importRdbFile,
   verifyImport,
+  type CommonImportOptions,
   type ImportEvent,
   type ImportProgress,
   type ImportReport,
@@ -11,7 +12,7 @@ import {
   type VerifyOptions,
 } from '@undermoon/admin';
 
-import type { Command } from '../command-line.ts';
+import { usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 import { LiveScreen } from '../output/live-screen.ts';
 import { printJson, printText } from '../output/print.ts';
@@ -28,14 +29,14 @@ const HEAD = ['FROM', 'TO', 'DB', 'STATE', 'DONE', 'KEYS', 'MB', 'LAG'] as const
 export const IMPORT_COMMAND: Command = {
   name: 'import',
   args: ['name', 'source'],
-  summary: 'Import data from a running Redis or Valkey server or cluster, or from an RDB file.',
+  rest: 'source',
+  summary: 'Import data from running Redis or Valkey servers or clusters, or from RDB files.',
   details:
-    'The target cluster must be empty and receive no other writes. The source stays online and reports additional replicas.\n' +
-    'To import a Redis Cluster, pass any of its nodes.\n' +
-    'To import an undermoon cluster, pass http[s]://broker:port/cluster. Do not scale it during the import.\n' +
-    'To import an RDB file, pass its path.\n' +
-    'Set UNDERMOON_SOURCE_PASSWORD if the source has a password, and UNDERMOON_SOURCE_TOKEN if its broker has a token.\n' +
-    'With rediss://, the source certificate must be trusted. For a private CA, set NODE_EXTRA_CA_CERTS.\n' +
+    'A source is a server or any node of a Redis Cluster (redis[s]://host:port), a master behind Sentinel ' +
+    '(redis+sentinel://host:port/name), an undermoon cluster (http[s]://broker:port/name), an RDB file or a backup directory.\n' +
+    'Several sources are merged; a key that two of them have is an error. Do not scale either side during the import.\n' +
+    'For logins, set UNDERMOON_SOURCE_PASSWORD, UNDERMOON_SENTINEL_PASSWORD or UNDERMOON_SOURCE_TOKEN (broker).\n' +
+    'With rediss:// and a private CA, set NODE_EXTRA_CA_CERTS.\n' +
     'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data.\n' +
     'The source then rejects writes, and you can switch clients to the cluster.',
   flags: [
@@ -48,6 +49,16 @@ export const IMPORT_COMMAND: Command = {
       doc: 'Compare every key on both sides instead of importing; with --cut-over, after the import',
     },
     {
+      name: 'db',
+      value: 'list',
+      doc: 'Databases to import, each as N or FROM:TO, such as 0,3:1 (default: all, with the same numbers)',
+    },
+    {
+      name: 'on-conflict',
+      value: 'policy',
+      doc: 'For keys that the cluster has: skip or replace them, or fail unless it is empty (default: fail)',
+    },
+    {
       name: 'speed',
       value: 'MB/s',
       doc: 'Fixed transfer rate, even if it increases latency on the source (default: adaptive)',
@@ -56,23 +67,33 @@ export const IMPORT_COMMAND: Command = {
   ],
   examples: [
     'undermoon import demo redis://10.0.0.9:6379',
-    'undermoon import demo redis://10.0.0.9:6379 --cut-over',
     'undermoon import demo http://10.0.0.8:7799/old --cut-over',
     'undermoon import demo redis://10.0.0.9:6379 --verify',
-    'undermoon import demo dump.rdb',
+    'undermoon import demo redis://10.0.0.9:6379 redis://10.0.0.10:6379 --cut-over',
+    'undermoon import demo backups/',
+    'undermoon import demo dump.rdb --db 3:0 --on-conflict skip',
   ],
   run: (invocation) => runWithBroker(invocation, runImport),
 };
 
 async function runImport(call: Call): Promise<void> {
   const { invocation } = call;
-  const source = invocation.args[1] ?? '';
-  const isFile = !source.includes('://') && (source.includes('.rdb') || existsSync(source));
-  if (isFile) return runFileImport(call, source);
-  const options = {
+  const source = invocation.args.slice(1);
+  const common = {
     ...call.admin,
     cluster: readClusterName(invocation),
+    databases: readDatabases(invocation),
+    onConflict: readConflictPolicy(invocation),
+  };
+  if (source.every(isPath)) return runFileImport(call, common, source);
+  if (source.some(isPath))
+    throw usage(
+      'cannot import files and running servers together. Import the files first, then the servers with --on-conflict',
+    );
+  const options = {
+    ...common,
     source,
+    sentinelPassword: readSecret(invocation, 'sentinel-password') ?? undefined,
     sourcePassword: readSecret(invocation, 'source-password') ?? undefined,
     sourceToken: readSecret(invocation, 'source-token') ?? undefined,
   };
@@ -80,17 +101,47 @@ async function runImport(call: Call): Promise<void> {
   return isVerifyOnly ? runVerify(call, options) : runLiveImport(call, options);
 }
 
-async function runFileImport({ admin, invocation }: Call, path: string): Promise<void> {
+/** An address without a scheme, such as `host:6379`, is not taken for a missing file. */
+function isPath(source: string): boolean {
+  return !source.includes('://') && (!/:\d+$/.test(source) || existsSync(source));
+}
+
+function readDatabases(invocation: Invocation): CommonImportOptions['databases'] {
+  const text = invocation.text('db');
+  if (text === null) return undefined;
+  const databases: Record<number, number> = {};
+  for (const item of text.split(',')) {
+    const [, from, to = from] = /^(\d{1,9})(?::(\d{1,9}))?$/.exec(item) ?? [];
+    if (from === undefined || Number(from) in databases)
+      throw usage(`--db: expected different databases such as 0,3:1, got ${JSON.stringify(text)}`);
+    databases[Number(from)] = Number(to);
+  }
+  return databases;
+}
+
+function readConflictPolicy(invocation: Invocation): CommonImportOptions['onConflict'] {
+  const text = invocation.text('on-conflict') ?? 'fail';
+  if (text === 'fail' || text === 'skip' || text === 'replace') return text;
+  throw usage(`--on-conflict: expected fail, skip or replace, got ${JSON.stringify(text)}`);
+}
+
+async function runFileImport(
+  { invocation }: Call,
+  options: CommonImportOptions,
+  path: readonly string[],
+): Promise<void> {
   const flag = ['cut-over', 'verify', 'speed'].find((name) => invocation.has(name));
   if (flag !== undefined)
     throw new CommandError('USAGE', `--${flag} needs a running source, not an RDB file`);
-  const cluster = readClusterName(invocation);
-  const { keys, expiredKeys } = await withStopSignals(({ signal }) =>
-    importRdbFile({ ...admin, signal, cluster, path, onWarning: printWarning }),
+  const { cluster } = options;
+  const { keys, expiredKeys, skippedKeys } = await withStopSignals(({ signal }) =>
+    importRdbFile({ ...options, signal, path, onWarning: printWarning }),
   );
-  const skipped = expiredKeys === 0 ? '' : ` (${expiredKeys} more had expired)`;
-  if (invocation.has('json')) printJson({ event: 'loaded', cluster, keys, expired: expiredKeys });
-  else printText(`cluster ${cluster} imported ${keys} keys${skipped}`);
+  const expired = expiredKeys === 0 ? '' : ` (${expiredKeys} more had expired)`;
+  if (invocation.has('json'))
+    printJson({ event: 'loaded', cluster, keys, expired: expiredKeys, skipped: skippedKeys });
+  else
+    printText(`cluster ${cluster} imported ${keys} keys${expired}${describeSkipped(skippedKeys)}`);
 }
 
 function printWarning(message: string): void {
@@ -133,11 +184,18 @@ async function runLiveImport(call: Call, options: VerifyOptions): Promise<void> 
   const isJson = invocation.has('json');
   const cutOver = invocation.has('cut-over');
   const screen = process.stdout.isTTY && !isJson ? new LiveScreen(process.stdout) : null;
-  const print = (event: Milestone, { evictedKeys, transfers }: ImportReport): void => {
-    if (isJson) printJson({ event, cluster, evicted: evictedKeys, transfers });
+  const print = (event: Milestone, { evictedKeys, skippedKeys, transfers }: ImportReport): void => {
+    if (isJson)
+      printJson({ event, cluster, evicted: evictedKeys, skipped: skippedKeys, transfers });
     else {
       const deferred = transfers.reduce((sum, { deferredValues }) => sum + deferredValues, 0);
-      printText(MESSAGES[event](cluster, describeEvictions(evictedKeys), deferred));
+      printText(
+        MESSAGES[event](
+          cluster,
+          describeEvictions(evictedKeys) + describeSkipped(skippedKeys),
+          deferred,
+        ),
+      );
     }
   };
   const onProgress = (event: ImportEvent): void => {
@@ -161,24 +219,28 @@ type Milestone = 'in-sync' | 'stopping' | 'stopped' | 'verifying' | 'cut-over';
 
 const MESSAGES: Record<
   Milestone,
-  (cluster: string, evictions: string, deferred: number) => string
+  (cluster: string, exceptions: string, deferred: number) => string
 > = {
-  'in-sync': (cluster, evictions, deferred) =>
+  'in-sync': (cluster, exceptions, deferred) =>
     deferred === 0
-      ? `cluster ${cluster} is in sync: every key was copied${evictions}; replicating writes from the source`
-      : `cluster ${cluster} is in sync except for ${deferred} large ${deferred === 1 ? 'value' : 'values'} that can be copied only while writes pause${evictions}; replicating writes from the source`,
+      ? `cluster ${cluster} is in sync: every key was copied${exceptions}; replicating writes from the source`
+      : `cluster ${cluster} is in sync except for ${deferred} large ${deferred === 1 ? 'value' : 'values'} that can be copied only while writes pause${exceptions}; replicating writes from the source`,
   stopping: () => 'waiting for the last writes; press Ctrl-C again to exit immediately',
-  stopped: (cluster, evictions) =>
-    `cluster ${cluster} has all writes so far${evictions}; replication stopped`,
+  stopped: (cluster, exceptions) =>
+    `cluster ${cluster} has all writes so far${exceptions}; replication stopped`,
   verifying: () =>
     'comparing both sides; do not switch clients yet. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"',
-  'cut-over': (cluster, evictions) =>
-    `cluster ${cluster} has all writes${evictions}. Switch your clients now. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"`,
+  'cut-over': (cluster, exceptions) =>
+    `cluster ${cluster} has all writes${exceptions}. Switch your clients now. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"`,
 };
 
 function describeEvictions(count: number | null): string {
   if (count === null) return ', but did not report whether it evicted keys';
   return count > 0 ? `, but evicted ${count} keys because it ran out of memory` : '';
+}
+
+function describeSkipped(count: number): string {
+  return count > 0 ? `, and skipped ${count} keys that it already had` : '';
 }
 
 function formatRow({

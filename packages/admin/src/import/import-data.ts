@@ -1,19 +1,21 @@
 import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
+import { KeyOwners } from '@undermoon/migration';
 
-import { unlessAborted } from '../abort.ts';
-import {
-  checkNonNegative,
-  runOperation,
-  toClusterName,
-  type ClusterOptions,
-  type Context,
-} from '../context.ts';
+import { throwIfAborted, unlessAborted } from '../abort.ts';
+import { checkNonNegative, runOperation, toClusterName, type Context } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { countEvictedKeys, countKeys } from '../key-counts.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
+import { withClient } from './import-client.ts';
+import {
+  checkImportOptions,
+  COMMON_IMPORT_OPTIONS,
+  type CommonImportOptions,
+} from './import-options.ts';
 import { ImportSession, type ImportProgress, type ImportTarget } from './import-session.ts';
-import { parseImportSource, type ImportSource } from './import-source.ts';
-import { checkSource, checkTargets } from './preflight.ts';
+import { parseImportSources, type ImportSource } from './import-source.ts';
+import { scanPages } from './key-digest.ts';
+import { checkLibraries, checkSource, checkTargets } from './preflight.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
 import { fetchKeyPrefixes } from './target-databases.ts';
 
@@ -23,6 +25,8 @@ export interface ImportReport {
   readonly transfers: readonly ImportProgress[];
   /** Keys that the cluster has evicted since the import began; `null` if a server did not report it. */
   readonly evictedKeys: number | null;
+  /** Keys that were not imported because the cluster had them, with `onConflict: 'skip'`. */
+  readonly skippedKeys: number;
 }
 
 /** Progress of `importData`. */
@@ -31,19 +35,22 @@ export type ImportEvent =
   | { readonly type: 'progress'; readonly transfers: readonly ImportProgress[] }
   /** `in-sync`: every key was copied or deferred, and writes are being replicated. `stopping`: the last writes are awaited. */
   | ({ readonly type: 'in-sync' | 'stopping' } & ImportReport)
-  /** Rolling back a failed cut-over is taking longer, or has succeeded after all. */
+  /** A source is being synced again. Or rolling back a failed cut-over is taking longer, or has succeeded after all. */
   | { readonly type: 'warning'; readonly message: string };
 
 /** Options of `importData`. */
-export interface ImportOptions extends ClusterOptions {
+export interface ImportOptions extends CommonImportOptions {
   /**
-   * `redis://[user:password@]host:port` or `rediss://…` for a server or any node of a Redis Cluster;
+   * One URL or several. `redis://[user:password@]host:port` or `rediss://…` for a server or any node of a Redis Cluster;
+   * `redis[s]+sentinel://[user:password@]sentinel:port/master-name` for the master that a Sentinel names;
    * `http[s]://[:password@]broker:port[/path]/cluster` for an undermoon cluster. With `https`, the options `tls` and
    * `backendTls` apply to that cluster too.
    */
-  readonly source: string;
+  readonly source: string | readonly string[];
   /** The password of the source's Redis servers, if `source` contains none. */
   readonly sourcePassword?: string | undefined;
+  /** The password of a Sentinel. Default: the login of its master. */
+  readonly sentinelPassword?: string | undefined;
   /** A token of the source's broker. The role `read` is enough. */
   readonly sourceToken?: string | undefined;
   /**
@@ -65,16 +72,27 @@ const PROGRESS_INTERVAL_MS = 500;
 const CATCH_UP_TIMEOUT_MS = 600_000;
 const INCOMPLETE = 'interrupted: not every key was copied';
 
+/** The options that do not apply to `verifyImport`. */
+type LiveOption = 'cutOver' | 'bytesPerSecond' | 'forceSignal' | 'onProgress';
+
+/** The options that `resolveSource` reads. */
+export const SOURCE_OPTIONS: readonly (keyof Omit<ImportOptions, LiveOption>)[] = [
+  ...COMMON_IMPORT_OPTIONS,
+  'source',
+  'sourcePassword',
+  'sentinelPassword',
+  'sourceToken',
+];
+
 /**
- * Copies a running Redis server or cluster into an empty cluster and replicates its writes.
+ * Copies running Redis servers or clusters into a cluster and replicates their writes. A source whose replication
+ * stream is lost is synced again. Only keys that the same source has written are ever deleted, and a key that two
+ * sources have is an error.
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED
  */
 export function importData(options: ImportOptions): Promise<ImportReport> {
   const own = [
-    'cluster',
-    'source',
-    'sourcePassword',
-    'sourceToken',
+    ...SOURCE_OPTIONS,
     'cutOver',
     'bytesPerSecond',
     'forceSignal',
@@ -82,13 +100,12 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
   ] as const;
   return runOperation(options, own, async (context) => {
     const { signal } = context;
-    const source = parseImportSource(options.source, {
-      password: options.sourcePassword,
-      token: options.sourceToken,
-      access: context.access,
-    });
+    const source = resolveSource(options, context);
+    const { onConflict = 'fail', onProgress: emit = () => undefined } = options;
+    const onWarning = (message: string): void => emit({ type: 'warning', message });
+    const owners = new KeyOwners();
     checkNonNegative('bytesPerSecond', options.bytesPerSecond);
-    const target = await resolveEmptyTarget(context, toClusterName(options.cluster));
+    const target = await resolveWritableTarget(context, options);
     const countEvicted = (): Promise<number | null> =>
       countEvictedKeys(target.nodes, target.access);
     const evictedBefore = await countEvicted();
@@ -100,17 +117,20 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
         target,
         context.access.proxies,
         listDatabases(servers),
+        options.databases,
       );
-      return { ...target, keyPrefixes };
+      await checkLibraries(servers, onConflict === 'skip' ? target : null);
+      if (onConflict !== 'fail')
+        await addExistingKeys(target, owners, onConflict === 'replace', signal);
+      return { ...target, keyPrefixes, owners, onWarning };
     };
     const session = await startSession(source, target, prepare, signal);
     const createReport = async (): Promise<ImportReport> => {
       const evicted = await countEvicted();
       const evictedKeys =
         evicted === null || evictedBefore === null ? null : evicted - evictedBefore;
-      return { transfers: session.progress, evictedKeys };
+      return { transfers: session.progress, evictedKeys, skippedKeys: owners.skippedCount };
     };
-    const emit = options.onProgress ?? (() => undefined);
     const reportProgress = (): void => {
       if (!signal.aborted) emit({ type: 'progress', transfers: session.progress });
     };
@@ -122,7 +142,6 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
       emit({ type: 'in-sync', ...(await createReport()) });
       const { forceSignal = new AbortController().signal } = options;
       if (options.cutOver === true) {
-        const onWarning = (message: string): void => emit({ type: 'warning', message });
         await session.cutOver({ signal, forceSignal, onWarning });
       } else {
         await session.follow(signal);
@@ -139,6 +158,29 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
   });
 }
 
+/** @throws AdminError INVALID_ARGUMENT */
+export function resolveSource(options: ImportOptions, { access }: Context): ImportSource {
+  const { sourcePassword: password, sourceToken: token, sentinelPassword, databases } = options;
+  const urls = checkImportOptions(options, 'source', options.source);
+  return parseImportSources(urls, { password, token, sentinelPassword, databases, access });
+}
+
+async function addExistingKeys(
+  { nodes, access }: ImportTarget,
+  owners: KeyOwners,
+  isReplaceable: boolean,
+  signal: AbortSignal,
+): Promise<void> {
+  for (const { address } of nodes) {
+    await withClient(address, access, async (client) => {
+      for await (const keys of scanPages(client, 'SCAN')) {
+        throwIfAborted(signal);
+        for (const key of keys) owners.addExisting(key.toString('latin1'), isReplaceable);
+      }
+    });
+  }
+}
+
 /** @throws AdminError IMPORT unless the cluster exists and has no migrations */
 export async function resolveTarget(context: Context, name: ClusterName): Promise<ImportTarget> {
   const access = context.access.servers;
@@ -153,19 +195,21 @@ export async function resolveTarget(context: Context, name: ClusterName): Promis
   return { name, nodes, access, masters };
 }
 
-/** Like `resolveTarget`, but also checks the cluster's servers and requires them to be empty. */
-export async function resolveEmptyTarget(
+/** Like `resolveTarget`, but also checks the cluster's servers. With `onConflict: 'fail'`, they must be empty. */
+export async function resolveWritableTarget(
   context: Context,
-  name: ClusterName,
+  { cluster, onConflict = 'fail' }: CommonImportOptions,
 ): Promise<ImportTarget> {
+  const name = toClusterName(cluster);
   const target = await resolveTarget(context, name);
   await unlessAborted(context.signal, INCOMPLETE, () => checkTargets(target));
+  if (onConflict !== 'fail') return target;
   const keys = await countKeys(target.nodes, target.access);
   if (keys === 0) return target;
   const reason =
     keys === null
       ? 'cannot verify this because a Redis server is unreachable'
-      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. To delete them, run FLUSHALL on each of its proxies`;
+      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. To import next to them, pass --on-conflict skip or replace. To delete them, run FLUSHALL on each of its proxies`;
   throw new AdminError('IMPORT', `cluster ${name} must be empty: ${reason}`);
 }
 

@@ -4,26 +4,42 @@ import { randomUUID } from 'node:crypto';
 import {
   buildFormatProbe,
   detectDumpFormat,
-  readRdbFile,
+  KeyOwner,
+  KeyOwners,
   type DumpFormat,
-  type RdbFileItem,
 } from '@undermoon/migration';
 
-import { throwIfAborted } from '../abort.ts';
-import { runOperation, toClusterName, type ClusterOptions } from '../context.ts';
+import { runOperation } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { countEvictedKeys } from '../key-counts.ts';
 import { withClient, type ImportClient } from './import-client.ts';
-import { resolveEmptyTarget } from './import-data.ts';
+import { resolveWritableTarget } from './import-data.ts';
+import {
+  checkImportOptions,
+  COMMON_IMPORT_OPTIONS,
+  type CommonImportOptions,
+  type ConflictPolicy,
+} from './import-options.ts';
 import { checkTargetOwners, INCOMPLETE_TARGET, type ImportTarget } from './import-session.ts';
+import {
+  checkFiles,
+  hasExpired,
+  readItems,
+  wrapError,
+  type CheckedFile,
+  type RdbKey,
+} from './rdb-files.ts';
 import { formatKey, TargetClients } from './target-clients.ts';
 import { fetchKeyPrefixes } from './target-databases.ts';
 
 /** Options of `importRdbFile`. */
-export interface RdbImportOptions extends ClusterOptions {
-  /** The path of the file. It is read three times, so it cannot be a pipe. */
-  readonly path: string;
-  /** Called, before anything is written, if the file has or implies data that is not imported. */
+export interface RdbImportOptions extends CommonImportOptions {
+  /**
+   * One path or several, each of a file or of a directory of `.rdb` files, such as `redis-cli --cluster backup`
+   * writes. A file is read three times, so it cannot be a pipe.
+   */
+  readonly path: string | readonly string[];
+  /** Called, before anything is written, if a file has or implies data that is not imported or that clients cannot see. */
   readonly onWarning?: ((message: string) => void) | undefined;
 }
 
@@ -33,41 +49,53 @@ export interface RdbImportReport {
   readonly keys: number;
   /** Number of keys that were skipped because they had expired. */
   readonly expiredKeys: number;
+  /** Number of keys that were skipped because the cluster had them, with `onConflict: 'skip'`. */
+  readonly skippedKeys: number;
 }
-
-type RdbKey = Extract<RdbFileItem, { type: 'key' }>;
 
 /** Limits on the RESTORE commands in flight. */
 const BATCH_KEYS_MAX = 1024;
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 
+/** Proxies roll back the moves that these keys list, so they are written after the keys that a rollback changes. */
+const JOURNAL_PREFIX = 'undermoon:journal:';
+
 const NOTHING_WRITTEN = 'Nothing was written.';
-const OTHER_WAY = 'If a Redis server can load the file, import from that server instead.';
+const ONE_BY_ONE = 'To choose a value, import the sources one at a time with --on-conflict.';
+const EXISTS_ERROR = /BUSYKEY |ERR Library '.*' already exists/;
 
 /**
- * Loads the keys and function libraries of an RDB file into an empty cluster. Nothing is written unless the file is
- * intact and the cluster accepts each of its values.
- * @throws AdminError IMPORT, also if the cluster evicts keys meanwhile; BROKER or INTERRUPTED
+ * Loads the keys and function libraries of RDB files into a cluster, including the files of an undermoon cluster of
+ * any size. Nothing is written unless all files are intact, no two have the same key, and the cluster accepts each
+ * value. No key is ever deleted, so a failed call can be repeated with `onConflict`.
+ * @throws AdminError IMPORT, also if the cluster evicts keys meanwhile; INVALID_ARGUMENT, BROKER or INTERRUPTED
  */
 export function importRdbFile(options: RdbImportOptions): Promise<RdbImportReport> {
-  return runOperation(options, ['cluster', 'path', 'onWarning'], async (context) => {
-    const read = (): AsyncIterable<RdbFileItem> => readItems(options.path, context.signal);
-    const target = await resolveEmptyTarget(context, toClusterName(options.cluster));
+  return runOperation(options, [...COMMON_IMPORT_OPTIONS, 'path', 'onWarning'], async (context) => {
+    const { signal, access } = context;
+    const { onConflict = 'fail' } = options;
+    const paths = checkImportOptions(options, 'path', options.path);
+    const target = await resolveWritableTarget(context, options);
     const formats = new Map<string, DumpFormat>();
     for (const { address } of target.nodes)
       formats.set(address, await withClient(address, target.access, fetchDumpFormat));
-    const databases = await addOutcome(checkFile(read(), options), NOTHING_WRITTEN);
-    const prefixes = await fetchKeyPrefixes(target, context.access.proxies, databases);
+    const files = await addOutcome(checkFiles(paths, { ...options, signal }), NOTHING_WRITTEN);
+    const databases = [...new Set(files.flatMap((file) => [...file.databases]))];
+    const prefixes = await fetchKeyPrefixes(target, access.proxies, databases, options.databases);
     const clients = new TargetClients(target, prefixes);
+    const restore = async (owners: KeyOwners | null): Promise<RdbImportReport> => {
+      const report = await restoreFiles(files, { clients, formats, onConflict, signal, owners });
+      await checkTargetOwners(target);
+      return report;
+    };
     const load = async (): Promise<RdbImportReport> => {
       const evicted = await countEvictedKeys(target.nodes, target.access);
-      const report = await restoreItems(read(), clients, formats, false);
-      await checkTargetOwners(target);
+      const report = await restore(null);
       await checkEvictions(target, evicted);
       return report;
     };
     try {
-      await addOutcome(restoreItems(read(), clients, formats, true), NOTHING_WRITTEN);
+      await addOutcome(restore(new KeyOwners()), NOTHING_WRITTEN);
       return await addOutcome(load(), INCOMPLETE_TARGET);
     } finally {
       clients.close();
@@ -85,58 +113,79 @@ async function fetchDumpFormat(client: ImportClient): Promise<DumpFormat> {
   throw new AdminError('IMPORT', `${client.address} sent an unexpected reply to DUMP`);
 }
 
-/** Reads the entire file, and returns the databases that have keys. */
-async function checkFile(
-  items: AsyncIterable<RdbFileItem>,
-  { onWarning }: RdbImportOptions,
-): Promise<readonly number[]> {
-  const databases = new Set<number>();
-  for await (const item of items) {
-    if (item.type === 'warning') onWarning?.(item.message);
-    if (item.type === 'key' && !hasExpired(item)) databases.add(item.database);
-  }
-  return [...databases];
+/** The state of one pass over the files. */
+interface Load {
+  readonly clients: TargetClients;
+  readonly formats: ReadonlyMap<string, DumpFormat>;
+  readonly onConflict: ConflictPolicy;
+  readonly signal: AbortSignal;
+  /**
+   * Set for the dry run, which finds keys that two sources have. It restores each value under a scratch name with an
+   * expiry in the past, so that the server parses it but does not store it.
+   */
+  readonly owners: KeyOwners | null;
 }
 
-/**
- * @param isDryRun Restores each value with an expiry in the past, so that the server parses it but does not store it.
- */
-async function restoreItems(
-  items: AsyncIterable<RdbFileItem>,
-  clients: TargetClients,
-  formats: ReadonlyMap<string, DumpFormat>,
-  isDryRun: boolean,
-): Promise<RdbImportReport> {
-  const counts = { keys: 0, expiredKeys: 0 };
+async function restoreFiles(files: readonly CheckedFile[], load: Load): Promise<RdbImportReport> {
+  const { clients, formats, onConflict, owners } = load;
+  const counts = { keys: 0, expiredKeys: 0, skippedKeys: 0 };
+  const scratchKey = `undermoon:import:${randomUUID()}`;
+  // Without REPLACE, a key that a client has written, or that is in a file twice, is an error.
+  const flags = onConflict === 'replace' ? ['ABSTTL', 'REPLACE'] : ['ABSTTL'];
   const batch: (() => Promise<unknown>)[] = [];
+  const journals: typeof batch = [];
   let batchBytes = 0;
   const flush = (): Promise<unknown> => Promise.all(batch.splice(0).map((send) => send()));
-  for await (const item of items) {
-    if (item.type === 'function' && !isDryRun) {
-      for (const client of clients.all)
-        await client.call('FUNCTION', 'LOAD', 'REPLACE', item.library);
+  /** Rethrows an error, unless it reports something that exists and is to be kept. */
+  const skipExisting = (what: string, cause: unknown): void => {
+    if (onConflict !== 'skip' || !EXISTS_ERROR.test(String(cause)))
+      throw wrapError(`Cannot import ${what}`, cause);
+  };
+  for (const file of files) {
+    const byDatabase: KeyOwner[] = [];
+    for await (const item of readItems(file.path, load.signal)) {
+      if (item.type === 'function' && owners === null) {
+        const args = onConflict === 'skip' ? [item.library] : ['REPLACE', item.library];
+        for (const client of clients.all)
+          await client
+            .call('FUNCTION', 'LOAD', ...args)
+            .catch((cause: unknown) => skipExisting(`a function library of ${file.path}`, cause));
+      }
+      if (item.type !== 'key' || !file.includes(item)) continue;
+      if (hasExpired(item)) {
+        counts.expiredKeys += 1;
+        continue;
+      }
+      const { address, client, key } = clients.locate(item.database, item.key);
+      if (owners !== null) {
+        const owner = (byDatabase[item.database] ??= new KeyOwner(
+          owners,
+          `${file.path} (database ${item.database})`,
+        ));
+        owner.admit(key.toString('latin1'), 'value');
+        if (owner.conflict !== null)
+          throw new AdminError('IMPORT', `${owner.conflict}. ${ONE_BY_ONE}`);
+      }
+      const payload = getPayload(item, formats.get(address));
+      const args = owners === null ? [key, `${Math.max(0, item.expiresAt)}`] : [scratchKey, '1'];
+      const isJournal = key.toString('latin1', 0, JOURNAL_PREFIX.length) === JOURNAL_PREFIX;
+      (isJournal ? journals : batch).push(() =>
+        client.call('RESTORE', ...args, payload, ...flags).then(
+          () => (counts.keys += 1),
+          (cause: unknown) => {
+            skipExisting(`${JSON.stringify(formatKey(item.key))} of ${file.path}`, cause);
+            counts.skippedKeys += 1;
+          },
+        ),
+      );
+      batchBytes += payload.length;
+      if (batch.length < BATCH_KEYS_MAX && batchBytes < BATCH_BYTES_MAX) continue;
+      await flush();
+      batchBytes = 0;
     }
-    if (item.type !== 'key') continue;
-    if (hasExpired(item)) {
-      counts.expiredKeys += 1;
-      continue;
-    }
-    const { address, client, key } = clients.locate(item.database, item.key);
-    const payload = getPayload(item, formats.get(address));
-    const expiry = isDryRun ? '1' : `${Math.max(0, item.expiresAt)}`;
-    // Without REPLACE, a key that a client has written, or that is in the file twice, is an error.
-    batch.push(() =>
-      client.call('RESTORE', key, expiry, payload, 'ABSTTL').catch((cause: unknown) => {
-        throw wrapError(`Cannot import ${JSON.stringify(formatKey(item.key))}`, cause);
-      }),
-    );
-    counts.keys += 1;
-    batchBytes += payload.length;
-    if (batch.length < BATCH_KEYS_MAX && batchBytes < BATCH_BYTES_MAX) continue;
-    await flush();
-    batchBytes = 0;
   }
   await flush();
+  await Promise.all(journals.map((send) => send()));
   return counts;
 }
 
@@ -161,31 +210,9 @@ async function addOutcome<T>(work: Promise<T>, outcome: string): Promise<T> {
   }
 }
 
-async function* readItems(path: string, signal: AbortSignal): AsyncGenerator<RdbFileItem> {
-  try {
-    for await (const item of readRdbFile(path)) {
-      throwIfAborted(signal);
-      yield item;
-    }
-  } catch (error) {
-    if (error instanceof AdminError) throw error;
-    const isFileError = error instanceof Error && 'syscall' in error;
-    throw wrapError(`Cannot read ${path}`, error, isFileError ? '' : `. ${OTHER_WAY}`);
-  }
-}
-
-function hasExpired({ expiresAt }: RdbKey): boolean {
-  return expiresAt !== -1 && expiresAt <= Date.now();
-}
-
 function getPayload({ toPayload }: RdbKey, format: DumpFormat | undefined): Uint8Array {
   assert(format !== undefined);
   const payload = toPayload(format);
   if (typeof payload === 'string') throw new AdminError('IMPORT', payload);
   return payload;
-}
-
-function wrapError(what: string, cause: unknown, advice = ''): AdminError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
-  return new AdminError('IMPORT', `${what}: ${reason}${advice}`, { cause });
 }

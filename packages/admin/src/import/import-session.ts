@@ -9,7 +9,13 @@ import {
   type NodeAddress,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
-import { SharedSource, startSlotTransfer, type SlotTransfer } from '@undermoon/migration';
+import {
+  KeyOwner,
+  KeyOwners,
+  SharedSource,
+  startSlotTransfer,
+  type SlotTransfer,
+} from '@undermoon/migration';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges } from '@undermoon/slots';
@@ -27,7 +33,11 @@ export interface ImportTarget {
   /** Its masters when the import started. */
   readonly nodes: readonly NodeMeta[];
   readonly access: NodeAccess;
-  /** The key prefix of each database that is imported. Default: there is only database 0. */
+  /** The keys that the cluster already has. Default: it is empty. */
+  readonly owners?: KeyOwners;
+  /** Called when a source is synced again. */
+  readonly onWarning?: (message: string) => void;
+  /** The key prefix for each source database that is imported. Default: there is only database 0. */
   readonly keyPrefixes?: ReadonlyMap<number, string>;
   /**
    * Fetches its current masters.
@@ -70,9 +80,10 @@ interface Transfer {
 
 /** The advice after an import has failed partway. */
 export const INCOMPLETE_TARGET =
-  'The cluster may be incomplete, so do not switch clients. To try again, flush it first.';
+  'The cluster may be incomplete, so do not switch clients. To try again, flush it if it had no data of its own, or else repeat the import with --on-conflict.';
 
 const POLL_INTERVAL_MS = 500;
+const RESYNC_POLL_MS = 50;
 const FINISH_MS_MAX = 8000;
 const CUT_OVERS_MAX = 5;
 const UNDO_MS_MAX = 30_000;
@@ -103,12 +114,15 @@ export class ImportSession {
     this.#target = target;
     this.#servers = servers;
     const taskId = `import-${randomBytes(4).toString('hex')}`;
+    const { owners = new KeyOwners(), keyPrefixes, onWarning } = target;
     const databases = servers.flatMap((server) =>
       listDatabases([server]).map((database) => ({ server, database })),
     );
     this.#transfers = databases.flatMap(({ server, database }) => {
-      const keyPrefix = database === 0 ? '' : target.keyPrefixes?.get(database);
+      const keyPrefix = keyPrefixes?.get(database) ?? (database === 0 ? '' : undefined);
       assert(keyPrefix !== undefined);
+      const { address, credentials, tls, runId } = server;
+      const name = database === 0 ? address : `database ${database} of ${address}`;
       // The prefix changes the slot, so any master can get keys from this server.
       const shares = target.nodes
         .map((node) => ({
@@ -122,7 +136,7 @@ export class ImportSession {
       const shared = new SharedSource(() => shares.length);
       return shares.map(({ node, slots }) => {
         const copy = startSlotTransfer({
-          source: { address: server.address, credentials: server.credentials, tls: server.tls },
+          source: { address, credentials, tls, runId },
           shared,
           destination: {
             address: node.address,
@@ -135,9 +149,10 @@ export class ImportSession {
           taskId: `${taskId}-${database}`,
           clock: systemClock,
           logger: silentLogger,
-          isDestinationSwept: true,
-          // Never restart: a restart first deletes the imported keys, and the source may be gone for good.
-          limits: { restartsMax: 0 },
+          owner: new KeyOwner(owners, name),
+          onRestart: (reason) => onWarning?.(`syncing ${name} to ${node.address} again: ${reason}`),
+          // Only the same process is synced again. One that restarted empty would get its only copy deleted.
+          limits: runId === undefined ? { restartsMax: 0 } : {},
         });
         this.#copying.add(copy);
         return { from: server.address, to: node.address, database, copy };
@@ -169,7 +184,8 @@ export class ImportSession {
   get progress(): readonly ImportProgress[] {
     return this.#transfers.map(({ from, to, database, copy }) => {
       const { phase, keysCopied, bytesSent, lagBytes, deferredValues } = copy.progress;
-      const done = this.#copying.has(copy) ? estimateCopiedFraction(copy.progress) : 1;
+      const done =
+        this.#copying.has(copy) || isScanning(copy) ? estimateCopiedFraction(copy.progress) : 1;
       return {
         from,
         to,
@@ -230,7 +246,7 @@ export class ImportSession {
   async #finish(timeoutMs: number): Promise<void> {
     await Promise.all(
       this.#transfers.map(async (transfer) => {
-        const outcome = await transfer.copy.finish({ timeoutMs });
+        const outcome = await finishAcrossRestarts(transfer.copy, timeoutMs);
         if (outcome.ok) return;
         const isRunning = outcome.code === 'TIMED_OUT' || outcome.code === 'VALUE_TOO_BUSY';
         const code = isRunning ? 'SOURCE_SLOW' : 'IMPORT';
@@ -255,6 +271,9 @@ export class ImportSession {
   }
 
   async #tryCutOver(options: CutOverOptions): Promise<void> {
+    // Do not block the source's clients while it is being synced again.
+    while (!options.signal.aborted && this.#transfers.some(({ copy }) => isScanning(copy)))
+      await wait(RESYNC_POLL_MS);
     const writes = this.#servers.map((server) => new SourceWrites(server));
     const catchUp = (): Promise<void> =>
       unlessAborted(options.signal, INTERRUPTED, async () => {
@@ -293,20 +312,17 @@ export class ImportSession {
    */
   async #checkSource(): Promise<void> {
     const now = await this.#source.servers();
-    const { name } = this.#source;
-    const imported = listDatabases(this.#servers);
-    const added = listDatabases(now).find((database) => !imported.includes(database));
-    if (added !== undefined) {
-      throw new AdminError(
-        'IMPORT',
-        `database ${added} of ${name} was empty when the import started, and now has keys that were not copied. Flush the target cluster and restart the import`,
-      );
+    if (serializeOwners(now) !== serializeOwners(this.#servers)) {
+      const problem = `${this.#source.name} changed its masters or slots during the import`;
+      throw new AdminError('IMPORT', `${problem}. ${INCOMPLETE_TARGET}`);
     }
-    if (serializeOwners(now) === serializeOwners(this.#servers)) return;
-    throw new AdminError(
-      'IMPORT',
-      `${name} changed its masters or slots during the import. Flush the target cluster and restart the import`,
-    );
+    for (const [i, server] of this.#servers.entries()) {
+      const imported = listDatabases([server]);
+      const added = now[i]?.databases?.find((database) => !imported.includes(database));
+      if (added === undefined) continue;
+      const problem = `database ${added} of ${server.address} was empty when the import started, and now has keys that were not copied`;
+      throw new AdminError('IMPORT', `${problem}. ${INCOMPLETE_TARGET}`);
+    }
   }
 
   /**
@@ -324,6 +340,26 @@ export class ImportSession {
   }
 }
 
+function isScanning({ progress: { phase } }: SlotTransfer): boolean {
+  return phase === 'connecting' || phase === 'copying';
+}
+
+/** Like `finish`, but keeps waiting if the transfer restarts. */
+async function finishAcrossRestarts(
+  copy: SlotTransfer,
+  timeoutMs: number,
+): ReturnType<SlotTransfer['finish']> {
+  const deadline = performance.now() + timeoutMs;
+  const getTimeLeftMs = (): number => Math.max(1, Math.round(deadline - performance.now()));
+  for (;;) {
+    while (isScanning(copy) && getTimeLeftMs() > RESYNC_POLL_MS) await wait(RESYNC_POLL_MS);
+    const outcome = await copy.finish({ timeoutMs: getTimeLeftMs() });
+    if (outcome.ok || outcome.code !== 'TIMED_OUT' || getTimeLeftMs() <= RESYNC_POLL_MS)
+      return outcome;
+    await wait(RESYNC_POLL_MS);
+  }
+}
+
 /**
  * Detects slot changes in the target. Imports write directly to Redis servers, which do not check slot
  * ownership.
@@ -333,7 +369,7 @@ export async function checkTargetOwners(target: ImportTarget): Promise<void> {
   if (serializeOwners(await target.masters()) === serializeOwners(nodes)) return;
   throw new AdminError(
     'IMPORT',
-    `slots of cluster ${name} changed owner during the import (scaling or failover), so later writes would be lost. Wait until "undermoon status" shows it healthy with no migrations, flush it, and restart the import`,
+    `slots of cluster ${name} changed owner during the import (scaling or failover), so later writes would be lost. Wait until "undermoon status" shows it healthy with no migrations, and restart the import`,
   );
 }
 

@@ -13,14 +13,22 @@ import {
   type ClusterName,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
 import { normalizeRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 
 import type { ClusterAccess } from '../cluster-access.ts';
 import { AdminError } from '../errors.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 import type { Credentials } from '../node-probe.ts';
+import type { DatabaseMap } from './import-options.ts';
 import { findClusterMasters } from './redis-cluster.ts';
-import { checkSourceServer, listDatabases, type SourceServer } from './source-server.ts';
+import {
+  checkSourceServer,
+  createProbe,
+  listDatabases,
+  querySource,
+  type SourceServer,
+} from './source-server.ts';
 
 /** The origin of an import: a single server, or all masters of a Redis Cluster or an undermoon cluster. */
 export interface ImportSource {
@@ -33,61 +41,105 @@ export interface ImportSource {
   servers(): Promise<readonly SourceServer[]>;
 }
 
-/** The secrets and certificates of a source that are not part of its URL. */
-interface SourceLogin {
+/** The settings of a source that are not part of its URL. */
+interface SourceSettings {
   readonly password?: string | undefined;
+  readonly sentinelPassword?: string | undefined;
+  readonly databases?: DatabaseMap | undefined;
   readonly token?: string | undefined;
   readonly access?: ClusterAccess;
 }
 
 const PORT = 6379;
+const SENTINEL_PORT = 26_379;
 const ALL_SLOTS: SlotRanges = [[0, SLOT_COUNT - 1]];
 const FORMS =
-  'redis://[user:password@]host:port, rediss:// for TLS, or http[s]://[:password@]broker:port[/path]/cluster';
+  'redis://[user:password@]host:port, rediss:// for TLS, redis[s]+sentinel://host:port/master-name, or http[s]://[:password@]broker:port[/path]/cluster';
 
 /**
  * Parses a source URL.
  * @throws AdminError INVALID_ARGUMENT if it matches none of `FORMS`
  */
-export function parseImportSource(text: string, login: SourceLogin = {}): ImportSource {
+export function parseImportSource(text: string, settings: SourceSettings = {}): ImportSource {
   const url = URL.canParse(text) ? new URL(text) : null;
   const isBroker = url?.protocol === 'http:' || url?.protocol === 'https:';
   const create = isBroker ? createClusterSource : createServerSource;
-  const source = url === null ? null : create(url, login);
+  const source = url === null ? null : create(url, settings);
   if (source !== null) return source;
   const hasDatabase = !isBroker && /^\/\d+$/.test(url?.pathname ?? '');
-  const advice = hasDatabase ? '. Leave out the number: an import includes all databases' : '';
+  const advice = hasDatabase
+    ? '. Leave out the number: an import includes all databases, unless you select some with --db'
+    : '';
   throw new AdminError(
     'INVALID_ARGUMENT',
     `source: expected ${FORMS}, got ${JSON.stringify(redactUrl(text))}${advice}`,
   );
 }
 
-function createServerSource(url: URL, login: SourceLogin): ImportSource | null {
-  const address = parseNodeAddress(`${url.hostname}:${url.port || PORT}`);
-  const isRedis = url.protocol === 'redis:' || url.protocol === 'rediss:';
-  if (!isRedis || !/^\/?0?$/.test(url.pathname) || address === null) return null;
-  const tls = url.protocol === 'rediss:' ? { servername: getServerName(url) } : null;
-  const server = { address, credentials: readCredentials(url, login), tls, slots: ALL_SLOTS };
+/** Parses a list of source URLs, and combines them into one source. */
+export function parseImportSources(
+  texts: readonly string[],
+  settings: SourceSettings = {},
+): ImportSource {
+  const sources = texts.map((text) => parseImportSource(text, settings));
   const servers = async (): Promise<readonly SourceServer[]> => {
+    const found = (await Promise.all(sources.map((source) => source.servers()))).flat();
+    const ids = found.map(({ runId, address }) => runId ?? address);
+    const repeated = found.find((_, i) => ids.indexOf(ids[i] ?? '') !== i);
+    if (repeated === undefined) return found;
+    const message = `the server ${repeated.address} is in the list of sources twice. For a cluster, pass only one node`;
+    throw new AdminError('IMPORT', message);
+  };
+  return { name: sources.map(({ name }) => name).join(' or '), servers };
+}
+
+function createServerSource(url: URL, settings: SourceSettings): ImportSource | null {
+  const [scheme, sentinel] = /^(rediss?)(\+sentinel)?:$/.exec(url.protocol)?.slice(1) ?? [];
+  const address = parseNodeAddress(
+    `${url.hostname}:${url.port || (sentinel ? SENTINEL_PORT : PORT)}`,
+  );
+  const path = sentinel ? /^\/[^/]+$/ : /^\/?0?$/;
+  if (scheme === undefined || !path.test(url.pathname) || address === null) return null;
+  const tls = scheme === 'rediss' ? { servername: getServerName(url) } : null;
+  const entry = { address, credentials: readCredentials(url, settings), tls, slots: ALL_SLOTS };
+  const masterName = sentinel ? url.pathname.slice(1) : null;
+  const selected = settings.databases && Object.keys(settings.databases).map(Number);
+  const servers = async (): Promise<readonly SourceServer[]> => {
+    const server =
+      masterName === null ? entry : await findSentinelMaster(entry, masterName, settings);
     const masters = await findClusterMasters(server);
-    const withDatabases = async (one: SourceServer): Promise<SourceServer> => ({
-      ...one,
-      databases: await checkSourceServer(one),
-    });
-    const found = await Promise.all((masters ?? [server]).map(withDatabases));
+    const found = await Promise.all((masters ?? [server]).map(checkSourceServer));
     // A cluster node does not replicate PUBLISH, which is needed to learn the database that its stream starts in.
-    if (masters === null || listDatabases(found).length === 1) return found;
+    if (
+      masters === null ||
+      [...listDatabases(found), ...(selected ?? [])].every((one) => one === 0)
+    )
+      return selected ? found.map((one) => Object.assign(one, { databases: selected })) : found;
     throw new AdminError(
       'IMPORT',
-      `the source ${address} has keys in several databases, but only database 0 can be imported from a server in cluster mode`,
+      `the source ${address} is in cluster mode, so only database 0 can be imported, and its other databases must be empty`,
     );
   };
-  return { name: address, servers };
+  return { name: masterName === null ? address : `${masterName} of Sentinel ${address}`, servers };
+}
+
+async function findSentinelMaster(
+  sentinel: SourceServer,
+  name: string,
+  { sentinelPassword: password }: SourceSettings,
+): Promise<SourceServer> {
+  const credentials = password ? { username: null, password } : sentinel.credentials;
+  const probe = createProbe({ ...sentinel, credentials });
+  const command = ['SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name];
+  const reply = await querySource(sentinel.address, probe, ...command).finally(() => probe.close());
+  const [host, port] = reply.type === 'array' ? reply.items.map(getReplyText) : [];
+  const address = parseNodeAddress(host?.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
+  if (address !== null) return { ...sentinel, address };
+  throw new AdminError('IMPORT', `the Sentinel ${sentinel.address} has no master named "${name}"`);
 }
 
 /** Creates the source for an undermoon cluster (including 0.6). The URL's password is that of its Redis servers. */
-function createClusterSource(url: URL, login: SourceLogin): ImportSource | null {
+function createClusterSource(url: URL, settings: SourceSettings): ImportSource | null {
   const isTls = url.protocol === 'https:';
   const slash = url.pathname.lastIndexOf('/');
   const path = url.pathname.slice(0, slash);
@@ -98,14 +150,19 @@ function createClusterSource(url: URL, login: SourceLogin): ImportSource | null 
     const message = 'source: a URL must not contain a token. Set UNDERMOON_SOURCE_TOKEN';
     throw new AdminError('INVALID_ARGUMENT', message);
   }
-  const credentials = readCredentials(url, login);
-  const tls = isTls ? (login.access?.servers.tls ?? null) : null;
+  if (settings.databases !== undefined) {
+    const message =
+      'databases: a running undermoon cluster is imported as a whole. To select databases, import its RDB files';
+    throw new AdminError('INVALID_ARGUMENT', message);
+  }
+  const credentials = readCredentials(url, settings);
+  const tls = isTls ? (settings.access?.servers.tls ?? null) : null;
   const servers = async (): Promise<readonly SourceServer[]> => {
-    const meta = await fetchCluster(cluster, `${url.protocol}//${broker}`, login);
+    const meta = await fetchCluster(cluster, `${url.protocol}//${broker}`, settings);
     const masters = getMasters(cluster, meta).map((master) => ({ ...master, credentials, tls }));
     // Database 0 of these servers has all databases of the clients. The others have the records of the proxies.
-    await Promise.all(masters.map(checkSourceServer));
-    return masters;
+    const checked = await Promise.all(masters.map(checkSourceServer));
+    return checked.map((master) => Object.assign(master, { databases: [0] }));
   };
   return { name: `cluster ${cluster} of ${broker}`, servers };
 }
@@ -113,7 +170,7 @@ function createClusterSource(url: URL, login: SourceLogin): ImportSource | null 
 async function fetchCluster(
   name: ClusterName,
   address: string,
-  { token, access }: SourceLogin,
+  { token, access }: SourceSettings,
 ): Promise<ClusterMeta | null> {
   const broker = createBrokerClient({ brokers: [address], token, tls: access?.tls });
   try {
@@ -153,9 +210,9 @@ function getServerName({ hostname }: URL): string {
   return isIP(hostname.replace(/^\[|\]$/g, '')) === 0 ? hostname : '';
 }
 
-function readCredentials(url: URL, login: SourceLogin): Credentials | null {
+function readCredentials(url: URL, settings: SourceSettings): Credentials | null {
   const username = decodeLogin(url.username);
-  const password = decodeLogin(url.password) || login.password;
+  const password = decodeLogin(url.password) || settings.password;
   return password ? { username: username || null, password } : null;
 }
 

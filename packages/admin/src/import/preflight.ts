@@ -6,6 +6,7 @@ import { AdminError } from '../errors.ts';
 import type { NodeAccess } from '../node-probe.ts';
 import { withClient, type ImportClient } from './import-client.ts';
 import type { ImportTarget } from './import-session.ts';
+import { fetchLibraries } from './key-digest.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
 
 const SOURCE_MAJOR_MIN = 5;
@@ -72,7 +73,7 @@ export function checkSource(server: SourceServer, isCutOver: boolean): Promise<v
     const denied = await findDenied(client, [
       ...SOURCE_COMMANDS,
       ...(major >= 7 ? REDIS_7_SOURCE_COMMANDS : []),
-      ...(listDatabases([server]).length > 1 ? ['SELECT 0'] : []),
+      ...(listDatabases([server]).some((database) => database !== 0) ? ['SELECT 0'] : []),
       ...(hasLibraries ? ['FUNCTION LIST'] : []),
       ...(isCutOver ? CUT_OVER_COMMANDS : []),
     ]);
@@ -92,6 +93,36 @@ export function checkSource(server: SourceServer, isCutOver: boolean): Promise<v
  */
 export async function checkTargets({ nodes, access }: ImportTarget): Promise<void> {
   for (const { address } of nodes) await checkTarget(address, access);
+}
+
+/**
+ * Checks that no function library would replace another version from a source, or from one of the `kept` masters.
+ * @throws AdminError IMPORT
+ */
+export async function checkLibraries(
+  servers: readonly SourceServer[],
+  kept: ImportTarget | null,
+): Promise<void> {
+  const libraries = new LibraryVersions();
+  const masters = kept?.nodes.map(({ address }) => ({ address, ...kept.access })) ?? [];
+  for (const server of [...servers, ...masters]) {
+    for (const [name, code] of await withClient(server.address, server, fetchLibraries))
+      libraries.add(server.address, name, code);
+  }
+}
+
+/** Detects function libraries that have the same name and different code. */
+export class LibraryVersions {
+  readonly #first = new Map<string, { readonly origin: string; readonly code: string }>();
+
+  /** @throws AdminError IMPORT */
+  add(origin: string, name: string, code: string): void {
+    const first = this.#first.get(name) ?? { origin, code };
+    this.#first.set(name, first);
+    if (first.code === code) return;
+    const message = `Cannot import the function library "${name}": ${first.origin} and ${origin} have different versions of it. Load the same version into both.`;
+    throw new AdminError('IMPORT', message);
+  }
 }
 
 function checkTarget(address: string, access: NodeAccess): Promise<void> {

@@ -18,6 +18,8 @@ export interface SourceServer {
   readonly slots: SlotRanges;
   /** The databases to import. Default: only database 0. */
   readonly databases?: readonly number[];
+  /** Identifies the server process. It is missing if the server reports none. */
+  readonly runId?: string | undefined;
 }
 
 /** Any reply but an error. */
@@ -83,10 +85,10 @@ export async function retryWhileStalled<T>(operation: () => Promise<T>): Promise
 
 /**
  * Checks that a server can be imported.
- * @returns The databases that have keys, and always database 0.
+ * @returns The server with its run ID and the databases that have keys, which always include database 0.
  * @throws AdminError IMPORT if it is a replica or a proxy, or SOURCE_SLOW if it does not reply
  */
-export async function checkSourceServer(server: SourceServer): Promise<readonly number[]> {
+export async function checkSourceServer(server: SourceServer): Promise<SourceServer> {
   const { address } = server;
   const probe = createProbe(server);
   const info = getReplyText(await querySource(address, probe, 'INFO').finally(() => probe.close()));
@@ -96,12 +98,17 @@ export async function checkSourceServer(server: SourceServer): Promise<readonly 
     const message = `the source ${address} is an undermoon proxy. Import through its broker instead, with http://broker:port/cluster`;
     throw new AdminError('IMPORT', message);
   }
+  if (/^(redis|server)_mode:sentinel/m.test(info)) {
+    const message = `the source ${address} is a Sentinel. Use redis+sentinel://${address}/master-name`;
+    throw new AdminError('IMPORT', message);
+  }
   if (/^role:slave/m.test(info)) {
     const message = `the source ${address} is a replica. Import from its master instead`;
     throw new AdminError('IMPORT', message);
   }
   const others = info.matchAll(/^db([1-9]\d*):keys=[1-9]/gm);
-  return [0, ...Array.from(others, ([, database]) => Number(database))];
+  const databases = [0, ...Array.from(others, ([, database]) => Number(database))];
+  return { ...server, databases, runId: /^run_id:(\w+)/m.exec(info)?.[1] };
 }
 
 /** Returns the databases to import from any of the servers. */

@@ -1,13 +1,29 @@
 import { AdminError } from '../errors.ts';
 import type { NodeAccess } from '../node-probe.ts';
 import { withClient } from './import-client.ts';
+import type { DatabaseMap } from './import-options.ts';
 import type { ImportTarget } from './import-session.ts';
 
 /**
  * Fetches the key prefix of each database from the proxies, which store all databases in database 0 of the servers.
+ * @returns The prefixes by source database.
  * @throws AdminError IMPORT if a proxy lacks one of the databases, or the proxies disagree
  */
 export async function fetchKeyPrefixes(
+  target: ImportTarget,
+  access: NodeAccess,
+  databases: readonly number[],
+  map: DatabaseMap = {},
+): Promise<ReadonlyMap<number, string>> {
+  const prefixes = await queryProxies(
+    target,
+    access,
+    databases.map((from) => map[from] ?? from),
+  );
+  return new Map(databases.map((from) => [from, prefixes.get(map[from] ?? from) ?? '']));
+}
+
+async function queryProxies(
   { name, nodes }: ImportTarget,
   access: NodeAccess,
   databases: readonly number[],

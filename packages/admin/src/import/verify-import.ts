@@ -4,10 +4,9 @@ import { keySlot } from '@undermoon/slots';
 
 import { throwIfAborted } from '../abort.ts';
 import { runOperation, toClusterName } from '../context.ts';
-import { withClient, type ImportClient } from './import-client.ts';
-import { resolveTarget, type ImportOptions } from './import-data.ts';
+import { ImportClient } from './import-client.ts';
+import { resolveSource, resolveTarget, SOURCE_OPTIONS, type ImportOptions } from './import-data.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
-import { parseImportSource } from './import-source.ts';
 import { digestKey, fetchLibraries, scanPages, type DigestFeatures } from './key-digest.ts';
 import { listDatabases, retryWhileStalled, type SourceServer } from './source-server.ts';
 import { formatKey, TargetClients } from './target-clients.ts';
@@ -21,6 +20,7 @@ export type VerifyOptions = Omit<
 
 /** A key that is not the same on both sides. */
 export interface KeyDifference {
+  /** The database of the source. */
   readonly database: number;
   /** The first 100 bytes of the key. */
   readonly key: string;
@@ -45,19 +45,29 @@ const CONCURRENT_KEYS_MAX = 64;
 
 /**
  * Compares the type, value and expiry of every key in a source and a cluster, as well as the source's function libraries, and changes neither. A key that is
- * written meanwhile can be reported as different.
+ * written meanwhile can be reported as different. With `onConflict: 'skip'` or `'replace'`, keys that only the
+ * cluster has are ignored; keys that were skipped are still compared.
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED if the comparison could not be completed
  */
 export function verifyImport(options: VerifyOptions): Promise<VerifyReport> {
-  const own = ['cluster', 'source', 'sourcePassword', 'sourceToken'] as const;
-  return runOperation(options, own, async (context) => {
+  return runOperation(options, SOURCE_OPTIONS, async (context) => {
     const { access, signal } = context;
-    const login = { password: options.sourcePassword, token: options.sourceToken, access };
-    const source = parseImportSource(options.source, login);
+    const { databases, onConflict = 'fail' } = options;
+    const source = resolveSource(options, context);
     const target = await resolveTarget(context, toClusterName(options.cluster));
     const servers = await retryWhileStalled(() => source.servers());
-    const keyPrefixes = await fetchKeyPrefixes(target, access.proxies, listDatabases(servers));
-    const report = await compareKeys(servers, { ...target, keyPrefixes }, signal);
+    const keyPrefixes = await fetchKeyPrefixes(
+      target,
+      access.proxies,
+      listDatabases(servers),
+      databases,
+    );
+    const report = await compareKeys(
+      servers,
+      { ...target, keyPrefixes },
+      signal,
+      onConflict !== 'fail',
+    );
     await checkTargetOwners(target);
     return report;
   });
@@ -68,37 +78,48 @@ export async function compareKeys(
   servers: readonly SourceServer[],
   target: ImportTarget,
   signal: AbortSignal,
+  allowsExtraKeys = false,
 ): Promise<VerifyReport> {
   const prefixes = new Map([[0, ''], ...(target.keyPrefixes ?? [])]);
-  const comparison = new Comparison(new TargetClients(target, prefixes), prefixes, signal);
+  const comparison = new Comparison(new TargetClients(target, prefixes), signal);
+  const sources = servers.flatMap((server) =>
+    listDatabases([server]).map((database) => {
+      const client = new ImportClient(server.address, server);
+      return { client, server, database, prefix: prefixes.get(database) ?? '' };
+    }),
+  );
   try {
-    for (const server of servers) {
-      for (const database of listDatabases([server])) {
-        await withClient(server.address, server, async (source) => {
-          if (database !== 0) await source.call('SELECT', `${database}`);
-          else await comparison.findChangedLibraries(source);
-          await comparison.findChanged(source, server, database);
-          await comparison.findExtra(source, server, database);
-        });
-      }
+    for (const source of sources) {
+      if (source.database !== 0) await source.client.call('SELECT', `${source.database}`);
+      await comparison.findChangedLibraries(source.client);
+      await comparison.findChanged(source);
     }
+    if (!allowsExtraKeys) await comparison.findExtra(sources);
     return comparison.report;
   } finally {
     comparison.target.close();
+    for (const { client } of sources) client.close();
   }
+}
+
+/** One database of a source server. */
+interface SourceDatabase {
+  readonly client: ImportClient;
+  readonly server: SourceServer;
+  readonly database: number;
+  /** The prefix of its keys in the target. */
+  readonly prefix: string;
 }
 
 class Comparison {
   readonly report = { keys: 0, differenceCount: 0, differences: [] as KeyDifference[] };
   readonly target: TargetClients;
-  readonly #prefixes: readonly (readonly [database: number, prefix: string])[];
   readonly #signal: AbortSignal;
   readonly #features = new Map<string, Promise<DigestFeatures>>();
   readonly #comparedLibraries = new Set<string>();
 
-  constructor(target: TargetClients, prefixes: ReadonlyMap<number, string>, signal: AbortSignal) {
+  constructor(target: TargetClients, signal: AbortSignal) {
     this.target = target;
-    this.#prefixes = [...prefixes].filter(([database]) => database !== 0);
     this.#signal = signal;
   }
 
@@ -113,7 +134,7 @@ class Comparison {
   }
 
   /** Compares each key of a source database with the target. */
-  async findChanged(source: ImportClient, server: SourceServer, database: number): Promise<void> {
+  async findChanged({ client: source, server, database }: SourceDatabase): Promise<void> {
     await this.#forEachKey(source, async (key) => {
       if (!ownsKey(server, key)) return;
       this.report.keys += 1;
@@ -125,16 +146,24 @@ class Comparison {
     });
   }
 
-  /** Finds the keys of the target that a source database should have, but does not. */
-  async findExtra(source: ImportClient, server: SourceServer, database: number): Promise<void> {
+  /** Finds the keys of the target that a source should have, but none does. */
+  async findExtra(sources: readonly SourceDatabase[]): Promise<void> {
     for (const master of this.target.all) {
       await this.#forEachKey(master, async (stored) => {
         const text = stored.toString('latin1');
-        const [owner, prefix] = this.#prefixes.find(([, head]) => text.startsWith(head)) ?? [0, ''];
-        const key = stored.subarray(prefix.length);
-        if (owner !== database || !ownsKey(server, key)) return;
-        if ((await source.callText('TYPE', key)) !== 'none') return;
-        if ((await master.callText('TYPE', stored)) !== 'none') this.#add(database, key, 'extra');
+        const head =
+          sources.find(({ prefix }) => prefix !== '' && text.startsWith(prefix))?.prefix ?? '';
+        const key = stored.subarray(head.length);
+        const candidates = sources.filter(
+          ({ prefix, server }) => prefix === head && ownsKey(server, key),
+        );
+        const types = await Promise.all(
+          candidates.map(({ client }) => client.callText('TYPE', key)),
+        );
+        const [first] = candidates;
+        if (first === undefined || types.some((type) => type !== 'none')) return;
+        if ((await master.callText('TYPE', stored)) !== 'none')
+          this.#add(first.database, key, 'extra');
       });
     }
   }

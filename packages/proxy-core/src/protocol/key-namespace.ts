@@ -1,14 +1,14 @@
 import type { Buffer } from 'node:buffer';
 import { type CommandFrame, isScript } from '@undermoon/commands';
-import { RESERVED_KEY_PREFIX, startsWith } from './reserved-names.ts';
+import { NAMESPACE_PREFIX } from '@undermoon/migration';
+import { startsWith } from './reserved-names.ts';
 import type { Tenant } from './tenant.ts';
 
 // Clients use only database 0 of the servers. Other databases are emulated as namespaces within it: a prefix is
 // added to the keys of each command and stripped from the keys in its reply. A tenant's prefix follows that of the
 // database.
 
-/** The common prefix of all keys in databases other than 0. */
-export const NAMESPACE_PREFIX: string = `${RESERVED_KEY_PREFIX}db:`;
+export { NAMESPACE_PREFIX, parseNamespacedKey } from '@undermoon/migration';
 
 /** The options that configure the emulated databases. */
 export interface DatabaseOptions {
@@ -26,14 +26,6 @@ export function getDatabasePrefix(database: number, options: DatabaseOptions): s
   if (database === 0) return '';
   const isInOneSlot = parseDatabaseList(options.databasesInOneSlot ?? '').includes(database);
   return `${NAMESPACE_PREFIX}${isInOneSlot ? `{${database}}` : database}:`;
-}
-
-const DATABASE_PREFIX = new RegExp(String.raw`^${NAMESPACE_PREFIX}\{?(\d+)\}?:`);
-
-/** Splits a stored key into its database and the name that clients use. Returns `null` if it has no database prefix. */
-export function parseNamespacedKey(stored: string): { database: number; key: string } | null {
-  const found = DATABASE_PREFIX.exec(stored);
-  return found && { database: Number(found[1]), key: stored.slice(found[0].length) };
 }
 
 /** Parses a comma-separated list of database numbers, such as "1, 2". */

@@ -1,14 +1,10 @@
 import assert from 'node:assert/strict';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { type MigrationRecord, parseRecord, type RecordEntry } from '@undermoon/migration';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { RawClient, startFaultRelay, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
-import {
-  type MigrationRecord,
-  parseRecord,
-  type RecordEntry,
-} from '../../src/node/migration/task-record.ts';
 import { RecordStore } from '../../src/node/migration/record-store.ts';
 import { parseMarker, READ_MARKER } from '../../src/protocol/commit-marker.ts';
 import { getReplyValue } from './migration-fixture.ts';

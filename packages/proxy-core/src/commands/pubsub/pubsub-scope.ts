@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { WITNESS_PREFIX } from '@undermoon/migration';
 import { latin1KeySlot } from '@undermoon/slots';
-import { WITNESS_PREFIX } from '../../node/migration/task-record.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { getAddressPort } from '@undermoon/cluster-meta';
+import { type MigrationRecord, WITNESS_PREFIX } from '@undermoon/migration';
 import type { CancelTimer, Logger } from '@undermoon/runtime';
 import { stringKeySlot, type SlotRanges } from '@undermoon/slots';
 import type { MovedSlots } from './task-routes.ts';
@@ -8,11 +9,9 @@ import {
   findEntry,
   isLegacyInProgress,
   isTaken,
-  type MigrationRecord,
   withHandover,
   withoutAttempt,
   withRecordEntry,
-  WITNESS_PREFIX,
 } from './task-record.ts';
 import { OWNER_WAIT_MS_MAX, type MigrationContext, pause } from './migration-context.ts';
 import type { RecordStore } from './record-store.ts';

@@ -1,14 +1,13 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { type MigrationRecord, parseRecord, formatRecord, RECORD_KEY } from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
 import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';
 import { buildMarkerCommand, INTERNAL_DATABASE as DATABASE } from '../../protocol/commit-marker.ts';
-import { type MigrationRecord, parseRecord, formatRecord } from './task-record.ts';
 import { type ObservedRole, parseRoleReply } from '../replication/replication.ts';
 import { readServerRun } from '../replication/server-queries.ts';
 import type { Connectors } from '../../sockets/connector.ts';
 
-const KEY = 'undermoon:migrations';
 /**
  * A full cache can evict the record and the witness key like any other key. The proxy's cached record then applies,
  * and a count of FLUSHALL and FLUSHDB calls replaces the witness check.
@@ -179,7 +178,7 @@ export class RecordStore {
       if (!optimistic.ok && optimistic.code !== 'CHANGED') return optimistic;
       if (optimistic.ok && optimistic.value.isWritten) return ok(optimistic.value.record);
     }
-    const reply = await this.#client.request(['GET', KEY]);
+    const reply = await this.#client.request(['GET', RECORD_KEY]);
     if (!reply.ok) return reply;
     const text = getReplyText(reply.value) ?? (await this.#evictedText());
     if (text === null) return err('UNREACHABLE', 'cannot determine whether the server evicts keys');
@@ -209,14 +208,14 @@ export class RecordStore {
     Outcome<{ readonly record: MigrationRecord; readonly isWritten: boolean }, RecordErrorCode>
   > {
     const record = parseRecord(text);
-    if (record === null) return err('ERROR_REPLY', `${KEY} is not a valid migration record`);
+    if (record === null) return err('ERROR_REPLY', `${RECORD_KEY} is not a valid migration record`);
     const run = this.#getRunId();
     if (run !== undefined && run !== this.#run) {
       return err('UNREACHABLE', 'the server has not yet been checked for data loss');
     }
     const next = edit(record, this.#run);
     if (next === null || next === record) return ok({ record, isWritten: false });
-    const keys = witness === null ? ['1', KEY] : ['2', KEY, witness];
+    const keys = witness === null ? ['1', RECORD_KEY] : ['2', RECORD_KEY, witness];
     const nextText = formatRecord(next);
     const flushes = this.#flushCounts.get(witness ?? '') ?? '';
     const args = [text, nextText, flushes, ...this.#getMarker()];

@@ -1,11 +1,13 @@
-import { describe, expect, test } from 'vitest';
 import {
-  findEntry,
-  isTaken,
   type MigrationRecord,
   parseRecord,
   type RecordEntry,
   formatRecord,
+} from '@undermoon/migration';
+import { describe, expect, test } from 'vitest';
+import {
+  findEntry,
+  isTaken,
   withHandover,
   withoutAttempt,
   withRecordEntry,

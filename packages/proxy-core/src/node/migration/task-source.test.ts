@@ -1,12 +1,7 @@
 import fc from 'fast-check';
+import type { MigrationRecord } from '@undermoon/migration';
 import { expect, test } from 'vitest';
-import {
-  type MigrationRecord,
-  isTaken,
-  withHandover,
-  withoutAttempt,
-  withRecordEntry,
-} from './task-record.ts';
+import { isTaken, withHandover, withoutAttempt, withRecordEntry } from './task-record.ts';
 import {
   beginSource,
   cancelSource,

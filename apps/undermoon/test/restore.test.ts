@@ -1,0 +1,152 @@
+// The backup and restore procedure of docs/operations/backup.md, and imports of several sources.
+import { execFile } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, rmSync, truncateSync } from 'node:fs';
+import path from 'node:path';
+import { promisify } from 'node:util';
+
+import { importRdbFile, scaleCluster, verifyImport, type RdbImportOptions } from '@undermoon/admin';
+import { findProgram, freeClusterPort, startRedis } from '@undermoon/testkit';
+import { Redis } from 'ioredis';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+
+import { Sandbox, waitForReady } from './running-up.ts';
+
+const redisCli = findProgram('redis-cli');
+const sandbox = new Sandbox(await freeClusterPort());
+/** Clients of the standalone port, by database. */
+let [db0, db1]: Redis[] = [];
+
+beforeAll(async () => {
+  const { proxies } = await waitForReady(sandbox.up('--json', '--spare', '2'));
+  const { standaloneAddress } = proxies.find(({ address }) =>
+    address.endsWith(`:${sandbox.port}`),
+  )!;
+  [db0, db1] = [0, 1].map((db) => new Redis(`redis://${standaloneAddress}/${db}`));
+}, 60_000);
+afterAll(() => {
+  for (const client of [db0, db1]) client?.disconnect();
+  return sandbox.dispose();
+});
+beforeEach(() => db0!.flushall());
+
+const admin = { broker: sandbox.broker, cluster: 'demo' };
+const runImport = (...args: string[]): ReturnType<Sandbox['run']> =>
+  sandbox.run(['import', 'demo', ...args, '--broker', sandbox.broker]);
+const load = (
+  names: readonly string[],
+  options: Partial<RdbImportOptions> = {},
+): Promise<unknown> =>
+  importRdbFile({
+    ...admin,
+    ...options,
+    path: names.map((name) => path.join(sandbox.directory, name)),
+  });
+const countKeys = (): Promise<number[]> => Promise.all([db0!.dbsize(), db1!.dbsize()]);
+
+/** Starts a server with the result of `commands`, and also saves that as `<name>.rdb`. */
+async function createSource(name: string, ...commands: string[][]): Promise<string> {
+  const server = await startRedis();
+  onTestFinished(() => server.stop());
+  const client = new Redis({ host: server.host, port: server.port });
+  await client.pipeline([...commands, ['save']]).exec();
+  client.disconnect();
+  cpSync(path.join(server.dataDir, 'dump.rdb'), path.join(sandbox.directory, `${name}.rdb`));
+  return `redis://${server.address}`;
+}
+
+it('merges files into a cluster that has data, unless two have the same key', async () => {
+  await createSource('a', ['mset', 'a', 'file', 'both', 'a'], ['select', '3'], ['set', 'c', '3']);
+  await createSource('b', ['mset', 'b', 'file', 'both', 'b']);
+  await db0!.mset('a', 'cluster', 'other', 'cluster');
+  await expect(load(['a.rdb'])).rejects.toThrow(/must be empty.*--on-conflict/);
+  await expect(load(['a.rdb', 'b.rdb'], { onConflict: 'replace' })).rejects.toThrow(
+    /"both": both .*a\.rdb .* and .*b\.rdb .*Nothing was written/,
+  );
+  const report = await load(['a.rdb'], { databases: { 0: 0, 3: 1 }, onConflict: 'skip' });
+  expect(report).toEqual({ keys: 2, skippedKeys: 1, expiredKeys: 0 });
+  expect(await db1!.get('c')).toBe('3');
+  await load(['b.rdb'], { onConflict: 'replace' });
+  expect(await db0!.mget('a', 'b', 'both', 'other')).toEqual(['cluster', 'file', 'b', 'cluster']);
+}, 60_000);
+
+it('merges and verifies running servers, with their databases swapped', async () => {
+  const urls = [
+    await createSource('a', ['set', 'a', '0'], ['select', '1'], ['set', 'a', '1']),
+    await createSource('b', ['set', 'b', '0'], ['select', '2'], ['set', 'unselected', '2']),
+  ];
+  await db1!.set('other', 'cluster');
+  const args = [...urls, '--db', '0:1,1:0', '--verify'];
+  expect(await runImport(...args, '--cut-over', '--on-conflict', 'skip')).toMatchObject({
+    code: 0,
+    stderr: '',
+  });
+  expect([await db0!.mget('a', 'b'), await db1!.mget('a', 'b')]).toEqual([
+    ['1', null],
+    ['0', '0'],
+  ]);
+  const { differences } = await verifyImport({ ...admin, source: urls, databases: { 0: 1, 1: 0 } });
+  expect(differences).toEqual([{ database: 0, key: 'other', reason: 'extra' }]);
+}, 60_000);
+
+const createRecord = (state: string): string[][] => [
+  ['select', '1'],
+  ['set', 'undermoon:migrations', `${state} - - 10000-16383`],
+  ['xadd', 'undermoon:commit', '*', 'master', '1'],
+];
+
+it('skips the leftovers of a migration, and keeps the data of an unfinished move', async () => {
+  // "a" is in slot 15495, and "b" in slot 3300.
+  const moving = ['rpush', 'undermoon:moving:1:{b}', 'job'];
+  await createSource('old', ['mset', 'a', 'old', 'b', '1'], moving, ...createRecord('handed-over'));
+  await createSource('early', ['set', 'a', 'partial'], ...createRecord('staged'));
+  await createSource(
+    'new',
+    ['mset', 'a', 'new', 'undermoon:staged:{0}', ''],
+    ...createRecord('taken'),
+  );
+  await expect(load(['old.rdb', 'early.rdb'])).rejects.toThrow('no other file has the keys');
+  const warnings: string[] = [];
+  const report = await load(['old.rdb', 'new.rdb'], { onWarning: (text) => warnings.push(text) });
+  expect(report).toMatchObject({ keys: 3 });
+  expect(warnings.join()).toMatch(/"undermoon:moving:1:\{b\}".*imported unchanged/);
+  expect([await db0!.mget('a', 'b'), await db1!.dbsize()]).toEqual([['new', '1'], 0]);
+}, 60_000);
+
+it.skipIf(redisCli === null)(
+  'restores the backup of a scaled cluster with two databases into a smaller one',
+  async () => {
+    const keys = Array.from({ length: 200 }, (_, i) => `key:${i}`);
+    await Promise.all(keys.flatMap((key) => [db0!.set(key, key), db1!.rpush(key, key)]));
+    await db1!.pexpireat('key:0', 4e12);
+    await scaleCluster({ ...admin, nodes: 8 });
+    const backups = path.join(sandbox.directory, 'backups');
+    mkdirSync(backups);
+    await promisify(execFile)(redisCli!, [
+      '--cluster',
+      'backup',
+      `127.0.0.1:${sandbox.port}`,
+      backups,
+    ]);
+    await scaleCluster({ ...admin, nodes: 4 });
+    await db0!.flushall();
+
+    const damaged = path.join(sandbox.directory, 'damaged');
+    cpSync(backups, damaged, { recursive: true });
+    const last = readdirSync(damaged).toSorted().at(-1)!;
+    truncateSync(path.join(damaged, last), 200);
+    await expect(load(['damaged'])).rejects.toThrow(new RegExp(`${last}.*truncated`));
+    rmSync(path.join(damaged, last));
+    await expect(load(['damaged'])).rejects.toThrow(new RegExp(`${last}.*ENOENT`));
+    expect(await countKeys()).toEqual([0, 0]);
+
+    expect(await runImport('backups/')).toMatchObject({
+      code: 0,
+      stdout: 'cluster demo imported 400 keys\n',
+    });
+    expect(await countKeys()).toEqual([200, 200]);
+    expect(await db0!.mget(keys)).toEqual(keys);
+    expect(await Promise.all(keys.map((key) => db1!.lindex(key, 0)))).toEqual(keys);
+    expect(await db1!.pexpiretime('key:0')).toBe(4e12);
+  },
+  180_000,
+);

@@ -1,0 +1,46 @@
+import type { ClusterOptions } from '../context.ts';
+import { AdminError } from '../errors.ts';
+
+/** What an import does with a key that the cluster already has. With `fail`, the cluster must be empty. */
+export type ConflictPolicy = 'fail' | 'skip' | 'replace';
+
+/** The options of every kind of import. */
+export interface CommonImportOptions extends ClusterOptions {
+  /**
+   * Selects the source databases, and maps each to a database of the cluster, as in `{ 0: 0, 3: 1 }`. Default: every
+   * database that has keys, into the database with the same number.
+   */
+  readonly databases?: DatabaseMap | undefined;
+  /** `skip` keeps the cluster's value and `replace` overwrites it. Neither touches its other keys. Default: `fail`. */
+  readonly onConflict?: ConflictPolicy | undefined;
+}
+
+/** The database of the cluster for each database of the source. */
+export type DatabaseMap = Readonly<Record<number, number>>;
+
+export const COMMON_IMPORT_OPTIONS = ['cluster', 'databases', 'onConflict'] as const;
+const POLICIES: readonly string[] = ['fail', 'skip', 'replace'];
+
+/**
+ * Validates the common options, and returns the sources of the option `name` as a list.
+ * @throws AdminError INVALID_ARGUMENT
+ */
+export function checkImportOptions(
+  { databases = { 0: 0 }, onConflict = 'fail' }: CommonImportOptions,
+  name: string,
+  sources: string | readonly string[],
+): readonly string[] {
+  const list = [sources].flat();
+  const numbers = Object.entries(databases).flat();
+  if (list.length === 0) throw createError(name, 'at least one', sources);
+  if (numbers.length === 0 || !numbers.every((number) => /^\d{1,9}$/.test(`${number}`)))
+    throw createError('databases', 'database numbers such as { 0: 0, 3: 1 }', databases);
+  if (!POLICIES.includes(onConflict))
+    throw createError('onConflict', 'fail, skip or replace', onConflict);
+  return list;
+}
+
+function createError(name: string, expected: string, value: unknown): AdminError {
+  const message = `${name}: expected ${expected}, got ${JSON.stringify(value)}`;
+  return new AdminError('INVALID_ARGUMENT', message);
+}

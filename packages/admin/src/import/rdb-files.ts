@@ -1,0 +1,153 @@
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { readRdbFile, type RdbFileItem } from '@undermoon/migration';
+import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+
+import { throwIfAborted } from '../abort.ts';
+import { AdminError } from '../errors.ts';
+import type { DatabaseMap } from './import-options.ts';
+import { LibraryVersions } from './preflight.ts';
+import { formatKey } from './target-clients.ts';
+
+export type RdbKey = Extract<RdbFileItem, { type: 'key' }>;
+
+/** An RDB file that is intact. */
+export interface CheckedFile {
+  readonly path: string;
+  /** The selected databases that have keys. */
+  readonly databases: ReadonlySet<number>;
+  /** The slots of each migration that left copies of keys in this file. */
+  readonly leftovers: readonly SlotRanges[];
+  /** The slots that have keys. */
+  readonly slots: ReadonlySet<number>;
+  /** Checks whether a key is imported, unless it has expired. */
+  includes(key: RdbKey): boolean;
+}
+
+interface CheckOptions {
+  readonly databases?: DatabaseMap | undefined;
+  readonly onWarning?: ((message: string) => void) | undefined;
+  readonly signal: AbortSignal;
+}
+
+/** `redis-cli --cluster backup` writes this list of nodes after the last RDB file. */
+const MANIFEST = 'nodes.json';
+const BACKUP_FILE = /^redis-node-.*\.rdb$/;
+const INTERNAL_PREFIX = 'undermoon:';
+const OTHER_WAY = 'If a Redis server can load the file, import from that server instead.';
+
+/**
+ * Reads each file, and the RDB files of each directory, to the end.
+ * @throws AdminError IMPORT if a file is missing or damaged, or the files do not fit together
+ */
+export async function checkFiles(
+  paths: readonly string[],
+  options: CheckOptions,
+): Promise<readonly CheckedFile[]> {
+  const files: CheckedFile[] = [];
+  const libraries = new LibraryVersions();
+  for (const given of paths) {
+    const found = await listFiles(given).catch((cause: unknown) => {
+      throw wrapError(`Cannot read ${given}`, cause);
+    });
+    for (const path of found) files.push(await checkFile(path, libraries, options));
+  }
+  for (const file of files) {
+    for (const ranges of file.leftovers) {
+      const slots = listSlots(ranges).filter((slot) => file.slots.has(slot));
+      if (slots.length === 0) continue;
+      const what = `${file.path} has copies of keys from a slot migration`;
+      const isOwned = (other: CheckedFile): boolean => {
+        const copied = new Set(other.leftovers.flatMap(listSlots));
+        return listSlots(ranges).some((slot) => other.slots.has(slot) && !copied.has(slot));
+      };
+      if (files.length > 1 && !files.some(isOwned)) {
+        const message = `${what}, but no other file has the keys of those slots. A file is missing, or the slots moved during the backup. Use another backup`;
+        throw new AdminError('IMPORT', message);
+      }
+      options.onWarning?.(`${what}; they are skipped, because another server owned their slots`);
+    }
+  }
+  return files;
+}
+
+async function listFiles(path: string): Promise<readonly string[]> {
+  if (!(await stat(path)).isDirectory()) return [path];
+  const names = await readdir(path);
+  let files = names.filter((name) => name.endsWith('.rdb')).toSorted();
+  if (names.includes(MANIFEST)) files = parseManifest(await readFile(join(path, MANIFEST), 'utf8'));
+  else if (files.some((name) => BACKUP_FILE.test(name)))
+    throw new Error(
+      `it has no ${MANIFEST}, so the backup may be incomplete. To import it anyway, pass its files`,
+    );
+  if (files.length === 0) throw new Error('it has no .rdb files');
+  return files.map((name) => join(path, name));
+}
+
+/** Returns the file name of each master. */
+function parseManifest(text: string): string[] {
+  const nodes: unknown = JSON.parse(text);
+  if (!Array.isArray(nodes)) throw new Error(`${MANIFEST} is not a list of nodes`);
+  return nodes.flatMap(({ host, port, name, replicate }: Record<string, string | null>) =>
+    replicate ? [] : [`redis-node-${host}-${port}-${name}.rdb`],
+  );
+}
+
+async function checkFile(
+  path: string,
+  libraries: LibraryVersions,
+  { databases: selected, onWarning, signal }: CheckOptions,
+): Promise<CheckedFile> {
+  const [databases, slots] = [new Set<number>(), new Set<number>()];
+  const leftovers: SlotRanges[] = [];
+  const isLeftover = new Uint8Array(SLOT_COUNT);
+  const includes = ({ database, slot }: RdbKey): boolean =>
+    isLeftover[slot] === 0 && (selected === undefined || database in selected);
+  for await (const item of readItems(path, signal)) {
+    if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
+    if (item.type === 'leftovers') leftovers.push(item.slots);
+    if (item.type === 'function') {
+      const code = item.library.toString('latin1');
+      libraries.add(path, /name=(\S+)/i.exec(code)?.[1] ?? code, code);
+    }
+    if (item.type !== 'key' || hasExpired(item)) continue;
+    slots.add(item.slot);
+    if (includes(item)) databases.add(item.database);
+    if (item.key.toString('latin1', 0, INTERNAL_PREFIX.length) !== INTERNAL_PREFIX) continue;
+    const outcome = includes(item) ? 'imported unchanged' : 'not imported';
+    onWarning?.(
+      `${path}: the internal key ${JSON.stringify(formatKey(item.key))} may hold data of an unfinished command, such as a move between shards. It is ${outcome}`,
+    );
+  }
+  for (const slot of leftovers.flatMap(listSlots)) isLeftover[slot] = 1;
+  return { path, databases, leftovers, slots, includes };
+}
+
+function listSlots(ranges: SlotRanges): number[] {
+  return ranges.flatMap(([start, end]) =>
+    Array.from({ length: end - start + 1 }, (_, i) => start + i),
+  );
+}
+
+export async function* readItems(path: string, signal: AbortSignal): AsyncGenerator<RdbFileItem> {
+  try {
+    for await (const item of readRdbFile(path)) {
+      throwIfAborted(signal);
+      yield item;
+    }
+  } catch (error) {
+    if (error instanceof AdminError) throw error;
+    const isFileError = error instanceof Error && 'syscall' in error;
+    throw wrapError(`Cannot read ${path}`, error, isFileError ? '' : `. ${OTHER_WAY}`);
+  }
+}
+
+export function hasExpired({ expiresAt }: RdbKey): boolean {
+  return expiresAt !== -1 && expiresAt <= Date.now();
+}
+
+export function wrapError(what: string, cause: unknown, advice = ''): AdminError {
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  return new AdminError('IMPORT', `${what}: ${reason}${advice}`, { cause });
+}

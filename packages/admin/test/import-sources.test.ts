@@ -1,0 +1,186 @@
+import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import { KeyOwners } from '@undermoon/migration';
+import { startRedis, type RedisServerOptions } from '@undermoon/testkit';
+import { Redis } from 'ioredis';
+import { expect, it, onTestFinished } from 'vitest';
+
+import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
+import { parseImportSources } from '../src/import/import-source.ts';
+import { compareKeys } from '../src/import/verify-import.ts';
+
+type Server = Awaited<ReturnType<typeof start>>;
+
+const SMALL_BUFFER = { args: ['--client-output-buffer-limit', 'replica 1mb 0 0'] };
+const POLL = { timeout: 30_000 };
+
+async function start(options: RedisServerOptions = {}) {
+  const server = await startRedis(options);
+  const client = new Redis({ host: server.host, port: server.port, lazyConnect: true });
+  client.on('error', () => undefined);
+  onTestFinished(async () => {
+    client.disconnect();
+    await server.stop();
+  });
+  return { server, client, url: `redis://${server.address}` };
+}
+
+function createTarget({ server }: Server): ImportTarget {
+  const address = parseNodeAddress(server.address)!;
+  const slots = [{ ranges: [[0, 16_383]], tag: { kind: 'none' } }] as const;
+  const nodes: NodeMeta[] = [{ address, proxyAddress: address, slots, role: 'master', peers: [] }];
+  const access = { credentials: null, tls: null };
+  return { name: parseClusterName('demo')!, nodes, access, masters: () => Promise.resolve(nodes) };
+}
+
+async function startImport(sources: readonly Server[], target: Server, onConflict = 'skip') {
+  const owners = new KeyOwners();
+  for (const key of await target.client.keys('*'))
+    owners.addExisting(key, onConflict === 'replace');
+  const warnings: string[] = [];
+  const session = await ImportSession.start(parseImportSources(sources.map(({ url }) => url)), {
+    ...createTarget(target),
+    owners,
+    onWarning: (message) => warnings.push(message),
+  });
+  onTestFinished(() => session.stop());
+  return { session, warnings, owners };
+}
+
+/** Runs commands in a transaction that exceeds the replica buffer and the backlog, so they are never replicated. */
+async function overflow({ client }: Server, ...commands: string[][]): Promise<void> {
+  const burst = [
+    ['set', 'burst', 'x'.repeat(4_000_000)],
+    ['del', 'burst'],
+  ];
+  await client.multi([...burst, ...commands]).exec();
+}
+
+const listKeys = async ({ client }: Server): Promise<string[]> =>
+  (await client.keys('*')).toSorted();
+
+it('deletes only the keys of its own source in a resync or a flush', async () => {
+  const [first, second, target] = await Promise.all([start(SMALL_BUFFER), start(), start()]);
+  await target.client.mset('before', 'cluster', 'shared', 'cluster');
+  await first.client.mset('a:kept', 1, 'a:deleted', 1, 'shared', 'source');
+  await second.client.mset('b:1', 1, 'b:2', 2);
+  const { session, warnings, owners } = await startImport([first, second], target);
+  await session.ready();
+  await target.client.set('during', 'cluster');
+  await first.client.del('before', 'during', 'b:1', 'shared');
+  await overflow(first, ['del', 'a:deleted'], ['set', 'a:new', '1']);
+  await session.catchUp(30_000);
+  expect(warnings).toEqual([expect.stringContaining(`syncing ${first.server.address}`)]);
+  expect(await listKeys(target)).toEqual([
+    'a:kept',
+    'a:new',
+    'b:1',
+    'b:2',
+    'before',
+    'during',
+    'shared',
+  ]);
+  expect([await target.client.get('shared'), owners.skippedCount]).toEqual(['cluster', 1]);
+});
+
+it('follows the FLUSHALL of one source, and cuts over all of them', async () => {
+  const [first, second, target] = await Promise.all([start(), start(), start()]);
+  await target.client.set('before', 1);
+  await Promise.all([first.client.set('a', 1), second.client.set('b', 1)]);
+  const { session } = await startImport([first, second], target, 'replace');
+  await session.ready();
+  await second.client.multi().flushall().set('later', 1).exec();
+  await session.cutOver();
+  expect(await listKeys(target)).toEqual(['a', 'before', 'later']);
+  for (const { client } of [first, second])
+    await expect(client.set('key', 1)).rejects.toThrow('NOREPLICAS');
+});
+
+it('ends up equal to a source that is written throughout a resync', async () => {
+  const [source, target] = await Promise.all([start(SMALL_BUFFER), start()]);
+  const fill = `for i = 0, 2999 do redis.call('SADD', 's' .. i, 'old', 'x') end`;
+  await source.client.eval(fill, 0);
+  await source.client.rpush('large', ...Array.from({ length: 300 }, () => 'v'.repeat(9000)));
+  const { session, warnings } = await startImport([source], target);
+  await session.ready();
+  // The old members must not survive in sets that are emptied and filled again before the scan finds them.
+  await overflow(
+    source,
+    ['eval', fill.replace('SADD', 'SREM').replace(", 'x'", ''), '0'],
+    ['lpop', 'large'],
+  );
+  const isResynced = (): boolean =>
+    warnings.length > 0 && session.progress[0]?.state === 'following';
+  for (let i = 0; !isResynced(); i++) {
+    const [key, other] = [`s${(i * 7) % 3000}`, `s${(i * 13) % 3000}`];
+    await source.client
+      .pipeline()
+      .srem(key, 'x')
+      .smove(other, key, 'x')
+      .sadd(other, i % 3)
+      .exec();
+  }
+  await session.cutOver();
+  const servers = await parseImportSources([source.url]).servers();
+  const report = await compareKeys(servers, createTarget(target), new AbortController().signal);
+  expect(report.differences).toEqual([]);
+});
+
+it('keeps the keys of a source that restarts empty', async () => {
+  const [source, target] = await Promise.all([start(), start()]);
+  await source.client.set('only', 'copy');
+  const { session } = await startImport([source], target);
+  await session.ready();
+  await source.server.restart();
+  await expect(session.follow(new AbortController().signal)).rejects.toThrow('was restarted');
+  expect(await listKeys(target)).toEqual(['only']);
+});
+
+it.each([
+  ['skip', ['cluster'], 3],
+  ['replace', ['source', 'later'], 2_700_000],
+])('applies %s to whole values and to later writes', async (onConflict, list, length) => {
+  const [source, target] = await Promise.all([start(), start()]);
+  await target.client
+    .multi()
+    .rpush('list', 'cluster')
+    .set('large', 'old')
+    .hset('new', 'a', 1)
+    .exec();
+  await source.client.multi().rpush('list', 'source').set('large', 'v'.repeat(2_700_000)).exec();
+  const { session } = await startImport([source], target, onConflict);
+  await session.ready();
+  await source.client.multi().rpush('list', 'later').hset('new', 'b', 2).exec();
+  await session.cutOver();
+  expect(await target.client.lrange('list', 0, -1)).toEqual(list);
+  expect(await target.client.strlen('large')).toBe(length);
+  expect(await target.client.hkeys('new')).toEqual([onConflict === 'skip' ? 'a' : 'b']);
+});
+
+it('fails on a key that two sources have at the same time', async () => {
+  const [first, second, target] = await Promise.all([start(), start(), start()]);
+  await first.client.mset('moved', 1, 'twice', 'first');
+  const { session } = await startImport([first, second], target);
+  await session.ready();
+  await first.client.multi().del('moved').set('marker', 1).exec();
+  await expect.poll(() => listKeys(target), POLL).toEqual(['marker', 'twice']);
+  await second.client.set('moved', 2);
+  await expect.poll(() => target.client.get('moved'), POLL).toBe('2');
+  await second.client.append('twice', 'second');
+  await expect(session.catchUp(30_000)).rejects.toThrow(
+    `Cannot copy "twice": both ${first.server.address} and ${second.server.address} have this key`,
+  );
+  expect(await target.client.get('twice')).toBe('first');
+});
+
+it('finds a master through Sentinel, and rejects it as a second source', async () => {
+  const master = await start({ requirepass: 'secret' });
+  const { address, port } = master.server;
+  const sentinel = await start({ sentinel: [`sentinel monitor main 127.0.0.1 ${port} 1`] });
+  const url = `redis+sentinel://:secret@${sentinel.server.address}`;
+  const find = (...urls: string[]): Promise<unknown> =>
+    parseImportSources(urls, { password: 'secret' }).servers();
+  expect(await find(`${url}/main`)).toMatchObject([{ address }]);
+  await expect(find(`${url}/other`)).rejects.toThrow('no master named "other"');
+  await expect(find(sentinel.url)).rejects.toThrow('is a Sentinel');
+  await expect(find(`${url}/main`, `redis://localhost:${port}`)).rejects.toThrow('twice');
+});

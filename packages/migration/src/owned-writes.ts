@@ -1,0 +1,73 @@
+import { Buffer } from 'node:buffer';
+import { encodeFrame } from './command-rewrites.ts';
+import type { DestinationWriter } from './destination-writer.ts';
+import { getCommandName } from './error-replies.ts';
+import type { KeyOwner, KeyWrite } from './key-owners.ts';
+import type { RecopyQueue } from './recopy-queue.ts';
+import { ReplyReader } from './reply-reader.ts';
+import type { ServerLink } from './server-link.ts';
+
+const SCAN_COUNT = '1000';
+
+/** Limits the writes of one transfer attempt to the keys that its `KeyOwner` admits. Its keys are those of the source. */
+export class OwnedWrites {
+  /** True until the keys that only an earlier attempt has written are deleted. */
+  hasStaleKeys: boolean;
+  readonly #owner: KeyOwner;
+  readonly #prefix: string;
+  #isSweeping = false;
+
+  constructor(owner: KeyOwner, keyPrefix: string, isRestart: boolean) {
+    this.#owner = owner;
+    this.#prefix = keyPrefix;
+    this.hasStaleKeys = isRestart;
+    if (isRestart) owner.restart();
+  }
+
+  admit(key: string, write: KeyWrite): boolean {
+    return this.#owner.admit(this.#prefix + key, write) === 'write';
+  }
+
+  /** Returns `null` if a command of the source may be replayed, or else the keys to copy again instead. */
+  admitCommand(frame: Buffer, keys: readonly string[]): readonly string[] | null {
+    const isDeletion = /^(?:DEL|UNLINK)$/.test(getCommandName(frame));
+    const write = isDeletion ? 'delete' : keys.length > 1 ? 'mention' : 'change';
+    const decisions = keys.map((key) => this.#owner.admit(this.#prefix + key, write));
+    if (decisions.every((decision) => decision === 'write')) return null;
+    return keys.filter((_, i) => decisions[i] !== 'skip');
+  }
+
+  /** Call this when no write is in flight. The key of a failed write is in `recopies`. */
+  releaseDeleted(recopies: RecopyQueue): void {
+    this.#owner.releaseDeleted((key) => recopies.has(key.slice(this.#prefix.length)));
+  }
+
+  /**
+   * Deletes the keys that the source has lost since an earlier attempt wrote them. Call this once the source has been
+   * scanned: by then, each key that it still has was written again or is in `recopies`.
+   */
+  async deleteStaleKeys(
+    link: ServerLink,
+    writer: DestinationWriter,
+    recopies: RecopyQueue,
+    isEnded: () => boolean,
+  ): Promise<boolean> {
+    if (this.#isSweeping) return false;
+    this.#isSweeping = true;
+    let cursor = '0';
+    do {
+      const page = await link.call(['SCAN', cursor, 'COUNT', SCAN_COUNT]);
+      if (isEnded()) return false;
+      const reply = new ReplyReader(Buffer.from(`${page}\r\n`, 'latin1'), 0);
+      reply.header();
+      cursor = reply.text();
+      const keys = Array.from({ length: reply.header() }, () => reply.text())
+        .filter((key) => this.#owner.isStale(key))
+        .map((key) => key.slice(this.#prefix.length))
+        .filter((key) => !recopies.has(key) && this.admit(key, 'delete'));
+      if (keys.length > 0) writer.forward(encodeFrame(['UNLINK', ...keys]), keys, false);
+    } while (cursor !== '0');
+    this.hasStaleKeys = false;
+    return true;
+  }
+}
