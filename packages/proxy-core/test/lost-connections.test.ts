@@ -281,7 +281,7 @@ test('retries in-flight reads on the new owner when a server loses its slots', a
 });
 
 test('gives standalone clients the reply of the proxy that took over', async () => {
-  const successor = await startRedis();
+  const successor = await startFixture(['0-8191']);
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     standaloneAddress: '127.0.0.1:0',
@@ -298,7 +298,7 @@ test('gives standalone clients the reply of the proxy that took over', async () 
   await client.send(pipeline('SET b 1', 'SET a 2', 'MGET b', 'MGET a b', 'DEL b'));
   await using other = await RawClient.connect(proxy.address);
   await other.command('PING');
-  await serves(successor.address, 2);
+  await serves(successor.proxy.address, 2);
   const replies = await client.replies(5);
   expect(replies).toMatchObject([
     { value: 'OK' },

@@ -37,7 +37,8 @@ async function fetchReport({ address }: ProxyServer): Promise<ProxyReport> {
 
 // The first proxy has the keys with {b}, and the second those with {a}.
 test.each([1, 2])('counts each command once across proxies with %d threads', async (threads) => {
-  const pair = await startStandalonePair({ threads });
+  // Otherwise each proxy would soon ask the other for its functions, which counts as a request.
+  const pair = await startStandalonePair({ threads, replicationCheckIntervalMs: 60_000 });
   onTestFinished(() => pair.stop());
   const { proxies, redis } = pair;
   // With two threads, consecutive clients are on different ones.
