@@ -212,7 +212,7 @@ function adviseOnOutage(
   if (!isMasterLost && (isDrained || !hasSpare)) return { remediation: null, fix };
   const action = isMasterLost ? 'fail over to the replica' : 'replace the proxy with a spare';
   const remediation = isReported
-    ? `Coordinators have confirmed the failure, and ${action} if that loses no data`
+    ? `Coordinators have confirmed the failure, and ${action} unless that loses more data than the cluster allows`
     : `If coordinators confirm the failure, they ${action}`;
   return { remediation, fix };
 }

@@ -20,7 +20,12 @@ import {
 } from '@undermoon/broker-api';
 import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { isAllocatable } from '../placement/allocate.ts';
-import { findPromotionBlocker, promote } from '../placement/promotion.ts';
+import {
+  findLaggingBlocker,
+  findPromotionBlocker,
+  promote,
+  type PromotionBlocker,
+} from '../placement/promotion.ts';
 import { chooseReplacement } from '../placement/replacement.ts';
 import { findMisfit } from '../placement/server-fit.ts';
 import {
@@ -154,11 +159,15 @@ function promoteReplicas(
   const promoted: Shard[] = [];
   const blocked: BlockedReason[] = [];
   const events: StoreEvent[] = [];
+  const findLiveBlocker = (shard: Shard): PromotionBlocker | null =>
+    isDown(state, address, context) ? null : findLaggingBlocker(shard, cluster.config);
   let next = state;
   for (const shard of listMasterShards(member)) {
     const { master, replica } = shard;
     if (node !== null && master !== node) continue;
-    const blocker = isForced ? null : findPromotionBlocker(shard, statuses);
+    const blocker = isForced
+      ? null
+      : (findPromotionBlocker(shard, statuses) ?? findLiveBlocker(shard));
     if (blocker === null) {
       promoted.push(shard);
       events.push({ kind: 'replica-promoted', name, address, master, replica });

@@ -106,11 +106,21 @@ class Scenario {
 const startInSync = (store?: CheckedStore): Scenario => new Scenario(store).expandAll();
 
 describe('the broker lease', () => {
-  function startLagging(): Scenario {
+  function startLagging(isReported = true): Scenario {
     const scenario = startInSync();
+    if (isReported)
+      scenario.store.run({ kind: 'report-failure', address: proxyAt(1), reporterId: 'a' });
     scenario.relay(buildSyncRequest(scenario.shard(A1), 'lease'));
     return scenario;
   }
+
+  test('gives up the writes of a master that nobody has reported only by force', () => {
+    const scenario = startLagging(false);
+    const outcome = scenario.failover(A1);
+    expect(outcome).toMatchObject({ code: 'FAILOVER_BLOCKED', reason: 'REPLICA_OUT_OF_SYNC' });
+    expect(outcome).toHaveProperty('message', expect.stringContaining('would lose up to 33 s'));
+    expect(scenario.store.run(scenario.prepare(A1, {}, true)).ok).toBe(true);
+  });
 
   test('is renewed with a new version and no event, and never after a promotion', () => {
     const scenario = startLagging();

@@ -62,6 +62,14 @@ export function findPromotionBlocker(
   return null;
 }
 
+/** Returns the reason a lagging replica must not replace a master that has not been reported as down, or `null`. */
+export function findLaggingBlocker(shard: Shard, config: ClusterConfig): PromotionBlocker | null {
+  const loss = shard.sync.state === 'lagging' ? describeLaggingLoss(shard, config) : null;
+  if (loss === null || !shard.hasSlots) return null;
+  const message = `the replica ${shard.replica} is lagging, and the coordinators have not reported ${shard.master} as down`;
+  return { reason: 'REPLICA_OUT_OF_SYNC', message, loss };
+}
+
 /** Checks whether a replica can take over from a live master: it must also be replicating that master right now. */
 export function canSwitchOver(shard: Shard, statuses: readonly ProxyStatus[]): boolean {
   const status = findBackendStatus(statuses, shard.replicaProxy, shard.replica);
