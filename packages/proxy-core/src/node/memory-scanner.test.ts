@@ -6,7 +6,7 @@ import type { Connector } from '../sockets/connector.ts';
 import { MemoryScanner } from './memory-scanner.ts';
 
 test('limits the steps that wait for a server', async () => {
-  const client = { connect: async () => err('FAILED', 'down'), destroy: () => undefined };
+  const client = { call: async () => err('FAILED', 'down'), destroy: () => undefined };
   const connector = { createClient: () => client } as unknown as Connector;
   const scanner = new MemoryScanner(connector, systemClock);
   const step = async (): Promise<string> => {
