@@ -1,10 +1,11 @@
 // Handling of a server's existing keys when it becomes a master in a cluster.
+import { getControlAddress, parseEpoch, UNTRACKED } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { beforeEach, expect, test } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
 import { RecordingLogger } from './control/control-fixture.ts';
-import { ManagedShard } from './lease/managed-shard.ts';
+import { ManagedShard, type Side } from './lease/managed-shard.ts';
 import { query, useReplicated } from './use-replicated.ts';
 
 const POLL = { timeout: 10_000, interval: 10 };
@@ -86,6 +87,27 @@ test('flushes a server that rejoins without slots, since its keys have migrated'
   expect(await firstReply(proxy)).toBe('null');
 });
 
+async function makeSpare(proxy: ProxyServer, server: { readonly address: string }): Promise<Side> {
+  await using admin = await RawClient.connect(getControlAddress(proxy.address));
+  expect(await query(admin, `UMCTL SETREPL 1 NOFLAG master  ${server.address} 0`)).toBe('OK');
+  return { proxy: proxy.address, server: server.address };
+}
+
+/** Assigns a shard as the broker does after a restore or a replacement. */
+function assignOutOfSync(master: Side, replica: Side): ManagedShard {
+  const shard = new ManagedShard(master, replica);
+  shard.epoch = 2;
+  shard.sync = { ...UNTRACKED, state: 'out-of-sync', version: parseEpoch(2)! };
+  return shard;
+}
+
+function countFailures(node: string): number {
+  return logger.lines.filter(
+    ({ message, fields }) =>
+      message.startsWith('cannot reset') && JSON.stringify(fields).includes(node),
+  ).length;
+}
+
 const LIBRARY = "#!lua name=old\nredis.register_function('old', function() return 1 end)";
 
 test('removes the settings, functions and scripts of the former cluster', async () => {
@@ -116,21 +138,13 @@ test(
     for (const [index, server] of [first, second].entries()) {
       await query(server, 'SET a old');
       await query(server, 'ACL SETUSER default -flushall');
-      const side = { proxy: proxies[index]!.address, server: [master, replica][index]!.address };
-      await using admin = await RawClient.connect(side.proxy);
-      await admin.command('UMCTL', 'SETREPL', '1', 'NOFLAG', 'master', '', side.server, '0');
-      sides.push(side);
+      sides.push(await makeSpare(proxies[index]!, [master, replica][index]!));
     }
-    const countFailures = (node: string): number =>
-      logger.lines.filter(
-        ({ message, fields }) =>
-          message.startsWith('cannot reset') && JSON.stringify(fields).includes(node),
-      ).length;
     const shard = new ManagedShard(sides[0]!, sides[1]!);
     shard.epoch = 2;
     await expect.poll(() => countFailures(master.address), POLL).toBe(1);
     proxies[0]!.destroy();
-    const proxy = await startProxy({ address: proxies[0]!.address, backendWaitMs: 100 });
+    const proxy = await startProxy({ address: proxies[0]!.address });
     await expect.poll(() => countFailures(master.address), POLL).toBe(2);
     await using client = await RawClient.connect(proxy.address);
     await expect
@@ -146,3 +160,63 @@ test(
     expect(await query(first, 'ACL USERS')).not.toContain('reset');
   },
 );
+
+test('keeps the only copy on a spare that restored metadata names as a replica', async () => {
+  const proxy = await startProxy();
+  const replica = await makeSpare(proxy, servers[0]!);
+  const master = await makeSpare(await startProxy(), servers[1]!);
+  const shard = assignOutOfSync(master, replica);
+  // The master's proxy is still a spare, and reports a healthy master.
+  shard.unreachable.add(master.proxy);
+  await expect.poll(() => shard.fetchStatus(replica), POLL).toMatchObject({ state: 'not-reset' });
+  await using server = await RawClient.connect(replica.server);
+  await query(server, 'CONFIG RESETSTAT');
+  await expect
+    .poll(() => query(server, 'INFO commandstats'), POLL)
+    .toMatch(/role:calls=([3-9]|\d\d)/);
+  expect(await query(server, 'DBSIZE')).toBe('3');
+
+  shard.resume();
+  await expect.poll(() => shard.fetchStatus(master), POLL).toMatchObject({ state: 'data-loss' });
+  // A forced failover names the process.
+  const masterRunId = (await shard.fetchStatus(replica))!.runId;
+  shard.promote();
+  shard.sync = { ...shard.sync, masterRunId };
+  await shard.waitFor('in-sync');
+  expect(await firstReply(proxy)).toBe('of a former life');
+});
+
+test.each([false, true])(
+  'does not serve the old keys of a promoted spare (proxy restarted: %s)',
+  { timeout: 60_000 },
+  async (isRestarted) => {
+    await using spare = await startRedis();
+    await using server = await RawClient.connect(spare.address);
+    await query(server, 'SET a old');
+    await query(server, 'ACL SETUSER default -flushall');
+    let proxy = await startProxy();
+    const replica = await makeSpare(proxy, spare);
+    const master = await makeSpare(await startProxy(), servers[0]!);
+    const shard = assignOutOfSync(master, replica);
+    shard.sync = { ...shard.sync, masterRunId: await readRunId(master.server) };
+    await expect.poll(() => countFailures(spare.address), POLL).toBe(1);
+    if (isRestarted) {
+      proxy.destroy();
+      proxy = await startProxy({ address: proxy.address });
+      await expect.poll(() => countFailures(spare.address), POLL).toBe(2);
+    }
+    shard.promote();
+    shard.sync = { ...shard.sync, masterRunId: await readRunId(spare.address) };
+    await using admin = await RawClient.connect(proxy.address);
+    await expect.poll(() => query(admin, 'UMCTL INFOREPL'), POLL).toMatch(/(?<!_)role:master/);
+    expect(await shard.fetchStatus(replica)).toMatchObject({ state: 'not-reset' });
+    await query(server, 'ACL SETUSER default +flushall');
+    await shard.waitFor('in-sync');
+    expect(await firstReply(proxy)).toBe('null');
+  },
+);
+
+async function readRunId(address: string): Promise<string> {
+  await using server = await RawClient.connect(address);
+  return /run_id:(\w+)/.exec(await query(server, 'INFO server'))![1]!;
+}

@@ -1,4 +1,4 @@
-import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import { type Epoch, type NodeAddress, UNTRACKED } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { ServerSample } from '../lease/shard-state.ts';
 import type { ServerContents } from './history.ts';
@@ -174,27 +174,37 @@ export class DataGuard {
     this.#isConnected = false;
   }
 
-  /**
-   * Resets a server that is joining a cluster, if it needs that. Until then it is neither served nor replicated.
-   * Resolves to false if it must be tried again.
-   */
-  async reset(settings: ServerSettings, { keyCount }: ServerContents): Promise<boolean> {
+  /** Finds out whether an earlier proxy process failed to reset the server. It must precede `reset` and `check`. */
+  async readResetMark(): Promise<void> {
     if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
-    const [client, run, desired] = [this.#client, this.#process, this.#desired];
-    if (run === 'busy') return !this.mustReset;
-    // A disabled ACL user, which tells the next proxy process that the reset is still due.
-    const mark = `undermoon-reset-${run?.id}-${desired.clusterName}`;
-    const isNewShard =
-      desired.leaseMs !== null && (desired.sync?.state ?? 'untracked') === 'untracked';
-    if (!this.#hasReadResetMark && isNewShard && desired.clusterName !== null) {
-      const user = await client.request(['ACL', 'GETUSER', mark]);
-      if ((!user.ok && !isRejected(user)) || this.#desired !== desired) return false;
+    const [run, desired] = [this.#process, this.#desired];
+    if (this.#hasReadResetMark || run === 'busy') return;
+    const { state, masterRunId, requestId } = desired.sync ?? UNTRACKED;
+    // A mark is outdated if the record shows that the server has had the shard's data.
+    const isForced = masterRunId === run?.id && requestId === null;
+    const isUnused =
+      state === 'untracked' ||
+      (state === 'out-of-sync' && (desired.role === 'replica' || isForced));
+    if (isUnused && desired.leaseMs !== null && desired.clusterName !== null) {
+      const user = await this.#client.request(['ACL', 'GETUSER', getResetMark(run, desired)]);
+      if ((!user.ok && !isRejected(user)) || this.#desired !== desired) return;
       if (user.ok && user.value.type === 'array')
         this.#origin = { cluster: null, mustEmpty: true, freeUntil: null };
     }
     this.#hasReadResetMark = true;
-    this.#origin = this.#resolveOrigin();
+  }
+
+  /**
+   * Resets a server that is joining a cluster, if it needs that. Until then it is neither served nor replicated. A
+   * replica must have its credentials, which show that it is not the only copy. Resolves to false if it must be tried
+   * again.
+   */
+  async reset(settings: ServerSettings, { keyCount }: ServerContents): Promise<boolean> {
+    const [client, run, desired] = [this.#client, this.#process, this.#desired];
+    if (run === 'busy' || !this.#hasReadResetMark) return !this.mustReset;
+    this.#origin = { ...this.#resolveOrigin(), mayBeOwn: false };
     if (!this.#origin.mustEmpty) return true;
+    const mark = getResetMark(run, desired);
     // The former cluster's settings go first, because they can make the server reject writes.
     const isOther = ![null, desired.clusterName].includes(this.#origin.cluster);
     const unreverted = isOther ? await settings.restore() : null;
@@ -285,4 +295,9 @@ export class DataGuard {
     this.#lastTrust = trust;
     this.#onChange();
   }
+}
+
+/** Names the disabled ACL user that tells the next proxy process that the reset is still due. */
+function getResetMark(run: ServerRun | null, { clusterName }: NodeAssignment): string {
+  return `undermoon-reset-${run?.id}-${clusterName}`;
 }

@@ -27,6 +27,7 @@ const MASTER = createEntry('master', 'db');
 const REPLICA = createEntry('replica', 'db');
 const OTHER = createEntry('master', 'other');
 const RESTORED: NodeAssignment = { ...MASTER, sync: { ...UNTRACKED, state: 'out-of-sync' } };
+const RESTORED_REPLICA: NodeAssignment = { ...RESTORED, role: 'replica' };
 const IN_SYNC = { ...UNTRACKED, state: 'in-sync', replicaRunId: 'recorded' } as const;
 
 test.each([
@@ -40,6 +41,8 @@ test.each([
     [FREE, { ...REPLICA, sync: IN_SYNC }],
     false,
   ],
+  ['a replica of a new shard is promoted by force', [FREE, REPLICA, RESTORED], true],
+  ['a restored replica is promoted by force', [FREE, RESTORED_REPLICA, RESTORED], false],
   ['it is back in its cluster as a replica', [MASTER, FREE, REPLICA], false],
   ['it is not freed between two clusters', [MASTER, OTHER], true],
   ['its cluster is renamed by hand', [MASTER, { ...OTHER, leaseMs: null }], false],
@@ -57,6 +60,12 @@ test.each([
     from = to;
   }
   expect(origin).toMatchObject({ mustEmpty, freeUntil: null });
+});
+
+test('empties a spare replica that is promoted in a shard without slots', () => {
+  const joined = updateOrigin({ cluster: null, ...CLEAN }, FREE, RESTORED_REPLICA, toEpoch(1));
+  const promoted = updateOrigin(joined, RESTORED_REPLICA, RESTORED, toEpoch(2));
+  expect(resolveOrigin(promoted, 'new').mustEmpty).toBe(true);
 });
 
 const NODE = MASTER.nodeAddress;

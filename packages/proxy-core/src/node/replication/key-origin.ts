@@ -14,8 +14,13 @@ export interface KeyOrigin {
   /** True if the keys are left over from an earlier use of the server and must be deleted before it is used again. */
   readonly mustEmpty: boolean;
   /**
-   * For a master that has rejoined its former cluster, the last epoch in which it was free. Its slots then show
-   * whether it was removed by mistake or has joined as a new node. `null` once that is resolved.
+   * With `mustEmpty`, true for a replica that may come from restored metadata as well as be a new one. Its keys may
+   * be the shard's only copy until its master has issued credentials.
+   */
+  readonly mayBeOwn?: boolean;
+  /**
+   * For a master that has rejoined its former cluster or was promoted with `mayBeOwn`, the last epoch in which it
+   * cannot have taken slots. Its slots then show whether it needs its keys. `null` once that is resolved.
    */
   readonly freeUntil: Epoch | null;
 }
@@ -45,19 +50,24 @@ export function updateOrigin(
   const isMaster = to.role === 'master';
   const kept = { cluster: to.clusterName, mustEmpty: false, freeUntil: null };
   if (to.clusterName === cluster) {
-    if (!isMaster) return kept;
+    if (!isMaster) return before.mustEmpty ? before : kept;
     return from.clusterName === null ? { ...kept, freeUntil: lastEpoch } : before;
   }
-  // A new shard is untracked, and a new replica has not been in sync. Any other comes from restored metadata, and its
-  // keys are the shard's own although the proxy, which has restarted since, does not remember that.
-  const { state, replicaRunId } = to.sync ?? UNTRACKED;
-  const isRestored = isMaster
-    ? state !== 'untracked'
-    : replicaRunId !== null || to.leaseMs === null;
   // A coordinator may skip the push that frees a server. Roles that are set by hand only rename the cluster.
-  const isRenamed = to.leaseMs === null && from.clusterName !== null && !before.mustEmpty;
-  if ((cluster === null && isRestored) || isRenamed) return kept;
-  return { cluster, mustEmpty: true, freeUntil: null };
+  if (to.leaseMs === null && from.clusterName !== null && !before.mustEmpty) return kept;
+  const { state, version } = to.sync ?? UNTRACKED;
+  const foreign = { cluster, mustEmpty: true, freeUntil: null };
+  if (cluster !== null) return foreign;
+  // A new shard is untracked. Any other may come from restored metadata, and its keys are then the shard's own although
+  // the proxy, which has restarted since, does not remember that.
+  if (state !== 'untracked' && state !== 'out-of-sync') return kept;
+  if (before.mustEmpty && before.mayBeOwn !== true && from.clusterName === to.clusterName)
+    return foreign;
+  if (!isMaster && to.leaseMs === null) return kept;
+  if (state === 'untracked') return foreign;
+  if (!isMaster) return { ...foreign, mayBeOwn: true };
+  // If the shard has slots, an administrator has forced this promotion and thereby chosen these keys.
+  return before.mayBeOwn === true ? { ...kept, freeUntil: version } : kept;
 }
 
 /** Resolves the origin of a rejoined master once its slots are known. */

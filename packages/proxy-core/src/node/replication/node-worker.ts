@@ -339,14 +339,14 @@ export class NodeWorker {
     const mustReset = this.#desired.role === 'replica' && this.guard.mustReset;
     const isNew = action.kind === 'follow' || mustReset;
     if (isNew && !(await this.#mayFollow())) return;
-    // Not before its master is up, since a full sync would then replace its data anyway.
-    if (mustReset && (this.#isStale || !(await this.guard.reset(this.settings, this.#contents))))
-      return;
     const context = { observed: this.#observed, partner: this.#partner };
     const master = getMaster(this.#desired)?.nodeAddress ?? null;
     const isReady = await this.guard.logIn(context, { master, isNew });
     // The desired role may have changed in the meantime.
-    if (action.kind === 'none' || !isReady || this.#isStopped || this.#isStale) return;
+    if (!isReady || this.#isStopped || this.#isStale) return;
+    // A master issues credentials only once its data is trusted. Until then this server may have the only copy.
+    if (mustReset && !(await this.guard.reset(this.settings, this.#contents))) return;
+    if (action.kind === 'none' || this.#isStopped || this.#isStale) return;
     const from = this.#observed;
     const reply = await this.#act(action);
     const { nodeAddress: node } = this.#desired;
@@ -444,6 +444,7 @@ export class NodeWorker {
       if (sample === null || sampledKind !== observed.kind || isOtherRun) {
         this.shard?.dispatch({ kind: 'server-changed' });
       }
+      await this.guard.readResetMark();
       if (this.#desired.role === 'master' && (observed.kind === 'master' || !this.guard.mustReset))
         await this.guard.reset(this.settings, contents);
       // The guard admits clients to a master that has restarted or joined, so the settings go first.
