@@ -94,3 +94,28 @@ test('new chunks pair only equal releases', async () => {
   expect(listMembers(running)).toEqual([[proxyAt(1), proxyAt(4)]]);
   await expect(client.addNodes(DEMO, 4)).rejects.toThrow('same product and minor version');
 });
+
+test('a failover prefers a spare with an equal release', async () => {
+  const running = await start(['redis 7.0.1', 'redis 7.0.1', 'redis 8.8.0', 'redis 7.0.2']);
+  const { client } = running;
+  await addProxies(client, 4);
+  await client.createCluster(DEMO, 4);
+  await client.failover(proxyAt(1), { isForced: true });
+  expect(listMembers(running)).toEqual([[proxyAt(2), proxyAt(4)]]);
+});
+
+test('masters are not balanced onto a release that their replicas cannot follow', async () => {
+  const releases = ['redis 7.0.1', 'redis 7.0.1'];
+  const { client, broker } = await start(releases);
+  const getPosition = () => broker.state().clusters.get(DEMO)?.chunks[0]?.rolePosition;
+  await addProxies(client, 2);
+  await client.createCluster(DEMO, 4);
+  await client.drainProxy(proxyAt(1));
+  await client.undrainProxy(proxyAt(1));
+  releases[0] = 'redis 8.8.0';
+  await expect(client.balanceCluster(DEMO)).rejects.toMatchObject({ code: 'VERSIONS_DIFFER' });
+  expect(getPosition()).not.toBe('Normal');
+  releases[1] = 'redis 8.8.0';
+  await client.balanceCluster(DEMO);
+  expect(getPosition()).toBe('Normal');
+});

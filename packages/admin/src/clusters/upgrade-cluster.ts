@@ -117,7 +117,10 @@ async function tryRoleChange(change: () => Promise<void>): Promise<string | null
     await change();
     return null;
   } catch (error) {
-    if (error instanceof BrokerClientError && RETRYABLE_CODES.has(error.code)) return error.message;
+    if (!(error instanceof BrokerClientError)) throw error;
+    // The chunk is balanced once the partner has been upgraded too.
+    if (error.code === 'VERSIONS_DIFFER') return null;
+    if (RETRYABLE_CODES.has(error.code)) return error.message;
     throw error;
   }
 }

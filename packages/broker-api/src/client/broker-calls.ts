@@ -132,7 +132,10 @@ export interface ClusterCalls {
   deleteCluster(name: string): Promise<void>;
   /** Sets configuration values of a cluster. Rejects with INVALID_CONFIG. */
   changeClusterConfig(name: string, changes: ConfigChanges): Promise<void>;
-  /** Restores one master per chunk half. With `isForced`, it does so even if replicas are not in sync. */
+  /**
+   * Restores one master per chunk half. Unless `isForced`, it skips chunks and rejects with PROXY_NOT_SYNC if a replica
+   * is not in sync, or with VERSIONS_DIFFER if a master could not load the data of its successor.
+   */
   balanceCluster(name: string, options?: ForceOptions): Promise<void>;
   /** Adds nodes without slots and returns them. Not idempotent. */
   addNodes(name: string, nodeNumber: number): Promise<readonly NodeMeta[]>;

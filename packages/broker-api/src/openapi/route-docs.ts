@@ -226,7 +226,7 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     tag: 'clusters',
     summary: 'Restores one master per proxy in every healthy chunk whose replicas are in sync.',
     query: forceSchema,
-    codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC'],
+    codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC', 'VERSIONS_DIFFER'],
   },
   users: {
     tag: 'users',

@@ -15,12 +15,13 @@ const VALID_MS = 10_000;
 /** A spare reports its servers shortly after a coordinator has sent it its first metadata. */
 const RETRY_MS = 500;
 const PLACEMENTS: ReadonlySet<string> = new Set([
+  'cluster-balanced',
   'cluster-created',
   'nodes-added',
   'proxy-replaced',
 ]);
 
-/** Fetches the spares' versions and memory before a mutation that would choose among them. */
+/** Fetches the spares' versions and memory before a mutation that would choose among them, and the members' before a balance. */
 export class SpareSurvey {
   readonly #options: { readonly clock: Clock; readonly fetchServers: FetchServers };
   readonly #retry: () => Promise<unknown>;
@@ -50,7 +51,12 @@ export class SpareSurvey {
       return null;
     const step = apply(state, command, { ...context, servers: undefined });
     if (!step.events.some(({ kind }) => PLACEMENTS.has(kind))) return null;
-    const proxies = new Set<NodeAddress>();
+    const balanced = command.kind === 'balance' ? state.clusters.get(command.name) : undefined;
+    const proxies = new Set<NodeAddress>(
+      balanced?.chunks.flatMap((chunk) =>
+        chunk.rolePosition === 'Normal' ? [] : chunk.proxyAddresses,
+      ),
+    );
     for (const proxy of step.state.proxies.values()) {
       const { proxyAddress: address, cluster } = proxy;
       const hasJoined = cluster !== null && cluster !== state.proxies.get(address)?.cluster;

@@ -78,7 +78,7 @@ function applyCommand(state: StoreState, command: StoreCommand, context: ApplyCo
     case 'relay-user-request':
       return applyUserRequest(state, command, context);
     case 'balance':
-      return balance(state, command);
+      return balance(state, command, context);
     case 'add-nodes':
       return addNodes(state, command.name, command.nodeNumber, context);
     case 'add-nodes-up-to':

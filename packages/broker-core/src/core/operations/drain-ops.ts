@@ -3,9 +3,11 @@
 import type { Chunk } from '@undermoon/broker-api';
 import { nextEpoch, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
 import { canHostMasters, canSwitchOver, promote } from '../placement/promotion.ts';
+import { findMisfit } from '../placement/server-fit.ts';
 import {
   done,
   rejected,
+  type ApplyContext,
   type StoreCommand,
   type StoreEvent,
   type StoreStep,
@@ -55,27 +57,39 @@ export function drain(
 }
 
 /**
- * Moves the masters of every healthy chunk back to their original nodes. Chunks with a replica that is not in sync are
- * skipped and named in the returned error; the others are still balanced.
+ * Moves the masters of every healthy chunk back to their original nodes. Chunks with a replica that is not in sync,
+ * or whose master could not follow it, are skipped and named in the returned error; the others are still balanced.
  */
 export function balance(
   state: StoreState,
   { name, statuses, isForced }: Extract<StoreCommand, { kind: 'balance' }>,
+  { servers = {} }: ApplyContext,
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   const behind: NodeAddress[] = [];
+  const misfits: string[] = [];
   const chunks = cluster.chunks.map((chunk): Chunk => {
     const shards = listShardsToBalance(state, chunk);
     const blocked = isForced ? [] : shards.filter((shard) => !canSwitchOver(shard, statuses));
     behind.push(...blocked.map(({ replica }) => replica));
     // Moving only one of two swapped masters would put both on the same host.
     if (shards.length === 0 || blocked.length > 0) return chunk;
+    for (const { masterProxy, replicaProxy } of isForced ? [] : shards) {
+      const misfit = findMisfit(servers[masterProxy] ?? [], servers[replicaProxy] ?? [], true);
+      if (misfit === null) continue;
+      misfits.push(`${masterProxy} (${misfit})`);
+      return chunk;
+    }
     return promote(chunk, shards, statuses, nextEpoch(state.globalEpoch));
   });
   const isSame = chunks.every((chunk, index) => chunk === cluster.chunks[index]);
   const next = isSame ? state : storeRoleChange(state, cluster, { ...cluster, chunks });
   const events: StoreEvent[] = isSame ? [] : [{ kind: 'cluster-balanced', name }];
+  if (behind.length === 0 && misfits.length > 0) {
+    const message = `masters not moved because their servers could not sync as replicas; upgrade them first: ${misfits.slice(0, 5).join(', ')}`;
+    return rejected(next, 'VERSIONS_DIFFER', message, events);
+  }
   if (behind.length === 0) return done(next, events);
   const message = `replicas not promoted because they are not in sync: ${behind.slice(0, 5).join(', ')}`;
   return rejected(next, 'PROXY_NOT_SYNC', message, events);

@@ -27,7 +27,7 @@ import {
   type PromotionBlocker,
 } from '../placement/promotion.ts';
 import { chooseReplacement } from '../placement/replacement.ts';
-import { findMisfit } from '../placement/server-fit.ts';
+import { findMisfit, getReleaseKey } from '../placement/server-fit.ts';
 import {
   done,
   rejected,
@@ -286,24 +286,26 @@ function replace(
   if (member === null) throw new Error(`member ${address} vanished during its failover`);
   const { cluster, chunk, chunkIndex, half } = member;
   const survivorHost = chunk.hosts[otherHalf(half)];
-  const misfits: string[] = [];
+  const misfits = new Set<string>();
   const isSuitable = ({ proxyAddress }: StoredProxy): boolean => {
     if (context.servers === undefined) return true;
     const { [proxyAddress]: own, [getPartner(member)]: masters } = context.servers;
     const setsMaxmemory = cluster.config.redis?.['maxmemory'] !== undefined;
     const misfit = own && masters ? findMisfit(own, masters, setsMaxmemory) : 'not checked yet';
-    if (misfit !== null) misfits.push(`${proxyAddress} (${misfit})`);
+    if (misfit !== null) misfits.add(`${proxyAddress} (${misfit})`);
     return misfit === null;
   };
+  const getRelease = (proxy: NodeAddress): string => getReleaseKey(context.servers?.[proxy] ?? []);
   const replacement = chooseReplacement(state, {
     isSuitable,
+    isSameRelease: (spare) => getRelease(spare.proxyAddress) === getRelease(getPartner(member)),
     failedHost: chunk.hosts[half],
     survivorHost,
     survivorZone: state.proxies.get(getPartner(member))?.zone ?? null,
     weight: state.proxies.get(address)?.weight ?? DEFAULT_WEIGHT,
   });
   if (replacement === null) {
-    const except = misfits.length === 0 ? '' : `, except ${misfits.slice(0, 3).join(', ')}`;
+    const except = misfits.size === 0 ? '' : `, except ${[...misfits].slice(0, 3).join(', ')}`;
     const message = `no free proxy outside host ${survivorHost}, where ${getPartner(member)} runs${except}`;
     return rejected(state, 'NO_AVAILABLE_RESOURCE', message, events);
   }

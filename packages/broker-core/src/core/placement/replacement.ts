@@ -12,6 +12,8 @@ export interface BrokenChunk {
   readonly weight: number;
   /** Excludes spares that cannot hold the chunk's data. */
   readonly isSuitable?: (spare: StoredProxy) => boolean;
+  /** Selects the spares with the survivor's Redis release. Any other cannot be replicated by the survivor. */
+  readonly isSameRelease?: (spare: StoredProxy) => boolean;
 }
 
 interface Candidate {
@@ -22,8 +24,8 @@ interface Candidate {
 
 /**
  * Chooses the replacement for a failed proxy, or returns `null` if there is none. The survivor's host is excluded,
- * since one host failure would then lose both copies. The survivor's zone and the failed proxy's host are last
- * resorts. Ties are broken by fewest chunks shared with the survivor, closest weight, and most free proxies.
+ * since one host failure would then lose both copies. Another release, the survivor's zone and the failed proxy's host
+ * are last resorts. Ties are broken by fewest chunks shared with the survivor, closest weight, and most free proxies.
  */
 export function chooseReplacement(state: StoreState, chunk: BrokenChunk): StoredProxy | null {
   const links = countHostLinks(state, chunk.survivorHost);
@@ -35,7 +37,8 @@ export function chooseReplacement(state: StoreState, chunk: BrokenChunk): Stored
     -candidate.count,
   ];
   let best: Candidate | null = null;
-  for (const candidate of listCandidates(state, chunk)) {
+  const equal = listCandidates(state, chunk, chunk.isSameRelease);
+  for (const candidate of equal.length > 0 ? equal : listCandidates(state, chunk)) {
     if (best === null || isBefore(candidate, best, getRank)) best = candidate;
   }
   return best?.proxy ?? null;
@@ -45,11 +48,12 @@ export function chooseReplacement(state: StoreState, chunk: BrokenChunk): Stored
 function listCandidates(
   state: StoreState,
   { survivorHost, weight, isSuitable }: BrokenChunk,
-): Iterable<Candidate> {
+  isIncluded?: (spare: StoredProxy) => boolean,
+): Candidate[] {
   const candidates = new Map<string, Candidate>();
   for (const proxy of state.proxies.values()) {
     if (proxy.host === survivorHost || !isAllocatable(state, proxy)) continue;
-    if (isSuitable?.(proxy) === false) continue;
+    if (isIncluded?.(proxy) === false || isSuitable?.(proxy) === false) continue;
     const candidate = candidates.get(proxy.host);
     if (candidate === undefined) {
       candidates.set(proxy.host, { name: proxy.host, proxy, count: 1 });
@@ -60,7 +64,7 @@ function listCandidates(
     const order = closer || compareText(proxy.proxyAddress, candidate.proxy.proxyAddress);
     if (order < 0) candidate.proxy = proxy;
   }
-  return candidates.values();
+  return [...candidates.values()];
 }
 
 function isBefore(

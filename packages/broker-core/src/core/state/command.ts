@@ -121,7 +121,7 @@ export interface ApplyContext {
   readonly migrationLimit: number;
   /** Maximum number of concurrent migrations per host, as source or destination, or 0 for no limit. */
   readonly hostMigrationLimit: number;
-  /** What spares and their future partners have just reported. Without it, every spare counts as suitable. */
+  /** What the proxies that a command would pair or balance have just reported. Without it, each counts as suitable. */
   readonly servers?: ServerProfiles | undefined;
 }
 
