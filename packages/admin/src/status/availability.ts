@@ -304,6 +304,7 @@ function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | nul
       remediation: 'It gets no traffic, so that it cannot overwrite the replica',
       fix:
         'Start the replica and its proxy if they are down. ' +
+        `If the replica is up and has the data to keep, run "undermoon proxy failover ${proxy.address} --node ${address} --force". ` +
         `Only if the replica's data is lost for good, send "UMCTL SERVE ${address}" to the proxy's control port ${getControlAddress(proxy.address)}, which overwrites the replica and loses the writes that only it has`,
     });
   }

@@ -154,7 +154,7 @@ describe('findProblems', () => {
     const snapshot = withProxy(0, {}, 0, { mode: 'waiting', hasDataLoss: true });
     expect(describeAll(snapshot)).toEqual([
       expect.stringMatching(
-        /^critical MASTER_RESTARTED: Redis server h:11 .* has restarted .* "UMCTL SERVE h:11"/,
+        /^critical MASTER_RESTARTED: Redis server h:11 .* has restarted .* --node h:11 --force".* "UMCTL SERVE h:11"/,
       ),
     ]);
   });
