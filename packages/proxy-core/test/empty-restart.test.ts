@@ -375,20 +375,38 @@ describe('a `replicated` master with a buffered AOF', { timeout: 60_000 }, () =>
     return { server: next.master.address, value: await query(client, 'GET key:0') };
   }
 
-  test('gives way to an out-of-sync replica that has the solo writes that it lost', async () => {
+  test.each(['replicated', 'async'] as const)(
+    'gives way to an out-of-sync replica that has the solo writes that it lost, if it returns to %s',
+    async (durability) => {
+      const pair = await start();
+      await write(pair);
+      // The master goes solo, but its replica keeps replicating.
+      pair.replicaProxy.destroy();
+      await pair.shard.waitFor('out-of-sync');
+      const loseTail = await writeTail(pair);
+      await pair.master.kill();
+      pair.shard.setDurability(durability);
+      await pair.shard.waitFor('out-of-sync');
+      loseTail();
+      await pair.master.restart();
+      await expect.poll(() => isLost(pair), POLL).toBe(true);
+      const replicaProxy = await startProxy({ address: pair.replicaProxy.address });
+      const recovered = await recover({ ...pair, replicaProxy });
+      expect(recovered).toEqual({ server: pair.replica.address, value: 'the-tail' });
+    },
+  );
+
+  test('resumes without its replica once it has run with `async`', async () => {
     const pair = await start();
     await write(pair);
-    // The master goes solo, but its replica keeps replicating.
     pair.replicaProxy.destroy();
     await pair.shard.waitFor('out-of-sync');
-    const loseTail = await writeTail(pair);
-    await pair.master.kill();
-    loseTail();
+    pair.shard.setDurability('async');
+    const read = (): string => readFileSync(getAofPath(pair.master), 'latin1');
+    await expect.poll(read, POLL).toContain('async');
     await pair.master.restart();
-    await expect.poll(() => isLost(pair), POLL).toBe(true);
-    const replicaProxy = await startProxy({ address: pair.replicaProxy.address });
-    const recovered = await recover({ ...pair, replicaProxy });
-    expect(recovered).toEqual({ server: pair.replica.address, value: 'the-tail' });
+    await using client = await connectClient(pair.proxy);
+    await expect.poll(() => query(client, 'SET key:0 later'), POLL).toBe('OK');
   });
 
   test.each([

@@ -72,6 +72,34 @@ describe('the simulated cluster', () => {
     },
   );
 
+  it.each([
+    ['the replica is reachable', 5000, 6000],
+    ['the replica returns later', 5000, 14_000],
+    ['the master has lost all of its markers', 1900, 4000],
+  ])(
+    'keeps `replicated` writes if `async` is set while the master is off, and %s',
+    { timeout: 60_000 },
+    (_, lossAt, returnAt) => {
+      const faults: Fault[] = [
+        // The master goes solo, but its replica keeps replicating.
+        { kind: 'proxy-down', target: { ...MASTER, role: 'replica' }, at: 0, forMs: returnAt },
+        {
+          kind: 'configure',
+          field: 'durability',
+          value: 'replicated',
+          at: 1500,
+          forMs: lossAt - 1000,
+        },
+        { ...HOST_LOSS, at: lossAt, forMs: 4000 },
+      ];
+      const setup = { ...SETUP, durability: 'async', maxLoss: 0, persistence: 'everysec' } as const;
+      const incidents = [{ idleMs: 0, faults }];
+      expect(
+        listSeeds(4).flatMap((seed) => runOriginal({ ...setup, seed, incidents }).violation ?? []),
+      ).toEqual([]);
+    },
+  );
+
   it.each(MUTANTS.map((mutant) => [mutant.name, mutant] as const))(
     'catches the mutant in which %s',
     { timeout: 60_000 },

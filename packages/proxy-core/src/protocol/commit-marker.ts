@@ -12,23 +12,42 @@ import { getReplyText, type RespValue } from '@undermoon/resp';
 export const INTERNAL_DATABASE = '1';
 const KEY = 'undermoon:commit';
 
+/** A marker as a server stores it. */
+export interface StoredMarker extends CommitMarker {
+  /** True if it was written with `async`, so it follows every write that was acknowledged in a replicated mode. */
+  readonly isAsync?: boolean;
+}
+
 /** Reads the marker. `INTERNAL_DATABASE` must be selected. */
 export const READ_MARKER: readonly string[] = ['XREVRANGE', KEY, '+', '-', 'COUNT', '1'];
 
 /** Builds the command that advances the marker. `INTERNAL_DATABASE` must be selected. */
-export function buildMarkerCommand(master: NodeAddress, version: number): readonly string[] {
-  return ['XADD', KEY, 'MAXLEN', '1', '*', master, `${version}`];
+export function buildMarkerCommand(
+  master: NodeAddress,
+  version: number,
+  isAsync = false,
+): readonly string[] {
+  return [
+    'XADD',
+    KEY,
+    'MAXLEN',
+    '1',
+    '*',
+    master,
+    `${version}`,
+    ...(isAsync ? ['async', '1'] : []),
+  ];
 }
 
 /** Parses the reply to `READ_MARKER`. Returns `null` if there is no valid marker. */
-export function parseMarker(reply: RespValue | undefined): CommitMarker | null {
+export function parseMarker(reply: RespValue | undefined): StoredMarker | null {
   const [id, fields] = getItems(getItems(reply)[0]);
-  const [address, version] = getItems(fields).map(getReplyText);
+  const [address, version, flag] = getItems(fields).map(getReplyText);
   const master = parseNodeAddress(address);
   const numbers = /^(\d{1,15})-(\d{1,15}) (\d{1,15})$/.exec(`${id && getReplyText(id)} ${version}`);
   if (master === null || numbers === null) return null;
   const [, timeMs = 0, sequence = 0, shardVersion = 0] = numbers.map(Number);
-  return { master, version: shardVersion, timeMs, sequence };
+  return { master, version: shardVersion, timeMs, sequence, isAsync: flag === 'async' };
 }
 
 /**

@@ -59,7 +59,7 @@ export class ManagedShard {
   epoch = 1;
   /** The proxies that the control plane cannot reach. */
   readonly unreachable: Set<string> = new Set();
-  readonly #options: ManagedShardOptions;
+  #options: ManagedShardOptions;
   readonly #clients = new Map<string, RedisControlClient>();
   #isStopped = false;
 
@@ -99,6 +99,11 @@ export class ManagedShard {
     const swapped = { masterRunId: replicaRunId, replicaRunId: masterRunId };
     if (state === 'out-of-sync') this.#record({ state });
     else this.#record({ state: 'promoting', ...swapped, wasLagging: state === 'lagging' });
+  }
+
+  setDurability(durability: Durability): void {
+    this.#options = { ...this.#options, durability };
+    this.epoch++;
   }
 
   replaceReplica(replica: Side): void {

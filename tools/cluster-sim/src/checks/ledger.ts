@@ -8,7 +8,7 @@ interface Acknowledged {
   /** The master that acknowledged it. */
   readonly server: string;
   /** How long before it the first lost write may lie if it is lost too, or `null` if it must not be lost. */
-  readonly lossMsMax: number | null;
+  lossMsMax: number | null;
   /** True once a crash has destroyed its last copy. */
   isDestroyed: boolean;
 }
@@ -46,6 +46,14 @@ export class Ledger {
     for (const key of KEYS) {
       for (const entry of this.#listMissing(key, this.#options.listCopies(key)))
         entry.isDestroyed ||= containsWrite(values[key], entry.write);
+    }
+  }
+
+  /** Allows the loss of `async` for the writes that a replica has and its master lacks. */
+  treatAsAsync(master: readonly Value[], replica: readonly Value[], lossMsMax: number): void {
+    for (const key of KEYS) {
+      for (const entry of this.#listMissing(key, [master[key] ?? null]))
+        if (containsWrite(replica[key], entry.write)) entry.lossMsMax ??= lossMsMax;
     }
   }
 

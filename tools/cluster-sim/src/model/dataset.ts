@@ -1,6 +1,7 @@
-import type { CommitMarker, ReplicationHistory } from '@undermoon/cluster-meta';
+import type { ReplicationHistory } from '@undermoon/cluster-meta';
 import type { Position } from '@undermoon/proxy-core/internal/node/lease/position';
 import type { MigrationRecord } from '@undermoon/proxy-core/internal/node/migration/task-record';
+import type { ServerContents } from '@undermoon/proxy-core/internal/node/replication/history';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 
 /** The keys that clients write. They are spread evenly over the slots. */
@@ -27,20 +28,22 @@ export function containsWrite(value: Value | undefined, write: Write): boolean {
   return ancestor === write;
 }
 
+type Marker = ServerContents['marker'];
+
 /** An entry of the replication stream. One without fields is a ping. */
 export interface Entry {
   readonly key?: number;
   readonly value?: Value;
   readonly record?: MigrationRecord;
   /** The commit marker that follows the write, or `null` to delete it. The model never separates the two. */
-  readonly marker?: CommitMarker | null;
+  readonly marker?: Marker;
 }
 
 /** A server's data at one point in time. */
 export interface Snapshot {
   readonly values: readonly Value[];
   readonly record: MigrationRecord;
-  readonly marker: CommitMarker | null;
+  readonly marker: Marker;
   readonly position: Position;
 }
 
@@ -50,7 +53,7 @@ const BACKLOG_MAX = 256;
 export class Dataset {
   readonly values: Value[];
   record: MigrationRecord;
-  marker: CommitMarker | null;
+  marker: Marker;
   position: Position;
   /** The previous history and the offset at which this one branched from it. */
   #older: Position | null = null;

@@ -12,6 +12,7 @@ import {
 } from '@undermoon/proxy-core/internal/node/replication/restarted-master';
 import type { World } from '../world.ts';
 import type { NodeModel } from './node.ts';
+import { LOSS_LEASES_MAX } from './shard-driver.ts';
 
 export class GuardModel {
   /** The run ID of the trusted process. */
@@ -23,8 +24,12 @@ export class GuardModel {
   readonly #node: NodeModel;
   readonly #world: World;
   #verdict = SERVE;
-  #judged: { readonly runId: string; readonly since: number; aheadRunId: string | null } | null =
-    null;
+  #judged: {
+    readonly runId: string;
+    readonly since: number;
+    isDisputed: boolean;
+    aheadRunId: string | null;
+  } | null = null;
 
   constructor(node: NodeModel, world: World) {
     this.#node = node;
@@ -92,7 +97,12 @@ export class GuardModel {
     const { server, proxy } = this.#node;
     const { runId, contents } = server;
     if (this.#judged?.runId !== runId)
-      this.#judged = { runId, since: proxy.process.monotonicMs(), aheadRunId: null };
+      this.#judged = {
+        runId,
+        since: proxy.process.monotonicMs(),
+        isDisputed: false,
+        aheadRunId: null,
+      };
     const judged = this.#judged;
     if (server.isLoading) return onVerdict(null);
     const replicaAddress = desired.peers[0]?.nodeAddress;
@@ -105,12 +115,34 @@ export class GuardModel {
       isFollowed: server.feeds.some(({ replica }) => replica.address === replicaAddress),
       ranBeforeMs: proxy.startedAtTrueMs - server.startedAt,
       seenAt: judged.since,
+      isDisputed: judged.isDisputed,
     };
     if (isUncontested(master)) return onVerdict(SERVE);
     this.#node.fetchPeerInfo((info: BackendInfo | null) => {
       const verdict = judgeMaster(master, info, proxy.process.monotonicMs());
       judged.aheadRunId = verdict?.kind === 'lost' ? (info?.status?.runId ?? null) : null;
+      judged.isDisputed ||= verdict?.kind === 'lost' || verdict?.kind === 'rival';
+      if (verdict === SERVE && !judged.isDisputed) this.#allowUnmarkedLoss(desired, info);
       onVerdict(verdict);
     });
+  }
+
+  /**
+   * The one exception to the `durability` rule, from decision 25: with `async`, a master whose AOF has nothing from
+   * the last period in a replicated mode cannot know of that period unless its replica reports.
+   */
+  #allowUnmarkedLoss({ durability, sync, peers }: NodeAssignment, info: BackendInfo | null): void {
+    const { data, hasAof } = this.#node.server;
+    const isBehind = sync?.state === 'out-of-sync' || sync?.state === 'lagging';
+    const isUnmarked = hasAof && (data.marker === null || data.marker.isAsync);
+    const hasReported =
+      info?.role === 'replica' && info.status?.downForMs === 0 && !info.status.isLoading;
+    if (durability !== 'async' || !isBehind || !isUnmarked || hasReported) return;
+    const copy = peers[0] && this.#world.getServer(peers[0].nodeAddress).surviving;
+    this.#world.ledger.treatAsAsync(
+      data.values,
+      copy?.values ?? [],
+      LOSS_LEASES_MAX * this.#world.scenario.leaseMs,
+    );
   }
 }

@@ -27,6 +27,7 @@ import {
   type ObservedRole,
   type ReplicationHealth,
 } from '@undermoon/proxy-core/internal/node/replication/replication';
+import { isAsyncMarkerDue } from '@undermoon/proxy-core/internal/node/replication/restarted-master';
 import type { CancelTimer } from '@undermoon/runtime';
 import type { World } from '../world.ts';
 import type { Entry } from './dataset.ts';
@@ -169,12 +170,19 @@ export class NodeModel {
   /** Executes a write on the master, with a commit marker if it gets them. */
   commit(entry: Entry): void {
     const { server } = this;
-    const { role, durability, sync = UNTRACKED } = this.desired;
-    if (role !== 'master' || durability === 'async' || !server.hasAof) return server.execute(entry);
+    const { role, durability } = this.desired;
+    if (role !== 'master' || durability === 'async' || !server.hasAof) server.execute(entry);
+    else this.#executeMarked(entry);
+  }
+
+  #executeMarked(entry: Entry): void {
+    const { server } = this;
+    const { durability, sync = UNTRACKED } = this.desired;
+    const isAsync = durability === 'async';
     const last = server.data.marker;
     const timeMs = Math.max(last?.timeMs ?? 0, Math.floor(this.#world.queue.now));
     const sequence = timeMs === last?.timeMs ? last.sequence + 1 : 0;
-    const marker = { master: server.address, version: sync.version, timeMs, sequence };
+    const marker = { master: server.address, version: sync.version, timeMs, sequence, isAsync };
     server.execute({ ...entry, marker });
   }
 
@@ -260,7 +268,11 @@ export class NodeModel {
       this.#mustEmpty = false;
       guard.accept(runId);
     }
-    guard.check(desired, end);
+    guard.check(desired, () => {
+      const isMaster = this.isTrusted && server.isWritable && server.process.isActive;
+      if (isMaster && isAsyncMarkerDue(this.desired, server.contents)) this.#executeMarked({});
+      end();
+    });
   }
 
   get #isConnected(): boolean {

@@ -29,7 +29,7 @@ const YIELD_TIMEOUT_MS = 1000;
 const SAMPLE_TIMEOUT_MS = 5000;
 const LOOPBACK_MS = 0.3;
 /** With `async`, the promotion of an in-sync replica may lose the writes of this many leases. */
-const LOSS_LEASES_MAX = 2.5;
+export const LOSS_LEASES_MAX = 2.5;
 
 export class ShardDriver {
   state: ShardState;

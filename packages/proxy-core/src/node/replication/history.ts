@@ -1,5 +1,6 @@
-import type { CommitMarker, ReplicationHistory } from '@undermoon/cluster-meta';
+import type { ReplicationHistory } from '@undermoon/cluster-meta';
 import { type RespValue, getReplyText } from '@undermoon/resp';
+import type { StoredMarker } from '../../protocol/commit-marker.ts';
 
 /** A sample of a server's data set. */
 export interface ServerContents {
@@ -11,7 +12,7 @@ export interface ServerContents {
   readonly hasAof: boolean;
   /** True if the commit marker was read, even if there is none. That needs a second database. */
   readonly supportsMarker: boolean;
-  readonly marker: CommitMarker | null;
+  readonly marker: StoredMarker | null;
 }
 
 export const UNKNOWN_CONTENTS: ServerContents = {

@@ -55,7 +55,7 @@ export class MasterGuard {
   #verdict = SERVE;
   #user: ReplicationUser | null = null;
   /** The process that was last judged, and the replica's process that has won against it. */
-  #judged = { runId: '', seenAt: 0, winnerRunId: null as string | null };
+  #judged = { runId: '', seenAt: 0, isDisputed: false, winnerRunId: null as string | null };
   /** True once the user's password has been removed, so that no unknown password can be valid. */
   #isClosed = false;
   #isAwaited = false;
@@ -228,7 +228,12 @@ export class MasterGuard {
   ): Promise<Verdict | null> {
     const { clock } = this.#options;
     if (this.#judged.runId !== run.id)
-      this.#judged = { runId: run.id, seenAt: clock.monotonicMs(), winnerRunId: null };
+      this.#judged = {
+        runId: run.id,
+        seenAt: clock.monotonicMs(),
+        isDisputed: false,
+        winnerRunId: null,
+      };
     const replica = desired.peers[0]?.nodeAddress;
     if (contents.isLoading || replica === undefined) return null;
     const master = {
@@ -244,10 +249,12 @@ export class MasterGuard {
         observed.replicas.some(({ port }) => port === getAddressPort(replica)),
       ranBeforeMs: run.uptimeMs - (clock.monotonicMs() - this.#startedAt),
       seenAt: this.#judged.seenAt,
+      isDisputed: this.#judged.isDisputed,
     };
     if (isUncontested(master)) return SERVE;
     const info = (await partner?.fetchStatus(replica)) ?? null;
     const verdict = judgeMaster(master, info, clock.monotonicMs());
+    this.#judged.isDisputed ||= verdict?.kind === 'lost' || verdict?.kind === 'rival';
     this.#judged.winnerRunId = verdict?.kind === 'lost' ? (info?.status?.runId ?? null) : null;
     return verdict;
   }

@@ -29,8 +29,9 @@ import {
   type ReplicationAction,
   type ReplicationHealth,
 } from './replication.ts';
+import { isAsyncMarkerDue } from './restarted-master.ts';
 import { ConditionWatch } from './server-condition.ts';
-import { checkTlsReplication, readContents } from './server-queries.ts';
+import { checkTlsReplication, readContents, writeAsyncMarker } from './server-queries.ts';
 import { ServerSettings } from './server-settings.ts';
 import { UsageCache } from './server-usage.ts';
 import { SyncBackoff } from './sync-backoff.ts';
@@ -165,8 +166,8 @@ export class NodeWorker {
 
   /** The version to put in commit markers, or `null` if this server gets none. See commit-marker.ts. */
   get markerVersion(): number | null {
-    const { role, sync = UNTRACKED } = this.#desired;
-    return role === 'master' && this.#needsMarker ? sync.version : null;
+    const { role, durability, sync = UNTRACKED } = this.#desired;
+    return role === 'master' && durability !== 'async' && this.#needsMarker ? sync.version : null;
   }
 
   get #health(): ReplicationHealth {
@@ -421,10 +422,9 @@ export class NodeWorker {
 
   async #observe(): Promise<void> {
     const requestedAt = this.#options.clock.monotonicMs();
-    const { leaseMs, durability } = this.#desired;
     const [reply, contents] = await Promise.all([
       this.#client.request(['ROLE']),
-      readContents(this.#client, leaseMs !== null && durability !== 'async'),
+      readContents(this.#client, this.#desired),
       this.settings.refresh(),
       this.#usage.refresh(),
       this.conditions.refresh(),
@@ -451,6 +451,12 @@ export class NodeWorker {
       if (this.settings.isDue) await this.settings.apply();
       const isSyncPaused = this.#syncs.isPaused;
       await this.guard.check({ observed, contents, partner: this.#partner, isSyncPaused });
+      const isTrusted =
+        observed.kind === 'master' &&
+        this.guard.run !== null &&
+        this.guard.run === this.guard.processId;
+      if (isTrusted && isAsyncMarkerDue(this.#desired, contents))
+        await writeAsyncMarker(this.#client, this.#desired);
       // The connection may have been lost in the meantime.
       if (!this.#client.isConnected) return;
     }

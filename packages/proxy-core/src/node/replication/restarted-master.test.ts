@@ -37,6 +37,7 @@ const MASTERS = {
   snapshot: { keyCount: 3, history: SNAPSHOT },
   'AOF without a marker': { keyCount: 3, hasAof: true },
   AOF: { keyCount: 3, hasAof: true, marker: MARKER },
+  'AOF with an async marker': { keyCount: 3, hasAof: true, marker: { ...MARKER, isAsync: true } },
   unreadable: { hasAof: true },
 } satisfies Record<string, Partial<ServerContents>>;
 type MasterKind = keyof typeof MASTERS;
@@ -97,12 +98,32 @@ test.each([
   ['in-sync', 'AOF without a marker', false],
   ['lagging', 'AOF without a marker', true],
   ['out-of-sync', 'AOF without a marker', true],
+  ['out-of-sync', 'AOF with an async marker', true],
+  ['out-of-sync', 'AOF', false],
+  ['promoting', 'AOF without a marker', false],
   ['out-of-sync', 'empty', false],
   ['out-of-sync', 'unreadable', false],
   ['out-of-sync', 'snapshot', false],
-] as const)('with `async` and %s, a master (%s) is uncontested: %s', (state, kind, expected) => {
-  expect(isUncontested({ ...createMaster(state, kind), durability: 'async' })).toBe(expected);
-  expect(isUncontested(createMaster(state, kind))).toBe(false);
+] as const)('with `async` and %s, a master (%s) resumes alone: %s', (state, kind, expected) => {
+  const started = { ...createMaster(state, kind), durability: 'async' } as const;
+  expect(isUncontested(started)).toBe(false);
+  expect(judgeMaster(started, null, 100)?.kind).toBe(expected ? 'serve' : 'unknown');
+  expect(judgeMaster({ ...started, isDisputed: true }, null, 100)?.kind).toBe('unknown');
+  expect(judgeMaster(createMaster(state, kind), null, 100)?.kind).toBe('unknown');
+});
+
+test.each<[MasterKind, string[], string | undefined]>([
+  ['AOF', [`marker:1000-3:7@${master}`], 'lost'],
+  ['AOF', ['keys:-1', 'loading:1'], undefined],
+  ['AOF with an async marker', [`marker:1000-3:7@${master}`], 'lost'],
+  ['AOF without a marker', [`marker:1000-3:7@${master}`], 'rival'],
+  ['AOF without a marker', [`marker:1000-3:7@${replica}`, 'state:not-reset'], 'serve'],
+  ['AOF without a marker', ['keys:-1', 'loading:1'], 'serve'],
+  ['AOF without a marker', [], 'serve'],
+])('with `async` and out-of-sync, master %s, replica %j: %s', (kind, lines, expected) => {
+  const info = findBackendInfo(createReplicaReply(...lines, ...USUAL), replica!);
+  const started = { ...createMaster('out-of-sync', kind), durability: 'async' } as const;
+  expect(judgeMaster(started, info, 100)?.kind).toBe(expected);
 });
 
 test.each([{ isReplica: true }, { ranBeforeMs: 60_000 }])(
@@ -141,6 +162,7 @@ function createMaster(state: SyncState, kind: MasterKind): StartedMaster {
     isFirstSeen: true,
     isReplica: false,
     isFollowed: false,
+    isDisputed: false,
     ranBeforeMs: 0,
     seenAt: 0,
   };

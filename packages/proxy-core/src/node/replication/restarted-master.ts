@@ -2,7 +2,7 @@
 //
 // 1. An in-sync replica that has kept its process wins. A lagging one wins if the master came back empty.
 // 2. Otherwise the server with the newer data wins, by commit marker (AOF) or replication history (snapshot).
-// 3. What cannot be read is unknown, never absent. The shard then waits.
+// 3. What cannot be read is unknown, never absent. The shard then waits, except in the case of `mayResumeAlone`.
 
 import type { BackendInfo, BackendStatus, ShardSync } from '@undermoon/cluster-meta';
 import { isNewerMarker } from '../../protocol/commit-marker.ts';
@@ -22,6 +22,8 @@ export interface StartedMaster extends Pick<
   readonly isReplica: boolean;
   /** True if its replica is already connected, and therefore has the same data. */
   readonly isFollowed: boolean;
+  /** True if the replica has won against this process, or was its rival, in an earlier check. */
+  readonly isDisputed: boolean;
   /** How long the process had been running when this proxy started. Negative if it started later. */
   readonly ranBeforeMs: number;
   /** When the proxy first saw the process, on its monotonic clock. */
@@ -52,7 +54,7 @@ const OLDER_MS_MIN = 60_000;
 
 /** Checks whether a master may serve whatever the state of its replica, which therefore need not be reachable. */
 export function isUncontested(master: StartedMaster): boolean {
-  const { sync, contents } = master;
+  const { sync } = master;
   // The broker promoted another process, so nothing is known about the data of this one.
   if (sync.state === 'promoting') return false;
   // Without a lease, no coordinator would fail it over.
@@ -60,10 +62,28 @@ export function isUncontested(master: StartedMaster): boolean {
   // If an earlier process has been the master, this one has restarted, whatever its role or age.
   const isFirst = master.isFirstSeen && sync.requestId === null && sync.masterRunId === null;
   const isOld = master.ranBeforeMs >= OLDER_MS_MIN && sync.state === 'untracked';
-  if (isFirst && (master.isReplica || isOld)) return true;
-  // With `async` there are no markers, so only an in-sync replica can win against an AOF that has keys.
-  const hasData = contents.hasAof && (contents.keyCount ?? 0) > 0;
-  return master.durability === 'async' && hasData && sync.state !== 'in-sync';
+  return isFirst && (master.isReplica || isOld);
+}
+
+/**
+ * Checks whether a trusted master must write a commit marker although its durability is `async`. Data that has a
+ * marker from a replicated mode gets one for each version of the shard's record. It shows that the AOF is complete up
+ * to the end of that mode, and it outranks the markers of a replica whose data has diverged.
+ */
+export function isAsyncMarkerDue(
+  { nodeAddress, role, durability, sync }: NodeAssignment,
+  { hasAof, marker }: ServerContents,
+): boolean {
+  if (role !== 'master' || durability !== 'async' || !hasAof || marker === null) return false;
+  if (sync?.state === 'promoting' || sync === undefined) return false;
+  return !marker.isAsync || marker.master !== nodeAddress || marker.version !== sync.version;
+}
+
+/** With `async`, an AOF that has keys does not wait for a replica that is behind, unless it ends in a replicated mode. */
+function mayResumeAlone({ durability, sync, contents, isDisputed }: StartedMaster): boolean {
+  const { hasAof, keyCount, marker } = contents;
+  if (durability !== 'async' || isDisputed || (marker !== null && !marker.isAsync)) return false;
+  return hasAof && (keyCount ?? 0) > 0 && sync.state !== 'in-sync' && sync.state !== 'promoting';
 }
 
 /**
@@ -72,6 +92,18 @@ export function isUncontested(master: StartedMaster): boolean {
  * @returns `null` if the replica is about to be sampled again.
  */
 export function judgeMaster(
+  master: StartedMaster,
+  replica: BackendInfo | null,
+  at: number,
+): Verdict | null {
+  const verdict = compareWithReplica(master, replica, at);
+  const status = replica?.status;
+  const isUnusable =
+    verdict?.kind === 'unknown' || status?.isLoading || status?.state === 'not-reset';
+  return isUnusable && mayResumeAlone(master) ? SERVE : verdict;
+}
+
+function compareWithReplica(
   master: StartedMaster,
   replica: BackendInfo | null,
   at: number,

@@ -1,8 +1,14 @@
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
-import { INTERNAL_DATABASE, parseMarker, READ_MARKER } from '../../protocol/commit-marker.ts';
+import {
+  buildMarkerCommand,
+  INTERNAL_DATABASE,
+  parseMarker,
+  READ_MARKER,
+} from '../../protocol/commit-marker.ts';
 import { parseHistory, type ServerContents } from './history.ts';
+import type { NodeAssignment } from './replication.ts';
 
 export interface ServerRun {
   readonly id: string;
@@ -41,11 +47,12 @@ export async function readServerRun(
   return id === undefined ? null : { id, uptimeMs: Number(uptime ?? 0) * 1000 };
 }
 
-/** Samples the data set of a server, including its commit marker if `withMarker` is set. */
+/** Samples the data set of a server, including its commit marker if the roles have a lease. */
 export async function readContents(
   client: RedisControlClient,
-  withMarker: boolean,
+  { leaseMs, durability }: Pick<NodeAssignment, 'leaseMs' | 'durability'>,
 ): Promise<ServerContents> {
+  const withMarker = leaseMs !== null;
   // Not a transaction, since a server that is above `maxmemory` queues no commands.
   const markerCommands = [['SELECT', INTERNAL_DATABASE], READ_MARKER, ['SELECT', '0']];
   const [[selected, entries, back], size, replication, persistence] = await Promise.all([
@@ -58,7 +65,10 @@ export async function readContents(
   const hasAof = persistence.ok && /^aof_enabled:1/m.test(getReplyText(persistence.value) ?? '');
   // A marker is absent only if it was read, or if the server has no database for it. One that is denied may exist.
   const lacksDatabase = selected?.ok === false && selected.message.startsWith('ERR DB index');
-  const isMarkerKnown = !withMarker || !hasAof || supportsMarker || lacksDatabase;
+  // But `async` must work on servers that have never allowed markers.
+  const isWaived =
+    durability === 'async' && [selected, entries].some((reply) => reply && isRejected(reply));
+  const isMarkerKnown = !withMarker || !hasAof || supportsMarker || lacksDatabase || isWaived;
   const isComplete = [back, replication, persistence].every(
     (reply) => reply === undefined || reply.ok || isRejected(reply),
   );
@@ -70,6 +80,16 @@ export async function readContents(
     supportsMarker,
     marker: supportsMarker ? parseMarker(entries.value) : null,
   };
+}
+
+/** Writes a commit marker with `async`. If that fails, the next sample shows that it is still due. */
+export async function writeAsyncMarker(
+  client: RedisControlClient,
+  { nodeAddress, sync }: NodeAssignment,
+): Promise<void> {
+  const marker = buildMarkerCommand(nodeAddress, sync?.version ?? 0, true);
+  const commands = [['SELECT', INTERNAL_DATABASE], marker, ['SELECT', '0']];
+  await Promise.all(commands.map((command) => client.request(command)));
 }
 
 /** Logs an error if a server that is reached over TLS would connect to its master's TLS port in plaintext. */
