@@ -42,7 +42,7 @@ function createKey(name: string, half: 0 | 1): string {
 }
 
 /** What happens to a request on its way to a server. */
-type Verdict = 'pass' | 'drop' | 'drop reply' | 'hold';
+type Verdict = 'pass' | 'drop' | 'drop reply' | 'hold' | 'delay';
 
 /** Starts servers, relays and proxies, which are stopped when the test ends. */
 class Testbed {
@@ -67,6 +67,7 @@ class Testbed {
       return (bytes: Buffer, direction: string) => {
         const verdict = direction === 'up' ? this.judge(bytes.toString('latin1')) : 'pass';
         if (verdict === 'hold') relay.freeze(['up']);
+        if (verdict === 'delay') return { bytes, delayMs: 1000 };
         dropsReply ||= verdict === 'drop reply';
         if (direction === 'up' ? verdict !== 'drop' : !dropsReply) return { bytes };
         this.onDrop(relay);
@@ -189,6 +190,23 @@ describe.concurrent('an interrupted move', { timeout: 120_000 }, () => {
       expect(found, line).toEqual(isMoved ? ['(nil)', 'x'] : expect.arrayContaining(['x']));
     }
   });
+
+  test.for(Object.entries(MOVES))(
+    "%s does not overtake the client's earlier commands",
+    async ([, { fill, move, read, reply }], context) => {
+      const { expect } = context;
+      const bed = new Testbed(context);
+      const servers = await bed.startServers();
+      const relays = await Promise.all(servers.map((server) => bed.startRelay(server)));
+      const client = await bed.connect(await bed.startShardsProxy(relays));
+      // A RESP3 client never shares a connection with the journal.
+      await client.query('HELLO 3', fill.replace('$', '{b}'));
+      bed.judge = (request) => (request.includes('\nDEL\r') ? 'delay' : 'pass');
+      const line = move.replace('$from', '{b}').replace('$to', '{a}');
+      const replies = await client.query('DEL {a}', line, read.replace('$', '{a}'));
+      expect(replies).toEqual(['0', reply, 'x']);
+    },
+  );
 
   test('never overwrites a newer write', async (context) => {
     const { expect } = context;

@@ -26,6 +26,9 @@ export interface MoveSteps<Client> {
 export interface Moves<Client> {
   /** True once the event loop has been destroyed. */
   readonly isStopped: boolean;
-  /** Resolves with the first error reply, or else with the reply to `take`. */
-  run(move: Move, steps: MoveSteps<Client>): Promise<Buffer>;
+  /**
+   * Resolves with the first error reply, or else with the reply to `take`.
+   * @param caller The client that sent the command. Its reply must be deferred. The move follows its earlier commands.
+   */
+  run(caller: Client, move: Move, steps: MoveSteps<Client>): Promise<Buffer>;
 }

@@ -112,6 +112,7 @@ function moveElement(
     // The journal entry of an earlier attempt may not have been deleted yet, so each needs its own name.
     const temporary = createTemporaryKey(source) ?? keys.temporary;
     const reply = await client.context.moves.run(
+      client,
       { kind: 'element', source, destination, temporary, detail: from },
       {
         take: ['LMOVE', source, temporary, from, 'RIGHT'],
@@ -133,6 +134,7 @@ async function moveMember(client: Client, keys: MovedKeys, member: Buffer): Prom
   const checked = await sendByKey(client, destination, ['SCARD', destination]);
   if (isError(checked)) return checked;
   return client.context.moves.run(
+    client,
     { kind: 'member', ...keys, detail: member },
     {
       take: ['SMOVE', source, temporary, member],
@@ -150,6 +152,7 @@ async function rename(client: Client, keys: MovedKeys, isReplacing: boolean): Pr
   if (isError(checked)) return checked;
   if (!isReplacing && checked.equals(ONE)) return ZERO;
   const reply = await client.context.moves.run(
+    client,
     { kind: 'value', ...keys },
     {
       take: ['RENAME', source, temporary],

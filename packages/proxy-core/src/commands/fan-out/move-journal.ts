@@ -77,7 +77,13 @@ export class MoveJournal implements Moves<Client> {
     return (this.#ownClient ??= this.#createClient());
   }
 
-  async run(move: Move, { take, store }: MoveSteps<Client>): Promise<Buffer> {
+  async run(caller: Client, move: Move, { take, store }: MoveSteps<Client>): Promise<Buffer> {
+    // The steps use other connections than the caller, whose earlier commands may still be queued on its own.
+    for (const key of [move.source, move.destination]) {
+      if (caller.pendingReplies <= 1) break;
+      const reply = await sendByKey(caller, key, ['EXISTS', key]);
+      if (isError(reply)) return reply;
+    }
     const client = this.#client;
     const lease = await this.#begin(move);
     if (Buffer.isBuffer(lease)) return lease;

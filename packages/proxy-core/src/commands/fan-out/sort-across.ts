@@ -134,6 +134,7 @@ async function storeList(
   const take = ['RPUSH', temporary ?? key, ...values.map((value) => value ?? '')];
   if (temporary === null) return sendByKey(client, key, take);
   return client.context.moves.run(
+    client,
     { kind: 'copy', source: key, destination: key, temporary },
     { take, store: (own) => sendByKey(own, key, ['RENAME', temporary, key]) },
   );
