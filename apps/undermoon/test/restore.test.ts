@@ -4,7 +4,13 @@ import { cpSync, mkdirSync, readdirSync, rmSync, truncateSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 
-import { importRdbFile, scaleCluster, verifyImport, type RdbImportOptions } from '@undermoon/admin';
+import {
+  importData,
+  importRdbFile,
+  scaleCluster,
+  verifyImport,
+  type RdbImportOptions,
+} from '@undermoon/admin';
 import { findProgram, freeClusterPort, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
@@ -86,6 +92,34 @@ it('merges and verifies running servers, with their databases swapped', async ()
   ]);
   const { differences } = await verifyImport({ ...admin, source: urls, databases: { 0: 1, 1: 0 } });
   expect(differences).toEqual([{ database: 0, key: 'other', reason: 'extra' }]);
+}, 60_000);
+
+it('refuses to skip keys until each source of an interrupted import is complete', async () => {
+  const urls = [await createSource('a', ['set', 'a', '1']), await createSource('b')];
+  const stop = new AbortController();
+  const options = { ...admin, cutOver: true };
+  await expect(
+    importData({ ...options, source: urls, signal: stop.signal, onProgress: () => stop.abort() }),
+  ).rejects.toThrow('interrupted');
+  for (const source of urls) {
+    const refusal = /did not finish.*--on-conflict replace/;
+    await expect(importData({ ...options, source, onConflict: 'skip' })).rejects.toThrow(refusal);
+    await expect(load(['a.rdb'], { onConflict: 'skip' })).rejects.toThrow(refusal);
+    await importData({ ...options, source, onConflict: 'replace' });
+  }
+  expect(await load(['a.rdb'], { onConflict: 'skip' })).toMatchObject({ skippedKeys: 1 });
+}, 60_000);
+
+it('rolls back the unfinished moves of files that have the same journal', async () => {
+  for (const name of ['a', 'b']) {
+    const temporary = `undermoon:moving:1:{${name}}`;
+    const fields = ['element', name, 'active', temporary, 'LEFT'];
+    const entry = `*5\r\n${fields.map((text) => `$${text.length}\r\n${text}\r\n`).join('')}`;
+    const journal = ['hset', 'undermoon:journal:{0}', entry, '1'];
+    await createSource(name, ['rpush', temporary, 'job'], journal);
+  }
+  await load(['a.rdb', 'b.rdb']);
+  await expect.poll(() => db0!.exists('a', 'b'), { timeout: 40_000 }).toBe(2);
 }, 60_000);
 
 const createRecord = (state: string): string[][] => [

@@ -125,6 +125,28 @@ it('ends up equal to a source that is written throughout a resync', async () => 
   expect(report.differences).toEqual([]);
 });
 
+it.each([
+  ['a cut-over', (session: ImportSession) => session.cutOver()],
+  ['the last catch-up', (session: ImportSession) => session.catchUp(30_000)],
+])('adds unfinished moves to the journals of the target only after %s', async (_, finish) => {
+  const managed = { args: ['--rename-command', 'PSYNC', ''] };
+  const [first, second, target] = await Promise.all([start(), start(managed), start()]);
+  const journal = 'undermoon:journal:{0}';
+  await target.client.hset(journal, 'own', 1);
+  await first.client.hset(journal, 'completed', 1, 'first', 1);
+  const { session } = await startImport([first, second], target, 'replace');
+  await session.ready();
+  await second.client.multi().hincrby(journal, 'second', 1).set('marker', 1).exec();
+  await expect.poll(() => target.client.get('marker'), POLL).toBe('1');
+  expect(await target.client.hkeys(journal)).toEqual(['own']);
+  await first.client.hdel(journal, 'completed');
+  await finish(session);
+  expect((await target.client.hkeys(journal)).toSorted()).toEqual(['first', 'own', 'second']);
+  const servers = await parseImportSources([first.url, second.url]).servers();
+  const report = await compareKeys(servers, createTarget(target), new AbortController().signal);
+  expect(report.differences).toEqual([]);
+});
+
 it('keeps the keys of a source that restarts empty', async () => {
   const [source, target] = await Promise.all([start(), start()]);
   await source.client.set('only', 'copy');

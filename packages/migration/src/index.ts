@@ -5,6 +5,7 @@ export type {
   TransferProgress,
   TransferSpeed,
 } from './transfer-types.ts';
+export { isClusterKey, isJournalKey, UNFINISHED_IMPORTS_KEY } from './cluster-keys.ts';
 export { buildFormatProbe, detectDumpFormat } from './dump-format.ts';
 export type { DumpFormat } from './dump-format.ts';
 export { describeError, redactKeys, TRANSIENT_ERROR, UNAVAILABLE_ERROR } from './error-replies.ts';

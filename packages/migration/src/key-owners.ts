@@ -1,3 +1,4 @@
+import { isClusterKey, isJournalKey } from './cluster-keys.ts';
 import { quoteKey } from './error-replies.ts';
 import { KeyTable } from './key-table.ts';
 
@@ -51,6 +52,8 @@ export class KeyOwner {
   conflict: string | null = null;
   /** The source, for messages. */
   readonly name: string;
+  /** The journals of moves that the source has used. They are never admitted, so the caller has to merge them. */
+  readonly journals: Set<string> = new Set();
   readonly #owners: KeyOwners;
   /** Keys whose last write was a deletion. They stay claimed until the destination has executed it. */
   readonly #deleted = new Set<string>();
@@ -64,6 +67,10 @@ export class KeyOwner {
 
   /** Decides about a write, and claims the key if the caller is to send it. */
   admit(key: string, write: KeyWrite): KeyDecision {
+    if (isClusterKey(key)) {
+      if (isJournalKey(key)) this.journals.add(key);
+      return 'skip';
+    }
     const owners = this.#owners;
     const previous = owners.table.update(key, (value) => {
       if (value === KEPT && write === 'value') return -this.#claim;

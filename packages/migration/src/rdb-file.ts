@@ -2,6 +2,7 @@ import type { Buffer } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 import { convertDump, readRdb } from '@undermoon/replication-stream';
 import { latin1KeySlot, type SlotRanges } from '@undermoon/slots';
+import { UNFINISHED_IMPORTS_KEY } from './cluster-keys.ts';
 import type { DumpFormat } from './dump-format.ts';
 import { parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 import { parseNamespacedKey } from './namespaced-key.ts';
@@ -29,7 +30,7 @@ export type RdbFileItem =
 
 /** The keys of proxies that never have the only copy of any data, by database. */
 const BOOKKEEPING_KEYS = [
-  new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|storing):)`),
+  new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|storing):|${UNFINISHED_IMPORTS_KEY}$)`),
   /^undermoon:commit$/,
 ];
 

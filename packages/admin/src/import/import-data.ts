@@ -13,11 +13,12 @@ import {
   type CommonImportOptions,
 } from './import-options.ts';
 import { ImportSession, type ImportProgress, type ImportTarget } from './import-session.ts';
-import { parseImportSources, type ImportSource } from './import-source.ts';
+import { parseImportSource, parseImportSources, type ImportSource } from './import-source.ts';
 import { scanPages } from './key-digest.ts';
 import { checkLibraries, checkSource, checkTargets } from './preflight.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
 import { fetchKeyPrefixes } from './target-databases.ts';
+import { checkMaySkip, listUnfinished, updateUnfinished } from './unfinished-imports.ts';
 
 /** The state of an import. */
 export interface ImportReport {
@@ -35,7 +36,7 @@ export type ImportEvent =
   | { readonly type: 'progress'; readonly transfers: readonly ImportProgress[] }
   /** `in-sync`: every key was copied or deferred, and writes are being replicated. `stopping`: the last writes are awaited. */
   | ({ readonly type: 'in-sync' | 'stopping' } & ImportReport)
-  /** A source is being synced again. Or rolling back a failed cut-over is taking longer, or has succeeded after all. */
+  /** A source is being synced again. Or rolling back a failed cut-over is taking longer, or has succeeded after all. Or the end of the import could not be recorded. */
   | { readonly type: 'warning'; readonly message: string };
 
 /** Options of `importData`. */
@@ -73,7 +74,8 @@ const CATCH_UP_TIMEOUT_MS = 600_000;
 const INCOMPLETE = 'interrupted: not every key was copied';
 
 /** The options that do not apply to `verifyImport`. */
-type LiveOption = 'cutOver' | 'bytesPerSecond' | 'forceSignal' | 'onProgress';
+const LIVE_OPTIONS = ['cutOver', 'bytesPerSecond', 'forceSignal', 'onProgress'] as const;
+type LiveOption = (typeof LIVE_OPTIONS)[number];
 
 /** The options that `resolveSource` reads. */
 export const SOURCE_OPTIONS: readonly (keyof Omit<ImportOptions, LiveOption>)[] = [
@@ -91,19 +93,13 @@ export const SOURCE_OPTIONS: readonly (keyof Omit<ImportOptions, LiveOption>)[] 
  * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED
  */
 export function importData(options: ImportOptions): Promise<ImportReport> {
-  const own = [
-    ...SOURCE_OPTIONS,
-    'cutOver',
-    'bytesPerSecond',
-    'forceSignal',
-    'onProgress',
-  ] as const;
-  return runOperation(options, own, async (context) => {
+  return runOperation(options, [...SOURCE_OPTIONS, ...LIVE_OPTIONS], async (context) => {
     const { signal } = context;
     const source = resolveSource(options, context);
     const { onConflict = 'fail', onProgress: emit = () => undefined } = options;
     const onWarning = (message: string): void => emit({ type: 'warning', message });
     const owners = new KeyOwners();
+    const names = [options.source].flat().map((url) => parseImportSource(url).name);
     checkNonNegative('bytesPerSecond', options.bytesPerSecond);
     const target = await resolveWritableTarget(context, options);
     const countEvicted = (): Promise<number | null> =>
@@ -122,6 +118,7 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
       await checkLibraries(servers, onConflict === 'skip' ? target : null);
       if (onConflict !== 'fail')
         await addExistingKeys(target, owners, onConflict === 'replace', signal);
+      await updateUnfinished(target, 'SADD', names);
       return { ...target, keyPrefixes, owners, onWarning };
     };
     const session = await startSession(source, target, prepare, signal);
@@ -150,6 +147,10 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
           session.catchUp(CATCH_UP_TIMEOUT_MS),
         );
       }
+      // The import is complete, and a cut-over is in effect, even if this fails.
+      await updateUnfinished(target, 'SREM', names).catch((error: unknown) =>
+        onWarning(`cannot record that the import has finished: ${String(error)}`),
+      );
       return await createReport();
     } finally {
       clearInterval(timer);
@@ -203,13 +204,19 @@ export async function resolveWritableTarget(
   const name = toClusterName(cluster);
   const target = await resolveTarget(context, name);
   await unlessAborted(context.signal, INCOMPLETE, () => checkTargets(target));
+  if (onConflict === 'skip') await checkMaySkip(target);
   if (onConflict !== 'fail') return target;
   const keys = await countKeys(target.nodes, target.access);
   if (keys === 0) return target;
+  if (keys === 1 && (await listUnfinished(target)).length > 0) {
+    // That list is the only key, so the earlier import left nothing behind.
+    await updateUnfinished(target, 'UNLINK');
+    return target;
+  }
   const reason =
     keys === null
       ? 'cannot verify this because a Redis server is unreachable'
-      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. To import next to them, pass --on-conflict skip or replace. To delete them, run FLUSHALL on each of its proxies`;
+      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. To delete them, run FLUSHALL on each of its proxies. To overwrite those that the source has too, pass --on-conflict replace. Pass --on-conflict skip only if none came from an earlier import of this source, because skipped keys are never updated`;
   throw new AdminError('IMPORT', `cluster ${name} must be empty: ${reason}`);
 }
 

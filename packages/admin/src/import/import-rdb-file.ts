@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import {
   buildFormatProbe,
   detectDumpFormat,
+  isJournalKey,
   KeyOwner,
   KeyOwners,
   type DumpFormat,
@@ -20,7 +21,8 @@ import {
   type CommonImportOptions,
   type ConflictPolicy,
 } from './import-options.ts';
-import { checkTargetOwners, INCOMPLETE_TARGET, type ImportTarget } from './import-session.ts';
+import { checkTargetOwners, type ImportTarget } from './import-session.ts';
+import { addDumpedEntries } from './move-journals.ts';
 import {
   checkFiles,
   hasExpired,
@@ -56,9 +58,6 @@ export interface RdbImportReport {
 /** Limits on the RESTORE commands in flight. */
 const BATCH_KEYS_MAX = 1024;
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
-
-/** Proxies roll back the moves that these keys list, so they are written after the keys that a rollback changes. */
-const JOURNAL_PREFIX = 'undermoon:journal:';
 
 const NOTHING_WRITTEN = 'Nothing was written.';
 const ONE_BY_ONE = 'To choose a value, import the sources one at a time with --on-conflict.';
@@ -96,7 +95,9 @@ export function importRdbFile(options: RdbImportOptions): Promise<RdbImportRepor
     };
     try {
       await addOutcome(restore(new KeyOwners()), NOTHING_WRITTEN);
-      return await addOutcome(load(), INCOMPLETE_TARGET);
+      const policy = onConflict === 'replace' ? 'replace' : 'skip';
+      const advice = `The cluster may be incomplete, so do not switch clients. Repeat the import of the same files with --on-conflict ${policy}.`;
+      return await addOutcome(load(), advice);
     } finally {
       clients.close();
     }
@@ -157,19 +158,23 @@ async function restoreFiles(files: readonly CheckedFile[], load: Load): Promise<
         continue;
       }
       const { address, client, key } = clients.locate(item.database, item.key);
+      const name = key.toString('latin1');
       if (owners !== null) {
         const owner = (byDatabase[item.database] ??= new KeyOwner(
           owners,
           `${file.path} (database ${item.database})`,
         ));
-        owner.admit(key.toString('latin1'), 'value');
+        owner.admit(name, 'value');
         if (owner.conflict !== null)
           throw new AdminError('IMPORT', `${owner.conflict}. ${ONE_BY_ONE}`);
       }
       const payload = getPayload(item, formats.get(address));
       const args = owners === null ? [key, `${Math.max(0, item.expiresAt)}`] : [scratchKey, '1'];
-      const isJournal = key.toString('latin1', 0, JOURNAL_PREFIX.length) === JOURNAL_PREFIX;
-      (isJournal ? journals : batch).push(() =>
+      if (owners === null && isJournalKey(name)) {
+        journals.push(() => addDumpedEntries(client, name, payload));
+        continue;
+      }
+      batch.push(() =>
         client.call('RESTORE', ...args, payload, ...flags).then(
           () => (counts.keys += 1),
           (cause: unknown) => {

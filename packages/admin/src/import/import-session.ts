@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Buffer } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 
@@ -24,6 +25,8 @@ import { AdminError, type AdminErrorCode } from '../errors.ts';
 import type { NodeAccess } from '../node-probe.ts';
 import { unlessAborted } from '../abort.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
+import { withClient } from './import-client.ts';
+import { addEntries, fetchEntries } from './move-journals.ts';
 import { listDatabases, retryWhileStalled, type SourceServer } from './source-server.ts';
 import { SourceWrites } from './source-writes.ts';
 
@@ -76,11 +79,20 @@ interface Transfer {
   readonly to: NodeAddress;
   readonly database: number;
   readonly copy: SlotTransfer;
+  readonly server: SourceServer;
+  readonly owner: KeyOwner;
+}
+
+/** The entries of a source's journal, and the master that has the journal of the same name. */
+interface Journal {
+  readonly to: NodeAddress;
+  readonly key: string;
+  readonly entries: readonly Buffer[];
 }
 
 /** The advice after an import has failed partway. */
-export const INCOMPLETE_TARGET =
-  'The cluster may be incomplete, so do not switch clients. To try again, flush it if it had no data of its own, or else repeat the import with --on-conflict.';
+const INCOMPLETE_TARGET =
+  'The cluster may be incomplete, so do not switch clients. To try again, flush it if it had no data of its own, or else repeat the import with --on-conflict replace. That overwrites every key that the source has, and keeps those that it has deleted meanwhile.';
 
 const POLL_INTERVAL_MS = 500;
 const RESYNC_POLL_MS = 50;
@@ -135,6 +147,7 @@ export class ImportSession {
         .filter(({ slots }) => slots.length > 0);
       const shared = new SharedSource(() => shares.length);
       return shares.map(({ node, slots }) => {
+        const owner = new KeyOwner(owners, name);
         const copy = startSlotTransfer({
           source: { address, credentials, tls, runId },
           shared,
@@ -149,13 +162,13 @@ export class ImportSession {
           taskId: `${taskId}-${database}`,
           clock: systemClock,
           logger: silentLogger,
-          owner: new KeyOwner(owners, name),
+          owner,
           onRestart: (reason) => onWarning?.(`syncing ${name} to ${node.address} again: ${reason}`),
           // Only the same process is synced again. One that restarted empty would get its only copy deleted.
           limits: runId === undefined ? { restartsMax: 0 } : {},
         });
         this.#copying.add(copy);
-        return { from: server.address, to: node.address, database, copy };
+        return { from: server.address, to: node.address, database, copy, server, owner };
       });
     });
   }
@@ -238,9 +251,31 @@ export class ImportSession {
    * @throws AdminError SOURCE_SLOW on timeout, or IMPORT if another server may have accepted writes
    */
   async catchUp(timeoutMs: number): Promise<void> {
+    // The source's proxies can still end a move after the transfers have finished, so the journals are read twice.
+    const earlier = await this.#readJournals();
     await this.#finish(timeoutMs);
+    await this.#mergeJournals([...earlier, ...(await this.#readJournals())]);
     // A check that fails does not prove that no other server took writes, so its error is not ignored here.
     await retryWhileStalled(() => this.#checkTopology());
+  }
+
+  /** Reads the unfinished moves of the sources. See `move-journals.ts`. */
+  #readJournals(): Promise<readonly Journal[]> {
+    const reads = this.#transfers.flatMap(({ server, to, owner }) =>
+      Array.from(owner.journals, (key) =>
+        withClient(server.address, server, async (client) => ({
+          to,
+          key,
+          entries: await fetchEntries(client, key),
+        })),
+      ),
+    );
+    return Promise.all(reads);
+  }
+
+  async #mergeJournals(journals: readonly Journal[]): Promise<void> {
+    for (const { to, key, entries } of journals)
+      await withClient(to, this.#target.access, (client) => addEntries(client, key, entries));
   }
 
   async #finish(timeoutMs: number): Promise<void> {
@@ -288,6 +323,8 @@ export class ImportSession {
       // CLIENT PAUSE may have expired before writes were disabled, so catch up once more.
       for (const { copy } of this.#transfers) copy.resume();
       await catchUp();
+      const journals = await unlessAborted(options.signal, INTERRUPTED, () => this.#readJournals());
+      await this.#mergeJournals(journals);
     } catch (error) {
       for (const { copy } of this.#transfers) copy.resume();
       await rollBack(writes, options, error);

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 
+import { isClusterKey } from '@undermoon/migration';
 import { keySlot } from '@undermoon/slots';
 
 import { throwIfAborted } from '../abort.ts';
@@ -198,8 +199,9 @@ class Comparison {
   }
 
   async #forEachKey(client: ImportClient, callback: (key: Buffer) => Promise<void>): Promise<void> {
-    for await (const keys of scanPages(client, 'SCAN')) {
+    for await (const page of scanPages(client, 'SCAN')) {
       throwIfAborted(this.#signal);
+      const keys = page.filter((key) => !isClusterKey(key.toString('latin1')));
       while (keys.length > 0) await Promise.all(keys.splice(0, CONCURRENT_KEYS_MAX).map(callback));
     }
   }
