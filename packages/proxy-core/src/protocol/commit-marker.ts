@@ -12,6 +12,9 @@ import { getReplyText, type RespValue } from '@undermoon/resp';
 export const INTERNAL_DATABASE = '1';
 const KEY = 'undermoon:commit';
 
+/** Checks for the marker without counting as a keyspace miss. */
+export const PROBE_MARKER: readonly string[] = ['MEMORY', 'USAGE', KEY];
+
 /** A marker as a server stores it. */
 export interface StoredMarker extends CommitMarker {
   /** True if it was written with `async`, so it follows every write that was acknowledged in a replicated mode. */

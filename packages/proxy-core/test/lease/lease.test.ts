@@ -91,3 +91,12 @@ test('reports the slots that coordinators see as down', async () => {
   await expect.poll(report, POLL).toContain('cluster_state:fail');
   expect(await query(client, 'UMCTL HEARTBEAT DOWN')).toMatch(/^ERR syntax/);
 });
+
+test('health checks with `async` count no keyspace misses', async () => {
+  const [proxy, partner] = [await startProxy(), await startProxy()];
+  await ManagedShard.start(toSide(proxy, 0), toSide(partner, 1), { durability: 'async' });
+  await using server = await RawClient.connect(servers[0]!.address);
+  await query(server, 'CONFIG RESETSTAT');
+  await expect.poll(() => query(server, 'INFO commandstats'), POLL).toContain('cmdstat_dbsize');
+  expect(await query(server, 'INFO stats')).toContain('keyspace_misses:0\r');
+});

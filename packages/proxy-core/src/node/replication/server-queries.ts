@@ -5,6 +5,7 @@ import {
   buildMarkerCommand,
   INTERNAL_DATABASE,
   parseMarker,
+  PROBE_MARKER,
   READ_MARKER,
 } from '../../protocol/commit-marker.ts';
 import { parseHistory, type ServerContents } from './history.ts';
@@ -52,7 +53,7 @@ export async function readContents(
   client: RedisControlClient,
   { leaseMs, durability }: Pick<NodeAssignment, 'leaseMs' | 'durability'>,
 ): Promise<ServerContents> {
-  const withMarker = leaseMs !== null;
+  const withMarker = leaseMs !== null && (durability !== 'async' || (await mayHaveMarker(client)));
   // Not a transaction, since a server that is above `maxmemory` queues no commands.
   const markerCommands = [['SELECT', INTERNAL_DATABASE], READ_MARKER, ['SELECT', '0']];
   const [[selected, entries, back], size, replication, persistence] = await Promise.all([
@@ -80,6 +81,14 @@ export async function readContents(
     supportsMarker,
     marker: supportsMarker ? parseMarker(entries.value) : null,
   };
+}
+
+/** Most `async` servers have no marker, and reading it on every check would distort their hit rate. */
+async function mayHaveMarker(client: RedisControlClient): Promise<boolean> {
+  const commands = [['SELECT', INTERNAL_DATABASE], PROBE_MARKER, ['SELECT', '0']];
+  const replies = await Promise.all(commands.map((command) => client.request(command)));
+  const [, size] = replies;
+  return !(size?.ok && size.value.type === 'null' && replies.every(({ ok }) => ok));
 }
 
 /** Writes a commit marker with `async`. If that fails, the next sample shows that it is still due. */
