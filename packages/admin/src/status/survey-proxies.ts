@@ -11,7 +11,7 @@ import { getReplyText, type RespValue } from '@undermoon/resp';
 import { ABORTED, unlessAborted } from '../abort.ts';
 import { createClusterAccess } from '../cluster-access.ts';
 import { checkOptionNames, invalidArgument, toAddress, type AdminOptions } from '../context.ts';
-import { withProbe, type NodeAccess } from '../node-probe.ts';
+import { isReply, withProbe, type NodeAccess } from '../node-probe.ts';
 
 /** Options for `surveyProxies`. */
 export interface SurveyOptions extends Pick<AdminOptions, 'credentials' | 'tls' | 'signal'> {
@@ -111,7 +111,7 @@ function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
     const backends = replication === undefined ? null : parseInfoRepl(replication);
     if (backends?.ok !== true) {
       const problem = probe.requiresAuth ? 'auth required' : 'not a proxy';
-      const health = info === null ? 'unreachable' : problem;
+      const health = isReply(info) ? problem : 'unreachable';
       return { proxy: { address, health, cluster: null, epoch: null, nodes: [] }, peers: [] };
     }
     const [, , local, , remote] = getItems(routing);
