@@ -17,7 +17,8 @@ import type { ReadyInfo } from '../src/up/ready-info.ts';
 
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
 const POLL_MS = 20;
-const WAIT_MAX_MS = 30_000;
+/** Only stops a test that hangs. Next to other tests on two cores, a start can take half a minute. */
+const WAIT_MAX_MS = 90_000;
 
 const ENV = { UNDERMOON_ENGINE: findEngine().path };
 
