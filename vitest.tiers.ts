@@ -3,6 +3,7 @@
 //   unit    {src,web}/**/*.test.ts: no Redis server            pnpm test:unit, npm test
 //   smoke   the files in SMOKE_TESTS                           npm test
 //   full    every other file in test/                          npm run test:full
+//   timed   the files in TIMED_TESTS, one at a time            npm run test:full
 //   long    the files in LONG_TESTS and RANDOMIZED_TESTS       npm run test:long
 import { existsSync } from 'node:fs';
 import path from 'node:path';
@@ -48,6 +49,9 @@ const SMOKE_TESTS = [
   'tools/e2e/test/live-scaling.test.ts',
 ];
 
+/** Tests that assert a latency, which other tests on the same cores would distort. */
+const TIMED_TESTS = ['tools/e2e/test/takeover.test.ts'];
+
 /** Benchmarks, model checking, randomized fault injection and other Redis-compatible servers. */
 const LONG_TESTS = [
   'packages/migration/test/documented-writes.test.ts',
@@ -76,7 +80,7 @@ const RANDOMIZED_TESTS = [
   'tools/e2e/test/live-scaling-faults.test.ts',
 ];
 
-const TIERS = ['unit', 'smoke', 'full', 'long'];
+const TIERS = ['unit', 'smoke', 'full', 'timed', 'long'];
 
 /** The tiers named by UNDERMOON_TEST_TIERS (comma-separated). Defaults to all, so that any file can be run by name. */
 const selectedTiers: readonly string[] = process.env['UNDERMOON_TEST_TIERS']?.split(',') ?? TIERS;
@@ -96,7 +100,8 @@ export function selectTestFiles(projectDir: string): { include: string[]; exclud
   const exclude: string[] = [];
   if (selectedTiers.includes('unit')) include.push('{src,web}/**/*.test.ts');
   if (selectedTiers.includes('full')) include.push('test/**/*.test.ts');
-  for (const [tier, files] of Object.entries({ smoke: SMOKE_TESTS, long: LONG_TESTS })) {
+  const listed = { smoke: SMOKE_TESTS, timed: TIMED_TESTS, long: LONG_TESTS };
+  for (const [tier, files] of Object.entries(listed)) {
     (selectedTiers.includes(tier) ? include : exclude).push(...filterOwnFiles(projectDir, files));
   }
   if (selectedTiers.includes('long')) include.push(...filterOwnFiles(projectDir, RANDOMIZED_TESTS));

@@ -31,7 +31,10 @@ export const STATIC_CHECKS = [
 ];
 
 /** The rest of `npm run test:full`: at most 20 minutes on two cores in total. @type {Step[]} */
-export const FULL_STEPS = [vitestStep('full')];
+export const FULL_STEPS = [
+  vitestStep('full'),
+  { ...vitestStep('timed'), args: ['exec', 'vitest', 'run', '--maxWorkers=1'] },
+];
 
 /** The packages whose behavior depends on the server's version. */
 const SERVER_PACKAGES = ['proxy-core', 'migration', 'replication-stream'];
