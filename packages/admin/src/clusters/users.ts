@@ -101,7 +101,7 @@ async function waitForProxies(
 ): Promise<UserChangeResult['pending']> {
   const endAt = performance.now() + timeoutMs;
   let pending: UserChangeResult['pending'] = null;
-  for (let polls = 1; ; polls++) {
+  for (let unreachablePolls = 0; ;) {
     try {
       const status = await broker.userStatus(name);
       // A follower may not have the change yet.
@@ -110,8 +110,9 @@ async function waitForProxies(
     } catch (error) {
       if (!(error instanceof BrokerClientError)) throw error;
     }
+    if (pending?.some(({ state }) => state === 'unreachable')) unreachablePolls++;
     const isAwaited = ({ state }: ProxyUserStatus): boolean =>
-      state === 'behind' || (state === 'unreachable' && polls < UNREACHABLE_POLLS_MIN);
+      state === 'behind' || (state === 'unreachable' && unreachablePolls < UNREACHABLE_POLLS_MIN);
     const isDone = pending !== null && !pending.some(isAwaited);
     if (isDone || performance.now() >= endAt) return pending;
     await sleep(POLL_INTERVAL_MS, signal);
