@@ -57,6 +57,7 @@ export class NodeProbe {
   #tlsProblem: string | null = null;
   #failure: string | null = null;
   #hasTimedOut = false;
+  #isAtMaxClients = false;
 
   constructor(address: NodeAddress, access: NodeAccess = PLAINTEXT) {
     this.#address = address;
@@ -81,6 +82,11 @@ export class NodeProbe {
   /** True if the last command was sent but got no reply in time. */
   get hasTimedOut(): boolean {
     return this.#hasTimedOut;
+  }
+
+  /** True if the last command failed because the server accepts no more connections. */
+  get isAtMaxClients(): boolean {
+    return this.#isAtMaxClients;
   }
 
   /** The cause and the fix if the last command failed because of TLS, otherwise `null`. */
@@ -122,7 +128,12 @@ export class NodeProbe {
   async query(...args: readonly string[]): Promise<ControlResult> {
     this.#client ??= this.#createClient(this.#access);
     const result = await this.#client.call(args);
-    this.#tlsProblem = await this.#findTlsProblem(result);
+    const error = await this.#findError(result);
+    this.#isAtMaxClients = error.startsWith('ERR max number of clients');
+    this.#tlsProblem = error.startsWith('ERR TLS required') ? TLS_REQUIRED : null;
+    if (!result.ok && !isReply(result) && this.#access.tls !== null) {
+      this.#tlsProblem = explainTlsError(result.message);
+    }
     this.#failure = result.ok || isReply(result) ? null : (this.#tlsProblem ?? result.message);
     this.#hasTimedOut = !result.ok && result.code === 'COMMAND_TIMEOUT';
     const mayBeFirewalled = !result.ok && result.code === 'CONNECT_TIMEOUT';
@@ -143,16 +154,17 @@ export class NodeProbe {
     return new RedisControlClient({ ...getConnectOptions(this.#address, access), ...LIMITS });
   }
 
-  async #findTlsProblem(result: ControlResult): Promise<string | null> {
-    if (result.ok || isReply(result)) return isTlsRequired(result) ? TLS_REQUIRED : null;
-    if (this.#access.tls !== null) return explainTlsError(result.message);
-    // A proxy that requires TLS sends one error and disconnects. That error may have answered another command.
+  /** Returns the server's error reply, or an empty string if there is none. */
+  async #findError(result: ControlResult): Promise<string> {
+    if (result.ok) return '';
+    if (isReply(result)) return result.message;
+    // A server that is full or requires TLS sends one error and disconnects. That error may have answered another command.
     const isDisconnected = result.code === 'CONNECTION_LOST' || result.code === 'NOT_CONNECTED';
-    if (!isDisconnected || this.#client === null) return null;
+    if (!isDisconnected || this.#client === null || this.#access.tls !== null) return '';
     const client = this.#createClient({ ...this.#access, credentials: null });
     const reply = await client.call(['PING']);
     client.destroy();
-    return isTlsRequired(reply) ? TLS_REQUIRED : null;
+    return reply.ok ? '' : reply.message;
   }
 }
 
@@ -173,10 +185,6 @@ export async function withProbe<T>(
 /** Checks whether the server has replied, even with an error. */
 export function isReply(result: ControlResult): boolean {
   return result.ok || result.code === 'ERROR_REPLY';
-}
-
-function isTlsRequired(reply: ControlResult): boolean {
-  return !reply.ok && reply.message.startsWith('ERR TLS required');
 }
 
 function parseFields(text: string): ReadonlyMap<string, string> {

@@ -55,7 +55,8 @@ export const STATUS_COMMAND: Command = {
     'Exits with code 3 if manual action is required: a failover is blocked because it could lose data,\n' +
     'no coordinator is running, failover is suspended because most proxies failed at once,\n' +
     'the broker has outdated metadata or cannot persist it,\n' +
-    'or a master is busy with a script, is loading or cannot write to disk.\n' +
+    'or a master is busy with a script, is loading, cannot write to disk,\n' +
+    'has reached maxclients or has fewer replicas than min-replicas-to-write.\n' +
     'If no broker is available, --proxy shows what the proxies know, and also exits with code 3.',
   flags: [PROXY_FLAG, ...BROKER_FLAGS],
   examples: [

@@ -152,8 +152,10 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
     const problem =
       findResetProblem(node) ??
       findBlockedServerProblem(proxy, node) ??
+      findMaxClientsProblem(node) ??
       findServerProblem(proxy, node, conditions) ??
-      findServingProblem(proxy, node);
+      findServingProblem(proxy, node) ??
+      findMinReplicasProblem(node);
     if (problem !== null) problems.push(problem);
     if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
   }
@@ -234,6 +236,27 @@ function findBlockedServerProblem(proxy: ProxyStatus, node: NodeStatus): Problem
     fix:
       `Send "SCRIPT KILL" or, for a function, "FUNCTION KILL" to proxy ${proxy.address} or to the server. ` +
       `If the reply is UNKILLABLE, wait, or send "SHUTDOWN NOSAVE" to ${address} and start it again`,
+  });
+}
+
+function findMaxClientsProblem({
+  address,
+  role,
+  slotCount,
+  limitedBy,
+}: NodeStatus): Problem | null {
+  if (limitedBy !== 'maxclients') return null;
+  return createProblem('SERVER_MAX_CLIENTS', slotCount > 0 ? 'critical' : 'warning', address, {
+    message: `Redis ${role} ${address} has reached maxclients and rejects new connections`,
+    fix: 'Stop clients that connect to it directly, or that block or watch keys through its proxy. Then raise its maxclients',
+  });
+}
+
+function findMinReplicasProblem({ address, slotCount, limitedBy }: NodeStatus): Problem | null {
+  if (limitedBy !== 'min-replicas-to-write' || slotCount === 0) return null;
+  return createProblem('MIN_REPLICAS_NOT_MET', 'critical', address, {
+    message: `Redis master ${address} rejects writes with NOREPLICAS, because it has min-replicas-to-write set and no working replica`,
+    fix: `Restore its replica. To accept writes without one, send "CONFIG SET min-replicas-to-write 0" to ${address}`,
   });
 }
 

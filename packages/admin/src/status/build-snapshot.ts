@@ -109,6 +109,7 @@ function buildNode(
     ...(own?.reason === undefined ? {} : { reason: own.reason }),
     mode: peer === undefined ? null : mode,
     ...(own?.condition && { condition: own.condition }),
+    ...(direct?.limitedBy && { limitedBy: direct.limitedBy }),
     hasSaveError: usage?.hasSaveError ?? false,
     isFull: usage !== null && isMemoryFull(usage),
     memoryBytes: usage?.usedBytes ?? null,

@@ -28,7 +28,7 @@ export interface Observation extends Pick<
 /** The outcome of querying a Redis server directly. */
 export interface DirectObservation extends Pick<
   NodeStatus,
-  'replication' | 'requiresAuth' | 'tlsProblem'
+  'replication' | 'requiresAuth' | 'tlsProblem' | 'limitedBy'
 > {
   readonly usage: ServerUsage | null;
 }
@@ -84,5 +84,11 @@ export async function observeServer(probe: NodeProbe): Promise<DirectObservation
   const info = await probe.queryFields('INFO');
   const replication = parseReplication(info);
   const usage = info === null || replication === null ? null : parseServerUsage(info, null);
-  return { replication, usage, requiresAuth: probe.requiresAuth, tlsProblem: probe.tlsProblem };
+  const { requiresAuth, tlsProblem } = probe;
+  const observation = { replication, usage, requiresAuth, tlsProblem };
+  if (probe.isAtMaxClients) return { ...observation, limitedBy: 'maxclients' };
+  // INFO has this field only while min-replicas-to-write is in effect.
+  const lacksReplica =
+    replication?.role === 'master' && info?.get('min_slaves_good_slaves') === '0';
+  return lacksReplica ? { ...observation, limitedBy: 'min-replicas-to-write' } : observation;
 }

@@ -190,6 +190,15 @@ describe('findProblems', () => {
     expect(needsAttention(snapshot)).toBe(true);
   });
 
+  it.each([
+    ['maxclients', { replication: null }, /^critical SERVER_MAX_CLIENTS: /],
+    ['min-replicas-to-write', {}, /^critical MIN_REPLICAS_NOT_MET: .*to-write 0" to h:11$/],
+  ] as const)('names the setting if a master is limited by %s', (limitedBy, node, text) => {
+    const snapshot = withProxy(0, {}, 0, { limitedBy, ...node });
+    expect(describeAll(snapshot)).toEqual([expect.stringMatching(text)]);
+    expect(needsAttention(snapshot)).toBe(true);
+  });
+
   it('reports a full master, but not as an availability problem', () => {
     const snapshot = withProxy(0, {}, 0, { isFull: true });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([

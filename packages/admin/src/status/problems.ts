@@ -20,7 +20,13 @@ import { findUserWarnings } from './user-warnings.ts';
 
 /** A master that does not evict keys gets a warning at this share of `maxmemory`. */
 const HIGH_MEMORY_SHARE = 0.9;
-const REJECTION_CODES = new Set(['SERVER_BUSY', 'SERVER_LOADING', 'DISK_WRITE_ERROR']);
+const REJECTION_CODES = new Set([
+  'SERVER_BUSY',
+  'SERVER_LOADING',
+  'SERVER_MAX_CLIENTS',
+  'MIN_REPLICAS_NOT_MET',
+  'DISK_WRITE_ERROR',
+]);
 
 /** Lists everything that a snapshot shows to be wrong, the most severe first. */
 export function findProblems(snapshot: Snapshot): Problem[] {

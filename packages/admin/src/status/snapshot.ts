@@ -47,6 +47,8 @@ export interface NodeStatus {
   readonly tlsProblem: string | null;
   /** Present if its proxy reports that it is running but rejects commands. */
   readonly condition?: ServerCondition;
+  /** The setting because of which it rejects new connections or writes. Only a direct query shows it. */
+  readonly limitedBy?: 'maxclients' | 'min-replicas-to-write';
   /** Its last write to disk failed, so it may reject client writes. */
   readonly hasSaveError: boolean;
   /** It has reached `maxmemory` with the `noeviction` policy. */
@@ -186,6 +188,7 @@ export type ProxyHealth =
   | 'Redis down'
   | 'Redis busy'
   | 'Redis loading'
+  | 'Redis at maxclients'
   | 'replica port down'
   | 'disk write error'
   | 'memory full'
@@ -223,6 +226,7 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.requiresAuth) return 'auth required';
   const blocked = proxy.nodes.map(findBlockingCondition).find((condition) => condition !== null);
   if (blocked !== undefined) return `Redis ${blocked}`;
+  if (proxy.nodes.some(({ limitedBy }) => limitedBy === 'maxclients')) return 'Redis at maxclients';
   if (proxy.coveredSlots !== SLOT_COUNT || proxy.nodes.some(isWaiting)) return 'not serving';
   if (proxy.nodes.some(isUnresponsive)) return 'Redis down';
   if (proxy.isReplicaAddressUp === false) return 'replica port down';
