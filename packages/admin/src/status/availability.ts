@@ -347,6 +347,7 @@ function describeSaveError(proxy: ProxyStatus, node: NodeStatus): Problem {
     message: `Redis server ${address} cannot write to disk and ${isRejecting ? 'rejects writes with MISCONF' : 'may reject writes'}`,
     remediation:
       isRejecting && slotCount > 0 ? 'Its replica takes over if it is in sync and can write' : null,
-    fix: `Free up disk space${slotCount === 0 ? '' : drain}`,
+    // After a failed snapshot, Redis rejects writes until the next one, which may not be due for an hour.
+    fix: `Free up disk space, and send it "BGSAVE" if the error remains${slotCount === 0 ? '' : drain}`,
   });
 }
