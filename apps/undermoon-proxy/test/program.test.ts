@@ -148,6 +148,18 @@ describe('undermoon-proxy', () => {
     );
   });
 
+  it.each([
+    ['--standalone-address', ''],
+    ['--metrics-address', ' (metrics_address)'],
+  ])('names the address of %s if that is the one in use', async (flag, label) => {
+    await using taken = await takePort();
+    const address = `127.0.0.1:${taken.port}`;
+    const { code, stderr } = await programs.start(['--address', '127.0.0.1:0', flag, address])
+      .ended;
+    expect(code).toBe(1);
+    expect(stderr).toContain(`cannot listen on ${address}${label}: address already in use\n`);
+  });
+
   it('exits with code 2 on invalid settings and unknown flags', async () => {
     const wrong = await programs.start([], { UNDERMOON_SLOWLOG_LEN: '0' }).ended;
     expect(wrong).toMatchObject({ code: 2, stdout: '' });

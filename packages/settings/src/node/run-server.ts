@@ -199,19 +199,23 @@ const CAUSES_MAX = 8;
 
 /**
  * Formats a startup error. A bind or DNS error anywhere in the cause chain becomes, for example, "cannot listen on
- * 127.0.0.1:5299: address already in use".
+ * 127.0.0.1:5299: address already in use". An error that names another of the program's addresses keeps that address.
  */
 function formatStartError(address: string, error: unknown): string {
+  const message = error instanceof Error ? error.message : String(error);
+  const isOtherAddress =
+    message.startsWith('cannot listen on ') && !message.startsWith(`cannot listen on ${address}:`);
   let cause = error;
   for (let depth = 0; depth < CAUSES_MAX && cause instanceof Error; depth++) {
     const code: unknown = 'code' in cause ? cause.code : undefined;
     const reason = typeof code === 'string' ? REASONS.get(code) : undefined;
     if (reason !== undefined && isListenError(cause)) {
+      if (isOtherAddress) return message.replace(new RegExp(`${String(code)}$`), reason);
       return `cannot listen on ${address}: ${reason}`;
     }
     cause = cause.cause;
   }
-  return error instanceof Error ? error.message : String(error);
+  return message;
 }
 
 // Check the syscall, because file errors also use codes such as EACCES.
