@@ -17,6 +17,7 @@ const NOT_MIRRORED =
 const AMBIGUOUS_KEYS =
   'NOPERM a script of this user cannot repeat STORE, STOREDIST or STREAMS, or put a NUL byte in such options';
 const UNKNOWN_KEYS = 'NOPERM this command names no keys, so it needs read access to all keys';
+const OTHER_DATABASE = 'ERR a script of this user cannot use the DB option of COPY';
 
 const NOT_READABLE =
   'NOPERM this user has no permissions to read and write the key, which a comparison needs';
@@ -57,6 +58,7 @@ return json[k] end}) end)(cjson)`,
  *   only up to a NUL byte.
  * - Some servers find no key in PFMERGE without sources, or do not count a comparison as a read. `need` tests a form of
  *   the command that they check fully, and runs it only to get the server's denial.
+ * - COPY can write to another database of the server, which may belong to another application.
  * - A module command without keys, such as FT.SEARCH, can read any key.
  */
 const CONFINEMENT = buildSandbox(
@@ -81,6 +83,10 @@ end
 elseif c=='set' then
 for i=3,count do
 if string.find(keyword((select(i,...))) or '','^ifd?[en][qe]$') then return need(c,(...),'','get') end
+end
+elseif c=='copy' then
+for i=3,count do
+if keyword((select(i,...)))=='db' then return {err='${OTHER_DATABASE}'} end
 end
 elseif c=='pfmerge' and count==1 then return need(c,...,...)
 elseif (c=='delex' or c=='delifeq') and count>0 then

@@ -44,6 +44,12 @@ describe.each([
       expect(await runTwice(each.replace('@', `own:${i}`)), each).toEqual([verdict, verdict]);
     }
     expect(await runTwice('SET inbox:1 1 EX 100')).toEqual(['allowed', 'allowed']);
+    const copy = (...options: string[]): Promise<string> =>
+      send(user, ...CALL, 'COPY', 'own:source', 'own:copy', ...options);
+    await send(user, 'SET', 'own:source', '1');
+    expect(await copy('DB', '1')).toMatch(/^ERR .* DB option/);
+    expect(await copy('REPLACE', 'db\0', '1')).toMatch(/^ERR .* DB option/);
+    expect(await copy('REPLACE')).toBe('1');
     await send(user, 'AUTH', 'reader', 'pw');
     expect(await runTwice('my.randomkey')).toEqual(['allowed', 'allowed']);
   });
