@@ -23,6 +23,8 @@ interface Conditions {
 interface ClusterConditions extends Conditions {
   /** The cluster's Redis servers that do not reply, or that get no traffic after a restart. */
   readonly down: ReadonlySet<string | null>;
+  /** The cluster's Redis servers that cannot write to disk. */
+  readonly unwritable: ReadonlySet<string | null>;
 }
 
 const ADD_SPARE = 'add a spare with "undermoon proxy add <address> --redis <servers>"';
@@ -39,13 +41,10 @@ export function findAvailabilityProblems(
 ): Problem[] {
   const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
   const blocked = snapshot.blocked.filter((failover) => failover.cluster === cluster);
-  const down = new Set(
-    proxies.flatMap(({ nodes }) =>
-      nodes
-        .filter((node) => isUnresponsive(node) || node.hasDataLoss)
-        .map(({ address }) => address),
-    ),
-  );
+  const findServers = (isMatch: (node: NodeStatus) => boolean): Set<string | null> =>
+    new Set(proxies.flatMap(({ nodes }) => nodes.filter(isMatch).map(({ address }) => address)));
+  const down = findServers((node) => isUnresponsive(node) || node.hasDataLoss);
+  const unwritable = findServers((node) => node.hasSaveError);
   const problems = [
     ...findSlotProblems(proxies, cluster),
     ...blocked.map(describeBlockedFailover),
@@ -53,7 +52,7 @@ export function findAvailabilityProblems(
     ...proxies.flatMap((proxy) => {
       const isBlocked = blocked.some(({ address }) => address === proxy.address);
       const canFailOver = conditions.canFailOver && !isBlocked;
-      return findProxyProblems(proxy, { ...conditions, canFailOver, down });
+      return findProxyProblems(proxy, { ...conditions, canFailOver, down, unwritable });
     }),
   ];
   return problems.map((problem) => ({ ...problem, cluster }));
@@ -157,7 +156,7 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
       findServingProblem(proxy, node) ??
       findMinReplicasProblem(node);
     if (problem !== null) problems.push(problem);
-    if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
+    if (node.hasSaveError) problems.push(describeSaveError(proxy, node, conditions));
   }
   if (epoch >= desiredEpoch) return problems;
   const severity = hasSlots && proxy.coveredSlots !== SLOT_COUNT ? 'critical' : 'warning';
@@ -339,15 +338,20 @@ function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Problem | nul
   });
 }
 
-function describeSaveError(proxy: ProxyStatus, node: NodeStatus): Problem {
-  const { address, slotCount, condition } = node;
+function describeSaveError(
+  proxy: ProxyStatus,
+  node: NodeStatus,
+  { down, unwritable }: ClusterConditions,
+): Problem {
+  const { address, peer, slotCount, condition } = node;
+  const canSwitch = slotCount > 0 && !down.has(peer) && !unwritable.has(peer);
   const isRejecting = condition === 'write-error';
   const drain = `; meanwhile, "undermoon proxy drain ${proxy.address}" promotes its replicas`;
   return createProblem('DISK_WRITE_ERROR', slotCount === 0 ? 'warning' : 'critical', address, {
     message: `Redis server ${address} cannot write to disk and ${isRejecting ? 'rejects writes with MISCONF' : 'may reject writes'}`,
     remediation:
-      isRejecting && slotCount > 0 ? 'Its replica takes over if it is in sync and can write' : null,
+      isRejecting && canSwitch ? 'Its replica takes over if it is in sync and can write' : null,
     // After a failed snapshot, Redis rejects writes until the next one, which may not be due for an hour.
-    fix: `Free up disk space, and send it "BGSAVE" if the error remains${slotCount === 0 ? '' : drain}`,
+    fix: `Free up disk space, and send it "BGSAVE" if the error remains${canSwitch ? drain : ''}`,
   });
 }

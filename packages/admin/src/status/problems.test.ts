@@ -180,6 +180,17 @@ describe('findProblems', () => {
     expect(needsAttention(snapshot)).toBe(index === 0);
   });
 
+  it('does not advise a switchover to a replica that cannot write either', () => {
+    const cluster = healthyCluster();
+    const proxies = cluster.proxies.map((proxy) => ({
+      ...proxy,
+      nodes: proxy.nodes.map((node) => ({ ...node, hasSaveError: true })),
+    }));
+    const problems = describeAll({ ...cluster, proxies }).join();
+    expect(problems).toContain('critical DISK_WRITE_ERROR');
+    expect(problems).not.toContain('drain');
+  });
+
   it.each([
     ['busy', { replication: null }, /^critical SERVER_BUSY: .*"SCRIPT KILL".* to proxy h:1 /],
     ['loading', {}, /^critical SERVER_LOADING: /],
