@@ -31,7 +31,7 @@ export type RdbFileItem =
 /** The keys of proxies that never have the only copy of any data, by database. */
 const BOOKKEEPING_KEYS = [
   new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|storing):|${UNFINISHED_IMPORTS_KEY}$)`),
-  /^undermoon:commit$/,
+  /^undermoon:(?:commit|reset)$/,
 ];
 
 const MODULE_DATA =

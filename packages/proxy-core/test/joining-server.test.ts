@@ -161,6 +161,37 @@ test(
   },
 );
 
+test.each(['yes', 'no'])(
+  'remembers a failed reset when the server and its proxy restart (appendonly %s)',
+  { timeout: 60_000 },
+  async (appendonly) => {
+    const args = ['--appendonly', appendonly, '--rename-command', 'FLUSHALL', ''];
+    await using master = await startRedis({ args });
+    await using before = await RawClient.connect(master.address);
+    await query(before, 'SET a old');
+    await query(before, 'SAVE');
+    const [first, partner] = [await startProxy(), await startProxy()];
+    const sides = [await makeSpare(first, master), await makeSpare(partner, servers[1]!)];
+    const shard = new ManagedShard(sides[0]!, sides[1]!);
+    shard.epoch = 2;
+    await expect.poll(() => countFailures(master.address), POLL).toBe(1);
+    await expect
+      .poll(() => query(before, 'INFO persistence'), POLL)
+      .toContain('rdb_bgsave_in_progress:0');
+    first.destroy();
+    await master.restart();
+    const proxy = await startProxy({ address: first.address });
+    await expect.poll(() => countFailures(master.address), POLL).toBe(2);
+
+    await using after = await RawClient.connect(master.address);
+    expect(await query(after, 'DEL a')).toBe('1');
+    await shard.waitFor('in-sync');
+    expect(await firstReply(proxy)).toBe('null');
+    await query(after, 'SELECT 1');
+    expect(await query(after, 'EXISTS undermoon:reset')).toBe('0');
+  },
+);
+
 test('keeps the only copy on a spare that restored metadata names as a replica', async () => {
   const proxy = await startProxy();
   const replica = await makeSpare(proxy, servers[0]!);

@@ -7,8 +7,8 @@ import type { NodeAssignment, ObservedRole } from './replication.ts';
 import { MasterGuard, type MasterGuardOptions } from './master-guard.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 import { ReplicaLogin, type ReplicaLoginOptions } from './replica-login.ts';
-import { isRejected, readServerRun, type ServerRun } from './server-queries.ts';
-import { emptyServer } from './server-reset.ts';
+import { readServerRun, type ServerRun } from './server-queries.ts';
+import { deleteResetUser, emptyServer, hasResetMark, writeResetMark } from './server-reset.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOptions {
@@ -49,6 +49,8 @@ export class DataGuard {
   #resetProblem: string | undefined;
   /** False until the server has been asked whether an earlier proxy process failed to reset it. */
   #hasReadResetMark = false;
+  /** True if the server's snapshot may contain the mark of a failed reset. */
+  #isMarked = false;
   /** A master's process that has been reset. `check` trusts it, after the cluster's settings have been applied. */
   #resetRunId: string | null = null;
 
@@ -186,10 +188,11 @@ export class DataGuard {
       state === 'untracked' ||
       (state === 'out-of-sync' && (desired.role === 'replica' || isForced));
     if (isUnused && desired.leaseMs !== null && desired.clusterName !== null) {
-      const user = await this.#client.request(['ACL', 'GETUSER', getResetMark(run, desired)]);
-      if ((!user.ok && !isRejected(user)) || this.#desired !== desired) return;
-      if (user.ok && user.value.type === 'array')
-        this.#origin = { cluster: null, mustEmpty: true, freeUntil: null };
+      const joining = { runId: this.processId, clusterName: desired.clusterName };
+      const isMarked = await hasResetMark(this.#client, joining);
+      if (isMarked === null || this.#desired !== desired) return;
+      this.#isMarked = isMarked;
+      if (isMarked) this.#origin = { cluster: null, mustEmpty: true, freeUntil: null };
     }
     this.#hasReadResetMark = true;
   }
@@ -204,7 +207,7 @@ export class DataGuard {
     if (run === 'busy' || !this.#hasReadResetMark) return !this.mustReset;
     this.#origin = { ...this.#resolveOrigin(), mayBeOwn: false };
     if (!this.#origin.mustEmpty) return true;
-    const mark = getResetMark(run, desired);
+    const joining = { runId: this.processId, clusterName: desired.clusterName };
     // The former cluster's settings go first, because they can make the server reject writes.
     const isOther = ![null, desired.clusterName].includes(this.#origin.cluster);
     const unreverted = isOther ? await settings.restore() : null;
@@ -215,22 +218,27 @@ export class DataGuard {
     const { logger } = this.#options;
     const node = desired.nodeAddress;
     if (problem !== null) {
-      await client.request(['ACL', 'SETUSER', mark, 'off']);
-      if (problem !== this.#resetProblem)
+      await writeResetMark(client, joining);
+      this.#isMarked = true;
+      if (problem !== this.#resetProblem) {
+        // Without an AOF, the next start would load the old keys from a snapshot that lacks the mark.
+        await client.request(['BGSAVE']);
         logger.error({ node, reason: problem }, NOT_RESET_MESSAGE);
+      }
       this.#resetProblem = problem;
       return false;
     }
-    const unmarked = await client.request(['ACL', 'DELUSER', mark]);
+    const isUnmarked = await deleteResetUser(client, joining);
     if (keyCount !== 0) {
       logger.warn(
         { node, keys: keyCount },
         'flushed old keys from a server that is joining a cluster',
       );
-      // Even without persistence, a full sync leaves a snapshot that the next start would load.
-      await client.request(['SAVE']);
     }
-    if ((!unmarked.ok && !isRejected(unmarked)) || this.#desired !== desired) return false;
+    // Even without persistence, a full sync leaves a snapshot that the next start would load.
+    if (keyCount !== 0 || this.#isMarked) await client.request(['SAVE']);
+    if (!isUnmarked || this.#desired !== desired) return false;
+    this.#isMarked = false;
     this.#resetProblem = undefined;
     this.#origin = { cluster: desired.clusterName, mustEmpty: false, freeUntil: null };
     this.#resetRunId = desired.role === 'master' ? (run?.id ?? null) : null;
@@ -295,9 +303,4 @@ export class DataGuard {
     this.#lastTrust = trust;
     this.#onChange();
   }
-}
-
-/** Names the disabled ACL user that tells the next proxy process that the reset is still due. */
-function getResetMark(run: ServerRun | null, { clusterName }: NodeAssignment): string {
-  return `undermoon-reset-${run?.id}-${clusterName}`;
 }

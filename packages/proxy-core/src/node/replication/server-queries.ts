@@ -85,10 +85,9 @@ export async function readContents(
 
 /** Most `async` servers have no marker, and reading it on every check would distort their hit rate. */
 async function mayHaveMarker(client: RedisControlClient): Promise<boolean> {
-  const commands = [['SELECT', INTERNAL_DATABASE], PROBE_MARKER, ['SELECT', '0']];
-  const replies = await Promise.all(commands.map((command) => client.request(command)));
+  const replies = await requestInternal(client, PROBE_MARKER);
   const [, size] = replies;
-  return !(size?.ok && size.value.type === 'null' && replies.every(({ ok }) => ok));
+  return !(size.ok && size.value.type === 'null' && replies.every(({ ok }) => ok));
 }
 
 /** Writes a commit marker with `async`. If that fails, the next sample shows that it is still due. */
@@ -96,9 +95,22 @@ export async function writeAsyncMarker(
   client: RedisControlClient,
   { nodeAddress, sync }: NodeAssignment,
 ): Promise<void> {
-  const marker = buildMarkerCommand(nodeAddress, sync?.version ?? 0, true);
-  const commands = [['SELECT', INTERNAL_DATABASE], marker, ['SELECT', '0']];
-  await Promise.all(commands.map((command) => client.request(command)));
+  await requestInternal(client, buildMarkerCommand(nodeAddress, sync?.version ?? 0, true));
+}
+
+/**
+ * Runs a command in the database of the proxy's own keys. The first and the last result are those of SELECT. If the
+ * first has failed, the command has run in database 0.
+ */
+export function requestInternal(
+  client: RedisControlClient,
+  command: readonly string[],
+): Promise<[ControlResult, ControlResult, ControlResult]> {
+  return Promise.all([
+    client.request(['SELECT', INTERNAL_DATABASE]),
+    client.request(command),
+    client.request(['SELECT', '0']),
+  ]);
 }
 
 /** Logs an error if a server that is reached over TLS would connect to its master's TLS port in plaintext. */

@@ -1,5 +1,20 @@
+// A reset that has failed is still due after a restart. Two marks on the server say so: a key, which is persisted with
+// the data that must go, and a disabled ACL user, which works even if the server rejects writes.
+
+import type { ClusterName } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
+import { isRejected, requestInternal } from './server-queries.ts';
+
+/** Its value is the cluster that the server is joining. */
+const MARK_KEY = 'undermoon:reset';
+const ONLY_ONE_INTERNAL_KEY = /^# Keyspace\s+db1:keys=1,\S*\s*$/;
+
+/** The process of a server, and the cluster that it is joining. */
+export interface Joining {
+  readonly runId: string | null;
+  readonly clusterName: ClusterName | null;
+}
 
 /** The command that deletes each kind of data, and the line of INFO that shows that some is left. */
 const FLUSHES = [
@@ -15,6 +30,10 @@ const FLUSHES = [
  * @returns The reason why the server must not be used, or `null` if it is empty.
  */
 export async function emptyServer(client: RedisControlClient): Promise<string | null> {
+  // An administrator may have deleted the other keys, because FLUSHALL is not allowed.
+  const keyspace = await client.request(['INFO', 'keyspace']);
+  if (keyspace.ok && ONLY_ONE_INTERNAL_KEY.test(getReplyText(keyspace.value) ?? ''))
+    await requestInternal(client, ['DEL', MARK_KEY]);
   const replies = await Promise.all(FLUSHES.map(({ command }) => client.request(command)));
   const info = await client.request(['INFO']);
   if (!info.ok) return `cannot verify that it is empty: ${info.message}`;
@@ -24,4 +43,39 @@ export async function emptyServer(client: RedisControlClient): Promise<string | 
     return `it still has ${what} after ${command.join(' ')}${reply?.ok === false ? `: ${reply.message}` : ''}`;
   }
   return null;
+}
+
+/** Records on the server that its reset has failed. `emptyServer` and `deleteResetUser` remove the marks. */
+export async function writeResetMark(client: RedisControlClient, joining: Joining): Promise<void> {
+  await Promise.all([
+    client.request(['ACL', 'SETUSER', getResetUser(joining), 'off']),
+    requestInternal(client, ['SET', MARK_KEY, `${joining.clusterName}`]),
+  ]);
+}
+
+/** Checks whether an earlier reset for this cluster has failed. Resolves to `null` if it must be asked again. */
+export async function hasResetMark(
+  client: RedisControlClient,
+  joining: Joining,
+): Promise<boolean | null> {
+  const [user, [selected, key]] = await Promise.all([
+    client.request(['ACL', 'GETUSER', getResetUser(joining)]),
+    requestInternal(client, ['GET', MARK_KEY]),
+  ]);
+  if (user.ok && user.value.type === 'array') return true;
+  if (selected.ok && key.ok && getReplyText(key.value) === joining.clusterName) return true;
+  return [user, selected, key].every((reply) => reply.ok || isRejected(reply)) ? false : null;
+}
+
+/** Resolves to false if the user may still exist. */
+export async function deleteResetUser(
+  client: RedisControlClient,
+  joining: Joining,
+): Promise<boolean> {
+  const reply = await client.request(['ACL', 'DELUSER', getResetUser(joining)]);
+  return reply.ok || isRejected(reply);
+}
+
+function getResetUser({ runId, clusterName }: Joining): string {
+  return `undermoon-reset-${runId}-${clusterName}`;
 }
