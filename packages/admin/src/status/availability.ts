@@ -352,6 +352,7 @@ function describeSaveError(
     remediation:
       isRejecting && canSwitch ? 'Its replica takes over if it is in sync and can write' : null,
     // After a failed snapshot, Redis rejects writes until the next one, which may not be due for an hour.
-    fix: `Free up disk space, and send it "BGSAVE" if the error remains${canSwitch ? drain : ''}`,
+    // After a partial write to the AOF, Redis recovers but can leave a gap in the file, and then fails to start.
+    fix: `Free up disk space. Then send it "BGREWRITEAOF" if it has an AOF, which may now be corrupt, and "BGSAVE" if the error remains${canSwitch ? drain : ''}`,
   });
 }
