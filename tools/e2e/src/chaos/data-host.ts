@@ -1,6 +1,7 @@
+import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
-import { findEngine } from '@undermoon/testkit';
+import { findEngine, RawClient } from '@undermoon/testkit';
 import { TEST_BROKER_TOKEN } from '../broker-http.ts';
 import { programFile, type ProgramName } from '../programs.ts';
 import { Disk } from './disk.ts';
@@ -9,6 +10,7 @@ import { HostProcess } from './host-process.ts';
 import type { Heal, Host, Network } from './network.ts';
 
 const PROXY_PORT = 6001;
+const CONTROL_PORT = PROXY_PORT + 10_000;
 const STANDALONE_PORT = 6379;
 const SERVER_PORTS = [7001, 7002];
 
@@ -50,6 +52,17 @@ export class LabRedis extends HostProcess {
     this.#dir = cwd;
   }
 
+  /** True if the last start has failed on the AOF. Redis corrupts it when it retries a write after a full disk. */
+  get hasCorruptAof(): boolean {
+    return /Bad file format reading the append only file.*\n$/.test(this.log);
+  }
+
+  /** Truncates the AOF before its first invalid command, as Redis advises. */
+  repairAof(): void {
+    const manifest = path.join(this.#dir, 'appendonlydir/appendonly.aof.manifest');
+    spawnSync(serverFile(), ['--fix', manifest], { argv0: 'redis-check-aof', input: 'y\n' });
+  }
+
   /** Deletes the server's files. It must not be running. */
   wipe(): void {
     logEvent(`wipe ${this.name}`);
@@ -86,6 +99,14 @@ export class DataHost {
       (port) => new LabRedis(network, host, port, { parentDir: this.disk.path }),
     );
     this.processes = [...this.servers, this.proxy];
+  }
+
+  /** Tells the proxy to serve a restarted master as it is. */
+  async serve(master: string): Promise<void> {
+    await using client = await RawClient.connect(`${this.host.ip}:${CONTROL_PORT}`);
+    await client.command('AUTH', 'undermoon', CONTROL_PASSWORD);
+    const reply = await client.command('UMCTL', 'SERVE', master);
+    if (reply.type === 'error') throw new Error(`cannot serve ${master}: ${reply.value}`);
   }
 
   /** Cuts the power: all processes die, and their peers get no reset. Files are kept. */

@@ -11,7 +11,9 @@ const RECOVERY_MS = 120_000;
 /** What an operator had to do in one round. */
 export interface Interventions {
   /** The commands, without their arguments. */
-  readonly commands: Set<'proxy failover --force' | 'proxy add'>;
+  readonly commands: Set<
+    'proxy failover --force' | 'proxy add' | 'UMCTL SERVE' | 'redis-check-aof --fix'
+  >;
   /** The lists whose shard was failed over by force, and which may therefore lack writes. */
   readonly forcedKeys: Set<string>;
 }
@@ -27,11 +29,14 @@ export async function recover(
 ): Promise<void> {
   const isHealthy = async (): Promise<boolean> => {
     const deadline = performance.now() + RECOVERY_MS;
-    while (!(await succeeds(clients.untilWritable(OUTAGE_MS)))) {
-      if (performance.now() > deadline) return false;
-      await forceFailovers(cluster, clients.keys, interventions);
-    }
-    return succeeds(cluster.untilHealthy(Math.max(OUTAGE_MS, deadline - performance.now())));
+    do {
+      if (!(await succeeds(clients.untilWritable(OUTAGE_MS)))) {
+        await forceFailovers(cluster, clients.keys, interventions);
+      } else if (await succeeds(cluster.untilHealthy(OUTAGE_MS))) return true;
+      await serveLastCopies(cluster, interventions);
+      repairAofs(cluster, interventions);
+    } while (performance.now() < deadline);
+    return succeeds(cluster.untilHealthy(OUTAGE_MS));
   };
   if (!(await isHealthy())) {
     interventions.commands.add('proxy add');
@@ -55,6 +60,28 @@ async function forceFailovers(
     commands.add('proxy failover --force');
     logEvent(`OPERATOR forces the failover of ${node} (${reason})`);
     await failOverProxy({ ...cluster.admin(), address, node, force: true });
+  }
+}
+
+/** Accepts the data of restarted masters that wait for a replica that is lost for good, as `status` advises. */
+async function serveLastCopies(cluster: ChaosCluster, { commands }: Interventions): Promise<void> {
+  const lost = cluster.dataHosts.flatMap((host) => host.servers).filter(({ isLost }) => isLost);
+  for (const proxy of (await getStatus(cluster.admin())).snapshot.proxies) {
+    for (const { address, peer, hasDataLoss } of proxy.nodes) {
+      if (!hasDataLoss || !lost.some((server) => server.address === peer)) continue;
+      commands.add('UMCTL SERVE');
+      logEvent(`OPERATOR lets ${address} serve without its replica`);
+      await cluster.dataHosts.find((host) => host.proxyAddress === proxy.address)?.serve(address);
+    }
+  }
+}
+
+function repairAofs(cluster: ChaosCluster, { commands }: Interventions): void {
+  for (const server of cluster.dataHosts.flatMap(({ servers }) => servers)) {
+    if (server.isLost || !server.hasCorruptAof) continue;
+    commands.add('redis-check-aof --fix');
+    logEvent(`OPERATOR repairs the AOF of ${server.name}`);
+    server.repairAof();
   }
 }
 

@@ -48,10 +48,17 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
   const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, { count: PRELOADED_KEYS });
   const applied: FaultType[] = [];
   const results: RoundResult[] = [];
+  // A full disk can leave an AOF corrupt, and the crashes of a later round could then take both copies of a shard.
+  let hadFullDisk = false;
   for (let seed = options.seed; applied.length < faults; seed += 1) {
     const previous = results.at(-1);
     if (bail && previous !== undefined && previous.failures.length > 0) break;
-    if (previous === undefined || previous.failures.length > 0 || cluster.hasLosses) {
+    if (
+      previous === undefined ||
+      previous.failures.length > 0 ||
+      cluster.hasLosses ||
+      hadFullDisk
+    ) {
       await cluster.start();
       await preloaded.fill(FILL_MS);
     } else await resetCluster(cluster);
@@ -60,6 +67,7 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
       seededRandom(seed),
       Math.min(FAULTS_PER_ROUND, faults - applied.length),
     );
+    hadFullDisk = plan.some(({ type }) => type === 'fill-disk');
     const countBefore = applied.length;
     const inject = (): Promise<void> => injectFaults(cluster, plan, (type) => applied.push(type));
     const result = await runRound({ cluster, maxLossMs, preloaded, inject });
