@@ -32,6 +32,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   /** Bit set of `MUTED`: the reasons why output is currently dropped or intercepted. */
   #muted = 0;
   #changed: ChangedReply | null = null;
+  #peer = UNKNOWN_PEER;
 
   constructor(context: ProxyContext, session: Session) {
     this.context = context;
@@ -49,11 +50,13 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   attach(transport: Transport): void {
     this.transport = transport;
+    // A socket that has been reset has no address, although its last commands can still be read.
+    this.#peer = transport.peer;
   }
 
-  /** The client's address as "host:port", or `UNKNOWN_PEER` after it has disconnected. */
+  /** The client's address as "host:port", or `UNKNOWN_PEER` if it was gone before it was accepted. */
   get peer(): string {
-    return this.transport?.peer ?? UNKNOWN_PEER;
+    return this.#peer;
   }
 
   get isBacklogged(): boolean {

@@ -107,6 +107,18 @@ describe('an unauthenticated client', () => {
     },
   );
 
+  it('is logged with its address if it resets the connection after a wrong password', async () => {
+    const logger = new RecordingLogger();
+    const socket = connect(await start({ ...PASSWORDS, logger }));
+    socket.write('PING\r\n');
+    await once(socket, 'data');
+    socket.write('AUTH guess\r\n');
+    socket.resetAndDestroy();
+    await expect
+      .poll(() => logger.lines.find(({ message }) => message === 'login failed'), EVENTUALLY)
+      .toMatchObject({ fields: { remoteAddress: '127.0.0.1' } });
+  });
+
   it('is disconnected if it does not read its replies', async () => {
     const socket = connect(await start(PASSWORDS)).pause();
     // 15 MB of replies exceed the kernel's buffers, but not the limit of authenticated clients.
