@@ -107,6 +107,24 @@ describe.each(['standalone', 'cluster'] as const)('over the %s port', (port) => 
     },
   );
 
+  test('FUNCTION KILL ends a script only once a function has run as one', async () => {
+    const [runner, other] = [await connect(), await connect()];
+    const script = runner.command('EVAL', 'while true do end', '1', 'b');
+    await waitUntilBusy();
+    expect(replyToString(await other.command('FUNCTION', 'KILL'))).toMatch(/^BUSY .* SCRIPT KILL /);
+    expect(replyToString(await other.command('SCRIPT', 'KILL'))).toBe('OK');
+    await script;
+
+    // It uses an undeclared key, so it needs the guard.
+    const body = "while true do redis.call('EXISTS', args[1]) end";
+    const library = `redis.register_function('guarded', function(_, args) ${body} end)`;
+    await runner.command('FUNCTION', 'LOAD', `#!lua name=guarded\n${library}`);
+    const call = runner.command('FCALL', 'guarded', '1', 'b', 'b');
+    await waitUntilBusy();
+    expect(replyToString(await other.command('FUNCTION', 'KILL'))).toBe('OK');
+    expect(replyToString(await call)).toMatch(/killed by user with SCRIPT KILL/);
+  });
+
   test('cannot kill a script that has written', async () => {
     const [runner, other] = [await connect(), await connect()];
     const ended = runner.command('EVAL', `redis.call('SET', KEYS[1], 1) ${SCRIPT}`, '1', 'b');

@@ -233,7 +233,7 @@ function findBlockedServerProblem(proxy: ProxyStatus, node: NodeStatus): Problem
   return createProblem('SERVER_BUSY', severity, address, {
     message: `Redis ${role} ${address} is running a script or function that has not ended, and replies BUSY`,
     fix:
-      `Send "SCRIPT KILL" or, for a function, "FUNCTION KILL" to proxy ${proxy.address} or to the server. ` +
+      `Send "SCRIPT KILL" or, for a function, "FUNCTION KILL" to proxy ${proxy.address}. ` +
       `If the reply is UNKILLABLE, wait, or send "SHUTDOWN NOSAVE" to ${address} and start it again`,
   });
 }

@@ -192,7 +192,7 @@ describe('findProblems', () => {
   });
 
   it.each([
-    ['busy', { replication: null }, /^critical SERVER_BUSY: .*"SCRIPT KILL".* to proxy h:1 /],
+    ['busy', { replication: null }, /^critical SERVER_BUSY: .*"SCRIPT KILL".* to proxy h:1\. /],
     ['loading', {}, /^critical SERVER_LOADING: /],
   ] as const)('names the cause if a master is %s', (condition, node, text) => {
     const snapshot = withProxy(0, {}, 0, { condition, mode: 'waiting', ...node });

@@ -101,6 +101,8 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   onLost: (() => void) | null = null;
   /** True from a failed connection attempt until a successful one. */
   hasFailedToConnect = false;
+  /** The error with which the last connection attempt was rejected, or an empty string. */
+  rejection = '';
   /** See `Resender.isAbandoned`. */
   isAbandoned = false;
   readonly reader: Backpressure;
@@ -400,7 +402,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   #onHandshakeFailure(): void {
     const isBusy = this.options.gate?.refusal.onHandshakeFailure(this.#handshake.failureReason);
     if (isBusy === true) this.#outage.onReply();
-    this.#fail('lost');
+    this.#fail('lost', false, this.#handshake.failureReason);
     if (isBusy === true) this.#failWaiting(Infinity);
   }
 
@@ -511,6 +513,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   #becomeReady(): void {
     this.#state = 'ready';
     this.hasFailedToConnect = false;
+    this.rejection = '';
     this.fences.rejectsMulti = this.#handshake.rejectsMulti;
     this.#loop.latency.recordSince('backend-connect', this.#connectingSinceMs);
     this.#progressMs = this.#loop.runningMs;
@@ -526,10 +529,12 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
   /**
    * Closes the socket. In-flight commands are resent on the next connection or fail. With `isFinal`, there is no
    * reconnect.
+   * @param reason Why the handshake has failed, if it has.
    */
-  #fail(loss: BackendLoss, isFinal = false): void {
+  #fail(loss: BackendLoss, isFinal = false, reason = ''): void {
     if (this.#state === 'closed' && !isFinal) return;
     const wasReady = this.#state === 'ready';
+    if (!wasReady && !isFinal) this.rejection = reason;
     if (wasReady && !isFinal) this.onLost?.();
     if (this.state === 'closed' && !isFinal) return;
     const transport = this.#transport;

@@ -342,6 +342,8 @@ export class DedicatedPool {
       connection.drain();
     };
     sendTextCommand(connection, ['CLIENT', 'ID'], (text) => {
+      // Without a handshake, a server that rejects the connection does so in place of this reply.
+      if (text?.startsWith('-') === true) connection.rejection = text.slice(1);
       entry.setClientId(text?.startsWith(':') === true ? Number(text.slice(1)) : 0);
     });
     return entry;

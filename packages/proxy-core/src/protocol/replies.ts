@@ -131,7 +131,18 @@ export function unreachableReply(address: string): Buffer {
 
 const UNREACHABLE = 'CLUSTERDOWN Hash slot not served: cannot reach';
 
-/** Checks whether a reply came from `unreachableReply`, which guarantees that the command was not executed. */
+/** Encodes the error for a command that was not executed because its server accepts no more connections. */
+export function serverFullReply(address: string): Buffer {
+  return errorReply(
+    `${SERVER_FULL} ${address}, which rejects new connections; raise its maxclients, or stop clients that block, watch keys or connect to it directly`,
+  );
+}
+
+const SERVER_FULL = 'ERR maxclients reached on Redis server';
+
+/** Checks whether a reply came from `unreachableReply` or `serverFullReply`, so that the command was not executed. */
 export function isUnreachable(reply: Buffer): boolean {
-  return isError(reply) && reply.toString('latin1', 1, 1 + UNREACHABLE.length) === UNREACHABLE;
+  if (!isError(reply)) return false;
+  const text = reply.toString('latin1', 1, 1 + UNREACHABLE.length);
+  return text === UNREACHABLE || text.startsWith(SERVER_FULL);
 }

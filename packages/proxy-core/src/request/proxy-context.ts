@@ -106,6 +106,8 @@ export interface ScriptFinder {
 
 /** Looks up the servers' functions, for calls whose key accesses must be checked. */
 export interface FunctionFinder {
+  /** True once a function has been converted to a script. */
+  readonly hasConverted: boolean;
   /**
    * Returns the digest of a cached script that is equivalent to the server's function `name`, `null` if the
    * function accesses only its declared keys, or 'waits' if the client was parked and its command will be

@@ -69,17 +69,22 @@ export class LoopRequestHandler implements AllLoops {
       case 'move':
         callback({ ...EMPTY_RESPONSE, count: moveClients(this.#clients.all(), request) });
         break;
+      case 'functions-converted':
+        callback({ ...EMPTY_RESPONSE, count: Number(context.functions.hasConverted) });
+        break;
       default:
         callback({ ...EMPTY_RESPONSE, ...handleSync(context, this.#clients, request) });
     }
   }
 }
 
+type DirectKind = 'unblock' | 'settle' | 'leave' | 'movable' | 'move' | 'functions-converted';
+
 /** Handles a request that needs no backend round trip. Returns only the response fields that apply to it. */
 function handleSync(
   context: ProxyContext,
   clients: LoopClients,
-  request: Exclude<LoopRequest, { kind: 'unblock' | 'settle' | 'leave' | 'movable' | 'move' }>,
+  request: Exclude<LoopRequest, { kind: DirectKind }>,
 ): Partial<LoopResponse> {
   const { clock, denialLog, loop, monitor, sampler, scripts, slowLog } = context;
   switch (request.kind) {

@@ -83,6 +83,8 @@ export type LoopRequest =
     }
   /** Announces that functions were loaded into or deleted from the servers. */
   | { readonly kind: 'functions-changed' }
+  /** Counts the event loops that have run a function as a script. */
+  | { readonly kind: 'functions-converted' }
   /** Announces that all scripts were flushed from every server. */
   | { readonly kind: 'scripts-flushed' }
   /** PUBSUB CHANNELS and SHARDCHANNELS: returns the names that have subscribers. */

@@ -4,7 +4,7 @@ const PATTERNS: readonly (readonly [ErrorClass, RegExp])[] = [
   ['redirect', /^-(?:MOVED|ASK) /],
   [
     'unavailable',
-    /^-(?:CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|BUSY|NOREPLICAS|READONLY|MISCONF|ERR connection to|ERR no reply from|ERR max number of dedicated) /,
+    /^-(?:CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|BUSY|NOREPLICAS|READONLY|MISCONF|ERR connection to|ERR no reply from|ERR max number of dedicated|ERR maxclients) /,
   ],
   ['oom', /^-OOM /],
   ['denied', /^-(?:NOAUTH|WRONGPASS|NOPERM) /],

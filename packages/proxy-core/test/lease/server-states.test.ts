@@ -16,6 +16,7 @@ import { formatReply, query } from '../use-replicated.ts';
 import { ManagedShard, type ManagedShardOptions, POLL, type Side } from './managed-shard.ts';
 
 const ENDLESS = 'while true do end';
+const LIBRARY = `#!lua name=endless\nredis.register_function('endless', function() ${ENDLESS} end)`;
 const BUSY = /^BUSY \w+ is busy running/;
 
 interface Host extends Side {
@@ -71,8 +72,7 @@ test.each([
       { durability },
     );
     const [runner, other] = [await connect(master.proxy), await connect(master.proxy)];
-    const library = `#!lua name=endless\nredis.register_function('endless', function() ${ENDLESS} end)`;
-    await runner.command('FUNCTION', 'LOAD', library);
+    await runner.command('FUNCTION', 'LOAD', LIBRARY);
     expect(await query(other, 'SET key 1')).toBe('OK');
     const ended = runner.command(...command);
     await expect
@@ -96,15 +96,54 @@ test.each([
   },
 );
 
-test('SCRIPT KILL ends a script on a replica', async () => {
-  const { replica } = await startShard({ args: ['--busy-reply-threshold', '10'] });
-  const [runner, direct] = [await connect(replica.proxy), await connect(replica.server)];
-  await runner.command('READONLY');
-  await expect.poll(() => query(runner, 'EXISTS key'), POLL).toBe('0');
-  const ended = runner.command('EVAL_RO', ENDLESS, '1', 'key');
-  await expect.poll(() => query(direct, 'PING'), POLL).toMatch(BUSY);
-  expect(await query(await connect(replica.instance.standaloneAddress), 'SCRIPT KILL')).toBe('OK');
-  expect(formatReply(await ended)).toMatch(/killed by user/);
+test.each(['replica', 'master'] as const)(
+  "SCRIPT KILL on the standalone port of the %s's proxy ends a script on a replica",
+  async (role) => {
+    const hosts = await startShard({ args: ['--busy-reply-threshold', '10'] });
+    const { replica } = hosts;
+    const [runner, direct] = [await connect(replica.proxy), await connect(replica.server)];
+    const killer = await connect(hosts[role].instance.standaloneAddress);
+    // A proxy without slots is known to the others once it has registered with them.
+    await query(await connect(replica.instance.standaloneAddress), 'CLIENT SETNAME slotless');
+    await expect.poll(() => query(killer, 'CLIENT LIST'), POLL).toContain('name=slotless');
+    await runner.command('READONLY');
+    await expect.poll(() => query(runner, 'EXISTS key'), POLL).toBe('0');
+    const ended = runner.command('EVAL_RO', ENDLESS, '1', 'key');
+    await expect.poll(() => query(direct, 'PING'), POLL).toMatch(BUSY);
+    expect(await query(killer, 'SCRIPT KILL')).toBe('OK');
+    expect(formatReply(await ended)).toMatch(/killed by user/);
+  },
+);
+
+test.each(['master', 'replica'] as const)(
+  "FUNCTION KILL through the %s's proxy ends the function of a restricted user",
+  async (role) => {
+    const hosts = await startShard({ args: ['--busy-reply-threshold', '10'] });
+    const [admin, direct] = [await connect(hosts.master.proxy), await connect(hosts.master.server)];
+    await admin.command('FUNCTION', 'LOAD', LIBRARY);
+    expect(await query(admin, 'ACL SETUSER app on >secret ~app:* +@all')).toBe('OK');
+    const runner = await connect(hosts.master.proxy);
+    expect(await query(runner, 'AUTH app secret')).toBe('OK');
+    const ended = runner.command('FCALL', 'endless', '1', 'app:key');
+    await expect.poll(() => query(direct, 'PING'), POLL).toMatch(/^BUSY .* SCRIPT KILL /);
+    const killer = await connect(hosts[role].instance.standaloneAddress);
+    expect(await query(killer, 'FUNCTION KILL')).toBe('OK');
+    expect(formatReply(await ended)).toMatch(/killed by user/);
+    expect(await query(killer, 'FUNCTION KILL')).toMatch(/^NOTBUSY /);
+  },
+);
+
+test('a blocking command is told that the master has reached maxclients', async () => {
+  const { master } = await startShard({}, { backendWaitMs: 1000 });
+  const [client, direct] = [await connect(master.proxy), await connect(master.server)];
+  await expect.poll(() => query(client, 'RPUSH list 1'), POLL).toBe('1');
+  await direct.command('CONFIG', 'SET', 'maxclients', '1');
+  const error = `ERR maxclients reached on Redis server ${master.server}, `;
+  expect(await query(client, 'BLPOP list 0')).toContain(error);
+  expect(await query(client, 'WATCH list')).toContain(error);
+  await direct.command('CONFIG', 'SET', 'maxclients', '100');
+  await expect.poll(() => query(client, 'BLPOP list 0'), POLL).not.toMatch(/^(?:ERR|CLUSTERDOWN)/);
+  expect(await query(client, 'LLEN list')).toBe('0');
 });
 
 test('SCRIPT KILL gets through while the script delays a switchover', async () => {

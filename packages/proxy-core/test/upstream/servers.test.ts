@@ -138,6 +138,43 @@ test('kills a script in a database other than 0', async () => {
   expect(await result).toMatch(/killed/);
 });
 
+test("kills a restricted user's function through another proxy", async () => {
+  const redis = await useRedis({ args: ['--busy-reply-threshold', '1'] });
+  const options = { upstream: `redis://${redis.address}`, upstreamScriptUsers: true };
+  const [send, other] = [
+    await useClient(await useProxy(options)),
+    await useClient(await useProxy(options)),
+  ];
+  const direct = await useClient(redis);
+  for (const admin of [send, other])
+    await admin('ACL', 'SETUSER', 'app', 'on', 'nopass', '~app:*', '+@all');
+  const library = "#!lua name=lib\nredis.register_function('f', function() while true do end end)";
+  await send('FUNCTION', 'LOAD', library);
+  expect(await send('AUTH', 'app', 'any')).toBe('OK');
+  for (const container of ['FUNCTION', 'SCRIPT']) {
+    const result = send('FCALL', 'f', '0');
+    await expect.poll(() => direct('PING')).toMatch(/^-BUSY .* SCRIPT KILL /);
+    expect(await other(container, 'KILL')).toBe('OK');
+    expect(await result).toMatch(/killed/);
+  }
+});
+
+test('names a server that is at maxclients, and counts it as unavailable like NOREPLICAS', async () => {
+  const redis = await useRedis();
+  const metricsAddress = `127.0.0.1:${await freePort()}`;
+  const proxy = await useProxy({ upstream: `redis://${redis.address}`, metricsAddress });
+  const [send, direct] = await Promise.all([useClient(proxy), useClient(redis)]);
+  expect(await send('SET', 'key', '1')).toBe('OK');
+  await direct('CONFIG', 'SET', 'maxclients', '1', 'min-replicas-to-write', '1');
+  expect(await send('BLPOP', 'list', '0')).toMatch(
+    /^-ERR maxclients reached .* raise its maxclients/,
+  );
+  expect(await send('SET', 'key', '2')).toMatch(/^-NOREPLICAS /);
+  await expect
+    .poll(async () => (await fetch(`http://${metricsAddress}/metrics`)).text())
+    .toMatch(/^undermoon_proxy_errors_total\{.*class="unavailable"\} 2$/m);
+});
+
 test('does not report the password that a server without AUTH repeats', async () => {
   const redis = await useRedis({ args: ['--rename-command', 'AUTH', ''] });
   const upstream = `redis://:secret@${redis.address}`;

@@ -31,6 +31,7 @@ interface CacheEntry {
 
 /** Fetches a server's functions on demand and caches them briefly. */
 export class FunctionLookup implements FunctionFinder {
+  hasConverted = false;
   #cache = new WeakMap<BackendGroup, CacheEntry>();
   /** The clients parked until each server's lookup completes. */
   #waiting = new Map<BackendGroup, Client[]>();
@@ -56,6 +57,7 @@ export class FunctionLookup implements FunctionFinder {
     const body = found === undefined ? missing : convertFunctionToScript(found);
     const digest = hashScript(body);
     if (found !== undefined) digests.set(name, digest);
+    this.hasConverted ||= found !== undefined;
     scripts.add(digest, body);
     return digest;
   }

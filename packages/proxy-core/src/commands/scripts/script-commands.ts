@@ -32,6 +32,8 @@ const STATS_HEAD_BYTES = 64;
 const NOT_BUSY = '-NOTBUSY ';
 /** The replies to SCRIPT KILL or FUNCTION KILL of a server that is running a script or a function. */
 const WAS_RUNNING = /^(?:\+|-UNKILLABLE |-BUSY )/;
+/** The reply to FUNCTION KILL of a server that is running a script. */
+const NEEDS_SCRIPT_KILL = /^-BUSY .* SCRIPT KILL /;
 const INVALID = errorReply('ERR expected UMCTL SCRIPT GET <digest> or UMCTL SCRIPT FLUSH');
 const YES = ':1\r\n';
 const NO = ':0\r\n';
@@ -192,25 +194,51 @@ function createExistsMerge({ context }: Client, digests: readonly Buffer[]): Mer
   };
 }
 
+function kill(client: Client, args: readonly Buffer[]): void {
+  const { dedicated, servers, owners, isStandalone } = client.context;
+  // READONLY clients run scripts on the replicas, whose proxies may have no slots.
+  const others = [...(owners.replicas?.nodes ?? []), ...(isStandalone ? owners.slotlessPeers : [])];
+  const addresses = [...new Set([...servers.map(({ address }) => address), ...others])];
+  const connections = addresses.map((address) => dedicated.urgent(address));
+  if (addresses.length === 0) client.reply(REPLY_SLOT_DOWN);
+  else replyAsync(client, sendKill(client, args, connections));
+}
+
 /**
  * Sends KILL over the urgent connections, which no script can block. Returns the reply of the server that was
  * running a script, whether or not the kill succeeded.
  */
-function kill(client: Client, args: readonly Buffer[]): void {
-  const { dedicated, servers, owners } = client.context;
-  // READONLY clients run scripts on the replicas.
-  const replicas = owners.replicas?.nodes ?? [];
-  const addresses = [...new Set([...servers.map(({ address }) => address), ...replicas])];
-  const merge: Merge = (parts, replies) =>
+async function sendKill(
+  client: Client,
+  args: readonly (Buffer | string)[],
+  connections: readonly BackendConnection[],
+): Promise<Buffer> {
+  const serverCount = client.context.servers.length;
+  const command = encodeCommand(args);
+  const parts = connections.map((_, target) => ({ target, command, keys: [] }));
+  const replies = await fetchReplies(client, parts, connections);
+  // Other proxies decide for their own servers.
+  const inScript = connections.filter(
+    ({ options }, i) => !options.kind.speaksUmctl && NEEDS_SCRIPT_KILL.test(String(replies[i])),
+  );
+  const isFunctionKill = String(args[0]).toLowerCase() === 'function';
+  if (isFunctionKill && inScript.length > 0 && (await runsFunctionsAsScripts(client.context)))
+    return await sendKill(client, ['SCRIPT', 'KILL'], inScript);
+  return (
     replies.find((reply) => reply[0] === PLUS) ??
     replies.find((reply) => WAS_RUNNING.test(String(reply))) ??
-    replies.slice(0, servers.length).find((reply) => !String(reply).startsWith(NOT_BUSY)) ??
-    pickFirstReply(parts, replies);
-  const command = encodeCommand(args);
-  const parts = addresses.map((_, target) => ({ target, command, keys: [] }));
-  const connections = addresses.map((address) => dedicated.urgent(address));
-  if (addresses.length === 0) client.reply(REPLY_SLOT_DOWN);
-  else sendParts(client, parts, merge, connections);
+    replies.slice(0, serverCount).find((reply) => !String(reply).startsWith(NOT_BUSY)) ??
+    pickFirstReply(parts, replies)
+  );
+}
+
+/** Checks whether a running script may be a client's FCALL. The server does not tell which script it runs. */
+function runsFunctionsAsScripts({ options, loops }: ProxyContext): Promise<boolean> {
+  // In upstream mode, a restricted user may have called it through another proxy.
+  if (options.users.list().some(({ acl }) => !acl.isUnrestricted)) return Promise.resolve(true);
+  return new Promise((resolve) => {
+    loops.query({ kind: 'functions-converted' }, ({ count }) => resolve(count > 0));
+  });
 }
 
 /**

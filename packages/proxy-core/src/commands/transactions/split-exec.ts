@@ -48,7 +48,7 @@ const LINE_END = 0x0a;
 const CROSS_SHARD_ABORT = execAbortReply(REPLY_CROSS_SHARD_TRANSACTION);
 const EXECABORT_PREFIX = /^-EXECABORT Transaction discarded because (?:of:? )?/;
 /** Errors that prove that a part was not executed. */
-const NOT_EXECUTED = /^-(?:EXECABORT|CLUSTERDOWN|MOVED) /;
+const NOT_EXECUTED = /^-(?:EXECABORT|CLUSTERDOWN|MOVED|ERR maxclients reached) /;
 
 /**
  * Checks whether a cross-shard transaction can run: each command must have its keys on one server, or be
