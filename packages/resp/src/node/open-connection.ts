@@ -26,6 +26,9 @@ export interface ConnectOptions {
   readonly onConnect: () => void;
 }
 
+/** Idle time before the first TCP keepalive probe. Node.js then sends up to ten, one per second. */
+const KEEPALIVE_IDLE_MS = 5000;
+
 export const SYSTEM_TIMERS: Timers = {
   after(delayMs, callback) {
     const timer = setTimeout(callback, delayMs);
@@ -36,6 +39,7 @@ export const SYSTEM_TIMERS: Timers = {
 /**
  * Opens a TCP, TLS or Unix socket connection with Nagle's algorithm disabled, and returns the socket at once.
  * The caller must listen for `error`. A timeout destroys the socket with an error whose code is `ETIMEDOUT`.
+ * TCP keepalive closes the connection within 15 s if the peer has lost it, even while only a reply is awaited.
  */
 export function openConnection(address: ConnectAddress, options: ConnectOptions): net.Socket {
   const { timeoutMs, onread, clock = SYSTEM_TIMERS } = options;
@@ -44,6 +48,7 @@ export function openConnection(address: ConnectAddress, options: ConnectOptions)
     ? tls.connect({ ...getServerName(target), ...options.tls, ...target })
     : net.connect(target);
   socket.setNoDelay(true);
+  socket.setKeepAlive(true, KEEPALIVE_IDLE_MS);
   const cancelTimeout = clock.after(timeoutMs, () => {
     const error = new Error(`no connection within ${timeoutMs} ms`);
     socket.destroy(Object.assign(error, { code: 'ETIMEDOUT' }));

@@ -85,6 +85,28 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
+    name: 'half-open',
+    title:
+      'a firewall resets only one end of a connection between proxies: the client that waits on it gets a reply',
+    cluster: TWO_CHUNKS,
+    async inject({ cluster, clients, key, master }) {
+      const { master: other } = await cluster.locate(clients.keys.at(-1) ?? key);
+      await using waiter = await RawClient.connect(other.standaloneAddress);
+      await using writer = await RawClient.connect(master.proxyAddress);
+      let isAnswered = false;
+      const onEnd = (): void => void (isAnswered = true);
+      waiter.command('BLPOP', `${key}:half-open`, '0').then(onEnd, onEnd);
+      // TCP must have acknowledged the command, or its retransmission would reveal the reset.
+      await wait(OBSERVE_MS);
+      const heal = cluster.network.block([[other.host, master.host]], 'reject');
+      // The reset goes to the sender of the reply.
+      await writer.command('RPUSH', `${key}:half-open`, 'job');
+      await wait(OBSERVE_MS);
+      heal();
+      await until('BLPOP is answered', () => isAnswered, WAIT);
+    },
+  },
+  {
     name: 'stale-replica',
     title:
       "the replication link is down, then the master's host is lost: the stale replica is not promoted, and status explains why",
