@@ -67,16 +67,28 @@ const LONG_TESTS = [
   'tools/e2e/test/soak.test.ts',
 ];
 
-/** Files of the full tier that the long tier runs again with more iterations. See `sizeForTier` in the testkit. */
+/**
+ * Files that the long tier runs again with a random seed, or with more iterations. See `chooseSeed` and `sizeForTier`
+ * in the testkit.
+ */
 const RANDOMIZED_TESTS = [
   'packages/acl/test/differential.test.ts',
   'packages/acl/test/fuzz.test.ts',
   'packages/broker-core/test/http-fuzz.test.ts',
   'packages/broker-core/test/store-properties.test.ts',
+  'packages/migration/src/write-sequencer.test.ts',
+  'packages/migration/test/busy-values.test.ts',
+  'packages/migration/test/newer-writes.test.ts',
+  'packages/migration/test/shared-source.test.ts',
   'packages/migration/test/slot-transfer.test.ts',
+  'packages/proxy-core/test/reply-fuzz.test.ts',
+  'packages/proxy-core/test/session-fuzz.test.ts',
   'packages/proxy-core/test/threads/standalone-swap.test.ts',
   'packages/proxy-core/test/tls/hostile-clients.test.ts',
+  'packages/proxy-core/test/tracking-coherence.test.ts',
   'packages/proxy-core/test/upstream/redis-cluster-load.test.ts',
+  'packages/replication-stream/test/fuzz.test.ts',
+  'packages/replication-stream/test/live-stream.test.ts',
   'tools/e2e/test/live-scaling-faults.test.ts',
 ];
 

@@ -1,5 +1,5 @@
 import { ACL_CATEGORY_NAMES, COMMAND_ARITY, COMMAND_NAMES, takesKeys } from '@undermoon/commands';
-import { chooseSeed, isLongTier, type SeededRandom, seededRandom } from '@undermoon/testkit';
+import { chooseSeed, type SeededRandom, seededRandom } from '@undermoon/testkit';
 
 /** The commands of the proxy itself, and the two whose categories changed after Redis 7.2. */
 const EXCLUDED = /^(um.*|client\|(capa|maint_notifications)|script\|show|wait|waitaof)$/;
@@ -22,9 +22,9 @@ const MISTAKES = split(
   'x + - +@ +@x +nope -select|0 +get| +config|x +config|get|x +get|a|b %X~a %RR~a %~a #1 )',
 );
 
-/** Uses the seed in ACL_SEED, or else a fixed one, except in the long tier. */
+/** Uses the seed in ACL_SEED, if it is set. */
 export function createRandom(): SeededRandom {
-  return seededRandom(chooseSeed(process.env['ACL_SEED'] ?? (isLongTier() ? undefined : '1')));
+  return seededRandom(chooseSeed(process.env['ACL_SEED']));
 }
 
 /** Returns the arguments of one ACL SETUSER after the name. Some are invalid. */

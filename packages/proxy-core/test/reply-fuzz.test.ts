@@ -1,10 +1,10 @@
 import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
-import { RawClient } from '@undermoon/testkit';
+import { chooseSeed, RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { startFixture } from './fixture.ts';
 
-const SEED = Number(process.env['PROXY_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
+const SEED = chooseSeed(process.env['PROXY_SEED']);
 const CLIENTS = 12;
 const BATCHES = 40;
 

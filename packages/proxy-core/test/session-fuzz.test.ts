@@ -2,12 +2,18 @@
 // proxy must send the same bytes as a Redis server in cluster mode.
 import process from 'node:process';
 import { encodeCommand } from '@undermoon/resp';
-import { getEngineKind, RawClient, toRedis7Wording } from '@undermoon/testkit';
+import {
+  chooseSeed,
+  getEngineKind,
+  RawClient,
+  sizeForTier,
+  toRedis7Wording,
+} from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startReferencePair, type ReferencePair } from './reference.ts';
 
-const ROUNDS = Number(process.env['PROXY_ROUNDS'] ?? 25);
-const seed = Number(process.env['PROXY_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
+const ROUNDS = Number(process.env['PROXY_ROUNDS'] ?? sizeForTier({ full: 25, long: 500 }));
+const seed = chooseSeed(process.env['PROXY_SEED']);
 
 let twins: ReferencePair;
 beforeAll(async () => {
@@ -69,11 +75,24 @@ function generateSession(random: () => number, round: number): string[] {
   const pick = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
   const lines: string[] = [];
   let isInTransaction = false;
+  /** Whether WATCH has been sent. The watch may have ended since. */
+  let mayBeWatching = false;
+  /** The slots of the transaction so far, as `true` for that of Q and `false` for that of all other keys. */
+  const slots = new Set<boolean>();
   for (let left = 3 + Math.floor(random() * 30); left > 0; left--) {
     const line = !isInTransaction && random() < 0.15 ? pick(OUTSIDE) : pick(COMMON);
     if (isInTransaction && line === 'CLIENT UNBLOCK 999999') continue;
     // Valkey aborts the transaction after these. The proxy continues it, like Redis.
     if (isInTransaction && /^(?:MULTI|WATCH)/.test(line) && getEngineKind() === 'valkey') continue;
+    if (!isInTransaction) slots.clear();
+    else if (/\b[KNLSQ]\b/.test(line) && !line.startsWith('WATCH')) {
+      const isQ = line.includes('Q');
+      // Once a watched key has changed, Redis stops queueing and so never notices a second slot. The proxy
+      // answers CROSSSLOT instead of null. Neither runs the transaction.
+      if (mayBeWatching && slots.has(!isQ)) continue;
+      slots.add(isQ);
+    }
+    mayBeWatching ||= line.startsWith('WATCH');
     if (line === 'MULTI') isInTransaction = true;
     if (line === 'EXEC' || line === 'DISCARD' || line === 'RESET') isInTransaction = false;
     lines.push(

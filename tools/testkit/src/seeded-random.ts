@@ -1,3 +1,5 @@
+import { isLongTier } from './tier-size.ts';
+
 /** A reproducible source of randomness. */
 export interface SeededRandom {
   readonly seed: number;
@@ -32,10 +34,15 @@ export function seededRandom(seed: number): SeededRandom {
   };
 }
 
-/** Parses `text` (usually an environment variable) as a seed, or returns a random seed if it is not an integer. */
+/**
+ * Parses `text` (usually an environment variable) as a seed. If it is not an integer, the seed is random, except in
+ * the tiers that gate a change: their result must depend on that change alone.
+ */
 export function chooseSeed(text: string | undefined): number {
   const given = Number(text ?? Number.NaN);
-  return Number.isSafeInteger(given) ? given >>> 0 : Math.floor(Math.random() * 2 ** 32);
+  if (Number.isSafeInteger(given)) return given >>> 0;
+  const isGate = process.env['UNDERMOON_TEST_TIERS'] !== undefined && !isLongTier();
+  return isGate ? 1 : Math.floor(Math.random() * 2 ** 32);
 }
 
 function hash(text: string): number {
