@@ -14,8 +14,10 @@ afterEach(() => sandbox.dispose());
 it(
   'scales out, kills a host and scales in without client errors',
   { timeout: 300_000 },
-  async () => {
-    const { code, stdout } = await sandbox.up('--tour', '--json').ended;
+  async ({ onTestFailed }) => {
+    const tour = sandbox.up('--tour', '--json');
+    onTestFailed(() => console.error(`stdout:\n${tour.stdout}\nstderr:\n${tour.stderr}`));
+    const { code, stdout } = await tour.ended;
     const events = stdout
       .split('\n')
       .slice(0, -1)

@@ -1,3 +1,4 @@
+import { stringKeySlot } from '@undermoon/slots';
 import type { Cluster } from 'ioredis';
 
 import type { LocalCluster } from './local-cluster.ts';
@@ -6,7 +7,7 @@ import type { LocalCluster } from './local-cluster.ts';
 export interface WorkloadReport {
   /** Commands that succeeded. */
   readonly commands: number;
-  /** Commands that failed. */
+  /** Commands that failed or got no reply. */
   readonly errors: number;
   /** Reads that did not return the last acknowledged write. */
   readonly lost: number;
@@ -20,33 +21,47 @@ const KEYS_PER_WORKER = 200;
 /** With `RETRY_MS` between attempts, this is enough to outlast a failover. */
 const ATTEMPTS_MAX = 300;
 const RETRY_MS = 100;
+/** Time limit for a command, including its retries. */
+const REPLY_TIMEOUT_MS = 60_000;
+const SLOTS_REFRESH_MS = 1000;
 
 /** Writes keys across all slots with an unmodified cluster client, and verifies them by reading them back. */
 export class TourWorkload {
   readonly #client: Cluster;
   readonly #end = new AbortController();
   readonly #work: Promise<unknown>;
+  readonly #replyTimeoutMs: number;
+  readonly #refreshTimer: NodeJS.Timeout;
+  #isStopped = false;
   #commands = 0;
   #errors = 0;
   #lost = 0;
   #slowestMs = 0;
   #firstError: string | null = null;
 
-  static async start(cluster: LocalCluster): Promise<TourWorkload> {
+  static async start(
+    cluster: LocalCluster,
+    replyTimeoutMs: number = REPLY_TIMEOUT_MS,
+  ): Promise<TourWorkload> {
     const ioredis = await import('ioredis');
     const client = new ioredis.Cluster(cluster.seeds, {
       maxRedirections: ATTEMPTS_MAX,
       retryDelayOnFailover: RETRY_MS,
       retryDelayOnClusterDown: RETRY_MS,
-      slotsRefreshInterval: 1000,
       slotsRefreshTimeout: 5000,
       redisOptions: { ...cluster.clientOptions },
     });
-    return new TourWorkload(client);
+    return new TourWorkload(client, replyTimeoutMs);
   }
 
-  private constructor(client: Cluster) {
+  private constructor(client: Cluster, replyTimeoutMs: number) {
     this.#client = client;
+    this.#replyTimeoutMs = replyTimeoutMs;
+    // Not `slotsRefreshInterval`: if ioredis 6.0.0 is disconnected during such a refresh, it keeps scheduling the
+    // next one, and the process never exits.
+    this.#refreshTimer = setInterval(() => {
+      if (client.status === 'ready') client.refreshSlotsCache();
+    }, SLOTS_REFRESH_MS);
     // Ignore connection errors. Failed commands are counted in `#send`.
     this.#client.on('error', () => undefined);
     this.#work = Promise.all(Array.from({ length: WORKERS }, (_, worker) => this.#run(worker)));
@@ -65,13 +80,15 @@ export class TourWorkload {
   async finish(): Promise<WorkloadReport> {
     this.#end.abort();
     await this.#work;
-    this.#client.disconnect();
+    this.stop();
     return this.report;
   }
 
   /** Stops immediately, without waiting for in-flight commands. */
   stop(): void {
+    this.#isStopped = true;
     this.#end.abort();
+    clearInterval(this.#refreshTimer);
     this.#client.disconnect();
   }
 
@@ -80,31 +97,52 @@ export class TourWorkload {
     for (let number = 1; !this.#end.signal.aborted; number++) {
       const key = `tour:${worker}:${number % KEYS_PER_WORKER}`;
       const expected = written.get(key);
-      const found =
-        expected === undefined ? undefined : await this.#send(() => this.#client.get(key));
+      const found = expected === undefined ? undefined : await this.#send('GET', key);
       if (found !== undefined && found !== expected) {
         this.#lost += 1;
-        this.#firstError ??= `${key}: expected ${expected}, got ${found}`;
+        this.#firstError ??= `${key}: expected "${expected}", got ${JSON.stringify(found)}`;
       }
-      const reply = await this.#send(() => this.#client.set(key, `${number}`));
+      const reply = await this.#send('SET', key, `${number}`);
       if (reply === undefined) written.delete(key);
       else written.set(key, `${number}`);
     }
   }
 
   /** Returns the reply, or `undefined` if the command failed. */
-  async #send<T>(send: () => Promise<T>): Promise<T | undefined> {
+  async #send(name: 'GET' | 'SET', key: string, ...args: string[]): Promise<unknown> {
     const since = performance.now();
+    let timer: NodeJS.Timeout | undefined;
     try {
-      const reply = await send();
+      const reply = await new Promise((resolve, reject) => {
+        timer = setTimeout(
+          () => reject(this.#createTimeoutError(key)),
+          this.#replyTimeoutMs,
+        ).unref();
+        this.#client.call(name, key, ...args).then(resolve, reject);
+      });
       this.#commands += 1;
       this.#slowestMs = Math.max(this.#slowestMs, performance.now() - since);
       return reply;
     } catch (error) {
-      if (this.#end.signal.aborted) return undefined;
+      if (this.#isStopped) return undefined;
       this.#errors += 1;
-      this.#firstError ??= error instanceof Error ? error.message : String(error);
+      this.#firstError ??= `${name} ${key}: ${error instanceof Error ? error.message : String(error)}`;
       return undefined;
+    } finally {
+      clearTimeout(timer);
     }
+  }
+
+  /** Names the node that was sent the command for `key`, or the owner of its slot if the command is still queued. */
+  #createTimeoutError(key: string): Error {
+    const node = this.#client
+      .nodes()
+      .find(({ commandQueue }) =>
+        commandQueue.toArray().some(({ command }) => command.args[0] === key),
+      );
+    const address = node
+      ? `${node.options.host}:${node.options.port}`
+      : (this.#client.slots[stringKeySlot(key)]?.[0] ?? 'the cluster');
+    return new Error(`no reply from ${address} within ${this.#replyTimeoutMs / 1000} s`);
   }
 }
