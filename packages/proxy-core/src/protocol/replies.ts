@@ -142,7 +142,7 @@ const SERVER_FULL = 'ERR maxclients reached on Redis server';
 
 /** Checks whether a reply came from `unreachableReply` or `serverFullReply`, so that the command was not executed. */
 export function isUnreachable(reply: Buffer): boolean {
-  if (!isError(reply)) return false;
-  const text = reply.toString('latin1', 1, 1 + UNREACHABLE.length);
-  return text === UNREACHABLE || text.startsWith(SERVER_FULL);
+  const startsWith = (text: string): boolean =>
+    reply.toString('latin1', 1, 1 + text.length) === text;
+  return isError(reply) && (startsWith(UNREACHABLE) || startsWith(SERVER_FULL));
 }
