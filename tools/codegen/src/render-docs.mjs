@@ -35,7 +35,7 @@ export function renderDocs(rows, reasons) {
   const parts = [header(counts)];
   for (const group of Object.keys(TITLES)) {
     const inGroup = listed.filter((row) => row.group === group);
-    parts.push(`## ${TITLES[group]}`, table(inGroup.map((row) => cells(row, texts))));
+    parts.push(`## ${TITLES[group]}`, ...renderGroup(inGroup, texts));
   }
   const missing = listed.find((row) => !(row.group in TITLES));
   if (missing !== undefined) throw new Error(`render-docs.mjs has no title for '${missing.group}'`);
@@ -60,7 +60,7 @@ The proxy handles each Redis 7.2 command in one of five ways:
 
 ## Module commands and newer commands
 
-The proxy discovers commands that are not in these tables, and new subcommands of \`OBJECT\`, \`XINFO\`, \`XGROUP\` and \`MEMORY\`,
+The proxy discovers commands that are not on this page, and new subcommands of \`OBJECT\`, \`XINFO\`, \`XGROUP\` and \`MEMORY\`,
 by sending \`COMMAND INFO\` to its servers on first use. If that does not locate the keys, it sends \`COMMAND GETKEYS\` for each call.
 
 - Discovered commands are routed like any other, including \`MOVED\`, \`CROSSSLOT\` and \`MULTI\`. Blocking commands get a dedicated
@@ -70,7 +70,7 @@ by sending \`COMMAND INFO\` to its servers on first use. If that does not locate
   can treat any argument as a key, so none of their arguments can start with \`undermoon:\`.
 - Across slots, \`MSETEX\` is split like \`MSET\`. With \`NX\` or \`XX\` it is emulated like \`MSETNX\`: on the standalone port,
   outside transactions, without compression, and not atomically.
-- Newer options of the commands in the tables work too, such as \`SET IFEQ\`, \`XREADGROUP CLAIM\` and \`CLIENT KILL MAXAGE\`.
+- Newer options of the listed commands work too, such as \`SET IFEQ\`, \`XREADGROUP CLAIM\` and \`CLIENT KILL MAXAGE\`.
   \`CLIENT LIST\` and \`CLIENT KILL\` accept Valkey's filters with any server.
 - The proxy lacks Valkey's \`CLUSTERSCAN\` and \`CLIENT IMPORT-SOURCE\`, and the newer \`CLUSTER\` subcommands that migrate slots.
 - Admin commands, commands that change connection state, and writes without keys are rejected. Reads without keys go to the
@@ -81,12 +81,27 @@ by sending \`COMMAND INFO\` to its servers on first use. If that does not locate
 - With [compression](../guides/compression.md), module commands see the compressed bytes.`;
 }
 
+/** Commands that are simply forwarded behave as Redis documents them, so they are only named. */
+function renderGroup(rows, reasons) {
+  const plain = rows.filter(
+    (row) => row.handling === 'forward' && row.condition === '' && row.dedicatedWhen === '',
+  );
+  const others = rows.filter((row) => !plain.includes(row));
+  const parts = [];
+  if (plain.length > 0) parts.push(`Forwarded: ${plain.map(formatName).join(', ')}.`);
+  if (others.length > 0) parts.push(table(others.map((row) => cells(row, reasons))));
+  return parts;
+}
+
+function formatName(row) {
+  return `\`${row.name.toUpperCase().replace('|', ' ')}\``;
+}
+
 function cells(row, reasons) {
-  const name = row.name.toUpperCase().replace('|', ' ');
   const note = row.handling === 'reject' ? reasons.get(row.reason) : row.summary;
   const condition = row.condition === '' ? '' : ` (only ${row.condition})`;
   const when = row.dedicatedWhen === '' ? '' : ` (${row.dedicatedWhen}: dedicated)`;
-  return [`\`${name}\``, POLICY_LABELS[row.handling], `${note}${condition}${when}`];
+  return [formatName(row), POLICY_LABELS[row.handling], `${note}${condition}${when}`];
 }
 
 /** Renders a Markdown table, padded the way the formatter would pad it. */
