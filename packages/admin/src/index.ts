@@ -119,4 +119,4 @@ export type {
   ShardMember,
   ShardView,
   Traffic,
-} from './monitor/view.ts';
+} from './status/view.ts';

@@ -7,7 +7,7 @@ import {
   type ServerUsage,
 } from '@undermoon/cluster-meta';
 
-import { sum } from '../monitor/rates.ts';
+import { sum } from '../status/rates.ts';
 import {
   createProblem,
   groupBy,

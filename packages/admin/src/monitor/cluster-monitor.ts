@@ -9,7 +9,7 @@ import { withBrokerRelay } from '../status/broker-relay.ts';
 import { fetchDeployment, fetchFailures, fetchLayout, type Layout } from '../status/metadata.ts';
 import { observeProxy } from '../status/observe.ts';
 import { MonitorState } from './monitor-state.ts';
-import type { MonitorView } from './view.ts';
+import type { MonitorView } from '../status/view.ts';
 
 /** Options of `ClusterMonitor`. */
 export interface MonitorOptions {

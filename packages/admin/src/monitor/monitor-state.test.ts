@@ -6,7 +6,7 @@ import { createLayout, NO_FAILURES } from '../../test/reports.ts';
 import type { Assignment, Layout } from '../status/metadata.ts';
 import { NO_REPLY, toObservation } from '../status/observe.ts';
 import { MonitorState } from './monitor-state.ts';
-import type { MonitorView } from './view.ts';
+import type { MonitorView } from '../status/view.ts';
 
 /** Returns the changes to the report of the proxy with this index, or `null` if it is down. */
 type Replies = (index: number) => ReportChange | null;

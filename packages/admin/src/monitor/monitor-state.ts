@@ -12,9 +12,9 @@ import {
   type RunningMigration,
   type Snapshot,
 } from '../status/snapshot.ts';
-import { computeRates, type ProxyRates } from './rates.ts';
-import { summarizeCluster } from './summarize.ts';
-import type { MigrationView, MonitorView } from './view.ts';
+import { computeRates, type ProxyRates } from '../status/rates.ts';
+import { summarizeCluster } from '../status/summarize.ts';
+import type { MigrationView, MonitorView } from '../status/view.ts';
 
 /** The number of proxies that are polled per interval. */
 const POLL_BUDGET = 100;

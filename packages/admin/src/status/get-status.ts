@@ -3,9 +3,9 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 
 import { sleep } from '../abort.ts';
 import { checkNonNegative, runAbortable, type AdminOptions, type Context } from '../context.ts';
-import { computeRates, type ProxyRates } from '../monitor/rates.ts';
-import { summarizeCluster } from '../monitor/summarize.ts';
-import type { ClusterSummary } from '../monitor/view.ts';
+import { computeRates, type ProxyRates } from './rates.ts';
+import { summarizeCluster } from './summarize.ts';
+import type { ClusterSummary } from './view.ts';
 import { withProbe } from '../node-probe.ts';
 import { withBrokerRelay } from './broker-relay.ts';
 import { listCertificates } from './certificates.ts';

@@ -15,11 +15,7 @@ import { type DiscoveredCommand, parseCommandInfo } from '../protocol/discovered
 import { type DatabaseOptions, getDatabasePrefix } from '../protocol/key-namespace.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { hideMirrorName, MIRROR_PREFIX, parseUserTag } from '../protocol/script-user.ts';
-import {
-  buildMirrorRules,
-  type MirrorScope,
-  restrictToTenant,
-} from '../session/confined-script.ts';
+import { buildMirrorRules, type MirrorScope, restrictToTenant } from '../lua/confined-script.ts';
 import type { BackendConnection } from './backend-connection.ts';
 import { sendOnce, sendTextCommand } from './reply-text.ts';
 

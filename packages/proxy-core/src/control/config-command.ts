@@ -9,7 +9,7 @@ import {
 } from './config-table.ts';
 import { fitOpenFiles } from './open-files-limit.ts';
 import { createRejectingParameters, toServerParameters } from './server-parameters.ts';
-import type { LiveSettings } from '../session/loop-request.ts';
+import type { LiveSettings } from '../event-loop/loop-request.ts';
 import { byteErrorReply, quotedBytes } from '../protocol/replies.ts';
 import { CLIENTS_MAX, createLiveParameters } from './config-parameters.ts';
 import { readOpenFileLimit } from './open-files.ts';

@@ -1,5 +1,5 @@
 import { type ConfigSource, integerParameter } from './config-table.ts';
-import type { LiveSettings } from '../session/loop-request.ts';
+import type { LiveSettings } from '../event-loop/loop-request.ts';
 
 /** The same upper bound as `maxclients` in Redis. */
 export const CLIENTS_MAX = 0xff_ff_ff_ff;

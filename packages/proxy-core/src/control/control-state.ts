@@ -15,11 +15,11 @@ import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ClusterReplies } from './cluster-replies.ts';
 import type { DownSlotReports } from '../node/lease/down-slots.ts';
 import type { YieldedMasters } from '../node/lease/yielded-masters.ts';
-import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
+import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
 import type { NamedAcl } from '../stats/memory-tally.ts';
 import type { KeyScans } from '../node/key-scans.ts';
 import type { MemoryScanner } from '../node/memory-scanner.ts';
-import type { SlotMigrator } from '../node/slot-migrator.ts';
+import type { SlotMigrator } from '../node/migration/slot-migrator.ts';
 import type {
   ReplicationRunner,
   ReplicationRunnerOptions,

@@ -12,7 +12,7 @@ import { ok, type Outcome } from '@undermoon/runtime';
 import { keySlot } from '@undermoon/slots';
 import { errorReply } from '../protocol/replies.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
-import { EMPTY_RESPONSE, type LoopRequest, type LoopResponse } from '../session/loop-request.ts';
+import { EMPTY_RESPONSE, type LoopRequest, type LoopResponse } from '../event-loop/loop-request.ts';
 import { MemoryTally } from '../stats/memory-tally.ts';
 import { decodeArg } from './command-args.ts';
 import type { ControlState, ProxyControlOptions } from './control-state.ts';

@@ -10,7 +10,7 @@ import { sendAsUser } from '../forwarding/send-as-user.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { encodeUserTag, findUserTag } from '../protocol/script-user.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
-import { buildConfinedScript } from '../session/confined-script.ts';
+import { buildConfinedScript } from '../lua/confined-script.ts';
 import { rejectCommand } from './validate-command.ts';
 
 const TOO_LARGE = errorReply('ERR the script or its number of arguments is too large');

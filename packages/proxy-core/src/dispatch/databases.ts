@@ -23,7 +23,7 @@ import {
   stripExecReplyPrefix,
   stripReplyPrefix,
 } from '../protocol/namespaced-reply.ts';
-import { buildNamespacedScript } from '../session/namespaced-script.ts';
+import { buildNamespacedScript } from '../lua/namespaced-script.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { seesInternalKeys } from '../request/internal-keys.ts';
 import type { Client, Span } from '../request/proxy-context.ts';

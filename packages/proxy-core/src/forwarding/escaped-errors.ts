@@ -5,7 +5,7 @@ import { PEER_USER } from '../auth/principal.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { Client } from '../request/proxy-context.ts';
 import { parseRedirection } from '../routing/read-redirection.ts';
-import { parseNonLocalSlot } from '../session/script-guard.ts';
+import { parseNonLocalSlot } from '../lua/script-guard.ts';
 
 const MARKER = Buffer.from('-ESCAPED ');
 

@@ -10,7 +10,7 @@ import {
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { ProxyContext } from '../request/proxy-context.ts';
-import { buildGuardedScript, isGuardedScript } from '../session/script-guard.ts';
+import { buildGuardedScript, isGuardedScript } from '../lua/script-guard.ts';
 import { ownSlots } from './own-slots.ts';
 
 const UNKNOWN = 'NOSCRIPT No matching script. Please use EVAL.';

@@ -2,7 +2,7 @@ import { copyArgs, COMMAND_FLAG, COMMAND_ID, hasFlag, readLowerCaseArg } from '@
 import { encodeCommand } from '@undermoon/resp';
 import { sendTextCommand } from '../backend/reply-text.ts';
 import { SLOW_PATH } from '../session/session.ts';
-import { isReadOnlyFunction, isReadOnlyScript } from './script-flags.ts';
+import { isReadOnlyFunction, isReadOnlyScript } from '../lua/script-flags.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 
 // Commands that Redis flags as "may replicate": they can write although they lack the write flag.

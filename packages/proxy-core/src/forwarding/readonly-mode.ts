@@ -12,7 +12,7 @@ import {
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
-import { scriptWrites } from './script-flags.ts';
+import { scriptWrites } from '../lua/script-flags.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import type { Client, LocalClient, Span } from '../request/proxy-context.ts';
 

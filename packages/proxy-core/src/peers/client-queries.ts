@@ -17,8 +17,8 @@ import {
   encodeClientResult,
   parseClientQuery,
   parseClientResult,
-} from '../session/client-query.ts';
-import { EMPTY_RESPONSE, type LoopResponse, mergeResponses } from '../session/loop-request.ts';
+} from '../event-loop/client-query.ts';
+import { EMPTY_RESPONSE, type LoopResponse, mergeResponses } from '../event-loop/loop-request.ts';
 
 /** The merged result of all proxies, or the reason why there is none. */
 export type QueryOutcome = LoopResponse | { readonly failure: string };

@@ -1,4 +1,4 @@
-import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
+import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
 import { replyWhenDone } from './reply-when-done.ts';
 import type { LocalClient } from './proxy-context.ts';
 

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
-import type { LoopRequest, LoopResponse } from '../session/loop-request.ts';
+import type { LoopRequest, LoopResponse } from '../event-loop/loop-request.ts';
 import { findLocalRanges } from '../routing/departures.ts';
 import { EMPTY_TABLE, getServedCluster, type RoutingTable } from '../routing/routing-table.ts';
 

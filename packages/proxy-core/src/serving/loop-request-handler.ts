@@ -7,7 +7,7 @@ import {
   type LiveSettings,
   type LoopResponse,
   type LoopRequest,
-} from '../session/loop-request.ts';
+} from '../event-loop/loop-request.ts';
 import type { LoopClients } from '../commands/local/client-directory.ts';
 import { encodeInvalidation } from '../commands/tracking/invalidation.ts';
 import type { AllLoops, Client, ProxyContext } from '../request/proxy-context.ts';

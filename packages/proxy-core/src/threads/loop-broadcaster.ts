@@ -1,4 +1,4 @@
-import { type LoopResponse, type LoopRequest, mergeResponses } from '../session/loop-request.ts';
+import { type LoopResponse, type LoopRequest, mergeResponses } from '../event-loop/loop-request.ts';
 import type { LoopThread } from './loop-thread.ts';
 import type { AllLoops } from '../request/proxy-context.ts';
 

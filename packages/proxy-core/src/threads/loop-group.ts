@@ -1,7 +1,7 @@
 import type { ClusterUser } from '@undermoon/cluster-meta';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
-import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
+import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
 import { ClientBalancer, type ClientBalancerParts, countThreadClients } from './client-balancer.ts';
 import { CONTROL_CONNECTIONS, type LoopCounters } from '../stats/loop-counters.ts';
 import type { TrafficCounters } from '../stats/traffic-counters.ts';

@@ -2,7 +2,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { LogFields } from '@undermoon/runtime';
 import type { SharedUser } from '../auth/user-table.ts';
 import type { SlotMarks } from '../routing/blocked-slots.ts';
-import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
+import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import type { ControlSession } from '../control/control-state.ts';

@@ -1,4 +1,4 @@
-import type { LoopRequest } from '../session/loop-request.ts';
+import type { LoopRequest } from '../event-loop/loop-request.ts';
 
 interface QueuedRequest {
   readonly number: number;

@@ -2,7 +2,7 @@ import { MessageChannel, type MessagePort, type Transferable, Worker } from 'nod
 import type { Logger } from '@undermoon/runtime';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { LoginVerifier } from '../session/authenticator.ts';
-import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
+import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
 import { type HandleSender, openHandleChannel } from '../sockets/handle-channel.ts';
 import type {
   SignalMessage,

@@ -1,5 +1,5 @@
 import { encodeCommand } from '@undermoon/resp';
-import type { LoopResponse, LoopRequest } from '../../session/loop-request.ts';
+import type { LoopResponse, LoopRequest } from '../../event-loop/loop-request.ts';
 import { queryLoops } from '../../request/query-loops.ts';
 import type { LocalClient } from '../../request/proxy-context.ts';
 import { FanOutCall } from './fan-out-call.ts';

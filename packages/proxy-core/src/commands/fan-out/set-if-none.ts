@@ -5,7 +5,7 @@ import { readKeyword } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
 import type { Client } from '../../request/proxy-context.ts';
 import { encodeNamespaceArgument } from '../../protocol/key-namespace.ts';
-import { buildNamespacedScript } from '../../session/namespaced-script.ts';
+import { buildNamespacedScript } from '../../lua/namespaced-script.ts';
 import { isOutcomeUnknown, replyAsync, sendByKey } from './send-by-key.ts';
 
 const COLON = 0x3a;

@@ -4,7 +4,7 @@ import { renderClient } from '../../session/client-line.ts';
 import { type DeniedAttempt, type DenialEntry, mergeDenied } from '../../auth/denial-log.ts';
 import { errorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
-import type { LoopRequest } from '../../session/loop-request.ts';
+import type { LoopRequest } from '../../event-loop/loop-request.ts';
 import { queryScriptDenials } from './script-denials.ts';
 import { getClientInfo } from './client-directory.ts';
 import {

@@ -5,7 +5,7 @@ import {
   parseClientFilter,
 } from '../../session/client-filter.ts';
 import { renderClient } from '../../session/client-line.ts';
-import { formatClientList, type LoopResponse } from '../../session/loop-request.ts';
+import { formatClientList, type LoopResponse } from '../../event-loop/loop-request.ts';
 import {
   byteErrorReply,
   clientSyntaxReply,

@@ -2,7 +2,7 @@ import { iterateSnapshot } from '@undermoon/runtime';
 import { type ClientFilter, matchesClientFilter } from '../../session/client-filter.ts';
 import { type ClientInfo, renderClient } from '../../session/client-line.ts';
 import { getPortAddress } from '../../routing/port-addresses.ts';
-import type { ClientLine } from '../../session/loop-request.ts';
+import type { ClientLine } from '../../event-loop/loop-request.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import type {
   Client,

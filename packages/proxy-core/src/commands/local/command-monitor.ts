@@ -4,7 +4,7 @@ import { REPLY_OK } from '../../protocol/replies.ts';
 import { isMonitored, formatMonitorLine } from './monitor-line.ts';
 import type { AllLoops, Client, Monitoring, ProxyContext } from '../../request/proxy-context.ts';
 import type { TurnEnd, TurnFlush } from '../../event-loop/turn-flush.ts';
-import { ScriptMonitor } from './script-calls.ts';
+import { ScriptMonitor } from './script-monitor.ts';
 
 /** Buffered lines are flushed before the end of the event loop turn once they reach this size. */
 const BATCH_BYTES_MAX = 262_144;

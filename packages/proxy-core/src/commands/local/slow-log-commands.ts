@@ -2,7 +2,7 @@ import { parseRedisInteger } from '@undermoon/commands';
 import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import { mergeSlowLogs } from './merged-slow-log.ts';
 import { selectNewest, formatLegacySlowEntry, type SlowCommand } from '../../stats/slow-log.ts';
-import type { LoopRequest } from '../../session/loop-request.ts';
+import type { LoopRequest } from '../../event-loop/loop-request.ts';
 import { queryServersAndLoops } from '../fan-out/query-servers-and-loops.ts';
 import { isHiddenKey } from '../../request/internal-keys.ts';
 import { queryLoops } from '../../request/query-loops.ts';

@@ -4,7 +4,7 @@ import { errorReply } from '../../protocol/replies.ts';
 import { queryPeers, type QueryOutcome } from '../../peers/client-queries.ts';
 import type { Client } from '../../request/proxy-context.ts';
 import { isInCluster } from '../../request/routes.ts';
-import type { ClientQuery } from '../../session/client-query.ts';
+import type { ClientQuery } from '../../event-loop/client-query.ts';
 import type { QueuedPublish } from '../../session/transaction.ts';
 
 /** A channel that a message is published to. */

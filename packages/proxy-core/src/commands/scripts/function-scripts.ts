@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
-import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../session/script-guard.ts';
-import { stripCommentsAndStrings } from '../../session/script-sandbox.ts';
+import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../lua/script-guard.ts';
+import { stripCommentsAndStrings } from '../../lua/script-sandbox.ts';
 
 const LINE_END = 0x0a;
 const NONE = Buffer.alloc(0);

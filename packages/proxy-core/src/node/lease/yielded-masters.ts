@@ -1,6 +1,6 @@
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock, Logger } from '@undermoon/runtime';
-import type { LoopResponse, LoopRequest } from '../../session/loop-request.ts';
+import type { LoopResponse, LoopRequest } from '../../event-loop/loop-request.ts';
 import type { MasterPosition } from './position.ts';
 
 export interface YieldedMastersOptions {

@@ -4,21 +4,21 @@ import { SharedSource, sweepSlots, redactKeys } from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import { equalRanges, SLOT_COUNT, type SlotRanges, unionRanges } from '@undermoon/slots';
-import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
-import { type TaskEnd, toTaskEnd, listTaskEnds } from './migration/task-end.ts';
-import { type MovedSlots, withMovedSlots } from './migration/task-routes.ts';
-import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
-import { getSlotRuns } from '../routing/slot-runs.ts';
-import { Leftovers } from './migration/leftovers.ts';
-import { LegacyPeers } from './migration/legacy/legacy-peers.ts';
-import type { MigrationContext, Sweep } from './migration/migration-context.ts';
-import { RecordStore, type ServerAccess } from './migration/record-store.ts';
-import { MigrationSource } from './migration/migration-source.ts';
+import type { LoopResponse, LoopRequest } from '../../event-loop/loop-request.ts';
+import { type TaskEnd, toTaskEnd, listTaskEnds } from './task-end.ts';
+import { type MovedSlots, withMovedSlots } from './task-routes.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
+import { getSlotRuns } from '../../routing/slot-runs.ts';
+import { Leftovers } from './leftovers.ts';
+import { LegacyPeers } from './legacy/legacy-peers.ts';
+import type { MigrationContext, Sweep } from './migration-context.ts';
+import { RecordStore, type ServerAccess } from './record-store.ts';
+import { MigrationSource } from './migration-source.ts';
 import {
   type MigrationReply,
   type MigrationVerb,
   MigrationDestination,
-} from './migration/migration-destination.ts';
+} from './migration-destination.ts';
 
 const HIDDEN_KEY = 'a key (named in the log of the source proxy)';
 

@@ -1,6 +1,6 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
-import type { ProxyStatus } from '../status/snapshot.ts';
+import type { ProxyStatus } from './snapshot.ts';
 import { sum, toTraffic, type ProxyRates } from './rates.ts';
 import type { ClusterSummary, ShardView } from './view.ts';
 

@@ -1,7 +1,7 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
-import type { Problem } from '../status/problem.ts';
-import type { NodeStatus, RunningMigration, Snapshot } from '../status/snapshot.ts';
+import type { Problem } from './problem.ts';
+import type { NodeStatus, RunningMigration, Snapshot } from './snapshot.ts';
 
 /** Rates and latencies between the last two polls of the proxies. */
 export interface Traffic {

@@ -1,9 +1,9 @@
 import type { Epoch, KeyTraffic, NodeAddress } from '@undermoon/cluster-meta';
-import type { ClientFilter } from './client-filter.ts';
+import type { ClientFilter } from '../session/client-filter.ts';
 import { type DenialEntry, mergeDenied } from '../auth/denial-log.ts';
 import { type LatencyEvent, mergeLatency } from '../stats/latency-events.ts';
 import type { PortKind } from '../routing/connection-label.ts';
-import type { TopicKind } from './subscriptions.ts';
+import type { TopicKind } from '../session/subscriptions.ts';
 import type { SlowCommand, SlowLogSettings } from '../stats/slow-log.ts';
 
 /**

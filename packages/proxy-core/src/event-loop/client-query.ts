@@ -1,8 +1,12 @@
 // The wire format of UMCTL CLIENTS, with which one proxy queries the clients of another: see docs/reference/protocols.md.
 import { RespWriter, type RespValue, ValueDecoder } from '@undermoon/resp';
-import { type ClientFilter, formatClientFilter, parseClientFilter } from './client-filter.ts';
+import {
+  type ClientFilter,
+  formatClientFilter,
+  parseClientFilter,
+} from '../session/client-filter.ts';
 import { EMPTY_RESPONSE, type LoopResponse, type LoopRequest } from './loop-request.ts';
-import type { TopicKind } from './subscriptions.ts';
+import type { TopicKind } from '../session/subscriptions.ts';
 
 /** The event loop requests that concern other clients. */
 export type ClientQuery = Extract<
