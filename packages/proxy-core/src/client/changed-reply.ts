@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { ReplyStream } from '@undermoon/resp';
 import { BufferedReply } from '../protocol/buffered-reply.ts';
-import type { ProxyContext } from '../request/proxy-context.ts';
+import type { ProxyContext } from '../request/context.ts';
 import { createReplyBudget, tooLargeReply } from '../request/buffering-sink.ts';
 
 /**

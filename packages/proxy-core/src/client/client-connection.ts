@@ -15,7 +15,8 @@ import {
 } from '../stats/loop-counters.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
 import { failClient } from '../request/fail-client.ts';
-import type { Blocking, Client, ProxyContext, Watching } from '../request/proxy-context.ts';
+import type { Blocking, Watching } from '../request/client.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 import type { TransportHandler } from '../sockets/transport.ts';
 
 /** Redis' limit on the number of arguments before authentication. */

@@ -9,7 +9,7 @@ import { ERROR_REPLIES } from '../stats/loop-counters.ts';
 import type { ClientTracking } from '../request/client-tracking.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss, FailedReply } from '../backend/lost-replies.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import { PushQueue, type PushTarget } from './push-queue.ts';
 
 const ERROR_MARKER = 0x2d;

@@ -3,7 +3,7 @@ import { LargeReply, type LargeReplyTarget } from '../event-loop/large-replies.t
 import { CLIENTS_OVER_OUTPUT, NET_OUTPUT_BYTES } from '../stats/loop-counters.ts';
 import { ClientMeter } from '../stats/traffic-meter.ts';
 import type { ReplyTap } from '../plugins/reply-tap.ts';
-import type { ProxyContext } from '../request/proxy-context.ts';
+import type { ProxyContext } from '../request/context.ts';
 import { ChangedReply } from './changed-reply.ts';
 import type { Backpressure } from '../backend/backpressure.ts';
 import type { Slab } from '../sockets/slab.ts';

@@ -1,5 +1,5 @@
 import { hasPermissions, PEER_USER, PERMISSION } from '../auth/principal.ts';
-import type { Client, ControlBudget } from '../request/proxy-context.ts';
+import type { Client, ControlBudget } from '../request/context.ts';
 import { CONTROL_CONNECTIONS } from '../stats/loop-counters.ts';
 
 /** Clients can make other proxies open any number of connections, with blocking commands for example. */

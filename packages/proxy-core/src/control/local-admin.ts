@@ -3,7 +3,8 @@ import { RequestScanner, type RespLimits } from '@undermoon/resp';
 import type { Fields } from '../stats/info.ts';
 import type { ProxyControl } from './proxy-control.ts';
 import type { ControlSession } from './control-state.ts';
-import type { AdminCommands, LocalClient, Span } from '../request/proxy-context.ts';
+import type { Span } from '../request/client.ts';
+import type { AdminCommands, LocalClient } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 import { encodeClientReply } from '../request/encode-reply.ts';
 

@@ -50,7 +50,8 @@ import {
   waitsForSlots,
   waitsForTable,
 } from '../forwarding/waits-for-table.ts';
-import type { Client, Progress, Span } from '../request/proxy-context.ts';
+import type { Progress, Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 import { isReplicaNode } from '../request/routes.ts';
 import { checkDatabaseSupport } from './databases.ts';
 import { rejectCommand } from './validate-command.ts';

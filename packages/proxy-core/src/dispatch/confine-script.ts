@@ -9,7 +9,8 @@ import { forwardScript, getScriptConnection } from '../peers/script-envelope.ts'
 import { sendAsUser } from '../forwarding/send-as-user.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { encodeUserTag, findUserTag } from '../protocol/script-user.ts';
-import type { Client, Progress, Span } from '../request/proxy-context.ts';
+import type { Progress, Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 import { buildConfinedScript } from '../lua/confined-script.ts';
 import { rejectCommand } from './validate-command.ts';
 

@@ -26,7 +26,8 @@ import {
 import { buildNamespacedScript } from '../lua/namespaced-script.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { seesInternalKeys } from '../request/internal-keys.ts';
-import type { Client, Span } from '../request/proxy-context.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 
 /** Checks whether the client sees only a part of the servers' keys. */

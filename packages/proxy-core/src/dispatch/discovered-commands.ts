@@ -13,7 +13,7 @@ import {
 } from '../protocol/discovered-command.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import type { Client, ProxyContext, ServerCommands } from '../request/proxy-context.ts';
+import type { Client, ProxyContext, ServerCommands } from '../request/context.ts';
 import type { Routes } from '../request/routes.ts';
 import { ReplyText } from '../backend/reply-text.ts';
 

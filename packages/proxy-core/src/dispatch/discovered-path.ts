@@ -22,7 +22,8 @@ import {
 } from '../protocol/replies.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { runBlocking } from '../commands/blocking/blocking-commands.ts';
-import type { Client, Progress, Span } from '../request/proxy-context.ts';
+import type { Progress, Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
 import type { Rerun } from '../forwarding/paused-commands.ts';
 import { waitsForSlots } from '../forwarding/waits-for-table.ts';

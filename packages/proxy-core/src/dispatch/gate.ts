@@ -34,7 +34,7 @@ import {
   unknownSubcommandReply,
 } from '../protocol/replies.ts';
 import { hasUnsafeShebang } from '../protocol/script-shebang.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import type { Transaction } from '../session/transaction.ts';
 

@@ -4,7 +4,7 @@ import { COMMAND_FLAG, COMMAND_ID, hasFlag, lookupCommand } from '@undermoon/com
 import type { RequestScanner } from '@undermoon/resp';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { UserUsage } from '../auth/user-usage.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 
 /** The parked clients of each user on this thread, in the order of their turns. A timer runs for every entry. */
 const queues = new WeakMap<UserUsage, Set<Client>>();

@@ -16,7 +16,7 @@ import { keySlot } from '@undermoon/slots';
 import { PEER_USER } from '../auth/principal.ts';
 import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
 import { type DiscoveredCommand, findDiscoveredKeys } from '../protocol/discovered-command.ts';
-import type { Client, ProxyContext } from '../request/proxy-context.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 import { getOwnServers, type RoutingTable } from '../routing/routing-table.ts';
 import type { Access } from '../stats/space-saving.ts';
 import { isAllowed } from './gate.ts';

@@ -22,7 +22,8 @@ import { sortAcross } from '../commands/fan-out/sort-across.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
 import { deferIfPaused } from '../forwarding/paused-commands.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
-import type { Client, Progress, Span } from '../request/proxy-context.ts';
+import type { Progress, Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 import { connectionFor } from '../forwarding/server-connection.ts';
 import {
   getCompression,

@@ -9,7 +9,8 @@ import {
 } from '../commands/transactions/peer-transaction.ts';
 import { handlePeerQuery } from '../peers/client-queries.ts';
 import { handleRedirectRequest } from '../peers/redirect-request.ts';
-import type { Client, Progress, Span } from '../request/proxy-context.ts';
+import type { Progress, Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 
 /**
  * Handles UMCTL. Subcommands about this event loop's clients run here; those about metadata go to the control

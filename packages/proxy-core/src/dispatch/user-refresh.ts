@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import type { AclUser } from '@undermoon/acl';
 import { getAnonymousPrincipal, type Principal, refreshPrincipal } from '../auth/principal.ts';
 import { type Tenant, toClientChannel } from '../protocol/tenant.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import type { Subscriptions } from '../session/subscriptions.ts';
 import { reauthorize } from './gate.ts';
 

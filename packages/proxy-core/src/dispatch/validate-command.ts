@@ -22,7 +22,7 @@ import {
   unknownSubcommandReply,
 } from '../protocol/replies.ts';
 import { isUnservedName } from '../forwarding/discovered-lookup.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
 

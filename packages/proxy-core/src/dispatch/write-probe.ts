@@ -4,7 +4,8 @@ import { keySlot } from '@undermoon/slots';
 import type { Transaction } from '../session/transaction.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
-import type { Client, Progress, Span } from '../request/proxy-context.ts';
+import type { Progress, Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 import { rejectCommand } from './validate-command.ts';
 
 /** Errors that a server returns for every write while it accepts none. */

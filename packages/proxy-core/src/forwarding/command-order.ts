@@ -1,7 +1,7 @@
 // A Redis Cluster node may turn one command away and execute the next. These rules hold a client's command back while
 // it could overtake an earlier one that way. `peers/ordered-retries.ts` keeps the order among the retries.
 import type { RequestScanner } from '@undermoon/resp';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import { getServerKind } from '../routing/backend-kind.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import { SLOW_PATH } from '../session/session.ts';

@@ -1,6 +1,6 @@
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { DedicatedConnection, DedicatedConnectionHolder } from '../backend/dedicated-pool.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 
 // A client with key tracking already has a dedicated connection and must use it, because the server tracks the keys
 // read on that connection.

@@ -5,7 +5,7 @@ import {
   KEYS_UNKNOWN,
   type DiscoveredCommand,
 } from '../protocol/discovered-command.ts';
-import type { Client, ProxyContext } from '../request/proxy-context.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 
 /** Returns the name under which to look the command up on a server, or `null` if it is not eligible for discovery. */
 export function getDiscoveryName(

@@ -3,7 +3,7 @@
 import { Buffer } from 'node:buffer';
 import { PEER_USER } from '../auth/principal.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import { parseRedirection } from '../routing/read-redirection.ts';
 import { parseNonLocalSlot } from '../lua/script-guard.ts';
 

@@ -1,6 +1,6 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { readsErrors } from './escaped-errors.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 
 /** Sends `count` commands on the given connection. Returns `false` if the server is known to be unreachable. */
 export function forwardOver(

@@ -1,7 +1,8 @@
 import { lossReply } from '../backend/loss-reply.ts';
 import { forwardOver } from './forward-over.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
-import type { Client, Span } from '../request/proxy-context.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 import { forwardSampled } from './timed-call.ts';
 
 /** Sends the `count` commands in `bytes[start, end)` to the server with index `target`. */

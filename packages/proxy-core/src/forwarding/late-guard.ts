@@ -9,7 +9,7 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
-import type { ProxyContext } from '../request/proxy-context.ts';
+import type { ProxyContext } from '../request/context.ts';
 import { buildGuardedScript, isGuardedScript } from '../lua/script-guard.ts';
 import { ownSlots } from './own-slots.ts';
 

@@ -11,7 +11,7 @@ import {
 } from '../protocol/replies.ts';
 import { toPeerIndex, createPeerTarget, SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
-import type { ProxyContext, Client } from '../request/proxy-context.ts';
+import type { ProxyContext, Client } from '../request/context.ts';
 import { isForShard, checkSameShard } from './shard-slots.ts';
 
 const REPLY_SPARE = errorReply(

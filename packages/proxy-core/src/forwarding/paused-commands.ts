@@ -3,7 +3,8 @@ import { encodeCommand } from '@undermoon/resp';
 import { sendTextCommand } from '../backend/reply-text.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { isReadOnlyFunction, isReadOnlyScript } from '../lua/script-flags.ts';
-import type { Client, Span } from '../request/proxy-context.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 
 // Commands that Redis flags as "may replicate": they can write although they lack the write flag.
 const MAY_WRITE: ReadonlySet<number> = new Set([

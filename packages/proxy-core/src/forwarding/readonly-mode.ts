@@ -14,7 +14,8 @@ import type { RequestScanner } from '@undermoon/resp';
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { scriptWrites } from '../lua/script-flags.ts';
 import { SLOW_PATH } from '../session/session.ts';
-import type { Client, LocalClient, Span } from '../request/proxy-context.ts';
+import type { Span } from '../request/client.ts';
+import type { Client, LocalClient } from '../request/context.ts';
 
 // Cold path: only for READONLY and READWRITE.
 /** Sets the mode for READONLY, READWRITE and RESET. Takes effect with the next command. */

@@ -21,7 +21,7 @@ import type { BackendConnection, ReplySink } from '../backend/backend-connection
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { toFailedReply, type FailedReply } from '../backend/lost-replies.ts';
-import type { Client, ProxyContext } from '../request/proxy-context.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 import { readsErrors } from './escaped-errors.ts';
 import { guardLate } from './late-guard.ts';
 import { ensureScriptLoaded } from './script-loading.ts';

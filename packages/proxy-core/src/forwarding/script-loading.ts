@@ -1,6 +1,6 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
 
 /**

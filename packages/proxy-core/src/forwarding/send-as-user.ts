@@ -1,5 +1,5 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 
 /**
  * Calls `send`, whose commands on `connection` then run with the permissions of the user that `tag` names. With a

@@ -1,6 +1,6 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 
 /**
  * Returns the connection for a client's next command to a server: its tracking connection, its WATCH connection, or

@@ -4,7 +4,7 @@ import { keySlot } from '@undermoon/slots';
 import { getSplitRule } from '../protocol/split-command.ts';
 import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import { SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
-import type { Client, ProxyContext } from '../request/proxy-context.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 import type { Routes } from '../request/routes.ts';
 import { getServerKind } from '../routing/backend-kind.ts';
 

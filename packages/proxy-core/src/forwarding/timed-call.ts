@@ -8,7 +8,8 @@ import { forwardOver } from './forward-over.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import { readsErrors } from './escaped-errors.ts';
-import type { Client, Span } from '../request/proxy-context.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 
 /** Forwards commands and times those that the slow log samples. The caller has already counted them. */
 export function forwardSampled(

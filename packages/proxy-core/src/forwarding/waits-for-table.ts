@@ -1,5 +1,5 @@
 import { COMMAND_FAMILY, COMMAND_ID, FAMILY, isFannedOut } from '@undermoon/commands';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import { isAnySlotBlocked } from './shard-slots.ts';
 import { waitsForEarlierCommands } from './command-order.ts';
 

@@ -7,7 +7,7 @@ import type { BackendLoss } from '../backend/lost-replies.ts';
 import { errorReply, isError } from '../protocol/replies.ts';
 import { replyWhenDone } from '../request/reply-when-done.ts';
 import { queryLoops } from '../request/query-loops.ts';
-import type { LocalClient, Client } from '../request/proxy-context.ts';
+import type { LocalClient, Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 import { BufferingSink } from '../request/buffering-sink.ts';
 import { getPeerAddresses } from '../routing/routing-table.ts';

@@ -22,13 +22,8 @@ import type { BackendLoss } from '../backend/lost-replies.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { BufferingSink, replyBytesMax, tooLargeReply } from '../request/buffering-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import type {
-  Client,
-  RetryBudget,
-  Redirected,
-  RedirectedRequest,
-  ProxyContext,
-} from '../request/proxy-context.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
+import type { RetryBudget, Redirected, RedirectedRequest } from '../request/redirects.ts';
 import { RetriedCommand, type ReplyCallback } from './retried-command.ts';
 import { ensureScriptLoaded } from '../forwarding/script-loading.ts';
 import {
@@ -88,7 +83,7 @@ export function sendToSlotOwner(client: Client, command: Buffer, onReply: ReplyC
   client.context.redirects.again(new FollowedCommand(client, command, slot, onReply));
 }
 
-class FollowedCommand extends BufferingSink implements Redirected {
+class FollowedCommand extends BufferingSink implements Redirected<Client> {
   readonly isPart = true;
   readonly slots: readonly [number];
   unitSize = 1;

@@ -4,12 +4,8 @@ import { lossReply } from '../backend/loss-reply.ts';
 import { translateError } from '../forwarding/escaped-errors.ts';
 import { parseRedirection } from '../routing/read-redirection.ts';
 import { CLIENTS_OVER_OUTPUT } from '../stats/loop-counters.ts';
-import type {
-  Client,
-  FinishReply,
-  FollowingSink,
-  RedirectedRequest,
-} from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
+import type { FinishReply, FollowingSink, RedirectedRequest } from '../request/redirects.ts';
 import { followCommand, isAmbiguousError } from './followed-command.ts';
 import { OrderedRetries } from './ordered-retries.ts';
 

@@ -1,7 +1,8 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { sendOnce } from '../backend/reply-text.ts';
-import type { Client, RedirectedRequest } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
+import type { RedirectedRequest } from '../request/redirects.ts';
 import { findCommandSlot, followCommand, sendToSlotOwner } from './followed-command.ts';
 import type { ReplyCallback } from './retried-command.ts';
 

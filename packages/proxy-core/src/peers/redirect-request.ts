@@ -1,7 +1,8 @@
 import { argumentIs } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { REPLY_OK } from '../protocol/replies.ts';
-import type { Client, Span } from '../request/proxy-context.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 
 /** Sent to another proxy on connect to make it reply with redirects. See `handleRedirectRequest`. */
 export const REDIRECT_COMMAND: readonly string[] = ['UMCTL', 'REDIRECT'];

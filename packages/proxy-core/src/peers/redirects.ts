@@ -2,15 +2,14 @@ import { isRedirectionTo, type Redirection } from '../routing/read-redirection.t
 import { errorReply, execAbortReply, REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { PeerReplies } from './followed-replies.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 import type {
-  Client,
   FollowingSink,
   RetryBudget,
-  ProxyContext,
   RedirectedCommands,
   Redirected,
   Repeated,
-} from '../request/proxy-context.ts';
+} from '../request/redirects.ts';
 import { areTogether, isAnySlotBlocked } from '../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../forwarding/moved-reply.ts';
 import { getBackendKind } from '../routing/backend-kind.ts';
@@ -24,10 +23,10 @@ const HOPS_MAX = 3;
  * them. A command is resent to the redirect target. If the target is unknown or the redirects form a loop, the
  * command is retried after the next routing table change or timer tick.
  */
-export class Redirects implements RedirectedCommands {
+export class Redirects implements RedirectedCommands<Client> {
   readonly #replies = new WeakMap<Client, PeerReplies>();
-  #waiting: Redirected[] = [];
-  #repeated: Repeated[] = [];
+  #waiting: Redirected<Client>[] = [];
+  #repeated: Repeated<Client>[] = [];
 
   getSink(client: Client, backend: BackendConnection): FollowingSink {
     let replies = this.#replies.get(client);
@@ -39,7 +38,11 @@ export class Redirects implements RedirectedCommands {
     return { untilMs: context.loop.runningMs + context.options.redirectTimeoutMs, hops: 0 };
   }
 
-  follow(redirected: Redirected, source: { readonly address: string }, to: Redirection): void {
+  follow(
+    redirected: Redirected<Client>,
+    source: { readonly address: string },
+    to: Redirection,
+  ): void {
     const { client, retryBudget } = redirected;
     const { groups, table } = getForwardingContext(client);
     retryBudget.cause = to.cause;
@@ -59,11 +62,11 @@ export class Redirects implements RedirectedCommands {
     }
   }
 
-  defer(redirected: Redirected): void {
+  defer(redirected: Redirected<Client>): void {
     this.#waiting.push(redirected);
   }
 
-  repeat(repeated: Repeated): void {
+  repeat(repeated: Repeated<Client>): void {
     this.#repeated.push(repeated);
   }
 
@@ -77,7 +80,7 @@ export class Redirects implements RedirectedCommands {
     }
   }
 
-  again(redirected: Redirected): void {
+  again(redirected: Redirected<Client>): void {
     const { client, retryBudget } = redirected;
     const context = getForwardingContext(client);
     const { slots, groups, loop, options } = context;

@@ -4,7 +4,8 @@ import type { BackendConnection } from '../backend/backend-connection.ts';
 import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
-import type { Client, RetryBudget, Repeated } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
+import type { RetryBudget, Repeated } from '../request/redirects.ts';
 
 /**
  * Receives the final reply to a command.
@@ -23,7 +24,7 @@ export interface RetryCallbacks {
  * A keyless command for another proxy that has no metadata yet, or for a Redis Cluster node that is loading. The
  * command was not executed, so it is retried until that backend is ready.
  */
-export class RetriedCommand extends BufferingSink implements Repeated {
+export class RetriedCommand extends BufferingSink implements Repeated<Client> {
   readonly isPart = true;
   readonly retryBudget: RetryBudget;
   readonly #source: BackendConnection;

@@ -11,7 +11,8 @@ import { connectionFor } from '../forwarding/server-connection.ts';
 import { isError } from '../protocol/replies.ts';
 import { WITHHELD_COMMAND } from '../protocol/withheld-command.ts';
 import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
-import type { Client, Span } from '../request/proxy-context.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
 import { parseRedirection, type Redirection } from '../routing/read-redirection.ts';
 
 const MULTI = encodeCommand(['MULTI']);

@@ -2,7 +2,7 @@ import { BufferedReply, ReplyBudget } from '../protocol/buffered-reply.ts';
 import { errorReply } from '../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
-import type { Client, ProxyContext } from './proxy-context.ts';
+import type { Client, ProxyContext } from './context.ts';
 
 /** Buffers the complete reply to one command, up to a size limit. */
 export abstract class BufferingSink implements ReplySink {

@@ -1,6 +1,6 @@
 import type { ClientInfo } from '../client-info.ts';
 import { isTapRunning } from '../plugins/reply-tap.ts';
-import type { Client } from './proxy-context.ts';
+import type { Client } from './context.ts';
 
 const infos = new WeakMap<Client, ClientInfo>();
 

@@ -1,4 +1,4 @@
-import type { Client } from './proxy-context.ts';
+import type { Client } from './context.ts';
 
 /**
  * Closes a client whose command threw an exception, for example because an argument is too long for a string.

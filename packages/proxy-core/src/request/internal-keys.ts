@@ -2,7 +2,7 @@
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { isReservedKey, startsWith } from '../protocol/reserved-names.ts';
-import type { LocalClient } from './proxy-context.ts';
+import type { LocalClient } from './context.ts';
 import { isInCluster } from './routes.ts';
 
 /** Checks whether the client is another proxy or an administrator, which see the servers' keys as they are. */

@@ -7,7 +7,7 @@ import type { Buffer } from 'node:buffer';
 import { argumentIs, COMMAND_ID, type CommandFrame, resolveCommand } from '@undermoon/commands';
 import { isSystemUser, type Principal } from '../auth/principal.ts';
 import { DEFAULT_USER } from '../auth/user-table.ts';
-import type { Client, LocalClient } from './proxy-context.ts';
+import type { Client, LocalClient } from './context.ts';
 
 /** Sessions whose next login has already waited. */
 const waited = new WeakSet<object>();

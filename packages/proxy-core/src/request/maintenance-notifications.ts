@@ -1,6 +1,6 @@
 import { COMMAND_ID } from '@undermoon/commands';
 import type { Notification } from '../session/session.ts';
-import type { Client } from './proxy-context.ts';
+import type { Client } from './context.ts';
 
 /** Client libraries that read their sockets continuously, so that they handle a push as soon as it arrives. */
 const EVENT_DRIVEN_LIBRARY = /^node-redis(?:$|\()/;

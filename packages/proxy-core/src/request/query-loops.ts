@@ -1,6 +1,6 @@
 import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
 import { replyWhenDone } from './reply-when-done.ts';
-import type { LocalClient } from './proxy-context.ts';
+import type { LocalClient } from './context.ts';
 
 /** Sends a request to every event loop, and replies to the current command with `toReply` of the merged response. */
 export function queryLoops(

@@ -1,4 +1,4 @@
-import type { ProxyContext } from './proxy-context.ts';
+import type { ProxyContext } from './context.ts';
 
 /**
  * The command with which an event loop makes the control loop check the upstream's topology, through

@@ -1,6 +1,6 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { clearScriptCache } from '../commands/scripts/script-broadcast.ts';
-import type { ProxyContext } from '../request/proxy-context.ts';
+import type { ProxyContext } from '../request/context.ts';
 
 /** Keeps the key names and arguments that an event loop has recorded in one cluster from the users of the next. */
 export class FormerKeys {

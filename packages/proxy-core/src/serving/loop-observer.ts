@@ -1,6 +1,6 @@
 import type { ClientInfo } from '../client-info.ts';
 import { getClientInfo } from '../request/client-info.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 
 /** The state of a client at one moment. It can be cloned between threads. */
 export type ClientSnapshot = Omit<ClientInfo, 'close'>;

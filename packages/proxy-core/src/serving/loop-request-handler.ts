@@ -10,7 +10,7 @@ import {
 } from '../event-loop/loop-request.ts';
 import type { LoopClients } from '../commands/local/client-directory.ts';
 import { encodeInvalidation } from '../commands/tracking/invalidation.ts';
-import type { AllLoops, Client, ProxyContext } from '../request/proxy-context.ts';
+import type { AllLoops, Client, ProxyContext } from '../request/context.ts';
 import { clearScriptCache, recordScriptLoaded } from '../commands/scripts/script-broadcast.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { countMovableClients, moveClients } from './move-clients.ts';

@@ -4,7 +4,7 @@ import { encodeMigratedPush, encodeMigratingPush } from '../protocol/maintenance
 import { type Departure, findDepartures, findLeavingSlots } from '../routing/departures.ts';
 import { EMPTY_TABLE, type RoutingTable, toPeerIndex } from '../routing/routing-table.ts';
 import { notifyClient } from '../request/maintenance-notifications.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import type { PortContexts } from './port-contexts.ts';
 
 /** Time that clients get to switch to the new owner of migrated slots. node-redis uses the same limit. */

@@ -1,7 +1,7 @@
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import { encodeMovingPush } from '../protocol/maintenance-pushes.ts';
 import { getPortAddress } from '../routing/port-addresses.ts';
-import type { Client } from '../request/proxy-context.ts';
+import type { Client } from '../request/context.ts';
 import type { MoveRequest } from '../event-loop/loop-request.ts';
 
 /** For this long, redis-py opens its new connections to the named host too. That should outlast a restart. */

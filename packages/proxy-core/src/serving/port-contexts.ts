@@ -13,7 +13,7 @@ import {
 } from '../routing/routing-table.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
-import type { ProxyContext, SessionMode, Balancer } from '../request/proxy-context.ts';
+import type { ProxyContext, SessionMode, Balancer } from '../request/context.ts';
 import { BACKEND_KINDS, type BackendKind, getServerKind } from '../routing/backend-kind.ts';
 
 /** Returns the connection groups for these servers, in the same order. */

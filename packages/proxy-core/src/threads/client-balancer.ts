@@ -3,7 +3,7 @@ import { clientsToMove, needsAnotherLoop, type BalanceKind } from '../event-loop
 import { BusyMeter } from '../event-loop/busy-meter.ts';
 import { CLIENTS_CLOSED, type LoopCounters } from '../stats/loop-counters.ts';
 import type { LoopThread } from './loop-thread.ts';
-import type { Client, Balancer } from '../request/proxy-context.ts';
+import type { Client, Balancer } from '../request/context.ts';
 import type { RequestBatcher } from '../event-loop/request-batching.ts';
 import type { ServingLoop } from '../serving/serving-loop.ts';
 

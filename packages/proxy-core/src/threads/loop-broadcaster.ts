@@ -1,6 +1,6 @@
 import { type LoopResponse, type LoopRequest, mergeResponses } from '../event-loop/loop-request.ts';
 import type { LoopThread } from './loop-thread.ts';
-import type { AllLoops } from '../request/proxy-context.ts';
+import type { AllLoops } from '../request/context.ts';
 
 interface Pending {
   /** Number of event loops that have not responded yet. */

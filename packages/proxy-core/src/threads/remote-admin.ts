@@ -3,7 +3,8 @@ import { encodeCommand, type RequestScanner, type RespLimits } from '@undermoon/
 import type { Fields } from '../stats/info.ts';
 import { INTERNAL_SESSION, toControlSession, parseFrameArgs } from '../control/local-admin.ts';
 import type { MessageFromWorker, AdminRequest } from './loop-messages.ts';
-import type { AdminCommands, LocalClient, Span } from '../request/proxy-context.ts';
+import type { Span } from '../request/client.ts';
+import type { AdminCommands, LocalClient } from '../request/context.ts';
 import type { ProxyControl } from '../control/proxy-control.ts';
 import type { LoopThread } from './loop-thread.ts';
 

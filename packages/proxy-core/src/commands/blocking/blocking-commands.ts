@@ -17,13 +17,9 @@ import {
 import { isForcedUnblock, unblockClient } from '../../backend/unblock-client.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
-import type {
-  Blocking,
-  Client,
-  RetryBudget,
-  Redirected,
-  Span,
-} from '../../request/proxy-context.ts';
+import type { Blocking, Span } from '../../request/client.ts';
+import type { Client } from '../../request/context.ts';
+import type { RetryBudget, Redirected } from '../../request/redirects.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { waitForReplicas } from './wait-command.ts';
 import { waitsForSlot, waitsForTable } from '../../forwarding/waits-for-table.ts';
@@ -83,7 +79,7 @@ function isReadOnly({ context }: Client, command: Buffer): boolean {
 }
 
 /** A blocking command in flight on a dedicated connection. */
-class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Redirected {
+class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Redirected<Client> {
   readonly owner = null;
   readonly client: Client;
   readonly slot: number;

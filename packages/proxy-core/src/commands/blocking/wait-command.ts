@@ -7,7 +7,8 @@ import {
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
 import { isForcedUnblock, unblockClient } from '../../backend/unblock-client.ts';
-import type { Blocking, Client, ProxyContext } from '../../request/proxy-context.ts';
+import type { Blocking } from '../../request/client.ts';
+import type { Client, ProxyContext } from '../../request/context.ts';
 import { sendTextCommand, ReplyText } from '../../backend/reply-text.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';

@@ -21,7 +21,8 @@ import {
   type DedicatedConnectionHolder,
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
-import type { Client, Span, Watching } from '../../request/proxy-context.ts';
+import type { Span, Watching } from '../../request/client.ts';
+import type { Client } from '../../request/context.ts';
 import { sendAsking, sendTextCommand } from '../../backend/reply-text.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';

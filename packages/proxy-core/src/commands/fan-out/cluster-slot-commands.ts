@@ -14,7 +14,7 @@ import { lossReply } from '../../backend/loss-reply.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { isHiddenKey } from '../../request/internal-keys.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { replyAsync, pause } from './send-by-key.ts';
 
 /** The COUNT for each SCAN. A page of this size takes a fraction of a millisecond. */

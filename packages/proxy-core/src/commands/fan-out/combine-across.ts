@@ -7,7 +7,7 @@ import { keySlot } from '@undermoon/slots';
 import { createKeyInSameSlot } from './key-in-slot.ts';
 import { isError, isUnreachable, REPLY_OK } from '../../protocol/replies.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { replyAsync, sendByKey, restoreFrom } from './send-by-key.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
 

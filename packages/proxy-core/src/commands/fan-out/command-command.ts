@@ -4,7 +4,7 @@ import { writeCommandReply, writeDocsReply } from '../../protocol/command-reply.
 import { splitElements } from '../../protocol/split-command.ts';
 import { replyAsync } from './send-by-key.ts';
 import { getPartConnections, fetchReplies } from './fan-out-call.ts';
-import type { Client, LocalClient } from '../../request/proxy-context.ts';
+import type { Client, LocalClient } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { errorReply } from '../../protocol/replies.ts';
 

@@ -11,7 +11,7 @@ import {
 import { stripKeyPrefix } from '../../protocol/namespaced-reply.ts';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { isError, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { replyAsync, sendEachByKey, pause } from './send-by-key.ts';
 import { planOnAll } from './fan-out-commands.ts';

@@ -8,7 +8,7 @@ import { followCommand, isAmbiguousError, sendToSlotOwner } from '../../peers/fo
 import { BufferingSink, createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
-import type { LocalClient, Client } from '../../request/proxy-context.ts';
+import type { LocalClient, Client } from '../../request/context.ts';
 import { startFanOutTimer } from '../../forwarding/timed-call.ts';
 
 /**

@@ -5,7 +5,8 @@ import type { Fields } from '../../stats/info.ts';
 import { planInfo } from './keyspace-info.ts';
 import { mergeInfo } from './server-info.ts';
 import { FanOutCall, type PartConnections } from './fan-out-call.ts';
-import type { Client, Span } from '../../request/proxy-context.ts';
+import type { Span } from '../../request/client.ts';
+import type { Client } from '../../request/context.ts';
 
 /** Sections that need data from the servers. */
 const SERVER_SECTIONS: readonly string[] = [

@@ -6,7 +6,7 @@ import { NAMESPACE_PREFIX, parseNamespacedKey } from '../../protocol/key-namespa
 import { isError } from '../../protocol/replies.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { type FanOutPart, getBulkPayload, splitElements } from '../../protocol/split-command.ts';
-import type { ProxyContext } from '../../request/proxy-context.ts';
+import type { ProxyContext } from '../../request/context.ts';
 
 /** Returns about 1000 keys in hash order, which is unrelated to their names. */
 const SAMPLE = encodeCommand(['SCAN', '0', 'COUNT', '1000']);

@@ -13,7 +13,7 @@ import {
   REPLY_SYNTAX,
   isError,
 } from '../../protocol/replies.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import type { Move } from '../../request/moves.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import {

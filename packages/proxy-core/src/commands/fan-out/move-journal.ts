@@ -16,7 +16,7 @@ import { sendTextCommand } from '../../backend/reply-text.ts';
 import { isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import { getBulkPayload, splitElements } from '../../protocol/split-command.ts';
 import type { Move, Moves, MoveSteps } from '../../request/moves.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { rollBack } from './move-rollback.ts';
 import { hasErrorCode, isNothing, isOutcomeUnknown, sendByKey } from './send-by-key.ts';
 

@@ -1,6 +1,6 @@
 import { isError, REPLY_OK } from '../../protocol/replies.ts';
 import type { Move } from '../../request/moves.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { hasErrorCode, isNothing, restoreFrom, sendByKey } from './send-by-key.ts';
 
 /** `absent`: there is no temporary key. `failed`: a server did not reply or refused the write, so try again later. */

@@ -8,7 +8,7 @@ import type {
 import { PushFrames } from '../../backend/push-frames.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
-import type { ProxyContext } from '../../request/proxy-context.ts';
+import type { ProxyContext } from '../../request/context.ts';
 
 /** Tracking slows a server's writes slightly, so it ends when the count has not been used for this long. */
 const IDLE_MS = 300_000;

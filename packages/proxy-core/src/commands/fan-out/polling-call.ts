@@ -1,7 +1,8 @@
 import type { Buffer } from 'node:buffer';
 import type { CancelTimer } from '@undermoon/runtime';
 import { errorReply } from '../../protocol/replies.ts';
-import type { Blocking, Client } from '../../request/proxy-context.ts';
+import type { Blocking } from '../../request/client.ts';
+import type { Client } from '../../request/context.ts';
 
 const PAUSE_MIN_MS = 5;
 const PAUSE_MAX_MS = 100;

@@ -5,7 +5,7 @@ import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { errorReply, REPLY_SLOT_DOWN, REPLY_SYNTAX, isError } from '../../protocol/replies.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { sendEachByKey } from './send-by-key.ts';
 import { type PollResult, PollingCall } from './polling-call.ts';
 

@@ -1,7 +1,7 @@
 import { encodeCommand } from '@undermoon/resp';
 import type { LoopResponse, LoopRequest } from '../../event-loop/loop-request.ts';
 import { queryLoops } from '../../request/query-loops.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { FanOutCall } from './fan-out-call.ts';
 
 interface Queries {

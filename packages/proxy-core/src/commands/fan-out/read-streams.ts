@@ -4,7 +4,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { errorReply, isError } from '../../protocol/replies.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { sendEachByKey } from './send-by-key.ts';
 import { isEmptyReply } from './pop-across.ts';
 import { type PollResult, PollingCall } from './polling-call.ts';

@@ -4,7 +4,7 @@ import { keySlot } from '@undermoon/slots';
 import { isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import { isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import { failClient } from '../../request/fail-client.ts';
-import type { LocalClient, Client } from '../../request/proxy-context.ts';
+import type { LocalClient, Client } from '../../request/context.ts';
 import { fetchReplies } from './fan-out-call.ts';
 
 const BLOCKED_RETRY_MS = 5;

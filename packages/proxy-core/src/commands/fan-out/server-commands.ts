@@ -6,7 +6,7 @@ import { PEER_USER } from '../../auth/principal.ts';
 import type { BackendOptions } from '../../backend/backend-connection.ts';
 import { DEFAULT_DATABASE_SCRIPT, REPLY_NEEDS_SCAN } from '../../protocol/default-database.ts';
 import { errorReply } from '../../protocol/replies.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { countOtherKeys } from './other-key-count.ts';
 

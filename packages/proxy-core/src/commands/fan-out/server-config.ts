@@ -19,7 +19,8 @@ import { STORE_SETTINGS } from '../../control/redis-settings.ts';
 import { startFanOutTimer } from '../../forwarding/timed-call.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { getPartConnections, FanOutCall, sendParts } from './fan-out-call.ts';
-import type { Client, Span } from '../../request/proxy-context.ts';
+import type { Span } from '../../request/client.ts';
+import type { Client } from '../../request/context.ts';
 
 type ConfigArgs = readonly (string | Buffer)[];
 

@@ -3,7 +3,7 @@
 // values. MSETEX with NX or XX works in the same way.
 import { readKeyword } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { encodeNamespaceArgument } from '../../protocol/key-namespace.ts';
 import { buildNamespacedScript } from '../../lua/namespaced-script.ts';
 import { isOutcomeUnknown, replyAsync, sendByKey } from './send-by-key.ts';

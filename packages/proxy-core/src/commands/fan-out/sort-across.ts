@@ -6,7 +6,7 @@ import { createTemporaryKey } from './move-across.ts';
 import { parseSort, expandPattern, sortElements, type SortRequest } from './sort-elements.ts';
 import { errorReply, REPLY_SYNTAX, isError } from '../../protocol/replies.ts';
 import { isReservedKey } from '../../protocol/reserved-names.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { replyAsync, sendByKey } from './send-by-key.ts';
 

@@ -3,7 +3,7 @@ import { parseRedisInteger } from '@undermoon/commands';
 import type { RespWriter } from '@undermoon/resp';
 import { errorReply, quotedBytes } from '../../protocol/replies.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { aclDryRun } from './acl-dry-run.ts';
 import { aclLog } from './acl-log.ts';
 import { writeAclCategories, writeAclUser } from './acl-reply.ts';

@@ -8,7 +8,7 @@ import { findDiscoveredCommand, getDiscoveryName } from '../../forwarding/discov
 import { isDiscoveredArityOk } from '../../protocol/discovered-command.ts';
 import { arityReply, byteErrorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 
 const NAME_BYTES_MAX = 512;

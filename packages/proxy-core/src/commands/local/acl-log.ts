@@ -13,7 +13,7 @@ import {
   KEYS_DENIED,
   LOGINS_DENIED,
 } from '../../stats/loop-counters.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const DEFAULT_COUNT = 10;

@@ -18,7 +18,7 @@ import { DEFAULT_USER } from '../../auth/user-table.ts';
 import { rejectLogin, switchPrincipal, verifyLogin } from './grant-login.ts';
 import { BAD_CLIENT_NAME, isPrintableToken } from './client-command.ts';
 import { checkLoginPort } from './port-logins.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 import { completeLogin, takeLoginTurn } from '../../request/login-delay.ts';
 import { isInCluster } from '../../request/routes.ts';

@@ -18,7 +18,7 @@ import { getPortAddress } from '../../routing/port-addresses.ts';
 import { queryClients } from '../../peers/client-queries.ts';
 import type { PortKind } from '../../routing/connection-label.ts';
 import { getClientInfo } from './client-directory.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { caching, getRedirection, trackingInfo } from '../tracking/tracking-commands.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 

@@ -4,12 +4,8 @@ import { type ClientInfo, renderClient } from '../../session/client-line.ts';
 import { getPortAddress } from '../../routing/port-addresses.ts';
 import type { ClientLine } from '../../event-loop/loop-request.ts';
 import { SLOW_PATH } from '../../session/session.ts';
-import type {
-  Client,
-  ClientDirectory,
-  OutputReader,
-  PausedClient,
-} from '../../request/proxy-context.ts';
+import type { OutputReader, PausedClient } from '../../request/client.ts';
+import type { Client, ClientDirectory } from '../../request/context.ts';
 
 interface ClientPause {
   /** If false, only write commands are paused. */

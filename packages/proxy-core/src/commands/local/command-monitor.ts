@@ -2,7 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RequestScanner } from '@undermoon/resp';
 import { REPLY_OK } from '../../protocol/replies.ts';
 import { isMonitored, formatMonitorLine } from './monitor-line.ts';
-import type { AllLoops, Client, Monitoring, ProxyContext } from '../../request/proxy-context.ts';
+import type { AllLoops, Client, Monitoring, ProxyContext } from '../../request/context.ts';
 import type { TurnEnd, TurnFlush } from '../../event-loop/turn-flush.ts';
 import { ScriptMonitor } from './script-monitor.ts';
 

@@ -9,7 +9,7 @@ import { isSameTenant } from '../../protocol/tenant.ts';
 import { getClientInfo } from '../../request/client-info.ts';
 import { failClient } from '../../request/fail-client.ts';
 import { completeLogin, recordFailedLogin } from '../../request/login-delay.ts';
-import type { Client, LocalClient } from '../../request/proxy-context.ts';
+import type { Client, LocalClient } from '../../request/context.ts';
 import { isInCluster } from '../../request/routes.ts';
 import type { LoginResult } from '../../session/authenticator.ts';
 import { recordDeniedLogin } from './acl-log.ts';

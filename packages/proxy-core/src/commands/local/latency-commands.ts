@@ -5,7 +5,7 @@ import {
   parseLatencyLatest,
   mergeLatency,
 } from '../../stats/latency-events.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { queryServersAndLoops } from '../fan-out/query-servers-and-loops.ts';
 

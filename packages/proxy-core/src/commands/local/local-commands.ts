@@ -9,7 +9,7 @@ import { clientCommand } from './client-command.ts';
 import { commandCommand } from '../fan-out/command-command.ts';
 import { latencyCommand } from './latency-commands.ts';
 import { ping } from './ping-command.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { pubsubCommand } from '../pubsub/pubsub-state-command.ts';
 import { setReadonly } from '../../forwarding/readonly-mode.ts';
 import { clusterCommand } from '../fan-out/cluster-slot-commands.ts';

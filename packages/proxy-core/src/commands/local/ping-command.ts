@@ -3,7 +3,7 @@ import { sendTextCommand } from '../../backend/reply-text.ts';
 import { arityReply, REPLY_PONG } from '../../protocol/replies.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 
 const EMPTY = Buffer.alloc(0);
 /**

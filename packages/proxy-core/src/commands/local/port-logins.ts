@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
 import { getAnonymousPrincipal, isSystemUser, PEER_USER } from '../../auth/principal.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { rejectLogin } from './grant-login.ts';
 
 const NOT_CONTROL_PORT =

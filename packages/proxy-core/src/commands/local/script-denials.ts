@@ -4,7 +4,7 @@ import type { DenialEntry } from '../../auth/denial-log.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
 import { hideMirrorName, MIRROR_PREFIX } from '../../protocol/script-user.ts';
-import type { ProxyContext } from '../../request/proxy-context.ts';
+import type { ProxyContext } from '../../request/context.ts';
 import { getOwnServers } from '../../routing/routing-table.ts';
 
 const REASONS = ['command', 'key', 'channel'] as const;

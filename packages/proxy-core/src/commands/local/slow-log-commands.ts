@@ -6,7 +6,7 @@ import type { LoopRequest } from '../../event-loop/loop-request.ts';
 import { queryServersAndLoops } from '../fan-out/query-servers-and-loops.ts';
 import { isHiddenKey } from '../../request/internal-keys.ts';
 import { queryLoops } from '../../request/query-loops.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const DEFAULT_COUNT = 10;

@@ -4,7 +4,8 @@ import { BackendHandshake } from '../../backend/backend-handshake.ts';
 import { type BackendOptions, getConnectTarget } from '../../backend/backend-connection.ts';
 import { Backpressure } from '../../backend/backpressure.ts';
 import { errorReply, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
-import type { LocalClient, Blocking, Client } from '../../request/proxy-context.ts';
+import type { Blocking } from '../../request/client.ts';
+import type { LocalClient, Client } from '../../request/context.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 
 const SYNC = encodeCommand(['SYNC']);

@@ -1,5 +1,5 @@
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { REDIS_VERSION } from '../../stats/info.ts';
 
 /** What client libraries read when they connect. Every statistic would reveal the activity of other tenants. */

@@ -11,7 +11,8 @@ import {
 import type { RequestScanner } from '@undermoon/resp';
 import { errorReply, REPLY_CROSSSLOT, REPLY_OK, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
-import type { Client, Span } from '../../request/proxy-context.ts';
+import type { Span } from '../../request/client.ts';
+import type { Client } from '../../request/context.ts';
 import { publish, publishForPeer, publishSharded } from './publish-command.ts';
 import { waitsForReceivers } from './receiver-count.ts';
 import { checkSameShard } from '../../forwarding/shard-slots.ts';

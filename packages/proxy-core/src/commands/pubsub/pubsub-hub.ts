@@ -19,7 +19,7 @@ import type { ProxyOptions } from '../../options/options.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import { PUBSUB_LINKS_LOST, PUBSUB_MESSAGES_DROPPED } from '../../stats/loop-counters.ts';
-import type { Client, PublishRoute, Pubsub } from '../../request/proxy-context.ts';
+import type { Client, PublishRoute, Pubsub } from '../../request/context.ts';
 import { isInCluster, isReplicatedHere } from '../../request/routes.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { toDatabaseEvent } from './database-event.ts';

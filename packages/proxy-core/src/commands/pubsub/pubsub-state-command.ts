@@ -3,7 +3,7 @@ import { errorReply } from '../../protocol/replies.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 import { queryClients } from '../../peers/client-queries.ts';
 import { encodeIntegerReply } from './publish-command.ts';
-import type { LocalClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const HELP: readonly string[] = [

@@ -2,7 +2,7 @@
 // before the message is sent, because a subscriber may unsubscribe as soon as it has the message.
 import { errorReply } from '../../protocol/replies.ts';
 import { queryPeers, type QueryOutcome } from '../../peers/client-queries.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { isInCluster } from '../../request/routes.ts';
 import type { ClientQuery } from '../../event-loop/client-query.ts';
 import type { QueuedPublish } from '../../session/transaction.ts';

@@ -6,7 +6,7 @@ import {
   type KnownFunctions,
   convertFunctionToScript,
 } from './function-scripts.ts';
-import type { Client, FunctionFinder, ProxyContext } from '../../request/proxy-context.ts';
+import type { Client, FunctionFinder, ProxyContext } from '../../request/context.ts';
 import { hashScript } from './script-lookup.ts';
 
 /** Cache TTL. Functions can change directly on a server, or on its master. */

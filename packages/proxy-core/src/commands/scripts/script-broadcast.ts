@@ -1,4 +1,4 @@
-import type { ProxyContext } from '../../request/proxy-context.ts';
+import type { ProxyContext } from '../../request/context.ts';
 
 // These broadcasts are not awaited: the servers are already up to date, whatever an event loop has cached.
 

@@ -8,7 +8,7 @@ import {
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import type { Transaction } from '../../session/transaction.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { hashScript } from './script-lookup.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';

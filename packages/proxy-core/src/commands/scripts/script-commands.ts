@@ -15,7 +15,7 @@ import { fetchReplies, sendParts } from '../fan-out/fan-out-call.ts';
 import { forwardOver } from '../../forwarding/forward-over.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { queryLoops } from '../../request/query-loops.ts';
-import type { Client, ProxyContext } from '../../request/proxy-context.ts';
+import type { Client, ProxyContext } from '../../request/context.ts';
 import { broadcastScriptFlush, broadcastScriptLoaded } from './script-broadcast.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { hashScript } from './script-lookup.ts';

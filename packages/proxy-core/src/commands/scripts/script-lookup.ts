@@ -3,7 +3,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { getPeerAddresses } from '../../routing/routing-table.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import type { Client, ProxyContext, ScriptFinder } from '../../request/proxy-context.ts';
+import type { Client, ProxyContext, ScriptFinder } from '../../request/context.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { isAnyGuarded } from '../../forwarding/own-slots.ts';
 

@@ -1,7 +1,7 @@
 import { isScriptCall, isScriptText, readLowerCaseArg } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { cacheScriptSource } from './script-calls.ts';
 
 /** A script that fails with the error that Redis returns for an unknown digest. */

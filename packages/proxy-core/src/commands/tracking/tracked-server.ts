@@ -6,7 +6,7 @@ import type {
   DedicatedConnection,
   DedicatedConnectionHolder,
 } from '../../backend/dedicated-pool.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 
 export interface TrackedServerEvents {

@@ -6,7 +6,7 @@ import {
   type TrackingOptions,
 } from '../../session/tracking-options.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
-import type { Client, LocalClient } from '../../request/proxy-context.ts';
+import type { Client, LocalClient } from '../../request/context.ts';
 import type { TrackingOutcome } from './tracked-server.ts';
 import { Tracking } from './tracking.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';

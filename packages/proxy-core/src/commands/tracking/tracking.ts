@@ -19,7 +19,7 @@ import type {
   DedicatedConnectionHolder,
 } from '../../backend/dedicated-pool.ts';
 import type { ClientTracking } from '../../request/client-tracking.ts';
-import type { Client } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { TrackedServer, type TrackedServerEvents, type TrackingOutcome } from './tracked-server.ts';
 

@@ -1,7 +1,7 @@
 import type { Session } from '../../session/session.ts';
 import type { ClientTracking } from '../../request/client-tracking.ts';
 import { failClient } from '../../request/fail-client.ts';
-import type { LocalClient, Client, ProxyContext } from '../../request/proxy-context.ts';
+import type { LocalClient, Client, ProxyContext } from '../../request/context.ts';
 
 /** Runs a command on behalf of a client, and resolves with the reply instead of sending it. */
 export function captureReply(client: Client, run: (client: LocalClient) => void): Promise<Buffer> {

@@ -11,7 +11,7 @@ import type { Transaction } from '../../session/transaction.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import { captureReply } from './captured-client.ts';
 import type { BackendLoss, CommandOwner } from '../../backend/lost-replies.ts';
-import type { LocalClient, Client } from '../../request/proxy-context.ts';
+import type { LocalClient, Client } from '../../request/context.ts';
 import { encodeReceiverCount } from '../pubsub/publish-command.ts';
 import { countReceivers } from '../pubsub/receiver-count.ts';
 import { replyBytesMax } from '../../request/buffering-sink.ts';

@@ -11,7 +11,8 @@ import { errorReply, execAbortReply, movedReply } from '../../protocol/replies.t
 import { createPeerTarget } from '../../routing/routing-table.ts';
 import { Transaction } from '../../session/transaction.ts';
 import { deferIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
-import type { Client, Progress, Span } from '../../request/proxy-context.ts';
+import type { Progress, Span } from '../../request/client.ts';
+import type { Client } from '../../request/context.ts';
 import {
   abandon,
   exec,

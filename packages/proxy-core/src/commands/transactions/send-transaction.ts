@@ -7,7 +7,8 @@ import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { encodeForServer } from '../fan-out/server-commands.ts';
 import { ExecCall, type ExecOwner } from './exec-call.ts';
-import type { Client, RetryBudget, Redirected } from '../../request/proxy-context.ts';
+import type { Client } from '../../request/context.ts';
+import type { RetryBudget, Redirected } from '../../request/redirects.ts';
 import { guardLate } from '../../forwarding/late-guard.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
@@ -127,7 +128,7 @@ function request(
  * A transaction forwarded to a backend that redirects, which runs either all of it or, if it redirects any command, none of
  * it.
  */
-class PeerExec implements Redirected, ExecOwner {
+class PeerExec implements Redirected<Client>, ExecOwner {
   readonly client: Client;
   readonly slots: Iterable<number>;
   retryBudget: RetryBudget;

@@ -21,7 +21,9 @@ import { startExecTimer } from '../../forwarding/timed-call.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { type Plan, planOnAll } from '../fan-out/fan-out-commands.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
-import type { Client, RetryBudget, Redirected, Watching } from '../../request/proxy-context.ts';
+import type { Watching } from '../../request/client.ts';
+import type { Client } from '../../request/context.ts';
+import type { RetryBudget, Redirected } from '../../request/redirects.ts';
 import { BufferingSink, createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
 import type { Routes } from '../../request/routes.ts';
 import { createMultiRejectedReply, finishReply, translatePackedError } from './exec-call.ts';
@@ -276,7 +278,7 @@ function describePartFailure(failure: Buffer): Buffer {
 }
 
 /** The commands that one server or peer proxy runs atomically. */
-class ServerPart extends BufferingSink implements Redirected {
+class ServerPart extends BufferingSink implements Redirected<Client> {
   readonly isPart = true;
   readonly slots: readonly number[];
   retryBudget: RetryBudget;

@@ -12,7 +12,8 @@ import { Transaction, type TransactionLimits } from '../../session/transaction.t
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { composeReply } from './exec-call.ts';
-import type { Client, ProxyContext, Watching } from '../../request/proxy-context.ts';
+import type { Watching } from '../../request/client.ts';
+import type { Client, ProxyContext } from '../../request/context.ts';
 import { flushEverywhere } from '../scripts/script-commands.ts';
 import { canSplit, execSplit } from './split-exec.ts';
 import { isPacked, REPLY_OTHER_COMPRESSION, sendTransaction } from './send-transaction.ts';

@@ -1,0 +1,147 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { PluginCall } from '../plugins/plugin-call.ts';
+import type { ReplyTap } from '../plugins/reply-tap.ts';
+import type { ClientMeter } from '../stats/traffic-meter.ts';
+import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
+import type { Backpressure } from '../backend/backpressure.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import type { ClientHandover } from './client-handover.ts';
+import type { CommandOwner } from '../backend/lost-replies.ts';
+import type { Waiting } from './waiting.ts';
+
+export interface Span {
+  readonly bytes: Buffer;
+  readonly start: number;
+  readonly end: number;
+}
+
+/**
+ * The outcome of dispatching a command. 'done': it was executed or rejected. 'parked': the client must wait, and
+ * the command is parsed from its input again. 'paused': the command was saved and runs when CLIENT PAUSE ends.
+ */
+export type Progress = 'done' | 'parked' | 'paused';
+
+export interface OutputReader {
+  readonly peer: string;
+  readonly outputBytes: number;
+  destroy(): void;
+}
+
+/** A client that is not being read because of output backpressure. */
+export interface PausedClient {
+  /** Polled periodically. The client may resume reading during the call. */
+  isStillPaused(): boolean;
+}
+
+/** A command that is blocked on its server, such as BLPOP. */
+export interface Blocking {
+  /** Implements CLIENT UNBLOCK. `callback` receives whether the command was unblocked, possibly synchronously. */
+  unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void;
+  /** Ends the command with an error reply, unless it has already got its result. Not every command supports this. */
+  fail?(error: Buffer): void;
+  cancel(): void;
+}
+
+/** A client's WATCH state and its dedicated connection. */
+export interface Watching {
+  readonly address: NodeAddress;
+  readonly connection: BackendConnection;
+  /** True if EXEC must fail regardless of the server's reply. */
+  readonly isBroken: boolean;
+  /** The slots of the watched keys. */
+  readonly slots: ReadonlySet<number>;
+  /** True if the keys are watched on a Redis Cluster node that is still importing their slot. */
+  readonly isAsking: boolean;
+  /** Makes EXEC fail, because the server no longer watches the keys. */
+  invalidate(): void;
+  setProtocol(protocol: 2 | 3): void;
+  /** Releases the connection. `isClean` means that it has no watched keys left. */
+  end(isClean: boolean): void;
+  cancel(): void;
+}
+
+/** The state, input and output of a client. `Client` adds its context. */
+export interface ClientBase extends Waiting, ReplySink {
+  readonly owner: CommandOwner<BackendConnection, ReplySink>;
+  readonly meter: ClientMeter;
+  /** Position in the event loop's client list. Only that list may set it. */
+  listIndex: number;
+  /** The client's address as "host:port", or "?:0" after it has disconnected. */
+  readonly peer: string;
+  /** The current blocking command. While it is set, input is still read to detect a disconnect, but not executed. */
+  blocked: Blocking | null;
+  /** The progress of the current command through the plugins, until it has been executed. */
+  pluginCall: PluginCall | null;
+  /** Set while plugins or diagnostics channels wait for replies. */
+  tap: ReplyTap | null;
+  /** True while CLIENT REPLY drops the output. */
+  readonly dropsReplies: boolean;
+  /** Sizes of the unprocessed input and of the unsent output. */
+  readonly inputBytes: number;
+  readonly outputBytes: number;
+  readonly isClosed: boolean;
+  /** True if the connection will close after its pending replies. */
+  readonly isEnding: boolean;
+  /** Number of replies that the client is waiting for. */
+  readonly pendingReplies: number;
+  /** The value of `DataLoop.runningMs` when the client last sent data. */
+  readonly activeMs: number;
+  /**
+   * Returns this client's connection to a server. It changes only while no replies are pending, so that commands
+   * run in order.
+   */
+  getBackend(group: BackendGroup): BackendConnection;
+  /**
+   * Sends the `count` commands in `bytes[start, end)` to a server. Returns `false` if it is known to be
+   * unreachable.
+   */
+  forward(
+    backend: BackendConnection,
+    count: number,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    mayRunLua?: boolean,
+  ): boolean;
+  /** Expects `count` (default 1) more replies from a backend, which another sink receives and passes on. */
+  expectReplies(backend: BackendConnection, count?: number): void;
+  /**
+   * Sends complete out-of-band frames at the end of this event loop iteration, never in the middle of a reply, and
+   * even while replies are turned off. They must be in the client's RESP version and must not be modified
+   * afterwards.
+   */
+  push(frame: Uint8Array): void;
+  /**
+   * Sends a complete push frame from `source` at its original position among the replies, even while replies are
+   * turned off. The frame is retained without copying.
+   */
+  pushBehind(source: BackendConnection, frame: Uint8Array): void;
+  /** Writes queued push frames ahead of the next replies. Only the current command's reply may be pending. */
+  flushPushes(): void;
+  /**
+   * Writes part of the current reply, which must not be modified afterwards. Pauses `source` while the client is
+   * slow.
+   */
+  passOn(bytes: Uint8Array, source: Backpressure): void;
+  /**
+   * Detaches the client for a handover to another event loop. Returns `null` if replies are pending or its state
+   * cannot move.
+   */
+  leave(): ClientHandover | null;
+  /** True after `leave` has succeeded. The connection is then still open, on another event loop. */
+  readonly hasLeft: boolean;
+  /**
+   * Turns replies on or off, or resets them to the default. Only 'on' cancels skipping the current command's reply.
+   * No other replies may be pending.
+   */
+  setReplies(mode: 'on' | 'off' | 'reset'): void;
+  /** Drops the reply to the next command, unless replies are off. No replies may be pending. */
+  skipNextReply(): void;
+  beginSkip(): void;
+  endSkip(): void;
+  /** Transforms the reply to the current command once it is complete. No replies may be pending. */
+  changeReply(change: (reply: Buffer) => Buffer): void;
+  /** Cancels `changeReply`, e.g. because the command will be dispatched again. */
+  endChange(): void;
+  destroy(): void;
+}

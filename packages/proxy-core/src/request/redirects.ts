@@ -1,0 +1,86 @@
+import type { Redirection } from '../routing/read-redirection.ts';
+import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import type { Routes } from './routes.ts';
+
+/** An unexecuted command or transaction that another proxy redirected because the routing tables differ. */
+export interface Redirected<Client> {
+  readonly client: Client;
+  /** The slots of its keys. Only a transaction can have more than one. */
+  readonly slots: Iterable<number>;
+  readonly retryBudget: RetryBudget;
+  /**
+   * Retries on the given server, which may be the same one.
+   * @param isAsking Set after ASK. The command must then directly follow ASKING.
+   */
+  retry(group: BackendGroup, isAsking?: boolean): void;
+  /** Splits the command among the servers in `routes` and sends the parts. Returns `false` if no split is needed. */
+  splitAgain?(routes: Routes): boolean;
+  /** Fails the command with the given error reply. */
+  reject(reply: Buffer): void;
+}
+
+/** A command that another proxy could not execute because it had no server for it. */
+export interface Repeated<Client> {
+  readonly client: Client;
+  readonly retryBudget: RetryBudget;
+  again(): void;
+  /** Fails the command with an error reply. */
+  giveUp(): void;
+}
+
+/** Limits how long a command's redirections are followed. */
+export interface RetryBudget {
+  /** Deadline on the monotonic clock. */
+  readonly untilMs: number;
+  hops: number;
+  /** The last error of a Redis Cluster node. */
+  cause?: string | undefined;
+}
+
+/** Follows redirections from other proxies and Redis Cluster nodes. */
+export interface RedirectedCommands<Client> {
+  /** Returns the sink for a client's replies from a backend that redirects. */
+  getSink(client: Client, backend: BackendConnection): FollowingSink;
+  /** Creates the budget for a command's first redirection. */
+  createRetryBudget(client: Client): RetryBudget;
+  /** Follows a redirection that came from `source`. */
+  follow(
+    redirected: Redirected<Client>,
+    source: { readonly address: string },
+    to: Redirection,
+  ): void;
+  /** Retries the command according to this proxy's routing table. */
+  again(redirected: Redirected<Client>): void;
+  /** Like `again`, but at the next `wake`. For callers that may run in the middle of a routing table change. */
+  defer(redirected: Redirected<Client>): void;
+  /** Retries on the same proxy after a short delay, until the deadline. */
+  repeat(repeated: Repeated<Client>): void;
+  /** Retries the waiting commands in arrival order. Called periodically and when the routing table changes. */
+  wake(): void;
+}
+
+/** Transforms a backend's reply into the client's. `isFromPeer` is true if another proxy sent it. */
+export type FinishReply = (reply: Buffer, isFromPeer: boolean) => Buffer;
+
+/** A command that a backend redirected instead of executing it. */
+export interface RedirectedRequest {
+  readonly command: Buffer;
+  readonly redirection: Redirection;
+}
+
+/** A sink that follows redirections and delivers the replies in order. */
+export interface FollowingSink extends ReplySink {
+  /** Creates a sink for commands whose redirections are returned to the client instead of being followed. */
+  createVerbatimSink(): ReplySink;
+  /**
+   * Accepts a complete reply that another sink received from `source`, and delivers it in order.
+   * @param request The command to follow if the reply is a redirection, or else `null`.
+   */
+  take(
+    source: BackendConnection,
+    reply: Buffer,
+    request: RedirectedRequest | null,
+    finish?: FinishReply,
+  ): void;
+}
