@@ -24,8 +24,12 @@ import { isInCluster, isReplicatedHere } from '../../request/routes.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { toDatabaseEvent } from './database-event.ts';
 import { toTenantMessage } from './tenant-message.ts';
-import type { MessageSpan, UpstreamLink } from './upstream-link.ts';
-import { Upstreams, type UpstreamsListener, type UpstreamsOptions } from './upstreams.ts';
+import type { MessageSpan, SubscriberLink } from './subscriber-link.ts';
+import {
+  SubscriberLinks,
+  type LinkListener,
+  type SubscriberLinksOptions,
+} from './subscriber-links.ts';
 import type { PubsubStats } from '../../stats/proxy-stats.ts';
 
 const EMPTY = Buffer.alloc(0);
@@ -35,7 +39,7 @@ const IN_NO_CLUSTER = errorReply(
 const TOO_MANY = errorReply('ERR max number of subscriptions reached');
 const TOO_MANY_OF_CLIENT = errorReply('ERR max number of subscriptions per client reached');
 
-export interface PubsubHubOptions extends UpstreamsOptions {
+export interface PubsubHubOptions extends SubscriberLinksOptions {
   readonly perClientMax: number;
   /** Maximum number of subscriptions across all clients of the event loop. */
   readonly subscriptionsMax: number;
@@ -53,11 +57,11 @@ export function getPubsubOptions(
 }
 
 /** Pub/Sub state and message delivery for the clients of one event loop. */
-export class PubsubHub implements Pubsub, UpstreamsListener {
+export class PubsubHub implements Pubsub, LinkListener {
   readonly #options: PubsubHubOptions;
   readonly #counters: Float64Array;
   readonly book: TopicRegistry<Client> = new TopicRegistry<Client>();
-  readonly #upstreams: Upstreams<Client>;
+  readonly #links: SubscriberLinks<Client>;
   /** The total number of subscriptions, and the number of clients that have any. */
   #subscriptionCount = 0;
   #clientCount = 0;
@@ -66,13 +70,13 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
   #groups: readonly BackendGroup[] = [];
   /** Index of the local server on which messages are published. */
   #publishIndex = 0;
-  #busSource: UpstreamLink | null = null;
+  #busSource: SubscriberLink | null = null;
 
   constructor(loop: DataLoop, options: PubsubHubOptions, counters: Float64Array) {
     this.#options = options;
     this.#counters = counters;
     const parts = { book: this.book, listener: this };
-    this.#upstreams = new Upstreams(loop, options, parts);
+    this.#links = new SubscriberLinks(loop, options, parts);
   }
 
   stats(): PubsubStats {
@@ -81,8 +85,8 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
       patternCount: this.book.countActive('pattern'),
       shardChannelCount: this.book.countActive('shard'),
       clientCount: this.#clientCount,
-      linkCount: this.#upstreams.linkCount,
-      readyLinkCount: this.#upstreams.readyCount,
+      linkCount: this.#links.linkCount,
+      readyLinkCount: this.#links.readyCount,
     };
   }
 
@@ -103,19 +107,19 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
    */
   useTable(table: RoutingTable, routes: RoutingTable, groups: readonly BackendGroup[]): void {
     // Keep publishing on the same server while it is local. A server that was just added, such as a promoted
-    // replica, has no upstream subscriptions yet, so messages published there would be lost.
+    // replica, has no subscriptions yet, so messages published there would be lost.
     const publisher = this.#routes?.localNodes[this.#publishIndex];
     const index = publisher === undefined ? -1 : routes.localNodes.indexOf(publisher);
     this.#publishIndex = index >= 0 && index < routes.peerStart ? index : 0;
     this.#table = table;
     this.#routes = routes;
     this.#groups = groups;
-    this.#upstreams.useTable(table);
+    this.#links.useTable(table);
     if (isUnassigned(table)) this.#closeSubscribers();
     for (const topic of this.book.all('shard')) {
       const slot = latin1KeySlot(topic.name);
       if ((table.slots[slot] ?? -1) < 0) this.#evict(topic);
-      this.#upstreams.reconcile(topic);
+      this.#links.reconcile(topic);
     }
   }
 
@@ -136,10 +140,10 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     this.#subscriptionCount += added.length;
     const topics = added.map((name) => {
       const topic = this.book.retain(kind, name, needsClusterScope(client, kind, name));
-      this.#upstreams.reconcile(topic);
+      this.#links.reconcile(topic);
       return topic;
     });
-    const isWaiting = this.#upstreams.awaitConfirmations(topics, () => {
+    const isWaiting = this.#links.awaitConfirmations(topics, () => {
       this.#confirm(client, kind, names, topics);
       client.replyDeferred(EMPTY);
     });
@@ -180,14 +184,14 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
   }
 
   tick(): void {
-    this.#upstreams.tick();
+    this.#links.tick();
   }
 
   destroy(): void {
-    this.#upstreams.destroy();
+    this.#links.destroy();
   }
 
-  onMessage(link: UpstreamLink, bytes: Buffer, { start, end, parts }: MessageSpan): void {
+  onMessage(link: SubscriberLink, bytes: Buffer, { start, end, parts }: MessageSpan): void {
     const { kind } = parts;
     const channel = bytes.toString('latin1', parts.channelStart, parts.channelEnd);
     const name =
@@ -243,7 +247,7 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
    * Checks whether published messages are taken from this link. Every node of a Redis Cluster delivers all of them, so
    * only one link counts, until it fails. The others are already subscribed and take over without a gap.
    */
-  #isBusSource(link: UpstreamLink): boolean {
+  #isBusSource(link: SubscriberLink): boolean {
     if (this.#busSource?.isReady !== true) this.#busSource = link;
     return this.#busSource === link;
   }
@@ -307,7 +311,7 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
   #leave(client: Client, topic: Topic<Client>): void {
     this.#subscriptionCount--;
     this.book.release(topic, needsClusterScope(client, topic.kind, topic.name));
-    this.#upstreams.reconcile(topic);
+    this.#links.reconcile(topic);
   }
 
   #updateClientCount({ session }: Client, before: Subscriptions | null): void {

@@ -31,7 +31,7 @@ const BACKOFF_EXPONENT_MAX = 6;
 /** A connection that fails sooner than this is reopened with backoff rather than immediately. */
 const STABLE_AFTER_MS = 1000;
 
-export interface UpstreamOptions extends BackendEndpoint {
+export interface LinkOptions extends BackendEndpoint {
   readonly address: NodeAddress;
   readonly connectTimeoutMs: number;
   /** The link is checked with PING after this long without data. */
@@ -50,15 +50,15 @@ export interface TopicName {
 
 export interface LinkOwner {
   /** Called on every (re)connect. The owner must call `setSubscribed` for each topic that it needs. */
-  onReady(link: UpstreamLink): void;
+  onReady(link: SubscriberLink): void;
   /** Called for each message. `span` locates the message and its parts in `bytes`. */
-  onMessage(link: UpstreamLink, bytes: Buffer, span: MessageSpan): void;
+  onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void;
   /** Called when the server rejects or ends a subscription. */
-  onRejected(link: UpstreamLink, topic: TopicName): void;
+  onRejected(link: SubscriberLink, topic: TopicName): void;
   /** Called when a message exceeded the size limit and was dropped. */
-  onDropped(link: UpstreamLink): void;
+  onDropped(link: SubscriberLink): void;
   /** Called when an established connection is lost. */
-  onLost(link: UpstreamLink): void;
+  onLost(link: SubscriberLink): void;
 }
 
 export interface MessageSpan {
@@ -83,8 +83,8 @@ interface SubscriptionRequest extends TopicName {
 type State = 'connecting' | 'handshake' | 'ready' | 'down' | 'closed';
 
 /** A subscriber connection to one Redis server or to another proxy. */
-export class UpstreamLink implements ConnectHandler, TurnFlush {
-  readonly options: UpstreamOptions;
+export class SubscriberLink implements ConnectHandler, TurnFlush {
+  readonly options: LinkOptions;
   /** The number of topics that need this link, and the time since which there have been none. */
   topicCount = 0;
   idleSinceMs = 0;
@@ -105,7 +105,7 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
   #lastReadMs = 0;
   #isPinged = false;
 
-  constructor(loop: DataLoop, options: UpstreamOptions, owner: LinkOwner) {
+  constructor(loop: DataLoop, options: LinkOptions, owner: LinkOwner) {
     this.#loop = loop;
     this.options = options;
     this.#owner = owner;
@@ -118,7 +118,7 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
   }
 
   /**
-   * Subscribes or unsubscribes upstream. Does nothing while disconnected, because the owner resubscribes in
+   * Subscribes or unsubscribes on the server. Does nothing while disconnected, because the owner resubscribes in
    * `onReady`.
    */
   setSubscribed(topic: TopicName, isOn: boolean): void {
@@ -288,7 +288,7 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
     if (request === undefined) return false;
     const { address, logger } = this.options;
     if (request.isOn) {
-      logger.warn({ address, reason: text }, 'upstream rejected subscription');
+      logger.warn({ address, reason: text }, 'server rejected subscription');
       this.#owner.onRejected(this, request);
     }
     this.#pending.shift();

@@ -8,34 +8,37 @@ import {
   type LinkOwner,
   type MessageSpan,
   type TopicName,
-  UpstreamLink,
-  type UpstreamOptions,
-} from './upstream-link.ts';
+  SubscriberLink,
+  type LinkOptions,
+} from './subscriber-link.ts';
 
 const SHARD_RETRY_MS = 500;
 
-export interface UpstreamsOptions extends Omit<UpstreamOptions, keyof BackendEndpoint | 'address'> {
+export interface SubscriberLinksOptions extends Omit<
+  LinkOptions,
+  keyof BackendEndpoint | 'address'
+> {
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   /** Idle time after which an unused link is closed. */
   readonly idleMs: number;
 }
 
-export interface UpstreamsListener {
-  onMessage(link: UpstreamLink, bytes: Buffer, span: MessageSpan): void;
+export interface LinkListener {
+  onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void;
   onDropped(): void;
   onLost(): void;
 }
 
 /**
- * Manages the upstream links of one event loop: one per local server while any client is subscribed, and one per
+ * Manages the subscriber links of one event loop: one per local server while any client is subscribed, and one per
  * peer proxy while any subscription is cluster-wide. Shard channels are subscribed only on the owner of their slot.
  */
-export class Upstreams<S> implements LinkOwner {
+export class SubscriberLinks<S> implements LinkOwner {
   readonly #loop: DataLoop;
-  readonly #options: UpstreamsOptions;
+  readonly #options: SubscriberLinksOptions;
   readonly #registry: TopicRegistry<S>;
-  readonly #listener: UpstreamsListener;
-  readonly #links = new Map<NodeAddress, UpstreamLink>();
+  readonly #listener: LinkListener;
+  readonly #links = new Map<NodeAddress, SubscriberLink>();
   #table: RoutingTable | null = null;
   /**
    * The number of channels and patterns subscribed on the local servers and on other proxies, excluding shard
@@ -49,8 +52,8 @@ export class Upstreams<S> implements LinkOwner {
 
   constructor(
     loop: DataLoop,
-    options: UpstreamsOptions,
-    parts: { readonly book: TopicRegistry<S>; readonly listener: UpstreamsListener },
+    options: SubscriberLinksOptions,
+    parts: { readonly book: TopicRegistry<S>; readonly listener: LinkListener },
   ) {
     this.#loop = loop;
     this.#options = options;
@@ -81,7 +84,7 @@ export class Upstreams<S> implements LinkOwner {
     if (this.#peerCount > 0) for (const address of peers) this.#link(address, true);
   }
 
-  /** Subscribes or unsubscribes upstream to match the current interest in `topic`. */
+  /** Subscribes or unsubscribes on the links to match the current interest in `topic`. */
   reconcile(topic: Topic<S>): void {
     if (topic.kind === 'shard') {
       this.#assignShardChannel(topic);
@@ -146,7 +149,7 @@ export class Upstreams<S> implements LinkOwner {
     for (const [address, link] of this.#links) this.#end(address, link);
   }
 
-  onReady(link: UpstreamLink): void {
+  onReady(link: SubscriberLink): void {
     const { address } = link.options;
     const isPeer = link.options.kind.speaksUmctl;
     for (const kind of ['channel', 'pattern'] as const) {
@@ -160,11 +163,11 @@ export class Upstreams<S> implements LinkOwner {
     }
   }
 
-  onMessage(link: UpstreamLink, bytes: Buffer, span: MessageSpan): void {
+  onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void {
     this.#listener.onMessage(link, bytes, span);
   }
 
-  onRejected(link: UpstreamLink, { kind, name }: TopicName): void {
+  onRejected(link: SubscriberLink, { kind, name }: TopicName): void {
     const topic = kind === 'shard' ? this.#registry.find(kind, name) : undefined;
     if (topic === undefined || topic.owner !== link.options.address) return;
     // The slot has migrated, and the routing table does not show its new owner yet.
@@ -173,15 +176,15 @@ export class Upstreams<S> implements LinkOwner {
     this.#hasUnassigned = true;
   }
 
-  onDropped(link: UpstreamLink): void {
+  onDropped(link: SubscriberLink): void {
     const { address } = link.options;
     this.#options.logger.warn({ address }, 'dropped oversized Pub/Sub message');
     this.#listener.onDropped();
   }
 
-  onLost(link: UpstreamLink): void {
+  onLost(link: SubscriberLink): void {
     const { address } = link.options;
-    this.#options.logger.warn({ address }, 'lost upstream Pub/Sub connection');
+    this.#options.logger.warn({ address }, 'lost Pub/Sub subscriber connection');
     this.#listener.onLost();
   }
 
@@ -197,7 +200,7 @@ export class Upstreams<S> implements LinkOwner {
     }
   }
 
-  #setSubscribed(link: UpstreamLink, topic: Topic<S>, isOn: boolean): void {
+  #setSubscribed(link: SubscriberLink, topic: Topic<S>, isOn: boolean): void {
     link.topicCount += isOn ? 1 : -1;
     link.setSubscribed(topic, isOn);
   }
@@ -226,18 +229,18 @@ export class Upstreams<S> implements LinkOwner {
     return table.peers[toPeerIndex(value)]?.address ?? null;
   }
 
-  #link(address: NodeAddress, isPeer: boolean): UpstreamLink {
+  #link(address: NodeAddress, isPeer: boolean): SubscriberLink {
     const existing = this.#links.get(address);
     if (existing !== undefined) return existing;
     const options = { ...this.#options, ...this.#options.getEndpoint(address), address };
-    const link = new UpstreamLink(this.#loop, options, this);
+    const link = new SubscriberLink(this.#loop, options, this);
     link.topicCount = isPeer ? this.#peerCount : this.#ownCount;
     link.idleSinceMs = this.#loop.nowMs;
     this.#links.set(address, link);
     return link;
   }
 
-  #end(address: NodeAddress, link: UpstreamLink): void {
+  #end(address: NodeAddress, link: SubscriberLink): void {
     this.#links.delete(address);
     link.destroy();
   }
