@@ -156,7 +156,13 @@ export const storeAction: fc.Arbitrary<StoreAction> = fc.oneof(
     arbitrary: fc
       .tuple(
         fc.nat({ max: 1000 }),
-        fc.constantFrom('expand', 'expand', 'expand', 'shrink', 'lease'),
+        fc.constantFrom(
+          'mark-in-sync',
+          'mark-in-sync',
+          'mark-in-sync',
+          'mark-out-of-sync',
+          'lease',
+        ),
       )
       .map(([choice, change]) => ({ kind: 'sync-some', choice, change }) as const),
   },

@@ -71,9 +71,9 @@ const proxyBody = (n: number): object => ({
   nodes: [`10.0.0.${n}:7001`, `10.0.0.${n}:7002`],
 });
 
-const EXPAND = {
+const MARK_IN_SYNC = {
   id: 'a-1',
-  kind: 'expand',
+  kind: 'mark-in-sync',
   proxy_address: '10.0.0.1:6001',
   master: '10.0.0.1:7001',
   replica: '10.0.0.2:7002',
@@ -134,7 +134,7 @@ const CALLS: readonly Call[] = [
   ['balanceCluster', 200, DEMO],
   ['syncShards', 400, {}, { requests: [{}] }],
   // From here on, the responses include the record of a shard.
-  ['syncShards', 200, {}, { requests: [EXPAND] }],
+  ['syncShards', 200, {}, { requests: [MARK_IN_SYNC] }],
   ['setUser', 400, { ...DEMO, user: 'app' }, { rules: ['nonsense'] }],
   ['setUser', 409, { ...DEMO, user: 'default' }, { rules: ['>secret'] }],
   // From here on, the responses include users.

@@ -15,14 +15,14 @@ async function startInSync(options?: BrokerOptions): Promise<RunningBroker> {
   const running = await startBroker(options);
   await addProxies(running.client, 3);
   await running.client.createCluster(DEMO, 4);
-  await running.client.syncShards([buildSyncRequest(getShard(running), 'expand')]);
+  await running.client.syncShards([buildSyncRequest(getShard(running), 'mark-in-sync')]);
   return running;
 }
 
-test('a shrink reaches the documents, the audit log and the metrics once', async () => {
+test('a mark-out-of-sync request reaches the documents, the audit log and the metrics once', async () => {
   const running = await startInSync();
   const { client, ask } = running;
-  const request = buildSyncRequest(getShard(running), 'shrink');
+  const request = buildSyncRequest(getShard(running), 'mark-out-of-sync');
   expect(await client.syncShards([request])).toEqual([DEMO]);
   expect(await client.syncShards([request])).toEqual([]);
   expect(await client.syncShards([])).toEqual([]);
@@ -31,16 +31,16 @@ test('a shrink reaches the documents, the audit log and the metrics once', async
   const shard = `master=${request.master} replica=${request.replica}`;
   expect((await ask('GET', '/api/v3/audit?command=sync-shards')).json).toMatchObject({
     entries: [
-      { cluster: DEMO, proxy: proxyAt(1), detail: `change=shrink ${shard}` },
-      { detail: `change=expand ${shard}` },
+      { cluster: DEMO, proxy: proxyAt(1), detail: `change=mark-out-of-sync ${shard}` },
+      { detail: `change=mark-in-sync ${shard}` },
     ],
   });
   const { text } = await ask('GET', '/metrics');
-  expect(text).toContain('undermoon_broker_shard_changes_total{change="shrink"} 1');
+  expect(text).toContain('undermoon_broker_shard_changes_total{change="mark-out-of-sync"} 1');
   expect(text).toContain('undermoon_broker_shards{cluster="demo",state="out-of-sync"} 1');
 });
 
-test('a shrink does not wait for a failover that is querying the partner', async () => {
+test('a mark-out-of-sync request does not wait for a failover that is querying the partner', async () => {
   const queried: string[] = [];
   let reply = (): void => undefined;
   const running = await startInSync({
@@ -54,7 +54,9 @@ test('a shrink does not wait for a failover that is querying the partner', async
   await client.reportFailure(masterProxy, 'r1');
   const failover = client.failover(masterProxy, { node: master }).catch(String);
   await expect.poll(() => queried).toEqual([proxyAt(2)]);
-  expect(await client.syncShards([buildSyncRequest(getShard(running), 'shrink')])).toEqual([DEMO]);
+  expect(
+    await client.syncShards([buildSyncRequest(getShard(running), 'mark-out-of-sync')]),
+  ).toEqual([DEMO]);
   reply();
   const command = `undermoon proxy failover ${masterProxy} --node ${master} --force`;
   expect(await failover).toContain(command);

@@ -118,7 +118,7 @@ export function buildSyncRequest(shard: Shard, kind: SyncRequest['kind']): SyncR
     replica,
     version,
     masterRunId: getRunId(master),
-    replicaRunId: kind === 'shrink' ? null : getRunId(replica),
+    replicaRunId: kind === 'mark-out-of-sync' ? null : getRunId(replica),
   };
 }
 

@@ -30,7 +30,10 @@ function connect({ broker }: RunningBroker, options: object): BrokerClient {
   return client;
 }
 
-async function syncShards(running: RunningBroker, kind: 'shrink' | 'expand'): Promise<void> {
+async function syncShards(
+  running: RunningBroker,
+  kind: 'mark-out-of-sync' | 'mark-in-sync',
+): Promise<void> {
   await running.client.syncShards(getShards(running).map((shard) => buildSyncRequest(shard, kind)));
 }
 
@@ -42,7 +45,7 @@ async function startSyncedCluster(size: {
   const running = await startBroker();
   await addProxies(running.client, size.proxies);
   await running.client.createCluster(DEMO, size.nodes);
-  await syncShards(running, 'expand');
+  await syncShards(running, 'mark-in-sync');
   return running;
 }
 
@@ -61,11 +64,11 @@ test('records a blocked failover once, and then its end', async () => {
   await addProxies(client, 2);
   await client.createCluster(DEMO, 4);
   const next = await follow(client);
-  await syncShards(running, 'expand');
+  await syncShards(running, 'mark-in-sync');
   expect(await next()).toEqual([]);
   expect(await scrape(running)).toContain('undermoon_broker_failovers_total{cluster="demo"} 0\n');
 
-  await syncShards(running, 'shrink');
+  await syncShards(running, 'mark-out-of-sync');
   await coordinator.reportFailure(proxyAt(1), 'c1');
   for (let retry = 0; retry < 3; retry++) {
     await expect(coordinator.failover(proxyAt(1))).rejects.toMatchObject({
@@ -93,7 +96,7 @@ test('records a blocked failover once, and then its end', async () => {
   );
 
   await coordinator.withdrawReport(proxyAt(1), 'c1');
-  await syncShards(running, 'expand');
+  await syncShards(running, 'mark-in-sync');
   await coordinator.failover(proxyAt(1));
   expect(await next()).toMatchObject([
     { kind: 'proxy-up' },
@@ -120,7 +123,7 @@ test('records no warning for a drain', async () => {
 
   await client.drainProxy(proxyAt(1));
   const promoting = getShards(running).filter(({ sync }) => sync.state === 'promoting');
-  await client.syncShards(promoting.map((shard) => buildSyncRequest(shard, 'shrink')));
+  await client.syncShards(promoting.map((shard) => buildSyncRequest(shard, 'mark-out-of-sync')));
   expect(await next()).toMatchObject([
     { kind: 'proxy-drained', severity: 'info' },
     { kind: 'replica-out-of-sync', severity: 'info' },
@@ -132,7 +135,9 @@ test('records that a master has restarted, even if its replica stays in sync', a
   const { client } = running;
   const next = await follow(client);
   const [shard] = getShards(running);
-  await client.syncShards([{ ...buildSyncRequest(shard!, 'expand'), masterRunId: 'f'.repeat(40) }]);
+  await client.syncShards([
+    { ...buildSyncRequest(shard!, 'mark-in-sync'), masterRunId: 'f'.repeat(40) },
+  ]);
   expect(await next()).toMatchObject([
     { kind: 'master-restarted', severity: 'critical', proxy: shard?.masterProxy },
   ]);
@@ -142,7 +147,7 @@ test('records one event per operation on a large cluster', async () => {
   const running = await startSyncedCluster({ proxies: 8, nodes: 12 });
   const { client } = running;
   const next = await follow(client);
-  await syncShards(running, 'shrink');
+  await syncShards(running, 'mark-out-of-sync');
   await client.addNodes(DEMO, 4);
   await client.expandCluster(DEMO);
   for (;;) {

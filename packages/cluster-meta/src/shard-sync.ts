@@ -52,14 +52,14 @@ export const UNTRACKED: ShardSync = {
 export interface SyncRequest {
   /** Unique across all proxies and their restarts. */
   readonly id: string;
-  /** `shrink` marks the replica as out of sync, `expand` as in sync, and `lease` as lagging, which grants a broker lease. */
-  readonly kind: 'shrink' | 'expand' | 'lease';
+  /** `lease` marks the replica as lagging, which grants a broker lease. */
+  readonly kind: 'mark-out-of-sync' | 'mark-in-sync' | 'lease';
   readonly proxy: NodeAddress;
   readonly master: NodeAddress;
   readonly replica: NodeAddress;
   /** The version of the record that the request is based on. */
   readonly version: Epoch;
-  /** The run IDs to record. The master's is `null` if it has less data than its replica, and the replica's for `shrink`. */
+  /** The run IDs to record. The master's is `null` if it has less data than its replica, and the replica's for `mark-out-of-sync`. */
   readonly masterRunId: string | null;
   readonly replicaRunId: string | null;
 }

@@ -61,7 +61,7 @@ const shardSync: fc.Arbitrary<ShardSync> = fc.record({
 
 const syncRequest: fc.Arbitrary<SyncRequest> = fc.record({
   id,
-  kind: fc.constantFrom('shrink', 'expand', 'lease'),
+  kind: fc.constantFrom('mark-out-of-sync', 'mark-in-sync', 'lease'),
   proxy: nodeAddress,
   master: nodeAddress,
   replica: nodeAddress,

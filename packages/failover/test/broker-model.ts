@@ -77,7 +77,7 @@ export class BrokerModel {
       const name = this.clusterOfProxy(proxy);
       if (name === null || this.records.get(master)?.requestId === id) return [];
       this.touch(name);
-      const state = kind === 'shrink' ? 'out-of-sync' : 'in-sync';
+      const state = kind === 'mark-out-of-sync' ? 'out-of-sync' : 'in-sync';
       this.records.set(master, {
         state,
         version: epoch(this.epoch),

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import { address, createShrink, getNodeAddresses, stable } from './fixtures.ts';
+import { address, createOutOfSyncRequest, getNodeAddresses, stable } from './fixtures.ts';
 import { World } from './world.ts';
 
 const A = address('10.0.0.1:6001');
@@ -140,7 +140,7 @@ describe('in virtual time, for many seeds', () => {
   });
 
   test.each([true, false])(
-    'a shrink is confirmed within 300 ms although the partner hangs (watch: %s)',
+    'a mark-out-of-sync request is confirmed within 300 ms although the partner hangs (watch: %s)',
     (offersWatch) => {
       for (const seed of SEEDS) {
         const world = settledWorld(seed, 1, SPARES, 1, offersWatch);
@@ -153,14 +153,14 @@ describe('in virtual time, for many seeds', () => {
         world.broker.touch('demo');
         world.run(2000);
         world.proxy(B).mode = 'frozen';
-        world.proxy(A).requests = [createShrink(A, B)];
+        world.proxy(A).requests = [createOutOfSyncRequest(A, B)];
         world.run(300);
         expect(world.proxy(A).requests, `seed ${seed}`).toEqual([]);
       }
     },
   );
 
-  test('a pending shrink and failover proceed within 300 ms when the broker returns after minutes', () => {
+  test('a pending mark-out-of-sync request and failover proceed within 300 ms when the broker returns after minutes', () => {
     const { world, getZone } = createZones('ab', 'cd');
     const [[a], [b], [c], [d]] = ['a', 'b', 'c', 'd'].map(getZone) as [
       [NodeAddress],
@@ -169,7 +169,7 @@ describe('in virtual time, for many seeds', () => {
       [NodeAddress],
     ];
     world.broker.isDown = true;
-    world.proxy(a).requests = [createShrink(a, b)];
+    world.proxy(a).requests = [createOutOfSyncRequest(a, b)];
     world.proxy(c).mode = 'dead';
     world.run(180_000);
     world.broker.isDown = false;

@@ -111,15 +111,15 @@ export function createHeartbeat(fields: Partial<Heartbeat> = {}): Heartbeat {
 }
 
 /** Creates the request of a proxy's first server to continue without its replica. */
-export function createShrink(proxy: NodeAddress, partner: NodeAddress): SyncRequest {
+export function createOutOfSyncRequest(proxy: NodeAddress, partner: NodeAddress): SyncRequest {
   const shard = {
     proxy,
     master: getNodeAddresses(proxy)[0],
     replica: getNodeAddresses(partner)[1],
   };
   return {
-    id: `shrink-${proxy}`.replaceAll(/\W/g, '-'),
-    kind: 'shrink',
+    id: `mark-out-of-sync-${proxy}`.replaceAll(/\W/g, '-'),
+    kind: 'mark-out-of-sync',
     ...shard,
     version: epoch(0),
     masterRunId: null,

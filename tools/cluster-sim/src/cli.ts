@@ -26,7 +26,7 @@ const ROWS: readonly (readonly [Count, string])[] = [
   ['incidents', 'incidents'],
   ['promotions', 'promotions'],
   ['laggingPromotions', 'of a lagging replica'],
-  ['shrinks', 'shrinks'],
+  ['outOfSyncMarks', 'out of sync'],
   ['replacements', 'replaced hosts'],
   ['migrations', 'slot migrations'],
   ['decisions', 'decisions by an operator'],

@@ -25,7 +25,7 @@ export type Count =
   | 'incidents'
   | 'promotions'
   | 'laggingPromotions'
-  | 'shrinks'
+  | 'outOfSyncMarks'
   | 'replacements'
   | 'migrations'
   | 'decisions'
@@ -71,7 +71,7 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     incidents,
     promotions: world.counts.get('replica-promoted') ?? 0,
     laggingPromotions: world.laggingPromotions,
-    shrinks: world.counts.get('replica-out-of-sync') ?? 0,
+    outOfSyncMarks: world.counts.get('replica-out-of-sync') ?? 0,
     replacements: world.counts.get('proxy-replaced') ?? 0,
     migrations: world.counts.get('migration-committed') ?? 0,
     acknowledged: ledger.acknowledged,

@@ -11,10 +11,10 @@ export type Target =
 export type Transition =
   | 'lease-requested'
   | 'lagging'
-  | 'shrink-requested'
-  | 'shrunk'
-  | 'expand-requested'
-  | 'expanded'
+  | 'mark-out-of-sync-requested'
+  | 'marked-out-of-sync'
+  | 'mark-in-sync-requested'
+  | 'marked-in-sync'
   | 'promoted'
   /** REPLICAOF NO ONE. */
   | 'took-over'

@@ -20,8 +20,8 @@ const WRITE_INTERVAL_MS = { low: 5, high: 55 };
 
 const BROKER_TRANSITIONS: Partial<Record<StoreEvent['kind'], Transition>> = {
   'replica-lagging': 'lagging',
-  'replica-out-of-sync': 'shrunk',
-  'replica-in-sync': 'expanded',
+  'replica-out-of-sync': 'marked-out-of-sync',
+  'replica-in-sync': 'marked-in-sync',
   'replica-promoted': 'promoted',
   'cluster-balanced': 'promoted',
   'proxy-replaced': 'replaced',

@@ -76,7 +76,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: SHARD_STATE,
         from: 'brokerLeaseUntil), isSolo }',
-        to: "brokerLeaseUntil), isSolo: isSolo || state.request?.kind === 'shrink' }",
+        to: "brokerLeaseUntil), isSolo: isSolo || state.request?.kind === 'mark-out-of-sync' }",
       },
     ],
     violates: 'durability',
@@ -88,27 +88,31 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SHARD,
-        from: "request?.kind === 'shrink' && request.id === sync.requestId",
+        from: "request?.kind === 'mark-out-of-sync' && request.id === sync.requestId",
         to: "role === 'master'",
       },
     ],
     violates: 'single-master',
     setup: { coordinators: 2 },
-    // An expand is delayed on its way to the broker until the proxy that requested it has restarted and is cut off.
+    // A mark-in-sync request is delayed on its way to the broker until the proxy that requested it has restarted and is cut off.
     faults: [
       REPLICA_RESTART,
-      { kind: 'coordinator-stale', index: 0, after: 'expand-requested', at: 0, forMs: 5000 },
-      { kind: 'coordinator-down', index: 1, after: 'expand-requested', at: 0, forMs: 600 },
-      { kind: 'proxy-down', target: MASTER, after: 'expand-requested', at: 400, forMs: 100 },
-      { ...LINK, from: 'partner', after: 'expand-requested', at: 400, forMs: 14_000 },
-      { ...LINK, from: 'control', after: 'expand-requested', at: 3000, forMs: 11_000 },
+      { kind: 'coordinator-stale', index: 0, after: 'mark-in-sync-requested', at: 0, forMs: 5000 },
+      { kind: 'coordinator-down', index: 1, after: 'mark-in-sync-requested', at: 0, forMs: 600 },
+      { kind: 'proxy-down', target: MASTER, after: 'mark-in-sync-requested', at: 400, forMs: 100 },
+      { ...LINK, from: 'partner', after: 'mark-in-sync-requested', at: 400, forMs: 14_000 },
+      { ...LINK, from: 'control', after: 'mark-in-sync-requested', at: 3000, forMs: 11_000 },
     ],
   },
   {
-    name: 'the master requests an expand while it is solo',
+    name: 'the master requests mark-in-sync while it is solo',
     patches: [
       { file: SHARD, from: 'grant.leaseMs, isSolo: false,', to: 'grant.leaseMs,' },
-      { file: SHARD, from: "state.isSolo && change.kind === 'shrink'", to: 'state.isSolo' },
+      {
+        file: SHARD,
+        from: "state.isSolo && change.kind === 'mark-out-of-sync'",
+        to: 'state.isSolo',
+      },
       {
         file: SHARD,
         from: 'if (state.isSolo) return sync',
@@ -116,7 +120,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     violates: 'single-master',
-    faults: [REPLICA_RESTART, { ...LINK, from: 'all', after: 'expanded' }],
+    faults: [REPLICA_RESTART, { ...LINK, from: 'all', after: 'marked-in-sync' }],
   },
   {
     name: 'the run ID of the replica is not checked',
@@ -205,23 +209,23 @@ export const MUTANTS: readonly Mutant[] = [
     violates: 'single-master',
     setup: { ...ASYNC, coordinators: 2 },
     seeds: 4,
-    // An expand is delayed on its way to the broker until the master has lost its replica again.
+    // A mark-in-sync request is delayed on its way to the broker until the master has lost its replica again.
     faults: [
       { ...STALL, forMs: 2500 },
-      { kind: 'coordinator-stale', index: 0, after: 'expand-requested', at: 0, forMs: 3000 },
-      { kind: 'coordinator-down', index: 1, after: 'expand-requested', at: 0, forMs: 1200 },
-      { ...LINK, from: 'partner', after: 'expand-requested', at: 400 },
-      { ...ISOLATE, after: 'expanded' },
+      { kind: 'coordinator-stale', index: 0, after: 'mark-in-sync-requested', at: 0, forMs: 3000 },
+      { kind: 'coordinator-down', index: 1, after: 'mark-in-sync-requested', at: 0, forMs: 1200 },
+      { ...LINK, from: 'partner', after: 'mark-in-sync-requested', at: 400 },
+      { ...ISOLATE, after: 'marked-in-sync' },
     ],
   },
   {
-    name: 'the master keeps the broker lease when it requests an expand',
-    patches: [{ file: SHARD, from: "change.kind === 'expand' ? -Infinity :", to: '' }],
+    name: 'the master keeps the broker lease when it requests mark-in-sync',
+    patches: [{ file: SHARD, from: "change.kind === 'mark-in-sync' ? -Infinity :", to: '' }],
     violates: 'single-master',
     setup: ASYNC,
     faults: [
       { ...STALL, forMs: 2500 },
-      { ...ISOLATE, after: 'expanded' },
+      { ...ISOLATE, after: 'marked-in-sync' },
     ],
   },
   {

@@ -33,7 +33,7 @@ describe('the simulated cluster', () => {
       runOriginal(planScenario(index + 1, 10)),
     );
     expect(results.map(({ violation }) => violation)).toEqual(results.map(() => null));
-    for (const name of ['promotions', 'shrinks', 'migrations', 'acknowledged'] as const) {
+    for (const name of ['promotions', 'outOfSyncMarks', 'migrations', 'acknowledged'] as const) {
       expect(
         results.some(({ counts }) => counts[name] > 0),
         `no ${name}`,

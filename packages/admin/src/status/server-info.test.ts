@@ -25,7 +25,7 @@ describe('isOutOfSync', () => {
   it.each([
     ['an in-sync replica', inSync, replica, master, false],
     ['an in-sync replica of an unreachable master', inSync, replica, undefined, false],
-    ['a replica after a shrink', { ...inSync, state: 'out-of-sync' }, replica, master, true],
+    ['an out-of-sync replica', { ...inSync, state: 'out-of-sync' }, replica, master, true],
     ['a restarted replica', inSync, backend({ mode: 'replica', runId: 'r2' }), master, true],
     ['a new shard', undefined, replica, master, true],
     ['a synced replica of a 0.6 master', undefined, replica, null, false],

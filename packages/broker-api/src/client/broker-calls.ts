@@ -252,7 +252,7 @@ export interface ProxyCalls {
    */
   failover(address: string, options?: FailoverOptions): Promise<ProxyMeta | null>;
   /**
-   * Relays shrink and expand requests from masters, and returns the clusters that changed. Outdated requests are
+   * Relays sync requests from masters, and returns the clusters that changed. Outdated requests are
    * ignored. A 0.6 broker responds with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED.
    */
   syncShards(requests: readonly SyncRequest[]): Promise<readonly ClusterName[]>;

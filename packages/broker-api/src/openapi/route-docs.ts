@@ -451,7 +451,7 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
   syncShards: {
     tag: 'failures',
     summary:
-      'Marks replicas as out of sync (shrink) or in sync (expand) at the request of their masters. Outdated requests are ignored.',
+      'Marks replicas as out of sync or in sync at the request of their masters. Outdated requests are ignored.',
     body: syncRequestsSchema,
     response: json(syncResultSchema),
   },

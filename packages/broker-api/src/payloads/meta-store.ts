@@ -51,13 +51,13 @@ export type RolePosition = 'Normal' | 'FirstChunkMaster' | 'SecondChunkMaster' |
 export interface StoredShard {
   readonly sync: ShardSync;
   /** When the replica stopped being in sync, in Unix seconds, or `null` if unknown. Used only in messages. */
-  readonly shrunkAt: number | null;
+  readonly leftSyncAt: number | null;
 }
 
 /** The records of a new chunk. */
 export const UNTRACKED_SHARDS: readonly [StoredShard, StoredShard] = [
-  { sync: UNTRACKED, shrunkAt: null },
-  { sync: UNTRACKED, shrunkAt: null },
+  { sync: UNTRACKED, leftSyncAt: null },
+  { sync: UNTRACKED, leftSyncAt: null },
 ];
 
 /** Index of a chunk half, which is also the index of its set of slots. */
@@ -200,7 +200,7 @@ const migrationsSchema = z.array(migrationSchema).max(SLOT_COUNT);
 
 const shardSchema: z.ZodType<StoredShard> = wireObject({
   sync: fromDocumentParser(parseShardSyncJson, shardSyncShape),
-  shrunk_at: z.nullable(countSchema),
+  left_sync_at: z.nullable(countSchema),
 });
 
 const chunkSchema: z.ZodType<Chunk> = wireObject({
@@ -397,9 +397,9 @@ function storedClusterToJson(cluster: StoredCluster): Readonly<Record<string, un
 function shardsToJson({ shards }: Chunk): object {
   if (shards.every(({ sync }) => sync.version === EPOCH_ZERO)) return {};
   return {
-    shards: shards.map(({ sync, shrunkAt }) => ({
+    shards: shards.map(({ sync, leftSyncAt }) => ({
       sync: shardSyncToJson(sync),
-      shrunk_at: shrunkAt,
+      left_sync_at: leftSyncAt,
     })),
   };
 }

@@ -95,7 +95,7 @@ export const shardSyncShape: z.ZodType = z
 export const syncRequestShape: z.ZodType = z
   .object({
     id,
-    kind: z.enum(['shrink', 'expand', 'lease']),
+    kind: z.enum(['mark-out-of-sync', 'mark-in-sync', 'lease']),
     proxy_address: nodeAddressSchema,
     master: nodeAddressSchema,
     replica: nodeAddressSchema,

@@ -69,7 +69,7 @@ export class BrokerMetrics {
     });
     this.#shardChanges = new Counter({
       name: `${PREFIX}shard_changes_total`,
-      help: 'Changes of shards: lagging, shrink (replica out of sync), expand (back in sync) or promotion.',
+      help: 'Changes of shards: lagging, mark-out-of-sync, mark-in-sync or promotion.',
       labelNames: ['change'],
       registers,
     });

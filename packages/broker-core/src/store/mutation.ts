@@ -45,8 +45,8 @@ export function isStandbyPush(command: AuditedCommand): boolean {
 
 /** The names of the changes to a shard's record in the audit log and the metrics. */
 export const SHARD_CHANGES: ReadonlyMap<StoreEvent['kind'], string> = new Map([
-  ['replica-out-of-sync', 'shrink'],
+  ['replica-out-of-sync', 'mark-out-of-sync'],
   ['replica-lagging', 'lagging'],
-  ['replica-in-sync', 'expand'],
+  ['replica-in-sync', 'mark-in-sync'],
   ['replica-promoted', 'promotion'],
 ]);

@@ -32,7 +32,7 @@ export const SHARD_SYNC: JsonCodec<ShardSync> = objectOf<ShardSync>({
 
 export const SYNC_REQUEST: JsonCodec<SyncRequest> = objectOf<SyncRequest>({
   id: ['id', ID],
-  kind: ['kind', oneOf(['shrink', 'expand', 'lease'])],
+  kind: ['kind', oneOf(['mark-out-of-sync', 'mark-in-sync', 'lease'])],
   proxy: ['proxy_address', ADDRESS],
   master: ['master', ADDRESS],
   replica: ['replica', ADDRESS],

@@ -32,7 +32,7 @@ export interface CoordinatorNotices {
   /** The master continues without its replica, and cannot be failed over until that is back in sync. */
   'replica-out-of-sync': ShardNotice;
   'replica-in-sync': ShardNotice;
-  /** The broker did not accept the masters' shrink and expand requests. Emitted once per code. */
+  /** The broker did not accept the masters' sync requests. Emitted once per code. */
   'relay-failed': { code: string };
   /** The broker did not accept a change to ACL users that was made at this proxy. Emitted once per code. */
   'user-relay-failed': { address: NodeAddress; code: string };

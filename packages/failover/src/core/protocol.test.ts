@@ -13,7 +13,7 @@ import {
   clusterName,
   createCluster,
   createHeartbeat,
-  createShrink,
+  createOutOfSyncRequest,
   epoch,
   freeProxy,
   getNodeAddresses,
@@ -320,7 +320,7 @@ describe('requests of masters', () => {
   test('are relayed in batches, even if failover is disabled', () => {
     const chunk = new Chunk({ isFailoverDisabled: true });
     const { story } = chunk;
-    const requests = [createShrink(A, B), createShrink(B, A)];
+    const requests = [createOutOfSyncRequest(A, B), createOutOfSyncRequest(B, A)];
     chunk.heartbeats.set(A, { requests: [requests[0]!] }).set(B, { requests: [requests[1]!] });
     const first = chunk.pass(1000).story.one('sync-shards');
     expect(first.requests).toHaveLength(1);
@@ -331,7 +331,7 @@ describe('requests of masters', () => {
 
   test('are ignored if they name another proxy', () => {
     const chunk = new Chunk();
-    chunk.heartbeats.set(A, { requests: [createShrink(B, A)] });
+    chunk.heartbeats.set(A, { requests: [createOutOfSyncRequest(B, A)] });
     expect(chunk.pass(1000).story.take('sync-shards')).toEqual([]);
   });
 

@@ -1,4 +1,4 @@
-// Relays the shrink and expand requests in heartbeats to the broker, one batch at a time. Clients may be waiting for
+// Relays the sync requests in heartbeats to the broker, one batch at a time. Clients may be waiting for
 // them, so nothing suspends this. It needs no retries, because a proxy repeats a request in every heartbeat.
 //
 // Changes to ACL users are relayed separately, so that they never delay a failover.

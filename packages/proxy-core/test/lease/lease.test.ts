@@ -24,7 +24,9 @@ test('a master that loses its replica stops, and serves solo only once the broke
   partner.destroy();
   await expect.poll(() => query(client, 'GET key'), POLL).toMatch(/^CLUSTERDOWN/);
   expect(await query(client, 'CLUSTER INFO')).toContain('cluster_state:fail');
-  expect((await shard.fetchHeartbeat(shard.master))?.requests).toMatchObject([{ kind: 'shrink' }]);
+  expect((await shard.fetchHeartbeat(shard.master))?.requests).toMatchObject([
+    { kind: 'mark-out-of-sync' },
+  ]);
 
   shard.resume();
   await shard.waitFor('out-of-sync');

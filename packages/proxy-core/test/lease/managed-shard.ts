@@ -39,7 +39,7 @@ export interface ManagedShardOptions {
   readonly leaseMs?: number;
   /** Default: `async`. */
   readonly durability?: Durability;
-  /** `failover_max_loss`. Default: 0, so that a master shrinks as soon as it loses its replica. */
+  /** `failover_max_loss`. Default: 0, so that a master marks the replica out of sync as soon as it loses its replica. */
   readonly maxLoss?: number;
   /** The control password of both proxies. */
   readonly password?: string;
@@ -177,7 +177,9 @@ export class ManagedShard {
 
   #apply({ id, kind, master, version, masterRunId, replicaRunId }: SyncRequest): void {
     if (master !== this.master.server || version !== this.sync.version) return;
-    const state = ({ shrink: 'out-of-sync', expand: 'in-sync', lease: 'lagging' } as const)[kind];
+    const state = (
+      { 'mark-out-of-sync': 'out-of-sync', 'mark-in-sync': 'in-sync', lease: 'lagging' } as const
+    )[kind];
     this.#record({ state, requestId: id, masterRunId, replicaRunId });
   }
 

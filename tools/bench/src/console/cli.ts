@@ -83,7 +83,7 @@ async function createCluster(url: string, count: number): Promise<void> {
     peers.map(({ nodeAddress: replica }): SyncRequest => {
       const ids = { id: randomUUID(), masterRunId: RUN_ID, replicaRunId: RUN_ID };
       return {
-        kind: 'expand',
+        kind: 'mark-in-sync',
         proxy,
         master,
         replica,

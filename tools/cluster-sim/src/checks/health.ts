@@ -5,7 +5,7 @@ import { BROKER_LEASE_MS, type NodeAddress } from '@undermoon/cluster-meta';
 import { KEYS } from '../model/dataset.ts';
 import type { World } from '../world.ts';
 
-/** Time to detect a failure, promote the replica and get a confirmed shrink, in addition to two leases. */
+/** Time to detect a failure, promote the replica and get a confirmed mark-out-of-sync request, in addition to two leases. */
 const FAILOVER_MS = 8000;
 /** A Redis that accepts connections but does not reply is given this much longer. */
 const UNRESPONSIVE_MS = 10_000;

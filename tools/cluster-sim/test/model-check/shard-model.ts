@@ -20,7 +20,7 @@ export const SAFEGUARDS = [
   'wait after a restart',
   'acknowledge alone only when solo',
   'match the request ID',
-  'leave solo mode before expanding',
+  'leave solo mode before mark-in-sync',
   'check the run ID',
   'check the boot ID',
   'drop the lease after a reversal',
@@ -42,7 +42,7 @@ interface Request {
   readonly id: string;
   readonly side: Side;
   readonly version: number;
-  /** `null` for a shrink. */
+  /** `null` for a mark-out-of-sync request. */
   readonly runIds: readonly [number, number] | null;
 }
 
@@ -53,7 +53,7 @@ interface Host {
   /** The oldest version that it can still be sent. */
   versionMin: number;
   bootId: number;
-  shrinkId: string;
+  soloRequestId: string;
   isSolo: boolean;
   hasLease: boolean;
   isGrantInFlight: boolean;
@@ -77,7 +77,7 @@ export interface State {
 type Transition = readonly [name: string, change: (next: State, self: Host, peer: Host) => void];
 
 const SIDES = [0, 1] as const;
-const NO_LEASE = { isSolo: false, hasLease: false, isGrantInFlight: false, shrinkId: '' };
+const NO_LEASE = { isSolo: false, hasLease: false, isGrantInFlight: false, soloRequestId: '' };
 
 export function createInitialState(): State {
   const record = {
@@ -170,23 +170,23 @@ function* listMasterSteps(
     yield ['replicates its data', (_, self, peer) => void (peer.lacksWrites = self.lacksWrites)];
   }
   if (!host.isSolo) {
-    const id = `shrink ${side} ${host.bootId} ${version}`;
+    const id = `mark-out-of-sync ${side} ${host.bootId} ${version}`;
     yield [
-      'requests a shrink',
+      'requests mark-out-of-sync',
       (next, self) => {
-        self.shrinkId = id;
+        self.soloRequestId = id;
         send(next, { id, side, version, runIds: null });
       },
     ];
   }
-  const mayExpand = !host.isSolo || without === 'leave solo mode before expanding';
-  if (mayExpand && other.isFollowing && !other.lacksWrites) {
+  const mayMarkInSync = !host.isSolo || without === 'leave solo mode before mark-in-sync';
+  if (mayMarkInSync && other.isFollowing && !other.lacksWrites) {
     const runIds = [state.hosts[0].runId, state.hosts[1].runId] as const;
     yield [
-      'requests an expand',
+      'requests mark-in-sync',
       (next, self) => {
-        self.shrinkId = '';
-        send(next, { id: `expand ${side} ${runIds.join(' ')}`, side, version, runIds });
+        self.soloRequestId = '';
+        send(next, { id: `mark-in-sync ${side} ${runIds.join(' ')}`, side, version, runIds });
       },
     ];
   }
@@ -233,10 +233,10 @@ function* listHostSteps(state: State, side: Side, without: Safeguard | null): It
 function receive(self: Host, side: Side, record: ShardRecord, without: Safeguard | null): void {
   const isReversed = record.state === 'promoting' && without !== 'drop the lease after a reversal';
   if (record.master !== self.record?.master || isReversed) Object.assign(self, NO_LEASE);
-  const isOwn = self.shrinkId !== '' && record.requestId === self.shrinkId;
+  const isOwn = self.soloRequestId !== '' && record.requestId === self.soloRequestId;
   const isConfirmed = record.master === side && (isOwn || without === 'match the request ID');
   self.isSolo = (self.isSolo || isConfirmed) && record.state === 'out-of-sync';
-  self.shrinkId = '';
+  self.soloRequestId = '';
   self.record = record;
   self.versionMin = record.version + 1;
   if (self.yieldedAt <= record.version) self.yieldedAt = 0;
@@ -263,10 +263,13 @@ function* listBrokerSteps(state: State, side: Side, bounds: Bounds): Iterable<Tr
   for (const { id, runIds } of state.requests.filter((request) => request.side === side)) {
     yield runIds === null
       ? [
-          'has its shrink committed',
+          'has its mark-out-of-sync request committed',
           (next) => commit(next, { state: 'out-of-sync', requestId: id, runIds }),
         ]
-      : ['has its expand committed', (next) => commit(next, { state: 'in-sync', runIds })];
+      : [
+          'has its mark-in-sync request committed',
+          (next) => commit(next, { state: 'in-sync', runIds }),
+        ];
   }
 }
 

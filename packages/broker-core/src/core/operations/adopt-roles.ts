@@ -10,7 +10,7 @@
 // An adopted cluster also gets the ACL users of its proxies, so that a backup does not revive revoked passwords.
 //
 // Finally all epochs are raised above the highest proxy epoch, so that the proxies accept the broker's metadata
-// again, and all tracked shards become out of sync until their masters expand them. This is skipped while a proxy is unreachable and no other has newer metadata, because raising the epoch
+// again, and all tracked shards become out of sync until their masters mark them in sync. This is skipped while a proxy is unreachable and no other has newer metadata, because raising the epoch
 // could let stale roles overwrite that proxy's newer ones.
 
 import type { Chunk, StoredCluster } from '@undermoon/broker-api';

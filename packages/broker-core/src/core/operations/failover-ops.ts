@@ -313,10 +313,10 @@ function replace(
   const [first, second] = replacement.nodeAddresses;
   const version = nextEpoch(state.globalEpoch);
   const changed: Chunk = {
-    // The master may not have seen the confirmation of its shrink yet, so that request ID is kept.
+    // The master may not have seen the confirmation of its mark-out-of-sync request yet, so that request ID is kept.
     ...mapTrackedShards(chunk, ({ sync }) =>
       sync.state === 'out-of-sync'
-        ? { sync: { ...sync, version }, shrunkAt: null }
+        ? { sync: { ...sync, version }, leftSyncAt: null }
         : createOutOfSync(version, sync.masterRunId),
     ),
     hosts: withEntry(chunk.hosts, half, replacement.host),

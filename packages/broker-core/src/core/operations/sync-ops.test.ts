@@ -66,12 +66,12 @@ class Scenario {
     return this.store.step({ kind: 'sync-shards', requests }).events.length;
   }
 
-  shrink(master: NodeAddress): void {
-    this.relay(buildSyncRequest(this.shard(master), 'shrink'));
+  markOutOfSync(master: NodeAddress): void {
+    this.relay(buildSyncRequest(this.shard(master), 'mark-out-of-sync'));
   }
 
-  expandAll(): this {
-    this.relay(...this.shards.map((shard) => buildSyncRequest(shard, 'expand')));
+  markAllInSync(): this {
+    this.relay(...this.shards.map((shard) => buildSyncRequest(shard, 'mark-in-sync')));
     return this;
   }
 
@@ -103,7 +103,7 @@ class Scenario {
   }
 }
 
-const startInSync = (store?: CheckedStore): Scenario => new Scenario(store).expandAll();
+const startInSync = (store?: CheckedStore): Scenario => new Scenario(store).markAllInSync();
 
 describe('the broker lease', () => {
   function startLagging(isReported = true): Scenario {
@@ -167,18 +167,18 @@ describe('the broker lease', () => {
   });
 });
 
-describe('shrink and expand', () => {
+describe('mark-out-of-sync and mark-in-sync', () => {
   test('a batch raises the epoch once, and both proxies get the record', () => {
     const scenario = new Scenario();
     const { store } = scenario;
     expect(JSON.stringify(metaStoreToJson(store.state))).not.toContain('shards');
     expect(proxyView(store.state, proxyAt(1), 0)?.nodes[0]).not.toHaveProperty('sync');
-    scenario.expandAll();
+    scenario.markAllInSync();
     expect(store.epochs).toEqual([5, 5]);
     const sync = {
       state: 'in-sync',
       version: 5,
-      requestId: 'expand-0',
+      requestId: 'mark-in-sync-0',
       masterRunId: getRunId(A1),
       replicaRunId: getRunId(A2),
     };
@@ -188,7 +188,7 @@ describe('shrink and expand', () => {
 
   test('a request counts only once, and only from the current master for the current replica', () => {
     const scenario = startInSync();
-    const request = buildSyncRequest(scenario.shard(A1), 'shrink');
+    const request = buildSyncRequest(scenario.shard(A1), 'mark-out-of-sync');
     const { state } = scenario.store;
     scenario.relay(
       { ...request, proxy: proxyAt(2) },
@@ -201,11 +201,11 @@ describe('shrink and expand', () => {
     expect(scenario.relay(request)).toBe(0);
   });
 
-  test('a delayed expand cannot mark the replica of a solo master as in sync', () => {
+  test('a delayed mark-in-sync request cannot mark the replica of a solo master as in sync', () => {
     const scenario = startInSync();
-    scenario.shrink(A1);
-    const delayed = buildSyncRequest(scenario.shard(A1), 'expand');
-    scenario.shrink(A1);
+    scenario.markOutOfSync(A1);
+    const delayed = buildSyncRequest(scenario.shard(A1), 'mark-in-sync');
+    scenario.markOutOfSync(A1);
     expect(scenario.relay(delayed)).toBe(0);
   });
 
@@ -219,9 +219,9 @@ describe('shrink and expand', () => {
     store.report(1);
     const listMigrations = () => clusterMigrations(store.state.clusters.get(DEMO)!, 0).migrations;
     const before = listMigrations();
-    expect(scenario.relay(...scenario.shards.map((each) => buildSyncRequest(each, 'shrink')))).toBe(
-      4,
-    );
+    expect(
+      scenario.relay(...scenario.shards.map((each) => buildSyncRequest(each, 'mark-out-of-sync'))),
+    ).toBe(4);
     expect(listMigrations()).toEqual(before);
     store.must({ kind: 'commit-migration', task: before[0]!.task });
 
@@ -229,7 +229,10 @@ describe('shrink and expand', () => {
     const { task } = listMigrations()[0]!;
     assert(task.slots.tag.kind !== 'none');
     const destination = scenario.shard(task.slots.tag.meta.dstNodeAddress);
-    scenario.relay({ ...buildSyncRequest(destination, 'shrink'), masterRunId: 'restarted' });
+    scenario.relay({
+      ...buildSyncRequest(destination, 'mark-out-of-sync'),
+      masterRunId: 'restarted',
+    });
     expect(store.step({ kind: 'commit-migration', task }).outcome).toMatchObject({
       code: 'MIGRATION_TASK_NOT_FOUND',
     });
@@ -243,7 +246,7 @@ describe('a host is lost', () => {
     store.context = { ...store.context, failureQuorum: 2 };
     store.report(1);
     scenario.failover(1);
-    scenario.expandAll();
+    scenario.markAllInSync();
     expect(scenario.failover(1)).toEqual(NOT_REPLACED);
     store.must({ kind: 'report-failure', address: proxyAt(1), reporterId: 'second' });
     expect(scenario.failover(1)).toEqual(REPLACED);
@@ -264,7 +267,7 @@ describe('a host is lost', () => {
     expect(scenario.failover(1)).toEqual(NOT_REPLACED);
     expect(scenario.store.state).toBe(state);
 
-    scenario.shrink(A2);
+    scenario.markOutOfSync(A2);
     const { requestId, version } = scenario.shard(A2).sync;
     expect(scenario.failover(1)).toEqual(REPLACED);
     expect(scenario.summary).toEqual([
@@ -282,21 +285,21 @@ describe('a host is lost', () => {
     expect(scenario.failover(1, { [A2]: { isLinked: false, hasSynced: false } }).ok).toBe(true);
   });
 
-  test('a shrink that arrives first wins, even over a status that was fetched before it', () => {
+  test('a mark-out-of-sync request that arrives first wins, even over a status that was fetched before it', () => {
     const scenario = startInSync();
     const failover = scenario.prepare(1);
-    scenario.shrink(A1);
+    scenario.markOutOfSync(A1);
     expect(scenario.store.run(failover)).toMatchObject({ reason: 'REPLICA_OUT_OF_SYNC' });
   });
 
   test('a promotion that arrives first wins', () => {
     const scenario = startInSync();
-    const shrink = buildSyncRequest(scenario.shard(A1), 'shrink');
+    const markOutOfSync = buildSyncRequest(scenario.shard(A1), 'mark-out-of-sync');
     scenario.failover(1);
-    expect(scenario.relay(shrink)).toBe(0);
+    expect(scenario.relay(markOutOfSync)).toBe(0);
     // Not even after the roles have been swapped back.
     scenario.failover(A2);
-    expect(scenario.relay(shrink)).toBe(0);
+    expect(scenario.relay(markOutOfSync)).toBe(0);
   });
 
   test.each<[string, Partial<BackendStatus> | null]>([
@@ -317,7 +320,7 @@ describe('a host is lost', () => {
   test('of two masters, the one with an in-sync replica is failed over', () => {
     const scenario = startInSync();
     scenario.drain(2);
-    scenario.expandAll().shrink(B2);
+    scenario.markAllInSync().markOutOfSync(B2);
     expect(scenario.failover(1)).toMatchObject({ reason: 'REPLICA_OUT_OF_SYNC' });
     expect(scenario.summary).toEqual([
       [A2, 'promoting'],
@@ -328,7 +331,7 @@ describe('a host is lost', () => {
   test('it is not replaced while its partner does not confirm that both masters are up', () => {
     const scenario = startInSync();
     scenario.failover(1);
-    scenario.shrink(A2);
+    scenario.markOutOfSync(A2);
     expect(scenario.failover(1, { [B1]: { isUp: false } })).toMatchObject({ reason: 'ONLY_COPY' });
     expect(scenario.failover(1, { [B1]: null })).toMatchObject({ reason: 'ONLY_COPY' });
   });
@@ -338,7 +341,7 @@ describe('a host is lost', () => {
     expect(scenario.store.code(scenario.prepare(1, {}, true))).toBe('NO_AVAILABLE_RESOURCE');
     scenario.store.must(addProxyCommand(3));
     expect(scenario.shard(A2).replicaProxy).toBe(proxyAt(1));
-    scenario.shrink(A2);
+    scenario.markOutOfSync(A2);
     expect(scenario.shard(A2).replicaProxy).toBe(proxyAt(3));
   });
 
@@ -348,7 +351,7 @@ describe('a host is lost', () => {
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
     const scenario = startInSync(store);
     scenario.failover(1);
-    scenario.shrink(A2);
+    scenario.markOutOfSync(A2);
     expect(scenario.failover(1)).toEqual(NOT_REPLACED);
     expect(scenario.shard(A2).replica).toBe(A1);
   });
@@ -357,7 +360,7 @@ describe('a host is lost', () => {
     const store = storeWithCluster(5, 4);
     store.must({ kind: 'add-nodes', name: DEMO, nodeNumber: 4 });
     const scenario = startInSync(store);
-    scenario.shrink(address('10.0.0.3:7001'));
+    scenario.markOutOfSync(address('10.0.0.3:7001'));
     expect(scenario.failover(3)).toEqual({ ok: true, value: proxyAt(5) });
   });
 });
@@ -381,7 +384,7 @@ describe('a Redis master is lost', () => {
 
     scenario.store.pass(60);
     expect(scenario.balance()).toBe('PROXY_NOT_SYNC');
-    scenario.expandAll();
+    scenario.markAllInSync();
     expect(scenario.balance({ [A1]: { isLinked: false } })).toBe('PROXY_NOT_SYNC');
     expect(scenario.store.chunk().rolePosition).toBe('Swapped');
     expect(scenario.balance()).toBeNull();
@@ -415,8 +418,8 @@ describe('a Redis master is lost', () => {
 
   test('a master that restarted with less data hands over and cannot be promoted again', () => {
     const scenario = startInSync();
-    scenario.shrink(A1);
-    scenario.relay({ ...buildSyncRequest(scenario.shard(A1), 'expand'), masterRunId: null });
+    scenario.markOutOfSync(A1);
+    scenario.relay({ ...buildSyncRequest(scenario.shard(A1), 'mark-in-sync'), masterRunId: null });
     expect(scenario.failover(A1).ok).toBe(true);
     expect(scenario.failover(A2)).toMatchObject({ reason: 'REPLICA_RESTARTED' });
   });
@@ -425,9 +428,9 @@ describe('a Redis master is lost', () => {
 describe('a blocked failover', () => {
   function block(): Scenario {
     const scenario = startInSync();
-    scenario.shrink(A1);
+    scenario.markOutOfSync(A1);
     scenario.store.pass(30);
-    scenario.shrink(A1);
+    scenario.markOutOfSync(A1);
     scenario.store.report(1);
     scenario.failover(A1, { [A2]: { keyCount: 7 } });
     return scenario;
@@ -468,8 +471,8 @@ describe('a blocked failover', () => {
   });
 
   test.each<[string, (scenario: Scenario) => unknown]>([
-    ['shrinks', (scenario) => scenario.shrink(A1)],
-    ['expands', (scenario) => scenario.expandAll()],
+    ['marks the replica out of sync', (scenario) => scenario.markOutOfSync(A1)],
+    ['marks the replica in sync', (scenario) => scenario.markAllInSync()],
     [
       'is no longer reported',
       ({ store }) => store.must({ kind: 'withdraw-report', address: proxyAt(1), reporterId: 'r1' }),
@@ -499,7 +502,7 @@ describe('without leases', () => {
 
   test('a replica whose proxy grants none is promoted although its master is solo', () => {
     const scenario = new Scenario();
-    scenario.shrink(A1);
+    scenario.markOutOfSync(A1);
     const { version } = scenario.shard(A1).sync;
     expect(scenario.failover(A1, { [A2]: { isManaged: false, runId: null } }).ok).toBe(true);
     expect(scenario.shard(A2).sync.state).toBe('untracked');
@@ -508,11 +511,11 @@ describe('without leases', () => {
 });
 
 describe('a broker that is restored from a backup', () => {
-  test('promotes no replica until its master has expanded again', () => {
+  test('promotes no replica until its master has marked it in sync again', () => {
     const primary = startInSync();
     const backup = primary.store.state;
-    const delayed = buildSyncRequest(primary.shard(A1), 'expand');
-    primary.shrink(A1);
+    const delayed = buildSyncRequest(primary.shard(A1), 'mark-in-sync');
+    primary.markOutOfSync(A1);
 
     const restored = new Scenario(new CheckedStore());
     restored.store.must({ kind: 'restore', store: backup });
@@ -524,13 +527,13 @@ describe('a broker that is restored from a backup', () => {
     restored.store.must({ kind: 'adopt-roles', reports, isForced: false });
     expect(restored.relay(delayed)).toBe(0);
     expect(restored.failover(A1)).toMatchObject({ reason: 'REPLICA_OUT_OF_SYNC' });
-    expect(restored.expandAll().failover(A1).ok).toBe(true);
+    expect(restored.markAllInSync().failover(A1).ok).toBe(true);
   });
 
   test('adopts swapped roles, and tracks the shards that its backup did not', () => {
     const primary = new Scenario();
     const restored = new Scenario(new CheckedStore(primary.store.state));
-    primary.expandAll();
+    primary.markAllInSync();
     for (const master of [A1, B1]) primary.failover(master);
     const reports = buildRoleReports(primary.store.state);
     restored.store.must({ kind: 'adopt-roles', reports, isForced: false });

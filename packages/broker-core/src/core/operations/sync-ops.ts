@@ -59,9 +59,9 @@ function matches({ master, replica, sync }: Shard, request: SyncRequest): boolea
   );
 }
 
-/** A request for a lease that cannot be granted marks the replica out of sync, which makes the master shrink. */
+/** A request for a lease that cannot be granted marks the replica out of sync, which makes the master go solo. */
 function decideState({ sync }: Shard, request: SyncRequest, config: ClusterConfig): GrantedState {
-  if (request.kind !== 'lease') return request.kind === 'expand' ? 'in-sync' : 'out-of-sync';
+  if (request.kind !== 'lease') return request.kind === 'mark-in-sync' ? 'in-sync' : 'out-of-sync';
   const isEligible =
     (sync.state === 'in-sync' || sync.state === 'lagging') &&
     sync.masterRunId === request.masterRunId &&
@@ -72,17 +72,17 @@ function decideState({ sync }: Shard, request: SyncRequest, config: ClusterConfi
 }
 
 function createRecord(
-  { sync, shrunkAt }: Shard,
+  { sync, leftSyncAt }: Shard,
   { id: requestId, masterRunId, replicaRunId }: SyncRequest,
   state: GrantedState,
   version: Epoch,
   nowSeconds: number,
 ): StoredShard {
   const record = { state, version, requestId, masterRunId, replicaRunId };
-  if (state === 'in-sync') return { sync: record, shrunkAt: null };
+  if (state === 'in-sync') return { sync: record, leftSyncAt: null };
   const wasInSync = sync.state === 'in-sync' || sync.state === 'promoting';
   return {
     sync: state === 'lagging' ? record : { ...record, replicaRunId: null },
-    shrunkAt: wasInSync ? nowSeconds : shrunkAt,
+    leftSyncAt: wasInSync ? nowSeconds : leftSyncAt,
   };
 }

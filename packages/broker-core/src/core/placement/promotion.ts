@@ -1,7 +1,7 @@
 // The promotion rule, for failover, drain and balance alike. It is that of Kafka's in-sync replica set (KIP-903): a
 // replica is promoted only if the shard's record says that it is in sync or lagging, and it is still the recorded process.
 // No timestamps are involved. The statuses are fetched before the command is applied, but the record is the one that
-// the command meets, so of a shrink and a promotion exactly one wins.
+// the command meets, so of a mark-out-of-sync request and a promotion exactly one wins.
 //
 // The record means nothing if no master has reported or the replica's proxy grants no leases. Any replica that has
 // completed a sync is promoted then, without protection against split brain.
@@ -112,7 +112,7 @@ function createPromotedRecord(
   version: Epoch,
 ): StoredShard {
   const status = findBackendStatus(statuses, shard.replicaProxy, shard.replica);
-  if (status?.isManaged === false) return { sync: { ...UNTRACKED, version }, shrunkAt: null };
+  if (status?.isManaged === false) return { sync: { ...UNTRACKED, version }, leftSyncAt: null };
   // A shard without slots is promoted in any state, so check the rule as if it had some.
   if (findPromotionBlocker({ ...shard, hasSlots: true }, statuses) !== null) {
     // Naming the process makes its proxy serve it, instead of waiting to compare it with the old master.
@@ -121,8 +121,8 @@ function createPromotedRecord(
   const { masterRunId: replicaRunId, replicaRunId: masterRunId } = shard.sync;
   const sync = { state: 'promoting', version, requestId: null, masterRunId, replicaRunId } as const;
   // Reversals keep the mark, because the master that holds the broker lease may have heard of none of them.
-  if (!isLagging(shard)) return { sync, shrunkAt: null };
-  return { sync: { ...sync, wasLagging: true }, shrunkAt: shard.shrunkAt };
+  if (!isLagging(shard)) return { sync, leftSyncAt: null };
+  return { sync: { ...sync, wasLagging: true }, leftSyncAt: shard.leftSyncAt };
 }
 
 /** States what promoting the shard's replica may lose because it is lagging, or returns `null` if nothing. */
@@ -139,14 +139,14 @@ function isRecordValid({ sync }: Shard, replica: BackendStatus): boolean {
   return sync.state !== 'untracked' && replica.isManaged;
 }
 
-function describeMissedWrites({ master, replica, shrunkAt }: Shard): string {
-  if (shrunkAt === null) return `all data of ${master} that ${replica} does not have`;
+function describeMissedWrites({ master, replica, leftSyncAt }: Shard): string {
+  if (leftSyncAt === null) return `all data of ${master} that ${replica} does not have`;
   // oxlint-disable-next-line no-restricted-globals -- formats a stored time and does not read the clock
-  const time = new Date(shrunkAt * 1000).toISOString().replace('.000', '');
+  const time = new Date(leftSyncAt * 1000).toISOString().replace('.000', '');
   return `the writes that ${master} has acknowledged since about ${time}`;
 }
 
 function describeUnknownLoss(shard: Shard): string {
   const all = `all data of ${shard.master} if ${shard.replica} comes back empty`;
-  return shard.shrunkAt === null ? all : `${describeMissedWrites(shard)}, or ${all}`;
+  return shard.leftSyncAt === null ? all : `${describeMissedWrites(shard)}, or ${all}`;
 }

@@ -48,7 +48,10 @@ test.each<StoreCommand>([
   },
   {
     kind: 'sync-shards',
-    requests: [buildSyncRequest(SHARD, 'shrink'), buildSyncRequest(SHARD, 'expand')],
+    requests: [
+      buildSyncRequest(SHARD, 'mark-out-of-sync'),
+      buildSyncRequest(SHARD, 'mark-in-sync'),
+    ],
   },
   { kind: 'commit-migration', task: AGREED },
 ])('round-trips %j', (command) => {

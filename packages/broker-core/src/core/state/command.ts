@@ -81,7 +81,7 @@ export interface StoreCommands {
   'purge-failures': object;
   /** If `node` is set, only the shard of that master is failed over, and the proxy stays in service. */
   failover: { address: NodeAddress; node: NodeAddress | null } & PromotionInput;
-  /** Shrink and expand requests of masters. They are unrelated to the scaling commands of the same names. */
+  /** Requests of masters to change the sync state of their replicas. */
   'sync-shards': { requests: readonly SyncRequest[] };
   drain: { address: NodeAddress } & Pick<PromotionInput, 'statuses'>;
   undrain: { address: NodeAddress };

@@ -47,8 +47,8 @@ export function recoverEpoch(state: StoreState, proxyEpochMax: Epoch): StoreStep
   return done(withAllEpochs(state, epoch), [{ kind: 'epoch-set', epoch }]);
 }
 
-// Epochs are raised because the state may be stale. A master may have shrunk since, so no replica counts as in sync
-// until its master has expanded again.
+// Epochs are raised because the state may be stale. A master may have gone solo since, so no replica counts as in sync
+// until its master has marked it in sync again.
 function withAllEpochs(state: StoreState, epoch: Epoch): StoreState {
   const record = createOutOfSync(epoch);
   const clusters = [...state.clusters].map(([name, cluster]) => {

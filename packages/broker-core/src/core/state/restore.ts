@@ -46,7 +46,7 @@ export function parseDump(dump: unknown): LoadedDump {
 }
 
 /**
- * Replaces the entire state, unless the new one has a lower epoch. A master may have shrunk since the dump was taken,
+ * Replaces the entire state, unless the new one has a lower epoch. A master may have gone solo since the dump was taken,
  * so no replica counts as in sync. Epochs and versions stay as they are: only by them can the recovery that follows
  * tell which proxies have newer roles. The timeline is kept, unless the dump has one.
  * @param withTokens Also replaces the tokens. By default they are kept, because the dump may contain revoked ones.

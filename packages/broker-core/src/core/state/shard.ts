@@ -45,10 +45,10 @@ export function listMasterShards({ chunk, half }: MemberPosition): Shard[] {
 
 /** Creates the record of a shard whose replica may lack any amount of data. */
 export function createOutOfSync(version: Epoch, masterRunId: string | null = null): StoredShard {
-  return { sync: { ...UNTRACKED, state: 'out-of-sync', version, masterRunId }, shrunkAt: null };
+  return { sync: { ...UNTRACKED, state: 'out-of-sync', version, masterRunId }, leftSyncAt: null };
 }
 
-/** Returns the chunk with its lagging replicas marked out of sync, which makes their masters shrink. */
+/** Returns the chunk with its lagging replicas marked out of sync, which makes their masters go solo. */
 export function endLagging(
   chunk: Chunk,
   version: Epoch,
@@ -56,9 +56,9 @@ export function endLagging(
 ): Chunk {
   let next = chunk;
   for (const part of parts) {
-    const { sync, shrunkAt } = chunk.shards[part];
+    const { sync, leftSyncAt } = chunk.shards[part];
     if (sync.state !== 'lagging') continue;
-    const record = { ...createOutOfSync(version, sync.masterRunId), shrunkAt };
+    const record = { ...createOutOfSync(version, sync.masterRunId), leftSyncAt };
     next = { ...next, shards: withEntry(next.shards, part, record) };
   }
   return next;

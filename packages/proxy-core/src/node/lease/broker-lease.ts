@@ -1,11 +1,11 @@
-// The lagging state. A master that loses its replica's lease asks the broker for one instead of a shrink, so that the
+// The lagging state. A master that loses its replica's lease asks the broker for one instead of going solo, so that the
 // replica can still be promoted if the master's host was about to fail. Like Redis' `cluster-replica-validity-factor`,
 // this trades a bounded loss of `async` writes for availability.
 //
 // Lease     Every grant is a compare-and-swap on the shard's record, so it cannot follow a promotion. The master
 //           accepts only the confirmation of its latest request, and counts from when it made that request.
-// Window    The master asks only while the replica is at most `failover_max_loss` behind. Then it shrinks.
-// Return    It gives up the lease before it requests an expand, because the promotion of an in-sync replica waits
+// Window    The master asks only while the replica is at most `failover_max_loss` behind. Then it marks the replica out of sync.
+// Return    It gives up the lease before it requests mark-in-sync, because the promotion of an in-sync replica waits
 //           only for the leases that the replica's proxy has granted.
 
 import { BROKER_LEASE_MS, type ShardSync } from '@undermoon/cluster-meta';

@@ -113,7 +113,7 @@ class Shard {
     return granted !== null;
   }
 
-  confirmShrink(): void {
+  confirmOutOfSync(): void {
     const version = this.state.assignment.sync.version + 1;
     this.assign('master', createRecord('out-of-sync', version, this.request?.id));
   }
@@ -139,7 +139,7 @@ function startMaster(): Shard {
 function startSoloMaster(): Shard {
   const master = startMaster();
   master.replica = null;
-  master.wait(500).confirmShrink();
+  master.wait(500).confirmOutOfSync();
   return master;
 }
 
@@ -148,11 +148,11 @@ describe('a master', () => {
     expect(startMaster().wait(60_000)).toMatchObject({ mode: 'lease', request: null });
   });
 
-  it('requests a shrink after half a lease, and stops when the lease expires', () => {
+  it('requests mark-out-of-sync after half a lease, and stops when the lease expires', () => {
     const master = startMaster();
     master.replica = null;
     expect(master.wait(499).request).toBeNull();
-    expect(master.wait(1)).toMatchObject({ mode: 'lease', request: { kind: 'shrink' } });
+    expect(master.wait(1)).toMatchObject({ mode: 'lease', request: { kind: 'mark-out-of-sync' } });
     expect(master.wait(500).mode).toBe('waiting');
     expect(master.wait(60_000).mode).toBe('waiting');
   });
@@ -161,25 +161,28 @@ describe('a master', () => {
     const master = startMaster();
     master.replica = null;
     master.wait(1000).assign('master', createRecord('out-of-sync', 2, 'previous-process'));
-    expect(master).toMatchObject({ mode: 'waiting', request: { kind: 'shrink', version: 2 } });
-    master.confirmShrink();
+    expect(master).toMatchObject({
+      mode: 'waiting',
+      request: { kind: 'mark-out-of-sync', version: 2 },
+    });
+    master.confirmOutOfSync();
     expect(master).toMatchObject({ mode: 'solo', request: null });
   });
 
-  it('does not block the failover with a shrink when its own Redis has died', () => {
+  it('does not block the failover with a mark-out-of-sync request when its own Redis has died', () => {
     const master = startMaster();
     master.server = null;
     master.replica = null;
     expect(master.wait(5000).request).toBeNull();
   });
 
-  it('leaves solo mode first, and expands once the replica has every solo write', () => {
+  it('leaves solo mode first, and marks the replica in sync once it has every solo write', () => {
     const master = startSoloMaster();
     master.wait(250).advanceTo(10);
     master.replica = { runId: 'b1', offset: 0 };
     expect(master.wait(250)).toMatchObject({ mode: 'lease', request: null });
     master.replica.offset = 10;
-    expect(master.wait(200).request).toMatchObject({ kind: 'expand', replicaRunId: 'b1' });
+    expect(master.wait(200).request).toMatchObject({ kind: 'mark-in-sync', replicaRunId: 'b1' });
   });
 
   it('does not vouch for a restarted replica until it has what its predecessor acknowledged', () => {
@@ -189,7 +192,7 @@ describe('a master', () => {
     master.wait(200).replica = { runId: 'b2', offset: 5 };
     expect(master.wait(400).request).toBeNull();
     master.replica.offset = 10;
-    expect(master.wait(200).request).toMatchObject({ kind: 'expand', replicaRunId: 'b2' });
+    expect(master.wait(200).request).toMatchObject({ kind: 'mark-in-sync', replicaRunId: 'b2' });
   });
 
   it('rejects leases from a replica that lags by more than one lease', () => {
@@ -197,7 +200,7 @@ describe('a master', () => {
     master.advanceTo(10);
     expect(master.wait(2 * LEASE_MS)).toMatchObject({
       mode: 'waiting',
-      request: { kind: 'shrink' },
+      request: { kind: 'mark-out-of-sync' },
     });
   });
 
@@ -212,7 +215,7 @@ describe('a master', () => {
     master.change({ runId: 'a2', isTrusted: false, aheadReplicaRunId: 'b1' });
     expect(master.wait(200)).toMatchObject({
       mode: 'waiting',
-      request: { kind: 'expand', masterRunId: null, replicaRunId: 'b1' },
+      request: { kind: 'mark-in-sync', masterRunId: null, replicaRunId: 'b1' },
     });
   });
 
@@ -220,7 +223,10 @@ describe('a master', () => {
     const master = startMaster();
     master.replica = null;
     master.assign('master', createRecord('promoting', 3));
-    expect(master).toMatchObject({ mode: 'waiting', request: { kind: 'shrink', version: 3 } });
+    expect(master).toMatchObject({
+      mode: 'waiting',
+      request: { kind: 'mark-out-of-sync', version: 3 },
+    });
   });
 });
 
@@ -251,10 +257,10 @@ describe('a master whose replica is lagging', () => {
     expect(master.wait(1).mode).toBe('waiting');
   });
 
-  it('renews the lease every second, and shrinks without a pause after failover_max_loss', () => {
+  it('renews the lease every second, and marks the replica out of sync without a pause after failover_max_loss', () => {
     const master = loseReplica();
     const startedAt = master.at;
-    for (; master.request?.kind !== 'shrink'; master.wait(100)) {
+    for (; master.request?.kind !== 'mark-out-of-sync'; master.wait(100)) {
       if (master.request !== null) confirmLease(master);
       expect(master.mode).toBe('lease');
     }
@@ -263,7 +269,7 @@ describe('a master whose replica is lagging', () => {
     expect(master.state.assignment.sync.version).toBeGreaterThan(25);
   });
 
-  it('does not request an expand when its own Redis dies', () => {
+  it('does not request mark-in-sync when its own Redis dies', () => {
     const master = loseReplica();
     confirmLease(master);
     master.server = null;
@@ -303,7 +309,7 @@ describe('a promoted replica', () => {
     shard.change({ following: null, isLinked: false });
     shard.assign('master', { ...createRecord('promoting', 2), wasLagging: true });
     expect(shard.wait(3000).request).toBeNull();
-    expect(shard.wait(400).request).toMatchObject({ kind: 'shrink' });
+    expect(shard.wait(400).request).toMatchObject({ kind: 'mark-out-of-sync' });
   });
 
   it('waits for a full lease after a restart of its proxy', () => {
@@ -322,11 +328,11 @@ describe('a promoted replica', () => {
     expect(mayPromote(shard.wait(5).state)).toBe(true);
   });
 
-  it('needs its own shrink before it serves alone', () => {
+  it('needs its own mark-out-of-sync request before it serves alone', () => {
     const shard = promote().wait(1050);
     shard.change({ following: null, isLinked: false });
-    expect(shard.wait(5)).toMatchObject({ mode: 'waiting', request: { kind: 'shrink' } });
-    shard.confirmShrink();
+    expect(shard.wait(5)).toMatchObject({ mode: 'waiting', request: { kind: 'mark-out-of-sync' } });
+    shard.confirmOutOfSync();
     expect(getPermit(shard.state, shard.at)).toEqual({ until: Infinity, isSolo: true });
   });
 

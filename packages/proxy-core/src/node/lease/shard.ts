@@ -5,12 +5,12 @@
 // Lease     It counts from when the master sent the request, but for the grantor from when it replied, so it always
 //           expires at the master first. The master accepts it only while the replication lag is below one lease.
 // Lagging   A master that gets no lease may ask the broker for one, for a limited time. See broker-lease.ts.
-// Shrink    Otherwise it asks the broker to mark the replica out of sync. It is solo once metadata
+// Solo      Otherwise it asks the broker to mark the replica out of sync. It is solo once metadata
 //           arrives with the ID of that very request, and never because of a timeout.
-// Expand    The master leaves solo mode, waits for the replica to catch up, and only then asks the broker to mark it
+// In sync   The master leaves solo mode, waits for the replica to catch up, and only then asks the broker to mark it
 //           in sync.
 // Fencing   A promoted server grants no more leases, and serves only after the last one has expired or the old master
-//           has confirmed that it stopped. It then needs a lease or a shrink, like any other master.
+//           has confirmed that it stopped. It then needs a lease or solo mode, like any other master.
 //
 // Invariant: while the broker may consider the replica in sync or lagging, the master is not solo. Since the broker
 // promotes only such a replica, the old master is then bound by a lease, and every `replicated` write is on both servers.
@@ -78,9 +78,9 @@ const GRACE_FRACTION = 0.3;
 const REJOIN_LAG_FRACTION = 0.5;
 /** The grantor waits this much longer than the lease, which covers clocks that run at different rates. */
 const DRIFT_FACTOR = 1.05;
-/** Limits the interval between samples and renewals, so that a long lease does not delay an expand. */
+/** Limits the interval between samples and renewals, so that a long lease does not delay a mark-in-sync request. */
 const INTERVAL_MS_MAX = 200;
-/** Intervals while clients are waiting for a takeover. The one for leases also applies just before an expand. */
+/** Intervals while clients are waiting for a takeover. The one for leases also applies just before a mark-in-sync request. */
 const TAKEOVER_POLL_MS = { sample: 5, lease: 20, yield: 50 } as const;
 const CALL_KINDS = ['sample', 'lease', 'yield'] as const;
 
@@ -231,14 +231,14 @@ function onAssigned(state: ShardState, assignment: ShardAssignment, at: number):
     };
   }
   const { request } = state;
-  const isConfirmed = request?.kind === 'shrink' && request.id === sync.requestId;
+  const isConfirmed = request?.kind === 'mark-out-of-sync' && request.id === sync.requestId;
   const isSolo = (state.isSolo || isConfirmed) && sync.state === 'out-of-sync';
   const isReported = sync.state !== 'promoting' && isReadyMaster(state);
   const takeover = isReported ? null : state.takeover;
   const brokerLeaseUntil = getBrokerLeaseUntil(state, sync);
   const next = { ...state, assignment, formerMaster, isSolo, brokerLeaseUntil, takeover };
   if (isSamePeer(peer, before.peer)) return next;
-  // The old lease stays valid. A new replica starts out of sync, and expanding it requires a lease from its own proxy.
+  // The old lease stays valid. A new replica starts out of sync, and marking it in sync requires a lease from its own proxy.
   return { ...next, replica: NO_PROGRESS, calls: { ...state.calls, lease: IDLE } };
 }
 
@@ -313,8 +313,8 @@ function updateRequest(state: ShardState, at: number): ShardState {
   return {
     ...state,
     nextId: nextId + 1,
-    isSolo: state.isSolo && change.kind === 'shrink',
-    brokerLeaseUntil: change.kind === 'expand' ? -Infinity : state.brokerLeaseUntil,
+    isSolo: state.isSolo && change.kind === 'mark-out-of-sync',
+    brokerLeaseUntil: change.kind === 'mark-in-sync' ? -Infinity : state.brokerLeaseUntil,
     request: { id: `${state.instanceId}-${nextId}`, ...change, ...shard, version },
     requestedAt: at,
   };
@@ -327,16 +327,20 @@ function chooseChange(state: ShardState, at: number): Change | null {
   if (server.aheadReplicaRunId !== null) {
     // This master restarted with less data, so its replica has everything that is left.
     if (sync.replicaRunId === server.aheadReplicaRunId) return null;
-    return { kind: 'expand', masterRunId: null, replicaRunId: server.aheadReplicaRunId };
+    return { kind: 'mark-in-sync', masterRunId: null, replicaRunId: server.aheadReplicaRunId };
   }
   if (!isReadyMaster(state)) return null;
   // The record must stay as it is until the wait is over, so that a restarted proxy would wait again.
   if (at < state.grantedUntil && mayHaveBrokerLease(sync)) return null;
-  const shrink = { kind: 'shrink', masterRunId: server.runId, replicaRunId: null } as const;
+  const markOutOfSync = {
+    kind: 'mark-out-of-sync',
+    masterRunId: server.runId,
+    replicaRunId: null,
+  } as const;
   // A solo master that has restarted keeps serving, but the broker must learn its new run ID.
-  if (state.isSolo) return sync.masterRunId === server.runId ? null : shrink;
+  if (state.isSolo) return sync.masterRunId === server.runId ? null : markOutOfSync;
   if (hasLostReplica(state, at)) {
-    if (!mayLag(state, at)) return shrink;
+    if (!mayLag(state, at)) return markOutOfSync;
     const { masterRunId, replicaRunId } = sync;
     return isRenewalDue(state, at) ? { kind: 'lease', masterRunId, replicaRunId } : null;
   }
@@ -348,12 +352,12 @@ function chooseChange(state: ShardState, at: number): Change | null {
     sync.masterRunId === server.runId &&
     sync.replicaRunId === caughtUpRunId;
   if (caughtUpRunId === null || isRecorded) return null;
-  return { kind: 'expand', masterRunId: server.runId, replicaRunId: caughtUpRunId };
+  return { kind: 'mark-in-sync', masterRunId: server.runId, replicaRunId: caughtUpRunId };
 }
 
 /**
  * Checks whether the replica is at fault for the missing lease. That requires a later reply from the master's own
- * Redis: if that one has died, a shrink would block the failover.
+ * Redis: if that one has died, a mark-out-of-sync request would block the failover.
  */
 function hasLostReplica(state: ShardState, at: number): boolean {
   const { assignment, takeover, sampledAt } = state;
@@ -385,11 +389,11 @@ function getDueAt(state: ShardState, kind: CallKind, at: number): number {
     return sentAt + TAKEOVER_POLL_MS[kind];
   if (!needsReplica && sentAt > -Infinity) return Infinity;
   const leaseMs = getLeaseMs(state);
-  const isExpanding =
+  const isRejoining =
     at < state.leaseUntil && replica.runId !== null && replica.caughtUpRunId === null;
-  if (kind === 'lease' && isExpanding) return sentAt + TAKEOVER_POLL_MS.lease;
+  if (kind === 'lease' && isRejoining) return sentAt + TAKEOVER_POLL_MS.lease;
   const dueAt = sentAt + Math.min(leaseMs * RENEWAL_FRACTION, INTERVAL_MS_MAX);
-  // Sample as soon as the grace period ends, because the shrink waits for that.
+  // Sample as soon as the grace period ends, because the mark-out-of-sync request waits for that.
   const graceEndsAt = (replica.unansweredSince ?? Infinity) + leaseMs * GRACE_FRACTION;
   return kind === 'sample' && sentAt < graceEndsAt ? Math.min(dueAt, graceEndsAt) : dueAt;
 }
