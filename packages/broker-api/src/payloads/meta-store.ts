@@ -180,7 +180,7 @@ const migrationSchema: z.ZodType<StoredMigration> = z
   .object({
     range_list: rangesSchema,
     is_migrating: z.boolean(),
-    held: z.boolean().optional(),
+    queued: z.boolean().optional(),
     meta: wireObject({
       epoch: epochSchema,
       src_chunk_index: countSchema,
@@ -192,7 +192,7 @@ const migrationSchema: z.ZodType<StoredMigration> = z
   .transform((entry) => ({
     ranges: entry.range_list,
     isMigrating: entry.is_migrating,
-    isQueued: entry.held ?? false,
+    isQueued: entry.queued ?? false,
     meta: entry.meta,
   }));
 
@@ -246,11 +246,11 @@ const storedProxySchema: z.ZodType<StoredProxy> = wireObject({
   replica_address: orNull(z.nullable(nodeAddressSchema)),
   metrics_address: nodeAddressSchema.optional(),
   drained: z.boolean().nullish(),
-  unsettled: z.boolean().nullish(),
-}).transform(({ drained, unsettled, ...proxy }) => ({
+  needs_recovery: z.boolean().nullish(),
+}).transform(({ drained, needsRecovery, ...proxy }) => ({
   ...proxy,
   isDrained: drained ?? false,
-  needsRecovery: unsettled ?? false,
+  needsRecovery: needsRecovery ?? false,
 }));
 
 // Maps proxy address to reporter ID to Unix seconds.
@@ -369,7 +369,7 @@ function storedProxyToJson(proxy: StoredProxy): unknown {
     ...(proxy.replicaAddress === null ? {} : { replica_address: proxy.replicaAddress }),
     ...(proxy.metricsAddress === undefined ? {} : { metrics_address: proxy.metricsAddress }),
     ...(proxy.isDrained ? { drained: true } : {}),
-    ...(proxy.needsRecovery ? { unsettled: true } : {}),
+    ...(proxy.needsRecovery ? { needs_recovery: true } : {}),
   };
 }
 
@@ -408,7 +408,7 @@ function migrationToJson(entry: StoredMigration): unknown {
   return {
     range_list: entry.ranges,
     is_migrating: entry.isMigrating,
-    ...(entry.isQueued ? { held: true } : {}),
+    ...(entry.isQueued ? { queued: true } : {}),
     meta: toWire(entry.meta),
   };
 }

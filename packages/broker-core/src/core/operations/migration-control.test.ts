@@ -109,7 +109,7 @@ describe('LIM-12: a paused cluster', () => {
   test('stays paused in its dump, which older brokers can still read', () => {
     const store = expanding();
     const before = JSON.stringify(metaStoreToJson(store.state));
-    expect(before).not.toMatch(/held|paused/);
+    expect(before).not.toMatch(/queued|paused/);
     store.must(PAUSE);
     const dump = JSON.parse(JSON.stringify(metaStoreToJson(store.state))) as unknown;
     const read = parseDump(dump);
@@ -117,7 +117,7 @@ describe('LIM-12: a paused cluster', () => {
     expect(metaStoreToJson(read.value)).toEqual(dump);
     expect(running(new CheckedStore(read.value, store.context))).toEqual(running(store));
     store.must(RESUME);
-    expect(JSON.stringify(metaStoreToJson(store.state))).not.toMatch(/held|paused/);
+    expect(JSON.stringify(metaStoreToJson(store.state))).not.toMatch(/queued|paused/);
   });
 });
 
