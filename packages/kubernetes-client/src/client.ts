@@ -1,4 +1,4 @@
-import { rejectUnknownOptions } from '@undermoon/runtime';
+import { getErrorMessage, rejectUnknownOptions } from '@undermoon/runtime';
 import { Agent, request } from 'undici';
 import type { KubernetesConnection } from './connection.ts';
 import { KubernetesError } from './errors.ts';
@@ -329,7 +329,7 @@ function toError(error: unknown): KubernetesError {
     const message = 'request to the API server timed out';
     return new KubernetesError(0, 'Timeout', message, { cause: error });
   }
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = getErrorMessage(error);
   const message = `cannot reach the API server: ${reason}`;
   return new KubernetesError(0, 'Unreachable', message, { cause: error });
 }

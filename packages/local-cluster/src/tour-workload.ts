@@ -1,5 +1,6 @@
 import { stringKeySlot } from '@undermoon/slots';
 import type { Cluster } from 'ioredis';
+import { getErrorMessage } from '@undermoon/runtime';
 
 import type { LocalCluster } from './local-cluster.ts';
 
@@ -126,7 +127,7 @@ export class TourWorkload {
     } catch (error) {
       if (this.#isStopped) return undefined;
       this.#errors += 1;
-      this.#firstError ??= `${name} ${key}: ${error instanceof Error ? error.message : String(error)}`;
+      this.#firstError ??= `${name} ${key}: ${getErrorMessage(error)}`;
       return undefined;
     } finally {
       clearTimeout(timer);

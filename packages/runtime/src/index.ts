@@ -1,4 +1,5 @@
 export type { CancelTimer, Clock, Millis } from './clock.ts';
+export { getErrorMessage } from './error-details.ts';
 export { findLoggerError, silentLogger } from './logger.ts';
 export type { LogFields, Logger, ReservedLogKey } from './logger.ts';
 export { ok, err } from './outcome.ts';

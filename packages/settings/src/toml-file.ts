@@ -1,4 +1,5 @@
 import { parse, TomlError } from 'smol-toml';
+import { getErrorMessage } from '@undermoon/runtime';
 
 import { SettingsError } from './errors.ts';
 
@@ -52,7 +53,7 @@ function describeReadError(code: string | undefined, error: unknown): string {
   if (code === 'EISDIR') return 'it is a directory';
   if (code === 'EACCES') return 'permission denied';
   if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return 'it is not UTF-8 text';
-  return error instanceof Error ? error.message : String(error);
+  return getErrorMessage(error);
 }
 
 // Keep only the first line of the parser's message. The rest quotes the file, which may contain a password.

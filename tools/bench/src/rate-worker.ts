@@ -1,5 +1,6 @@
 // Load generator process. Takes a RateJob as its argument and prints RateMessages.
 import { writeSync } from 'node:fs';
+import { getErrorMessage } from '@undermoon/runtime';
 import type { RateJob, RateMessage } from './rate-job.ts';
 import { RateGenerator } from './rate-generator.ts';
 
@@ -9,7 +10,7 @@ const generator = new RateGenerator(JSON.parse(process.argv[2] ?? '{}') as RateJ
 try {
   await generator.run();
 } catch (error) {
-  process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
+  process.stderr.write(`${getErrorMessage(error)}\n`);
   process.exit(1);
 }
 const { errors, lateCount, histogram } = generator;

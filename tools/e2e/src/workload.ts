@@ -1,5 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { seededRandom, type SeededRandom, SLOT_COUNT, slotTags, within } from '@undermoon/testkit';
+import { getErrorMessage } from '@undermoon/runtime';
 import { Cell, type Attempt, type FaultTimes } from './cell.ts';
 import { CELL_KINDS } from './operation.ts';
 import type { StockClient } from './stock-client.ts';
@@ -175,7 +176,7 @@ export class Workload {
   }
 
   #countError(error: unknown): void {
-    const text = error instanceof Error ? error.message : String(error);
+    const text = getErrorMessage(error);
     if (text.startsWith('did not settle within')) this.#violate(`hangs: ${text}`);
     // Addresses and slots differ from one error to the next.
     const kind = text.replaceAll(/\d+/g, 'N').slice(0, 100);

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { getControlPort } from '@undermoon/cluster-meta';
 import { ValueDecoder, type RespValue } from '@undermoon/resp';
+import { getErrorMessage } from '@undermoon/runtime';
 import { freePort } from './free-port.ts';
 
 /** The arguments of one request. */
@@ -112,7 +113,7 @@ class Peer implements ScriptedPeer {
       return;
     }
     this.#play(socket, script, index).catch((error: unknown) => {
-      this.#fail(socket, error instanceof Error ? error.message : String(error));
+      this.#fail(socket, getErrorMessage(error));
     });
   }
 

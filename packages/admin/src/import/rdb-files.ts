@@ -3,6 +3,7 @@ import { join } from 'node:path';
 
 import { readRdbFile, type RdbFileItem } from '@undermoon/migration';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { getErrorMessage } from '@undermoon/runtime';
 
 import { throwIfAborted } from '../abort.ts';
 import { AdminError } from '../errors.ts';
@@ -148,6 +149,6 @@ export function hasExpired({ expiresAt }: RdbKey): boolean {
 }
 
 export function wrapError(what: string, cause: unknown, advice = ''): AdminError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = getErrorMessage(cause);
   return new AdminError('IMPORT', `${what}: ${reason}${advice}`, { cause });
 }

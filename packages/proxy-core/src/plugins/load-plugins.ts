@@ -1,6 +1,7 @@
 import { Module } from 'node:module';
 import { isAbsolute, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { getErrorMessage } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import { parsePlugins, type Plugin } from './parse-plugin.ts';
 
@@ -45,7 +46,7 @@ async function importDefault(specifier: string): Promise<unknown> {
   try {
     exports = await (isUrl ? import(specifier) : importPackage(specifier));
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = getErrorMessage(cause);
     const hint = isUrl ? '' : `. For a file, write "./${specifier}"`;
     throw invalid(`cannot load "${specifier}": ${reason}${hint}`, cause);
   }

@@ -1,5 +1,5 @@
 import type { CompressionStrategy } from '@undermoon/cluster-meta';
-import type { Logger } from '@undermoon/runtime';
+import { getErrorMessage, type Logger } from '@undermoon/runtime';
 import type { Compression, ValueCodec } from '../protocol/compressed-arguments.ts';
 import { loadZstdCodec } from './zstd-codec.ts';
 
@@ -34,7 +34,7 @@ export class LoopCompression {
       this.#codec = await loadZstdCodec();
       this.#failure = null;
     } catch (error) {
-      this.#failure = error instanceof Error ? error.message : String(error);
+      this.#failure = getErrorMessage(error);
       this.#logger.error({ reason: this.#failure }, 'failed to load the compression codec');
     }
     this.#isLoading = false;

@@ -6,6 +6,7 @@ import {
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
 import { type MetricsServer, serveMetrics } from '@undermoon/runtime/node';
+import { getErrorMessage } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { formatProxyMetrics } from '../stats/proxy-metrics.ts';
@@ -23,7 +24,7 @@ export async function openMetricsPort(
   try {
     return await serveMetrics({ address, logger, collect: () => formatProxyMetrics(getStats()) });
   } catch (cause) {
-    const message = cause instanceof Error ? cause.message : String(cause);
+    const message = getErrorMessage(cause);
     throw new ProxyError('LISTEN_FAILED', message, { cause });
   }
 }

@@ -1,4 +1,5 @@
 import { TlsContext } from '@undermoon/runtime/node';
+import { getErrorMessage } from '@undermoon/runtime';
 import { getControlLogins } from '../auth/proxy-logins.ts';
 import type { BackendCredentials } from '../backend/backend-handshake.ts';
 import { ProxyError } from '../errors.ts';
@@ -42,7 +43,7 @@ function createTlsContext({ tls, logger, upstream }: ProxyOptions): TlsContext {
     context.checkCanAccept();
     return context;
   } catch (cause) {
-    const message = cause instanceof Error ? cause.message : String(cause);
+    const message = getErrorMessage(cause);
     throw new ProxyError('INVALID_OPTION', message, { cause });
   }
 }

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { getErrorMessage } from '@undermoon/runtime';
 import type { ValueCodec } from '../protocol/compressed-arguments.ts';
 
 /** The magic number that starts every frame (RFC 8878, section 3.1.1). */
@@ -43,7 +44,7 @@ export async function loadZstdCodec(): Promise<ValueCodec> {
 async function load(): Promise<Zstd> {
   const zstd = await import('@bokuweb/zstd-wasm');
   await zstd.init().catch((cause: unknown) => {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = getErrorMessage(cause);
     const hint = 'If the proxy is bundled, mark @bokuweb/zstd-wasm as external.';
     throw new Error(`cannot load zstd.wasm: ${reason}. ${hint}`, { cause });
   });
@@ -64,7 +65,7 @@ function decode(zstd: Zstd, stored: Uint8Array, bytesMax: number): Uint8Array | 
       const value = zstd.decompress(stored, { defaultHeapSize: Math.min(capacity, bytesMax) });
       if (value.length <= bytesMax) return value;
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error);
+      const text = getErrorMessage(error);
       if (!TOO_SMALL.test(text)) return 'it is not a complete Zstandard frame';
       // The output exceeds the size that the first frame declares, so more frames follow. Proxies never write such
       // values.

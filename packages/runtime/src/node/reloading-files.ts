@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import type { Logger } from '../logger.ts';
+import { getErrorMessage } from '../error-details.ts';
 
 const CHECK_INTERVAL_MS = 1000;
 
@@ -45,7 +46,7 @@ export class ReloadingFiles<T> {
       }
       this.#lastError = '';
     } catch (cause) {
-      const error = cause instanceof Error ? cause.message : String(cause);
+      const error = getErrorMessage(cause);
       if (error !== this.#lastError) {
         this.#logger.error(
           { files, error },

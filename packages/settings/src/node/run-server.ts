@@ -1,4 +1,4 @@
-import type { Logger } from '@undermoon/runtime';
+import { getErrorMessage, type Logger } from '@undermoon/runtime';
 import type { RunSwitches } from '../flags.ts';
 
 /** The server interface that `runServer` requires. */
@@ -202,7 +202,7 @@ const CAUSES_MAX = 8;
  * 127.0.0.1:5299: address already in use". An error that names another of the program's addresses keeps that address.
  */
 function formatStartError(address: string, error: unknown): string {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = getErrorMessage(error);
   const isOtherAddress =
     message.startsWith('cannot listen on ') && !message.startsWith(`cannot listen on ${address}:`);
   let cause = error;

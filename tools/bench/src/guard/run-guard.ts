@@ -1,3 +1,4 @@
+import { getErrorMessage } from '@undermoon/runtime';
 import { checkOut } from '../base-checkout.ts';
 import { compareRows, type Comparison } from '../comparison.ts';
 import { findBenchmark, findInPath } from '../find-program.ts';
@@ -63,7 +64,7 @@ function findSkipReason(): string | null {
     assignCores('pinned');
     return null;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return getErrorMessage(error);
   }
 }
 
@@ -83,7 +84,7 @@ function build(ref: string): Builds | null {
       throw error;
     }
   } catch (error) {
-    process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
+    process.stderr.write(`${getErrorMessage(error)}\n`);
     return null;
   }
 }

@@ -10,6 +10,7 @@ import {
   until,
 } from '@undermoon/testkit';
 import { seededRandom, type SeededRandom } from '@undermoon/testkit';
+import { getErrorMessage } from '@undermoon/runtime';
 import { programFile } from '../programs.ts';
 import { Ledger, type LedgerCounts } from './ledger.ts';
 import { fetchDump, Load } from './load.ts';
@@ -71,7 +72,7 @@ export async function runEtcdFaults(options: EtcdFaultOptions): Promise<EtcdFaul
     return await drill.run();
   } catch (error) {
     options.note(drill.logTails());
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = getErrorMessage(error);
     throw new Error(`seed ${options.seed}: ${reason}`, { cause: error });
   } finally {
     await drill.stop();

@@ -5,6 +5,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { startProgram, type RunningProgram } from '@undermoon/testkit';
 import { programFile } from '../programs.ts';
 import { seededRandom, type SeededRandom } from '@undermoon/testkit';
+import { getErrorMessage } from '@undermoon/runtime';
 import { Ledger, type LedgerCounts } from './ledger.ts';
 import { fetchDump, Load } from './load.ts';
 
@@ -40,7 +41,7 @@ export async function runFileFaults(options: FileFaultOptions): Promise<FileFaul
   try {
     return await drill.run();
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = getErrorMessage(error);
     throw new Error(`seed ${options.seed}: ${reason} (files: ${directory})`, { cause: error });
   } finally {
     await drill.stop();

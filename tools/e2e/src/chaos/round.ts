@@ -1,6 +1,7 @@
 import { copyFileSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { getErrorMessage } from '@undermoon/runtime';
 import { requestBroker } from '../broker-http.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { Clients } from './clients.ts';
@@ -64,7 +65,7 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
       await step();
       return true;
     } catch (error) {
-      failures.push({ kind, message: error instanceof Error ? error.message : String(error) });
+      failures.push({ kind, message: getErrorMessage(error) });
       return false;
     }
   };

@@ -1,4 +1,5 @@
 import { findHelm } from '@undermoon/testkit';
+import { getErrorMessage } from '@undermoon/runtime';
 import { findPodsByName } from './pod-names.ts';
 import { type Need, type Scenario, Scene } from './scenario.ts';
 import type { Target } from './target.ts';
@@ -38,7 +39,7 @@ async function passes(scenario: Scenario, scene: Scene): Promise<boolean> {
     );
     return true;
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = getErrorMessage(error);
     console.info(`failed: ${scenario.name} (${seconds()} s): ${reason}`);
     console.error(scene.operator.tail);
     return false;

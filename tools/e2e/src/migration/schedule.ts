@@ -1,4 +1,5 @@
 import { until } from '@undermoon/testkit';
+import { getErrorMessage } from '@undermoon/runtime';
 import { fetchDigests, fillServer } from './key-digests.ts';
 import {
   type TestbedOptions,
@@ -62,7 +63,7 @@ export async function runAndReport(
     const reason = await run();
     return { name, title, outcome: 'passed', seconds: secondsSince(), reason };
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = getErrorMessage(error);
     return { name, title, outcome: 'failed', seconds: secondsSince(), reason };
   }
 }

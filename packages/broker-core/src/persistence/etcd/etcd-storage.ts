@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { MetaStore } from '@undermoon/broker-api';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { type Clock, getErrorMessage, type Logger } from '@undermoon/runtime';
 import { BrokerError } from '../../errors.ts';
 import {
   BUCKET_PREFIX,
@@ -114,7 +114,7 @@ class EtcdStorage implements SharedStorage {
         if (!(cause instanceof BrokerError) || cause.code === 'STORE_DAMAGED' || isOver) {
           await this.close();
           if (!isOver) throw cause;
-          const reason = cause instanceof Error ? cause.message : String(cause);
+          const reason = getErrorMessage(cause);
           throw new BrokerError('STORE_UNREADABLE', reason, { cause });
         }
         logger.warn({ reason: cause.message }, 'cannot read from etcd; retrying');

@@ -1,5 +1,5 @@
 import { createConnector } from '@undermoon/broker-api/client';
-import { explainTlsError } from '@undermoon/runtime';
+import { explainTlsError, getErrorMessage } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
 import { Agent, errors, request } from 'undici';
 import { BrokerError } from '../../errors.ts';
@@ -89,7 +89,7 @@ export class HttpStore implements DocumentStore {
         const message = `the external store did not respond within ${timeoutMs} ms`;
         throw new BrokerError('EXTERNAL_TIMEOUT', message, { cause });
       }
-      const text = cause instanceof Error ? cause.message : String(cause);
+      const text = getErrorMessage(cause);
       const reason = explainTlsError(text) ?? text;
       throw new BrokerError('EXTERNAL', `cannot reach the external store: ${reason}`, {
         cause,

@@ -7,6 +7,7 @@ import {
   KubernetesError,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
+import { getErrorMessage } from '@undermoon/runtime';
 import { BrokerError } from '../../errors.ts';
 import type { DocumentStore, StoredDocument } from '../document-storage.ts';
 
@@ -103,7 +104,7 @@ export class ConfigMapStore implements DocumentStore {
       const bytes = gunzipSync(Buffer.from(text, 'base64'), { maxOutputLength });
       return JSON.parse(bytes.toString());
     } catch (cause) {
-      const reason = cause instanceof Error ? cause.message : String(cause);
+      const reason = getErrorMessage(cause);
       throw new BrokerError('EXTERNAL', `${KEY} in ${this.title} is damaged: ${reason}`, { cause });
     }
   }
