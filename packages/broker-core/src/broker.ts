@@ -347,7 +347,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       now: () => clock.now(),
       findBlocker: (command) => recovery.findBlocker(command),
       prepare: (state, command) => spares.prepare(state, command, applyContext()),
-      checkStep: (before, step) => checkMigrationSupport(before, step, options.fetchStatus),
+      checkStep: (before, step) => checkMigrationSupport(before, step, options.proxyGateway),
       onCommitted: (before, after) => hub.publish(before, after),
       aroundSave: (save) => metrics.timeSave(save),
       onMutation,
@@ -358,7 +358,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const scaleJobs = new ScaleJobs({
       runner,
       clock,
-      fetchEpoch: options.fetchEpoch,
+      proxyGateway: options.proxyGateway,
       syncTimeoutMs: options.scaleSyncTimeoutMs,
     });
     const servers = [{ url: options.basePath || '/' }];

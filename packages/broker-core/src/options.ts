@@ -9,8 +9,6 @@ import {
   parseNodeAddress,
   type ClusterConfig,
   type CompressionStrategy,
-  type Epoch,
-  type MigrationTask,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { findLoggerError, silentLogger, type Clock, type Logger } from '@undermoon/runtime';
@@ -20,16 +18,8 @@ import { checkCustomRoutes, type CustomRoute } from './custom-route.ts';
 import { BrokerError, checkOptionNames } from './errors.ts';
 import { OPTION_NAMES } from './option-names.ts';
 import { AuditFile } from './persistence/audit-file.ts';
-import { fetchRoles, type FetchRoles } from './proxies/fetch-roles.ts';
-import { fetchMemory, type FetchMemory } from './proxies/fetch-memory.ts';
-import { fetchSlotStats, type FetchSlotStats } from './proxies/sample-cluster.ts';
-import { fetchServers, type FetchServers } from './proxies/fetch-servers.ts';
-import { fetchStatus, type FetchStatus } from './proxies/fetch-status.ts';
-import { fetchUsersInfo, type FetchUsersInfo } from './proxies/fetch-users.ts';
-import { createRejectionLog, type ProxyAccess } from './proxies/proxy-command.ts';
-import { relayStatus, type RelayStatus } from './proxies/relay-status.ts';
-import { requestCancel, type CancelResult } from './proxies/request-cancel.ts';
-import { fetchProxyEpoch } from './proxies/fetch-epoch.ts';
+import { createRejectionLog } from './proxies/proxy-command.ts';
+import { createProxyGateway, type ProxyGateway } from './proxies/proxy-gateway.ts';
 import { isShared, type MetaStorage } from './persistence/meta-storage.ts';
 import {
   resolveSecurityOptions,
@@ -37,12 +27,6 @@ import {
   type SecurityOptions,
 } from './security-options.ts';
 import { createStorage, requireInteger, type StorageChoice } from './storage-options.ts';
-
-/** Fetches a proxy's metadata epoch. Resolves to `null` if the proxy is unreachable. */
-export type FetchEpoch = (address: NodeAddress) => Promise<Epoch | null>;
-
-/** Requests the source of a migration to cancel it. */
-export type RequestCancel = (task: MigrationTask) => Promise<CancelResult>;
 
 /** Options for `createBroker`. Where undermoon 0.6.2 has the same setting, its name and default are kept. */
 export interface BrokerOptions extends SecurityOptions {
@@ -160,30 +144,8 @@ export interface BrokerOptions extends SecurityOptions {
   readonly auditFileBytesMax?: number;
   /** Number of audit files to keep, including the current one. Defaults to 5. */
   readonly auditFilesMax?: number;
-  /** Fetches a proxy's epoch while scaling. Defaults to `UMCTL GETEPOCH` with a one-second timeout. */
-  readonly fetchEpoch?: FetchEpoch;
-  /**
-   * Fetches a proxy's replication status before a promotion. Defaults to `UMCTL INFOREPL` with a one-second
-   * timeout.
-   */
-  readonly fetchStatus?: FetchStatus;
-  /**
-   * Fetches a proxy's metadata, to detect that the broker's own is stale. Defaults to `UMCTL GETEPOCH`, `INFOREPL`
-   * and `NODESLOTS` with a one-second timeout.
-   */
-  readonly fetchRoles?: FetchRoles;
-  /** Fetches the version of a proxy's ACL users. Defaults to `UMCTL INFOUSERS`. */
-  readonly fetchUsersInfo?: FetchUsersInfo;
-  /** Requests a migration's source to cancel it. Defaults to `UMCTL CANCELMGR` with a one-second timeout. */
-  readonly requestCancel?: RequestCancel;
-  /** Fetches the memory usage of a proxy's masters. Defaults to `INFO memory` with a one-second timeout. */
-  readonly fetchMemory?: FetchMemory;
-  /** Fetches the versions and memory of a spare's servers. Defaults to `UMCTL REPORT` with a one-second timeout. */
-  readonly fetchServers?: FetchServers;
-  /** Fetches a proxy's memory or traffic per slot. Defaults to `UMCTL SLOTSTATS` with a ten-second timeout. */
-  readonly fetchSlotStats?: FetchSlotStats;
-  /** Queries a proxy for `GET /proxies/status`. Defaults to sending the commands with a one-second timeout. */
-  readonly relayStatus?: RelayStatus;
+  /** Replaces requests to proxies, for tests. @internal */
+  readonly proxyGateway?: Partial<ProxyGateway>;
 
   /**
    * Time that `POST /clusters/migrations/auto` waits for the proxies to receive the new nodes. Keep it below
@@ -224,6 +186,7 @@ export interface ResolvedBrokerOptions
   readonly replicaAddresses: readonly string[];
   readonly clusterConfig: ClusterConfig;
   readonly auditFile: AuditFile | null;
+  readonly proxyGateway: ProxyGateway;
 }
 
 const MIB = 1024 * 1024;
@@ -282,7 +245,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     watchWaitMsMax: requireInteger('watchWaitMsMax', options.watchWaitMsMax ?? 60_000, 1),
     auditEntriesMax: requireInteger('auditEntriesMax', options.auditEntriesMax ?? 10_000, 0),
     auditFile: toAuditFile(options),
-    ...toProxyQueries(options, access),
+    proxyGateway: { ...createProxyGateway(access), ...options.proxyGateway },
     scaleSyncTimeoutMs: requireInteger(
       'scaleSyncTimeoutMs',
       options.scaleSyncTimeoutMs ?? 25_000,
@@ -292,26 +255,6 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     console: options.console ?? null,
     logger,
     clock,
-  };
-}
-
-type ProxyQueries = Pick<
-  ResolvedBrokerOptions,
-  Extract<keyof BrokerOptions, `fetch${string}`> | 'requestCancel' | 'relayStatus'
->;
-
-function toProxyQueries(options: BrokerOptions, access: ProxyAccess): ProxyQueries {
-  return {
-    fetchEpoch: options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, access)),
-    fetchStatus: options.fetchStatus ?? ((proxy) => fetchStatus(proxy, access)),
-    fetchRoles: options.fetchRoles ?? ((proxy) => fetchRoles(proxy, access)),
-    requestCancel: options.requestCancel ?? ((task) => requestCancel(task, access)),
-    fetchMemory: options.fetchMemory ?? ((proxy) => fetchMemory(proxy, access)),
-    fetchServers: options.fetchServers ?? ((proxy, nodes) => fetchServers(proxy, nodes, access)),
-    fetchSlotStats:
-      options.fetchSlotStats ?? ((proxy, args) => fetchSlotStats(proxy, args, access)),
-    fetchUsersInfo: options.fetchUsersInfo ?? ((proxy) => fetchUsersInfo(proxy, access)),
-    relayStatus: options.relayStatus ?? ((proxy) => relayStatus(proxy, access)),
   };
 }
 

@@ -123,10 +123,12 @@ const silentProxy = (): Promise<null> => Promise.resolve(null);
 const OPTIONS: BrokerOptions = {
   token: TOKEN,
   failureQuorum: 1,
-  fetchEpoch: silentProxy,
-  fetchStatus: silentProxy,
-  fetchMemory: silentProxy,
-  fetchUsersInfo: silentProxy,
+  proxyGateway: {
+    fetchEpoch: silentProxy,
+    fetchStatus: silentProxy,
+    fetchMemory: silentProxy,
+    fetchUsersInfo: silentProxy,
+  },
   routes: [{ method: 'GET', path: '/custom', handle: () => ({}) }],
 };
 

@@ -10,7 +10,10 @@ import {
 import { addProxies, startBroker } from './http-fixture.ts';
 
 async function start(options: BrokerOptions = {}): Promise<Broker> {
-  const broker = createBroker({ fetchRoles: async () => null, ...options });
+  const broker = createBroker({
+    ...options,
+    proxyGateway: { fetchRoles: async () => null, ...options.proxyGateway },
+  });
   onTestFinished(() => broker.close());
   return broker.start();
 }
@@ -51,7 +54,7 @@ describe('events', () => {
   });
 
   test('report a blocked failover once, however often it is retried', async () => {
-    const broker = await start({ fetchStatus: async () => null });
+    const broker = await start({ proxyGateway: { fetchStatus: async () => null } });
     await addProxies(broker.client, 2);
     await broker.client.createCluster('demo', 4);
     await broker.client.reportFailure('10.0.0.1:6001', 'coordinator');

@@ -45,16 +45,19 @@ export async function startBroker(options: BrokerOptions = {}): Promise<RunningB
   const broker: Broker = createBroker({
     address: '127.0.0.1:0',
     clock,
-    // No proxies run at the test addresses, so fake a healthy status for all of them.
-    fetchStatus: (proxy) => {
-      const status = buildStatuses(broker.state()).find((each) => each.proxy === proxy);
-      return Promise.resolve(status?.servers ?? null);
-    },
-    fetchServers: () => Promise.resolve([]),
-    relayStatus: () => Promise.resolve(null),
-    fetchRoles: () => Promise.resolve(null),
-    fetchUsersInfo: () => Promise.resolve(null),
     ...options,
+    // No proxies run at the test addresses, so fake a healthy status for all of them.
+    proxyGateway: {
+      fetchStatus: (proxy) => {
+        const status = buildStatuses(broker.state()).find((each) => each.proxy === proxy);
+        return Promise.resolve(status?.servers ?? null);
+      },
+      fetchServers: () => Promise.resolve([]),
+      relayStatus: () => Promise.resolve(null),
+      fetchRoles: () => Promise.resolve(null),
+      fetchUsersInfo: () => Promise.resolve(null),
+      ...options.proxyGateway,
+    },
   });
   await broker.listen();
   const client = createBrokerClient({

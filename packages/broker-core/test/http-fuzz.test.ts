@@ -141,10 +141,12 @@ async function start(): Promise<RunningBroker & { readonly errors: readonly unkn
     clock: Object.assign(new TestClock(), { monotonicMs: () => (nowMs += 10_000) }),
     logger: { ...silentLogger, error: (entry) => void errors.push(entry) },
     scaleSyncTimeoutMs: 0,
-    fetchEpoch: silentProxy,
-    fetchMemory: silentProxy,
-    fetchUsersInfo: silentProxy,
-    requestCancel: () => Promise.resolve('unknown'),
+    proxyGateway: {
+      fetchEpoch: silentProxy,
+      fetchMemory: silentProxy,
+      fetchUsersInfo: silentProxy,
+      requestCancel: () => Promise.resolve('unknown'),
+    },
   });
   await addProxies(running.client, 6);
   await running.client.createCluster(DEMO, 4);

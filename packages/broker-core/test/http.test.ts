@@ -161,10 +161,14 @@ describe('balancing', () => {
     const asked: unknown[] = [];
     let isLinked = false;
     const { ask, client, broker } = await startBroker({
-      fetchStatus: (proxy) => {
-        asked.push(proxy);
-        const statuses = buildStatuses(broker.state(), () => ({ isLinked }));
-        return Promise.resolve(statuses.find((status) => status.proxy === proxy)?.servers ?? null);
+      proxyGateway: {
+        fetchStatus: (proxy) => {
+          asked.push(proxy);
+          const statuses = buildStatuses(broker.state(), () => ({ isLinked }));
+          return Promise.resolve(
+            statuses.find((status) => status.proxy === proxy)?.servers ?? null,
+          );
+        },
       },
     });
     await addProxies(client, 3);

@@ -27,7 +27,11 @@ async function serve(server: Server): Promise<string> {
 }
 
 function create(options: BrokerOptions): Broker {
-  const broker = createBroker({ basePath: '/redis', fetchRoles: async () => null, ...options });
+  const broker = createBroker({
+    basePath: '/redis',
+    proxyGateway: { fetchRoles: async () => null },
+    ...options,
+  });
   onTestFinished(() => broker.close({ drainTimeoutMs: 0 }));
   return broker;
 }

@@ -264,20 +264,24 @@ describe('the OpenAPI document', () => {
       token: 'secret',
       // Leaves a queued migration to cancel.
       migrationLimit: 1,
-      fetchSlotStats: async () => {
-        const sizes = { datasetBytes: 2e7, usedBytes: 2e7, maxBytes: 0, isEvicting: false };
-        const slots = [
-          [0, 1e7],
-          [1, 1e7],
-        ] as const;
-        return ok(
-          encodeSlotMemoryStep({ cursor: '0', scannedKeys: 2, keyCount: 2, slots, ...sizes }),
-        );
-      },
-      fetchEpoch: () => Promise.resolve(null),
-      fetchStatus: (proxy) => {
-        const statuses = isPartnerDown ? [] : buildStatuses(running.broker.state());
-        return Promise.resolve(statuses.find((status) => status.proxy === proxy)?.servers ?? null);
+      proxyGateway: {
+        fetchSlotStats: async () => {
+          const sizes = { datasetBytes: 2e7, usedBytes: 2e7, maxBytes: 0, isEvicting: false };
+          const slots = [
+            [0, 1e7],
+            [1, 1e7],
+          ] as const;
+          return ok(
+            encodeSlotMemoryStep({ cursor: '0', scannedKeys: 2, keyCount: 2, slots, ...sizes }),
+          );
+        },
+        fetchEpoch: () => Promise.resolve(null),
+        fetchStatus: (proxy) => {
+          const statuses = isPartnerDown ? [] : buildStatuses(running.broker.state());
+          return Promise.resolve(
+            statuses.find((status) => status.proxy === proxy)?.servers ?? null,
+          );
+        },
       },
     });
     await addProxies(running.client, 6);

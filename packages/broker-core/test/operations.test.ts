@@ -207,10 +207,13 @@ describe('the audit log', () => {
   test('records a blocked failover once a minute and when its reason changes', async () => {
     let partner: 'unreachable' | 'not-synced' = 'unreachable';
     const running = await startBroker({
-      fetchStatus: (proxy) => {
-        const status = buildStatuses(running.broker.state()).find((each) => each.proxy === proxy);
-        const servers = status?.servers?.map((server) => ({ ...server, hasSynced: false })) ?? null;
-        return Promise.resolve(partner === 'unreachable' ? null : servers);
+      proxyGateway: {
+        fetchStatus: (proxy) => {
+          const status = buildStatuses(running.broker.state()).find((each) => each.proxy === proxy);
+          const servers =
+            status?.servers?.map((server) => ({ ...server, hasSynced: false })) ?? null;
+          return Promise.resolve(partner === 'unreachable' ? null : servers);
+        },
       },
     });
     const { client, clock } = running;

@@ -2,15 +2,14 @@ import { encodeSlotMemoryStep, encodeSlotTraffic } from '@undermoon/cluster-meta
 import { err, ok } from '@undermoon/runtime';
 import { EventEmitter, once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
-import { createBroker, type FetchSlotStats } from '../src/index.ts';
+import { createBroker } from '../src/index.ts';
+import type { FetchSlotStats } from '../src/proxies/sample-cluster.ts';
 
 const MB = 1_000_000;
 
 async function startWith(fetchSlotStats: FetchSlotStats) {
   const broker = createBroker({
-    fetchSlotStats,
-    fetchRoles: async () => null,
-    fetchStatus: async () => null,
+    proxyGateway: { fetchSlotStats, fetchRoles: async () => null, fetchStatus: async () => null },
   });
   onTestFinished(() => broker.close());
   const { client } = await broker.start();

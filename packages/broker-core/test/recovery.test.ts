@@ -26,7 +26,7 @@ function proxiesWith(state: StoreState, unreachable: ReadonlySet<NodeAddress> = 
     const reports = buildRoleReports(state).find((each) => each.proxy === proxy);
     return Promise.resolve(unreachable.has(proxy) ? null : (reports?.metadata ?? null));
   };
-  return { fetchRoles };
+  return { proxyGateway: { fetchRoles } };
 }
 
 /** Starts a broker from a backup that predates the replacement of proxy 1 by proxy 3. */
@@ -122,7 +122,9 @@ test('recovery resumes after a broker restart', async () => {
 test('a recovery lists unreachable proxies and keeps the epoch if no other proxy is ahead', async () => {
   const metadata = { cluster: null, moves: [], servers: [], epoch: epoch(0), config: null };
   const { client } = await startBroker({
-    fetchRoles: (proxy) => Promise.resolve(proxy === proxyAt(3) ? null : metadata),
+    proxyGateway: {
+      fetchRoles: (proxy) => Promise.resolve(proxy === proxyAt(3) ? null : metadata),
+    },
   });
   await addProxies(client, 3);
   await client.createCluster(DEMO, 4);

@@ -24,11 +24,13 @@ describe('nodes and migrations', () => {
   test('rejects every way to migrate slots if a server reports no run ID', async () => {
     let lacksRunId = false;
     const running: RunningBroker = await startBroker({
-      fetchEpoch: () => Promise.resolve(epoch(1000)),
-      fetchStatus: async (proxy) => {
-        const status = buildStatuses(running.broker.state()).find((each) => each.proxy === proxy);
-        if (!lacksRunId) return status?.servers ?? null;
-        return status?.servers?.map((server) => ({ ...server, lacksRunId: true })) ?? null;
+      proxyGateway: {
+        fetchEpoch: () => Promise.resolve(epoch(1000)),
+        fetchStatus: async (proxy) => {
+          const status = buildStatuses(running.broker.state()).find((each) => each.proxy === proxy);
+          if (!lacksRunId) return status?.servers ?? null;
+          return status?.servers?.map((server) => ({ ...server, lacksRunId: true })) ?? null;
+        },
       },
     });
     const { ask, client, broker } = running;
@@ -171,7 +173,11 @@ async function startWithProxies(
 ): Promise<RunningBroker & { proxies: Proxies }> {
   const proxies = new Proxies();
   const { fetchEpoch } = proxies;
-  const running = await startBroker({ migrationLimit: 0, fetchEpoch, ...options });
+  const running = await startBroker({
+    migrationLimit: 0,
+    ...options,
+    proxyGateway: { fetchEpoch, ...options.proxyGateway },
+  });
   await addProxies(running.client, 8);
   await running.client.createCluster(DEMO, 4);
   return { ...running, proxies };
@@ -240,8 +246,7 @@ describe('auto', () => {
 
   test('resumes a plan that was cancelled halfway', async () => {
     const running = await startWithProxies({
-      fetchEpoch: async () => epoch(1000),
-      requestCancel: async () => 'cancelled',
+      proxyGateway: { fetchEpoch: async () => epoch(1000), requestCancel: async () => 'cancelled' },
     });
     const { client } = running;
     await client.scaleCluster(DEMO, 8);
@@ -257,8 +262,7 @@ describe('auto', () => {
 
   test('shrinks after a plan that was cancelled halfway', async () => {
     const running = await startWithProxies({
-      fetchEpoch: async () => epoch(1000),
-      requestCancel: async () => 'cancelled',
+      proxyGateway: { fetchEpoch: async () => epoch(1000), requestCancel: async () => 'cancelled' },
     });
     const { client } = running;
     await client.scaleCluster(DEMO, 8);
@@ -272,7 +276,7 @@ describe('auto', () => {
 
   test('does not wait for a proxy that was failed over', async () => {
     const { ask, client, broker } = await startWithProxies({
-      fetchEpoch: async (at) => (at === proxyAt(1) ? null : epoch(1000)),
+      proxyGateway: { fetchEpoch: async (at) => (at === proxyAt(1) ? null : epoch(1000)) },
     });
     for (let n = 5; n <= 8; n++) await client.removeProxy(proxyAt(n));
     await client.addNodes(DEMO, 4);
@@ -388,10 +392,12 @@ test('LIM-12: running migrations are cancelled only after asking their sources',
   const asked: string[] = [];
   const { client, ask } = await startBroker({
     migrationLimit: 0,
-    requestCancel: (task) => {
-      const { ranges } = task.slots;
-      asked.push(encodeMigrationTask(task));
-      return Promise.resolve(answers.get(JSON.stringify(ranges)) ?? 'unknown');
+    proxyGateway: {
+      requestCancel: (task) => {
+        const { ranges } = task.slots;
+        asked.push(encodeMigrationTask(task));
+        return Promise.resolve(answers.get(JSON.stringify(ranges)) ?? 'unknown');
+      },
     },
   });
   await addProxies(client, 8);

@@ -44,9 +44,11 @@ test('a mark-out-of-sync request does not wait for a failover that is querying t
   const queried: string[] = [];
   let reply = (): void => undefined;
   const running = await startInSync({
-    fetchStatus: (proxy) => {
-      queried.push(proxy);
-      return new Promise((resolve) => (reply = () => resolve(null)));
+    proxyGateway: {
+      fetchStatus: (proxy) => {
+        queried.push(proxy);
+        return new Promise((resolve) => (reply = () => resolve(null)));
+      },
     },
   });
   const { client } = running;
@@ -71,8 +73,10 @@ test.each([
   const primary = await startInSync();
   const reports = buildRoleReports(primary.broker.state());
   const restored = await startBroker({
-    fetchRoles: (proxy) =>
-      Promise.resolve(reports.find((each) => each.proxy === proxy)?.metadata ?? null),
+    proxyGateway: {
+      fetchRoles: (proxy) =>
+        Promise.resolve(reports.find((each) => each.proxy === proxy)?.metadata ?? null),
+    },
   });
   await restored.client.restoreMetadata((await primary.ask('GET', '/api/v3/metadata')).json, row);
   const { state, version } = getShard(restored).sync;

@@ -40,9 +40,11 @@ test.each([
 /** Starts a broker whose proxy `n` runs `releases[n - 1]`. `null` is a proxy that has not reported its servers. */
 function start(releases: readonly (string | null)[]): Promise<RunningBroker> {
   return startBroker({
-    fetchServers: async (proxy) => {
-      const release = releases.find((_, index) => proxyAt(index + 1) === proxy);
-      return release ? createServers(release) : null;
+    proxyGateway: {
+      fetchServers: async (proxy) => {
+        const release = releases.find((_, index) => proxyAt(index + 1) === proxy);
+        return release ? createServers(release) : null;
+      },
     },
   });
 }

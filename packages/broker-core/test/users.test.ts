@@ -224,7 +224,7 @@ async function restoreBackup(override?: DocumentUsers): Promise<RunningBroker> {
   );
   const fetchRoles = (proxy: NodeAddress) =>
     Promise.resolve(reports.find((each) => each.proxy === proxy)?.metadata ?? null);
-  const running = await startBroker({ fetchRoles });
+  const running = await startBroker({ proxyGateway: { fetchRoles } });
   await running.client.restoreMetadata(metaStoreToJson(backup));
   return running;
 }

@@ -193,7 +193,10 @@ function info(context: RouteContext, call: RouteCall): RouteReply {
 }
 
 async function memory(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const sum = await fetchClusterMemory(requireCluster(context, call), context.options.fetchMemory);
+  const sum = await fetchClusterMemory(
+    requireCluster(context, call),
+    context.options.proxyGateway.fetchMemory,
+  );
   return json(clusterMemoryToJson({ memory: sum }));
 }
 
@@ -207,7 +210,7 @@ async function balanceCluster(context: RouteContext, call: RouteCall): Promise<R
   const name = parseNameParam(call);
   const { isForced } = parseQuery(call, forceSchema);
   const proxies = listProxiesToCheckForBalance(context.runner.state, name);
-  const statuses = await collectStatuses(proxies, context.options.fetchStatus);
+  const statuses = await collectStatuses(proxies, context.options.proxyGateway.fetchStatus);
   return mutate(context, { kind: 'balance', name, statuses, isForced });
 }
 
@@ -243,7 +246,7 @@ async function proxyStatus(
   if (!runner.state.proxies.has(address)) {
     return { ok: false, code: 'PROXY_NOT_FOUND', message: 'address: not a registered proxy' };
   }
-  return json({ replies: await options.relayStatus(address) });
+  return json({ replies: await options.proxyGateway.relayStatus(address) });
 }
 
 async function addProxy(context: RouteContext, call: RouteCall): Promise<RouteReply> {
@@ -285,7 +288,7 @@ async function drainProxy(context: RouteContext, call: RouteCall): Promise<Route
   const { runner, options } = context;
   const statuses = await collectStatuses(
     listProxiesToCheckForDrain(runner.state, address),
-    options.fetchStatus,
+    options.proxyGateway.fetchStatus,
   );
   return mutate(context, { kind: 'drain', address, statuses });
 }
@@ -307,7 +310,7 @@ async function failover(context: RouteContext, call: RouteCall): Promise<RouteRe
   const { isForced, node } = parseQuery(call, failoverQuerySchema);
   const { runner, options } = context;
   const proxies = listProxiesToCheckForFailover(runner.state, address);
-  const statuses = await collectStatuses(proxies, options.fetchStatus);
+  const statuses = await collectStatuses(proxies, options.proxyGateway.fetchStatus);
   const command = { kind: 'failover', address, node, statuses, isForced } as const;
   const { state, outcome } = await runner.run(command, context.origin);
   if (!outcome.ok) return outcome;

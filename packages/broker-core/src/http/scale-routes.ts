@@ -117,13 +117,13 @@ async function planRebalance(context: RouteContext, call: RouteCall): Promise<Ro
   }
   context.measuredClusters.add(cluster.name);
   try {
-    const unsupported = await checkServersCanMigrate(state, cluster, context.options.fetchStatus);
+    const unsupported = await checkServersCanMigrate(state, cluster, context.options.proxyGateway);
     if (unsupported !== null) return unsupported;
     const sample = await sampleCluster(cluster, {
       by,
       durationMs: 1000 * sampleSeconds,
       failedProxies: state.failedProxies,
-      fetchSlotStats: context.options.fetchSlotStats,
+      fetchSlotStats: context.options.proxyGateway.fetchSlotStats,
       clock: context.options.clock,
       isCancelled: () => call.isAbandoned() || context.isStopping(),
     });
@@ -174,7 +174,7 @@ async function cancelMigrations(context: RouteContext, call: RouteCall): Promise
   const planned =
     cluster === undefined ? [] : clusterMigrations(cluster, options.migrationLimit).migrations;
   const running = planned.filter(({ isRunning }) => isRunning).map(({ task }) => task);
-  const results = await mapInBatches(running, options.requestCancel);
+  const results = await mapInBatches(running, options.proxyGateway.requestCancel);
   const agreed = running.filter((_, index) => results[index] === 'cancelled');
   const { outcome } = await runner.run({ kind: 'cancel-migrations', name, agreed }, origin);
   if (outcome.ok) return EMPTY;

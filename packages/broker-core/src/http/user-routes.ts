@@ -16,7 +16,7 @@ import { findUser, getUsers } from '../core/operations/user-ops.ts';
 import { listProxies } from '../core/placement/allocate.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { BrokerError } from '../errors.ts';
-import type { FetchUsersInfo } from '../proxies/fetch-users.ts';
+import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
 import {
   json,
@@ -121,7 +121,7 @@ async function getUserStatus(context: RouteContext, call: RouteCall): Promise<Ro
   const cluster = requireCluster(context, call);
   const { version, users } = getUsers(cluster);
   const proxies = await mapInBatches([...listProxies(cluster.chunks)], (address) =>
-    fetchProxyStatus(cluster, address, context.options.fetchUsersInfo),
+    fetchProxyStatus(cluster, address, context.options.proxyGateway.fetchUsersInfo),
   );
   return json(userStatusToJson({ version, userCount: users.length, proxies }));
 }
@@ -129,7 +129,7 @@ async function getUserStatus(context: RouteContext, call: RouteCall): Promise<Ro
 async function fetchProxyStatus(
   cluster: StoredCluster,
   address: NodeAddress,
-  fetchInfo: FetchUsersInfo,
+  fetchInfo: ProxyGateway['fetchUsersInfo'],
 ): Promise<ProxyUserStatus> {
   const info = await fetchInfo(address);
   if (info === null || typeof info === 'string') {

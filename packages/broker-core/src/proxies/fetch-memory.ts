@@ -5,9 +5,6 @@ import { isFree } from '../core/operations/scale-ops.ts';
 import { listShards } from '../core/state/shard.ts';
 import { mapInBatches, sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 
-/** Fetches the total memory of a proxy's masters. Resolves to `null` if the proxy does not report it. */
-export type FetchMemory = (proxy: NodeAddress) => Promise<ClusterMemory | null>;
-
 /** Sends `INFO memory`, for which a proxy returns the sum over its masters. */
 export async function fetchMemory(
   proxy: NodeAddress,
@@ -36,7 +33,7 @@ export async function fetchMemory(
 /** Sums the memory of all masters of a cluster. Returns `null` if any of them does not report it. */
 export async function fetchClusterMemory(
   { chunks }: StoredCluster,
-  fetchOne: FetchMemory,
+  fetchOne: (proxy: NodeAddress) => Promise<ClusterMemory | null>,
 ): Promise<ClusterMemory | null> {
   // Skip proxies that serve no slots, because they would report their own process memory.
   const used = chunks.filter((chunk) => !isFree(chunk));

@@ -13,13 +13,10 @@ import { fetchBackends } from './fetch-status.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
 import { fetchUsers } from './fetch-users.ts';
 
-/** Fetches a proxy's current metadata. Resolves to `null` if the proxy does not respond. */
-export type FetchRoles = (proxy: NodeAddress) => Promise<ReportedRoles | null>;
-
 /** Kept short because many proxies may be down when a broker starts. A live proxy accepts connections much faster. */
 const CONNECT_TIMEOUT_MS = 200;
 
-/** Fetches a proxy's epoch, its users, and the roles and slots of its Redis servers. */
+/** Fetches a proxy's epoch, its users, and the roles and slots of its Redis servers, or `null` without a reply. */
 export async function fetchRoles(
   proxy: NodeAddress,
   access: ProxyAccess = {},
@@ -48,7 +45,7 @@ export async function fetchRoles(
 /** Queries each proxy once. Proxies whose turn has not come within `timeoutMs` count as unreachable. */
 export async function collectRoleReports(
   proxies: Iterable<NodeAddress>,
-  fetchOne: FetchRoles,
+  fetchOne: (proxy: NodeAddress) => Promise<ReportedRoles | null>,
   timeoutMs: number,
 ): Promise<readonly RoleReport[]> {
   const endAt = performance.now() + timeoutMs;

@@ -5,14 +5,9 @@ import { sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 
 /**
  * Fetches the versions and memory of a proxy's Redis servers, in the order of `nodes`. Resolves to `null` if they are
- * not known yet, and to an empty list if the broker cannot learn them from this proxy.
+ * not known yet, and to an empty list if the broker cannot learn them from this proxy. A proxy of undermoon 0.6.2
+ * rejects `UMCTL REPORT`, and only coordinators decide that a proxy is down.
  */
-export type FetchServers = (
-  proxy: NodeAddress,
-  nodes: readonly NodeAddress[],
-) => Promise<readonly ServerProfile[] | null>;
-
-/** Sends `UMCTL REPORT`. A proxy of undermoon 0.6.2 rejects it, and only coordinators decide that a proxy is down. */
 export async function fetchServers(
   proxy: NodeAddress,
   nodes: readonly NodeAddress[],

@@ -6,9 +6,6 @@ import {
 } from '../core/state/proxy-status.ts';
 import { mapInBatches, sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 
-/** Fetches the status of a proxy's Redis servers. Resolves to `null` if the proxy does not respond. */
-export type FetchStatus = (proxy: NodeAddress) => Promise<readonly BackendStatus[] | null>;
-
 /** Fetches the status of a proxy's Redis servers. Returns `null` without a valid reply. */
 export async function fetchStatus(
   proxy: NodeAddress,
@@ -30,7 +27,7 @@ export async function fetchBackends(
 /** Fetches the status of several proxies, querying each once. */
 export async function collectStatuses(
   proxies: Iterable<NodeAddress>,
-  fetchOne: FetchStatus,
+  fetchOne: (proxy: NodeAddress) => Promise<readonly BackendStatus[] | null>,
 ): Promise<readonly ProxyStatus[]> {
   const addresses = [...new Set(proxies)];
   const results = await mapInBatches(addresses, fetchOne);

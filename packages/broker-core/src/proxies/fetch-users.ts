@@ -13,15 +13,10 @@ import { explainRejection, sendProxyCommand, type ProxyAccess } from './proxy-co
  * Fetches the version of a proxy's ACL users. Resolves to `unsupported` for a proxy of undermoon 0.6.2, to `rejecting`
  * if the login or the TLS handshake fails, and to `null` if the proxy does not respond.
  */
-export type FetchUsersInfo = (
-  proxy: NodeAddress,
-) => Promise<UsersInfo | 'unsupported' | 'rejecting' | null>;
-
-/** Implements `FetchUsersInfo` with `UMCTL INFOUSERS`. */
 export async function fetchUsersInfo(
   proxy: NodeAddress,
   access: ProxyAccess,
-): ReturnType<FetchUsersInfo> {
+): Promise<UsersInfo | 'unsupported' | 'rejecting' | null> {
   const reply = await sendProxyCommand(proxy, ['UMCTL', 'INFOUSERS'], access);
   if (!reply.ok && explainRejection(reply) !== null) return 'rejecting';
   if (!reply.ok) return reply.message.includes('Invalid sub command') ? 'unsupported' : null;

@@ -4,13 +4,10 @@ import { getReplyText, type RespValue } from '@undermoon/resp';
 import { createProxyClient, type ProxyAccess } from './proxy-command.ts';
 
 /** Fetches a proxy's replies to `STATUS_COMMANDS`. Resolves to `null` unless it accepts the first of them. */
-export type RelayStatus = (proxy: NodeAddress) => Promise<ProxyReplies | null>;
-
-/** Implements `RelayStatus` over one connection. */
 export async function relayStatus(
   proxy: NodeAddress,
   access: ProxyAccess,
-): ReturnType<RelayStatus> {
+): Promise<ProxyReplies | null> {
   const client = createProxyClient(proxy, access);
   const results = await Promise.all(
     STATUS_COMMANDS.map((command) => client.call(command.split(' '))),

@@ -2,7 +2,8 @@ import type { StoredCluster } from '@undermoon/broker-api';
 import { listProxies } from '../core/placement/allocate.ts';
 import type { StoreError, StoreStep } from '../core/state/command.ts';
 import type { StoreState } from '../core/state/model.ts';
-import { collectStatuses, type FetchStatus } from '../proxies/fetch-status.ts';
+import { collectStatuses } from '../proxies/fetch-status.ts';
+import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 
 /**
  * Rejects a step that plans migrations, or adds nodes for them, in a cluster whose servers cannot migrate slots. A
@@ -12,22 +13,22 @@ import { collectStatuses, type FetchStatus } from '../proxies/fetch-status.ts';
 export function checkMigrationSupport(
   before: StoreState,
   { events }: StoreStep,
-  fetchStatus: FetchStatus,
+  gateway: ProxyGateway,
 ): Promise<StoreError | null> | null {
   const event = events.find(({ kind }) => kind === 'migrations-planned' || kind === 'nodes-added');
   const cluster =
     event !== undefined && 'name' in event ? before.clusters.get(event.name) : undefined;
-  return cluster === undefined ? null : checkServersCanMigrate(before, cluster, fetchStatus);
+  return cluster === undefined ? null : checkServersCanMigrate(before, cluster, gateway);
 }
 
 /** Resolves to MIGRATION_UNSUPPORTED if a server of the cluster cannot migrate slots, and otherwise to `null`. */
 export async function checkServersCanMigrate(
   { failedProxies }: StoreState,
   cluster: StoredCluster,
-  fetchStatus: FetchStatus,
+  gateway: ProxyGateway,
 ): Promise<StoreError | null> {
   const proxies = listProxies(cluster.chunks).filter((proxy) => !failedProxies.has(proxy));
-  const statuses = await collectStatuses(proxies, fetchStatus);
+  const statuses = await collectStatuses(proxies, gateway.fetchStatus);
   const server = statuses.flatMap(({ servers }) => servers ?? []).find((each) => each.lacksRunId);
   if (server === undefined) return null;
   const message = `cannot migrate the slots of cluster ${cluster.name}: server ${server.node} reports no run_id in INFO, as is the case with Kvrocks. Slot migration needs Redis or Valkey. Create a cluster of the desired size and copy the data to it`;

@@ -6,13 +6,14 @@ import type { StoreCommand, StoreOutcome } from '../core/state/command.ts';
 import { countShards } from '../core/state/counts.ts';
 import type { RoleReport } from '../core/state/reported-roles.ts';
 import { BrokerError } from '../errors.ts';
-import { collectRoleReports, type FetchRoles } from '../proxies/fetch-roles.ts';
+import { collectRoleReports } from '../proxies/fetch-roles.ts';
+import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import type { Origin } from './mutation.ts';
 import type { StoreRunner } from './store-runner.ts';
 
 export interface RoleRecoveryOptions {
   readonly runner: StoreRunner;
-  readonly fetchRoles: FetchRoles;
+  readonly proxyGateway: ProxyGateway;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -168,7 +169,8 @@ export class RoleRecovery {
     proxies: Iterable<NodeAddress>,
     timeoutMs: number,
   ): Promise<readonly RoleReport[]> {
-    const reports = await collectRoleReports(proxies, this.#options.fetchRoles, timeoutMs);
+    const { fetchRoles } = this.#options.proxyGateway;
+    const reports = await collectRoleReports(proxies, fetchRoles, timeoutMs);
     return reports.map((each) => ({ ...each, isNew: this.#needsRecovery(each.proxy) }));
   }
 

@@ -4,7 +4,7 @@ import { listProxies } from '../core/placement/allocate.ts';
 import type { StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
 import { hasIdleMaster } from '../core/operations/scale-ops.ts';
-import type { FetchEpoch } from '../options.ts';
+import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { BATCH_SIZE } from '../proxies/proxy-command.ts';
 import { fetchEpochs } from '../proxies/fetch-epoch.ts';
 import type { Origin } from './mutation.ts';
@@ -13,7 +13,7 @@ import type { StoreRunner } from './store-runner.ts';
 /** Options for `ScaleJobs`. */
 export interface ScaleJobsOptions {
   readonly runner: StoreRunner;
-  readonly fetchEpoch: FetchEpoch;
+  readonly proxyGateway: ProxyGateway;
   readonly clock: Clock;
   /** Maximum time for all proxies to receive the metadata with the new nodes. */
   readonly syncTimeoutMs: number;
@@ -89,7 +89,7 @@ export class ScaleJobs {
 
   /** Waits until every proxy of the cluster, except failed ones, has reached the cluster's current epoch. */
   async #waitForProxies(name: ClusterName): Promise<ScaleOutcome> {
-    const { runner, clock, syncTimeoutMs, fetchEpoch } = this.#options;
+    const { runner, clock, syncTimeoutMs, proxyGateway } = this.#options;
     const epoch = runner.state.clusters.get(name)?.epoch ?? 0;
     const upToDate = new Set<NodeAddress>();
     const deadlineMs = clock.monotonicMs() + syncTimeoutMs;
@@ -106,7 +106,7 @@ export class ScaleJobs {
       if (pending.length === 0) return { ok: true };
       // Query at most one concurrent batch per round, so that a round takes no longer than one timeout.
       const batch = pending.slice(0, BATCH_SIZE);
-      for (const [address, proxyEpoch] of await fetchEpochs(batch, fetchEpoch)) {
+      for (const [address, proxyEpoch] of await fetchEpochs(batch, proxyGateway.fetchEpoch)) {
         if (proxyEpoch !== null && proxyEpoch >= epoch) upToDate.add(address);
       }
       const lagging = batch.filter((address) => !upToDate.has(address));

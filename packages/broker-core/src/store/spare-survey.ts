@@ -7,7 +7,7 @@ import type { ServerProfiles } from '../core/state/proxy-status.ts';
 import type { ApplyContext, StoreCommand, StoreStep } from '../core/state/command.ts';
 import { isDown } from '../core/state/failure-reports.ts';
 import { findMember, getPartner, type StoreState } from '../core/state/model.ts';
-import type { FetchServers } from '../proxies/fetch-servers.ts';
+import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
 
 /** How long a survey is used. It only has to last until its command is applied. */
@@ -23,14 +23,14 @@ const PLACEMENTS: ReadonlySet<string> = new Set([
 
 /** Fetches the spares' versions and memory before a mutation that would choose among them, and the members' before a balance. */
 export class SpareSurvey {
-  readonly #options: { readonly clock: Clock; readonly fetchServers: FetchServers };
+  readonly #options: { readonly clock: Clock; readonly proxyGateway: ProxyGateway };
   readonly #retry: () => Promise<unknown>;
   #last = { at: -Infinity, profiles: {} as ServerProfiles };
   #cancelRetry: (() => void) | null = () => undefined;
 
   /** `retry` runs a mutation, so that pending replacements are tried again. */
   constructor(
-    options: { readonly clock: Clock; readonly fetchServers: FetchServers },
+    options: { readonly clock: Clock; readonly proxyGateway: ProxyGateway },
     retry: () => Promise<unknown>,
   ) {
     this.#options = options;
@@ -79,9 +79,9 @@ export class SpareSurvey {
   }
 
   async #fetch(proxies: readonly StoredProxy[], { events }: StoreStep): Promise<void> {
-    const { clock, fetchServers } = this.#options;
+    const { clock, proxyGateway } = this.#options;
     const results = await mapInBatches(proxies, (proxy) =>
-      fetchServers(proxy.proxyAddress, proxy.nodeAddresses),
+      proxyGateway.fetchServers(proxy.proxyAddress, proxy.nodeAddresses),
     );
     const profiles: Record<string, ServerProfiles[string]> = {};
     for (const [index, { proxyAddress }] of proxies.entries()) {

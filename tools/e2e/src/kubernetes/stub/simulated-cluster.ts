@@ -35,11 +35,13 @@ export class SimulatedCluster {
       tls,
       enableOrderedProxy: true,
       storage: { kind: 'kubernetes', name: configMap, namespace, connection },
-      fetchEpoch: async () => this.#broker.state().globalEpoch,
-      fetchStatus: async (proxy) => getBackendStatuses(this.#broker, proxy),
-      fetchRoles: async () => null,
-      fetchServers: async () => [],
-      fetchMemory: async () => ({ usedBytes: DATA_BYTES, maxBytes: null, isEvicting: false }),
+      proxyGateway: {
+        fetchEpoch: async () => this.#broker.state().globalEpoch,
+        fetchStatus: async (proxy) => getBackendStatuses(this.#broker, proxy),
+        fetchRoles: async () => null,
+        fetchServers: async () => [],
+        fetchMemory: async () => ({ usedBytes: DATA_BYTES, maxBytes: null, isEvicting: false }),
+      },
     });
   }
 

@@ -1,0 +1,42 @@
+import type { MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
+import { fetchProxyEpoch } from './fetch-epoch.ts';
+import { fetchMemory } from './fetch-memory.ts';
+import { fetchRoles } from './fetch-roles.ts';
+import { fetchServers } from './fetch-servers.ts';
+import { fetchStatus } from './fetch-status.ts';
+import { fetchUsersInfo } from './fetch-users.ts';
+import type { ProxyAccess } from './proxy-command.ts';
+import { relayStatus } from './relay-status.ts';
+import { requestCancel } from './request-cancel.ts';
+import { fetchSlotStats, type FetchSlotStats } from './sample-cluster.ts';
+
+/** Every request that the broker sends to proxies. None of them rejects; each function describes its failures. */
+export interface ProxyGateway {
+  readonly fetchEpoch: (proxy: NodeAddress) => ReturnType<typeof fetchProxyEpoch>;
+  readonly fetchStatus: (proxy: NodeAddress) => ReturnType<typeof fetchStatus>;
+  readonly fetchRoles: (proxy: NodeAddress) => ReturnType<typeof fetchRoles>;
+  readonly fetchUsersInfo: (proxy: NodeAddress) => ReturnType<typeof fetchUsersInfo>;
+  readonly fetchMemory: (proxy: NodeAddress) => ReturnType<typeof fetchMemory>;
+  readonly fetchServers: (
+    proxy: NodeAddress,
+    nodes: readonly NodeAddress[],
+  ) => ReturnType<typeof fetchServers>;
+  readonly fetchSlotStats: FetchSlotStats;
+  readonly relayStatus: (proxy: NodeAddress) => ReturnType<typeof relayStatus>;
+  readonly requestCancel: (task: MigrationTask) => ReturnType<typeof requestCancel>;
+}
+
+/** Creates a gateway that opens a connection for each request. */
+export function createProxyGateway(access: ProxyAccess): ProxyGateway {
+  return {
+    fetchEpoch: (proxy) => fetchProxyEpoch(proxy, access),
+    fetchStatus: (proxy) => fetchStatus(proxy, access),
+    fetchRoles: (proxy) => fetchRoles(proxy, access),
+    fetchUsersInfo: (proxy) => fetchUsersInfo(proxy, access),
+    fetchMemory: (proxy) => fetchMemory(proxy, access),
+    fetchServers: (proxy, nodes) => fetchServers(proxy, nodes, access),
+    fetchSlotStats: (proxy, args) => fetchSlotStats(proxy, args, access),
+    relayStatus: (proxy) => relayStatus(proxy, access),
+    requestCancel: (task) => requestCancel(task, access),
+  };
+}
