@@ -7,10 +7,7 @@ import { runGuard } from './guard/run-guard.ts';
 import { runMigration } from './migration/run-migration.ts';
 import { runScaling } from './scaling/run-scaling.ts';
 import { runCompare } from './run-compare.ts';
-import { runOverhead } from './run-overhead.ts';
 import { runProxy } from './run-proxy.ts';
-import { runUpstream } from './run-upstream.ts';
-import { runTls } from './tls/run-tls.ts';
 
 const USAGE_ERROR = 2;
 
@@ -24,12 +21,6 @@ async function main(argv: readonly string[]): Promise<number> {
     switch (command.kind) {
       case 'proxy':
         return await runProxy(command);
-      case 'overhead':
-        return await runOverhead(command);
-      case 'upstream':
-        return await runUpstream(command);
-      case 'tls':
-        return await runTls(command);
       case 'compare':
         return await runCompare(command);
       case 'guard':

@@ -8,7 +8,6 @@ it('parses each subcommand', () => {
     isQuick: true,
     rounds: 3,
     only: [],
-    isWritten: false,
     isBuilt: true,
   });
   expect(
@@ -21,9 +20,8 @@ it('parses each subcommand', () => {
     isBuilt: true,
     only: ['get', 'set'],
   });
-  expect(parseCommandLine(['proxy', '--write', '--no-build'])).toMatchObject({
+  expect(parseCommandLine(['proxy', '--no-build'])).toMatchObject({
     rounds: 5,
-    isWritten: true,
     isBuilt: false,
   });
   expect(parseCommandLine(['allocation', '--where'])).toEqual({

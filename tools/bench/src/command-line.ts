@@ -8,7 +8,6 @@ export type BenchCommand =
       readonly isQuick: boolean;
       readonly rounds: number;
       readonly only: readonly string[];
-      readonly isWritten: boolean;
       readonly isBuilt: boolean;
     }
   | {
@@ -19,32 +18,11 @@ export type BenchCommand =
       readonly isBuilt: boolean;
       readonly only: readonly string[];
     }
-  | {
-      readonly kind: 'overhead';
-      readonly feature: 'acl' | 'plugins';
-      readonly isJson: boolean;
-      readonly isBuilt: boolean;
-      readonly rounds: number;
-    }
-  | {
-      readonly kind: 'upstream';
-      readonly isJson: boolean;
-      readonly isBuilt: boolean;
-      readonly rounds: number;
-    }
-  | {
-      readonly kind: 'tls';
-      readonly isJson: boolean;
-      readonly isQuick: boolean;
-      readonly isBuilt: boolean;
-      readonly rounds: number;
-    }
   | { readonly kind: 'guard' }
   | {
       readonly kind: 'failover';
       readonly isJson: boolean;
       readonly isBuilt: boolean;
-      readonly isWritten: boolean;
       readonly rounds: number;
       readonly only: readonly string[];
       /** Number of clusters that run rounds concurrently, or `null` for the default of each subject. */
@@ -58,13 +36,11 @@ export type BenchCommand =
       readonly kind: 'durability';
       readonly isJson: boolean;
       readonly isBuilt: boolean;
-      readonly isWritten: boolean;
       readonly rounds: number;
     }
   | {
       readonly kind: 'migration';
       readonly isJson: boolean;
-      readonly isWritten: boolean;
       readonly rounds: number;
       readonly only: readonly string[];
     }
@@ -72,7 +48,6 @@ export type BenchCommand =
       readonly kind: 'scaling';
       readonly isJson: boolean;
       readonly isBuilt: boolean;
-      readonly isWritten: boolean;
       readonly rounds: number;
       readonly only: readonly string[];
     }
@@ -88,29 +63,13 @@ export type BenchCommand =
   | { readonly kind: 'help' };
 
 export const USAGE = `\
-pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--write] [--no-build]
-  Compares the proxy with direct Redis, nutcracker and Redis Cluster.
-  --only NAME  run workloads with this name or prefix (repeatable)
-  --write      update docs/internals/benchmarks.md
+pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
+  Compares the proxy with direct Redis, nutcracker, stunnel and Redis Cluster.
+  --only NAME  run workloads with this name or prefix, such as get-64, upstream, acl, plugins or tls (repeatable)
   --no-build   measure the existing apps/undermoon-proxy/dist
   Exits with 0 if all measured goals are met, 1 if any is missed, and 3 if none is missed but some are inconclusive.
 
-pnpm bench proxy --acl [--json] [--rounds N] [--no-build]
-  Compares users with full rights and with 100 key patterns against clients without a login.
-  Exit codes as above. Fewer than 5 rounds are always inconclusive.
-
-pnpm bench proxy --plugins [--json] [--rounds N] [--no-build]
-  Compares empty hooks, and a hook for other commands, against a proxy without plugins. Exit codes as above.
-
-pnpm bench proxy --upstream [--json] [--rounds N] [--no-build]
-  Compares the proxy in front of a Redis Cluster with nutcracker in front of three standalone servers. Takes about
-  2 minutes. Exits with 1 if the proxy needs more CPU per request.
-
-pnpm bench proxy --tls [--json] [--quick] [--rounds N] [--no-build]
-  Compares the proxy's TLS with stunnel and with the TLS port of Redis. Takes about 3 minutes.
-  Exits with 1 if a goal is missed.
-
-pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--write] [--no-build]
+pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-build]
                     [--overload MINUTES] [--control-plane-down MINUTES]
   Measures the write outage after a fault and the impact of a planned switchover, compared with Redis Cluster.
   The default is 30 rounds per row. Exits with 1 if a goal is missed, and 77 without network namespaces.
@@ -120,24 +79,20 @@ pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--wri
   --overload MINUTES            write while 10 busy loops per core run
   --control-plane-down MINUTES  write while the broker and the coordinators are down
                 With either of these two, other rows run only if --only names them.
-  --write       update the table in docs/operations/reliability.md
 
-pnpm bench durability [--json] [--quick] [--rounds N] [--write] [--no-build]
+pnpm bench durability [--json] [--quick] [--rounds N] [--no-build]
   Measures the cost of acknowledging writes only after they are replicated. Exits with 1 if the goal is missed.
-  --write      update the table in docs/internals/performance.md
 
-pnpm bench migration [--json] [--quick] [--rounds N] [--only NAME]... [--write]
+pnpm bench migration [--json] [--quick] [--rounds N] [--only NAME]...
   Migrates half the slots of a server to an empty one, compared with Redis Cluster resharding and Valkey's atomic
   slot migration. Takes about 45 minutes. Exits with 1 if a goal is missed.
   --only NAME  a subject (undermoon, undermoon-fast, undermoon-valkey, old, reshard, valkey)
                or a data set (small, large, mixed, busy); repeatable
-  --write      update the tables in docs/internals/benchmarks.md
 
-pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--write] [--no-build]
+pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
   Measures the impact on 50 clients while a cluster doubles in size. Takes about 45 minutes.
   Exits with 1 if a goal is missed.
   --only NAME  strings, half (half the load) or hash (a 1 GB hash)
-  --write      update the table in docs/internals/performance.md
 
 pnpm bench compare --base REF [--json] [--quick] [--only NAME]... [--no-build]
   Compares the proxy in the working tree with a commit.
@@ -158,16 +113,11 @@ const OPTIONS = {
   quick: { type: 'boolean', default: false },
   rounds: { type: 'string' },
   only: { type: 'string', multiple: true },
-  write: { type: 'boolean', default: false },
   'no-build': { type: 'boolean', default: false },
   base: { type: 'string' },
   clusters: { type: 'string' },
   overload: { type: 'string' },
   'control-plane-down': { type: 'string' },
-  upstream: { type: 'boolean', default: false },
-  acl: { type: 'boolean', default: false },
-  plugins: { type: 'boolean', default: false },
-  tls: { type: 'boolean', default: false },
   where: { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false },
 } as const;
@@ -195,15 +145,7 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   if (rest.length > 0) throw new Error(`unexpected arguments: ${rest.join(' ')}\n\n${USAGE}`);
   if (kind === 'proxy') {
     const rounds = parseRounds(values.rounds, values.quick);
-    if (values.upstream) {
-      return { kind: 'upstream', isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
-    }
-    if (values.tls) return { kind: 'tls', ...shared, rounds };
-    if (values.acl || values.plugins) {
-      const feature = values.acl ? 'acl' : 'plugins';
-      return { kind: 'overhead', feature, isJson: shared.isJson, isBuilt: shared.isBuilt, rounds };
-    }
-    return { kind, ...shared, rounds, isWritten: values.write };
+    return { kind, ...shared, rounds };
   }
   if (kind === 'compare') {
     if (values.base === undefined) throw new Error(`compare needs --base\n\n${USAGE}`);
@@ -220,7 +162,6 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
       isBuilt,
       only,
       rounds,
-      isWritten: values.write,
       clusters: parsePositive('clusters', values.clusters),
       overloadMinutes: parsePositive('overload', values.overload),
       controlPlaneDownMinutes: parsePositive('control-plane-down', values['control-plane-down']),
@@ -229,17 +170,17 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   if (kind === 'durability') {
     const { isJson, isQuick, isBuilt } = shared;
     const rounds = parseRounds(values.rounds, isQuick);
-    return { kind, isJson, isBuilt, rounds, isWritten: values.write };
+    return { kind, isJson, isBuilt, rounds };
   }
   if (kind === 'migration') {
     const { isJson, isQuick, only } = shared;
     const rounds = parseRounds(values.rounds, isQuick);
-    return { kind, isJson, only, rounds, isWritten: values.write };
+    return { kind, isJson, only, rounds };
   }
   if (kind === 'scaling') {
     const { isJson, isQuick, isBuilt, only } = shared;
     const rounds = parseRounds(values.rounds, isQuick);
-    return { kind, isJson, isBuilt, only, rounds, isWritten: values.write };
+    return { kind, isJson, isBuilt, only, rounds };
   }
   if (kind === 'allocation') return { kind, ...shared, hasSites: values.where };
   throw new Error(

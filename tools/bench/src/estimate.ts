@@ -1,3 +1,4 @@
+import type { Goal } from './goals.ts';
 import type { Metric, RowSummary } from './samples.ts';
 import { median, medianInterval, spread, type MedianInterval } from './statistics.ts';
 
@@ -44,30 +45,32 @@ export function estimateMetric(metric: Metric, row: RowSummary, rounds: number):
 }
 
 /**
- * Estimates the ratio between two rows. Ratios are computed within each round, so changes in machine speed between
- * rounds cancel out.
+ * Estimates the ratio or difference between two rows. It is computed within each round, so changes in machine speed
+ * between rounds cancel out.
  */
-export function estimateRatio(
-  metric: Metric,
+export function estimateComparison(
+  { metric, isDifference = false }: Pick<Goal, 'metric' | 'isDifference'>,
   own: RowSummary,
   other: RowSummary,
   rounds: number,
 ): Estimate {
   const above = own.figures[metric];
   const below = other.figures[metric];
-  const divisorByRound = new Map(below?.rounds.map((round, index) => [round, below.values[index]]));
-  const ratios = (above?.values ?? []).flatMap((value, index) => {
-    const divisor = divisorByRound.get(above?.rounds[index] ?? -1);
-    return divisor === undefined ? [] : [value / divisor];
+  const baselineByRound = new Map(
+    below?.rounds.map((round, index) => [round, below.values[index]]),
+  );
+  const results = (above?.values ?? []).flatMap((value, index) => {
+    const baseline = baselineByRound.get(above?.rounds[index] ?? -1);
+    return baseline === undefined ? [] : [isDifference ? value - baseline : value / baseline];
   });
   const lacking = [own, other].filter(({ cleanCount }) => cleanCount < rounds);
   const tooFew =
     lacking.length > 0
       ? lacking.map(describeUnusableSamples).join('; ')
-      : ratios.length < rounds
-        ? `both were undisturbed in only ${ratios.length} rounds`
+      : results.length < rounds
+        ? `both were undisturbed in only ${results.length} rounds`
         : null;
-  return estimateMedian(ratios, metric, tooFew);
+  return estimateMedian(results, metric, tooFew);
 }
 
 function estimateMedian(

@@ -1,149 +1,122 @@
+import { createTestTls, freePort, type TestTls } from '@undermoon/testkit';
+import type { LoadDestination } from './load.ts';
 import type { Cores } from './machine.ts';
-import type { MeasuredProcess } from './measured-process.ts';
-import { startNutcracker, startUndermoon, type ProxyInstance } from './proxy-target.ts';
-import { startRedisInstance, type RedisInstance } from './redis-target.ts';
-import type { TargetName, Workload } from './workloads.ts';
+import { startNutcracker, startStunnel, startUndermoon } from './proxy-target.ts';
+import { sendRedisCommand } from './redis-command.ts';
+import { startClusterInstances, startRedisInstance, type RedisInstance } from './redis-target.ts';
+import { type Target, type TargetName, TARGETS } from './targets.ts';
 
-/** Paths of the proxy executables. */
-export interface Programs {
-  readonly undermoon: string;
-  /** The undermoon-proxy build to compare with, or `null` if there is none. */
-  readonly base: string | null;
-  /** `null` if no workload uses nutcracker. */
-  readonly nutcracker: string | null;
-}
+/** Paths of the executables that the targets need. */
+export type Programs = Readonly<Partial<Record<NonNullable<Target['program']>, string | null>>>;
 
-/** The port of a target and the processes behind it. */
-export interface Endpoint {
-  readonly port: number;
+/** Where to send a target's load, and the processes behind it. */
+export interface Endpoint extends LoadDestination {
   /** `null` if requests go directly to Redis. */
-  readonly proxy: MeasuredProcess | null;
-  readonly redis: readonly MeasuredProcess[];
+  readonly proxy: { readonly pid: number; readonly startMs: number } | null;
+  readonly redis: readonly { readonly pid: number }[];
 }
 
 export interface FixturePlan {
   readonly programs: Programs;
   readonly cores: Cores;
-  readonly workloads: readonly Workload[];
   readonly keyCount: number;
 }
 
-type ProxyName = Exclude<TargetName, 'direct' | 'redis-cluster'>;
-
-/** Startup options for undermoon-proxy. */
-interface Variant {
-  readonly threads: number;
-  readonly isStandalone: boolean;
+interface Instance {
+  readonly process: { readonly pid: number };
+  stop(): Promise<void>;
 }
 
-/** The servers of one round. Every round starts new processes. */
-export class Fixture {
-  readonly #plan: FixturePlan;
-  readonly #redis: RedisInstance[] = [];
-  #clusterRedis: RedisInstance | null = null;
-  readonly #proxies = new Map<string, ProxyInstance>();
+const LOGIN = { user: 'bench', password: 'bench' };
 
-  private constructor(plan: FixturePlan) {
+/** The processes of one round. Each starts when it is first needed. Calls must not overlap. */
+export class Fixture implements AsyncDisposable {
+  readonly #plan: FixturePlan;
+  readonly #running = new Set<Instance>();
+  readonly #servers: RedisInstance[] = [];
+  readonly #endpoints = new Map<string, Endpoint>();
+  #tls: TestTls | undefined;
+
+  constructor(plan: FixturePlan) {
     this.#plan = plan;
   }
 
-  /** Starts the servers that the workloads need. */
-  static async start(plan: FixturePlan): Promise<Fixture> {
-    const fixture = new Fixture(plan);
-    try {
-      await fixture.#startAll();
-    } catch (error) {
-      await fixture.stop();
-      throw error;
-    }
-    return fixture;
-  }
-
   /** All processes of the benchmark, for CPU accounting. */
-  get processes(): readonly MeasuredProcess[] {
-    const cluster = this.#clusterRedis === null ? [] : [this.#clusterRedis];
-    return [...this.#redis, ...cluster, ...this.#proxies.values()].map((one) => one.process);
+  get pids(): readonly number[] {
+    return [...this.#running].map((one) => one.process.pid);
   }
 
-  endpoint(target: TargetName, shards: 1 | 2): Endpoint {
-    if (target === 'redis-cluster') {
-      if (this.#clusterRedis === null) throw new Error('no Redis Cluster was started');
-      return { port: this.#clusterRedis.port, proxy: null, redis: [this.#clusterRedis.process] };
+  /** Returns the endpoint that all workloads with this target and number of servers share. */
+  async getEndpoint(name: TargetName, shards: number): Promise<Endpoint> {
+    const key = `${name}/${shards}`;
+    const endpoint = this.#endpoints.get(key) ?? (await this.startEndpoint(name, shards));
+    this.#endpoints.set(key, endpoint);
+    return endpoint;
+  }
+
+  /** Starts a new proxy, if the target has one. Disposing of the endpoint stops that proxy. */
+  async startEndpoint(name: TargetName, shards: number): Promise<Endpoint & AsyncDisposable> {
+    const target = TARGETS[name];
+    const tls = target.isTls ? (this.#tls ??= await createTestTls()) : undefined;
+    const servers = await this.#getServers(target, shards, tls);
+    const redisPorts = servers.map(({ port }) => port);
+    const proxy = await this.#startProxy(target, redisPorts, tls);
+    const port = proxy?.port ?? redisPorts[0] ?? 0;
+    if (target.keyPatterns) {
+      const rules = ['on', `>${LOGIN.password}`, '&*', '+@all', ...target.keyPatterns];
+      await sendRedisCommand(port, 'ACL', 'SETUSER', LOGIN.user, ...rules);
     }
-    const servers = this.#redis.slice(0, shards);
-    const redis = servers.map((server) => server.process);
-    if (target === 'direct') return { port: servers[0]?.port ?? 0, proxy: null, redis };
-    const proxy = this.#proxies.get(proxyKey(target, shards));
-    if (proxy === undefined) throw new Error(`no ${target} over ${shards} Redis was started`);
-    return { port: proxy.port, proxy: proxy.process, redis };
+    return {
+      port,
+      cores: this.#plan.cores.rest,
+      ...(tls && { caFile: tls.caFile }),
+      ...(target.keyPatterns && { login: LOGIN }),
+      proxy: proxy && { pid: proxy.process.pid, startMs: proxy.startMs },
+      redis: servers.map((server) => server.process),
+      [Symbol.asyncDispose]: async () => {
+        if (proxy !== null && this.#running.delete(proxy)) await proxy.stop();
+      },
+    };
   }
 
-  /** Starts an additional proxy in front of the first `shards` Redis servers. The caller must stop it. */
-  startProxy(target: ProxyName, shards: 1 | 2): Promise<ProxyInstance> {
-    const { programs, cores } = this.#plan;
-    const { form, program } = resolveTarget(target, programs);
-    if (program === null) throw new Error(`the program of ${target} is not known`);
-    const redisPorts = this.#redis.slice(0, shards).map(({ port }) => port);
-    const plan = { program, redisPorts, cores: cores.proxy };
-    return target === 'nutcracker' ? startNutcracker(plan) : startUndermoon({ ...plan, ...form });
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([...this.#running].map((one) => one.stop()));
+    await this.#tls?.[Symbol.asyncDispose]();
   }
 
-  async stop(): Promise<void> {
-    const cluster = this.#clusterRedis === null ? [] : [this.#clusterRedis];
-    const all = [...this.#proxies.values(), ...this.#redis, ...cluster];
-    await Promise.all(all.map((one) => one.stop()));
-  }
-
-  async #startAll(): Promise<void> {
-    const { workloads, cores, keyCount } = this.#plan;
-    const shardCount = Math.max(...workloads.map(({ shards }) => shards));
-    for (let count = 0; count < shardCount; count += 1) {
-      this.#redis.push(await startRedisInstance({ cores: cores.rest, isCluster: false, keyCount }));
+  /** Targets share their servers, unless they need a Redis Cluster or a server with TLS. */
+  async #getServers(target: Target, shards: number, tls?: TestTls): Promise<RedisInstance[]> {
+    const plan = { cores: this.#plan.cores.rest, keyCount: this.#plan.keyCount };
+    if (target.isCluster) {
+      return (await startClusterInstances(shards, plan)).map((node) => this.#track(node));
     }
-    for (const { targets, shards, load } of workloads) {
-      for (const target of targets) {
-        if (target === 'redis-cluster') {
-          this.#clusterRedis ??= await startRedisInstance({
-            cores: cores.rest,
-            isCluster: true,
-            keyCount,
-          });
-        } else if (target !== 'direct' && (load.kind === 'flood' || load.kind === 'rate')) {
-          await this.#startShared(target, shards);
-        }
-      }
+    if (tls !== undefined && target.program === undefined) {
+      const port = await freePort();
+      const server = await startRedisInstance({ ...plan, args: await tls.redisArguments(port) });
+      return [this.#track({ ...server, port })];
     }
+    while (this.#servers.length < shards) {
+      this.#servers.push(this.#track(await startRedisInstance(plan)));
+    }
+    return this.#servers.slice(0, shards);
   }
 
-  async #startShared(target: ProxyName, shards: 1 | 2): Promise<void> {
-    const key = proxyKey(target, shards);
-    if (this.#proxies.has(key)) return;
-    this.#proxies.set(key, await this.startProxy(target, shards));
+  async #startProxy(target: Target, redisPorts: readonly number[], tls?: TestTls) {
+    if (target.program === undefined) return null;
+    const program = this.#plan.programs[target.program];
+    if (!program) throw new Error(`the path of ${target.program} is not known`);
+    const start = {
+      undermoon: startUndermoon,
+      base: startUndermoon,
+      nutcracker: startNutcracker,
+      stunnel: startStunnel,
+    }[target.program];
+    const cores = this.#plan.cores.proxy;
+    return this.#track(await start({ ...target, program, redisPorts, cores, tls }));
   }
-}
 
-/** Returns the executable and startup options of a target. */
-function resolveTarget(
-  target: ProxyName,
-  { undermoon, base, nutcracker }: Programs,
-): { readonly form: Variant; readonly program: string | null } {
-  const form = { threads: 1, isStandalone: false };
-  switch (target) {
-    case 'undermoon':
-      return { form, program: undermoon };
-    case 'undermoon-2-threads':
-      return { form: { ...form, threads: 2 }, program: undermoon };
-    case 'undermoon-standalone':
-      return { form: { ...form, isStandalone: true }, program: undermoon };
-    case 'undermoon-standalone-2-threads':
-      return { form: { threads: 2, isStandalone: true }, program: undermoon };
-    case 'base':
-      return { form, program: base };
-    case 'nutcracker':
-      return { form, program: nutcracker };
+  #track<T extends Instance>(instance: T): T {
+    this.#running.add(instance);
+    return instance;
   }
-}
-
-function proxyKey(target: ProxyName, shards: 1 | 2): string {
-  return `${target}/${shards}`;
 }

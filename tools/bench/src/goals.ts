@@ -1,5 +1,6 @@
 import type { Metric } from './samples.ts';
-import type { Placement, TargetName } from './workloads.ts';
+import type { TargetName } from './targets.ts';
+import type { Placement } from './workloads.ts';
 
 /** A performance goal for the proxy. */
 export interface Goal {
@@ -11,6 +12,8 @@ export interface Goal {
   readonly metric: Metric;
   /** The target to divide by, or `null` if the limit is absolute. */
   readonly against: TargetName | null;
+  /** Subtract the metric of `against` instead of dividing by it. */
+  readonly isDifference?: boolean;
   readonly bound: 'at most' | 'at least';
   readonly limit: number;
   /** Fallback goal for machines on which even direct Redis misses the limit. */
@@ -45,6 +48,45 @@ const TWO_THREADS: readonly Goal[] = [
   twoThreads('threads-get-64-c50-p32', 1),
 ];
 
+/** Two processes of the same build differ by about this factor. */
+const NOT_MEASURABLE = 1.02;
+
+const FEATURES: readonly Goal[] = [
+  ...['get-64-c50-p1', 'get-64-c50-p16', 'set-64-c50-p1', 'set-64-c50-p16'].map((shape): Goal => ({
+    ...cpu(`upstream-${shape}`, 1),
+    of: 'undermoon-upstream-cluster',
+  })),
+  {
+    ...cpu('acl-get-64-c50-p16', NOT_MEASURABLE),
+    of: 'undermoon-full-rights',
+    against: 'undermoon',
+  },
+  { ...cpu('acl-get-64-c50-p16', 1.08), of: 'undermoon-100-patterns', against: 'undermoon' },
+  {
+    ...cpu('plugins-get-64-c50-p16', NOT_MEASURABLE),
+    of: 'undermoon-unmatched-hook',
+    against: 'undermoon-upstream',
+  },
+  {
+    ...cpu('plugins-get-64-c50-p16', 1),
+    of: 'undermoon-command-hook',
+    against: 'undermoon-upstream',
+    isDifference: true,
+  },
+  { ...cpu('tls-get-64-c50-p1', 0.8), of: 'undermoon-tls', against: 'stunnel' },
+  { ...cpu('tls-get-64-c50-p16', 0.8), of: 'undermoon-tls', against: 'stunnel' },
+  { ...rps('tls-get-64-c50-p1'), of: 'undermoon-tls', against: 'direct-tls', limit: 0.5 },
+  { ...rps('tls-get-64-c50-p16'), of: 'undermoon-tls', against: 'direct-tls', limit: 0.8 },
+  {
+    workload: 'tls-idle',
+    of: 'undermoon-tls',
+    metric: 'connectionBytes',
+    against: null,
+    bound: 'at most',
+    limit: 45_000,
+  },
+];
+
 /** All goals, in report order. */
 export const GOALS: readonly Goal[] = [
   ...UNPIPELINED,
@@ -53,6 +95,7 @@ export const GOALS: readonly Goal[] = [
   cpu('set-64-c50-p32', 0.4),
   ...LARGE_VALUES,
   ...TWO_THREADS,
+  ...FEATURES,
   { workload: 'rate-40k', metric: 'p99Ms', against: 'nutcracker', bound: 'at most', limit: 1.1 },
   { workload: 'idle', metric: 'connectionBytes', against: null, bound: 'at most', limit: 6000 },
   {

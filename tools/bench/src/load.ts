@@ -20,6 +20,8 @@ export interface LoadDestination {
   readonly cores: string;
   /** Connects with TLS and trusts this CA. Default: plaintext. */
   readonly caFile?: string;
+  /** The user that redis-benchmark logs in as. Default: no login. */
+  readonly login?: { readonly user: string; readonly password: string };
 }
 
 /** Runs one redis-benchmark per part concurrently, dividing the requests evenly. */
@@ -94,10 +96,11 @@ export async function openIdleConnections(
 async function runBenchmark(
   part: LoadPart,
   requests: number,
-  { port, cores, caFile }: LoadDestination,
+  { port, cores, caFile, login }: LoadDestination,
 ): Promise<BenchmarkResult> {
   const tls = caFile === undefined ? [] : ['--tls', '--cacert', caFile];
-  const args = [...tls, ...benchmarkArguments(part, port, requests)];
+  const auth = login === undefined ? [] : ['--user', login.user, '-a', login.password];
+  const args = [...tls, ...auth, ...benchmarkArguments(part, port, requests)];
   const { child } = startProcess({ command: findBenchmark(), args, cores });
   let csv = '';
   let stderr = '';

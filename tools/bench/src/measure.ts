@@ -6,7 +6,8 @@ import { flood, openIdleConnections, offerRate, type LoadDestination } from './l
 import { ownCpuUs, processCpuUs, residentBytes, systemCpu } from './os-counters.ts';
 import type { LoadPart } from './redis-benchmark.ts';
 import type { MetricValues } from './samples.ts';
-import type { Load, TargetName, Workload } from './workloads.ts';
+import type { TargetName } from './targets.ts';
+import type { Load, Workload } from './workloads.ts';
 
 /** Sample durations. */
 export interface Pace {
@@ -29,7 +30,6 @@ export interface Measured {
 
 export interface MeasureContext {
   readonly fixture: Fixture;
-  readonly loadCores: string;
   readonly pace: Pace;
 }
 
@@ -41,9 +41,9 @@ export async function measure(
 ): Promise<Measured> {
   switch (load.kind) {
     case 'flood':
-      return measureFlood(load.parts, context.fixture.endpoint(target, shards), context);
+      return measureFlood(load.parts, await context.fixture.getEndpoint(target, shards), context);
     case 'rate':
-      return measureRate(load, context.fixture.endpoint(target, shards), context);
+      return measureRate(load, await context.fixture.getEndpoint(target, shards), context);
     case 'cold':
       return measureCold(load, target, context);
     case 'idle':
@@ -59,12 +59,9 @@ const WARM_UP: readonly (readonly [requests: number, part: LoadPart])[] = [
 ];
 
 /** Warms up a new process until its hot paths are JIT-compiled. */
-export async function warmUp(
-  endpoint: Endpoint,
-  { loadCores, pace }: MeasureContext,
-): Promise<void> {
+export async function warmUp(endpoint: Endpoint, { pace }: MeasureContext): Promise<void> {
   for (const [requests, part] of WARM_UP) {
-    await flood([part], pace.requests ?? requests, { port: endpoint.port, cores: loadCores });
+    await flood([part], pace.requests ?? requests, endpoint);
   }
 }
 
@@ -81,13 +78,11 @@ const RECONNECTS_MAX = 10_000;
 async function measureFlood(
   parts: readonly LoadPart[],
   endpoint: Endpoint,
-  { fixture, loadCores, pace }: MeasureContext,
+  { fixture, pace }: MeasureContext,
 ): Promise<Measured> {
-  const destination = { port: endpoint.port, cores: loadCores };
-  const requests =
-    pace.requests ?? (await calibrateRequestCount(parts, destination, pace.sampleMs));
+  const requests = pace.requests ?? (await calibrateRequestCount(parts, endpoint, pace.sampleMs));
   const meter = new Meter(endpoint, fixture);
-  const { rps, p50Ms, p99Ms, maxMs } = await flood(parts, requests, destination);
+  const { rps, p50Ms, p99Ms, maxMs } = await flood(parts, requests, endpoint);
   return meter.stop(requests, { rps, p50Ms, p99Ms, maxMs });
 }
 
@@ -107,7 +102,7 @@ export async function calibrateRequestCount(
 async function measureRate(
   { requestsPerSecond, connections }: Extract<Load, { readonly kind: 'rate' }>,
   endpoint: Endpoint,
-  { fixture, loadCores, pace }: MeasureContext,
+  { fixture, pace }: MeasureContext,
 ): Promise<Measured> {
   let meter: Meter | null = null;
   const job = {
@@ -117,7 +112,7 @@ async function measureRate(
     warmUpMs: pace.rateWarmUpMs,
     measureMs: pace.rateMs,
   };
-  const result = await offerRate(job, loadCores, (generatorPid) => {
+  const result = await offerRate(job, endpoint.cores, (generatorPid) => {
     meter = new Meter(endpoint, fixture, generatorPid);
   });
   if (meter === null) throw new Error('the load generator never finished its warm-up');
@@ -140,21 +135,14 @@ export function summarizeLatencies(latencies: LatencyHistogram): MetricValues {
 async function measureCold(
   { part, requests: usual }: Extract<Load, { readonly kind: 'cold' }>,
   target: TargetName,
-  { fixture, loadCores, pace }: MeasureContext,
+  { fixture, pace }: MeasureContext,
 ): Promise<Measured> {
-  if (target === 'direct' || target === 'redis-cluster')
-    throw new Error(`${target} is not a proxy`);
   const requests = pace.requests ?? usual;
-  const proxy = await fixture.startProxy(target, 1);
-  try {
-    const endpoint = { ...fixture.endpoint('direct', 1), proxy: proxy.process };
-    const meter = new Meter(endpoint, fixture);
-    const destination = { port: proxy.port, cores: loadCores };
-    const { rps, p50Ms, p99Ms, maxMs } = await flood([part], requests, destination);
-    return meter.stop(requests, { rps, p50Ms, p99Ms, maxMs, startMs: proxy.startMs });
-  } finally {
-    await proxy.stop();
-  }
+  await using endpoint = await fixture.startEndpoint(target, 1);
+  if (endpoint.proxy === null) throw new Error(`${target} is not a proxy`);
+  const meter = new Meter(endpoint, fixture);
+  const result = await flood([part], requests, endpoint);
+  return meter.stop(requests, { ...result, startMs: endpoint.proxy.startMs });
 }
 
 /** Measures memory per idle connection. Other processes cannot affect it, so the sample is never disturbed. */
@@ -163,32 +151,21 @@ async function measureIdle(
   target: TargetName,
   context: MeasureContext,
 ): Promise<Measured> {
-  const { fixture, loadCores } = context;
-  const fresh =
-    target === 'direct' || target === 'redis-cluster' ? null : await fixture.startProxy(target, 1);
-  try {
-    const { port, redis } = fixture.endpoint('direct', 1);
-    const server = fresh?.process ?? redis[0];
-    if (server === undefined) throw new Error('no Redis was started');
-    const endpoint = { port: fresh?.port ?? port, proxy: server, redis };
-    await warmUp(endpoint, context);
-    const before = residentBytes(server.pid);
-    const holder = await openIdleConnections(connections, {
-      port: endpoint.port,
-      cores: loadCores,
-    });
-    const after = residentBytes(server.pid);
-    await holder.stop();
-    const connectionBytes = (after - before) / connections;
-    const memory = fresh === null ? { redisRssBytes: after } : { proxyRssBytes: after };
-    return {
-      figures: { connectionBytes, ...memory },
-      disturbance: { otherCores: 0, stealCores: 0, lateShare: 0 },
-      latencies: null,
-    };
-  } finally {
-    await fresh?.stop();
-  }
+  await using endpoint = await context.fixture.startEndpoint(target, 1);
+  const server = endpoint.proxy ?? endpoint.redis[0];
+  if (server === undefined) throw new Error('no Redis was started');
+  await warmUp(endpoint, context);
+  const before = residentBytes(server.pid);
+  const holder = await openIdleConnections(connections, endpoint);
+  const after = residentBytes(server.pid);
+  await holder.stop();
+  const connectionBytes = (after - before) / connections;
+  const memory = endpoint.proxy === null ? { redisRssBytes: after } : { proxyRssBytes: after };
+  return {
+    figures: { connectionBytes, ...memory },
+    disturbance: { otherCores: 0, stealCores: 0, lateShare: 0 },
+    latencies: null,
+  };
 }
 
 /** Measures CPU time from construction until `stop`. */
@@ -231,8 +208,7 @@ class Meter {
 }
 
 function readCounters(endpoint: Endpoint, fixture: Fixture, generatorPid?: number) {
-  const pids = new Set(fixture.processes.map(({ pid }) => pid));
-  if (endpoint.proxy !== null) pids.add(endpoint.proxy.pid);
+  const pids = new Set(fixture.pids);
   if (generatorPid !== undefined) pids.add(generatorPid);
   const cpuUs = new Map([...pids].map((pid) => [pid, processCpuUs(pid)]));
   return {

@@ -14,7 +14,9 @@ export function systemCpu(): SystemCpu {
 
 /** CPU time of a process, all threads, in µs. */
 export function processCpuUs(pid: number): number {
-  return threadsCpuUs(pid) ?? parseProcessCpu(readFileSync(`/proc/${pid}/stat`, 'utf8')).ownUs;
+  const { ownUs } = parseProcessCpu(readFileSync(`/proc/${pid}/stat`, 'utf8'));
+  // `stat` is rounded down to clock ticks, but includes threads that have exited. stunnel has one per connection.
+  return Math.max(threadsCpuUs(pid) ?? 0, ownUs);
 }
 
 /** CPU time of this process and its exited children, in µs. */

@@ -13,15 +13,16 @@ import {
   type SetCluster,
 } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { freePort } from '@undermoon/testkit';
+import { freePort, RawClient, type TestTls, until } from '@undermoon/testkit';
 import { startProcess, type MeasuredProcess } from './measured-process.ts';
 import { nutcrackerConfig } from './nutcracker-config.ts';
 import { waitForReply } from './redis-command.ts';
+import type { Target } from './targets.ts';
 
 /** A proxy counts as started when it returns a value for this key. */
 export const PROBE_KEY = 'v64:000000000000';
 
-/** A running proxy in front of one or two Redis servers. */
+/** A running proxy in front of Redis servers. */
 export interface ProxyInstance {
   readonly port: number;
   readonly process: MeasuredProcess;
@@ -30,17 +31,16 @@ export interface ProxyInstance {
   stop(): Promise<void>;
 }
 
-export interface ProxyPlan {
+export interface ProxyPlan extends Pick<
+  Target,
+  'threads' | 'isStandalone' | 'isUpstream' | 'plugin'
+> {
   readonly cores: string;
   readonly redisPorts: readonly number[];
-  /** Path of the undermoon-proxy build or the nutcracker executable. */
+  /** Path of the executable. */
   readonly program: string;
-  /** Number of undermoon-proxy event loops. Default: 1. */
-  readonly threads?: number;
-  /** Use the standalone port instead of the cluster port. Default: false. */
-  readonly isStandalone?: boolean;
-  /** Serve the servers as an upstream instead of as a cluster. Default: false. */
-  readonly isUpstream?: boolean;
+  /** The certificate for TLS clients. */
+  readonly tls?: TestTls | undefined;
   /** Node.js flags for undermoon-proxy. Default: none. */
   readonly nodeFlags?: readonly string[];
   /** Additional arguments for undermoon-proxy. Default: none. */
@@ -63,6 +63,16 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
     if (threads > 1) args.push('--thread-number', `${threads}`);
     const urls = plan.redisPorts.map((redisPort) => `redis://127.0.0.1:${redisPort}`);
     if (plan.isUpstream === true) args.push('--upstream', urls.join(','));
+    if (plan.plugin !== undefined) {
+      const file = path.join(folder, 'plugin.mjs');
+      writeFileSync(file, plan.plugin);
+      args.push('--plugin', file);
+    }
+    if (plan.tls !== undefined) {
+      const { certFile, keyFile } = plan.tls.options;
+      // The setup uses plaintext. The mode makes no difference to a TLS connection.
+      args.push('--tls-mode', 'allow', '--tls-cert-file', certFile, '--tls-key-file', keyFile);
+    }
     args.push(...(plan.args ?? []));
     const server = startProcess({
       command: process.execPath,
@@ -92,9 +102,38 @@ export async function startNutcracker(plan: ProxyPlan): Promise<ProxyInstance> {
   });
 }
 
-export async function startProxy(
+/** Starts stunnel in front of the first Redis server. */
+export async function startStunnel(plan: ProxyPlan): Promise<ProxyInstance> {
+  const { program, cores, redisPorts, tls } = plan;
+  if (tls === undefined) throw new Error('stunnel needs a certificate');
+  const port = await freePort();
+  const config = `foreground = quiet
+syslog = no
+pid =
+socket = l:TCP_NODELAY=1
+socket = r:TCP_NODELAY=1
+[redis]
+accept = 127.0.0.1:${port}
+connect = 127.0.0.1:${redisPorts[0]}
+cert = ${tls.options.certFile}
+key = ${tls.options.keyFile}
+`;
+  const start = (folder: string): MeasuredProcess => {
+    const file = path.join(folder, 'stunnel.conf');
+    writeFileSync(file, config);
+    return startProcess({ command: program, args: [file], cores });
+  };
+  return startProxy(port, start, async () => {
+    const connect = () => RawClient.connectTls({ port }, { ca: tls.ca });
+    await (await until('stunnel listens', connect, { timeoutMs: 15_000 })).close();
+  });
+}
+
+async function startProxy(
   port: number,
-  start: (folder: string) => Promise<MeasuredProcess>,
+  start: (folder: string) => MeasuredProcess | Promise<MeasuredProcess>,
+  waitUntilReady = (server: MeasuredProcess) =>
+    waitForReply(port, server, ['GET', PROBE_KEY], (text) => text !== ''),
 ): Promise<ProxyInstance> {
   const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-bench-proxy-'));
   const startedAt = performance.now();
@@ -104,7 +143,7 @@ export async function startProxy(
     rmSync(folder, { recursive: true, force: true });
   };
   try {
-    await waitForReply(port, server, ['GET', PROBE_KEY], (text) => text !== '');
+    await waitUntilReady(server);
   } catch (error) {
     await stop();
     throw error;

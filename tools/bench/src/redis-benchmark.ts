@@ -6,8 +6,6 @@ export interface LoadPart {
   readonly command: readonly string[];
   /** If `false`, every request opens a new connection. */
   readonly isKeptAlive: boolean;
-  /** Default: no login. */
-  readonly login?: { readonly user: string; readonly password: string };
 }
 
 /** The result of one redis-benchmark run. */
@@ -26,7 +24,6 @@ export function benchmarkArguments(part: LoadPart, port: number, requests: numbe
   const settings = { h: '127.0.0.1', p: port, c: connections, n: requests, P: pipeline };
   const flags = Object.entries(settings).flatMap(([flag, value]) => [`-${flag}`, `${value}`]);
   if (!isKeptAlive) flags.push('-k', '0');
-  if (part.login !== undefined) flags.push('--user', part.login.user, '-a', part.login.password);
   return [...flags, '-r', `${KEY_COUNT}`, '--csv', ...command];
 }
 

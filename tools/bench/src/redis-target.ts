@@ -1,8 +1,10 @@
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { findEngine, freePort } from '@undermoon/testkit';
-import { startProcess, type MeasuredProcess } from './measured-process.ts';
+import { SLOT_COUNT } from '@undermoon/slots';
+import { findEngine, freePort, startRedisCluster } from '@undermoon/testkit';
+import { startProcess } from './measured-process.ts';
 import { KEY_COUNT } from './redis-benchmark.ts';
 import { sendRedisCommand, waitForReply } from './redis-command.ts';
 import { PRELOADED } from './workloads.ts';
@@ -10,26 +12,27 @@ import { PRELOADED } from './workloads.ts';
 /** A Redis server preloaded with the keys of all workloads. */
 export interface RedisInstance {
   readonly port: number;
-  readonly process: MeasuredProcess;
+  readonly process: { readonly pid: number };
   stop(): Promise<void>;
 }
 
 export interface RedisPlan {
   readonly cores: string;
-  /** Run as a single-node cluster that owns all slots. */
-  readonly isCluster: boolean;
   /** Number of keys to preload per prefix. Default: KEY_COUNT. */
   readonly keyCount?: number;
   /** Additional server arguments. */
   readonly args?: readonly string[];
 }
 
+const SETTINGS = ['--maxclients', '20000', '--tcp-backlog', '1024', '--save', ''];
+
 export async function startRedisInstance(plan: RedisPlan): Promise<RedisInstance> {
   const port = await freePort();
   const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-bench-redis-'));
+  const address = ['--port', `${port}`, '--bind', '127.0.0.1', '--dir', folder];
   const server = startProcess({
     command: engineLink(folder),
-    args: [...(await serverArguments(port, folder, plan.isCluster)), ...(plan.args ?? [])],
+    args: [...address, ...SETTINGS, ...(plan.args ?? [])],
     cores: plan.cores,
     cwd: folder,
   });
@@ -39,7 +42,6 @@ export async function startRedisInstance(plan: RedisPlan): Promise<RedisInstance
   };
   try {
     await waitForReply(port, server, ['PING']);
-    if (plan.isCluster) await assignAllSlots(port, server);
     await preload(port, plan.keyCount ?? KEY_COUNT);
   } catch (error) {
     await stop();
@@ -56,33 +58,24 @@ function engineLink(folder: string): string {
   return link;
 }
 
-async function serverArguments(
-  port: number,
-  folder: string,
-  isCluster: boolean,
-): Promise<string[]> {
-  const address = ['--port', `${port}`, '--bind', '127.0.0.1', '--dir', folder];
-  const limits = ['--maxclients', '20000', '--tcp-backlog', '1024'];
-  return [
-    ...address,
-    ...limits,
-    '--save',
-    '',
-    // The default cluster bus port would fall in the ephemeral port range.
-    ...(isCluster ? ['--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`] : []),
-  ];
+/** Starts a Redis Cluster whose masters share the slots evenly. */
+export async function startClusterInstances(
+  count: number,
+  plan: RedisPlan,
+): Promise<RedisInstance[]> {
+  const getFirstSlot = (index: number): number => Math.round((index * SLOT_COUNT) / count);
+  const slots = Array.from({ length: count }, (_, i) => [getFirstSlot(i), getFirstSlot(i + 1) - 1]);
+  const { nodes } = await startRedisCluster({ slots, args: SETTINGS });
+  for (const { pid, port } of nodes) {
+    execFileSync('taskset', ['-a', '-cp', plan.cores, `${pid}`]);
+    await preload(port, plan.keyCount ?? KEY_COUNT);
+  }
+  return nodes.map((node) => ({ port: node.port, process: node, stop: () => node.stop() }));
 }
 
-/** Assigns all slots and waits for the node to start serving, which takes two seconds. */
-async function assignAllSlots(port: number, server: MeasuredProcess): Promise<void> {
-  await sendRedisCommand(port, 'CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
-  await waitForReply(port, server, ['CLUSTER', 'INFO'], (text) => {
-    return text.includes('cluster_state:ok');
-  });
-}
-
+/** `pcall` skips the keys that belong to other nodes of a cluster. */
 const PRELOAD_SCRIPT =
-  "for i = 0, ARGV[1] - 1 do redis.call('SET', ARGV[2] .. string.format('%012d', i), ARGV[3]) end";
+  "for i = 0, ARGV[1] - 1 do redis.pcall('SET', ARGV[2] .. string.format('%012d', i), ARGV[3]) end";
 
 async function preload(port: number, keyCount: number): Promise<void> {
   for (const { keyPrefix, valueBytes } of PRELOADED) {

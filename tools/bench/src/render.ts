@@ -1,32 +1,17 @@
-import Table from 'cli-table3';
 import type { Section } from './report.ts';
 
-/** Renders tables for a terminal. */
-export function renderText(sections: readonly Section[]): string {
-  return sections.map(({ title, head, rows }) => `${title}\n${textTable(head, rows)}\n`).join('\n');
-}
-
-/** Renders tables as Markdown. */
+/** Renders tables as Markdown. The columns are aligned, so they also read well on a terminal. */
 export function renderMarkdown(sections: readonly Section[]): string {
-  const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`;
-  return sections
-    .map(({ title, head, rows }) => {
-      const rule = line(head.map(() => '---'));
-      return `## ${title}\n\n${[line(head), rule, ...rows.map(line)].join('\n')}\n`;
-    })
-    .join('\n');
+  return sections.map(renderSection).join('\n');
 }
 
-function textTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const table = new Table({
-    head: [...head],
-    style: { head: [], border: [], compact: true },
-  });
-  // Show each workload name only in its first row.
-  let previous = '';
-  for (const [first = '', ...others] of rows) {
-    table.push([first === previous ? '' : first, ...others]);
-    previous = first;
-  }
-  return table.toString();
+function renderSection({ title, head, rows }: Section): string {
+  const widths = head.map((name, column) =>
+    Math.max(3, name.length, ...rows.map((row) => row[column]?.length ?? 0)),
+  );
+  const lines = [head, widths.map((width) => '-'.repeat(width)), ...rows].map(
+    (cells) =>
+      `| ${widths.map((width, column) => (cells[column] ?? '').padEnd(width)).join(' | ')} |`,
+  );
+  return `## ${title}\n\n${lines.join('\n')}\n`;
 }

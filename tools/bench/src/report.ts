@@ -1,7 +1,8 @@
 import type { Verdict } from './verdicts.ts';
-import { estimateRatio, type Estimate } from './estimate.ts';
+import { estimateComparison, type Estimate } from './estimate.ts';
 import type { Metric, RowSummary } from './samples.ts';
-import type { Placement, TargetName, Workload } from './workloads.ts';
+import type { TargetName } from './targets.ts';
+import type { Placement, Workload } from './workloads.ts';
 
 /** A table with its title. */
 export interface Section {
@@ -25,6 +26,11 @@ export function buildSections(
   const filterByPlacement = (placement: Placement): readonly RowSummary[] =>
     rows.filter((row) => row.placement === placement && isFlood.has(row.workload));
   const sections = [
+    {
+      title: 'Workloads',
+      head: ['name', 'description', 'servers'],
+      rows: workloads.map(({ name, title, shards }) => [name, title, `${shards}`]),
+    },
     rowSection('Full speed, pinned', filterByPlacement('pinned')),
     rowSection('Full speed, free', filterByPlacement('free')),
     rowSection(
@@ -62,7 +68,7 @@ export function computeRatios(rows: readonly RowSummary[], rounds: number): read
           return row.workload === workload && row.placement === placement && row.target === against;
         });
         if (own.figures[metric] === undefined || other?.figures[metric] === undefined) return [];
-        const finding = estimateRatio(metric, own, other, rounds);
+        const finding = estimateComparison({ metric }, own, other, rounds);
         return [{ workload, placement, metric, against, ...finding }];
       }),
     );
@@ -162,18 +168,19 @@ function ratioCells(ratio: Ratio): string[] {
   ];
 }
 
-const VERDICT_HEAD = ['workload', 'figure', 'goal', 'measured', 'verdict'];
+const VERDICT_HEAD = ['workload', 'target', 'figure', 'goal', 'measured', 'verdict'];
 
 function verdictCells(verdict: Verdict): string[] {
   const { goal } = verdict;
-  const isRatio = goal.against !== null;
+  const isRelative = goal.against !== null;
   const sign = goal.bound === 'at most' ? '≤' : '≥';
-  const format = (value: number): string => (isRatio ? value.toFixed(2) : formatInteger(value));
+  const format = (value: number): string => (isRelative ? value.toFixed(2) : formatInteger(value));
   return [
     goal.workload,
+    goal.of ?? 'undermoon',
     METRIC_NAMES[goal.metric],
-    isRatio
-      ? `${sign} ${goal.limit.toFixed(2)} × ${goal.against}`
+    isRelative
+      ? `${sign} ${goal.limit.toFixed(2)} ${goal.isDifference ? '+' : '×'} ${goal.against}`
       : `${sign} ${formatInteger(goal.limit)}`,
     ...outcomeCells(verdict, format),
   ];

@@ -5,7 +5,8 @@ import { assignCores } from './machine.ts';
 import { measure, warmUp, type Measured, type MeasureContext, type Pace } from './measure.ts';
 import type { Row, Sample } from './samples.ts';
 import { joinSlices } from './slices.ts';
-import type { Placement, TargetName, Workload } from './workloads.ts';
+import type { TargetName } from './targets.ts';
+import type { Placement, Workload } from './workloads.ts';
 
 export interface RoundsPlan {
   readonly workloads: readonly Workload[];
@@ -146,17 +147,12 @@ async function withFixture(
   work: (context: MeasureContext) => Promise<void>,
 ): Promise<void> {
   const { programs, keyCount, pace } = plan;
-  const cores = assignCores(placement);
-  const fixture = await Fixture.start({ programs, cores, workloads, keyCount });
-  try {
-    const context = { fixture, loadCores: cores.rest, pace };
-    for (const [target, shards] of sharedEndpoints(workloads)) {
-      await warmUp(fixture.endpoint(target, shards), context);
-    }
-    await work(context);
-  } finally {
-    await fixture.stop();
+  await using fixture = new Fixture({ programs, cores: assignCores(placement), keyCount });
+  const context = { fixture, pace };
+  for (const [target, shards] of sharedEndpoints(workloads)) {
+    await warmUp(await fixture.getEndpoint(target, shards), context);
   }
+  await work(context);
 }
 
 /** Lists the (workload, target) pairs of a round, once per slice, with the targets in rotating order. */
@@ -176,11 +172,11 @@ function scheduleRound(workloads: readonly Workload[], round: number): [Workload
   });
 }
 
-function sharedEndpoints(workloads: readonly Workload[]): [TargetName, 1 | 2][] {
+function sharedEndpoints(workloads: readonly Workload[]): [TargetName, number][] {
   const pairs = workloads
     .filter(({ load }) => load.kind === 'flood' || load.kind === 'rate')
     .flatMap(({ targets, shards }) => {
-      return targets.map((target): [TargetName, 1 | 2] => [target, shards]);
+      return targets.map((target): [TargetName, number] => [target, shards]);
     });
   return [...new Map(pairs.map((pair) => [pair.join('/'), pair])).values()];
 }

@@ -6,7 +6,7 @@ import type { Pace } from './measure.ts';
 import { printFailure, progressPrinter } from './progress.ts';
 import { buildProxy, proxyFile, REPOSITORY } from './programs.ts';
 import { KEY_COUNT } from './redis-benchmark.ts';
-import { renderText } from './render.ts';
+import { renderMarkdown } from './render.ts';
 import type { Section } from './report.ts';
 import { measureRounds } from './rounds.ts';
 import { summarize } from './samples.ts';
@@ -43,7 +43,6 @@ export async function runCompare(
       programs: {
         undermoon: isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY),
         base: buildProxy(checkout.folder),
-        nutcracker: null,
       },
       keyCount: KEY_COUNT,
       onProgress: progressPrinter(process.stderr),
@@ -54,7 +53,7 @@ export async function runCompare(
     process.stdout.write(
       isJson
         ? `${JSON.stringify({ ...report, comparisons, rows: rows.map(summarize) }, null, 2)}\n`
-        : renderText([comparisonSection(base, comparisons)]),
+        : renderMarkdown([comparisonSection(base, comparisons)]),
     );
     return compareExitCode(comparisons);
   } finally {

@@ -1,18 +1,13 @@
-import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { BenchCommand } from './command-line.ts';
 import { GOALS } from './goals.ts';
 import { describeMachine } from './machine.ts';
 import type { Pace } from './measure.ts';
-import { extractMigrationPart, withMigrationPart } from './migration/page-part.ts';
-import { ensureProgram, NUTCRACKER } from './debian-program.ts';
-import { benchmarksPage } from './page.ts';
+import { type DebianProgram, ensureProgram, NUTCRACKER, STUNNEL } from './debian-program.ts';
 import { printFailure, progressPrinter } from './progress.ts';
-import type { ProxyReport } from './proxy-report.ts';
 import { buildProxy, proxyFile, REPOSITORY } from './programs.ts';
 import { KEY_COUNT } from './redis-benchmark.ts';
-import { renderText } from './render.ts';
+import { renderMarkdown } from './render.ts';
 import { computeRatios, buildSections } from './report.ts';
 import { measureRounds } from './rounds.ts';
 import { summarize } from './samples.ts';
@@ -32,10 +27,12 @@ export async function runProxy(
   const { isQuick, rounds } = command;
   const selected = select(command);
   const note = (text: string): void => void process.stderr.write(`${text}\n`);
-  const needsNutcracker = selected.some(({ targets }) => targets.includes('nutcracker'));
-  const nutcracker = needsNutcracker
-    ? ensureProgram(NUTCRACKER, path.join(REPOSITORY, '.tools'), note)
-    : null;
+  const ensureIfUsed = (name: 'nutcracker' | 'stunnel', program: DebianProgram): string | null =>
+    selected.some(({ targets }) => targets.includes(name))
+      ? ensureProgram(program, path.join(REPOSITORY, '.tools'), note)
+      : null;
+  const nutcracker = ensureIfUsed('nutcracker', NUTCRACKER);
+  const stunnel = ensureIfUsed('stunnel', STUNNEL);
   if (command.isBuilt) note('building undermoon-proxy');
   const undermoon = command.isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY);
   const measured = await measureRounds({
@@ -49,7 +46,7 @@ export async function runProxy(
       );
     },
     pace: isQuick ? QUICK_PACE : PACE,
-    programs: { undermoon, nutcracker, base: null },
+    programs: { undermoon, nutcracker, stunnel },
     keyCount: KEY_COUNT,
     onProgress: progressPrinter(process.stderr),
     onFailure: printFailure,
@@ -58,7 +55,7 @@ export async function runProxy(
   const verdicts = judge(GOALS, rows, rounds);
   const ratios = computeRatios(rows, rounds);
   const sections = buildSections(selected, rows, { ratios, verdicts });
-  const report: ProxyReport = {
+  const report = {
     date: new Date().toISOString(),
     machine: describeMachine(),
     versions: readVersions(nutcracker),
@@ -69,9 +66,8 @@ export async function runProxy(
     verdicts,
   };
   process.stdout.write(
-    command.isJson ? `${JSON.stringify(report, null, 2)}\n` : renderText(sections),
+    command.isJson ? `${JSON.stringify(report, null, 2)}\n` : renderMarkdown(sections),
   );
-  if (command.isWritten) writePage(benchmarksPage(report, selected, sections));
   return reportOutcome(verdicts);
 }
 
@@ -93,12 +89,6 @@ export function select({
     placements: workload.placements.includes('pinned') ? ['pinned'] : workload.placements,
     targets: workload.targets.filter((target) => target !== 'redis-cluster'),
   }));
-}
-
-function writePage(text: string): void {
-  const file = path.join(REPOSITORY, 'docs', 'internals/benchmarks.md');
-  writeFileSync(file, withMigrationPart(text, extractMigrationPart(readFileSync(file, 'utf8'))));
-  execFileSync('pnpm', ['exec', 'oxfmt', file], { cwd: REPOSITORY, stdio: 'ignore' });
 }
 
 function reportOutcome(verdicts: readonly Verdict[]): number {

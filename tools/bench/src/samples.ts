@@ -1,6 +1,7 @@
 import { isDisturbed, isLate, type Disturbance } from './disturbance.ts';
 import { median, spread } from './statistics.ts';
-import type { Placement, TargetName } from './workloads.ts';
+import type { TargetName } from './targets.ts';
+import type { Placement } from './workloads.ts';
 
 /** The metrics of a row. CPU times are per request; latencies are measured at the client. */
 export const METRICS = [

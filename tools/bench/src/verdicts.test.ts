@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Goal } from './goals.ts';
 import { summarize, type MetricValues, type RowSummary } from './samples.ts';
 import { getExitCode, judge } from './verdicts.ts';
-import type { TargetName } from './workloads.ts';
+import type { TargetName } from './targets.ts';
 
 const QUIET = { otherCores: 0.01, stealCores: 0, lateShare: 0 };
 const BUSY = { otherCores: 0.9, stealCores: 0, lateShare: 0 };

@@ -1,7 +1,7 @@
-import { estimateMetric, estimateRatio } from './estimate.ts';
+import { estimateComparison, estimateMetric } from './estimate.ts';
 import type { Goal } from './goals.ts';
 import type { RowSummary } from './samples.ts';
-import type { TargetName } from './workloads.ts';
+import type { TargetName } from './targets.ts';
 
 /**
  * The result for one goal. `inconclusive` means the measurement was too noisy. `out of reach` means that no target,
@@ -48,7 +48,7 @@ function judgeOne(goal: Goal, rows: readonly RowSummary[], rounds: number): Verd
   const { value, interval, caveat } =
     other === null
       ? estimateMetric(metric, own, rounds)
-      : estimateRatio(metric, own, other, rounds);
+      : estimateComparison(goal, own, other, rounds);
   // A wide interval is still conclusive if the limit lies outside it.
   const isSignificant = interval !== null && (limit < interval.low || limit > interval.high);
   if (caveat !== null && !isSignificant) return [{ goal, outcome: 'inconclusive', reason: caveat }];

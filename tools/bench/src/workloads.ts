@@ -1,18 +1,5 @@
 import type { LoadPart } from './redis-benchmark.ts';
-
-/**
- * The system under test. `direct` is Redis without a proxy, and `base` is another build of undermoon. The
- * `undermoon-*` variants use two event loops, the standalone port, or both.
- */
-export type TargetName =
-  | 'direct'
-  | 'undermoon'
-  | 'undermoon-2-threads'
-  | 'undermoon-standalone'
-  | 'undermoon-standalone-2-threads'
-  | 'base'
-  | 'nutcracker'
-  | 'redis-cluster';
+import type { TargetName } from './targets.ts';
 
 /**
  * `pinned` puts the proxy on one core, and Redis and the load generator on another. `free` leaves scheduling to the
@@ -36,7 +23,7 @@ export interface Workload {
   readonly title: string;
   readonly load: Load;
   /** Number of Redis servers behind the target. */
-  readonly shards: 1 | 2;
+  readonly shards: number;
   readonly targets: readonly TargetName[];
   readonly placements: readonly Placement[];
   /** Also measured by a quick run. */
@@ -74,6 +61,7 @@ export function workloads(): readonly Workload[] {
     ...twoShards(),
     ...standalonePort(),
     ...twoThreads(),
+    ...features(),
     {
       name: 'rate-40k',
       title: '40,000/s offered, 1 SET to 9 GET, 64 B',
@@ -245,6 +233,53 @@ function twoThreads(): Workload[] {
       targets: ['undermoon-standalone', 'undermoon-standalone-2-threads'],
       placements: ['free'],
       isQuick: false,
+    },
+  ];
+}
+
+/** Measures upstream mode in front of a Redis Cluster, and what users, plugins and TLS cost. */
+function features(): Workload[] {
+  const shared = { shards: 1, placements: ['pinned'], isQuick: true } as const;
+  const create = (
+    feature: string,
+    command: 'get' | 'set',
+    pipeline: number,
+    targets: readonly TargetName[],
+  ): Workload => ({
+    ...shared,
+    name: `${feature}-${command}-64-c50-p${pipeline}`,
+    title: `${command.toUpperCase()} 64 B, 50 connections, pipeline ${pipeline}`,
+    load: {
+      kind: 'flood',
+      parts: [
+        { connections: 50, pipeline, command: buildCommand(command, SIZES[0]), isKeptAlive: true },
+      ],
+    },
+    targets,
+  });
+  return [
+    ...(['get', 'set'] as const).flatMap((command) =>
+      [1, 16].map((pipeline) => ({
+        ...create('upstream', command, pipeline, ['undermoon-upstream-cluster', 'nutcracker']),
+        shards: 3,
+      })),
+    ),
+    create('acl', 'get', 16, ['undermoon', 'undermoon-full-rights', 'undermoon-100-patterns']),
+    create('plugins', 'get', 16, [
+      'undermoon-upstream',
+      'undermoon-unmatched-hook',
+      'undermoon-command-hook',
+      'undermoon-reply-hook',
+    ]),
+    ...[1, 16].map((pipeline) =>
+      create('tls', 'get', pipeline, ['direct-tls', 'stunnel', 'undermoon-tls']),
+    ),
+    {
+      ...shared,
+      name: 'tls-idle',
+      title: '3,000 idle TLS connections',
+      load: { kind: 'idle', connections: 3000 },
+      targets: ['undermoon-tls'],
     },
   ];
 }

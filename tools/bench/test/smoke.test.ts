@@ -53,7 +53,7 @@ describe.runIf(process.platform === 'linux')(
         rounds: 1,
         extraRounds: 0,
         pace: { sampleMs: 1000, requests: 2000, rateWarmUpMs: 200, rateMs: 500 },
-        programs: { undermoon: proxyFile(REPOSITORY), base: null, nutcracker: null },
+        programs: { undermoon: proxyFile(REPOSITORY) },
         keyCount: 1000,
         onProgress: ({ name }) => void seen.push(name),
         onFailure: (name, error) => expect.unreachable(`${name}: ${error.message}`),

@@ -45,7 +45,7 @@ const SAMPLED_REQUESTS = 200_000;
 export async function measureAllocation(plan: AllocationPlan): Promise<readonly AllocationRow[]> {
   const cores = assignCores('pinned');
   const { program, keyCount } = plan;
-  const redis = await startRedisInstance({ cores: cores.rest, isCluster: false, keyCount });
+  const redis = await startRedisInstance({ cores: cores.rest, keyCount });
   try {
     const proxy = await startUndermoon({
       program,

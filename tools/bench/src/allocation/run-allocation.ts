@@ -2,7 +2,7 @@ import type { BenchCommand } from '../command-line.ts';
 import { describeMachine } from '../machine.ts';
 import { buildProxy, proxyFile, REPOSITORY } from '../programs.ts';
 import { KEY_COUNT } from '../redis-benchmark.ts';
-import { renderText } from '../render.ts';
+import { renderMarkdown } from '../render.ts';
 import type { Section } from '../report.ts';
 import { ALLOCATION_LOADS, type AllocationLoad } from './allocation-loads.ts';
 import { judgeAllocation, type AllocationVerdict } from './allocation-verdict.ts';
@@ -28,7 +28,9 @@ export async function runAllocation(
   const verdicts = rows.map(judgeAllocation);
   const report = { date: new Date().toISOString(), machine: describeMachine(), verdicts };
   process.stdout.write(
-    command.isJson ? `${JSON.stringify(report, null, 2)}\n` : renderText(buildSections(verdicts)),
+    command.isJson
+      ? `${JSON.stringify(report, null, 2)}\n`
+      : renderMarkdown(buildSections(verdicts)),
   );
   for (const { row, violations } of verdicts) {
     for (const violation of violations) note(`${row.load.name}: ${violation}`);

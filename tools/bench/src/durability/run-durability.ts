@@ -5,12 +5,11 @@ import type { LocalCluster } from '@undermoon/local-cluster';
 import { stringKeySlot } from '@undermoon/slots';
 import { flood, type LoadDestination } from '../load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
-import { writeMarkedTable } from '../marked-table.ts';
 import { calibrateRequestCount } from '../measure.ts';
 import { processCpuUs } from '../os-counters.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
 import type { LoadPart } from '../redis-benchmark.ts';
-import { renderText } from '../render.ts';
+import { renderMarkdown } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
 
@@ -18,7 +17,6 @@ import { median } from '../statistics.ts';
 export interface DurabilityCommand {
   readonly isJson: boolean;
   readonly isBuilt: boolean;
-  readonly isWritten: boolean;
   readonly rounds: number;
 }
 
@@ -52,7 +50,7 @@ interface DurabilityReport {
 
 /** Runs `bench durability` and returns its exit code: 1 when the goal is missed. */
 export async function runDurability(command: DurabilityCommand): Promise<number> {
-  const { isJson, isBuilt, isWritten, rounds } = command;
+  const { isJson, isBuilt, rounds } = command;
   if (isBuilt) {
     for (const name of ['undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy']) {
       buildApp(REPOSITORY, name);
@@ -76,10 +74,8 @@ export async function runDurability(command: DurabilityCommand): Promise<number>
   const section = buildSection(report);
   const missed = missedGoals.map((goal) => `missed: ${goal}\n`).join('');
   process.stdout.write(
-    isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderText([section])}${missed}`,
+    isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderMarkdown([section])}${missed}`,
   );
-  if (isWritten)
-    writeMarkedTable('internals/performance.md', 'bench durability', { ...report, section });
   return missedGoals.length === 0 ? 0 : 1;
 }
 

@@ -3,9 +3,8 @@ import { Network } from '@undermoon/e2e/chaos/network';
 import { SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import type { BenchCommand } from '../command-line.ts';
 import { describeMachine } from '../machine.ts';
-import { writeMarkedTable } from '../marked-table.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
-import { renderText } from '../render.ts';
+import { renderMarkdown } from '../render.ts';
 import type { Section } from '../report.ts';
 import {
   type Endurance,
@@ -85,10 +84,8 @@ export async function runFailover(command: FailoverCommand): Promise<number> {
     missedGoals,
   };
   const section = buildSection(subjects, rows, command);
-  const text = `${renderText([section])}${missedGoals.map((goal) => `missed: ${goal}\n`).join('')}`;
+  const text = `${renderMarkdown([section])}${missedGoals.map((goal) => `missed: ${goal}\n`).join('')}`;
   process.stdout.write(command.isJson ? `${JSON.stringify(report, null, 2)}\n` : text);
-  if (command.isWritten)
-    writeMarkedTable('operations/reliability.md', 'bench failover', { ...report, section });
   return missedGoals.length === 0 ? 0 : 1;
 }
 

@@ -6,7 +6,7 @@ import { assignCores } from '../machine.ts';
 import { printFailure } from '../progress.ts';
 import { buildProxy, REPOSITORY } from '../programs.ts';
 import { KEY_COUNT } from '../redis-benchmark.ts';
-import { renderText } from '../render.ts';
+import { renderMarkdown } from '../render.ts';
 import { measureRounds } from '../rounds.ts';
 import { comparedWorkloads, comparisonSection } from '../run-compare.ts';
 import { findBase } from './guard-base.ts';
@@ -100,7 +100,7 @@ async function runStage(
     extraRounds,
     limitMs,
     pace,
-    programs: { undermoon: head, base, nutcracker: null },
+    programs: { undermoon: head, base },
     keyCount: KEY_COUNT,
     onProgress: () => undefined,
     onFailure: printFailure,
@@ -109,5 +109,5 @@ async function runStage(
 }
 
 function print(base: string, comparisons: readonly Comparison[]): void {
-  process.stdout.write(renderText([comparisonSection(base, comparisons)]));
+  process.stdout.write(renderMarkdown([comparisonSection(base, comparisons)]));
 }

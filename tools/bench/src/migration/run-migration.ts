@@ -1,19 +1,14 @@
-import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
-import path from 'node:path';
 import { describeMachine, type Machine } from '../machine.ts';
 import { buildProxy, REPOSITORY } from '../programs.ts';
-import { renderMarkdown, renderText } from '../render.ts';
+import { renderMarkdown } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
-import { withMigrationPart } from './page-part.ts';
 import { CLIENT_GOALS, DATA_SETS, type MigrationResult, type MigrationSubject } from './subject.ts';
 import { findSubjects } from './subjects.ts';
 
 /** Options of `bench migration`. */
 export interface MigrationCommand {
   readonly isJson: boolean;
-  readonly isWritten: boolean;
   readonly rounds: number;
   /** Names of the subjects and data sets to run. Empty selects all. */
   readonly only: readonly string[];
@@ -42,7 +37,7 @@ const GOALS: readonly { own: string; other: string; data: string; times: number 
 
 /** Runs `bench migration` and returns its exit code: 1 when a goal is missed. */
 export async function runMigration(command: MigrationCommand): Promise<number> {
-  const { isJson, isWritten, rounds, only } = command;
+  const { isJson, rounds, only } = command;
   const isSelected = (names: readonly { readonly name: string }[], name: string): boolean =>
     !names.some((one) => only.includes(one.name)) || only.includes(name);
   const all = findSubjects();
@@ -70,7 +65,6 @@ export async function runMigration(command: MigrationCommand): Promise<number> {
   const missedGoals = [...findMissedGoals(rows), ...rows.flatMap(findMissedClientGoals)];
   const report = { date: new Date().toISOString(), machine: describeMachine(), rows, missedGoals };
   process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : formatReport(report));
-  if (isWritten) write(report);
   return missedGoals.length === 0 ? 0 : 1;
 }
 
@@ -187,17 +181,7 @@ function buildSections({ rows }: MigrationReport): readonly Section[] {
 
 function formatReport(report: MigrationReport): string {
   const missed = report.missedGoals.map((goal) => `missed: ${goal}\n`).join('');
-  return `${renderText(buildSections(report))}${missed}`;
-}
-
-function write(report: MigrationReport): void {
-  const file = path.join(REPOSITORY, 'docs', 'internals/benchmarks.md');
-  const { cpu, cores, kernel } = report.machine;
-  const rounds = report.rows[0]?.rounds.length ?? 0;
-  const about = `Medians of ${rounds} rounds in turn, on ${report.date.slice(0, 10)}: ${cpu}, ${cores} cores, Linux ${kernel}. \`pnpm bench migration --write\` wrote this part.`;
-  const part = `${renderMarkdown(buildSections(report))}\n${about}\n`;
-  writeFileSync(file, withMigrationPart(readFileSync(file, 'utf8'), part));
-  execFileSync('pnpm', ['exec', 'oxfmt', file], { cwd: REPOSITORY, stdio: 'ignore' });
+  return `${renderMarkdown(buildSections(report))}${missed}`;
 }
 
 function note(text: string): void {

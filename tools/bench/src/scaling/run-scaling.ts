@@ -7,13 +7,12 @@ import type { LocalCluster } from '@undermoon/local-cluster';
 import { RawClient, slotTags, until } from '@undermoon/testkit';
 import { ClusterLoad, type LoadStats } from '../cluster-load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
-import { writeMarkedTable } from '../marked-table.ts';
 import { parsePauseDurations } from '../migration/proxy-pair.ts';
 import { CLIENT_GOALS } from '../migration/subject.ts';
 import { residentBytes } from '../os-counters.ts';
 import { parseKilobytes } from '../proc-text.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
-import { renderText } from '../render.ts';
+import { renderMarkdown } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
 
@@ -21,7 +20,6 @@ import { median } from '../statistics.ts';
 export interface ScalingCommand {
   readonly isJson: boolean;
   readonly isBuilt: boolean;
-  readonly isWritten: boolean;
   readonly rounds: number;
   readonly only: readonly string[];
 }
@@ -110,7 +108,7 @@ interface ScalingReport {
 
 /** Runs `bench scaling` and returns its exit code: 1 when a goal is missed. */
 export async function runScaling(command: ScalingCommand): Promise<number> {
-  const { isJson, isBuilt, isWritten, rounds, only } = command;
+  const { isJson, isBuilt, rounds, only } = command;
   const chosen = CONTENTS.filter(({ name }) => only.length === 0 || only.includes(name));
   if (chosen.length === 0) {
     throw new Error(`--only must be one of ${CONTENTS.map(({ name }) => name).join(', ')}`);
@@ -138,10 +136,8 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
   const section = buildSection(report);
   const missed = missedGoals.map((goal) => `missed: ${goal}\n`).join('');
   process.stdout.write(
-    isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderText([section])}${missed}`,
+    isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderMarkdown([section])}${missed}`,
   );
-  if (isWritten)
-    writeMarkedTable('internals/performance.md', 'bench scaling', { ...report, section });
   return missedGoals.length === 0 ? 0 : 1;
 }
 
