@@ -64,7 +64,6 @@ const LONG_TESTS = [
   'tools/e2e/test/kvrocks.test.ts',
   'tools/e2e/test/rebalance.test.ts',
   'tools/e2e/test/reliable-queue.test.ts',
-  'tools/e2e/test/soak.test.ts',
 ];
 
 /**

@@ -8,7 +8,7 @@ import { createSingleUnit, createRequest } from '../src/diff/program.ts';
 import { Runner } from '../src/diff/runner.ts';
 import { type Servers, startServers } from '../src/diff/servers.ts';
 
-/** The long tier runs `pnpm diff-test` with a new seed every time. */
+/** The long tier runs `pnpm conformance diff` with a new seed every time. */
 const SEED = Number(process.env['DIFF_SEED'] ?? 1);
 const REQUESTS = 4000;
 const COVERED_MIN = 0.95;

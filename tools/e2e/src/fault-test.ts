@@ -12,8 +12,8 @@ import {
 } from '@undermoon/testkit';
 
 const USAGE =
-  'usage: fault-test broker [--seed N] [--kills N] [--mutations N] [--etcd-rounds N] [--json]\n' +
-  '       fault-test proxy [--seed N] [--minutes N] [--json]';
+  'usage: pnpm e2e faults broker [--seed N] [--kills N] [--mutations N] [--etcd-rounds N] [--json]\n' +
+  '       pnpm e2e faults proxy [--seed N] [--minutes N] [--json]';
 
 /** Time that one variant runs before the next one starts. */
 const ROUND_SECONDS_MIN = 5;

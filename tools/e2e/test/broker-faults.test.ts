@@ -5,7 +5,7 @@ import { runEtcdFaults } from '../src/broker-faults/etcd-faults.ts';
 import { runFileFaults } from '../src/broker-faults/file-faults.ts';
 import { printedSeed } from './use-cluster.ts';
 
-// A short version of `pnpm fault-test broker`.
+// A short version of `pnpm e2e faults broker`.
 const note = (line: string): void => console.info(line);
 
 it(

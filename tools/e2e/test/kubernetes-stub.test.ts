@@ -1,4 +1,4 @@
-// `pnpm kubernetes-test` runs many more scenarios, also against a real Kubernetes cluster.
+// `pnpm e2e kubernetes` runs many more scenarios, also against a real Kubernetes cluster.
 import { expect, test } from 'vitest';
 import { OBJECTS } from '../src/kubernetes/scenarios/objects.ts';
 import { SECURITY } from '../src/kubernetes/scenarios/security.ts';

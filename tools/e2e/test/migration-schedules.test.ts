@@ -3,7 +3,7 @@ import { runSchedule } from '../src/migration/schedule.ts';
 import { SCHEDULES } from '../src/migration/all-schedules.ts';
 
 /**
- * Covers a crash on either side, a lost reply, a failover and late deletions. `pnpm migration-test` runs all
+ * Covers a crash on either side, a lost reply, a failover and late deletions. `pnpm e2e migration` runs all
  * schedules.
  */
 const SHORT = new Set(['T3', 'T8', 'T14', 'T15', 'T21']);

@@ -1,4 +1,4 @@
-// Checks that need no Prometheus. `pnpm monitoring-test` runs the rules and the dashboard's queries.
+// Checks that need no Prometheus. `pnpm e2e monitoring` runs the rules and the dashboard's queries.
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import {

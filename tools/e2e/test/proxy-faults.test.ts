@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { PROXY_VARIANTS, runProxyFaults } from '../src/proxy-faults/proxy-faults.ts';
 import { printedSeed } from './use-cluster.ts';
 
-// A short version of `pnpm fault-test proxy`.
+// A short version of `pnpm e2e faults proxy`.
 it.each(PROXY_VARIANTS)(
   'under random faults, replies match their commands and no write is lost or duplicated ($name)',
   { timeout: 60_000 },

@@ -54,7 +54,7 @@ export const findRedisPy = (): string | null =>
 /** Finds Helm 4. Returns `null` if it is not installed. */
 export const findHelm = (): string | null => findFetched('UNDERMOON_HELM', 'helm', 'helm');
 
-/** Finds the Prometheus server, which has promtool next to it. Only `pnpm monitoring-test` installs it. */
+/** Finds the Prometheus server, which has promtool next to it. Only `pnpm e2e monitoring` installs it. */
 export const findPrometheus = (): string | null =>
   findFetched('UNDERMOON_PROMETHEUS', 'prometheus', 'prometheus/usr');
 

@@ -3,7 +3,7 @@ import { chooseSeed, numberArgument, parseToolArguments, exitWithUsage } from '@
 import { type DiffResult, runDiff } from './diff-run.ts';
 
 const USAGE =
-  'usage: diff-test [--seed N] [--minutes M | --commands N] [--differences N] [--standalone] [--json]';
+  'usage: pnpm conformance diff [--seed N] [--minutes M | --commands N] [--differences N] [--standalone] [--json]';
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({

@@ -16,7 +16,7 @@ import { SKIPPED_AT_STANDALONE_PORT, SKIPPED_TAGS, SKIPPED_TESTS } from './skipp
 import { countShared, findMissing, type UnitReport } from './unit-report.ts';
 
 const USAGE =
-  'usage: redis-suite [--port cluster|standalone|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--source DIR] [--json]';
+  'usage: pnpm conformance redis-suite [--port cluster|standalone|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--source DIR] [--json]';
 
 /** Every test finishes sooner than this on Redis, even on a busy machine. */
 const REDIS_STALL_SECONDS = 300;

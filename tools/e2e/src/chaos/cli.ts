@@ -14,11 +14,11 @@ import { runChaos, runDegradedLoss, runScenario } from './run-chaos.ts';
 import { SCENARIOS } from './scenarios.ts';
 
 const USAGE = `\
-usage: chaos [--faults N | --degrade ROUNDS] [--durability ${DURABILITIES.join('|')}]
-             [--seed N] [--failover-max-loss SECONDS] [--bail]
-       chaos --compose ROUNDS [--dns-offline]
-       chaos --scenario NAME
-       chaos --list`;
+usage: pnpm e2e chaos [--faults N | --degrade ROUNDS] [--durability ${DURABILITIES.join('|')}]
+                      [--seed N] [--failover-max-loss SECONDS] [--bail]
+       pnpm e2e chaos --compose ROUNDS [--dns-offline]
+       pnpm e2e chaos --scenario NAME
+       pnpm e2e chaos --list`;
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({

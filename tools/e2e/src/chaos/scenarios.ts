@@ -7,9 +7,11 @@ import { drainProxy, failOverProxy, recoverMetadata, undrainProxy } from '@under
 import { createCoordinator } from '@undermoon/failover';
 import { RawClient, seededRandom, until } from '@undermoon/testkit';
 import { requestBroker, TEST_BROKER_TOKEN } from '../broker-http.ts';
+import { openIoredis } from '../ioredis-client.ts';
+import { Workload } from '../workload.ts';
 import type { ChaosCluster, ChaosClusterOptions, Placement } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
-import { CONTROL_PASSWORD, crashAll } from './data-host.ts';
+import { CONTROL_PASSWORD, crashAll, type DataHost } from './data-host.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
 
 /** Generous, because scenarios check safety and not speed. */
@@ -283,7 +285,54 @@ export const SCENARIOS: readonly Scenario[] = [
       await Promise.all(readers.map((reader) => reader.close()));
     },
   },
+  {
+    name: 'stock-client',
+    title:
+      'ioredis sends mixed commands while one component after another fails: every reply matches the model',
+    cluster: { ...ONE_CHUNK, spares: 1 },
+    inject: runStockClient,
+  },
 ];
+
+async function runStockClient({ cluster, clients, key }: Stage): Promise<void> {
+  // A frozen proxy neither replies nor closes its connections, so applications need a command timeout.
+  const client = await openIoredis({
+    nodes: cluster.proxyAddresses,
+    protocol: 3,
+    commandTimeoutMs: 2000,
+  });
+  const workload = new Workload({ client, seed: 1, label: 'stock', settleMs: WAIT.timeoutMs });
+  const faults = [
+    (master: DataHost) => crashAll(master.processes),
+    (master: DataHost) => master.proxy.crash(),
+    (master: DataHost) => Promise.resolve(master.proxy.freeze()),
+  ];
+  try {
+    const restart = await crashAll([cluster.broker, ...cluster.coordinators]);
+    await workload.runFor(OBSERVE_MS);
+    assert.equal(workload.stats.errors, 0, `without the control plane: ${workload.summary()}`);
+    restart();
+    await cluster.untilHealthy(WAIT.timeoutMs);
+    for (const inject of faults) {
+      const { master } = await cluster.locate(key);
+      workload.start();
+      workload.beginFault();
+      const faultAt = performance.now();
+      const heal = await inject(master);
+      await clients.untilWritable(WAIT.timeoutMs);
+      heal();
+      await cluster.repair(WAIT.timeoutMs);
+      await workload.pause();
+      await workload.adopt({ faultAt, recoveredAt: performance.now(), replicationLagMs: 0 });
+      await workload.runFor(OBSERVE_MS);
+      await workload.verify();
+      assert.deepEqual(workload.violations, []);
+    }
+  } finally {
+    await workload.pause();
+    await client.close();
+  }
+}
 
 /** Waits until the former replica acknowledges a write. */
 async function untilPromoted({ clients, key, replica }: Stage): Promise<void> {

@@ -1,4 +1,4 @@
-// `pnpm compose-test` builds the image, starts compose.yaml and checks the steps in docs/guides/docker.md. Set
+// `pnpm e2e compose` builds the image, starts compose.yaml and checks the steps in docs/guides/docker.md. Set
 // UNDERMOON_IMAGE to use an existing image.
 import { parseArgs } from 'node:util';
 import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
@@ -6,8 +6,9 @@ import { buildImage } from '../image/build-image.ts';
 import { findComposeTool } from './compose-project.ts';
 import { testCompose } from './compose-test.ts';
 
-parseToolArguments('usage: compose-test (set UNDERMOON_IMAGE to use an existing image)', (args) =>
-  parseArgs({ args }),
+parseToolArguments(
+  'usage: pnpm e2e compose (set UNDERMOON_IMAGE to use an existing image)',
+  (args) => parseArgs({ args }),
 );
 
 const tool = findComposeTool();

@@ -1,4 +1,4 @@
-// `pnpm console-test` drives the web console in Chromium, against a real cluster under load. With `--screenshots`, it
+// `pnpm e2e console` drives the web console in Chromium, against a real cluster under load. With `--screenshots`, it
 // also replaces the images in the docs.
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -18,7 +18,7 @@ const QUIET_BROWSER = [
 ];
 
 const { values } = parseToolArguments(
-  'usage: console-test [--screenshots] (set UNDERMOON_CHROMIUM to choose the browser)',
+  'usage: pnpm e2e console [--screenshots] (set UNDERMOON_CHROMIUM to choose the browser)',
   (args) => parseArgs({ args, options: { screenshots: { type: 'boolean' } } }),
 );
 

@@ -1,4 +1,4 @@
-// `pnpm kubernetes-test` runs the operator through planned changes and failures, and checks for data loss. It first
+// `pnpm e2e kubernetes` runs the operator through planned changes and failures, and checks for data loss. It first
 // uses an in-process Kubernetes stub, in which only brokers run. It then uses a real cluster: the one in
 // KUBECONFIG_TEST, or a local one with --real. Positional arguments filter scenarios by name.
 import { parseArgs } from 'node:util';
@@ -13,7 +13,7 @@ import { stubTarget } from './stub/stub-world.ts';
 import { runScenarios } from './suite.ts';
 import { namedSwitch, realTarget, type Target } from './target.ts';
 
-const USAGE = "usage: kubernetes-test [--real] [part of a scenario's name …]";
+const USAGE = "usage: pnpm e2e kubernetes [--real] [part of a scenario's name …]";
 
 const { values, positionals: filters } = parseToolArguments(USAGE, (args) =>
   parseArgs({ args, allowPositionals: true, options: { real: { type: 'boolean' } } }),

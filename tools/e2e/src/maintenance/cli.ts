@@ -6,7 +6,7 @@ import { LOAD_PROGRAMS } from './load-programs.ts';
 import { MaintenanceTestbed, WAIT } from './maintenance-testbed.ts';
 
 const USAGE =
-  'usage: maintenance-test [go-redis redis-py node-redis] [--load-balancer] [--threads N]';
+  'usage: pnpm e2e maintenance [go-redis redis-py node-redis] [--load-balancer] [--threads N]';
 const SKIPPED_EXIT_CODE = 77;
 
 const { values, positionals } = parseToolArguments(USAGE, (args) =>

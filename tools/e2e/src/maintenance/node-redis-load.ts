@@ -1,4 +1,4 @@
-// Load for `pnpm maintenance-test` with node-redis. See load-process.ts for the line protocol.
+// Load for `pnpm e2e maintenance` with node-redis. See load-process.ts for the line protocol.
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createClient, createCluster } from 'redis';

@@ -4,7 +4,7 @@ import { runSchedule, runAndReport, type ScheduleResult } from './schedule.ts';
 import { SCHEDULES } from './all-schedules.ts';
 import { MANY_LISTS, runManyLists } from './many-lists.ts';
 
-const USAGE = 'usage: migration-test [T1 T2 … lists] [--scale N] [--json]';
+const USAGE = 'usage: pnpm e2e migration [T1 T2 … lists] [--scale N] [--json]';
 
 const { values, positionals } = parseToolArguments(USAGE, (args) =>
   parseArgs({

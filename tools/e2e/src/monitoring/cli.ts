@@ -1,4 +1,4 @@
-// `pnpm monitoring-test` checks the alert rules with promtool, then runs them and the dashboard's queries in a real
+// `pnpm e2e monitoring` checks the alert rules with promtool, then runs them and the dashboard's queries in a real
 // Prometheus that scrapes a real cluster.
 import path from 'node:path';
 import { parseArgs } from 'node:util';
@@ -7,7 +7,7 @@ import { RULE_TESTS_FILE, RULES_FILE } from './files.ts';
 import { testMonitoring } from './monitoring-test.ts';
 import { runPromtool } from './promtool.ts';
 
-const { values } = parseToolArguments('usage: monitoring-test [--rules-only]', (args) =>
+const { values } = parseToolArguments('usage: pnpm e2e monitoring [--rules-only]', (args) =>
   parseArgs({ args, options: { 'rules-only': { type: 'boolean' } } }),
 );
 

@@ -1,4 +1,4 @@
-"""Load for `pnpm maintenance-test` with redis-py. See load-process.ts for the line protocol."""
+"""Load for `pnpm e2e maintenance` with redis-py. See load-process.ts for the line protocol."""
 import itertools
 import os
 import sys

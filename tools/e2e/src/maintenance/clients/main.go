@@ -1,4 +1,4 @@
-// Load for `pnpm maintenance-test` with go-redis. See load-process.ts for the line protocol.
+// Load for `pnpm e2e maintenance` with go-redis. See load-process.ts for the line protocol.
 package main
 
 import (

@@ -1,0 +1,68 @@
+// Runs `pnpm e2e <name>` and `pnpm conformance <name>`: installs what the suite needs, then loads it into this process.
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { installMissingPackages } from './debian-packages.mjs';
+import { fetchDebianServer } from './debian-servers.mjs';
+
+/**
+ * @typedef {object} Suite
+ * @property {string} summary
+ * @property {string} [file] The entry point in the tool's `src`. Default: `<name>/cli.ts`.
+ * @property {(setting: import('./apt.mjs').Setting) => unknown} [install]
+ */
+
+const FRAMEWORK_PACKAGES = [
+  'php-cli',
+  'php-redis',
+  'php-illuminate-queue',
+  'php-illuminate-redis',
+  'ruby-sidekiq',
+];
+
+/** @type {Record<string, Record<string, Suite>>} */
+const SUITES = {
+  e2e: {
+    chaos: { summary: 'host failures and network partitions' },
+    faults: { summary: 'faults of one broker or proxy', file: 'fault-test.ts' },
+    migration: { summary: 'slot migration under faults' },
+    maintenance: { summary: 'stock clients during planned maintenance' },
+    console: {
+      summary: 'the web console in Chromium',
+      install: (setting) => installMissingPackages(setting, ['chromium', 'fonts-inter']),
+    },
+    monitoring: {
+      summary: 'alerts and dashboard in Prometheus',
+      install: (setting) => fetchDebianServer('prometheus', setting),
+    },
+    compose: { summary: 'compose.yaml with Docker or podman' },
+    kubernetes: { summary: 'the Kubernetes operator' },
+  },
+  conformance: {
+    diff: { summary: 'random commands, compared with Redis' },
+    'redis-suite': { summary: "Redis' own test suite" },
+    frameworks: {
+      summary: 'job queues, caches and other frameworks',
+      install: (setting) => installMissingPackages(setting, FRAMEWORK_PACKAGES),
+    },
+  },
+};
+
+const root = path.join(import.meta.dirname, '../..');
+const [tool = '', name = '', ...args] = process.argv.slice(2);
+const suites = new Map(Object.entries(SUITES[tool] ?? {}));
+const suite = suites.get(name);
+const isHelp = [name, ...args].some((arg) => arg === '--help' || arg === '-h');
+
+if (suite === undefined) {
+  const list = [...suites].map(([key, { summary }]) => `  ${key.padEnd(13)}${summary}`);
+  const usage = [`usage: pnpm ${tool} <name> [--help]`, '', ...list].join('\n');
+  console[isHelp ? 'info' : 'error'](usage);
+  process.exitCode = isHelp ? 0 : 2;
+} else {
+  const isRoot = process.getuid?.() === 0;
+  if (!isHelp) suite.install?.({ root, env: process.env, note: console.error, isRoot });
+  const file = path.join(root, 'tools', tool, 'src', suite.file ?? `${name}/cli.ts`);
+  // The suite parses `argv`, and may run it again in a namespace.
+  process.argv = [process.execPath, file, ...args];
+  await import(pathToFileURL(file).href);
+}
