@@ -14,19 +14,26 @@ concurrency:
 
 jobs:
   quick:
-    name: npm test (Node.js ${{ matrix.node }})
-    runs-on: ubuntu-latest
+    name: npm test (Node.js ${{ matrix.node }}, ${{ matrix.os }})
+    runs-on: ${{ matrix.os }}
     timeout-minutes: 10
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 22, 24]
+        os: [ubuntu-latest]
+        # 20.19 is the oldest supported version.
+        node: ['20.19', '22', '24', '26']
+        include:
+          - { os: macos-latest, node: '24' }
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
           node-version: ${{ matrix.node }}
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools
+      - if: runner.os == 'Linux'
+        run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools
+      - if: runner.os == 'macOS'
+        run: brew install redis
       - run: npm test
 
   full:
@@ -37,7 +44,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 24
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools
       # Root lets the tests create network namespaces and small disks.

@@ -23,12 +23,16 @@ jobs:
             simulation,
             chaos,
             migration,
+            maintenance,
+            maintenance-balanced,
             broker-faults,
             proxy-faults,
             differential,
             redis8,
             valkey,
+            console,
             frameworks,
+            monitoring,
             kubernetes,
             compose,
           ]
@@ -39,7 +43,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 24
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools
       # Root lets the tests create network namespaces and small disks.

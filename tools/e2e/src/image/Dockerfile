@@ -1,6 +1,6 @@
 # One image for all commands: undermoon, undermoon-proxy, undermoon-broker, undermoon-coordinator and undermoon-operator.
 # `npm run image` packs them into tarballs/ and builds this image.
-ARG NODE_IMAGE=docker.io/library/node:20-bookworm-slim
+ARG NODE_IMAGE=docker.io/library/node:24-bookworm-slim
 
 FROM ${NODE_IMAGE} AS install
 WORKDIR /opt/undermoon
