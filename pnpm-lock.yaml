@@ -103,6 +103,8 @@ catalogs:
       specifier: 4.6.7
       version: 4.6.7
 
+pnpmfileChecksum: sha256-iYli2rwxfLnL9tIvq3sIumFcz5E8XLYFVel6STkZ1Ag=
+
 importers:
 
   .:
@@ -814,9 +816,6 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../testkit
-      cli-table3:
-        specifier: 'catalog:'
-        version: 0.6.5
       tsx:
         specifier: 'catalog:'
         version: 4.23.15

@@ -3,7 +3,6 @@ import { defineConfig, type Options } from 'tsup';
 const shared: Options = {
   target: 'node20',
   platform: 'node',
-  sourcemap: true,
   clean: true,
   treeshake: true,
 };

@@ -16,15 +16,16 @@ const completeFiles = [
   'LICENSE',
   'dist/index.js',
   'dist/index.d.ts',
-  'src/index.ts',
 ];
 
 describe('checkPackedFiles', () => {
-  it('accepts dist, sources, manifest, readme and licence', () => {
+  it('accepts dist, manifest, readme and licence', () => {
     expect(checkPackedFiles(manifest, completeFiles)).toEqual([]);
   });
 
   it.each([
+    'src/index.ts',
+    'dist/index.js.map',
     'src/core/route.test.ts',
     'src/test/peer.ts',
     'bench/route.ts',
@@ -47,8 +48,8 @@ describe('checkPackedFiles', () => {
   it('accepts an export pattern that matches a file', () => {
     const withPattern = (target: string): unknown[] =>
       checkPackedFiles({ ...manifest, exports: { './*': target } }, completeFiles);
-    expect(withPattern('./src/*.ts')).toEqual([]);
-    expect(withPattern('./src/core/*.ts')).toHaveLength(1);
+    expect(withPattern('./dist/*.js')).toEqual([]);
+    expect(withPattern('./dist/core/*.js')).toHaveLength(1);
   });
 
   it('finds an export and a bin entry that point to missing files', () => {

@@ -25,7 +25,7 @@ export function checkPackedFiles(manifest: PackedManifest, files: readonly strin
       problems.push(
         problem(
           file,
-          'is packed, but only dist/, src/ without tests, package.json, README.md and LICENSE may be',
+          'is packed, but only dist/ without source maps, package.json, README.md and LICENSE may be',
         ),
       );
     }
@@ -52,7 +52,7 @@ function isAmong(files: readonly string[], target: string): boolean {
 
 function isPublishable(file: string): boolean {
   if (ALWAYS_PACKED.has(file) || file === 'CHANGELOG.md') return true;
-  return /^(dist|src)\//.test(file) && !TEST_FILE.test(file);
+  return file.startsWith('dist/') && !file.endsWith('.map') && !TEST_FILE.test(file);
 }
 
 function manifestTargets(manifest: PackedManifest): [field: string, target: string][] {
