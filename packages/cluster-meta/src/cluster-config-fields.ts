@@ -15,40 +15,51 @@ import {
   REDIS_UNSET_FIELD,
 } from './redis-settings.ts';
 
-/** A flat field of a cluster's configuration, as UMCTL and the broker's HTTP API name it. */
-export type ClusterConfigFieldName =
-  | 'compression_strategy'
-  | 'migration_max_migration_time'
-  | 'migration_max_blocking_time'
-  | 'migration_scan_interval'
-  | 'migration_scan_count'
-  | 'split_commands'
-  | 'durability'
-  | 'failover_max_loss'
-  | 'migration_bytes_per_second'
-  | 'migration_fixed_bytes_per_second'
-  | 'migration_paused'
-  | 'redis_locked'
-  | `redis.${string}`;
-
-/** Describes one configuration field for both the flat and the JSON encoding. */
+/** One setting of a cluster. Its encodings, its validation and all its user interfaces are derived from this. */
 export interface ConfigField {
-  readonly name: ClusterConfigFieldName;
-  /** The accepted values, phrased to follow "not" in an error message. */
+  /** The name in UMCTL, the broker's HTTP API, the CLI and the console. */
+  readonly name: string;
+  /** The meaning and the unit, in full sentences. */
+  readonly doc: string;
+  /** The accepted values, phrased to follow "not" or "expected" in an error message. */
   readonly expected: string;
+  /** All accepted values as text, if there are few. */
+  readonly choices?: readonly string[];
+  /** The accepted values in the JSON encoding. */
+  readonly jsonSchema: Readonly<Record<string, unknown>>;
+  /** Only undermoon 0.6 proxies read it. */
+  readonly isLegacy?: boolean;
+  /** What sets it, if users do not set it directly. */
+  readonly managedBy?: string;
+  /** The broker accepts a change while slots are migrating. */
+  readonly canChangeDuringMigration?: boolean;
+  /** Explains how a change of this field endangers data or clients, or returns `null` if it does not. */
+  readonly findRisk?: (before: ClusterConfig, after: ClusterConfig) => string | null;
   readonly getValue: (config: ClusterConfig) => string | number | boolean;
   /** Returns a copy of the configuration with this field set, or `null` if the value is invalid. */
   readonly withValue: (config: ClusterConfig, value: unknown) => ClusterConfig | null;
 }
 
-interface Domain<T> {
-  readonly expected: string;
+interface Domain<T> extends Pick<ConfigField, 'expected' | 'choices' | 'jsonSchema'> {
   readonly parse: (value: unknown) => T | null;
 }
 
+type Traits = Omit<ConfigField, keyof Domain<unknown> | 'name' | 'getValue' | 'withValue'>;
+
 const BOOLEAN: Domain<boolean> = {
   expected: 'one of true, false',
+  choices: ['true', 'false'],
+  jsonSchema: { type: 'boolean' },
   parse: (value) => (typeof value === 'boolean' ? value : null),
+};
+
+/** From the weakest to the strongest. */
+const DURABILITIES = ['async', 'replicated', 'replicated_strict'] as const;
+
+const COMPRESSION_RISKS = {
+  disabled: 'Clients will read existing compressed values as raw Zstandard frames.',
+  set_get_only: 'Commands such as INCR and APPEND will fail, and scripts see compressed bytes.',
+  allow_all: 'Scripts and commands such as APPEND see compressed bytes, and can corrupt values.',
 };
 
 /** The only non-numeric field in undermoon 0.6.2. */
@@ -56,41 +67,90 @@ export const STRATEGY_FIELD: ConfigField = field(
   'compression_strategy',
   'compressionStrategy',
   oneOf(['disabled', 'set_get_only', 'allow_all']),
+  {
+    doc: 'Compression of string values. set_get_only rejects commands such as INCR and APPEND; allow_all runs them on the compressed bytes.',
+    findRisk: (_before, after) => COMPRESSION_RISKS[after.compressionStrategy],
+  },
 );
 
 /** The numeric fields of `migration_config` in JSON, in the order used by both encodings. */
 export const MIGRATION_FIELDS: readonly ConfigField[] = [
-  migrationField('migration_max_migration_time', 'maxMigrationTime', 0),
-  migrationField('migration_max_blocking_time', 'maxBlockingTime', 0),
-  migrationField('migration_scan_interval', 'scanInterval', 0),
-  migrationField('migration_scan_count', 'scanCount', 1),
+  migrationField('migration_max_migration_time', 'maxMigrationTime', integerFrom(0), {
+    doc: 'Seconds that a slot migration may take. Only undermoon 0.6 proxies read it.',
+    isLegacy: true,
+  }),
+  migrationField('migration_max_blocking_time', 'maxBlockingTime', integerFrom(0), {
+    doc: 'Milliseconds that a slot migration may block commands.',
+    canChangeDuringMigration: true,
+  }),
+  migrationField('migration_scan_interval', 'scanInterval', integerFrom(0), {
+    doc: 'Microseconds between the scans of a slot migration. Only undermoon 0.6 proxies read it.',
+    isLegacy: true,
+  }),
+  migrationField('migration_scan_count', 'scanCount', integerFrom(1), {
+    doc: 'Keys per scan of a slot migration. Only undermoon 0.6 proxies read it.',
+    isLegacy: true,
+  }),
 ];
-
-/** Locking a parameter also removes its stored value. */
-const LOCKED_FIELD: ConfigField = {
-  name: 'redis_locked',
-  expected: 'at most 4096 characters of parameter names separated by spaces',
-  getValue: ({ redisLocked }) => redisLocked ?? '',
-  withValue: ({ redisLocked: _previous, ...config }, value) => {
-    if (typeof value !== 'string' || !/^[\w .-]{0,4096}$/.test(value)) return null;
-    const redisLocked = formatLockedSettings(value.split(' ').filter((name) => name !== ''));
-    if (redisLocked === '') return config;
-    const kept = Object.entries(config.redis ?? {}).filter(
-      ([name]) => findLockReason(redisLocked, name) === null,
-    );
-    return withRedisSettings({ ...config, redisLocked }, kept);
-  },
-};
 
 /** Fields added after undermoon 0.6.2. They are encoded only if they differ from their defaults. */
 export const ADDED_FIELDS: readonly ConfigField[] = [
-  field('split_commands', 'splitCommands', BOOLEAN),
-  field('durability', 'durability', oneOf(['async', 'replicated', 'replicated_strict'])),
-  field('failover_max_loss', 'failoverMaxLoss', integerFrom(0)),
-  field('migration_bytes_per_second', 'migrationBytesPerSecond', integerFrom(0)),
-  field('migration_fixed_bytes_per_second', 'migrationFixedBytesPerSecond', integerFrom(0)),
-  field('migration_paused', 'isMigrationPaused', BOOLEAN),
-  LOCKED_FIELD,
+  field('split_commands', 'splitCommands', BOOLEAN, {
+    doc: 'Allows MGET, MSET, DEL, UNLINK, EXISTS and TOUCH across slots on the cluster port.',
+  }),
+  field('durability', 'durability', oneOf(DURABILITIES), {
+    doc: 'When a write is acknowledged. async does not wait for the replica; replicated waits while there is one; replicated_strict fails without one.',
+    findRisk: ({ durability: from }, { durability: to }) =>
+      DURABILITIES.indexOf(to) < DURABILITIES.indexOf(from)
+        ? `With ${to}, writes can be acknowledged that no replica has. They are lost with their master.`
+        : null,
+  }),
+  field('failover_max_loss', 'failoverMaxLoss', integerFrom(0), {
+    doc: 'Seconds that a replica may fall behind and still be promoted. With 0, it must be in sync.',
+    canChangeDuringMigration: true,
+    findRisk: (before, { durability, failoverMaxLoss }) =>
+      durability === 'async' && failoverMaxLoss > before.failoverMaxLoss
+        ? `A failover can lose about ${failoverMaxLoss} s of acknowledged writes.`
+        : null,
+  }),
+  field('migration_bytes_per_second', 'migrationBytesPerSecond', integerFrom(0), {
+    doc: 'Upper limit on the migration rate of each proxy. With 0, only client load limits it.',
+    canChangeDuringMigration: true,
+  }),
+  field('migration_fixed_bytes_per_second', 'migrationFixedBytesPerSecond', integerFrom(0), {
+    doc: 'Fixed migration rate of each proxy, regardless of client load. With 0, the rate adapts.',
+    canChangeDuringMigration: true,
+  }),
+  field('migration_paused', 'isMigrationPaused', BOOLEAN, {
+    doc: 'True while the slot migrations of the cluster are paused.',
+    managedBy: 'the options --pause and --resume of "undermoon cluster migrations"',
+  }),
+  {
+    name: 'redis_locked',
+    doc: 'Redis parameters that cannot be set through the cluster, separated by spaces.',
+    expected: 'at most 4096 characters of parameter names separated by spaces',
+    jsonSchema: { type: 'string' },
+    managedBy: 'the Kubernetes operator',
+    canChangeDuringMigration: true,
+    getValue: ({ redisLocked }) => redisLocked ?? '',
+    // Locking a parameter also removes its stored value.
+    withValue: ({ redisLocked: _previous, ...config }, value) => {
+      if (typeof value !== 'string' || !/^[\w .-]{0,4096}$/.test(value)) return null;
+      const redisLocked = formatLockedSettings(value.split(' ').filter((name) => name !== ''));
+      if (redisLocked === '') return config;
+      const kept = Object.entries(config.redis ?? {}).filter(
+        ([name]) => findLockReason(redisLocked, name) === null,
+      );
+      return withRedisSettings({ ...config, redisLocked }, kept);
+    },
+  },
+];
+
+/** Every setting of a cluster, apart from its Redis settings. */
+export const CLUSTER_SETTINGS: readonly ConfigField[] = [
+  STRATEGY_FIELD,
+  ...MIGRATION_FIELDS,
+  ...ADDED_FIELDS,
 ];
 
 /** Returns the added fields that have a non-default value. */
@@ -103,7 +163,7 @@ export function listNonDefaultAddedFields(config: ClusterConfig): readonly Confi
 /** The flat fields with their values as text, always in the same order. */
 export function clusterConfigFields(
   config: ClusterConfig,
-): readonly (readonly [field: ClusterConfigFieldName, value: string])[] {
+): readonly (readonly [field: string, value: string])[] {
   const fields = [STRATEGY_FIELD, ...MIGRATION_FIELDS, ...listNonDefaultAddedFields(config)];
   return [
     ...fields.map(({ name, getValue }) => [name, String(getValue(config))] as const),
@@ -127,7 +187,7 @@ export function applyConfigField(
   if (name.toLowerCase().startsWith(REDIS_FIELD_PREFIX)) {
     return applyRedisSetting(config, name.slice(REDIS_FIELD_PREFIX.length), value);
   }
-  const found = findField(name);
+  const found = findConfigField(name);
   if (found === undefined) {
     return err('FIELD_NOT_FOUND', `${quote(name)}: no such configuration field`);
   }
@@ -178,15 +238,13 @@ function withRedisSettings(
 
 /** Returns the configuration with one field reset to its default. Unknown names are ignored. */
 export function resetConfigField(config: ClusterConfig, name: string): ClusterConfig {
-  const found = findField(name);
+  const found = findConfigField(name);
   return found?.withValue(config, found.getValue(DEFAULT_CLUSTER_CONFIG)) ?? config;
 }
 
-function findField(name: string): ConfigField | undefined {
-  const word = name.toLowerCase();
-  return [STRATEGY_FIELD, ...MIGRATION_FIELDS, ...ADDED_FIELDS].find(
-    (candidate) => candidate.name === word,
-  );
+/** Looks up an entry of `CLUSTER_SETTINGS`, ignoring case. */
+export function findConfigField(name: string): ConfigField | undefined {
+  return CLUSTER_SETTINGS.find((candidate) => candidate.name === name.toLowerCase());
 }
 
 function parseValue(text: string): string | number | boolean {
@@ -196,13 +254,15 @@ function parseValue(text: string): string | number | boolean {
 }
 
 function field<K extends Exclude<keyof ClusterConfig, 'migration' | 'redis' | 'redisLocked'>>(
-  name: ClusterConfigFieldName,
+  name: string,
   key: K,
-  { expected, parse }: Domain<ClusterConfig[K]>,
+  { parse, ...domain }: Domain<ClusterConfig[K]>,
+  traits: Traits,
 ): ConfigField {
   return {
     name,
-    expected,
+    ...domain,
+    ...traits,
     getValue: (config) => config[key],
     withValue: (config, value) => {
       const parsed = parse(value);
@@ -212,14 +272,15 @@ function field<K extends Exclude<keyof ClusterConfig, 'migration' | 'redis' | 'r
 }
 
 function migrationField(
-  name: ClusterConfigFieldName,
+  name: string,
   key: keyof MigrationConfig,
-  min: number,
+  { parse, ...domain }: Domain<number>,
+  traits: Traits,
 ): ConfigField {
-  const { expected, parse } = integerFrom(min);
   return {
     name,
-    expected,
+    ...domain,
+    ...traits,
     getValue: ({ migration }) => migration[key],
     withValue: (config, value) => {
       const parsed = parse(value);
@@ -233,6 +294,8 @@ function migrationField(
 function oneOf<W extends string>(choices: readonly W[]): Domain<W> {
   return {
     expected: `one of ${choices.join(', ')}`,
+    choices,
+    jsonSchema: { type: 'string', enum: choices },
     parse: (value) =>
       typeof value === 'string'
         ? (choices.find((word) => word === value.toLowerCase()) ?? null)
@@ -243,6 +306,7 @@ function oneOf<W extends string>(choices: readonly W[]): Domain<W> {
 function integerFrom(min: number): Domain<number> {
   return {
     expected: `an integer from ${min} to ${Number.MAX_SAFE_INTEGER}`,
+    jsonSchema: { type: 'integer', minimum: min, maximum: Number.MAX_SAFE_INTEGER },
     parse: (value) =>
       typeof value === 'number' && Number.isSafeInteger(value) && value >= min ? value : null,
   };

@@ -44,13 +44,13 @@ export interface ClusterConfig {
 
 /** Pacing of the undermoon 0.6.2 migration protocol. */
 export interface MigrationConfig {
-  /** Seconds. */
+  /** Seconds. Only undermoon 0.6 proxies read it. */
   readonly maxMigrationTime: number;
   /** Milliseconds. It also limits a handover of this version that has to copy large values while clients wait. */
   readonly maxBlockingTime: number;
-  /** Microseconds. */
+  /** Microseconds. Only undermoon 0.6 proxies read it. */
   readonly scanInterval: number;
-  /** Keys per SCAN page; at least 1. */
+  /** Keys per SCAN page; at least 1. Only undermoon 0.6 proxies read it. */
   readonly scanCount: number;
 }
 

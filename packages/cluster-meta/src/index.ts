@@ -5,8 +5,13 @@ export type {
   Durability,
   MigrationConfig,
 } from './cluster-config.ts';
-export { applyConfigField, clusterConfigFields } from './cluster-config-fields.ts';
-export type { ClusterConfigFieldName } from './cluster-config-fields.ts';
+export {
+  applyConfigField,
+  CLUSTER_SETTINGS,
+  clusterConfigFields,
+  findConfigField,
+} from './cluster-config-fields.ts';
+export type { ConfigField } from './cluster-config-fields.ts';
 export { parseClusterName } from './cluster-name.ts';
 export type { ClusterName } from './cluster-name.ts';
 export type { ClusterMeta, ListedReplica, PeerMeta, ProxyMeta, ReplicaAddress } from './cluster.ts';
@@ -39,6 +44,7 @@ export {
   formatRedisSettingProblems,
   isRedisSettingValue,
   REDIS_FIELD_PREFIX,
+  REDIS_SETTING_NAMES,
   REDIS_UNSET_FIELD,
 } from './redis-settings.ts';
 export type { RedisSettingProblem, RedisSettings } from './redis-settings.ts';

@@ -4,10 +4,12 @@
 export type RedisSettings = Readonly<Record<string, string>>;
 
 /**
- * An allow list. It omits credentials, files, networking and replication, and also the parameters that decide whether
+ * The Redis parameters that a cluster can store.
+ *
+ * This allow list omits credentials, files, networking and replication, and also the parameters that decide whether
  * a restarted server has its data: enabling `appendonly` after a start without it would overwrite the old AOF.
  */
-const NAMES = `
+export const REDIS_SETTING_NAMES: readonly string[] = `
   active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us active-defrag-ignore-bytes
   active-defrag-max-scan-fields active-defrag-threshold-lower active-defrag-threshold-upper
   active-expire-effort activedefrag activerehashing dynamic-hz hz jemalloc-bg-thread
@@ -28,8 +30,8 @@ const NAMES = `
   .split(/\s+/);
 
 const CANONICAL_NAMES: ReadonlyMap<string, string> = new Map([
-  ...NAMES.map((name) => [name, name] as const),
-  ...NAMES.filter((name) => /^(?:hash|list|zset)-max-listpack/.test(name)).map(
+  ...REDIS_SETTING_NAMES.map((name) => [name, name] as const),
+  ...REDIS_SETTING_NAMES.filter((name) => /^(?:hash|list|zset)-max-listpack/.test(name)).map(
     (name) => [name.replace('listpack', 'ziplist'), name] as const,
   ),
   ['lua-time-limit', 'busy-reply-threshold'],

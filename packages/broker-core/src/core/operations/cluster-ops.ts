@@ -2,10 +2,10 @@ import type { Chunk, ConfigChanges, StoredCluster } from '@undermoon/broker-api'
 import {
   applyConfigField,
   clusterConfigFields,
+  findConfigField,
   nextEpoch,
   REDIS_FIELD_PREFIX,
   REDIS_UNSET_FIELD,
-  type ClusterConfigFieldName,
   type ClusterName,
 } from '@undermoon/cluster-meta';
 import { err } from '@undermoon/runtime';
@@ -70,22 +70,13 @@ export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
   return done(next, [{ kind: 'cluster-deleted', name }]);
 }
 
-const MIGRATION_RATE_FIELDS: ReadonlySet<string> = new Set<ClusterConfigFieldName>([
-  'migration_bytes_per_second',
-  'migration_fixed_bytes_per_second',
-]);
+const PAUSE_FIELD = 'migration_paused';
 
-const PAUSE_FIELD: ClusterConfigFieldName = 'migration_paused';
-const LOCKED_FIELD: ClusterConfigFieldName = 'redis_locked';
-
-/** Besides the rates, these are what a migration may be waiting for: a longer pause, or a higher `maxmemory`. */
+/** Redis settings can always change, because a migration may be waiting for a higher `maxmemory`. */
 function canChangeDuringMigration(key: string): boolean {
   return (
-    MIGRATION_RATE_FIELDS.has(key) ||
-    key === 'migration_max_blocking_time' ||
-    key === 'failover_max_loss' ||
+    findConfigField(key)?.canChangeDuringMigration === true ||
     key === REDIS_UNSET_FIELD ||
-    key === LOCKED_FIELD ||
     key.startsWith(REDIS_FIELD_PREFIX)
   );
 }
