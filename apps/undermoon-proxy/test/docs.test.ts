@@ -1,7 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 
-import { formatShortHelp, replaceSettingsTable } from '@undermoon/settings';
-import { expect, it } from 'vitest';
+import { buildShortHelp, replaceSettingsTable } from '@undermoon/settings';
+import { printHelp } from '@undermoon/settings/cli';
+import { expect, it, vi } from 'vitest';
 
 import { PROXY_PROGRAM } from '../src/settings.ts';
 
@@ -15,6 +16,8 @@ it('docs/reference/configuration.md has the tables of this program (UPDATE_DOCS=
 });
 
 it('has a --help that fits a screen', () => {
-  const lines = formatShortHelp(PROXY_PROGRAM).trimEnd().split('\n');
-  expect(lines.length).toBeLessThan(40);
+  using info = vi.spyOn(console, 'info').mockReturnValue();
+  printHelp(PROXY_PROGRAM.name, '1.0.0', buildShortHelp(PROXY_PROGRAM));
+  const lines = String(info.mock.lastCall).split('\n');
+  expect(lines.length).toBeLessThanOrEqual(40);
 });

@@ -1,11 +1,11 @@
 #!/usr/bin/env node
 import { AdminError } from '@undermoon/admin';
-import { EXIT_CODES, packageVersion, printHelp } from '@undermoon/settings/node';
+import { EXIT_CODES, packageVersion, printHelp } from '@undermoon/settings/cli';
 
 import { parseCommandLine } from './command-line.ts';
 import { COMMANDS } from './commands/all-commands.ts';
 import { CommandError } from './errors.ts';
-import { formatHelpPage } from './help.ts';
+import { buildHelp } from './help.ts';
 
 // A closed stdout or stderr must not crash the process, which would stop a running cluster.
 for (const stream of [process.stdout, process.stderr]) {
@@ -21,7 +21,11 @@ async function main(argv: readonly string[]): Promise<number> {
     const request = parseCommandLine(argv, COMMANDS, process.env);
     switch (request.kind) {
       case 'help':
-        printHelp('undermoon', packageVersion(import.meta.url), formatHelpPage(COMMANDS, request));
+        printHelp(
+          'undermoon',
+          packageVersion(import.meta.url),
+          buildHelp(COMMANDS, request.topic, request.isFull),
+        );
         return EXIT_CODES.ok;
       case 'version':
         process.stdout.write(`undermoon/${packageVersion(import.meta.url)}\n`);

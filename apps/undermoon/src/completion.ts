@@ -1,4 +1,6 @@
-import { COMMON_FLAGS, type Command, type Flag } from './command-line.ts';
+import { COMMON_FLAGS } from '@undermoon/settings/cli';
+
+import { listSubcommands, type Command, type Flag } from './command-line.ts';
 
 /** The shells that `formatCompletion` supports. */
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
@@ -25,24 +27,25 @@ export function formatCompletion(
 }
 
 function listLevels(commands: readonly Command[]): Level[] {
-  const listChildren = (prefix: string): Candidate[] => {
-    const docs = new Map<string, string>();
-    for (const { name, summary } of commands.filter((each) => each.name.startsWith(prefix))) {
-      const [word = '', sub] = name.slice(prefix.length).split(' ');
-      docs.set(word, sub === undefined ? summary : `The ${word} commands.`);
+  const describeLevel = (path: string): Level[] => {
+    const command = commands.find(({ name }) => name === path);
+    if (command !== undefined) {
+      const [first = ''] = command.args;
+      const words = first.includes('|') ? first.split('|').map((word) => ({ word, doc: '' })) : [];
+      return [{ path, words, flags: [...command.flags, ...COMMON_FLAGS] }];
     }
-    return [...docs].map(([word, doc]) => ({ word, doc }));
+    const words = listSubcommands(commands, path).map((word) => {
+      const name = `${path} ${word}`.trim();
+      const doc = commands.find((each) => each.name === name)?.summary ?? `The ${word} commands.`;
+      return { word, name, doc };
+    });
+    // The scripts take the first level that matches, so a group follows its members.
+    return [
+      ...words.flatMap(({ name }) => describeLevel(name)),
+      { path, words, flags: COMMON_FLAGS },
+    ];
   };
-  const groups = new Set(commands.flatMap(({ name }) => name.split(' ').slice(0, -1)));
-  return [
-    ...commands.map(({ name, args: [first = ''], flags }) => ({
-      path: name,
-      words: first.includes('|') ? first.split('|').map((word) => ({ word, doc: '' })) : [],
-      flags: [...flags, ...COMMON_FLAGS],
-    })),
-    ...[...groups].map((path) => ({ path, words: listChildren(`${path} `), flags: COMMON_FLAGS })),
-    { path: '', words: listChildren(''), flags: COMMON_FLAGS },
-  ];
+  return describeLevel('');
 }
 
 function quote(text: string): string {

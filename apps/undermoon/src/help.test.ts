@@ -1,19 +1,27 @@
-import { expect, it } from 'vitest';
+import { printHelp } from '@undermoon/settings/cli';
+import { expect, it, vi } from 'vitest';
 
+import type { Topic } from './command-line.ts';
 import { COMMANDS } from './commands/all-commands.ts';
-import { formatHelpPage } from './help.ts';
+import { buildHelp } from './help.ts';
+
+function render(topic: Topic, isFull: boolean): string {
+  using info = vi.spyOn(console, 'info').mockReturnValue();
+  printHelp('undermoon', '1.0.0', buildHelp(COMMANDS, topic, isFull));
+  return String(info.mock.lastCall);
+}
 
 it('fits every --help page on a screen', () => {
-  const groups = new Set(COMMANDS.flatMap(({ name }) => name.split(' ').slice(0, -1)));
+  const groups = new Set(
+    COMMANDS.flatMap(({ name }) => name.split(' ').slice(0, -1).join(' ') || []),
+  );
   const tooLarge = [null, ...groups, ...COMMANDS]
-    .map((topic) => formatHelpPage(COMMANDS, { topic, isFull: false }))
-    .filter((page) => page.trimEnd().split('\n').length >= 40 || /.{101}/.test(page));
+    .map((topic) => render(topic, false))
+    .filter((page) => page.trimEnd().split('\n').length > 40 || /.{101}/.test(page));
   expect(tooLarge).toEqual([]);
 });
 
 it('shows the TLS options only with --help-all', () => {
-  const format = (isFull: boolean): string =>
-    formatHelpPage(COMMANDS, { topic: 'cluster', isFull });
-  expect(format(false)).not.toContain('--tls-ca-file');
-  expect(format(true)).toContain('--tls-ca-file');
+  expect(render('cluster', false)).not.toContain('--tls-ca-file');
+  expect(render('cluster', true)).toContain('--tls-ca-file');
 });

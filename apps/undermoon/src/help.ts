@@ -1,86 +1,59 @@
-import { formatHelp, type HelpEntry, type HelpSection } from '@undermoon/settings';
+import { COMMON_FLAGS, formatUsage, type HelpPage } from '@undermoon/settings/cli';
 
-import { COMMON_FLAGS, formatUsage, type Command, type Flag, type Topic } from './command-line.ts';
+import { listSubcommands, type Command, type Topic } from './command-line.ts';
 
-const FIRST_STEPS: readonly HelpEntry[] = [
-  ['$ undermoon up', 'Start a cluster on this machine.'],
-  ['$ undermoon status', 'Check it from another terminal.'],
-  ['$ undermoon cluster scale demo --nodes 8', 'Scale it out.'],
-  ['$ undermoon help <command>', 'See the options and examples of a command.'],
+const FIRST_STEPS = [
+  'undermoon up                            # Start a cluster on this machine.',
+  'undermoon status                        # Check it from another terminal.',
+  'undermoon cluster scale demo --nodes 8  # Scale it out.',
+  'undermoon help <command>                # See the options and examples of a command.',
 ];
 
-/** Formats the help page of one command, of a group of commands, or of the whole program. */
-export function formatHelpPage(
-  commands: readonly Command[],
-  { topic, isFull }: { readonly topic: Topic; readonly isFull: boolean },
-): string {
+/** Builds the help page of one command, of a group of commands, or of the whole program. */
+export function buildHelp(all: readonly Command[], topic: Topic, isFull: boolean): HelpPage {
+  const page = describeTopic(all, topic, isFull);
+  const flags = page.flags.filter(({ isAdvanced }) => isFull || !isAdvanced);
+  if (flags.length < page.flags.length)
+    flags.push({ name: 'help-all', doc: 'Also show the options for tokens and TLS' });
+  return { ...page, usage: `${page.usage} [options]`, flags };
+}
+
+function describeTopic(all: readonly Command[], topic: Topic, isFull: boolean): HelpPage {
   if (topic === null) {
-    return formatHelp([
-      { entries: ['Runs and manages Redis clusters.'] },
-      describeUsage('<command>'),
-      { title: 'Commands', entries: isFull ? commands.map(toEntry) : summarizeGroups(commands) },
-      { title: 'Options', entries: COMMON_FLAGS.map(describeFlag) },
-      { title: 'Get started', entries: FIRST_STEPS },
-    ]);
+    return {
+      description: 'Runs and manages Redis clusters.',
+      usage: '<command>',
+      commands: isFull ? all.map(toEntry) : summarizeGroups(all, ''),
+      flags: COMMON_FLAGS,
+      examples: FIRST_STEPS,
+    };
   }
-  if (typeof topic === 'string') {
-    const members = commands.filter((command) => getGroup(command) === topic);
-    return formatHelp([
-      describeUsage(`${topic} <command>`),
-      { title: 'Commands', entries: members.map(toEntry) },
-      describeOptions(findSharedFlags(members), isFull),
-      describeExamples(members.flatMap(({ examples }) => examples.slice(0, 1))),
-    ]);
+  if (typeof topic !== 'string') {
+    const { summary, details = '', flags, examples } = topic;
+    return { description: `${summary}\n${details}`, usage: formatUsage(topic), flags, examples };
   }
-  return formatHelp([
-    { entries: [topic.summary, topic.details ?? ''] },
-    describeUsage(formatUsage(topic)),
-    describeOptions(topic.flags, isFull),
-    describeExamples(topic.examples),
-  ]);
+  const members = all.filter(({ name }) => name.startsWith(`${topic} `));
+  return {
+    description: '',
+    usage: `${topic} <command>`,
+    commands: summarizeGroups(all, topic),
+    // Flags that only some commands accept are listed on those commands' own help pages.
+    flags:
+      members[0]?.flags.filter((flag) => members.every(({ flags }) => flags.includes(flag))) ?? [],
+    examples: members.flatMap(({ examples }) => examples.slice(0, 1)),
+  };
 }
 
-function getGroup({ name }: Command): string {
-  return name.split(' ')[0] ?? name;
-}
-
-function toEntry(command: Command): HelpEntry {
+function toEntry(command: Command): [string, string] {
   return [formatUsage(command), command.summary];
 }
 
-/** Lists each group of commands in one entry. */
-function summarizeGroups(commands: readonly Command[]): HelpEntry[] {
-  return [...new Set(commands.map(getGroup))].map((group) => {
-    const members = commands.filter((command) => getGroup(command) === group);
-    const single = members.find(({ name }) => name === group);
-    const subcommands = members.map(({ name }) => name.slice(group.length + 1));
-    return single ? [group, single.summary] : [`${group} <command>`, subcommands.join(', ')];
+/** Lists the commands of a group, with one entry for each group within it. */
+function summarizeGroups(all: readonly Command[], group: string): [string, string][] {
+  return listSubcommands(all, group).map((word) => {
+    const name = `${group} ${word}`.trim();
+    const command = all.find((each) => each.name === name);
+    if (command === undefined) return [`${name} <command>`, listSubcommands(all, name).join(', ')];
+    return group === '' ? [name, command.summary] : toEntry(command);
   });
-}
-
-// Flags that only some commands accept are listed on those commands' own help pages.
-function findSharedFlags(commands: readonly Command[]): readonly Flag[] {
-  const [first, ...others] = commands;
-  return (first?.flags ?? []).filter((flag) => others.every(({ flags }) => flags.includes(flag)));
-}
-
-function describeUsage(usage: string): HelpSection {
-  return { title: 'Usage', entries: [`$ undermoon ${usage} [options]`] };
-}
-
-function describeOptions(flags: readonly Flag[], isFull: boolean): HelpSection {
-  const shown = flags.filter(({ isAdvanced = false }) => isFull || !isAdvanced);
-  const entries = shown.map(describeFlag);
-  if (shown.length < flags.length)
-    entries.push(['--help-all', 'Also show the options for tokens and TLS']);
-  return { title: 'Options', entries };
-}
-
-function describeExamples(examples: readonly string[]): HelpSection {
-  return { title: 'Examples', entries: examples.map((example) => `$ ${example}`) };
-}
-
-function describeFlag({ name, short, value, doc }: Flag): HelpEntry {
-  const prefix = short === undefined ? '' : `-${short}, `;
-  return [`${prefix}--${name}${value === undefined ? '' : ` <${value}>`}`, doc];
 }

@@ -22,6 +22,19 @@ describe('parseCommandLine', () => {
     });
   });
 
+  it.each(['', '1e3', '0x10', 'true', 'false', '-h', '-a_b', 'a=b\nc'])(
+    'keeps the value %j',
+    (password) => {
+      expect(valuesOf('--password', password)).toEqual({ password });
+      expect(valuesOf(`--password=${password}`)).toEqual({ password });
+    },
+  );
+
+  it('does not let a switch consume the file', () => {
+    expect(parse('--print-config', '007').file).toBe('007');
+    expect(parse('--json', 'false')).toMatchObject({ file: 'false', switches: { json: true } });
+  });
+
   it('accepts underscores in names and leaves values unchanged', () => {
     expect(valuesOf('--announce_address=my_host:1')).toEqual({ announce_address: 'my_host:1' });
   });
@@ -57,6 +70,8 @@ describe('parseCommandLine', () => {
     ['UNKNOWN_FLAG', 'unknown flag --no-password', ['--no-password']],
     ['MISSING_FLAG_VALUE', '--password requires a value', ['--password']],
     ['MISSING_FLAG_VALUE', '--password requires a value', ['--password', '--redirect']],
+    ['MISSING_FLAG_VALUE', '--password requires a value', ['--password', '--', 'a.toml']],
+    ['UNKNOWN_FLAG', 'unknown flag --password.x', ['--password.x=1']],
     ['REPEATED_FLAG', '--redirect was specified more than once', ['--redirect', '--no-redirect']],
     [
       'UNEXPECTED_ARGUMENT',

@@ -1,12 +1,18 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 
 import { SAMPLE } from '../test/sample-program.ts';
-import { formatHelp } from './format-help.ts';
-import { formatFullHelp, formatShortHelp } from './help.ts';
+import { printHelp, type HelpPage } from './cli/print-help.ts';
+import { buildFullHelp, buildShortHelp } from './help.ts';
+
+function render(page: HelpPage): string {
+  using info = vi.spyOn(console, 'info').mockReturnValue();
+  printHelp('sample', '1.0.0', page);
+  return String(info.mock.lastCall);
+}
 
 it('lists only the examples and the common settings in the short help', () => {
   const commonSettings = { password: 'Password.', address: 'Listen address.' };
-  const text = formatShortHelp({ ...SAMPLE, examples: ['sample a.toml'], commonSettings });
+  const text = render(buildShortHelp({ ...SAMPLE, examples: ['sample a.toml'], commonSettings }));
   expect(text).toContain('\nExamples:\n  $ sample a.toml\n');
   expect(text).toContain(
     '  --password <text>      Password.\n' +
@@ -17,16 +23,19 @@ it('lists only the examples and the common settings in the short help', () => {
 });
 
 it('lists every flag with its default in the full help', () => {
-  const text = formatFullHelp(SAMPLE);
+  const text = render(buildFullHelp(SAMPLE)).replaceAll(/\n {3,}/g, ' ');
   expect(text).toMatch(/--slow-log-len <number> +How many .*\. \(default: 1024 entries\)/);
   expect(text).toMatch(/--announce-address <host:port> +.* \(default: the value of `address`\)/);
   expect(text).toContain('--exit-with-parent');
 });
 
-it('wraps descriptions within their column, and puts long terms on their own line', () => {
-  const [word, long] = ['w'.repeat(46), 't'.repeat(41)];
-  const entries = [['-a', `${word} ${word} ${word}`] as const, [long, 'short'] as const];
-  expect(formatHelp([{ title: 'Flags', entries }])).toBe(
-    `Flags:\n  -a  ${word} ${word}\n      ${word}\n  ${long}\n      short\n`,
+it('wraps descriptions within their column, and lists flags under their groups', () => {
+  const word = 'w'.repeat(45);
+  const flags = [
+    { name: 'one', doc: `${word} ${word} ${word}` },
+    { name: 'two', doc: 'short', group: 'Other' },
+  ];
+  expect(render({ description: '', usage: '', flags, examples: [] })).toContain(
+    `Options:\n  --one  ${word} ${word}\n         ${word}\n\nOther:\n  --two  short`,
   );
 });

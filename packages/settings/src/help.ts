@@ -1,69 +1,45 @@
-import { describeType } from './coerce.ts';
+import { COMMON_FLAGS, type Flag } from './cli/parse-command.ts';
+import type { HelpPage } from './cli/print-help.ts';
 import { getAllSettings } from './common-settings.ts';
 import type { Program, SettingDefinition } from './definition.ts';
 import { toVariableName } from './environment.ts';
-import { toFlagName, SWITCHES } from './flags.ts';
-import { formatHelp, type HelpEntry, type HelpSection } from './format-help.ts';
+import { SWITCHES, toFlag } from './flags.ts';
 
 const SOURCES =
   'Precedence, highest first: flags, UNDERMOON_<KEY> variables, the configuration file, defaults.';
 const EXIT_CODES = '0 clean shutdown; 1 startup or runtime failure; 2 invalid flags or settings';
 
-/** Formats the page for `--help`: the program's examples and its common settings. */
-export function formatShortHelp(program: Program): string {
-  const briefs = new Map(Object.entries(program.commonSettings ?? {}));
-  const common = [...briefs].flatMap(([key, brief]): HelpEntry[] => {
+/** Builds the page for `--help`: the program's examples and its common settings. */
+export function buildShortHelp(program: Program): HelpPage {
+  const flags = Object.entries(program.commonSettings ?? {}).flatMap(([key, brief]) => {
     const definition = program.settings[key];
     if (definition === undefined || brief === undefined) return [];
     const value = formatDefault(definition);
     const isShown = definition.default !== null && definition.type !== 'bool' && value !== 'none';
-    return [
-      [formatFlag(key, definition), isShown ? `${brief} ${describeDefault(definition)}` : brief],
-    ];
+    const doc = isShown ? `${brief} ${describeDefault(definition)}` : brief;
+    return { ...toFlag(key, definition), doc };
   });
-  return formatHelp([
-    ...describeProgram(program),
-    { title: 'Common flags', entries: [...common, ...describeSwitches(true)] },
-    { entries: [SOURCES] },
-  ]);
+  return buildPage(program, [...flags, ...SWITCHES.filter((flag) => !flag.isAdvanced)], SOURCES);
 }
 
-/** Formats the page for `--help-all`: every setting with its default, by group. */
-export function formatFullHelp(program: Program): string {
-  const groups = new Map<string, HelpEntry[]>();
+/** Builds the page for `--help-all`: every setting with its default, by group. */
+export function buildFullHelp(program: Program): HelpPage {
+  const flags: Flag[] = [];
+  const notes = [SOURCES];
   for (const [key, definition] of getAllSettings(program)) {
     const effect = definition.withoutEffect === true ? ' No effect in this version.' : '';
-    const description = `${definition.doc}${effect} ${describeDefault(definition)}`;
-    const entries = groups.get(definition.group) ?? [];
-    groups.set(definition.group, [...entries, [formatFlag(key, definition), description]]);
+    const doc = `${definition.doc}${effect} ${describeDefault(definition)}`;
+    if (definition.hasFlag === false) notes.push(`$${toVariableName(key)} (no flag): ${doc}`);
+    else flags.push({ ...toFlag(key, definition), doc, group: definition.group });
   }
-  return formatHelp([
-    ...describeProgram(program),
-    ...[...groups].map(([title, entries]) => ({ title, entries })),
-    { title: 'General', entries: describeSwitches(false) },
-    { title: 'Sources', entries: [SOURCES] },
-    { title: 'Exit codes', entries: [EXIT_CODES] },
-  ]);
+  notes.push(`Exit codes: ${EXIT_CODES}`);
+  return buildPage(program, [...flags, ...SWITCHES], notes.join('\n\n'));
 }
 
-function describeProgram({ name, summary, examples = [] }: Program): HelpSection[] {
-  return [
-    { entries: [summary] },
-    { title: 'Usage', entries: [`$ ${name} [file.toml] [flags]`] },
-    { title: 'Examples', entries: examples.map((example) => `$ ${example}`) },
-  ];
-}
-
-function describeSwitches(onlyCommon: boolean): HelpEntry[] {
-  return SWITCHES.filter(({ isCommon = false }) => isCommon || !onlyCommon).map(
-    ({ flag, short, doc }) => [short === undefined ? flag : `${short}, ${flag}`, doc],
-  );
-}
-
-function formatFlag(key: string, definition: SettingDefinition): string {
-  if (definition.hasFlag === false) return `$${toVariableName(key)}`;
-  const { value } = describeType(definition);
-  return value === null ? toFlagName(key) : `${toFlagName(key)} <${value}>`;
+function buildPage(program: Program, flags: readonly Flag[], notes: string): HelpPage {
+  const { summary: description, examples = [] } = program;
+  const usage = '[file.toml] [options]';
+  return { description, usage, flags: [...flags, ...COMMON_FLAGS], examples, notes };
 }
 
 function describeDefault(definition: SettingDefinition): string {

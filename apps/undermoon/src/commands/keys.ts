@@ -1,6 +1,6 @@
 import { getKeyStats, getSlowLog, type ProxyFailure } from '@undermoon/admin';
 import { KEY_SCAN_MS_MAX } from '@undermoon/cluster-meta';
-import { EXIT_CODES } from '@undermoon/settings/node';
+import { EXIT_CODES } from '@undermoon/settings/cli';
 
 import { readInteger, type Command, type Flag } from '../command-line.ts';
 import { formatBigKeys, formatHotKeys, formatSlowLog } from '../output/key-tables.ts';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { deleteUser, setUser, type UserChangeResult, type UserOptions } from '@undermoon/admin';
 import type { ProxyUserStatus } from '@undermoon/broker-api/client';
 import type { ClusterUser } from '@undermoon/cluster-meta';
-import { EXIT_CODES } from '@undermoon/settings/node';
+import { EXIT_CODES } from '@undermoon/settings/cli';
 
 import { readInteger, usage, type Command, type Flag, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';

@@ -1,17 +1,17 @@
 import { hostname } from 'node:os';
 
 import { type Logger, unreachable } from '@undermoon/runtime';
+import { cac } from 'cac';
 import { destination, pino, stdTimeFunctions } from 'pino';
 
+import { EXIT_CODES, packageVersion, printHelp } from '../cli/index.ts';
 import type { Program, SettingDefinitions, SettingSource } from '../definition.ts';
 import { SettingsError } from '../errors.ts';
-import { formatFullHelp, formatShortHelp } from '../help.ts';
+import { buildFullHelp, buildShortHelp } from '../help.ts';
 import { printConfig } from '../print-config.ts';
 import { readSettings, type Settings } from '../read-settings.ts';
-import { packageVersion } from './package-version.ts';
-import { printHelp, printVersion } from './print-help.ts';
 import { readTextFile } from './read-text-file.ts';
-import { EXIT_CODES, type RunnableServer, runServer } from './run-server.ts';
+import { type RunnableServer, runServer } from './run-server.ts';
 
 /** A server that is ready to listen. */
 export interface StartedServer {
@@ -57,13 +57,13 @@ async function main<D extends SettingDefinitions>(parts: ProgramParts<D>): Promi
   const version = packageVersion(moduleUrl);
   switch (settings.action) {
     case 'help':
-      printHelp(program.name, version, formatShortHelp(program));
+      printHelp(program.name, version, buildShortHelp(program));
       return flushStdout();
     case 'help-all':
-      printHelp(program.name, version, formatFullHelp(program));
+      printHelp(program.name, version, buildFullHelp(program));
       return flushStdout();
     case 'version':
-      printVersion(program.name, version);
+      cac(program.name).version(version).outputVersion();
       return flushStdout();
     case 'print-config':
       for (const { text } of settings.warnings) printError(text);

@@ -1,4 +1,5 @@
 import { getErrorMessage, type Logger } from '@undermoon/runtime';
+import { EXIT_CODES } from '../cli/exit-codes.ts';
 import type { RunSwitches } from '../flags.ts';
 
 /** The server interface that `runServer` requires. */
@@ -26,13 +27,6 @@ export interface RunOptions {
   /** Returns text to print after the ready line, given the bound address. Not used with `switches.json`. */
   readonly describeNextStep?: ((address: string) => string) | undefined;
 }
-
-/** The exit codes of every program. */
-export const EXIT_CODES: { readonly ok: 0; readonly failure: 1; readonly usage: 2 } = {
-  ok: 0,
-  failure: 1,
-  usage: 2,
-};
 
 // Extra time after the drain deadline before `close` is considered stuck.
 const CLOSE_GRACE_MS = 1000;

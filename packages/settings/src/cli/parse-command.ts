@@ -1,0 +1,141 @@
+// The adapter between the tables of commands and cac. See docs/decisions/0002-settings-package.md.
+import { suggestion } from '@undermoon/runtime';
+import { cac, type Command } from 'cac';
+
+import type { SettingsErrorCode } from '../errors.ts';
+
+/** A command-line flag. If `value` is set, it takes the next argument or the text after `=`. */
+export interface Flag {
+  /** The name without leading dashes. */
+  readonly name: string;
+  readonly short?: string;
+  /** The placeholder for its value in the help text, such as `port`. */
+  readonly value?: string | undefined;
+  readonly doc: string;
+  /** Its heading in the help text. Default: `Options`. */
+  readonly group?: string;
+  /** Lists it only in `--help-all`. */
+  readonly isAdvanced?: boolean;
+  /** Allows it more than once. The values are joined with commas. */
+  readonly isRepeatable?: boolean;
+}
+
+/** The arguments and flags that a command accepts. */
+export interface CommandSyntax {
+  /** One or more words, such as `cluster list`. Empty for a program without commands. */
+  readonly name: string;
+  /** The names of the required positional arguments. */
+  readonly args: readonly string[];
+  /** The name of any number of further arguments. After a required one, they may start with a dash, as in `-@admin`. */
+  readonly rest?: string;
+  readonly flags: readonly Flag[];
+}
+
+/** The result of `parseCommand`. All values are exactly as they were typed. */
+export interface ParsedCommand {
+  readonly args: readonly string[];
+  /** The flags that were given, by name. One that takes no value has an empty string. */
+  readonly flags: ReadonlyMap<string, string>;
+}
+
+/** Creates the errors that `parseCommand` throws. */
+export interface SyntaxErrors {
+  /** `hint` is `, did you mean --x?`, or empty if no flag is similar. */
+  readonly unknownFlag: (flag: string, hint: string) => Error;
+  readonly invalid: (text: string, code: SettingsErrorCode) => Error;
+}
+
+/** Flags that every command accepts, by precedence. With any of them, its arguments are not checked. */
+export const COMMON_FLAGS: readonly Flag[] = [
+  { name: 'help-all', doc: 'Show the full help.' },
+  { name: 'help', short: 'h', doc: 'Show the common options.' },
+  { name: 'version', short: 'v', doc: 'Show the version.' },
+];
+
+/** Precedes each value, so that cac takes neither `0123` for a number nor `-1` for a flag. No argument can contain it. */
+const ESCAPE = '\0';
+
+/** Formats a command and its arguments in the syntax of cac: `user set <cluster> <user> [...rules]`. */
+export function formatUsage({ name, args, rest }: CommandSyntax): string {
+  return [name, ...args.map((arg) => `<${arg}>`), ...(rest ? [`[...${rest}]`] : [])].join(' ');
+}
+
+/** Formats a flag in the syntax of cac: `-n, --count <number>`. */
+export function formatFlag({ name, short, value }: Flag): string {
+  return `${short ? `-${short}, ` : ''}--${name}${value ? ` <${value}>` : ''}`;
+}
+
+/**
+ * Registers a command with cac, which parses and checks `argv`, the arguments after the name of the command.
+ * @throws One of `errors` if a flag is unknown, repeated or lacks its value, or if an argument is missing or unexpected
+ */
+export function parseCommand(
+  program: string,
+  syntax: CommandSyntax,
+  argv: readonly string[],
+  errors: SyntaxErrors,
+): ParsedCommand {
+  const known = [...syntax.flags, ...COMMON_FLAGS];
+  const cli = cac(program);
+  const command = cli.command(formatUsage(syntax));
+  for (const flag of known) command.option(formatFlag(flag), flag.doc);
+  // cac matches a single argument, so a name of several words is passed as one.
+  const parsed = cli.parse(['node', program, syntax.name, ...escapeValues(argv, command, errors)]);
+  // cac sets the arguments after `--` aside, but they count as positional ones.
+  const literals: readonly string[] = parsed.options['--'];
+  const args = [...parsed.args.map((arg) => arg.slice(ESCAPE.length)), ...literals];
+  cli.args = args;
+  const flags = new Map<string, string>();
+  for (const [index, { name, value, isRepeatable }] of known.entries()) {
+    const given: unknown[] = [parsed.options[command.options[index]?.name ?? name] ?? []].flat();
+    if (given.length > 1 && !isRepeatable)
+      throw errors.invalid(`--${name} was specified more than once`, 'REPEATED_FLAG');
+    if (value !== undefined && given.includes(true)) {
+      const text = `--${name} requires a value: --${name} <${value}>`;
+      throw errors.invalid(text, 'MISSING_FLAG_VALUE');
+    }
+    const texts = given.map((each) => (typeof each === 'string' ? each.slice(ESCAPE.length) : ''));
+    if (given.length > 0) flags.set(name, texts.join(','));
+  }
+  if (COMMON_FLAGS.some(({ name }) => flags.has(name))) return { args, flags };
+  try {
+    command.checkRequiredArgs();
+    command.checkUnusedArgs();
+  } catch {
+    // The message of cac does not name the missing argument.
+    const missing = syntax.args[args.length];
+    const text = missing
+      ? `${syntax.name} requires <${missing}>. Usage: ${program} ${command.rawName}`
+      : `unexpected argument ${JSON.stringify(args[syntax.args.length])}`;
+    throw errors.invalid(text, 'UNEXPECTED_ARGUMENT');
+  }
+  return { args, flags };
+}
+
+/** Also rejects unknown flags, because cac would report them in camel case and without a suggestion. */
+function escapeValues(argv: readonly string[], command: Command, errors: SyntaxErrors): string[] {
+  const options = new Map(
+    command.options.flatMap((option) =>
+      (option.rawName.match(/(?<=^| )-[\w-]+/g) ?? []).map((flag) => [flag, option] as const),
+    ),
+  );
+  const allowsDashes = command.args.slice(1).some(({ variadic }) => variadic);
+  const end = argv.includes('--') ? argv.indexOf('--') : argv.length;
+  const escaped = argv.slice(0, end).map((arg, index) => {
+    const followsFlag = options.get(argv[index - 1] ?? '')?.required === true;
+    const flagPattern = followsFlag ? /^--/ : allowsDashes ? /^-(?:-|\D$)/ : /^-./;
+    if (!flagPattern.test(arg)) return ESCAPE + arg;
+    // A value can be attached, as in `--count=5` and `-n5`.
+    const [, flag = arg, value] = /^(-\w(?=\d)|[^=]+(?==))=?(.*)/s.exec(arg) ?? [];
+    const option = options.get(flag);
+    if (option === undefined) {
+      const longFlags = [...options.keys()].filter((each) => each.startsWith('--'));
+      throw errors.unknownFlag(flag, suggestion(flag, longFlags, ''));
+    }
+    // Unless it is spelled `--dryRun`, cac lets `--dry-run` consume the next argument.
+    if (value === undefined) return `--${option.name}`;
+    if (option.required) return `--${option.name}=${ESCAPE}${value}`;
+    throw errors.invalid(`${flag} does not take a value`, 'UNEXPECTED_ARGUMENT');
+  });
+  return [...escaped, ...argv.slice(end)];
+}
