@@ -1,9 +1,10 @@
 #!/usr/bin/env node
-import { AdminError } from '@undermoon/admin';
+// Commands are loaded on demand. Keep the static imports of this file small.
+import type { AdminError } from '@undermoon/admin';
 import { EXIT_CODES, packageVersion, printHelp } from '@undermoon/settings/cli';
 
 import { parseCommandLine } from './command-line.ts';
-import { COMMANDS } from './commands/all-commands.ts';
+import { loadCommands } from './commands/all-commands.ts';
 import { CommandError } from './errors.ts';
 import { buildHelp } from './help.ts';
 
@@ -18,13 +19,15 @@ process.exitCode = await main(process.argv.slice(2));
 
 async function main(argv: readonly string[]): Promise<number> {
   try {
-    const request = parseCommandLine(argv, COMMANDS, process.env);
+    const isVersion = argv.length === 1 && (argv[0] === '--version' || argv[0] === '-v');
+    const commands = isVersion ? [] : await loadCommands(argv[0]);
+    const request = parseCommandLine(argv, commands, process.env);
     switch (request.kind) {
       case 'help':
         printHelp(
           'undermoon',
           packageVersion(import.meta.url),
-          buildHelp(COMMANDS, request.topic, request.isFull),
+          buildHelp(commands, request.topic, request.isFull),
         );
         return EXIT_CODES.ok;
       case 'version':
@@ -34,12 +37,15 @@ async function main(argv: readonly string[]): Promise<number> {
         return await request.command.run(request.invocation);
     }
   } catch (error) {
-    const isExpected = error instanceof CommandError || error instanceof AdminError;
-    if (!isExpected) throw error;
+    if (!isExpected(error)) throw error;
     printError(error.message);
     const isUsage = error.code === 'USAGE' || error.code === 'INVALID_ARGUMENT';
     return isUsage ? EXIT_CODES.usage : EXIT_CODES.failure;
   }
+}
+
+function isExpected(error: unknown): error is CommandError | AdminError {
+  return error instanceof CommandError || (error instanceof Error && error.name === 'AdminError');
 }
 
 function printError(text: string): void {

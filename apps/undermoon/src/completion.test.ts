@@ -2,8 +2,10 @@ import { execFileSync } from 'node:child_process';
 
 import { expect, it } from 'vitest';
 
-import { COMMANDS } from './commands/all-commands.ts';
+import { loadCommands } from './commands/all-commands.ts';
 import { formatCompletion } from './completion.ts';
+
+const COMMANDS = await loadCommands();
 
 /** Has bash complete the last word of a command line. */
 function complete(line: string): string[] {

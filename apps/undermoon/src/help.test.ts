@@ -2,8 +2,10 @@ import { printHelp } from '@undermoon/settings/cli';
 import { expect, it, vi } from 'vitest';
 
 import type { Topic } from './command-line.ts';
-import { COMMANDS } from './commands/all-commands.ts';
+import { loadCommands } from './commands/all-commands.ts';
 import { buildHelp } from './help.ts';
+
+const COMMANDS = await loadCommands();
 
 function render(topic: Topic, isFull: boolean): string {
   using info = vi.spyOn(console, 'info').mockReturnValue();

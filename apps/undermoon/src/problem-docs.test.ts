@@ -3,7 +3,9 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 
 import { parseCommandLine } from './command-line.ts';
-import { COMMANDS } from './commands/all-commands.ts';
+import { loadCommands } from './commands/all-commands.ts';
+
+const COMMANDS = await loadCommands();
 
 const ROOT = new URL('../../../', import.meta.url);
 

@@ -1,37 +1,36 @@
 import type { Command } from '../command-line.ts';
-import { CLUSTER_COMMANDS } from './cluster.ts';
-import { createCompletionCommand } from './completion.ts';
-import { CONFIG_COMMAND } from './config.ts';
-import { EVENTS_COMMAND } from './events.ts';
-import { DOCTOR_COMMAND } from './doctor.ts';
-import { IMPORT_COMMAND } from './import.ts';
-import { KEY_COMMANDS } from './keys.ts';
-import { MAINTENANCE_COMMANDS } from './maintenance.ts';
-import { PROXY_COMMANDS } from './proxy.ts';
-import { SCALE_COMMANDS } from './scale.ts';
-import { STATUS_COMMAND } from './status.ts';
-import { TOKEN_COMMANDS } from './token.ts';
-import { TOP_COMMAND } from './top.ts';
-import { UP_COMMAND } from './up.ts';
-import { UPGRADE_COMMAND } from './upgrade.ts';
-import { USER_COMMANDS } from './user.ts';
 
-/** Every command, in the order of the help text. */
-export const COMMANDS: readonly Command[] = [
-  UP_COMMAND,
-  STATUS_COMMAND,
-  EVENTS_COMMAND,
-  TOP_COMMAND,
-  DOCTOR_COMMAND,
-  ...KEY_COMMANDS,
-  ...CLUSTER_COMMANDS,
-  ...SCALE_COMMANDS,
-  CONFIG_COMMAND,
-  ...USER_COMMANDS,
-  IMPORT_COMMAND,
-  ...PROXY_COMMANDS,
-  ...MAINTENANCE_COMMANDS,
-  ...TOKEN_COMMANDS,
-  UPGRADE_COMMAND,
-  createCompletionCommand(() => COMMANDS),
+type Loader = () => Promise<Command | readonly Command[]>;
+
+/** Each module with the first words of its commands, in the order of the help text. */
+const MODULES: readonly (readonly [words: readonly string[], load: Loader])[] = [
+  [['up'], async () => (await import('./up.ts')).UP_COMMAND],
+  [['status'], async () => (await import('./status.ts')).STATUS_COMMAND],
+  [['events'], async () => (await import('./events.ts')).EVENTS_COMMAND],
+  [['top'], async () => (await import('./top.ts')).TOP_COMMAND],
+  [['doctor'], async () => (await import('./doctor.ts')).DOCTOR_COMMAND],
+  [['hotkeys', 'bigkeys', 'slowlog'], async () => (await import('./keys.ts')).KEY_COMMANDS],
+  [['cluster'], async () => (await import('./cluster.ts')).CLUSTER_COMMANDS],
+  [['cluster', 'check'], async () => (await import('./scale.ts')).SCALE_COMMANDS],
+  [['cluster'], async () => (await import('./config.ts')).CONFIG_COMMAND],
+  [['user'], async () => (await import('./user.ts')).USER_COMMANDS],
+  [['import'], async () => (await import('./import.ts')).IMPORT_COMMAND],
+  [['proxy'], async () => (await import('./proxy.ts')).PROXY_COMMANDS],
+  [
+    ['cluster', 'proxy', 'recover'],
+    async () => (await import('./maintenance.ts')).MAINTENANCE_COMMANDS,
+  ],
+  [['token'], async () => (await import('./token.ts')).TOKEN_COMMANDS],
+  [['upgrade'], async () => (await import('./upgrade.ts')).UPGRADE_COMMAND],
+  [
+    ['completion'],
+    async () => (await import('./completion.ts')).createCompletionCommand(loadCommands),
+  ],
 ];
+
+/** Loads the modules with commands that start with `word`. If there are none, it loads all, for help and suggestions. */
+export async function loadCommands(word = ''): Promise<Command[]> {
+  const matches = MODULES.filter(([words]) => words.includes(word));
+  const loading = (matches.length > 0 ? matches : MODULES).map(([, load]) => load());
+  return (await Promise.all(loading)).flat();
+}

@@ -3,7 +3,7 @@ import { formatCompletion, SHELLS } from '../completion.ts';
 import { printText } from '../output/print.ts';
 
 /** Creates `undermoon completion`. `listCommands` returns all commands, including this one. */
-export function createCompletionCommand(listCommands: () => readonly Command[]): Command {
+export function createCompletionCommand(listCommands: () => Promise<Command[]>): Command {
   return {
     name: 'completion',
     args: [SHELLS.join('|')],
@@ -15,13 +15,13 @@ export function createCompletionCommand(listCommands: () => readonly Command[]):
       'source <(undermoon completion zsh)',
       'undermoon completion fish | source',
     ],
-    run: ({ args: [name] }) => {
+    run: async ({ args: [name] }) => {
       const shell = SHELLS.find((each) => each === name);
       if (shell === undefined) {
         throw usage(`completion: expected ${SHELLS.join(', ')}, got ${JSON.stringify(name)}`);
       }
-      printText(formatCompletion(shell, listCommands()));
-      return Promise.resolve(0);
+      printText(formatCompletion(shell, await listCommands()));
+      return 0;
     },
   };
 }
