@@ -14,8 +14,13 @@ export type {
   ScalingOptions,
   ScalingResult,
 } from './clusters/scale-cluster.ts';
-export { changeRedisSettings } from './clusters/redis-settings.ts';
-export type { RedisSettingsOptions, RedisSettingsResult } from './clusters/redis-settings.ts';
+export { changeSettings, listSettings, planSettings } from './clusters/settings.ts';
+export type {
+  SettingStatus,
+  SettingsOptions,
+  SettingsPlan,
+  SettingsResult,
+} from './clusters/settings.ts';
 export { upgradeCluster } from './clusters/upgrade-cluster.ts';
 export type { UpgradeEvent, UpgradeOptions } from './clusters/upgrade-cluster.ts';
 export { deleteUser, setUser } from './clusters/users.ts';

@@ -4,6 +4,7 @@ export { findLoggerError, silentLogger } from './logger.ts';
 export type { LogFields, Logger, ReservedLogKey } from './logger.ts';
 export { ok, err } from './outcome.ts';
 export type { Outcome } from './outcome.ts';
+export { quoteForShell } from './quote-for-shell.ts';
 export type { Random } from './random.ts';
 export { iterateSnapshot } from './snapshot.ts';
 export type { Step } from './step.ts';

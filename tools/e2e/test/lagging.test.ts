@@ -23,7 +23,7 @@ async function undermoon(...argv: readonly string[]): Promise<string> {
 
 it('promotes a lagging replica, and states what may be lost', { timeout: 240_000 }, async () => {
   const cluster = running();
-  await undermoon('cluster', 'config', 'set', 'demo', 'failover_max_loss', '600');
+  await undermoon('cluster', 'config', 'set', 'demo', 'failover_max_loss', '600', '--yes');
   const { nodes } = await untilHealthy(cluster, WAIT.timeoutMs);
   const master = nodes.find(({ slots }) => slots.length > 0)!;
   const [peer] = master.repl.peers;

@@ -1,4 +1,4 @@
-import { changeRedisSettings, getStatus } from '@undermoon/admin';
+import { changeSettings, getStatus } from '@undermoon/admin';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
@@ -57,7 +57,7 @@ it(
 
     // A rejected setting does not hold up the others.
     const settings = { hz: '20', 'maxmemory-policy': 'nosuch' };
-    const { warnings } = await changeRedisSettings({ ...admin, settings });
+    const { warnings } = await changeSettings({ ...admin, settings });
     expect(warnings).toMatchObject([{ code: 'REDIS_SETTING_REJECTED' }]);
     await untilSetEverywhere('hz', '20');
 
@@ -68,7 +68,7 @@ it(
     for (const redis of first!.redis) await redis.restart();
     await untilSetEverywhere('hz', '20');
     await untilWarning('REDIS_SETTING_REJECTED', 'maxmemory-policy "nosuch"');
-    await changeRedisSettings({ ...admin, settings: { 'maxmemory-policy': null } });
+    await changeSettings({ ...admin, settings: { 'maxmemory-policy': null } });
     expect((await cluster.brokerClient.cluster(cluster.name))?.config.redis).toEqual({
       hz: '20',
       maxmemory: '777mb',
@@ -82,7 +82,7 @@ it(
     await cluster.brokerClient.changeClusterConfig(cluster.name, [
       ['redis_locked', 'hz appendonly'],
     ]);
-    await expect(changeRedisSettings({ ...admin, settings: { hz: '5' } })).rejects.toThrow(
+    await expect(changeSettings({ ...admin, settings: { hz: '5' } })).rejects.toThrow(
       'hz is locked',
     );
     const [member] = await cluster.getMembers();

@@ -20,7 +20,7 @@ import { CommandError } from '../errors.ts';
 import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { runWithBroker, readClusterName, readNodeCount, type Call } from './broker-call.ts';
-import { confirm } from './confirm.ts';
+import { requireConfirmation, YES_FLAG } from './confirm.ts';
 import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
 
 const KEYS_NOTE = 'and reappear in any new cluster created on the same proxies';
@@ -68,7 +68,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     args: ['name'],
     summary: 'Delete a cluster and release its proxies.',
     details: `The keys remain on the Redis servers ${KEYS_NOTE}.`,
-    flags: [{ name: 'yes', short: 'y', doc: 'Skip the confirmation prompt' }, ...BROKER_FLAGS],
+    flags: [YES_FLAG, ...BROKER_FLAGS],
     examples: ['undermoon cluster delete mine', 'undermoon cluster delete mine --yes'],
     run: (invocation) => runWithBroker(invocation, deleteCluster),
   },
@@ -145,11 +145,8 @@ function readDurability(invocation: Invocation): string | undefined {
 async function deleteCluster({ broker, invocation }: Call): Promise<void> {
   const name = readClusterName(invocation);
   const proxies = getProxies(await fetchCluster(broker, name));
-  if (!invocation.has('yes')) {
-    const prompt = `Delete cluster ${name}? Its ${proxies.length} proxies will be released. The keys remain on the Redis servers, but clients lose access to them.`;
-    if (!(await confirm(prompt)))
-      throw new CommandError('FAILED', 'cancelled; nothing was deleted');
-  }
+  const prompt = `Delete cluster ${name}? Its ${proxies.length} proxies will be released. The keys remain on the Redis servers, but clients lose access to them.`;
+  await requireConfirmation(invocation, prompt);
   await broker.deleteCluster(name);
   if (invocation.has('json')) printJson({ deleted: name, proxies });
   else printText(`cluster ${name} deleted; released proxies: ${proxies.join(' ')}`);

@@ -1,6 +1,19 @@
 import { createInterface } from 'node:readline/promises';
 
-import { usage } from '../command-line.ts';
+import { usage, type Flag, type Invocation } from '../command-line.ts';
+import { CommandError } from '../errors.ts';
+
+/** The flag that `requireConfirmation` reads. */
+export const YES_FLAG: Flag = { name: 'yes', short: 'y', doc: 'Skip the confirmation prompt' };
+
+/**
+ * Prompts for confirmation, unless `--yes` was given.
+ * @throws CommandError FAILED if the user declines, or USAGE if stdin is not a terminal
+ */
+export async function requireConfirmation(invocation: Invocation, question: string): Promise<void> {
+  if (invocation.has('yes') || (await confirm(question))) return;
+  throw new CommandError('FAILED', 'cancelled; nothing was changed');
+}
 
 /**
  * Checks that `confirm` can prompt.

@@ -8,11 +8,10 @@ import {
 } from '@undermoon/admin';
 
 import { readInteger, type Command, type Invocation } from '../command-line.ts';
-import { CommandError } from '../errors.ts';
 import { printJson, printText } from '../output/print.ts';
 import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { confirm } from './confirm.ts';
+import { requireConfirmation } from './confirm.ts';
 import { readProxyAddress } from './proxy.ts';
 
 const FORCE = {
@@ -175,9 +174,7 @@ async function runWithForceOption<T>(
     // Printed with --yes and without a terminal too, so that nobody forces a change without seeing its cost.
     process.stderr.write(`without --force, ${error.message}\n`);
     const prompt = 'Forcing this discards any writes that were not replicated. Continue?';
-    if (!invocation.has('yes') && !(await confirm(prompt))) {
-      throw new CommandError('FAILED', 'cancelled; nothing was changed', { cause: error });
-    }
+    await requireConfirmation(invocation, prompt);
   }
   return operation(true);
 }

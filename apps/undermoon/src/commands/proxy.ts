@@ -8,6 +8,7 @@ import {
 } from '@undermoon/admin';
 import type { StoredProxy } from '@undermoon/broker-api/client';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
+import { quoteForShell } from '@undermoon/runtime';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { NO_PROXIES, printJson, printText } from '../output/print.ts';
@@ -174,10 +175,6 @@ function formatAddCommand(proxy: StoredProxy): string {
     value === null ? [] : [`--${flag}`, quoteForShell(value)],
   );
   return ['undermoon proxy add', proxyAddress, ...flagArgs].join(' ');
-}
-
-function quoteForShell(text: string): string {
-  return /^[\w.:,@/-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 /** Returns the proxy address in the first argument. */

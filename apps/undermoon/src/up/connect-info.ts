@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 
 import type { CredentialFiles, LocalCluster } from '@undermoon/local-cluster';
+import { quoteForShell } from '@undermoon/runtime';
 
 /** The clients for which `undermoon up` prints how to connect. */
 type ClientName = 'undermoon' | 'redis-cli' | 'ioredis' | 'node-redis' | 'redis-py';
@@ -88,10 +89,6 @@ function formatPrograms(
       `client = RedisCluster(host="${host}", port=${port}, password=password${ifTls(`, ssl=True, ssl_ca_certs=${ca}`)})`,
     ],
   };
-}
-
-function quoteForShell(text: string): string {
-  return /^[\w./:@-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
 
 /** Formats the examples for the ready message. They are not indented, so that they can be pasted into Python. */

@@ -1,0 +1,196 @@
+import {
+  applyConfigField,
+  CLUSTER_SETTINGS,
+  DEFAULT_CLUSTER_CONFIG,
+  findConfigField,
+  findRedisSettingName,
+  REDIS_FIELD_PREFIX,
+  REDIS_SETTING_NAMES,
+  REDIS_UNSET_FIELD,
+  type ClusterConfig,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
+import { suggestion } from '@undermoon/runtime';
+
+import { sleep, throwIfAborted } from '../abort.ts';
+import {
+  checkNonNegative,
+  invalidArgument,
+  runOperation,
+  toClusterName,
+  type ClusterOptions,
+} from '../context.ts';
+import { AdminError } from '../errors.ts';
+import { takeSnapshot } from '../status/inspector.ts';
+import type { Problem } from '../status/problem.ts';
+import { findSettingWarnings } from '../status/setting-warnings.ts';
+import type { ProxyStatus } from '../status/snapshot.ts';
+
+const DEFAULT_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 100;
+const USER_SETTINGS = CLUSTER_SETTINGS.filter(({ managedBy }) => managedBy === undefined).toSorted(
+  (a, b) => Number(a.isLegacy ?? false) - Number(b.isLegacy ?? false),
+);
+
+/** A cluster setting or a Redis setting, with its values as text. */
+export interface SettingStatus {
+  readonly name: string;
+  /** `null` for a Redis parameter that the cluster does not store. */
+  readonly value: string | null;
+  /** `null` for a Redis parameter, whose default is in each server's own configuration. */
+  readonly default: string | null;
+  readonly description: string;
+  /** All accepted values, or `null` if there are many. */
+  readonly choices: readonly string[] | null;
+}
+
+/** What a change of settings would do. */
+export interface SettingsPlan {
+  /** The settings whose value would change, by canonical name. `null` means not stored. */
+  readonly changes: readonly { name: string; from: string | null; to: string | null }[];
+  /** How the changes endanger data or clients. Have the user confirm these. */
+  readonly risks: readonly string[];
+  /** Which changes have less effect than one might expect. */
+  readonly notes: readonly string[];
+}
+
+/** Options of `changeSettings`. */
+export interface SettingsOptions extends ClusterOptions {
+  /**
+   * Values as text, by the name of a cluster setting or a Redis parameter. `null` resets a cluster setting to its default,
+   * and removes a Redis setting, whose value the servers keep until they restart.
+   */
+  readonly settings: Readonly<Record<string, string | null>>;
+  /** Maximum time to wait for the proxies, in milliseconds. Default: 10,000. */
+  readonly timeoutMs?: number;
+}
+
+/** The result of a change that the broker has stored. */
+export interface SettingsResult {
+  /** The proxies that have not confirmed the change. They apply it once a coordinator reaches them. */
+  readonly pending: readonly NodeAddress[];
+  /** The changed settings that servers have rejected, or that have another value there. */
+  readonly warnings: readonly Problem[];
+}
+
+/**
+ * Describes the named settings. By default, these are all cluster settings and the stored Redis settings.
+ * @throws AdminError INVALID_ARGUMENT for an unknown name.
+ */
+export function listSettings(
+  config: ClusterConfig,
+  names: readonly string[] = [],
+): SettingStatus[] {
+  const all = [...USER_SETTINGS.map(({ name }) => name), ...Object.keys(config.redis ?? {})];
+  return (names.length === 0 ? all : names.map(parseName)).map((name) => ({
+    name,
+    value: getValue(config, name),
+    default: getValue(DEFAULT_CLUSTER_CONFIG, name),
+    description: findConfigField(name)?.doc ?? 'Applied to every Redis server of the cluster.',
+    choices: findConfigField(name)?.choices ?? null,
+  }));
+}
+
+/**
+ * Works out what `changeSettings` would do to a cluster with this configuration.
+ * @throws AdminError INVALID_ARGUMENT for an unknown name or an invalid value, or REFUSED for a locked Redis setting.
+ */
+export function planSettings(
+  config: ClusterConfig,
+  settings: SettingsOptions['settings'],
+): SettingsPlan {
+  const parsed = parseSettings(settings);
+  const after = toFields(parsed).reduce(applyField, config);
+  const changes = [...parsed.keys()]
+    .map((name) => ({ name, from: getValue(config, name), to: getValue(after, name) }))
+    .filter(({ from, to }) => from !== to);
+  return {
+    changes,
+    risks: changes.flatMap(({ name }) => findConfigField(name)?.findRisk?.(config, after) ?? []),
+    notes: changes.flatMap(({ name, to }) => {
+      if (to === null) return `The Redis servers keep their ${name} until they restart.`;
+      return findConfigField(name)?.isLegacy ? `Only undermoon 0.6 proxies read ${name}.` : [];
+    }),
+  };
+}
+
+/**
+ * Stores all the settings or none, and waits until the reachable proxies have applied them. Only the servers can
+ * validate the value of a Redis setting, so one that they reject is stored, and reported in `warnings`.
+ * @throws AdminError INVALID_ARGUMENT for an unknown name or an invalid value.
+ */
+export function changeSettings(options: SettingsOptions): Promise<SettingsResult> {
+  return runOperation(options, ['cluster', 'settings', 'timeoutMs'], async (context) => {
+    const { broker, access, signal } = context;
+    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    checkNonNegative('timeoutMs', timeoutMs);
+    const cluster = toClusterName(options.cluster);
+    const settings = parseSettings(options.settings);
+    const fields = toFields(settings);
+    // The broker's error would not name the accepted values.
+    for (const field of fields) applyField(DEFAULT_CLUSTER_CONFIG, field);
+    await broker.changeClusterConfig(cluster, fields);
+    const endAt = performance.now() + timeoutMs;
+    for (;;) {
+      const proxies = (await takeSnapshot(broker, access)).proxies
+        .filter((proxy) => proxy.cluster === cluster)
+        .map((proxy) => ({
+          ...proxy,
+          settingProblems: (proxy.settingProblems ?? []).filter(({ name }) => settings.has(name)),
+        }));
+      const pending = proxies.filter(isPending);
+      if (pending.every(({ epoch }) => epoch === null) || performance.now() >= endAt) {
+        const warnings = findSettingWarnings(proxies);
+        return { pending: pending.map(({ address }) => address), warnings };
+      }
+      await sleep(POLL_INTERVAL_MS, signal);
+      throwIfAborted(signal);
+    }
+  });
+}
+
+function getValue(config: ClusterConfig, name: string): string | null {
+  return findConfigField(name)?.getValue(config).toString() ?? config.redis?.[name] ?? null;
+}
+
+function parseName(given: string): string {
+  const field = findConfigField(given);
+  if (field?.managedBy !== undefined)
+    throw new AdminError('INVALID_ARGUMENT', `${field.name} is set by ${field.managedBy}`);
+  const name = field?.name ?? findRedisSettingName(given);
+  if (name !== null) return name;
+  const names = USER_SETTINGS.map((each) => each.name);
+  const hint =
+    suggestion(given, [...names, ...REDIS_SETTING_NAMES], '"') ||
+    `: expected ${names.join(', ')}, or a Redis parameter that a cluster can store (persistence mode, replication, networking and credentials belong in redis.conf)`;
+  throw new AdminError('INVALID_ARGUMENT', `unknown setting ${JSON.stringify(given)}${hint}`);
+}
+
+function parseSettings(settings: SettingsOptions['settings']): Map<string, string | null> {
+  return new Map(Object.entries(settings).map(([name, value]) => [parseName(name), value]));
+}
+
+/** Converts settings to the fields of the broker's API. */
+function toFields(settings: ReadonlyMap<string, string | null>): [string, string][] {
+  const fields: [string, string][] = [];
+  const removed: string[] = [];
+  for (const [name, given] of settings) {
+    const value = given === null ? getValue(DEFAULT_CLUSTER_CONFIG, name) : given;
+    if (value === null) removed.push(name);
+    else if (typeof value !== 'string') throw invalidArgument(name, 'a string or null', value);
+    else fields.push([findConfigField(name) ? name : REDIS_FIELD_PREFIX + name, value]);
+  }
+  return removed.length === 0 ? fields : [...fields, [REDIS_UNSET_FIELD, removed.join(' ')]];
+}
+
+function applyField(config: ClusterConfig, [name, value]: [string, string]): ClusterConfig {
+  const changed = applyConfigField(config, name, value);
+  if (changed.ok) return changed.value;
+  throw new AdminError(changed.code === 'LOCKED' ? 'REFUSED' : 'INVALID_ARGUMENT', changed.message);
+}
+
+function isPending({ epoch, desiredEpoch, settingProblems = [] }: ProxyStatus): boolean {
+  return (
+    epoch === null || epoch < desiredEpoch || settingProblems.some(({ kind }) => kind === 'pending')
+  );
+}

@@ -1,0 +1,21 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+
+import { expect, it } from 'vitest';
+
+import { CLUSTER_SETTINGS, DEFAULT_CLUSTER_CONFIG } from '../src/index.ts';
+
+const PAGE = new URL('../../../docs/reference/configuration.md', import.meta.url);
+const SECTION = /(?<=<!-- settings:cluster -->).*(?=<!-- end of settings:cluster -->)/s;
+
+it('docs/reference/configuration.md lists the cluster settings (UPDATE_DOCS=1 writes them)', () => {
+  const items = CLUSTER_SETTINGS.filter(({ managedBy }) => !managedBy).map((setting) => {
+    const doc = setting.doc.replaceAll(/\w+_\w+/g, '`$&`');
+    const values = setting.choices?.map((choice) => `\`${choice}\``).join(', ') ?? 'integer';
+    const note = setting.canChangeDuringMigration ? ' Can change during a migration.' : '';
+    return `- **\`${setting.name}\`** (${values}; default \`${setting.getValue(DEFAULT_CLUSTER_CONFIG)}\`): ${doc}${note}`;
+  });
+  const wanted = `\n\n${items.join('\n')}\n\n`;
+  const page = readFileSync(PAGE, 'utf8');
+  if (process.env['UPDATE_DOCS'] === '1') writeFileSync(PAGE, page.replace(SECTION, wanted));
+  else expect(SECTION.exec(page)?.[0]).toBe(wanted);
+});
