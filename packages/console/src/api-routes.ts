@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 
-import type { AccessOptions } from '@undermoon/admin';
+import { listSettings, type AccessOptions } from '@undermoon/admin';
 import {
   BROKER_ROUTES,
   CONSOLE_TIME_HEADER,
@@ -54,10 +54,12 @@ const cluster = z.string().refine((name) => parseClusterName(name) !== null, {
   message: 'expected 1 to 31 characters from A-Z a-z 0-9 @ - _',
 });
 const address = z.string().refine((text) => parseNodeAddress(text) !== null, 'expected host:port');
+const setting = z.string().max(256);
 const actionSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('create'), cluster, nodes: z.int().positive() }),
   z.object({ kind: z.literal('scale'), cluster, nodes: z.int().positive() }),
   z.object({ kind: z.literal('rebalance'), cluster, by: z.enum(['slots', 'memory', 'traffic']) }),
+  z.object({ kind: z.literal('configure'), cluster, name: setting, value: setting.nullable() }),
   z.object({ kind: z.enum(['drain', 'undrain']), proxy: address }),
   z.object({
     kind: z.literal('failover'),
@@ -128,6 +130,15 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
     handle: async ({ collector, views }, request) => {
       const [{ snapshot }, current] = await readCluster(collector, request);
       return views.get(current.sampler.heat, [snapshot.epoch], () => buildSlotHeat(current));
+    },
+  },
+  'GET api/clusters/:name/settings': {
+    ...ONE_CLUSTER,
+    handle: async ({ host, views }, { params }) => {
+      const name = parseClusterName(params['name']);
+      const config = name && host.state().clusters.get(name)?.config;
+      if (!config) throw new ConsoleError('CLUSTER_NOT_FOUND', 'cluster not found');
+      return views.get(config, [], () => ({ settings: listSettings(config) }));
     },
   },
   'GET api/clusters/:name/keys': {

@@ -23,6 +23,7 @@ export interface ConsoleRoutes {
     response: History;
   };
   'GET api/clusters/:name/heat': { response: SlotHeat };
+  'GET api/clusters/:name/settings': { response: { settings: readonly SettingView[] } };
   /** Needs `Session.canSeeKeys`. */
   'GET api/clusters/:name/keys': { response: KeysView };
   /** Needs `Session.canSeeKeys`. */
@@ -324,6 +325,16 @@ export interface Timeline {
   }[];
 }
 
+/** A cluster setting, or a stored Redis setting, whose `default` is `null`. */
+export interface SettingView {
+  readonly name: string;
+  readonly value: string | null;
+  readonly default: string | null;
+  readonly description: string;
+  /** All accepted values, or `null` if there are many. */
+  readonly choices: readonly string[] | null;
+}
+
 /** A change to preview and then carry out. `nodes` is a number of Redis servers, a multiple of 4. */
 export type Action =
   | { readonly kind: 'create'; readonly cluster: string; readonly nodes: number }
@@ -332,6 +343,13 @@ export type Action =
       readonly kind: 'rebalance';
       readonly cluster: string;
       readonly by: 'slots' | 'memory' | 'traffic';
+    }
+  /** The value `null` resets the setting. */
+  | {
+      readonly kind: 'configure';
+      readonly cluster: string;
+      readonly name: string;
+      readonly value: string | null;
     }
   | { readonly kind: 'drain' | 'undrain'; readonly proxy: string }
   /** With `node`, only that master fails over, and the proxy stays in service. `force` accepts data loss. */

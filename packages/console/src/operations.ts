@@ -178,12 +178,16 @@ function evict<Entry extends { readonly actor: string }>(
   }
 }
 
-function warnOfOtherOwners(host: ConsoleHost, { kind }: Action): string[] {
+function warnOfOtherOwners(host: ConsoleHost, action: Action): string[] {
   if (host.getRole() === 'standby') {
     return ['This broker is a standby. A change made here conflicts with the primary.'];
   }
+  const isInResource =
+    action.kind === 'configure'
+      ? ['durability', 'failover_max_loss'].includes(action.name)
+      : ['create', 'scale', 'delete'].includes(action.kind);
   // The operator's brokers run in ordered mode.
-  if (!host.state().enableOrderedProxy || !['create', 'scale', 'delete'].includes(kind)) return [];
+  if (!host.state().enableOrderedProxy || !isInResource) return [];
   return [
     'If the Kubernetes operator manages this cluster, it will undo this change. Change the Undermoon resource instead.',
   ];

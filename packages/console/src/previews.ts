@@ -1,5 +1,6 @@
 // What each action would do, and how it is carried out.
 import {
+  changeSettings,
   checkScaleIn,
   countTaggedSlots,
   createCluster,
@@ -7,6 +8,7 @@ import {
   failOverProxy,
   formatSlots,
   planRebalance,
+  planSettings,
   rebalanceCluster,
   scaleCluster,
   undrainProxy,
@@ -16,6 +18,7 @@ import {
 import type { BrokerRouteName, ClusterPlan } from '@undermoon/broker-api';
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import { getLaggingLossSeconds, type ClusterMeta, type NodeMeta } from '@undermoon/cluster-meta';
+import { quoteForShell } from '@undermoon/runtime';
 
 import type { Action, ActionKind, Preview } from './api-types.ts';
 import { ConsoleError } from './errors.ts';
@@ -28,6 +31,7 @@ export const ACTION_ROUTES: Readonly<Record<ActionKind, BrokerRouteName>> = {
   drain: 'drainProxy',
   undrain: 'undrainProxy',
   failover: 'failover',
+  configure: 'changeClusterConfig',
   delete: 'deleteCluster',
 };
 
@@ -67,6 +71,8 @@ export function planAction(admin: Admin, action: Action): Promise<Plan> {
       return planUndrain(admin, action.proxy);
     case 'failover':
       return planFailover(admin, action);
+    case 'configure':
+      return planConfigure(admin, action);
     case 'delete':
       return planDelete(admin, action.cluster);
   }
@@ -264,6 +270,30 @@ async function describeFailoverLoss(
   )
     return `A replica is lagging, so a failover can lose up to ${getLaggingLossSeconds(config)} s of writes.`;
   return 'With the durability "async", a failover can lose the writes of the last few seconds. If the proxy is healthy, drain it instead, which loses nothing.';
+}
+
+async function planConfigure({ broker }: Admin, action: Of<'configure'>): Promise<Plan> {
+  const { cluster, name, value } = action;
+  const settings = { [name]: value };
+  const plan = planSettings((await fetchCluster(broker, cluster)).config, settings);
+  const args = value === null ? ['unset', cluster, name] : ['set', cluster, name, value];
+  const command = `undermoon cluster config ${args.map(quoteForShell).join(' ')}`;
+  const [change] = plan.changes;
+  if (!change)
+    return { cluster, command, summary: 'The setting already has this value.', run: null };
+  return {
+    cluster,
+    command,
+    summary: `Change ${name} of cluster ${cluster} from ${change.from ?? 'unset'} to ${change.to ?? 'unset'}.`,
+    warnings: [...plan.risks, ...plan.notes],
+    run: async (admin) => {
+      const { pending, warnings } = await changeSettings({ ...admin, cluster, settings });
+      const rejected = warnings.find(({ code }) => code === 'REDIS_SETTING_REJECTED');
+      if (rejected) throw new ConsoleError('REFUSED', `stored, but ${rejected.message}`);
+      const late = pending.length > 0 ? ` Not yet confirmed by ${pending.join(', ')}.` : '';
+      return `The setting of cluster ${cluster} was changed.${late}`;
+    },
+  };
 }
 
 async function planDelete({ broker }: Admin, cluster: string): Promise<Plan> {

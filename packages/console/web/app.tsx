@@ -22,6 +22,7 @@ import { KeysView, SlowLogView } from './views/keys.tsx';
 import { LoginView } from './views/login.tsx';
 import { MigrationsView } from './views/migrations.tsx';
 import { getTone, OverviewView } from './views/overview.tsx';
+import { SettingsView } from './views/settings.tsx';
 import { TimelineView } from './views/timeline.tsx';
 import { TopologyView } from './views/topology.tsx';
 import { TrafficView } from './views/traffic.tsx';
@@ -36,6 +37,7 @@ const TITLES = {
   keys: 'Keys',
   slowlog: 'Slow log',
   migrations: 'Migrations',
+  settings: 'Settings',
   timeline: 'Timeline',
 };
 const CLUSTER_VIEWS = {
@@ -43,6 +45,7 @@ const CLUSTER_VIEWS = {
   keys: KeysView,
   slowlog: SlowLogView,
   migrations: MigrationsView,
+  settings: SettingsView,
 };
 
 type ViewName = keyof typeof TITLES;

@@ -147,6 +147,7 @@ describe('with tokens', () => {
       'GET api/events': 'read operate admin own other',
       'GET api/clusters/:name': 'read operate admin own',
       'GET api/clusters/:name/history': 'read operate admin own',
+      'GET api/clusters/:name/settings': 'read operate admin own',
       'GET api/clusters/:name/heat': 'read operate admin own',
       'GET api/clusters/:name/keys': 'operate admin own',
       'GET api/clusters/:name/slowlog': 'operate admin own',
@@ -163,6 +164,7 @@ describe('with tokens', () => {
       [{ kind: 'create', cluster: 'red', nodes: 4 }, 'admin own'],
       [{ kind: 'delete', cluster: 'red' }, 'admin own'],
       [{ kind: 'scale', cluster: 'red', nodes: 8 }, 'operate admin own'],
+      [{ kind: 'configure', cluster: 'red', name: 'hz', value: '20' }, 'operate admin own'],
       [{ kind: 'rebalance', cluster: 'red', by: 'slots' }, 'operate admin own'],
       [{ kind: 'drain', proxy: member }, 'operate admin own'],
       [{ kind: 'undrain', proxy: member }, 'operate admin own'],
@@ -176,7 +178,14 @@ describe('with tokens', () => {
     const { json: reader } = await call(broker, tokens.read, 'api/session');
     expect(reader).toMatchObject({ actor: 'token:read', actions: [], canSeeKeys: false });
     const { json: operator } = await call(broker, tokens.operate, 'api/session');
-    expect(operator.actions).toEqual(['scale', 'rebalance', 'drain', 'undrain', 'failover']);
+    expect(operator.actions).toEqual([
+      'scale',
+      'rebalance',
+      'drain',
+      'undrain',
+      'failover',
+      'configure',
+    ]);
   });
 
   it('shows a limited token nothing of other clusters or of the spares', async () => {

@@ -2,7 +2,7 @@ import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useContext } from 'preact/hooks';
 
-import type { Action, ActionKind, ClusterSummary } from '../../src/api-types.ts';
+import type { Action, ActionKind, ClusterSummary, SettingView } from '../../src/api-types.ts';
 import { SessionContext } from '../api.ts';
 
 const VERBS: Record<ActionKind, string> = {
@@ -12,25 +12,32 @@ const VERBS: Record<ActionKind, string> = {
   drain: 'Drain',
   undrain: 'Undrain',
   failover: 'Fail over',
+  configure: 'Change',
   delete: 'Delete cluster',
 };
 
+/** An action in its dialog. `setting` is the one that it changes, unless the user has yet to name it. */
+export type Draft = Action & { readonly setting?: SettingView };
+
 /** The action whose dialog is open. */
-export const openAction = signal<Action | null>(null);
+export const openAction = signal<Draft | null>(null);
 
 export function getVerb(action: Action): string {
+  if (action.kind === 'configure' && action.name === '') return 'Add Redis setting';
+  if (action.kind === 'configure' && action.value === null) return 'Reset';
   return action.kind === 'failover' && action.force ? 'Force failover' : VERBS[action.kind];
 }
 
 /** Names an action and its target: `Scale demo`. */
 export function describeAction(action: Action): string {
   if (action.kind === 'create') return VERBS.create;
+  if (action.kind === 'configure') return `${getVerb(action)} ${action.name}`.trim();
   if (action.kind === 'failover') return `${getVerb(action)} ${action.node ?? action.proxy}`;
   return `${VERBS[action.kind]} ${'proxy' in action ? action.proxy : action.cluster}`;
 }
 
 /** Opens the dialog of an action. It renders nothing if the token does not allow the action. */
-export function ActionButton({ action, look = '' }: { action: Action; look?: string }) {
+export function ActionButton({ action, look = '' }: { action: Draft; look?: string }) {
   if (!useContext(SessionContext)?.actions.includes(action.kind)) return null;
   return (
     <button

@@ -1,11 +1,11 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 
-import type { Action, Preview } from '../../src/api-types.ts';
+import type { Preview } from '../../src/api-types.ts';
 import { describeError, post } from '../api.ts';
 import { Command, Notice, Segmented } from '../components/basics.tsx';
 import { Message, Notices } from '../components/shared.tsx';
-import { describeAction, getVerb, openAction } from './action-button.tsx';
+import { describeAction, getVerb, openAction, type Draft } from './action-button.tsx';
 
 const REBALANCE_OPTIONS = [
   ['memory', 'Memory'],
@@ -20,7 +20,7 @@ export function ActionDialog() {
   return openAction.value && <Dialog initial={openAction.value} />;
 }
 
-function useActionSteps(initial: Action, onStarted: () => void) {
+function useActionSteps(initial: Draft, onStarted: () => void) {
   const action = useSignal(initial);
   const preview = useSignal<Preview | null>(null);
   const typed = useSignal('');
@@ -52,12 +52,13 @@ function useActionSteps(initial: Action, onStarted: () => void) {
   return { action, preview, typed, error, isBusy, isBlocked, advance, back };
 }
 
-function Dialog({ initial }: { initial: Action }) {
+function Dialog({ initial }: { initial: Draft }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const close = () => dialog.current?.close();
   const { action, typed, error, isBusy, isBlocked, ...steps } = useActionSteps(initial, close);
   const preview = steps.preview.value;
-  const hasFields = 'nodes' in initial || 'by' in initial;
+  const hasFields =
+    'nodes' in initial || 'by' in initial || ('value' in initial && initial.value !== null);
   useLayoutEffect(() => {
     dialog.current?.showModal();
     if (!hasFields) void steps.advance();
@@ -109,7 +110,7 @@ function Dialog({ initial }: { initial: Action }) {
   );
 }
 
-function Fields({ action, onChange }: { action: Action; onChange: (action: Action) => void }) {
+function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft) => void }) {
   if (action.kind === 'rebalance') {
     return (
       <div class="field">
@@ -124,20 +125,33 @@ function Fields({ action, onChange }: { action: Action; onChange: (action: Actio
       </div>
     );
   }
+  if (action.kind === 'configure' && action.value !== null) {
+    const { name, value, setting } = action;
+    const setName = (text: string) => onChange({ ...action, name: text });
+    const setValue = (text: string) => onChange({ ...action, value: text });
+    const options = setting?.choices?.map((choice) => [choice, choice] as const);
+    return (
+      <div class="field">
+        {!setting && <TextField label="Parameter" required value={name} onInput={setName} />}
+        {options ? (
+          <Segmented label="Value" options={options} value={value} onChange={setValue} />
+        ) : (
+          <TextField label="Value" value={value} onInput={setValue} />
+        )}
+        <p class="muted">{setting?.description ?? 'For example, maxmemory and 2gb.'}</p>
+      </div>
+    );
+  }
   if (!('nodes' in action)) return null;
   return (
     <>
       {action.kind === 'create' && (
-        <label class="field">
-          Name
-          <input
-            required
-            autocomplete="off"
-            autocapitalize="off"
-            value={action.cluster}
-            onInput={({ currentTarget }) => onChange({ ...action, cluster: currentTarget.value })}
-          />
-        </label>
+        <TextField
+          label="Name"
+          required
+          value={action.cluster}
+          onInput={(cluster) => onChange({ ...action, cluster })}
+        />
       )}
       <label class="field">
         Nodes
@@ -157,6 +171,26 @@ function Fields({ action, onChange }: { action: Action; onChange: (action: Actio
         The number of Redis servers. Every 4 form 2 shards and need 2 proxies.
       </p>
     </>
+  );
+}
+
+function TextField(props: {
+  label: string;
+  value: string;
+  required?: boolean;
+  onInput: (text: string) => void;
+}) {
+  const { label, onInput, ...attributes } = props;
+  return (
+    <label class="field">
+      {label}
+      <input
+        {...attributes}
+        autocomplete="off"
+        autocapitalize="off"
+        onInput={({ currentTarget }) => onInput(currentTarget.value)}
+      />
+    </label>
   );
 }
 

@@ -9,7 +9,16 @@ const LOAD_BYTES_MAX = 200_000;
 const FAILOVER_DELAY_MS_MAX = 2000;
 const FROZEN_BROKER_DELAY_MS_MAX = 5000;
 const TIMEOUT = { timeoutMs: 60_000 };
-const VIEWS = ['Overview', 'Topology', 'Traffic', 'Keys', 'Slow log', 'Migrations', 'Timeline'];
+const VIEWS = [
+  'Overview',
+  'Topology',
+  'Traffic',
+  'Keys',
+  'Slow log',
+  'Migrations',
+  'Settings',
+  'Timeline',
+];
 const TRANSFERRED_BYTES = `performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0)`;
 
 interface Testbed {
@@ -23,6 +32,7 @@ export const SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>> = {
   'rejects a wrong token and accepts a valid one': signIn,
   'finds the hot key and the big key, and escapes key names': findKeys,
   'lists a slow command': findSlowCommand,
+  'changes and resets settings, and warns of lower durability': changeSettings,
   'shows the failover of a killed host': watchFailover,
   'scales out and follows the migration': scaleOut,
   'fails over, drains and rebalances': maintain,
@@ -63,6 +73,37 @@ async function findSlowCommand({ traffic, view }: Testbed): Promise<void> {
     .getByText(/^eval /i)
     .first()
     .waitFor();
+}
+
+async function changeSettings({ cluster, view }: Testbed): Promise<void> {
+  const fetchConfig = async () => (await cluster.brokerClient.cluster(cluster.name))?.config;
+  await view.show('Settings');
+  await view.page.getByRole('row', { name: /migration_scan_count.*0\.6 proxies/ }).waitFor();
+  const dialog = await view.openAction('Change durability');
+  const preview = () => dialog.getByRole('button', { name: 'Preview' }).click();
+  await dialog.getByRole('button', { name: 'replicated', exact: true }).click();
+  await view.assertAccessible();
+  await preview();
+  await view.confirm('Change');
+  await view.waitForSuccess('Change durability');
+  assert.equal((await fetchConfig())?.durability, 'replicated');
+
+  await view.openAction('Add Redis setting');
+  await dialog.getByLabel('Parameter').fill('maxmemory-sample');
+  await dialog.getByLabel('Value').fill('7');
+  await preview();
+  await dialog.getByRole('alert').getByText('did you mean').waitFor();
+  await dialog.getByLabel('Parameter').fill('maxmemory-samples');
+  await preview();
+  await view.confirm('Add Redis setting');
+  await view.waitForSuccess('Change maxmemory-samples');
+  assert.equal((await fetchConfig())?.redis?.['maxmemory-samples'], '7');
+
+  await view.openAction('Reset durability');
+  await dialog.getByText('that no replica has').waitFor();
+  await view.confirm('Reset');
+  await view.waitForSuccess('Reset durability');
+  assert.equal((await fetchConfig())?.durability, 'async');
 }
 
 async function watchFailover({ cluster, view }: Testbed): Promise<void> {
