@@ -20,6 +20,7 @@ const MODULES: readonly (readonly [words: readonly string[], load: Loader])[] = 
     ['cluster', 'proxy', 'recover'],
     async () => (await import('./maintenance.ts')).MAINTENANCE_COMMANDS,
   ],
+  [['metadata'], async () => (await import('./metadata.ts')).METADATA_COMMANDS],
   [['token'], async () => (await import('./token.ts')).TOKEN_COMMANDS],
   [['upgrade'], async () => (await import('./upgrade.ts')).UPGRADE_COMMAND],
   [

@@ -1,0 +1,54 @@
+import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+import { freePort, startProgram } from '@undermoon/testkit';
+import { expect, it, onTestFinished } from 'vitest';
+
+const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
+const BROKER = fileURLToPath(new URL('../../undermoon-broker/src/cli.ts', import.meta.url));
+
+it('changes all settings or none, and keeps them in a dump', { timeout: 120_000 }, async () => {
+  const cwd = mkdtempSync(path.join(tmpdir(), 'undermoon-config-'));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  const env = { UNDERMOON_BROKER: '' };
+  const useNewBroker = async (file: string): Promise<void> => {
+    const argv = ['--address', '127.0.0.1:0', '--meta-filename', file];
+    const broker = startProgram(BROKER, argv, { cwd });
+    onTestFinished(() => broker[Symbol.asyncDispose]());
+    env.UNDERMOON_BROKER = (await broker.firstLine).split(' ').at(-1)!;
+  };
+  const run = async (line: string, code = 0): Promise<string> => {
+    const end = await startProgram(CLI, line.split(' '), { cwd, env }).ended;
+    expect(end.code, `${line}: ${end.stderr}`).toBe(code);
+    return end.stdout + end.stderr;
+  };
+  const post = async (route: string, body: object): Promise<void> => {
+    const headers = { 'content-type': 'application/json', connection: 'close' };
+    const options = { method: 'POST', headers, body: JSON.stringify(body) };
+    expect((await fetch(`http://${env.UNDERMOON_BROKER}/api/v3/${route}`, options)).ok).toBe(true);
+  };
+  await useNewBroker('first');
+  for (const host of ['a', 'b']) {
+    const ports = [await freePort(), await freePort(), await freePort()];
+    const [proxy, ...nodes] = ports.map((port) => `127.0.0.1:${port}`);
+    await post('proxies/meta', { proxy_address: proxy, nodes, host });
+  }
+  await post('clusters/meta/demo', { node_number: 4 });
+
+  expect(await run('cluster config set demo durability replicated hz 20')).toContain(
+    'durability: async -> replicated\nhz: not set -> 20\n',
+  );
+  expect(await run('cluster config set demo hz 30 split_commands on', 2)).toContain('true, false');
+  expect(await run('cluster config unset demo hz durability', 2)).toMatch(/no replica.*--yes/s);
+
+  await run('metadata dump backup');
+  expect(statSync(path.join(cwd, 'backup')).mode & 0o777).toBe(0o600);
+  await useNewBroker('second');
+  expect(await run('metadata dump backup', 1)).toContain('already exists');
+  await run('metadata restore backup --yes');
+  expect(JSON.parse(await run('cluster config get demo --json'))).toMatchObject({
+    settings: { durability: 'replicated', split_commands: 'false', hz: '20' },
+  });
+});
