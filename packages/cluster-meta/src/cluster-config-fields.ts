@@ -14,6 +14,7 @@ import {
   REDIS_FIELD_PREFIX,
   REDIS_UNSET_FIELD,
 } from './redis-settings.ts';
+import { getLaggingLossSeconds } from './shard-sync.ts';
 
 /** One setting of a cluster. Its encodings, its validation and all its user interfaces are derived from this. */
 export interface ConfigField {
@@ -108,9 +109,9 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
   field('failover_max_loss', 'failoverMaxLoss', integerFrom(0), {
     doc: 'Seconds that a replica may fall behind and still be promoted. With 0, it must be in sync.',
     canChangeDuringMigration: true,
-    findRisk: (before, { durability, failoverMaxLoss }) =>
-      durability === 'async' && failoverMaxLoss > before.failoverMaxLoss
-        ? `A failover can lose about ${failoverMaxLoss} s of acknowledged writes.`
+    findRisk: (before, after) =>
+      getLaggingLossSeconds(after) > getLaggingLossSeconds(before)
+        ? `A failover can lose up to ${getLaggingLossSeconds(after)} s of acknowledged writes.`
         : null,
   }),
   field('migration_bytes_per_second', 'migrationBytesPerSecond', integerFrom(0), {

@@ -28,7 +28,7 @@ export function requireTerminal(advice = 'Pass --yes'): void {
  * Prompts for confirmation. Only "y" and "yes" confirm.
  * @throws CommandError USAGE if stdin is not a terminal
  */
-export async function confirm(question: string): Promise<boolean> {
+async function confirm(question: string): Promise<boolean> {
   const { stdin, stderr } = process;
   requireTerminal();
   // Prompt on stderr, so that stdout contains only the result.

@@ -31,7 +31,7 @@ import { formatTable } from '../output/status-table.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readClusterName, readNodeCount, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { confirm, requireTerminal } from './confirm.ts';
+import { requireConfirmation, requireTerminal } from './confirm.ts';
 
 const DRY_RUN = { name: 'dry-run', doc: 'Show the plan without changing anything' } as const;
 const DETACH = {
@@ -276,9 +276,7 @@ async function rebalance(call: Call): Promise<void> {
     return;
   }
   if (plan?.moves.length === 0) return printDone(invocation, name);
-  if (plan !== undefined && !invocation.has('yes') && !(await confirm('Migrate these slots?'))) {
-    throw new CommandError('FAILED', 'cancelled; nothing was changed');
-  }
+  if (plan !== undefined) await requireConfirmation(invocation, 'Migrate these slots?');
   const detach = invocation.has('detach');
   await runScaling(
     call,

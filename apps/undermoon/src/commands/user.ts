@@ -11,7 +11,7 @@ import { printJson, printText } from '../output/print.ts';
 import { formatTable } from '../output/status-table.ts';
 import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { confirm } from './confirm.ts';
+import { requireConfirmation } from './confirm.ts';
 import { promptForPassword, readPasswords } from './read-password.ts';
 
 const LIMIT_MAX = 999_999_999;
@@ -164,12 +164,9 @@ async function changeUser(call: Call): Promise<number> {
 async function removeUser(call: Call): Promise<number> {
   const { invocation } = call;
   const options = readUserOptions(call);
-  if (options.user === 'default' && !invocation.has('yes')) {
-    if (
-      !(await confirm(`Discard the stored rules of "default"? Afterwards, ${CONFIGURED_DEFAULT}.`))
-    ) {
-      throw new CommandError('FAILED', 'cancelled; nothing was deleted');
-    }
+  if (options.user === 'default') {
+    const question = `Discard the stored rules of "default"? Afterwards, ${CONFIGURED_DEFAULT}.`;
+    await requireConfirmation(invocation, question);
   }
   const { pending } = await deleteUser(options);
   if (invocation.has('json')) printJson({ deleted: options.user, pending });
