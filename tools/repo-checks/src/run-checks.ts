@@ -36,7 +36,7 @@ export function checkRepository(repository: Repository): Problem[] {
       .flatMap((file) => checkHotFile(file, repository.read(file))),
     ...repository.files
       .filter((file) => file.endsWith('.md'))
-      .flatMap((file) => checkMarkdownLinks(file, repository.read(file), repository.files)),
+      .flatMap((file) => checkMarkdownLinks(file, repository.read(file), repository)),
     ...checkLockfile(LOCKFILE, repository.read(LOCKFILE)),
     ...checkManifests(members),
     ...checkImportTable(IMPORT_TABLE, table),

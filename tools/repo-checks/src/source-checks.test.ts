@@ -62,17 +62,28 @@ describe('checkLockfile', () => {
 });
 
 describe('checkMarkdownLinks', () => {
-  const files = ['docs/a.md', 'docs/decisions/1.md', 'README.md'];
+  const repository = {
+    files: ['docs/a.md', 'docs/b.md', 'docs/decisions/1.md', 'README.md'],
+    read: () => '# Part\n## Here\n## Here\n## `A_b`: c/d\n```sh\n# comment\n```\n',
+  };
 
   it('accepts files, folders, anchors and URLs', () => {
     const source =
       '[a](a.md#part) [b](decisions/) [c](../README.md) [d](#here) [e](https://example.org/x)';
-    expect(checkMarkdownLinks('docs/b.md', source, files)).toEqual([]);
+    expect(checkMarkdownLinks('docs/b.md', source, repository)).toEqual([]);
+  });
+
+  it('finds a missing heading, also in a link definition', () => {
+    const source = '[a](#here-1) [b](a.md#a_b-cd) [c](#comment)\n[d]: a.md#gone';
+    expect(checkMarkdownLinks('docs/b.md', source, repository).map(renderProblem)).toEqual([
+      'docs/b.md:1: links to #comment, which does not exist',
+      'docs/b.md:2: links to a.md#gone, which does not exist',
+    ]);
   });
 
   it('finds a broken link outside code blocks', () => {
     const source = 'text\n```\n[no](link.md)\n```\n[gone](../docs/gone.md)\n';
-    expect(checkMarkdownLinks('docs/b.md', source, files).map(renderProblem)).toEqual([
+    expect(checkMarkdownLinks('docs/b.md', source, repository).map(renderProblem)).toEqual([
       'docs/b.md:5: links to ../docs/gone.md, which does not exist',
     ]);
   });

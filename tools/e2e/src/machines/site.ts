@@ -18,7 +18,6 @@ export const ADMIN_DIR = '/etc/undermoon/admin';
 const GUIDES = new URL('../../../../docs/guides/', import.meta.url);
 const BIN_DIR = path.join(LAB_DIR, 'bin');
 const SYSTEMD_SOCKET = path.join(LAB_DIR, 'systemd.sock');
-const INSTALL = 'npm install --global ';
 const PROGRAMS: readonly ProgramName[] = [
   'undermoon',
   'undermoon-proxy',
@@ -73,8 +72,7 @@ export class Site {
         machine.writeFile(file, text.replace(/^ADDRESS=.*$/m, `ADDRESS=${machine.host.ip}`));
       }
       for (const line of commands.get('On every machine') ?? []) {
-        if (line.startsWith(INSTALL)) checkInstalled(line.slice(INSTALL.length).split(' '));
-        else if (!line.startsWith('systemctl ')) machine.run(line);
+        if (!line.startsWith('systemctl ')) machine.run(line);
       }
     }
   }
@@ -162,9 +160,4 @@ export class Site {
     });
     await once(server.listen(SYSTEMD_SOCKET), 'listening');
   }
-}
-
-function checkInstalled(names: readonly string[]): void {
-  const missing = PROGRAMS.find((program) => !names.includes(program));
-  if (missing !== undefined) throw new Error(`the page does not install ${missing}`);
 }
