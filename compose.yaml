@@ -14,7 +14,7 @@
 # serve the slots and replicate each other; host c is a spare that replaces a failed host.
 
 x-undermoon: &undermoon
-  image: ${UNDERMOON_IMAGE:-undermoon/undermoon:0.1}
+  image: ${UNDERMOON_IMAGE:-localhost/undermoon:0.1}
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
@@ -89,7 +89,7 @@ x-redis: &redis
 services:
   # Generates the passwords and the broker token, unless they exist. The Redis servers get only their own password.
   credentials:
-    image: ${UNDERMOON_IMAGE:-undermoon/undermoon:0.1}
+    image: ${UNDERMOON_IMAGE:-localhost/undermoon:0.1}
     user: root
     read_only: true
     cap_drop: [ALL]

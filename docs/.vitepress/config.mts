@@ -2,10 +2,13 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig, type DefaultTheme, type MarkdownRenderer } from 'vitepress';
+import { parseRepositoryUrl } from '../../tools/release/src/repository-links.ts';
 
-const REPOSITORY_URL = 'https://github.com/undermoon/undermoon';
 const DOCS_DIR = fileURLToPath(new URL('..', import.meta.url));
 const ROOT_DIR = path.resolve(DOCS_DIR, '..');
+const REPOSITORY_URL = parseRepositoryUrl(
+  readFileSync(path.join(ROOT_DIR, 'package.json'), 'utf8'),
+);
 
 /** Builds the sidebar from the headings and link lists of README.md, the table of contents on GitHub. */
 function readSidebar(): DefaultTheme.SidebarItem[] {
@@ -32,17 +35,26 @@ function readApiSidebar(): DefaultTheme.SidebarItem {
 
 /**
  * Pages link to source files by relative path, which works on GitHub. The site does not contain
- * those files, so their links are pointed at the repository. A missing file fails the build.
+ * those files, so their links are pointed at the repository, or become plain text while it has no
+ * URL. A missing file fails the build.
  */
 function linkSourceFiles(md: MarkdownRenderer): void {
   md.core.ruler.push('link-source-files', ({ tokens, env }) => {
-    for (const token of tokens.flatMap((block) => block.children ?? [])) {
+    const inline = tokens.flatMap((block) => block.children ?? []);
+    for (const [index, token] of inline.entries()) {
       const href = token.type === 'link_open' ? token.attrGet('href') : null;
       if (href === null || /^([a-z]+:|#|\/)/.test(href)) continue;
       const [file = '', anchor] = href.split('#');
       const target = path.resolve(path.dirname(env.path), file);
       if (target.startsWith(DOCS_DIR) && target.endsWith('.md')) continue;
       if (!existsSync(target)) throw new Error(`Dead link ${href} in ${env.path}`);
+      if (REPOSITORY_URL === null) {
+        const close = inline.slice(index).find(({ type }) => type === 'link_close');
+        if (close !== undefined) close.tag = 'span';
+        token.tag = 'span';
+        token.attrs = [['title', `${path.relative(ROOT_DIR, target)} in the repository`]];
+        continue;
+      }
       const view = statSync(target).isDirectory() ? 'tree' : 'blob';
       const url = `${REPOSITORY_URL}/${view}/main/${path.relative(ROOT_DIR, target)}`;
       token.attrSet('href', anchor === undefined ? url : `${url}#${anchor}`);
@@ -90,7 +102,9 @@ export default defineConfig({
     sidebar: [...readSidebar(), readApiSidebar()],
     outline: [2, 3],
     search: { provider: 'local' },
-    socialLinks: [{ icon: 'github', link: REPOSITORY_URL }],
-    editLink: { pattern: `${REPOSITORY_URL}/edit/main/docs/:path` },
+    ...(REPOSITORY_URL !== null && {
+      socialLinks: [{ icon: 'github', link: REPOSITORY_URL }],
+      editLink: { pattern: `${REPOSITORY_URL}/edit/main/docs/:path` },
+    }),
   },
 });

@@ -29,7 +29,7 @@ await runProgram({
       address: values.address,
       metricsAddress: values.metrics_address,
       kubernetes: createKubernetesClient(toKubernetesConnection(values)),
-      image: values.image ?? `undermoon/undermoon:${version}`,
+      image: values.image ?? `localhost/undermoon:${version}`,
       namespaces: values.namespace,
       leaseNamespace: values.lease_namespace,
       identity: values.identity ?? `${hostname()}-${process.pid}`,

@@ -19,7 +19,7 @@ const OWN_SETTINGS = {
     type: 'string',
     group: 'Kubernetes',
     default: null,
-    unset: '`undermoon/undermoon` of the same version',
+    unset: '`localhost/undermoon` of the same version',
     isEmptyAllowed: false,
     doc: 'Container image of clusters that do not set `spec.image`.',
   },

@@ -114,7 +114,7 @@ it.skipIf(findHelm() === null)(
       .filter(({ kind }) => kind.endsWith('RoleBinding'))
       .map(({ metadata }) => metadata.namespace ?? metadata.name);
     expect(bindings.toSorted()).toEqual(['one', 'own', 'two', 'undermoon-operator-own-global']);
-    expect(text.match(/undermoon\/undermoon:\d+\.\d+\.\d+\S*@sha256:abc/g)).toHaveLength(2);
+    expect(text.match(/localhost\/undermoon:\d+\.\d+\.\d+\S*@sha256:abc/g)).toHaveLength(2);
   },
 );
 

@@ -16,9 +16,7 @@ it('every alert links to its runbook entry, and has a unit test in which it fire
   for (const entry of entries) expect(entry).toMatch(/\*\*Impact[^]+\*\*Diagnosis[^]+\*\*Fix/);
   const tests = readFileSync(RULE_TESTS_FILE, 'utf8');
   for (const { alert, annotations } of rules) {
-    expect(annotations.runbook_url.split('/docs/')[1]).toBe(
-      `operations/runbook.md#${alert.toLowerCase()}`,
-    );
+    expect(annotations.runbook_url).toBe(`docs/operations/runbook.md#${alert.toLowerCase()}`);
     expect(tests).toContain(`{alertname="${alert}"}`);
   }
 });

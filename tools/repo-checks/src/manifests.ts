@@ -10,7 +10,7 @@ export interface Manifest {
   readonly type?: string;
   readonly engines?: { readonly node?: string };
   readonly files?: readonly string[];
-  readonly repository?: { readonly directory?: string };
+  readonly repository?: unknown;
   readonly publishConfig?: { readonly access?: string };
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly devDependencies?: Readonly<Record<string, string>>;
@@ -59,8 +59,8 @@ function checkPublished(member: Member): Problem[] {
   if (manifest.type !== 'module') messages.push('type must be module');
   if (manifest.engines?.node !== '>=20.19') messages.push('engines.node must be >=20.19');
   if (!manifest.files?.includes('dist')) messages.push('files must include dist');
-  if (manifest.repository?.directory !== `${folder}/${name}`) {
-    messages.push(`repository.directory must be ${folder}/${name}`);
+  if (manifest.repository !== undefined) {
+    messages.push('repository must not be set: the release script adds it');
   }
   if (manifest.publishConfig?.access !== 'public')
     messages.push('publishConfig.access must be public');

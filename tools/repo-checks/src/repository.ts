@@ -7,6 +7,7 @@ const SKIPPED = new Set([
   'coverage',
   '.git',
   '.nx',
+  '.release',
   '.tools',
   '.undermoon',
 ]);

@@ -1,3 +1,4 @@
+import { checkAddresses } from './addresses.ts';
 import { checkHotFile, checkHotFileList } from './hot-files.ts';
 import { checkLockfile } from './lockfile.ts';
 import { checkMarkdownLinks } from './markdown-links.ts';
@@ -37,6 +38,7 @@ export function checkRepository(repository: Repository): Problem[] {
     ...repository.files
       .filter((file) => file.endsWith('.md'))
       .flatMap((file) => checkMarkdownLinks(file, repository.read(file), repository)),
+    ...repository.files.flatMap((file) => checkAddresses(file, repository.read(file))),
     ...checkLockfile(LOCKFILE, repository.read(LOCKFILE)),
     ...checkManifests(members),
     ...checkImportTable(IMPORT_TABLE, table),

@@ -21,7 +21,6 @@ function member(folder: string, name: string, manifest: Manifest = {}): Member {
       type: 'module',
       engines: { node: '>=20.19' },
       files: ['dist', 'src'],
-      repository: { directory: `${folder}/${name}` },
       publishConfig: { access: 'public' },
       ...manifest,
     },
@@ -44,7 +43,7 @@ describe('checkManifests', () => {
     ['type must be module', { type: 'commonjs' }],
     ['engines.node must be >=20.19', { engines: { node: '>=22' } }],
     ['files must include dist', { files: ['src'] }],
-    ['repository.directory must be packages/resp', { repository: { directory: 'packages/slots' } }],
+    ['repository must not be set: the release script adds it', { repository: 'a/b' }],
     ['publishConfig.access must be public', { publishConfig: {} }],
     ['undici is "^7.0.0": use "catalog:" or "workspace:*"', { dependencies: { undici: '^7.0.0' } }],
   ])('finds: %s', (message, manifest) => {

@@ -1,6 +1,7 @@
 # Image of the operator, and of every cluster that does not set its own.
 image:
-  repository: undermoon/undermoon
+  # Nodes must be able to pull it. See docs/guides/kubernetes.md.
+  repository: localhost/undermoon
   # Defaults to the chart's appVersion.
   tag: ''
   # For example sha256:0123…. Takes precedence over the tag.

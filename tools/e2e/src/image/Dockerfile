@@ -20,7 +20,6 @@ ARG REVISION=unknown
 LABEL org.opencontainers.image.title="undermoon" \
   org.opencontainers.image.description="Turns standalone Redis or Valkey servers into a Redis Cluster." \
   org.opencontainers.image.licenses="Apache-2.0" \
-  org.opencontainers.image.source="https://github.com/undermoon/undermoon" \
   org.opencontainers.image.version="${VERSION}" \
   org.opencontainers.image.revision="${REVISION}"
 COPY --from=install /opt/undermoon /opt/undermoon

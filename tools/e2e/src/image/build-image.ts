@@ -32,7 +32,7 @@ export function buildImage(engine: ContainerEngine): string {
     cwd: IMAGE_DIR,
     encoding: 'utf8',
   });
-  const image = `undermoon/undermoon:${version}`;
+  const image = `localhost/undermoon:${version}`;
   // The charts use the exact version, and compose.yaml uses major.minor.
   const tags = ['--tag', image, '--tag', image.replace(/\.\d+$/, '')];
   const buildArgs = [`VERSION=${version}`, `REVISION=${revision.trim()}`];

@@ -48,7 +48,7 @@ tests:
             exp_annotations:
               summary: A master is down and its replica cannot be promoted safely.
               description: Cluster a has 1 unavailable shard(s) whose failover could lose data. Bring the master back, or force the failover.
-              runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonfailoverblocked
+              runbook_url: docs/operations/runbook.md#undermoonfailoverblocked
 
   - name: a failover is quiet, but slots that stay unavailable page
     interval: 1m

@@ -29,7 +29,7 @@ const ruleSchema = z.strictObject({
   annotations: z.strictObject({
     summary: z.string(),
     description: z.string(),
-    runbook_url: z.url(),
+    runbook_url: z.string(),
   }),
 });
 

@@ -21,7 +21,7 @@ groups:
           description: >-
             Cluster {{ $labels.cluster }} has {{ $value }} unavailable shard(s) whose failover could lose data. Bring
             the master back, or force the failover.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonfailoverblocked
+          runbook_url: docs/operations/runbook.md#undermoonfailoverblocked
 
       - alert: UndermoonMasterBusy
         expr: |
@@ -33,7 +33,7 @@ groups:
           description: >-
             The master {{ $labels.backend }} of cluster {{ $labels.cluster }} replies BUSY and is not failed over. Send
             SCRIPT KILL or FUNCTION KILL to its proxy.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonmasterbusy
+          runbook_url: docs/operations/runbook.md#undermoonmasterbusy
 
       - alert: UndermoonWritesRejected
         expr: |
@@ -45,7 +45,7 @@ groups:
           description: >-
             The master {{ $labels.backend }} of cluster {{ $labels.cluster }} replies MISCONF, and has no healthy
             replica to take over. Free up disk space.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonwritesrejected
+          runbook_url: docs/operations/runbook.md#undermoonwritesrejected
 
       # Proxies with outdated metadata are ignored, because they may have been replaced. The second case is a cluster
       # whose proxies are all down, so that none can report it.
@@ -71,7 +71,7 @@ groups:
           description: >-
             Cluster {{ $labels.cluster }} does not serve at least {{ $value }} of its 16384 slots. Commands for their
             keys fail with CLUSTERDOWN or LOADING.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonslotsunavailable
+          runbook_url: docs/operations/runbook.md#undermoonslotsunavailable
 
       # The range is shorter than `for`, so the burst of errors during a failover cannot fire this.
       - alert: UndermoonRequestsFailing
@@ -86,7 +86,7 @@ groups:
           description: >-
             {{ $value | humanizePercentage }} of the commands in cluster {{ $labels.cluster }} fail through no fault
             of the clients.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonrequestsfailing
+          runbook_url: docs/operations/runbook.md#undermoonrequestsfailing
 
       - alert: UndermoonOutOfMemory
         expr: |
@@ -98,7 +98,7 @@ groups:
           description: >-
             Cluster {{ $labels.cluster }} rejects {{ $value | humanize }} commands per second with OOM. Increase
             maxmemory, delete keys or scale out.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonoutofmemory
+          runbook_url: docs/operations/runbook.md#undermoonoutofmemory
 
       # Any process of an installation implies a broker, so this also fires if the brokers vanish from discovery. It
       # does not fire if the coordinators reach a leader that only Prometheus cannot reach.
@@ -118,7 +118,7 @@ groups:
           description: >-
             No broker is running as the leader with working storage. A master that loses its replica now stops
             serving.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonbrokerdown
+          runbook_url: docs/operations/runbook.md#undermoonbrokerdown
 
       - alert: UndermoonCoordinatorsDown
         expr: |
@@ -134,7 +134,7 @@ groups:
           summary: No coordinator is working, so there is no failover.
           description: >-
             No coordinator reaches both the broker and the proxies. A master that loses its replica now stops serving.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermooncoordinatorsdown
+          runbook_url: docs/operations/runbook.md#undermooncoordinatorsdown
 
       - alert: UndermoonMetadataConflict
         expr: |
@@ -146,7 +146,7 @@ groups:
           description: >-
             The broker has lost recent changes, and cannot fail over until it has recovered them. Run "undermoon
             recover".
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonmetadataconflict
+          runbook_url: docs/operations/runbook.md#undermoonmetadataconflict
 
       # One alert per shard, so that the short syncs of a rolling upgrade do not add up.
       - alert: UndermoonShardWithoutReplica
@@ -160,7 +160,7 @@ groups:
           description: >-
             Shard {{ $labels.shard }} of cluster {{ $labels.cluster }} cannot be failed over without data loss, and its
             recent writes exist only on its master.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonshardwithoutreplica
+          runbook_url: docs/operations/runbook.md#undermoonshardwithoutreplica
 
       - alert: UndermoonDrainedTooLong
         expr: |
@@ -172,7 +172,7 @@ groups:
           description: >-
             The replica of shard {{ $labels.shard }} of cluster {{ $labels.cluster }} is drained and not in sync.
             Finish the maintenance, or replace its proxy.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoondrainedtoolong
+          runbook_url: docs/operations/runbook.md#undermoondrainedtoolong
 
       - alert: UndermoonMemoryHigh
         expr: |
@@ -188,7 +188,7 @@ groups:
           description: >-
             The fullest master of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its
             maxmemory, and will reject writes at 100%.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonmemoryhigh
+          runbook_url: docs/operations/runbook.md#undermoonmemoryhigh
 
       - alert: UndermoonPersistenceFailing
         expr: |
@@ -201,7 +201,7 @@ groups:
           description: >-
             The Redis server {{ $labels.backend }} of cluster {{ $labels.cluster }} failed to write its snapshot or
             its append-only file.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonpersistencefailing
+          runbook_url: docs/operations/runbook.md#undermoonpersistencefailing
 
       - alert: UndermoonLatencyHigh
         expr: |
@@ -217,7 +217,7 @@ groups:
           description: >-
             The 99th percentile of command latency in cluster {{ $labels.cluster }} is
             {{ $value | humanizeDuration }}.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonlatencyhigh
+          runbook_url: docs/operations/runbook.md#undermoonlatencyhigh
 
       - alert: UndermoonClientsNearLimit
         expr: |
@@ -229,7 +229,7 @@ groups:
           description: >-
             The busiest proxy of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of the clients
             that it accepts.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonclientsnearlimit
+          runbook_url: docs/operations/runbook.md#undermoonclientsnearlimit
 
       # The second case is a migration that copies for a while and then fails, three times in an hour.
       - alert: UndermoonMigrationStalled
@@ -245,7 +245,7 @@ groups:
           description: >-
             The migration from {{ $labels.source }} to {{ $labels.destination }} in cluster {{ $labels.cluster }}
             keeps failing.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonmigrationstalled
+          runbook_url: docs/operations/runbook.md#undermoonmigrationstalled
 
       - alert: UndermoonCertificateExpiring
         expr: |
@@ -260,7 +260,7 @@ groups:
           summary: A TLS certificate expires within a week.
           description: >-
             A certificate or a CA expires in {{ $value | humanizeDuration }}. New connections will then fail.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermooncertificateexpiring
+          runbook_url: docs/operations/runbook.md#undermooncertificateexpiring
 
       # Compares with the number of registered proxies, so this also fires if a proxy vanishes from discovery.
       - alert: UndermoonProxyDown
@@ -276,7 +276,7 @@ groups:
           summary: A registered proxy is down or cannot be scraped.
           description: >-
             Number of proxies that have failed or do not respond to Prometheus, without drained ones: {{ $value }}.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonproxydown
+          runbook_url: docs/operations/runbook.md#undermoonproxydown
 
       - alert: UndermoonControlPlaneDegraded
         expr: |
@@ -289,7 +289,7 @@ groups:
           description: >-
             {{ $labels.job }} at {{ $labels.instance }} does not respond to Prometheus. One more failure may stop
             automatic failover.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermooncontrolplanedegraded
+          runbook_url: docs/operations/runbook.md#undermooncontrolplanedegraded
 
       - alert: UndermoonMetricsMissing
         expr: |
@@ -302,7 +302,7 @@ groups:
           summary: Prometheus has no targets for undermoon, or none for its brokers.
           description: >-
             Most other undermoon alerts cannot fire. Check the scrape configuration and the job names.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonmetricsmissing
+          runbook_url: docs/operations/runbook.md#undermoonmetricsmissing
 
       # Proxies with the labels of the chart's PodMonitor imply an operator, even if it has vanished from discovery.
       - alert: UndermoonOperatorDown
@@ -315,7 +315,7 @@ groups:
           summary: No Kubernetes operator is the leader.
           description: >-
             Clusters keep serving and failing over, but are not created, scaled or updated.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonoperatordown
+          runbook_url: docs/operations/runbook.md#undermoonoperatordown
 
       - alert: UndermoonResourceNotReady
         expr: |
@@ -327,4 +327,4 @@ groups:
           description: >-
             The resource {{ $labels.resource_namespace }}/{{ $labels.resource }} has not reached its desired state for
             an hour.
-          runbook_url: https://github.com/undermoon/undermoon/blob/main/docs/operations/runbook.md#undermoonresourcenotready
+          runbook_url: docs/operations/runbook.md#undermoonresourcenotready

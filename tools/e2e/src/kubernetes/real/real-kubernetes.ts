@@ -32,7 +32,7 @@ export interface RealKubernetes {
   close(): Promise<void>;
 }
 
-const UNDERMOON = 'docker.io/undermoon/undermoon';
+const UNDERMOON = 'localhost/undermoon';
 /** The operator's default Redis image. */
 const REDIS_IMAGE = 'docker.io/valkey/valkey:8';
 /** The tag that the tested operator uses, and a second tag for the same image. The charts use the exact version. */
