@@ -239,9 +239,9 @@ export const COORDINATOR_PROGRAM: Program<typeof COORDINATOR_SETTINGS> = {
     () => `This coordinator does nothing until it reaches a broker at ${OWN_SETTINGS.broker_address.default.join(',')}. Next, do one of these:
 
   Start a broker there:
-    npx undermoon-broker
+    undermoon-broker
   Use another broker:
     undermoon-coordinator --broker-address <host:port>
   Try a complete cluster on this machine:
-    npx undermoon up`,
+    undermoon up`,
 };

@@ -154,7 +154,7 @@ export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
   Put it in front of an existing Redis server or cluster:
     undermoon-proxy --upstream redis://127.0.0.1:6379
   Try a complete cluster on this machine:
-    npx undermoon up
+    undermoon up
   Register it and two Redis servers with a running broker:
-    npx undermoon proxy add ${address} --redis <host:port>,<host:port>`,
+    undermoon proxy add ${address} --redis <host:port>,<host:port>`,
 };

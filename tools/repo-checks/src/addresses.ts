@@ -13,7 +13,8 @@ const RULES: readonly (readonly [pattern: RegExp, message: string])[] = [
     'names an image in a public registry: use localhost/undermoon',
   ],
   [
-    /\b(npx|npm (i|install)|pnpm (add|dlx)|helm repo add)( -[\w-]+)* @?undermoon/,
+    // The string 'npx undermoon' is how the command names itself if npx has started it.
+    /\b(npx|npm (i|install)|pnpm (add|dlx)|helm repo add)( -[\w-]+)* @?undermoon(?!')/,
     'installs undermoon from a registry: link to docs/installation.md',
   ],
 ];
