@@ -39,7 +39,7 @@ export function createJsonStorage(store: JsonStore): MetaStorage {
         throw new BrokerError('STORE_UNREADABLE', message, { cause });
       }
     },
-    save: async ({ state }) => void (await store.save(JSON.stringify(metaStoreToJson(state)))),
+    save: async (state) => void (await store.save(JSON.stringify(metaStoreToJson(state)))),
     close,
   };
 }

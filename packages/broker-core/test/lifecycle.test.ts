@@ -134,8 +134,7 @@ describe('a broker', () => {
     expect(await readFile(path)).toEqual(whole.subarray(0, 200));
     await writeFile(path, await readFile(`${path}.prev`));
     const again = await startBroker({ storage });
-    // The log contains the changes after that snapshot.
-    expect(again.broker.state().proxies.has(proxyAt(2))).toBe(true);
+    expect([...again.broker.state().proxies.keys()]).toEqual([proxyAt(1)]);
   });
 
   test('responds to a failed save with 500, keeps its state, and saves the next change', async () => {

@@ -89,7 +89,7 @@ test('the first change to default must replace its unknown password, and keeps i
   expect(user.rules).toBe(`on #${HASH} ~* &* +@all -flushall`);
 });
 
-test('replays its log, and writes no password to any file and no hash to the audit log', async () => {
+test('survives a crash, and writes no password to any file and no hash to the audit log', async () => {
   const root = mkdtempSync(path.join(tmpdir(), 'undermoon-users-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const [directory, copy] = [path.join(root, 'a'), path.join(root, 'b')];
@@ -112,7 +112,7 @@ test('replays its log, and writes no password to any file and no hash to the aud
   // A copy of the files of a running broker is what a crash leaves behind.
   cpSync(directory, copy, { recursive: true, filter: (file) => !file.endsWith('.lock') });
   const files = readdirSync(copy).map((file) => readFileSync(path.join(copy, file), 'latin1'));
-  expect(files.join()).toContain('"set-user"');
+  expect(files.join()).toContain(HASH);
   expect(files.join()).not.toContain('s3cret');
   const restarted = await startBroker({
     storage: { kind: 'file', path: path.join(copy, 'metadata') },

@@ -4,7 +4,7 @@ import { parseDump } from '../core/state/restore.ts';
 import { emptyStore } from '../core/state/model.ts';
 import { getLastEventId } from '../core/state/timeline.ts';
 import { BrokerError } from '../errors.ts';
-import type { SharedStorage, StoreChange, Writer } from './meta-storage.ts';
+import type { SharedStorage, Writer } from './meta-storage.ts';
 import { SerialQueue } from './serial-queue.ts';
 
 /** A document read from a `DocumentStore`. */
@@ -108,8 +108,8 @@ class DocumentStorage implements SharedStorage {
     return isFresh ? Promise.resolve() : this.#queue.read(() => this.#read());
   }
 
-  save(change: StoreChange): Promise<void> {
-    return this.#queue.run(() => this.#write(change.state));
+  save(state: MetaStore): Promise<void> {
+    return this.#queue.run(() => this.#write(state));
   }
 
   onChange(listener: (before: MetaStore | null, after: MetaStore) => void): void {

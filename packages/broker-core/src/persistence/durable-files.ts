@@ -26,7 +26,7 @@ export async function replaceFile(
   path: string,
   tempPath: string,
   bytes: Buffer,
-  beforeRename: () => Promise<void> = () => Promise.resolve(),
+  beforeRename: () => Promise<void>,
 ): Promise<void> {
   try {
     await writeSynced(tempPath, bytes);

@@ -1,34 +1,15 @@
-import type { MetaStore, TimelineEvent } from '@undermoon/broker-api';
-import type { Epoch } from '@undermoon/cluster-meta';
-import type { ApplyContext, StoreCommand } from '../core/state/command.ts';
-
-/** A mutation that changed the state. */
-export interface AppliedStep {
-  readonly command: StoreCommand;
-  /** The global epoch after the command. */
-  readonly epoch: Epoch;
-  /** The events that were then appended to the timeline. */
-  readonly recorded?: readonly TimelineEvent[];
-}
-
-/** A change to persist: the new state, and the mutations that produced it from the previously saved state. */
-export interface StoreChange {
-  readonly state: MetaStore;
-  /** Applying these in order with `context` turns the previously saved state into `state`. */
-  readonly steps: readonly AppliedStep[];
-  readonly context: ApplyContext;
-}
+import type { MetaStore } from '@undermoon/broker-api';
 
 /** Persists a broker's state. Calls to `save` never overlap. */
 export interface MetaStorage {
   /** Returns the last saved state, or `null` if there is none. Called once, before the broker listens. */
   load(): Promise<MetaStore | null>;
   /**
-   * Persists a change. Once it resolves, the change must survive a crash. If it rejects, the broker keeps its
+   * Replaces the saved state. Once it resolves, the state must survive a crash. If it rejects, the broker keeps its
    * previous state and responds with PERSISTENCE_IO_ERROR, or with the API code of a `BrokerError`. Reject with
    * RETRY if a shared state has changed; the mutations are then reapplied to the new state.
    */
-  save(change: StoreChange): Promise<void>;
+  save(state: MetaStore): Promise<void>;
   /** Called once, after the last save or to abort a running `load`. */
   close(): Promise<void>;
 }

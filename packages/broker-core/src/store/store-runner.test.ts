@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { silentLogger, type LogFields, type Logger } from '@undermoon/runtime';
 import { describe, expect, test } from 'vitest';
 import { addProxyCommand, CONTEXT, DEMO, proxyAt } from '../../test/store-fixture.ts';
-import { emptyStore } from '../core/state/model.ts';
-import type { MetaStorage, StoreChange } from '../persistence/meta-storage.ts';
+import { emptyStore, type StoreState } from '../core/state/model.ts';
+import type { MetaStorage } from '../persistence/meta-storage.ts';
 import { StoreRunner } from './store-runner.ts';
 
 interface Save {
-  readonly change: StoreChange;
+  readonly state: StoreState;
   readonly succeed: () => void;
   readonly fail: (error: Error) => void;
 }
@@ -20,9 +20,9 @@ class ManualStorage implements MetaStorage {
   load = (): Promise<null> => Promise.resolve(null);
   close = (): Promise<void> => Promise.resolve();
 
-  save(change: StoreChange): Promise<void> {
+  save(state: StoreState): Promise<void> {
     return new Promise((succeed, fail) => {
-      this.saves.push({ change, succeed, fail });
+      this.saves.push({ state, succeed, fail });
       this.#arrived?.();
     });
   }
@@ -77,8 +77,8 @@ describe('StoreRunner', () => {
     save.succeed();
     await first;
     const second = await storage.nextSave();
-    expect(second.change.state.globalEpoch).toBe(4);
-    expect(second.change.steps.map(({ epoch }) => epoch)).toEqual([2, 3, 4]);
+    expect(second.state.globalEpoch).toBe(4);
+    expect([...second.state.proxies.keys()]).toEqual([1, 2, 3, 4].map((n) => proxyAt(n)));
     second.succeed();
     await Promise.all(others);
     expect(storage.saves.length).toBe(0);
@@ -173,13 +173,10 @@ describe('StoreRunner', () => {
     const broken = Promise.allSettled([runner.run({ kind: 'none' } as never)]);
     const sound = runner.run(addProxyCommand(2));
     const save = await storage.nextSave();
-    expect(save.change.steps).toEqual([
-      {
-        command: addProxyCommand(2),
-        epoch: 1,
-        recorded: [expect.objectContaining({ kind: 'proxy-added' })],
-      },
-    ]);
+    expect(save.state).toMatchObject({
+      globalEpoch: 1,
+      timeline: [{ kind: 'proxy-added', proxy: proxyAt(2) }],
+    });
     save.succeed();
     expect(await broken).toMatchObject([{ reason: { code: 'INTERNAL' } }]);
     expect((await sound).state.proxies.size).toBe(1);

@@ -14,13 +14,7 @@ import { withEvents } from '../core/state/timeline.ts';
 import { BrokerError } from '../errors.ts';
 import type { Mutation, Origin } from './mutation.ts';
 import { describeChange, type PendingChange } from './timeline-events.ts';
-import {
-  isShared,
-  type AppliedStep,
-  type MetaStorage,
-  type SharedStorage,
-  type StoreChange,
-} from '../persistence/meta-storage.ts';
+import { isShared, type MetaStorage, type SharedStorage } from '../persistence/meta-storage.ts';
 
 /** Options for `StoreRunner`. */
 export interface StoreRunnerOptions {
@@ -194,13 +188,13 @@ export class StoreRunner {
         return;
       }
       const before = this.state;
-      const { applied, change } = this.#applyAll(before, batch);
-      const failure = change === null ? null : await this.#save(change);
+      const { applied, after } = this.#applyAll(before, batch);
+      const failure = after === null ? null : await this.#save(after);
       // Nothing was saved, so reapply the batch to the state that the other broker wrote.
       if (failure?.code === 'RETRY' && attempt < ATTEMPTS_MAX) continue;
-      if (failure === null && change !== null) {
-        this.#state = change.state;
-        this.#options.onCommitted?.(before, change.state);
+      if (failure === null && after !== null) {
+        this.#state = after;
+        this.#options.onCommitted?.(before, after);
       }
       this.#settle(applied, before, failure);
       return;
@@ -250,13 +244,12 @@ export class StoreRunner {
     return new BrokerError('RETRY', 'this broker is no longer the leader; try again');
   }
 
-  // `change` is null if there is nothing to save.
+  // `after` is null if there is nothing to save.
   #applyAll(
     before: StoreState,
     batch: readonly Pending[],
-  ): { readonly applied: readonly Applied[]; readonly change: StoreChange | null } {
+  ): { readonly applied: readonly Applied[]; readonly after: StoreState | null } {
     const applied: Applied[] = [];
-    const steps: AppliedStep[] = [];
     const context = this.#options.context();
     let state = before;
     for (const pending of batch) {
@@ -264,13 +257,12 @@ export class StoreRunner {
       if (step === null) continue;
       const { command, origin } = pending;
       const recorded = this.#describe({ command, origin, before: state, step });
-      if (step.state !== state) steps.push({ command, epoch: step.state.globalEpoch, recorded });
       state = withEvents(step.state, recorded);
       applied.push({ pending, step: { ...step, state }, recorded });
     }
     // After a failed save, save even an unchanged state to find out whether the storage has recovered.
     const isUnchanged = state === before && this.#saveFailure === null;
-    return { applied, change: isUnchanged ? null : { state, steps, context } };
+    return { applied, after: isUnchanged ? null : state };
   }
 
   #apply(state: StoreState, { command, reject }: Pending, context: ApplyContext): StoreStep | null {
@@ -301,9 +293,9 @@ export class StoreRunner {
     return this.#shared.ignoresPushes && command.store.globalEpoch <= state.globalEpoch;
   }
 
-  async #save(change: StoreChange): Promise<BrokerError | null> {
+  async #save(state: StoreState): Promise<BrokerError | null> {
     try {
-      const save = (): Promise<void> => this.#options.storage.save(change);
+      const save = (): Promise<void> => this.#options.storage.save(state);
       await (this.#options.aroundSave?.(save) ?? save());
       this.#saveFailure = null;
       return null;

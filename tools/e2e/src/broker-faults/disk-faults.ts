@@ -32,7 +32,6 @@ export async function runDiskFaults(seed: number): Promise<DiskFaultCounts> {
     '--address=127.0.0.1:0',
     '--storage-type=file',
     `--meta-filename=${path.join(directory, 'metadata')}`,
-    '--meta-log-size=8000',
     '--log-level=error',
   ];
   const start = (): ReturnType<typeof startProgram> =>

@@ -1,4 +1,5 @@
-import { appendFile, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
@@ -20,14 +21,12 @@ export interface FileFaultOptions {
 /** Statistics of a successful run. */
 export interface FileFaultCounts extends LedgerCounts {
   readonly kills: number;
-  readonly tornLogsRecovered: number;
+  readonly tornWritesRecovered: number;
   readonly flippedFilesRefused: number;
   readonly startsWithJumpingClock: number;
 }
 
 const WRITERS = 6;
-// Small, so that kills also hit log rotation and snapshots.
-const LOG_BYTES = '20000';
 const KILL_DELAY_MS_MAX = 12;
 const CLOCK_JUMPS = new URL('clock-jumps.mjs', import.meta.url).href;
 
@@ -79,7 +78,7 @@ class FileDrill {
     return {
       ...this.#ledger.counts,
       kills,
-      tornLogsRecovered: this.#torn,
+      tornWritesRecovered: this.#torn,
       flippedFilesRefused: this.#flipped,
       startsWithJumpingClock: this.#jumping,
     };
@@ -99,7 +98,6 @@ class FileDrill {
         '--address=127.0.0.1:0',
         '--storage-type=file',
         `--meta-filename=${this.#file}`,
-        `--meta-log-size=${LOG_BYTES}`,
         '--log-level=error',
       ],
       { env: isJumping ? { NODE_OPTIONS: `--import=${CLOCK_JUMPS}` } : {} },
@@ -130,34 +128,22 @@ class FileDrill {
     this.#broker = null;
   }
 
-  async #logs(): Promise<string[]> {
-    const directory = path.dirname(this.#file);
-    const names = (await readdir(directory)).filter((name) => name.includes('.log-'));
-    return names.toSorted().map((name) => path.join(directory, name));
-  }
-
-  // Simulates a torn write: the broker must discard the partial, unacknowledged record and start.
+  // Simulates a torn write: the broker must discard the partial, unacknowledged snapshot and start.
   async #tear(): Promise<void> {
-    const log = (await this.#logs()).at(-1);
-    if (log === undefined) return;
-    const text = await readFile(log, 'utf8');
-    const line = text.split('\n').findLast((each) => /^[0-9a-f]{8} /.test(each));
-    // The kill already left a torn record, or there is no record to copy.
-    if (line === undefined || !text.endsWith('\n')) return;
-    const [, sequence = ''] = line.split(' ');
-    const next = line.replace(` ${sequence} `, ` ${Number(sequence) + 1} `);
-    await appendFile(log, next.slice(0, 1 + this.#random.int(next.length - 1)));
+    const bytes = await readFile(this.#file);
+    const torn = `${this.#file}.tmp-1-1`;
+    await writeFile(torn, bytes.subarray(0, this.#random.int(bytes.length)));
     this.#ledger.check(await fetchDump(await this.#start()));
     await this.stop();
+    if (existsSync(torn)) throw new Error(`${torn} was not removed`);
     this.#torn += 1;
   }
 
   // Flips one bit of committed data: the broker must refuse to start, name the file and leave it unchanged.
   async #flip(): Promise<void> {
-    const file = this.#random.pick([this.#file, ...(await this.#logs())]);
+    const file = this.#file;
     const original = await readFile(file);
-    const end = file === this.#file ? original.length : original.lastIndexOf(10) + 1;
-    const at = this.#random.int(end);
+    const at = this.#random.int(original.length);
     const bytes = Buffer.from(original);
     bytes[at] = (bytes[at] ?? 0) ^ (1 << this.#random.int(8));
     await writeFile(file, bytes);

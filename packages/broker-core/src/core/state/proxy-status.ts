@@ -46,7 +46,7 @@ export type ServerProfile = Pick<
  */
 export type ServerProfiles = Readonly<Record<string, readonly ServerProfile[]>>;
 
-/** Extracts the fields that placement decisions use and that the command log stores. */
+/** Extracts the fields that placement decisions use. */
 export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInfo): BackendStatus {
   const master = role === 'replica' ? (peers[0]?.nodeAddress ?? null) : null;
   if (status === null) return { node: nodeAddress, master, ...UNMONITORED };

@@ -24,7 +24,7 @@ import {
   type EtcdOperation,
   type EtcdTransaction,
 } from './etcd-wire.ts';
-import type { SharedStorage, StoreChange, Writer } from '../meta-storage.ts';
+import type { SharedStorage, Writer } from '../meta-storage.ts';
 import { SerialQueue } from '../serial-queue.ts';
 
 /** Options for `etcdStorage`. */
@@ -111,9 +111,10 @@ class EtcdStorage implements SharedStorage {
         return this.#state;
       } catch (cause) {
         const isOver = this.#isClosed || clock.monotonicMs() >= deadline;
-        if (!(cause instanceof BrokerError) || cause.code === 'STORE_DAMAGED' || isOver) {
+        const isDamaged = cause instanceof BrokerError && cause.code === 'STORE_DAMAGED';
+        if (!(cause instanceof BrokerError) || isDamaged || isOver) {
           await this.close();
-          if (!isOver) throw cause;
+          if (isDamaged || !isOver) throw cause;
           const reason = getErrorMessage(cause);
           throw new BrokerError('STORE_UNREADABLE', reason, { cause });
         }
@@ -133,8 +134,8 @@ class EtcdStorage implements SharedStorage {
     }
   }
 
-  save(change: StoreChange): Promise<void> {
-    return this.#queue.run(() => this.#write(change.state));
+  save(state: MetaStore): Promise<void> {
+    return this.#queue.run(() => this.#write(state));
   }
 
   onChange(listener: (before: MetaStore | null, after: MetaStore) => void): void {
