@@ -50,7 +50,7 @@ export type {
   MigrationStatus,
   ScalingEvent,
 } from './migrations/follow-migrations.ts';
-export { describeLegacyPeer, describeMigrationProblem } from './migrations/migration-progress.ts';
+export { describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';
 export { withProbe } from './node-probe.ts';
 export type { Credentials, NodeAccess } from './node-probe.ts';

@@ -21,15 +21,18 @@ async function commitAll({ client }: RunningBroker): Promise<void> {
 }
 
 describe('nodes and migrations', () => {
-  test('rejects every way to migrate slots if a server reports no run ID', async () => {
-    let lacksRunId = false;
+  test.each([
+    ['reports no run_id', { lacksRunId: true }],
+    ['runs undermoon 0.6', { isLegacy: true }],
+  ] as const)('rejects every way to migrate slots if a node %s', async (reason, flags) => {
+    let isUnsupported = false;
     const running: RunningBroker = await startBroker({
       proxyGateway: {
         fetchEpoch: () => Promise.resolve(epoch(1000)),
         fetchStatus: async (proxy) => {
           const status = buildStatuses(running.broker.state()).find((each) => each.proxy === proxy);
-          if (!lacksRunId) return status?.servers ?? null;
-          return status?.servers?.map((server) => ({ ...server, lacksRunId: true })) ?? null;
+          if (!isUnsupported) return status?.servers ?? null;
+          return status?.servers?.map((server) => ({ ...server, ...flags })) ?? null;
         },
       },
     });
@@ -40,12 +43,12 @@ describe('nodes and migrations', () => {
       const before = broker.state();
       await expect(change).rejects.toMatchObject({
         code: 'MIGRATION_UNSUPPORTED',
-        message: expect.stringContaining('no run_id') as string,
+        message: expect.stringContaining(reason) as string,
       });
       expect(broker.state()).toBe(before);
     };
     const [from, , to] = (await client.cluster(DEMO))!.nodes.map(({ address }) => address);
-    lacksRunId = true;
+    isUnsupported = true;
     await expectRejected(client.planRebalance(DEMO, { by: 'memory' }));
     await expectRejected(client.moveSlots(DEMO, [{ from: from!, to: to!, ranges: [[0, 0]] }]));
     await expectRejected(client.scaleCluster(DEMO, 12));
@@ -53,9 +56,9 @@ describe('nodes and migrations', () => {
     await expectRejected(client.shrinkCluster(DEMO, 4));
     const preview = await ask('POST', '/api/v3/clusters/migrations/shrink/demo/4?dry_run=true');
     expect([preview.status, preview.json]).toMatchObject([409, { error: 'MIGRATION_UNSUPPORTED' }]);
-    lacksRunId = false;
+    isUnsupported = false;
     await ask('PATCH', '/api/v3/clusters/nodes/demo', { node_number: 4 });
-    lacksRunId = true;
+    isUnsupported = true;
     await expectRejected(client.expandCluster(DEMO));
     await expectRejected(client.rebalanceCluster(DEMO));
     // Removing nodes without slots needs no migration.

@@ -13,10 +13,6 @@ export interface RecordEntry {
   readonly state:
     /** The server may have keys from an unfinished transfer. */
     | 'staged'
-    /** An undermoon 0.6 source may migrate keys here and delete them from its own server. */
-    | 'prepared'
-    /** The server owns the slots, but an undermoon 0.6 source may still have some of their keys. */
-    | 'arriving'
     /** The server owns the slots, even if the metadata does not say so yet. */
     | 'taken'
     /** The server has handed over the slots, and may still have their keys. */
@@ -38,7 +34,7 @@ export const WITNESS_PREFIX = 'undermoon:staged:';
 
 /** A sanity limit for parsing. Entries have disjoint slots, and a server never takes part in this many migrations. */
 const ENTRIES_MAX = 1024;
-const STATES = ['staged', 'prepared', 'arriving', 'taken', 'handed-over'] as const;
+const STATES = ['staged', 'taken', 'handed-over'] as const;
 
 /** Serializes the record with one line per entry: state, attempt, run ID, ranges. */
 export function formatRecord(record: MigrationRecord): string {

@@ -83,10 +83,7 @@ export async function* readRdbFile(path: string): AsyncGenerator<RdbFileItem> {
 function listLeftovers(text: Buffer | null): RdbFileItem[] {
   const record = text && parseRecord(text.toString('latin1'));
   if (record === null) throw new Error(`${RECORD_KEY} is not a valid migration record`);
-  // A handover with a ticket is one of undermoon 0.6, whose source keeps each key until it has moved it.
   return record
-    .filter(
-      ({ state, attempt }) => state === 'staged' || (state === 'handed-over' && attempt === ''),
-    )
+    .filter(({ state }) => state !== 'taken')
     .map(({ ranges }) => ({ type: 'leftovers', slots: ranges }));
 }

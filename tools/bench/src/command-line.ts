@@ -86,7 +86,7 @@ pnpm bench durability [--json] [--quick] [--rounds N] [--no-build]
 pnpm bench migration [--json] [--quick] [--rounds N] [--only NAME]...
   Migrates half the slots of a server to an empty one, compared with Redis Cluster resharding and Valkey's atomic
   slot migration. Takes about 45 minutes. Exits with 1 if a goal is missed.
-  --only NAME  a subject (undermoon, undermoon-fast, undermoon-valkey, old, reshard, valkey)
+  --only NAME  a subject (undermoon, undermoon-fast, undermoon-valkey, reshard, valkey)
                or a data set (small, large, mixed, busy); repeatable
 
 pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]

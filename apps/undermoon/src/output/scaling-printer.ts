@@ -1,5 +1,4 @@
 import {
-  describeLegacyPeer,
   describeMigrationProblem,
   type MigrationStatus,
   type ScalingEvent,
@@ -73,11 +72,10 @@ export class ScalingPrinter {
     }
     const now = performance.now();
     const rows = migrations.map((migration) => {
-      const { from, to, slots, legacy, problem } = migration;
+      const { from, to, slots, problem } = migration;
       const last = this.#previous.find(
         (each) => each.from === from && each.to === to && each.slots === slots,
       );
-      if (legacy !== '' && legacy !== last?.legacy) this.#printLine(describeLegacyPeer(migration));
       if (problem !== '' && problem !== last?.problem)
         this.#printLine(describeMigrationProblem(migration));
       return formatRow(migration, last ?? migration, (now - this.#previousAt) / 1000);
@@ -129,6 +127,6 @@ function formatRow(migration: MigrationStatus, last: MigrationStatus, seconds: n
 }
 
 function toJson(migration: MigrationStatus): unknown {
-  const { from, to, slots, state, done, keys, bytes, lagBytes, legacy, problem } = migration;
-  return { from, to, slots, state, done, keys, bytes, lagBytes, legacyPeer: legacy, problem };
+  const { from, to, slots, state, done, keys, bytes, lagBytes, problem } = migration;
+  return { from, to, slots, state, done, keys, bytes, lagBytes, problem };
 }

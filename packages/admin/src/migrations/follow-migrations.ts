@@ -52,7 +52,7 @@ export interface ScalingContext extends Context {
 }
 
 const POLL_INTERVAL_MS = 500;
-const NO_PROGRESS = { done: 0, keys: 0, bytes: 0, lagBytes: 0, legacy: '', problem: '' };
+const NO_PROGRESS = { done: 0, keys: 0, bytes: 0, lagBytes: 0, problem: '' };
 
 /**
  * Lists the planned and running slot migrations of a cluster, with the progress that its proxies report. A proxy that
@@ -114,7 +114,7 @@ export async function followMigrations(context: ScalingContext): Promise<void> {
   );
 }
 
-/** Queries the proxies of running migrations, and keeps the connections open until `close`. */
+/** Queries the sources of running migrations, and keeps the connections open until `close`. */
 class ProgressReader {
   readonly #probes = new Map<NodeAddress, NodeProbe>();
   readonly #access: NodeAccess;
@@ -147,13 +147,12 @@ async function getMigrationStatus(
   const meta = slots.tag.kind === 'none' ? null : slots.tag.meta;
   const from = meta?.srcNodeAddress ?? '';
   const to = meta?.dstNodeAddress ?? '';
-  const proxies = meta !== null && isRunning ? [meta.srcProxyAddress, meta.dstProxyAddress] : [];
-  const reports = await Promise.all(proxies.map(fetchProgress));
+  const reports = meta !== null && isRunning ? await fetchProgress(meta.srcProxyAddress) : [];
   return {
     from,
     to,
     state: isRunning ? 'starting' : 'pending',
-    ...(findMigrationProgress(reports.flat(), from, to) ?? NO_PROGRESS),
+    ...(findMigrationProgress(reports, from, to) ?? NO_PROGRESS),
     slots: formatSlots([slots]),
     slotCount: countTaggedSlots([slots]),
     firstSlot: slots.ranges[0]?.[0] ?? 0,

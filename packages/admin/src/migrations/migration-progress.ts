@@ -4,7 +4,7 @@ import type { NodeProbe } from '../node-probe.ts';
 
 export type { MigrationProgress };
 
-/** Fetches a proxy's outgoing migrations, and those incoming from undermoon 0.6. Empty if it does not reply. */
+/** Fetches a proxy's outgoing migrations. Empty if it does not reply. */
 export async function fetchMigrationProgress(
   probe: NodeProbe,
 ): Promise<readonly MigrationProgress[]> {
@@ -15,21 +15,13 @@ export async function fetchMigrationProgress(
     .map(parseMigrationProgress);
 }
 
-/** Picks the report about one migration. If the source runs undermoon 0.6, the destination's is preferred. */
+/** Picks the report about one migration. */
 export function findMigrationProgress(
   reports: readonly MigrationProgress[],
   from: string,
   to: string,
 ): MigrationProgress | null {
-  const own = reports.filter((report) => report.from === from && report.to === to);
-  return own.find(({ legacy }) => legacy === 'source') ?? own[0] ?? null;
-}
-
-/** Explains that one side of a migration runs undermoon 0.6. */
-export function describeLegacyPeer({ to, legacy }: MigrationProgress): string {
-  return legacy === 'source'
-    ? `slots for ${to} come from undermoon 0.6, which transfers ownership before the keys; this migration cannot be paused, throttled or cancelled`
-    : `slots for ${to} go to undermoon 0.6; the source proxy drives both sides of the migration`;
+  return reports.find((report) => report.from === from && report.to === to) ?? null;
 }
 
 /** Describes the latest problem of a migration. */

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 
 import { parseMigrationProgress } from '@undermoon/cluster-meta';
-import { findMigrationProgress } from '../migrations/migration-progress.ts';
 import { findAvailabilityProblems } from './availability.ts';
 import { findClusterProblems, findProblems, needsAttention } from './problems.ts';
 import {
@@ -413,8 +412,20 @@ it('matches running migrations with the progress that proxies report', () => {
   ]);
   expect(progress).toMatchObject({ state: 'copying', done: 0.25, keys: 12, problem: '' });
   expect(parseMigrationProgress(`${facts} problem=a=b, no room`).problem).toBe('a=b, no room');
-  const arriving = parseMigrationProgress('from=h:11 to=h:31 phase=arriving legacy=source');
-  expect(findMigrationProgress([progress, arriving], 'h:11', 'h:31')).toBe(arriving);
   expect(getCompletedFraction(getRunningMigrations(moving, DEMO))).toBe(0.25);
   expect(getRunningMigrations(withProxy(1, {}, 0, { migrations: [arrival] }), DEMO)).toEqual([]);
+});
+
+it.each([
+  [[null, '0.1.0'], [/^critical MIGRATION_UNSUPPORTED.* h:1 runs undermoon 0.6.* roll back h:2/]],
+  [['0.1.0', null], [/^critical MIGRATION_UNSUPPORTED.* h:2 runs undermoon 0.6.* roll back h:1/]],
+  [[null, null], []],
+  [['0.1.0', '0.2.0'], []],
+])('checks a migration between the versions %j', (versions, expected) => {
+  const move = { slots: '0-99', slotCount: 100, direction: 'to', node: address('h:21') } as const;
+  const moving = withProxy(0, {}, 0, { migrations: [move] });
+  const proxies = moving.proxies.map((proxy, i) => ({ ...proxy, version: versions[i] ?? null }));
+  expect(describeAll({ ...moving, proxies })).toEqual(
+    expected.map((pattern): unknown => expect.stringMatching(pattern)),
+  );
 });

@@ -1,6 +1,6 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
 
-import { describeLegacyPeer, describeMigrationProblem } from '../migrations/migration-progress.ts';
+import { describeMigrationProblem } from '../migrations/migration-progress.ts';
 import { findAvailabilityProblems, findFailedProxyProblem } from './availability.ts';
 import { findCertificateWarnings, listCertificates } from './certificates.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
@@ -14,6 +14,7 @@ import {
   isSpare,
   type NodeStatus,
   type ProxyStatus,
+  type RunningMigration,
   type Snapshot,
 } from './snapshot.ts';
 import { findUserWarnings } from './user-warnings.ts';
@@ -112,22 +113,18 @@ function getMemoryShare({ memoryBytes, maxMemoryBytes }: NodeStatus): number {
 }
 
 function findMigrationProblems(snapshot: Snapshot, cluster: ClusterName): Problem[] {
-  const reports = getRunningMigrations(snapshot, cluster).flatMap(({ progress }) => progress ?? []);
+  const migrations = getRunningMigrations(snapshot, cluster);
   const problems: Problem[] = [];
-  if (reports.some(({ state }) => state === 'paused')) {
+  if (migrations.some(({ progress }) => progress?.state === 'paused')) {
     const message = `the slot migrations of cluster ${cluster} are paused`;
     const fix = `Resume them with "undermoon cluster migrations ${cluster} --resume"`;
     problems.push(createProblem('MIGRATION_PAUSED', 'info', cluster, { cluster, message, fix }));
   }
-  for (const report of reports) {
-    if (report.legacy !== '') {
-      const message = describeLegacyPeer(report);
-      const fix = 'Let it finish, then upgrade the remaining proxies';
-      problems.push(
-        createProblem('MIGRATION_LEGACY', 'info', report.to, { cluster, message, fix }),
-      );
-    }
-    if (report.problem === '') continue;
+  for (const migration of migrations) {
+    const report = migration.progress;
+    const mismatch = findVersionMismatch(snapshot, migration);
+    if (mismatch !== null) problems.push(mismatch);
+    if (mismatch !== null || report === null || report.problem === '') continue;
     problems.push(
       createProblem('MIGRATION_DELAYED', 'warning', report.to, {
         cluster,
@@ -138,6 +135,25 @@ function findMigrationProblems(snapshot: Snapshot, cluster: ClusterName): Proble
     );
   }
   return problems;
+}
+
+// A source that runs undermoon 0.6 reports no progress, so this is concluded from the versions.
+function findVersionMismatch(
+  { proxies }: Snapshot,
+  { from, to }: RunningMigration,
+): Problem | null {
+  const sides = proxies.filter(
+    ({ epoch, nodes }) =>
+      epoch !== null && nodes.some(({ address }) => address === from || address === to),
+  );
+  const legacy = sides.find(({ version }) => version === null);
+  const current = sides.find(({ version }) => version !== null);
+  if (legacy === undefined || current === undefined) return null;
+  return createProblem('MIGRATION_UNSUPPORTED', 'critical', to, {
+    cluster: current.cluster,
+    message: `the migration from ${from} to ${to} is stalled and its slots may be unavailable, because proxy ${legacy.address} runs undermoon 0.6 and proxy ${current.address} does not`,
+    fix: `If it started before the upgrade, roll back ${current.address} as docs/guides/upgrade-from-0.6.md describes. Otherwise, upgrade ${legacy.address}`,
+  });
 }
 
 function findSpareProblems(proxy: ProxyStatus): Problem[] {

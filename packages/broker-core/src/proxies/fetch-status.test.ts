@@ -59,7 +59,7 @@ test.each([
   [['link:down', 'state:link-down', 'down_for_ms:0'], { isLinked: false }],
   [['down_for_ms:9'], { isLinked: false, isUp: false }],
   // undermoon 0.6.2 reports no status.
-  [[], { isManaged: false, hasSynced: true }],
+  [[], { isLegacy: true, isManaged: false, hasSynced: true }],
 ])('converts the status %j', async (lines, expected) => {
   const reply = `*2\r\n${node(...MASTER)}${node(...ORIGINAL, ...lines)}`;
   expect(await fetchFromFake(...reply.split(/(?<=[\r*:])/))).toMatchObject([

@@ -1,12 +1,13 @@
 import type { StoredCluster } from '@undermoon/broker-api';
 import { listProxies } from '../core/placement/allocate.ts';
 import type { StoreError, StoreStep } from '../core/state/command.ts';
+import type { ProxyStatus } from '../core/state/proxy-status.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 
 /**
- * Rejects a step that plans migrations, or adds nodes for them, in a cluster whose servers cannot migrate slots. A
+ * Rejects a step that plans migrations, or adds nodes for them, in a cluster that cannot migrate slots. A
  * proxy that does not reply is no reason to reject it: the migration waits for that proxy.
  * @returns `null` at once if the step does neither.
  */
@@ -21,16 +22,25 @@ export function checkMigrationSupport(
   return cluster === undefined ? null : checkServersCanMigrate(before, cluster, gateway);
 }
 
-/** Resolves to MIGRATION_UNSUPPORTED if a server of the cluster cannot migrate slots, and otherwise to `null`. */
+/** Resolves to MIGRATION_UNSUPPORTED if a proxy or server of the cluster cannot migrate slots, and otherwise to `null`. */
 export async function checkServersCanMigrate(
   { failedProxies }: StoreState,
   cluster: StoredCluster,
   gateway: ProxyGateway,
 ): Promise<StoreError | null> {
   const proxies = listProxies(cluster.chunks).filter((proxy) => !failedProxies.has(proxy));
-  const statuses = await collectStatuses(proxies, gateway.fetchStatus);
+  const blocker = findBlocker(await collectStatuses(proxies, gateway.fetchStatus));
+  if (blocker === null) return null;
+  const message = `cannot migrate the slots of cluster ${cluster.name}: ${blocker}`;
+  return { ok: false, code: 'MIGRATION_UNSUPPORTED', message };
+}
+
+function findBlocker(statuses: readonly ProxyStatus[]): string | null {
+  // A proxy without masters counts too, because a failover would make it one side of a migration.
+  const legacy = statuses.find(({ servers }) => servers?.some((each) => each.isLegacy));
+  if (legacy !== undefined)
+    return `proxy ${legacy.proxy} runs undermoon 0.6. Upgrade all proxies first, including spares`;
   const server = statuses.flatMap(({ servers }) => servers ?? []).find((each) => each.lacksRunId);
   if (server === undefined) return null;
-  const message = `cannot migrate the slots of cluster ${cluster.name}: server ${server.node} reports no run_id in INFO, as is the case with Kvrocks. Slot migration needs Redis or Valkey. Create a cluster of the desired size and copy the data to it`;
-  return { ok: false, code: 'MIGRATION_UNSUPPORTED', message };
+  return `server ${server.node} reports no run_id in INFO, as is the case with Kvrocks. Slot migration needs Redis or Valkey. Create a cluster of the desired size and copy the data to it`;
 }

@@ -11,8 +11,6 @@ export interface MigrationProgress {
   readonly keys: number;
   readonly bytes: number;
   readonly lagBytes: number;
-  /** `source` or `destination` if that side runs undermoon 0.6; otherwise empty. */
-  readonly legacy: string;
   /** Why the migration is stalled. Empty while it makes progress. */
   readonly problem: string;
 }
@@ -37,7 +35,6 @@ export function parseMigrationProgress(line: string): MigrationProgress {
     keys: readNumber('keys'),
     bytes: readNumber('bytes'),
     lagBytes: readNumber('lag'),
-    legacy: fields.get('legacy') ?? '',
     problem,
   };
 }

@@ -176,7 +176,7 @@ export interface ProxyReport {
   /** From reading those commands to their replies. Excludes blocking commands. */
   readonly latency: LatencyHistogram;
   readonly servers: readonly ServerReport[];
-  /** Outgoing slot migrations, and those incoming from undermoon 0.6. */
+  /** Outgoing slot migrations. */
   readonly migrations: readonly MigrationProgress[];
   /** The cluster's Redis settings that are not in effect on a reachable server. */
   readonly settingProblems: readonly RedisSettingProblem[];
@@ -267,7 +267,6 @@ const MIGRATION = objectOf<MigrationProgress>({
   keys: ['keys', AMOUNT],
   bytes: ['bytes', AMOUNT],
   lagBytes: ['lag_bytes', AMOUNT],
-  legacy: ['legacy', TEXT],
   problem: ['problem', TEXT],
 });
 

@@ -106,8 +106,14 @@ describe('UMCTL on a fresh proxy', () => {
     ['UMCTL LISTCLUSTER', '*1\r\n$0\r\n\r\n'],
     ['UMCTL INFOMGR', '*0\r\n'],
     ['UMCTL INFOREPL', '*0\r\n'],
-    ['UMCTL PRECHECK mgr-0.2 c MIGRATING 1 0-9 3 a:1 a:2 b:1 b:2', '-TASK_NOT_FOUND\r\n'],
-    ['UMCTL FINALSWITCH mgr-0.2 c MIGRATING 1 0-9 3 a:1 a:2 b:1 b:2', '-TASK_NOT_FOUND\r\n'],
+    [
+      'UMCTL PRECHECK mgr-0.2 c MIGRATING 1 0-9 3 a:1 a:2 b:1 b:2',
+      '-switch failed: IncompatibleVersion\r\n',
+    ],
+    [
+      'UMCTL FINALSWITCH mgr-0.2 c MIGRATING 1 0-9 3 a:1 a:2 b:1 b:2',
+      '-switch failed: IncompatibleVersion\r\n',
+    ],
     ['UMCTL CANCELMGR c MIGRATING 1 0-9 3 a:1 a:2 b:1 b:2', '-TASK_NOT_FOUND\r\n'],
     ['UMCTL CANCELMGR c 1 0-9', '-failed to parse the migration\r\n'],
     ['UMCTL CANCELMGR', '-failed to parse the migration\r\n'],

@@ -100,10 +100,6 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
       return shutDown(state, writer);
     case 'CANCELMGR':
       return cancelMigration(state, call);
-    case 'PRECHECK':
-    case 'PRESWITCH':
-    case 'FINALSWITCH':
-      return rejectSwitch(call);
     default:
       writeError(writer, 'Invalid sub command');
   }
@@ -221,14 +217,4 @@ function cancelMigration({ migrator }: ControlState, { args, writer }: ControlCa
   if (result === null) writer.error('TASK_NOT_FOUND');
   else if (result === 'pending') writer.error('TRY_AGAIN');
   else writer.simple(result.toUpperCase());
-}
-
-/** Rejects a migration request that uses an unknown protocol version. */
-function rejectSwitch({ args, writer }: ControlCall): void {
-  const decoded = decodeArgs(args, 3);
-  const task = typeof decoded === 'number' ? null : parseMigrationTask(decoded.join(' '));
-  if (task === null || !task.ok) {
-    return writeError(writer, 'failed to parse migration switch arguments');
-  }
-  writer.error('TASK_NOT_FOUND');
 }

@@ -1,7 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getPeerLogins } from '../auth/proxy-logins.ts';
 import type { BackendEndpoint } from '../backend/backend-endpoint.ts';
-import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { findServerCredentials } from '../options/upstream-option.ts';
 import { REDIRECT_COMMAND } from '../peers/redirect-request.ts';
@@ -10,12 +9,11 @@ import type { Network } from './network.ts';
 
 interface EndpointParts {
   readonly options: ProxyOptions;
-  readonly loop: DataLoop;
   readonly network: Network;
 }
 
 export function createServerEndpoint(
-  { options, loop, network }: EndpointParts,
+  { options, network }: EndpointParts,
   address: NodeAddress,
   kind: BackendKind,
 ): BackendEndpoint {
@@ -25,8 +23,7 @@ export function createServerEndpoint(
   const logins = credentials === null ? [] : [credentials];
   return {
     connector: network.servers,
-    // For a server on another host, the Unix socket path would lead to a different server on this host.
-    socketPath: loop.arriving?.isForeign(address) === true ? null : options.backendSocketPath,
+    socketPath: options.backendSocketPath,
     logins: () => logins,
     isExternal: upstream !== null,
     database: upstream?.database ?? 0,

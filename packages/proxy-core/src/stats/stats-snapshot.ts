@@ -19,7 +19,7 @@ export interface NodeStats {
   readonly coordinatorSeenMs: number | null;
   /** The Redis servers whose roles this proxy manages. */
   readonly servers: readonly ServerState[];
-  /** Outgoing slot migrations, and those incoming from undermoon 0.6. */
+  /** Outgoing slot migrations. */
   readonly migrations: readonly MigrationProgress[];
 }
 

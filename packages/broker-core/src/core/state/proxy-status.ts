@@ -19,6 +19,8 @@ export interface BackendStatus {
   readonly runId: string | null;
   /** Set if the server reports no `run_id`, as Kvrocks. Its slots cannot migrate. */
   readonly lacksRunId?: true;
+  /** Set if the proxy runs undermoon 0.6, with which slots cannot migrate. */
+  readonly isLegacy?: true;
   /** True for a replica that has completed a sync from its master, however long ago. */
   readonly hasSynced: boolean;
   /** True for a replica that is connected to its master and accepts commands, so that it can take over from it. */
@@ -67,6 +69,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
 }
 
 const UNMONITORED = {
+  isLegacy: true,
   isManaged: false,
   isUp: true,
   runId: null,

@@ -96,7 +96,7 @@ export class Leftovers {
       const left = subtractRanges(settled, this.#own);
       // The record says that this server owns the slots, but the metadata names another owner. One of them is
       // wrong, so keep the data.
-      const isConflicting = state !== 'staged' && state !== 'handed-over' && left.length > 0;
+      const isConflicting = state === 'taken' && left.length > 0;
       const swept = isConflicting ? [] : left;
       if (kept.length === 0 && swept.length === 0) continue;
       if (swept.length > 0) this.#setStrayKeys(true);

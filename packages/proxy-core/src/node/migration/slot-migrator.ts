@@ -10,7 +10,6 @@ import { type MovedSlots, withMovedSlots } from './task-routes.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
 import { getSlotRuns } from '../../routing/slot-runs.ts';
 import { Leftovers } from './leftovers.ts';
-import { LegacyPeers } from './legacy/legacy-peers.ts';
 import type { MigrationContext, Sweep } from './migration-context.ts';
 import { RecordStore, type ServerAccess } from './record-store.ts';
 import { MigrationSource } from './migration-source.ts';
@@ -31,14 +30,12 @@ export interface SlotMigratorOptions extends ServerAccess {
   /** Returns the version for a master's commit markers, or `null` if it gets none. */
   readonly getMarkerVersion: (server: NodeAddress) => number | null;
   readonly isServing: MigrationContext['isServing'];
-  readonly getPartners: MigrationContext['getPartners'];
   /** Called when the routing that results from migrations has changed. */
   readonly onRoutes: () => void;
 }
 
 /** Runs all slot migrations whose source or destination is a local server. */
 export class SlotMigrator {
-  readonly legacy: LegacyPeers;
   readonly #options: SlotMigratorOptions;
   readonly #context: MigrationContext;
   readonly #sources = new Map<string, MigrationSource>();
@@ -60,23 +57,16 @@ export class SlotMigrator {
       onRoutes: () => {
         if (!this.#isUpdating) options.onRoutes();
       },
-      hasReplica: (server) => options.getReplica(server) !== null,
       getStore: (server) => this.#getStore(server),
       getSharedSource: (server) => this.#getSharedSource(server),
       getRunId: (server) => this.#routed.runs.get(server),
       settle: (server) => this.#settle(server),
       sweep: (server, sweep) => this.#sweep(server, sweep),
       onAborted: (server) => this.#leftovers.get(server)?.recheck(),
-      endTransfers: (server, spared) => this.#endTransfers(server, spared),
-      relay: async ({ id }, ...asked) => this.legacy.destinations.get(id)?.relay(...asked) ?? null,
+      endTransfers: (server) => this.#endTransfers(server),
       reportStall: (end, reason) => this.#reportStall(end, reason),
       clearStall: (end) => this.#clearStall(end),
     };
-    this.legacy = new LegacyPeers(this.#context, {
-      getDestination: (id) => this.#destinations.get(id),
-      isHandedOver: (id) => this.#sources.get(id)?.owner?.kind === 'proxy',
-      table: () => this.#routed,
-    });
   }
 
   /** Applies new metadata. Called before the event loops receive the new routing table. */
@@ -86,7 +76,6 @@ export class SlotMigrator {
     // Precompute the slot runs. That takes milliseconds, and would otherwise happen during the handover, while
     // clients wait.
     if (ends.length > 0) getSlotRuns(table.slots);
-    this.legacy.onTable(table, ends);
     const previousSources = new Map(this.#sources);
     const previousDestinations = new Map(this.#destinations);
     this.#sources.clear();
@@ -145,13 +134,13 @@ export class SlotMigrator {
       ...this.#leftovers.values(),
     ];
     const hasStrayKeys = keepers.some((keeper) => keeper.hasStrayKeys);
-    const shown = this.legacy.shown(withMovedSlots(table, this.legacy.moved(moved)));
+    const shown = withMovedSlots(table, moved);
     return hasStrayKeys ? { ...shown, hasStrayKeys } : shown;
   }
 
   /** Lists the migrations that the broker can commit. */
   finished(): readonly MigrationTask[] {
-    return [...this.#destinations.values(), ...this.legacy.destinations.values()]
+    return [...this.#destinations.values()]
       .filter(({ isFinished }) => isFinished)
       .map(({ end }) => end.task);
   }
@@ -162,20 +151,15 @@ export class SlotMigrator {
     return this.#destinations.size > 0 ? 'running' : undefined;
   }
 
-  /** Returns a status line for each migration whose source is local or runs undermoon 0.6. */
+  /** Returns a status line for each migration whose source is local. */
   statusLines(): readonly string[] {
     const own = [...this.#sources.values()].map(({ line, end, owner, stallReason }) => {
-      const peer = this.legacy.destinations.get(end.id);
-      const status = peer?.isLegacy === true ? `${line} legacy=destination` : line;
       const problem =
-        stallReason ??
-        peer?.problem ??
-        (owner?.kind === 'proxy' ? undefined : this.#stallReasons.get(end.id));
-      return problem === undefined ? status : `${status} problem=${problem}`;
+        stallReason ?? (owner?.kind === 'proxy' ? undefined : this.#stallReasons.get(end.id));
+      return problem === undefined ? line : `${line} problem=${problem}`;
     });
-    const legacy = [...this.legacy.sources.values()].flatMap(({ line }) => line ?? []);
     // Every ACL user and every broker token can read these lines.
-    return [...own, ...legacy].map((line) => redactKeys(line, HIDDEN_KEY));
+    return own.map((line) => redactKeys(line, HIDDEN_KEY));
   }
 
   /**
@@ -201,14 +185,10 @@ export class SlotMigrator {
     const id = toTaskEnd(task)?.id;
     const destination = id === undefined ? undefined : this.#destinations.get(id);
     if (destination === undefined) return null;
-    return (
-      (await this.legacy.sources.get(destination.end.id)?.handleCurrent(verb)) ??
-      destination.handle(verb, arg)
-    );
+    return destination.handle(verb, arg);
   }
 
   stop(): void {
-    this.legacy.stop();
     for (const source of this.#sources.values()) source.stop();
     for (const destination of this.#destinations.values()) destination.stop();
     for (const leftovers of this.#leftovers.values()) leftovers.stop();
@@ -320,20 +300,15 @@ export class SlotMigrator {
     return (await done).ok && shouldContinue();
   }
 
-  async #endTransfers(
-    server: NodeAddress,
-    spared?: () => Promise<readonly string[] | null>,
-  ): Promise<boolean> {
+  async #endTransfers(server: NodeAddress): Promise<boolean> {
     const client = this.#options.servers.createClient({
       ...this.#options,
       address: server,
       onDown: () => undefined,
     });
     const listed = await client.call(['CLIENT', 'LIST']);
-    const others = spared === undefined ? [] : await spared();
-    const text = others !== null && listed.ok ? getReplyText(listed.value) : null;
+    const text = listed.ok ? getReplyText(listed.value) : null;
     const activeTickets = new Set([...this.#destinations.values()].map(({ ticket }) => ticket));
-    for (const ticket of others ?? []) activeTickets.add(ticket);
     let isDone = text !== null;
     for (const line of text?.split('\n') ?? []) {
       const [, id, ticket] = /^id=(\d+) .* name=um-copy-(\S+) /.exec(line) ?? [];

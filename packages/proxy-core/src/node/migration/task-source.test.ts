@@ -156,7 +156,7 @@ test('returns the slots to the source if the destination restarts empty', () => 
   const handedOver: SourceTask = { ...beginSource(true).state, phase: 'handed-over' };
   const polling = stepSource(handedOver, { kind: 'timer' });
   expect(polling.effects).toEqual([{ kind: 'call', verb: 'claim' }]);
-  for (const status of ['taken', 'pending', 'no-reply', 'unsupported'] as const) {
+  for (const status of ['taken', 'pending', 'no-reply'] as const) {
     const { state, effects } = stepSource(polling.state, { kind: 'replied', status });
     expect(state.phase).toBe('handed-over');
     expect(effects).toMatchObject([{ kind: 'pause' }]);

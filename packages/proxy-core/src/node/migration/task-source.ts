@@ -4,26 +4,27 @@ import type { Step } from '@undermoon/runtime';
  * The state machine of a migration source. The source owns the slots until the destination has taken them. When it
  * cannot know whether that has happened, it queries the destination before serving them.
  *
- * | phase       | event                          | next                                                               |
- * |-------------|--------------------------------|--------------------------------------------------------------------|
- * | resolving   | free                           | preparing: no earlier attempt can succeed any more                 |
- * | resolving   | taken                          | handed-over                                                        |
- * | resolving   | pending, no-reply              | resolving, retried after a delay                                   |
- * | preparing   | ready                          | copying: the destination has no keys of these slots                |
- * | preparing   | pending, no-reply, unsupported | preparing, retried after a delay                                   |
- * | copying     | copied                         | blocking: new commands for the slots are blocked                   |
- * | copying     | copy-failed                    | preparing, after a pause                                           |
- * | blocking    | finished                       | committing: the destination has caught up                          |
- * | blocking    | timed-out                      | copying: commands resume; the handover is retried later            |
- * | blocking    | copy-failed                    | preparing, after a pause                                           |
- * | committing  | taken                          | handed-over                                                        |
- * | committing  | free, ready                    | preparing: the destination rejected the handover                   |
- * | committing  | pending, no-reply, unsupported | resolving: the outcome is unknown                                  |
- * | handed-over | any reply but free             | handed-over, polling until the migration leaves the metadata       |
- * | handed-over | free                           | preparing: the destination restarted empty, with no synced replica |
+ * | phase       | event             | next                                                               |
+ * |-------------|-------------------|--------------------------------------------------------------------|
+ * | resolving   | free              | preparing: no earlier attempt can succeed any more                 |
+ * | resolving   | taken             | handed-over                                                        |
+ * | resolving   | pending, no-reply | resolving, retried after a delay                                   |
+ * | preparing   | ready             | copying: the destination has no keys of these slots                |
+ * | preparing   | pending, no-reply | preparing, retried after a delay                                   |
+ * | copying     | copied            | blocking: new commands for the slots are blocked                   |
+ * | copying     | copy-failed       | preparing, after a pause                                           |
+ * | blocking    | finished          | committing: the destination has caught up                          |
+ * | blocking    | timed-out         | copying: commands resume; the handover is retried later            |
+ * | blocking    | copy-failed       | preparing, after a pause                                           |
+ * | committing  | taken             | handed-over                                                        |
+ * | committing  | free, ready       | preparing: the destination rejected the handover                   |
+ * | committing  | pending, no-reply | resolving: the outcome is unknown                                  |
+ * | handed-over | any reply but free| handed-over, polling until the migration leaves the metadata       |
+ * | handed-over | free              | preparing: the destination restarted empty, with no synced replica |
  *
- * `unsupported` in phase `resolving`: the destination lacks the protocol, so it cannot have taken the slots. While
- * migrations are paused the phase stays `copying`, but a handover that has already started completes.
+ * An error reply counts as `no-reply`. Even an undermoon 0.6 destination, which lacks this protocol, may have taken the
+ * slots from this proxy's predecessor. While migrations are paused the phase stays `copying`, but a handover that has
+ * already started completes.
  */
 export interface SourceTask {
   readonly phase:
@@ -55,8 +56,7 @@ export type PeerStatus =
   | 'ready'
   /** The destination does not know yet. */
   | 'pending'
-  /** The destination does not support this protocol. */
-  | 'unsupported'
+  /** The request failed or got an error reply. */
   | 'no-reply';
 
 export type SourceEvent =
@@ -174,8 +174,6 @@ function onReply(state: SourceTask, status: PeerStatus): SourceStep {
     return { state: next, effects: [{ kind: 'copy' }] };
   }
   if (status === 'free' || status === 'ready') return prepare(state);
-  if (phase === 'resolving' && status === 'unsupported')
-    return retry({ ...state, phase: 'preparing' });
   return retry({ ...state, phase: 'resolving' });
 }
 
