@@ -257,6 +257,12 @@ it(
         await server.config('SET', 'maxmemory', '100kb');
         server.disconnect();
       }
+      // The proxies read the limits once a second.
+      const fetchMemory = async (): Promise<unknown> =>
+        (await fetch(`${old.broker}/api/v3/clusters/memory/demo`)).json();
+      await expect
+        .poll(fetchMemory, { timeout: 10_000 })
+        .toMatchObject({ memory: { max_bytes: 4 * 100 * 1024 } });
       const flags = ['--nodes', '4', '--broker', old.broker];
       for (const more of [[], ['--dry-run']]) {
         const small = await old.run(['cluster', 'scale', 'demo', ...flags, ...more]);

@@ -1,4 +1,4 @@
-import { parseProxyReport, type NodeMeta } from '@undermoon/cluster-meta';
+import type { NodeMeta } from '@undermoon/cluster-meta';
 
 import type { ClusterAccess } from './cluster-access.ts';
 import { withProbe, type NodeAccess, type NodeProbe } from './node-probe.ts';
@@ -19,12 +19,10 @@ export async function countKeysWithFallback(
   const count = async (node: NodeMeta): Promise<number | null> => {
     const keys = await countKeys([node], access.servers);
     if (keys !== null) return keys;
-    const text = await withProbe(node.proxyAddress, access.proxies, (probe) =>
-      probe.queryText('UMCTL', 'REPORT'),
+    const report = await withProbe(node.proxyAddress, access.proxies, (probe) =>
+      probe.queryReport(),
     );
-    const report = parseProxyReport(text ?? '');
-    const servers = report.ok ? report.value.servers : [];
-    return servers.find(({ address }) => address === node.address)?.usage?.keyCount ?? null;
+    return report?.servers.find(({ address }) => address === node.address)?.usage?.keyCount ?? null;
   };
   return sumCounts(await Promise.all(nodes.map(count)));
 }

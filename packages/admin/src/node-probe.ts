@@ -1,6 +1,11 @@
 import type { ConnectionOptions } from 'node:tls';
 
-import { getControlTarget, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  getControlTarget,
+  parseProxyReport,
+  type NodeAddress,
+  type ProxyReport,
+} from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import {
   RedisControlClient,
@@ -116,6 +121,12 @@ export class NodeProbe {
   async queryFields(...args: readonly string[]): Promise<ReadonlyMap<string, string> | null> {
     const text = await this.queryText(...args);
     return text === null ? null : parseFields(text);
+  }
+
+  /** Sends `UMCTL REPORT`. Returns `null` without a valid reply, as from a proxy of undermoon 0.6. */
+  async queryReport(): Promise<ProxyReport | null> {
+    const report = parseProxyReport((await this.queryText('UMCTL', 'REPORT')) ?? '');
+    return report.ok ? report.value : null;
   }
 
   /** Closes the connection. */

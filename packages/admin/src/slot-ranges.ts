@@ -1,4 +1,5 @@
 import type { NodeAddress, TaggedSlots } from '@undermoon/cluster-meta';
+import { normalizeRanges } from '@undermoon/slots';
 
 /** A running slot migration, as seen from one of its two Redis servers. */
 export interface NodeMigration {
@@ -11,8 +12,8 @@ export interface NodeMigration {
 }
 
 /** Formats slots as sorted ranges, such as `0-8191 9000`. */
-export function formatSlots(slots: readonly TaggedSlots[]): string {
-  return mergeRanges(slots)
+export function formatSlots(slots: readonly Pick<TaggedSlots, 'ranges'>[]): string {
+  return (normalizeRanges(slots.flatMap(({ ranges }) => ranges)) ?? [])
     .map(([start, end]) => (start === end ? `${start}` : `${start}-${end}`))
     .join(' ');
 }
@@ -55,16 +56,4 @@ export function formatSlotsWithMigrations(
     (migration) => `(${migration.slots} ${migration.direction} ${migration.node})`,
   );
   return [slots, ...parts].filter((part) => part !== '').join(' ');
-}
-
-/** Sorts the ranges and merges adjacent ones. */
-function mergeRanges(slots: readonly TaggedSlots[]): (readonly [number, number])[] {
-  const result: (readonly [number, number])[] = [];
-  const ranges = slots.flatMap((tagged) => [...tagged.ranges]).toSorted(([a], [b]) => a - b);
-  for (const [start, end] of ranges) {
-    const last = result.at(-1);
-    if (last !== undefined && start === last[1] + 1) result[result.length - 1] = [last[0], end];
-    else result.push([start, end]);
-  }
-  return result;
 }

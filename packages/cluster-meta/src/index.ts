@@ -71,7 +71,7 @@ export type {
 export { DEFAULT_UMCTL_LIMITS } from './umctl/limits.ts';
 export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';
-export { estimateCopiedFraction, parseMigrationProgress } from './umctl/migration-progress.ts';
+export { estimateCopiedFraction } from './umctl/migration-progress.ts';
 export type { MigrationProgress } from './umctl/migration-progress.ts';
 export { encodeProxyReport, LATENCY_BOUNDS_MS, parseProxyReport } from './umctl/proxy-report.ts';
 export type {

@@ -8,7 +8,7 @@ export { isHttpCommand, splitInline } from './inline.ts';
 export { scanReply } from './reply-scanner.ts';
 export { ReplyStream } from './reply-stream.ts';
 export { ValueDecoder } from './value-decoder.ts';
-export { getReplyText, omitEchoedArguments } from './resp-value.ts';
+export { getReplyItems, getReplyText, omitEchoedArguments } from './resp-value.ts';
 export type {
   BigNumberValue,
   BooleanValue,

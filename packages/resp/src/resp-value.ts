@@ -88,6 +88,11 @@ export type RespValue =
   | BigNumberValue
   | VerbatimValue;
 
+/** Returns the items of an array, or none for a missing value or any other type. Check for an error reply first. */
+export function getReplyItems(value: RespValue | undefined): readonly RespValue[] {
+  return value?.type === 'array' ? value.items : [];
+}
+
 /** Returns a simple, bulk, verbatim or integer value as a UTF-8 string, or `null` for any other type. */
 export function getReplyText(value: RespValue): string | null {
   switch (value.type) {

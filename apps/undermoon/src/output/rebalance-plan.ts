@@ -1,6 +1,5 @@
 import { formatSlots } from '@undermoon/admin';
 import type { RebalancePlan, SlotLoad } from '@undermoon/broker-api/client';
-import { NO_TAG } from '@undermoon/cluster-meta';
 
 import { formatWarning } from './print.ts';
 import { formatTable } from './status-table.ts';
@@ -28,7 +27,7 @@ export function formatRebalancePlan(plan: RebalancePlan): string {
       move.from,
       move.to,
       ...formatLoad(move),
-      formatSlots([{ ranges: move.ranges, tag: NO_TAG }]),
+      formatSlots([{ ranges: move.ranges }]),
     ]);
     lines.push(
       `slots to migrate: ${slotCount}, with about ${formatMegabytes(bytes)}`,

@@ -7,11 +7,7 @@ import { AdminError } from '../errors.ts';
 import { NodeProbe, type NodeAccess } from '../node-probe.ts';
 import { countTaggedSlots, formatSlots } from '../slot-ranges.ts';
 import { withBrokerRelay } from '../status/broker-relay.ts';
-import {
-  fetchMigrationProgress,
-  findMigrationProgress,
-  type MigrationProgress,
-} from './migration-progress.ts';
+import { findMigrationProgress, type MigrationProgress } from './migration-progress.ts';
 import { isSlotOwnedBy } from './slot-ownership.ts';
 
 /** A planned or running slot migration. */
@@ -52,7 +48,16 @@ export interface ScalingContext extends Context {
 }
 
 const POLL_INTERVAL_MS = 500;
-const NO_PROGRESS = { done: 0, keys: 0, bytes: 0, lagBytes: 0, problem: '' };
+const NO_PROGRESS = {
+  attempt: 0,
+  follows: 'writes',
+  done: 0,
+  sourceKeys: 0,
+  keys: 0,
+  bytes: 0,
+  lagBytes: 0,
+  problem: '',
+};
 
 /**
  * Lists the planned and running slot migrations of a cluster, with the progress that its proxies report. A proxy that
@@ -124,10 +129,10 @@ class ProgressReader {
   }
 
   read(tasks: readonly { task: MigrationTask; isRunning: boolean }[]): Promise<MigrationStatus[]> {
-    const fetchProgress = (proxy: NodeAddress): Promise<readonly MigrationProgress[]> => {
+    const fetchProgress = async (proxy: NodeAddress): Promise<readonly MigrationProgress[]> => {
       const probe = this.#probes.get(proxy) ?? new NodeProbe(proxy, this.#access);
       this.#probes.set(proxy, probe);
-      return fetchMigrationProgress(probe);
+      return (await probe.queryReport())?.migrations ?? [];
     };
     return Promise.all(
       tasks.map(({ task, isRunning }) => getMigrationStatus(task, isRunning, fetchProgress)),

@@ -1,19 +1,6 @@
-import { type MigrationProgress, parseMigrationProgress } from '@undermoon/cluster-meta';
-
-import type { NodeProbe } from '../node-probe.ts';
+import type { MigrationProgress } from '@undermoon/cluster-meta';
 
 export type { MigrationProgress };
-
-/** Fetches a proxy's outgoing migrations. Empty if it does not reply. */
-export async function fetchMigrationProgress(
-  probe: NodeProbe,
-): Promise<readonly MigrationProgress[]> {
-  const text = await probe.queryText('UMCTL', 'MIGRATIONS');
-  return (text ?? '')
-    .split('\n')
-    .filter((line) => line.includes('phase='))
-    .map(parseMigrationProgress);
-}
 
 /** Picks the report about one migration. */
 export function findMigrationProgress(

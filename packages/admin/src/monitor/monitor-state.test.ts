@@ -167,7 +167,7 @@ it('estimates the time left of a migration, and starts over after a pause', () =
   const driver = new Driver({ ...layout, proxies: [{ ...source, nodes }, other] });
   const estimate = (seconds: number, done: number, state = 'copying'): unknown => {
     const progress = { from, to, state, done, keys: 0, bytes: 0, lagBytes: 0 };
-    const migrations = [{ ...progress, problem: '' }];
+    const migrations = [{ ...progress, attempt: 1, follows: 'writes', sourceKeys: 0, problem: '' }];
     const view = driver.round(() => ({ migrations }), seconds * 1000);
     return view.clusters[0]?.migrations[0]?.secondsLeft;
   };

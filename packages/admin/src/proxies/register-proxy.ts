@@ -1,10 +1,5 @@
 import { BrokerClientError, type StoredProxy } from '@undermoon/broker-api/client';
-import {
-  getAddressHost,
-  parseNodeAddress,
-  parseProxyReport,
-  type NodeAddress,
-} from '@undermoon/cluster-meta';
+import { getAddressHost, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 
 import { invalidArgument, runOperation, toAddress, type ProxyOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
@@ -127,8 +122,8 @@ export function removeProxy(options: ProxyOptions): Promise<StoredProxy | null> 
 
 /** Returns `null` if the proxy serves no metrics, and `undefined` if it does not say. */
 async function fetchMetricsAddress(probe: NodeProbe): Promise<NodeAddress | null | undefined> {
-  const report = parseProxyReport((await probe.queryText('UMCTL', 'REPORT')) ?? '');
-  return report.ok ? (report.value.metricsAddress ?? null) : undefined;
+  const report = await probe.queryReport();
+  return report === null ? undefined : (report.metricsAddress ?? null);
 }
 
 function parseRedisPair(addresses: readonly string[]): readonly [NodeAddress, NodeAddress] {

@@ -1,11 +1,11 @@
 import { encodeProxyReport, parseProxyReport } from '@undermoon/cluster-meta';
-import { startRedis } from '@undermoon/testkit';
+import { startRedis, startScriptedPeer } from '@undermoon/testkit';
 import { createReport } from '@undermoon/testkit/reports';
 import { expect, it } from 'vitest';
 
 import { withProbe } from '../node-probe.ts';
 import { address } from '../../test/snapshots.ts';
-import { observeServer } from './observe.ts';
+import { observeProxy, observeServer } from './observe.ts';
 
 it('accepts a report only if its certificate expiry is a valid date', () => {
   const isAccepted = (certificateExpiresAt: number): boolean => {
@@ -27,5 +27,45 @@ it('finds the setting because of which a server rejects writes or connections', 
       const observation = await withProbe(server, { credentials, tls: null }, observeServer);
       expect(observation).toMatchObject({ limitedBy: 'maxclients' });
     }
+  });
+});
+
+type Nested = string | readonly Nested[];
+
+function encode(value: Nested): string {
+  return typeof value === 'string'
+    ? `$${value.length}\r\n${value}\r\n`
+    : `*${value.length}\r\n${value.map(encode).join('')}`;
+}
+
+it('reads the roles, slots and peers of an undermoon 0.6 proxy', async () => {
+  const roles = [['cluster:demo\n', 'role:master\n', 'node_address:h:11\n', 'replica:h:22@h:2\n']];
+  const moving = [
+    '7',
+    'src_proxy: h:3',
+    'src_node: h:31',
+    'dst_proxy: h:1',
+    'dst_node: h:11',
+    '1 100-199',
+  ];
+  const local = ['name: demo', 'epoch: 7', 'nodes:', ['h:11', [['1 0-99'], moving]]];
+  const remote = ['peers:', ['h:3', [['2 200-299 301-16383'], moving]]];
+  const info = ['Cluster', ['demo', 'local', local, 'peer', remote], 'Replication', roles];
+  const steps = [
+    { expect: ['UMCTL', 'REPORT'], reply: '-Invalid sub command\r\n' },
+    { expect: ['UMCTL', 'GETEPOCH'], reply: ':7\r\n' },
+    { expect: ['UMCTL', 'INFOREPL'], reply: encode(roles) },
+    { expect: ['UMCTL', 'INFO'], reply: encode(info) },
+  ];
+  await using proxy = await startScriptedPeer({ connections: [steps] });
+  expect(await withProbe(address(proxy.address), null, observeProxy)).toMatchObject({
+    epoch: 7,
+    coveredSlots: 16_383,
+    report: null,
+    legacyReport: {
+      cluster: 'demo',
+      peers: ['h:3', 'h:2'],
+      servers: [{ address: 'h:11', role: 'master', peer: 'h:22', slotRanges: [[0, 99]] }],
+    },
   });
 });

@@ -1,14 +1,12 @@
 import {
-  parseInfoRepl,
-  parseProxyReport,
   parseServerUsage,
   type NodeAddress,
   type ProxyReport,
   type ServerUsage,
 } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
 
-import { isReply, type NodeProbe } from '../node-probe.ts';
+import type { NodeProbe } from '../node-probe.ts';
+import { fetchLegacyReport, type LegacyReport } from './legacy-report.ts';
 import { parseReplication, type ObservedServer } from './server-info.ts';
 import type { NodeStatus, ProxyStatus } from './snapshot.ts';
 
@@ -19,6 +17,8 @@ export interface Observation extends Pick<
 > {
   /** `null` if the proxy did not reply, or runs undermoon 0.6. */
   readonly report: ProxyReport | null;
+  /** Present if the proxy runs undermoon 0.6. */
+  readonly legacyReport?: LegacyReport;
   /** The Redis servers that the proxy lists. Those of undermoon 0.6 have no state. */
   readonly servers: ReadonlyMap<NodeAddress, ObservedServer | null>;
   /** Absent if the replica address was not checked. */
@@ -45,14 +45,15 @@ export const NO_REPLY: Observation = {
 
 /** Polls a proxy. This takes one command, unless the proxy lacks `UMCTL REPORT`. */
 export async function observeProxy(probe: NodeProbe): Promise<Observation> {
-  const reply = await probe.query('UMCTL', 'REPORT');
-  const { requiresAuth, tlsProblem } = probe;
-  if (!isReply(reply) || requiresAuth || tlsProblem !== null) {
-    return { ...NO_REPLY, requiresAuth, tlsProblem };
-  }
-  const parsed = reply.ok ? parseProxyReport(getReplyText(reply.value) ?? '') : reply;
-  if (!parsed.ok) return observeWithoutReport(probe);
-  return toObservation(parsed.value);
+  const report = await probe.queryReport();
+  if (report !== null) return toObservation(report);
+  const { failure, requiresAuth, tlsProblem } = probe;
+  const mayBeLegacy = failure === null && !requiresAuth && tlsProblem === null;
+  const legacyReport = mayBeLegacy ? await fetchLegacyReport(probe) : null;
+  if (legacyReport === null) return { ...NO_REPLY, requiresAuth, tlsProblem };
+  const servers = new Map(legacyReport.servers.map(({ address }) => [address, null]));
+  const { epoch, coveredSlots } = legacyReport;
+  return { ...NO_REPLY, epoch, coveredSlots, legacyReport, servers };
 }
 
 /** Converts a proxy's report. */
@@ -60,23 +61,6 @@ export function toObservation(report: ProxyReport): Observation {
   const { epoch, coveredSlots } = report;
   const servers = new Map(report.servers.map((server) => [server.address, server]));
   return { ...NO_REPLY, epoch, coveredSlots, report, servers };
-}
-
-async function observeWithoutReport(probe: NodeProbe): Promise<Observation> {
-  const [epoch, info, reply] = await Promise.all([
-    probe.queryInteger('UMCTL', 'GETEPOCH'),
-    probe.queryFields('CLUSTER', 'INFO'),
-    probe.query('UMCTL', 'INFOREPL'),
-  ]);
-  const parsed = reply.ok ? parseInfoRepl(reply.value) : null;
-  const backends = parsed?.ok === true ? parsed.value : [];
-  return {
-    ...NO_REPLY,
-    epoch,
-    coveredSlots: info === null ? null : Number(info.get('cluster_slots_assigned') ?? 0),
-    requiresAuth: probe.requiresAuth,
-    servers: new Map(backends.map(({ nodeAddress, status }) => [nodeAddress, status])),
-  };
 }
 
 /** Queries a Redis server. Its proxy's figures are a second old, and a proxy of undermoon 0.6 has none. */

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 
-import { parseMigrationProgress } from '@undermoon/cluster-meta';
 import { findAvailabilityProblems } from './availability.ts';
 import { findClusterProblems, findProblems, needsAttention } from './problems.ts';
 import {
@@ -402,16 +401,20 @@ describe('findProblems', () => {
 it('matches running migrations with the progress that proxies report', () => {
   const move = { slots: '0-99', slotCount: 100, direction: 'to', node: address('h:31') } as const;
   const arrival = { ...move, direction: 'from', node: address('h:11') } as const;
-  const facts =
-    'from=h:11 to=h:31 slots=0-99 phase=copying listed=30 total=120 keys=12 bytes=9 lag=1';
-  const progress = parseMigrationProgress(facts);
+  const counts = { attempt: 1, done: 0.25, sourceKeys: 120, keys: 12, bytes: 9, lagBytes: 1 };
+  const progress = {
+    from: 'h:11',
+    to: 'h:31',
+    state: 'copying',
+    follows: 'writes',
+    problem: '',
+    ...counts,
+  };
   const change = { progress: [progress] };
   const moving = withProxy(0, change, 0, { migrations: [move] });
   expect(getRunningMigrations(moving, DEMO)).toEqual([
     { slots: '0-99', slotCount: 100, from: 'h:11', to: 'h:31', progress },
   ]);
-  expect(progress).toMatchObject({ state: 'copying', done: 0.25, keys: 12, problem: '' });
-  expect(parseMigrationProgress(`${facts} problem=a=b, no room`).problem).toBe('a=b, no room');
   expect(getCompletedFraction(getRunningMigrations(moving, DEMO))).toBe(0.25);
   expect(getRunningMigrations(withProxy(1, {}, 0, { migrations: [arrival] }), DEMO)).toEqual([]);
 });

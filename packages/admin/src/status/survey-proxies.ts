@@ -1,17 +1,11 @@
-import {
-  parseInfoRepl,
-  parseNodeAddress,
-  type BackendInfo,
-  type ClusterName,
-  type NodeAddress,
-  type Role,
-} from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import type { ClusterName, NodeAddress, Role, ServerState } from '@undermoon/cluster-meta';
 
 import { ABORTED, unlessAborted } from '../abort.ts';
 import { createClusterAccess } from '../cluster-access.ts';
 import { checkOptionNames, invalidArgument, toAddress, type AdminOptions } from '../context.ts';
-import { isReply, withProbe, type NodeAccess } from '../node-probe.ts';
+import { withProbe, type NodeAccess } from '../node-probe.ts';
+import { formatSlots } from '../slot-ranges.ts';
+import { observeProxy } from './observe.ts';
 
 /** Options for `surveyProxies`. */
 export interface SurveyOptions extends Pick<AdminOptions, 'credentials' | 'tls' | 'signal'> {
@@ -26,7 +20,7 @@ export interface SurveyedServer {
   readonly role: Role;
   /** Its replica if it is a master, or its master if it is a replica. */
   readonly peer: NodeAddress | null;
-  /** Slot ranges, such as `0-8191`. Slots that are being migrated are listed at their source. */
+  /** Slot ranges, such as `0-8191`. Slots that are being migrated are listed at their source until the handover. */
   readonly slots: string;
   /** `ok`, a problem such as `down for 12 s`, `no lease` or `link-down`, or `unknown` for a proxy of undermoon 0.6. */
   readonly state: string;
@@ -76,9 +70,7 @@ export async function surveyProxies(options: SurveyOptions): Promise<SurveyedPro
   const getIdentity = ({ address, nodes: [first] }: SurveyedProxy): string =>
     first === undefined ? address : `proxy of ${first.address}`;
   const unique = new Map(visits.map(({ proxy }) => [getIdentity(proxy), proxy]));
-  return [...unique.values()].toSorted((a, b) =>
-    a.address.localeCompare(b.address, 'en', { numeric: true }),
-  );
+  return sortByAddress([...unique.values()]);
 }
 
 /** Visits proxies breadth-first, so that the seeds come first in the result. */
@@ -101,73 +93,32 @@ async function visitAll(
 
 function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
   return withProbe(address, access, async (probe) => {
-    // Unlike CLUSTER NODES, UMCTL INFO names the Redis servers, and is not affected by `client_host`.
-    const [info, epoch, clusterInfo] = await Promise.all([
-      probe.query('UMCTL', 'INFO'),
-      probe.queryInteger('UMCTL', 'GETEPOCH'),
-      probe.queryFields('CLUSTER', 'INFO'),
-    ]);
-    const [, routing, , replication] = info.ok ? getItems(info.value) : [];
-    const backends = replication === undefined ? null : parseInfoRepl(replication);
-    if (backends?.ok !== true) {
-      const problem = probe.requiresAuth ? 'auth required' : 'not a proxy';
-      const health = isReply(info) ? problem : 'unreachable';
+    const { report, legacyReport, requiresAuth } = await observeProxy(probe);
+    const known = report ?? legacyReport;
+    if (known === undefined) {
+      const problem = requiresAuth ? 'auth required' : 'not a proxy';
+      const health = probe.failure === null ? problem : 'unreachable';
       return { proxy: { address, health, cluster: null, epoch: null, nodes: [] }, peers: [] };
     }
-    const [, , local, , remote] = getItems(routing);
-    const slots = parseOwners(local);
-    const cluster = backends.value[0]?.clusterName ?? null;
-    const serving = clusterInfo?.get('cluster_state') === 'ok' ? 'ok' : 'slots down';
-    const nodes = backends.value
-      .map((backend) => toServer(backend, slots.get(backend.nodeAddress) ?? ''))
-      .toSorted((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
-    const partners = backends.value.flatMap(({ peers }) => peers.map((peer) => peer.proxyAddress));
-    return {
-      proxy: { address, health: cluster === null ? 'no cluster' : serving, cluster, epoch, nodes },
-      peers: [...parseOwners(remote).keys(), ...partners],
-    };
+    const { cluster, epoch, servers, peers } = known;
+    const serving = (report?.unavailableSlots ?? 0) === 0 ? 'ok' : 'slots down';
+    const health = cluster === null ? 'no cluster' : serving;
+    const nodes = servers.map(({ address: node, role, peer, slotRanges: ranges }, index) => {
+      const state = describeState(report?.servers[index]);
+      return { address: node, role, peer, slots: formatSlots([{ ranges }]), state };
+    });
+    return { proxy: { address, health, cluster, epoch, nodes: sortByAddress(nodes) }, peers };
   });
 }
 
-function toServer(backend: BackendInfo, slots: string): SurveyedServer {
-  const { nodeAddress: address, role, peers } = backend;
-  return {
-    address,
-    role,
-    peer: peers[0]?.nodeAddress ?? null,
-    slots,
-    state: describeState(backend),
-  };
+function sortByAddress<T extends { readonly address: string }>(items: readonly T[]): T[] {
+  return items.toSorted((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
 }
 
-function describeState({ status }: BackendInfo): string {
-  if (status === null) return 'unknown';
-  if (status.hasDataLoss) return 'restarted with data loss';
-  if (status.isLoading) return 'loading';
+function describeState(status: ServerState | undefined): string {
+  if (status === undefined) return 'unknown';
+  if (status.state === 'data-loss') return 'restarted with data loss';
   if (status.condition !== undefined) return status.condition;
   if (status.downForMs > 0) return `down for ${Math.ceil(status.downForMs / 1000)} s`;
   return status.state === 'ok' && status.mode === 'waiting' ? 'no lease' : status.state;
-}
-
-/**
- * Parses the `local` or `peer` section of UMCTL INFO into slot ranges by address. After some heading lines, each
- * owner is `[address, [item, …]]`. An item ends with `<count> <range> …`, and names the destination if it is a
- * migration.
- */
-function parseOwners(section: RespValue | undefined): Map<NodeAddress, string> {
-  const owners = new Map<NodeAddress, string>();
-  for (const [name, items] of getItems(section).map(getItems)) {
-    const address = parseNodeAddress(name === undefined ? null : getReplyText(name));
-    if (address === null) continue;
-    const ranges = getItems(items)
-      .map((item) => getItems(item).map((line) => getReplyText(line) ?? ''))
-      .filter((lines) => !lines.includes(`dst_node: ${address}`))
-      .flatMap((lines) => lines.at(-1)?.split(' ').slice(1) ?? []);
-    owners.set(address, ranges.toSorted((a, b) => parseInt(a, 10) - parseInt(b, 10)).join(' '));
-  }
-  return owners;
-}
-
-function getItems(value: RespValue | null | undefined): readonly RespValue[] {
-  return value?.type === 'array' ? value.items : [];
 }

@@ -4,8 +4,6 @@ import { z } from 'zod';
 export const STATUS_COMMANDS: readonly string[] = [
   'UMCTL GETEPOCH',
   'UMCTL INFOREPL',
-  'UMCTL MIGRATIONS',
-  'CLUSTER INFO',
   'UMCTL REPORT',
 ];
 

@@ -1,25 +1,34 @@
+import { encodeProxyReport, type NodeMeta } from '@undermoon/cluster-meta';
 import { startScriptedPeer } from '@undermoon/testkit';
+import { createReport } from '@undermoon/testkit/reports';
 import { expect, test } from 'vitest';
 import { address, storeWithCluster } from '../../test/store-fixture.ts';
 import { fetchMemory, fetchClusterMemory } from './fetch-memory.ts';
 
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
-const MEMORY = [
-  '# Memory',
-  'used_memory:5000',
-  'used_memory_startup:2000',
-  'maxmemory:9000',
-  'maxmemory_policy:noeviction',
-].join('\r\n');
+const USAGE = { usedBytes: 5000, startupBytes: 2000, maxBytes: 9000 };
+const NODE: NodeMeta = {
+  address: address('h:11'),
+  proxyAddress: address('h:1'),
+  role: 'master',
+  peers: [],
+  slots: [],
+};
 
 test.each([
-  ['what its servers say', MEMORY, { usedBytes: 3000, maxBytes: 9000, isEvicting: false }],
-  ['that they have no limit', MEMORY.replace(':9000', ':0'), { maxBytes: null }],
-  ['that they remove keys', MEMORY.replace('noeviction', 'allkeys-lru'), { isEvicting: true }],
-  ['that they keep some', MEMORY.replace('noeviction', 'volatile-lru'), { isEvicting: false }],
-  ['nothing', '# Memory', null],
-])('parses %s', async (_, text, expected) => {
-  const step = { expect: ['INFO', 'memory'], reply: bulk(text) };
+  ['what its servers say', {}, { usedBytes: 6000, maxBytes: 18_000, isEvicting: false }],
+  ['that they have no limit', { maxBytes: 0 }, { maxBytes: null }],
+  ['that they remove keys', { evictionPolicy: 'allkeys-lru' }, { isEvicting: true }],
+  ['that they keep some', { evictionPolicy: 'volatile-lru' }, { isEvicting: false }],
+  ['nothing', null, null],
+])('parses %s', async (_, change, expected) => {
+  const report = createReport({ cluster: null, desiredEpoch: 1, nodes: [NODE, NODE, NODE] });
+  // The first server has no slots.
+  const servers = report.servers.map((server, slotCount) => {
+    return { ...server, slotCount, usage: change && { ...server.usage!, ...USAGE, ...change } };
+  });
+  const reply = bulk(encodeProxyReport({ ...report, servers }));
+  const step = { expect: ['UMCTL', 'REPORT'], reply };
   await using proxy = await startScriptedPeer({ connections: [[step]] });
   const memory = await fetchMemory(address(proxy.address));
   if (expected === null) expect(memory).toBeNull();

@@ -1,32 +1,26 @@
 import type { ClusterMemory, StoredCluster } from '@undermoon/broker-api';
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
+import type { NodeAddress, ServerUsage } from '@undermoon/cluster-meta';
 import { isFree } from '../core/operations/scale-ops.ts';
 import { listShards } from '../core/state/shard.ts';
-import { mapInBatches, sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
+import { fetchReport } from './fetch-report.ts';
+import { mapInBatches, type ProxyAccess } from './proxy-command.ts';
 
-/** Sends `INFO memory`, for which a proxy returns the sum over its masters. */
+/** Sums the memory of a proxy's masters with slots, as of about a second ago. Returns `null` if it is unknown. */
 export async function fetchMemory(
   proxy: NodeAddress,
   access: ProxyAccess = {},
 ): Promise<ClusterMemory | null> {
-  const reply = await sendProxyCommand(proxy, ['INFO', 'memory'], access);
-  if (!reply.ok) return null;
-  const text = getReplyText(reply.value) ?? '';
-  const getField = (name: string): string | undefined =>
-    new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(text)?.[1];
-  const [used, own, max] = ['used_memory', 'used_memory_startup', 'maxmemory'].map((name) =>
-    Number(getField(name) ?? Number.NaN),
-  );
-  const policy = getField('maxmemory_policy');
-  if (used === undefined || own === undefined || max === undefined || policy === undefined) {
-    return null;
-  }
-  if (!Number.isSafeInteger(used - own) || !Number.isSafeInteger(max)) return null;
+  const report = await fetchReport(proxy, access);
+  const masters = report.ok ? report.value.servers.filter(({ slotCount }) => slotCount > 0) : [];
+  if (masters.length === 0) return null;
+  return sumMemory(masters.map(({ usage }) => usage && toMemory(usage)));
+}
+
+function toMemory(usage: ServerUsage): ClusterMemory {
   return {
-    usedBytes: Math.max(0, used - own),
-    maxBytes: max === 0 ? null : max,
-    isEvicting: policy.startsWith('allkeys-'),
+    usedBytes: Math.max(0, usage.usedBytes - usage.startupBytes),
+    maxBytes: usage.maxBytes === 0 ? null : usage.maxBytes,
+    isEvicting: usage.evictionPolicy.startsWith('allkeys-'),
   };
 }
 
@@ -35,13 +29,15 @@ export async function fetchClusterMemory(
   { chunks }: StoredCluster,
   fetchOne: (proxy: NodeAddress) => Promise<ClusterMemory | null>,
 ): Promise<ClusterMemory | null> {
-  // Skip proxies that serve no slots, because they would report their own process memory.
   const used = chunks.filter((chunk) => !isFree(chunk));
   const proxies = used.flatMap((chunk) => [
     ...new Set(listShards(chunk).map(({ masterProxy }) => masterProxy)),
   ]);
-  const results = await mapInBatches(proxies, fetchOne);
-  return results.reduce((sum, one) => {
+  return sumMemory(await mapInBatches(proxies, fetchOne));
+}
+
+function sumMemory(parts: readonly (ClusterMemory | null)[]): ClusterMemory | null {
+  return parts.reduce((sum, one) => {
     if (sum === null || one === null) return null;
     const isLimited = sum.maxBytes !== null && one.maxBytes !== null;
     return {

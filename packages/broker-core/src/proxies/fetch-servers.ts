@@ -1,7 +1,7 @@
-import { type NodeAddress, parseProxyReport } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { ServerProfile } from '../core/state/proxy-status.ts';
-import { sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
+import { fetchReport } from './fetch-report.ts';
+import type { ProxyAccess } from './proxy-command.ts';
 
 /**
  * Fetches the versions and memory of a proxy's Redis servers, in the order of `nodes`. Resolves to `null` if they are
@@ -13,10 +13,8 @@ export async function fetchServers(
   nodes: readonly NodeAddress[],
   access: ProxyAccess,
 ): Promise<readonly ServerProfile[] | null> {
-  const reply = await sendProxyCommand(proxy, ['UMCTL', 'REPORT'], access);
-  if (!reply.ok) return reply.code === 'COMMAND_TIMEOUT' ? null : [];
-  const report = parseProxyReport(getReplyText(reply.value) ?? '');
-  if (!report.ok) return [];
+  const report = await fetchReport(proxy, access);
+  if (!report.ok) return report.code === 'COMMAND_TIMEOUT' ? null : [];
   const profiles = nodes.flatMap((node) => {
     const usage = report.value.servers.find(({ address }) => address === node)?.usage;
     if (!usage) return [];

@@ -26,8 +26,11 @@ const MIGRATION_META = objectOf<MigrationMeta>({
   dstNodeAddress: ['dst_node_address', ADDRESS],
 });
 
+/** Slot ranges as `[[start, end], …]`. */
+export const SLOT_RANGES: JsonCodec<SlotRanges> = { read: readRanges, write: (ranges) => ranges };
+
 export const TAGGED_SLOTS: JsonCodec<TaggedSlots> = objectOf<TaggedSlots>({
-  ranges: ['range_list', { read: readRanges, write: (ranges) => ranges }],
+  ranges: ['range_list', SLOT_RANGES],
   tag: ['tag', { read: readTag, write: writeTag }],
 });
 

@@ -1,11 +1,10 @@
 import { expect, it } from 'vitest';
-import { parseMigrationProgress } from './migration-progress.ts';
+import { estimateCopiedFraction } from './migration-progress.ts';
 
 it.each([
-  ['phase=copying listed=50 total=100 bytes=10', 0.5],
-  ['phase=copying listed=100 total=100 bytes=10 large=30', 0.25],
-  ['phase=copying listed=100 total=100 bytes=40 large=0', 0.99],
-  ['phase=handed-over listed=0 total=0', 1],
-])('estimates the progress of %s as %d', (line, done) => {
-  expect(parseMigrationProgress(line).done).toBe(done);
+  [{ keysListed: 50, bytesSent: 10, largeBytesLeft: 0 }, 0.5],
+  [{ keysListed: 100, bytesSent: 10, largeBytesLeft: 30 }, 0.25],
+  [{ keysListed: 100, bytesSent: 40, largeBytesLeft: 0 }, 0.99],
+])('estimates the progress of %j as %d', (copy, done) => {
+  expect(estimateCopiedFraction({ ...copy, keysTotal: 100 })).toBe(done);
 });

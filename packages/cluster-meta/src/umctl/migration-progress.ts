@@ -1,42 +1,25 @@
-// The lines of the reply to UMCTL MIGRATIONS.
-
-/** The progress of a slot migration, as a proxy reports it. */
+/** The progress of a slot migration, as its source proxy reports it. */
 export interface MigrationProgress {
   /** The address of the source Redis server. `to` is the destination. */
   readonly from: string;
   readonly to: string;
+  /** `resolving`, `preparing`, `copying`, `paused`, `blocking`, `committing`, `handed over` or `cancelled`. */
   readonly state: string;
+  /** The number of the current transfer. It increases whenever the transfer starts over. */
+  readonly attempt: number;
+  /** `keys` if the source server rejects replication, so that changed keys are copied again; otherwise `writes`. */
+  readonly follows: string;
   /** Estimated progress from 0 to 1. It reaches 1 only after the handover. */
   readonly done: number;
+  /** All keys of the source server, which the transfer scans. 0 until it has started. */
+  readonly sourceKeys: number;
+  /** The keys sent so far. `bytes` is the data sent. */
   readonly keys: number;
   readonly bytes: number;
+  /** How far the destination is behind the source. */
   readonly lagBytes: number;
   /** Why the migration is stalled. Empty while it makes progress. */
   readonly problem: string;
-}
-
-/** Parses a line of `name=value` pairs. Only the last value, `problem`, may contain spaces. */
-export function parseMigrationProgress(line: string): MigrationProgress {
-  const [head = '', problem = ''] = line.split(' problem=');
-  const fields = new Map(head.split(' ').map(parsePair));
-  const readNumber = (name: string): number => Number(fields.get(name) ?? 0) || 0;
-  const phase = fields.get('phase') ?? '';
-  const copied = estimateCopiedFraction({
-    keysListed: readNumber('listed'),
-    keysTotal: readNumber('total'),
-    bytesSent: readNumber('bytes'),
-    largeBytesLeft: readNumber('large'),
-  });
-  return {
-    from: fields.get('from') ?? '',
-    to: fields.get('to') ?? '',
-    state: phase === 'handed-over' ? 'handed over' : phase,
-    done: phase === 'handed-over' ? 1 : copied,
-    keys: readNumber('keys'),
-    bytes: readNumber('bytes'),
-    lagBytes: readNumber('lag'),
-    problem,
-  };
 }
 
 /** Estimates an unfinished transfer, from 0 to 0.99. Large values come last and may be most of the data. */
@@ -46,9 +29,4 @@ export function estimateCopiedFraction(
   const { keysListed, keysTotal, bytesSent, largeBytesLeft } = copy;
   const sent = largeBytesLeft === 0 ? 1 : bytesSent / (bytesSent + largeBytesLeft);
   return Math.min(0.99, (sent * keysListed) / Math.max(1, keysTotal));
-}
-
-function parsePair(pair: string): [string, string] {
-  const [name = '', value = ''] = pair.split('=', 2);
-  return [name, value];
 }

@@ -1,3 +1,4 @@
+import type { SlotRanges } from '@undermoon/slots';
 import type { ClusterName } from '../cluster-name.ts';
 import type { Epoch } from '../epoch.ts';
 import {
@@ -19,6 +20,7 @@ import {
   scalar,
 } from '../json/form.ts';
 import { SYNC_STATE } from '../json/shard-sync.ts';
+import { SLOT_RANGES } from '../json/tagged-slots.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { Role } from '../node.ts';
 import type { RedisSettingProblem } from '../redis-settings.ts';
@@ -68,6 +70,8 @@ export interface ServerUsage {
   readonly keyCount: number;
   /** The memory that counts towards `maxmemory`: `used_memory` without replication and AOF buffers. */
   readonly usedBytes: number;
+  /** The part of `usedBytes` that the server uses without any data. */
+  readonly startupBytes: number;
   readonly residentBytes: number;
   /** `maxmemory`, or 0 for no limit. */
   readonly maxBytes: number;
@@ -127,6 +131,8 @@ export interface ServerState {
 
 /** A Redis server in a `ProxyReport`. */
 export interface ServerReport extends ServerState {
+  /** The slots that `slotCount` counts. Migrating slots belong to the source until the handover. */
+  readonly slotRanges: SlotRanges;
   /** Includes commands that other proxies have forwarded, so this is the load of the server. */
   readonly traffic: BackendTraffic;
 }
@@ -143,6 +149,10 @@ export interface ProxyReport {
   readonly epoch: Epoch;
   /** The number of slots whose owner the proxy knows. */
   readonly coveredSlots: number;
+  /** The number of slots that have no known owner or whose owner is down; `null` outside a cluster. */
+  readonly unavailableSlots: number | null;
+  /** The other proxies that own slots of the cluster or share a shard with this one. */
+  readonly peers: readonly NodeAddress[];
   /** Time since a coordinator last contacted the proxy, or `null` if none has. */
   readonly coordinatorSeenMs: number | null;
   /** Where the proxy serves `/metrics`. Absent if it does not. */
@@ -225,6 +235,7 @@ const USAGE = objectOf<ServerUsage>({
   uptimeSeconds: ['uptime_seconds', AMOUNT],
   keyCount: ['keys', AMOUNT],
   usedBytes: ['used_bytes', AMOUNT],
+  startupBytes: ['startup_bytes', AMOUNT],
   residentBytes: ['resident_bytes', AMOUNT],
   maxBytes: ['max_bytes', AMOUNT],
   systemBytes: ['system_bytes', AMOUNT],
@@ -243,6 +254,7 @@ const SERVER = objectOf<ServerReport>({
   role: ['role', oneOf(['master', 'replica'])],
   peer: ['peer', nullable(ADDRESS)],
   slotCount: ['slots', AMOUNT],
+  slotRanges: ['slot_ranges', SLOT_RANGES],
   observedRole: ['observed_role', TEXT],
   link: ['link', TEXT],
   state: ['state', TEXT],
@@ -263,7 +275,10 @@ const MIGRATION = objectOf<MigrationProgress>({
   from: ['from', TEXT],
   to: ['to', TEXT],
   state: ['state', TEXT],
+  attempt: ['attempt', AMOUNT],
+  follows: ['follows', TEXT],
   done: ['done', AMOUNT],
+  sourceKeys: ['source_keys', AMOUNT],
   keys: ['keys', AMOUNT],
   bytes: ['bytes', AMOUNT],
   lagBytes: ['lag_bytes', AMOUNT],
@@ -285,6 +300,8 @@ const REPORT = objectOf<ProxyReport>({
   cluster: ['cluster', nullable(CLUSTER_NAME)],
   epoch: ['epoch', EPOCH],
   coveredSlots: ['covered_slots', AMOUNT],
+  unavailableSlots: ['unavailable_slots', nullable(AMOUNT)],
+  peers: ['peers', arrayOf(ADDRESS)],
   coordinatorSeenMs: ['coordinator_seen_ms', nullable(AMOUNT)],
   metricsAddress: ['metrics_address', omissible(ADDRESS)],
   threadCount: ['threads', AMOUNT],

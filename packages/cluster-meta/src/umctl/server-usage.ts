@@ -16,6 +16,7 @@ export function parseServerUsage(
     uptimeSeconds: read('uptime_in_seconds'),
     keyCount: Number(/^keys=(\d{1,15})/.exec(fields.get('db0') ?? '')?.[1] ?? 0),
     usedBytes: Math.max(0, read('used_memory') - read('mem_not_counted_for_evict')),
+    startupBytes: read('used_memory_startup'),
     residentBytes: read('used_memory_rss'),
     maxBytes: read('maxmemory'),
     systemBytes: read('total_system_memory'),

@@ -34,7 +34,6 @@ const UMCTL_PERMISSIONS: ReadonlyMap<string, number> = new Map([
   ['inforepl', STATUS],
   ['infousers', STATUS],
   ['listcluster', STATUS],
-  ['migrations', STATUS],
   ['nodeslots', STATUS],
   ['ready', STATUS],
   ['report', STATUS],

@@ -1,5 +1,6 @@
 import { getReplyText, type RespValue, RespWriter } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
+import { countSlots, keySlot } from '@undermoon/slots';
+import { findLocalRanges } from '../routing/departures.ts';
 import { formatNodeLine } from './cluster-rendering.ts';
 import type { ClusterMember, ClusterView } from './cluster-view.ts';
 import { byteErrorReply, quotedBytes } from '../protocol/replies.ts';
@@ -129,25 +130,14 @@ function executeUncached(state: ControlState, call: ControlCall): void {
  * are judged from this proxy's own checks.
  */
 export function countDownSlots({ table, downSlots, replication }: ControlState): number {
-  const down = new Set(
-    replication
-      .statuses()
-      .filter(
-        ({ mode, downForMs, hasDataLoss }) =>
-          mode === 'waiting' || hasDataLoss || downForMs > OUTAGE_MS,
-      )
-      .map(({ desired }) => table.localNodes.indexOf(desired.nodeAddress)),
-  );
-  const localCount = [...down].reduce((count, index) => count + countLocalSlots(table, index), 0);
-  return localCount + getDownSlots(downSlots);
-}
-
-/** Counts the slots of the server with this index in `localNodes`, which is -1 for a server that has none. */
-export function countLocalSlots({ slots }: ControlState['table'], index: number): number {
-  if (index < 0) return 0;
-  let count = 0;
-  for (let slot = 0; slot < slots.length; slot++) if (slots[slot] === index) count++;
-  return count;
+  const down = replication
+    .statuses()
+    .filter(
+      ({ mode, downForMs, hasDataLoss }) =>
+        mode === 'waiting' || hasDataLoss || downForMs > OUTAGE_MS,
+    )
+    .map(({ desired }) => desired.nodeAddress);
+  return countSlots(findLocalRanges(table, down)) + getDownSlots(downSlots);
 }
 
 function readNodeId(args: readonly Buffer[]): string {

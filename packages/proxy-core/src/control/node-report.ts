@@ -1,15 +1,13 @@
 import process from 'node:process';
-import {
-  encodeProxyReport,
-  parseMigrationProgress,
-  type ServerState,
-} from '@undermoon/cluster-meta';
+import { encodeProxyReport, type ServerState } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
-import { SLOT_COUNT } from '@undermoon/slots';
+import { countSlots, SLOT_COUNT } from '@undermoon/slots';
 import type { ReplicationStatus } from '../node/replication/replication-runner.ts';
+import { findLocalRanges } from '../routing/departures.ts';
+import { getPeerAddresses } from '../routing/routing-table.ts';
 import type { NodeStats } from '../stats/stats-snapshot.ts';
 import { readBackend } from '../stats/traffic-counters.ts';
-import { countDownSlots, countLocalSlots } from './cluster-command.ts';
+import { countDownSlots } from './cluster-command.ts';
 import { writeError } from './command-args.ts';
 import type { ControlState } from './control-state.ts';
 import { readOpenFileLimit } from './open-files.ts';
@@ -25,7 +23,7 @@ export function getNodeStats(state: ControlState): NodeStats {
     coordinatorSeenMs:
       heartbeatAt === null ? null : Math.round(options.clock.monotonicMs() - heartbeatAt),
     servers: state.replication.statuses().map((status) => describeServer(state, status)),
-    migrations: state.migrator.statusLines().map((line) => parseMigrationProgress(line)),
+    migrations: state.migrator.listProgress(),
   };
 }
 
@@ -39,7 +37,7 @@ function describeServer(
     address,
     role: desired.role,
     peer: desired.peers[0]?.nodeAddress ?? null,
-    slotCount: countLocalSlots(table, table.localNodes.indexOf(address)),
+    slotCount: countSlots(findLocalRanges(table, [address])),
     observedRole,
     link,
     state,
@@ -61,6 +59,9 @@ export function writeReport(state: ControlState, writer: RespWriter): void {
   const { families, errors, latency } = stats.requests;
   const { user, system } = process.cpuUsage();
   const openFilesMax = readOpenFileLimit();
+  const partners = replication
+    .statuses()
+    .flatMap(({ desired }) => desired.peers.map(({ proxyAddress }) => proxyAddress));
   const report = encodeProxyReport({
     ...stats,
     ...own,
@@ -68,6 +69,7 @@ export function writeReport(state: ControlState, writer: RespWriter): void {
     cluster: table.clusterName,
     epoch: table.epoch,
     coveredSlots: state.clusterReplies.coveredCount(table),
+    peers: [...new Set([...getPeerAddresses(state.metadata), ...partners])],
     threadCount: stats.threads.length,
     residentBytes: process.memoryUsage.rss(),
     cpuSeconds: (user + system) / 1e6,
@@ -82,6 +84,7 @@ export function writeReport(state: ControlState, writer: RespWriter): void {
     latency,
     servers: stats.servers.map((server) => ({
       ...server,
+      slotRanges: findLocalRanges(table, [server.address]),
       traffic: readBackend(traffic, server.address),
     })),
     settingProblems: replication.listServerSettings().flatMap(({ problems }) => problems),

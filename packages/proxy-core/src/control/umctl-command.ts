@@ -82,9 +82,6 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
       return handleHeartbeat(state, call);
     case 'INFOMGR':
       return writeFinished(state, writer);
-    case 'MIGRATIONS':
-      writer.bulk(state.migrator.statusLines().join('\n'));
-      return;
     case 'NODESLOTS':
       return writeNodeSlots(writer, state.metadata);
     case 'LISTCLUSTER':

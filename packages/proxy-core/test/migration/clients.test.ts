@@ -154,12 +154,11 @@ test('transfers and hands over nothing while migrations are paused, but forwards
   const destination = await RawClient.connect(fixture.redis[1]?.address ?? '');
   const hasThere = async (key: string): Promise<unknown> =>
     getReplyValue(await destination.command('EXISTS', key));
-  const progress = async (): Promise<string> =>
-    String(getReplyValue(await fixture.query(0, 'UMCTL', 'MIGRATIONS')));
   const plan = [{ range: '8192-16383', from: 0, to: 1, epoch: fixture.epoch + 1 }];
   fixture.config = ['migration_paused', 'true'];
   await fixture.sendMetadata(['0-8191', null], plan);
-  await pollUntil(async () => /phase=paused .*total=[1-9]/.test(await progress()));
+  await pollUntil(async () => (await fixture.progress(0)).sourceKeys > 0);
+  expect(await fixture.progress(0)).toMatchObject({ state: 'paused' });
   await fixture.query(0, 'SET', `{${KEY}}new`, 'value');
   await pollUntil(async () => (await hasThere(`{${KEY}}new`)) === 1);
   expect(await hasThere(KEY)).toBe(0);

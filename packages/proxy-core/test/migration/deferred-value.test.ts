@@ -1,4 +1,3 @@
-import { getReplyText } from '@undermoon/resp';
 import { expect, it, onTestFinished } from 'vitest';
 import { MigrationFixture, getReplyValue, pollUntil } from './migration-fixture.ts';
 
@@ -30,14 +29,9 @@ it('stalls on a deferred value until clients may be blocked for it', async () =>
   };
   const migrate = async (): Promise<void> => {
     await fixture.sendMetadata(['0-8191', null], [MOVE]);
-    await using admin = await fixture.connect(0);
-    const getStatus = async (): Promise<string> => {
-      const reply = await admin.command('UMCTL', 'MIGRATIONS');
-      return ('items' in reply ? reply.items : [reply]).map(getReplyText).join();
-    };
     await expect
-      .poll(getStatus, { timeout: 40_000 })
-      .toMatch(/problem=Cannot copy a key \(named in the log.*raise migration_max_blocking_time/);
+      .poll(async () => (await fixture.progress(0)).problem, { timeout: 40_000 })
+      .toMatch(/^Cannot copy a key \(named in the log.*raise migration_max_blocking_time/);
     fixture.config = ['migration_max_blocking_time', '30000'];
     await fixture.sendMetadata(['0-8191', null], [MOVE]);
     await pollUntil(async () => (await fixture.finished(1)).length > 0);

@@ -232,9 +232,7 @@ test('continues a transfer from a server while an earlier migration is being cle
   await fixture.sendMetadata(['0-4095', MOVE.range], [next]);
   await using source = await RawClient.connect(fixture.redis[0]?.address ?? '');
   await pollUntil(async () => getReplyValue(await source.command('EXISTS', KEY)) === 0);
-  expect(getReplyValue(await fixture.query(0, 'UMCTL', 'MIGRATIONS'))).toContain(
-    'phase=paused attempt=1 ',
-  );
+  expect(await fixture.progress(0)).toMatchObject({ state: 'paused', attempt: 1 });
 });
 
 test('stops forwarding writes when a migration is resumed right after its handover', async () => {

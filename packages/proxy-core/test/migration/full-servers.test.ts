@@ -35,8 +35,7 @@ async function servedBy(proxy: number): Promise<number> {
 const limit = (index: number, policy: string, bytes: string): Promise<unknown> =>
   atServer(index, 'CONFIG', 'SET', 'maxmemory-policy', policy, 'maxmemory', bytes);
 const isFinished = async (): Promise<boolean> => (await fixture.finished(1)).length > 0;
-const fetchMigrations = async (): Promise<string> =>
-  String(getReplyValue(await fixture.query(0, 'UMCTL', 'MIGRATIONS')));
+const fetchProblem = async (): Promise<string> => (await fixture.progress(0)).problem;
 
 test('migrates slots off a server that is out of memory and frees its memory', async () => {
   await limit(0, 'noeviction', '18mb');
@@ -55,7 +54,7 @@ test('migrates slots off a server that is out of memory and frees its memory', a
 test('serves the slots from a restarted source while the destination is full', async () => {
   fixture.config = ['migration_paused', 'true'];
   await fixture.sendMetadata(['0-8191', null], [MOVE]);
-  await pollUntil(async () => /total=[1-9]/.test(await fetchMigrations()));
+  await pollUntil(async () => (await fixture.progress(0)).sourceKeys > 0);
   await limit(1, 'noeviction', '1');
   await fixture.restart(0);
   await fixture.sendMetadata(['0-8191', null], [MOVE], [0]);
@@ -67,10 +66,10 @@ test('reports a destination that is full before the transfer starts, until it ha
   fixture.config = ['migration_paused', 'true'];
   await limit(1, 'noeviction', '1');
   await fixture.sendMetadata(['0-8191', null], [MOVE]);
-  await pollUntil(async () => /problem=.*OOM/.test(await fetchMigrations()));
-  expect(await fetchMigrations()).toContain('total=0');
+  await pollUntil(async () => (await fetchProblem()).includes('OOM'));
+  expect(await fixture.progress(0)).toMatchObject({ sourceKeys: 0 });
   await limit(1, 'noeviction', '0');
-  await pollUntil(async () => !(await fetchMigrations()).includes('problem='));
+  await pollUntil(async () => (await fetchProblem()) === '');
   fixture.config = [];
   await fixture.sendMetadata(['0-8191', null], [MOVE]);
   await pollUntil(isFinished);
@@ -79,12 +78,13 @@ test('reports a destination that is full before the transfer starts, until it ha
 test('deletes a transfer that filled the destination and waits for more memory before retrying', async () => {
   await limit(1, 'noeviction', '8mb');
   await fixture.sendMetadata(['0-8191', null], [MOVE]);
-  await pollUntil(async () => /problem=.*OOM/.test(await fetchMigrations()));
+  await pollUntil(async () => (await fetchProblem()).includes('OOM'));
   await expect.poll(() => atServer(1, 'DBSIZE')).toBe(0);
-  expect(await fetchMigrations()).toMatch(/phase=preparing attempt=2 .*problem=.*OOM/);
+  expect(await fixture.progress(0)).toMatchObject({ state: 'preparing', attempt: 2 });
+  expect(await fetchProblem()).toContain('OOM');
   await limit(1, 'noeviction', '30mb');
   await pollUntil(isFinished);
-  expect(await fetchMigrations()).toContain('attempt=2 ');
+  expect(await fixture.progress(0)).toMatchObject({ attempt: 2 });
 });
 
 test.each(['allkeys-lru', 'allkeys-random'])(
@@ -94,7 +94,7 @@ test.each(['allkeys-lru', 'allkeys-random'])(
     await limit(1, policy, '6mb');
     await fixture.sendMetadata(['0-8191', null], [MOVE]);
     await pollUntil(isFinished);
-    expect(await fetchMigrations()).toContain('attempt=1 ');
+    expect(await fixture.progress(0)).toMatchObject({ attempt: 1 });
     expect(await atServer(1, 'INFO', 'stats')).toMatch(/evicted_keys:[1-9]/);
     // Delete the source's record explicitly, since eviction is random.
     await atServer(

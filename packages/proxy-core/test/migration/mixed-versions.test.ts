@@ -93,6 +93,9 @@ describe('a migration that has not started', () => {
   async function expectMigrated(values: readonly string[]): Promise<void> {
     await pollUntil(async () => (await fixture.finished(DESTINATION)).length > 0);
     expect(await atServer(DESTINATION, 'MGET', ...KEYS)).toEqual(values);
+    await expect
+      .poll(getProgress, POLL)
+      .toMatchObject({ state: 'handed over', done: 1, problem: '' });
   }
 
   test('waits until a 0.6 source is upgraded', async () => {

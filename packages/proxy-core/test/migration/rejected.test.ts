@@ -19,9 +19,7 @@ test('reports a destination that rejects the migration and keeps serving from th
   await expect
     .poll(() => warnings.map(({ reason }) => reason), LONG_TIMEOUT)
     .toContainEqual(expect.stringMatching(/^destination proxy: ERR unknown command/));
-  expect(getReplyValue(await fixture.query(0, 'UMCTL', 'MIGRATIONS'))).toMatch(
-    / problem=destination proxy: ERR unknown command/,
-  );
+  expect((await fixture.progress(0)).problem).toMatch(/^destination proxy: ERR unknown command/);
   expect(getReplyValue(await fixture.query(0, 'SET', 'key', 'value'))).toBe('OK');
   await Promise.all([fixture.stop(), other.stop()]);
 });
@@ -35,8 +33,9 @@ test('reports a destination proxy that is unreachable', async () => {
   const args = ['SETCLUSTER', 'v2', '2', 'NOFLAG', 'test', server, ...move];
   expect(getReplyValue(await fixture.query(0, 'UMCTL', ...args))).toBe('OK');
   await expect
-    .poll(async () => getReplyValue(await fixture.query(0, 'UMCTL', 'MIGRATIONS')), LONG_TIMEOUT)
-    .toMatch(/phase=preparing .* problem=the destination proxy 127\.0\.0\.1:1 is unreachable/);
+    .poll(async () => (await fixture.progress(0)).problem, LONG_TIMEOUT)
+    .toMatch(/^the destination proxy 127\.0\.0\.1:1 is unreachable/);
+  expect(await fixture.progress(0)).toMatchObject({ state: 'preparing' });
 });
 
 const otherEngine = getEngineKind() === 'valkey' ? findRedis8() : findValkey();
@@ -48,7 +47,8 @@ test.skipIf(otherEngine === null)('waits while the replica is another product', 
   fixture.replicas = { 1: replica.address };
   await fixture.sendMetadata(['0-8191', null], [{ range: '8192-16383', from: 0, to: 1, epoch: 1 }]);
   await expect
-    .poll(async () => getReplyValue(await fixture.query(0, 'UMCTL', 'MIGRATIONS')), LONG_TIMEOUT)
-    .toMatch(/phase=preparing .* problem=.* runs \w+ [\d.]+, but its replica .* runs \w+ [\d.]+ /);
+    .poll(async () => (await fixture.progress(0)).problem, LONG_TIMEOUT)
+    .toMatch(/^.* runs \w+ [\d.]+, but its replica .* runs \w+ [\d.]+ /);
+  expect(await fixture.progress(0)).toMatchObject({ state: 'preparing' });
   expect(getReplyValue(await fixture.query(0, 'SET', 'key', 'value'))).toBe('OK');
 });

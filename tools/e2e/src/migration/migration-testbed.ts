@@ -17,6 +17,11 @@ import { programFile } from '../programs.ts';
 const START_MS_MAX = 30_000;
 const MIGRATION_MS_MAX = 60_000;
 
+interface MigrationProgress {
+  readonly state: string;
+  readonly attempt: number;
+}
+
 export interface TestbedOptions {
   readonly proxies: number;
   /** For example, `{ 2: 0 }` makes the server of proxy 2 a replica of the server of proxy 0. */
@@ -173,16 +178,10 @@ export class MigrationTestbed {
     await this.pushMetadata();
   }
 
-  /** Fetches the progress fields that the source proxy reports. */
-  async progress({ from }: PlannedMigration): Promise<ReadonlyMap<string, string>> {
-    const text = textOfReply(await this.queryProxy(from, 'UMCTL', 'MIGRATIONS'));
-    const [line = ''] = text.split('\n');
-    return new Map(
-      line.split(' ').map((entry): [string, string] => {
-        const [name = '', value = ''] = entry.trim().split('=');
-        return [name, value];
-      }),
-    );
+  /** Fetches the progress that the source proxy reports. */
+  async progress({ from }: PlannedMigration): Promise<MigrationProgress | undefined> {
+    const text = textOfReply(await this.queryProxy(from, 'UMCTL', 'REPORT'));
+    return (JSON.parse(text) as { migrations: MigrationProgress[] }).migrations[0];
   }
 
   /**

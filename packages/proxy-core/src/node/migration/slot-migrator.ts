@@ -1,5 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import type { Heartbeat, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
+import type {
+  Heartbeat,
+  MigrationProgress,
+  MigrationTask,
+  NodeAddress,
+} from '@undermoon/cluster-meta';
 import { SharedSource, sweepSlots, redactKeys } from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
@@ -151,15 +156,13 @@ export class SlotMigrator {
     return this.#destinations.size > 0 ? 'running' : undefined;
   }
 
-  /** Returns a status line for each migration whose source is local. */
-  statusLines(): readonly string[] {
-    const own = [...this.#sources.values()].map(({ line, end, owner, stallReason }) => {
-      const problem =
-        stallReason ?? (owner?.kind === 'proxy' ? undefined : this.#stallReasons.get(end.id));
-      return problem === undefined ? line : `${line} problem=${problem}`;
+  /** Returns the progress of each migration whose source is local. */
+  listProgress(): readonly MigrationProgress[] {
+    return [...this.#sources.values()].map(({ progress, end, owner, stallReason }) => {
+      const reported = owner?.kind === 'proxy' ? undefined : this.#stallReasons.get(end.id);
+      // Every ACL user and every broker token can read this.
+      return { ...progress, problem: redactKeys(stallReason ?? reported ?? '', HIDDEN_KEY) };
     });
-    // Every ACL user and every broker token can read these lines.
-    return own.map((line) => redactKeys(line, HIDDEN_KEY));
   }
 
   /**

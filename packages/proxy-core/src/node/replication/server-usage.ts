@@ -6,7 +6,7 @@ import { readConfig } from './server-queries.ts';
 
 const SAVE_INTERVAL_MS = 60_000;
 
-/** Caches the memory, keys and settings of a server for monitoring. No decision depends on them. */
+/** Caches the memory, keys and settings of a server for reports. No decision of the proxy depends on them. */
 export class UsageCache {
   readonly #client: RedisControlClient;
   readonly #clock: Clock;

@@ -200,7 +200,7 @@ export const LINKS: readonly Schedule[] = [
       await until(
         'commands are blocked',
         async () => {
-          const phase = (await testbed.progress(migration)).get('phase');
+          const phase = (await testbed.progress(migration))?.state;
           return phase === 'committing' || phase === 'resolving';
         },
         { timeoutMs: LATE_MS, intervalMs: 5 },

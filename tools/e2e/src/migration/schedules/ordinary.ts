@@ -198,12 +198,12 @@ export const ORDINARY: readonly Schedule[] = [
     run: async (testbed) => {
       await underLoad(testbed, async () => {
         const { resume, migration } = await startPausedMigration(testbed);
-        const attempt = (await testbed.progress(migration)).get('attempt');
+        const attempt = (await testbed.progress(migration))?.attempt;
         for (let push = 0; push < 15; push++) {
           await testbed.pushMetadata();
           await wait(100);
         }
-        const now = (await testbed.progress(migration)).get('attempt');
+        const now = (await testbed.progress(migration))?.attempt;
         ensure(now === attempt, `the transfer restarted: attempt ${now} after ${attempt}`);
         resume();
         await testbed.settle();
