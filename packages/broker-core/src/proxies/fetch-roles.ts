@@ -1,12 +1,9 @@
 import {
-  parseMigrationTask,
-  parseNodeAddress,
+  parseNodeSlots,
   type BackendInfo,
-  type MigrationTask,
   type NodeAddress,
+  type NodeSlotsReply,
 } from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
-import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import type { ReportedRoles, ReportedServer, RoleReport } from '../core/state/reported-roles.ts';
 import { mapInBatches, sendProxyCommand, type ProxyAccess } from './proxy-command.ts';
 import { fetchBackends } from './fetch-status.ts';
@@ -60,59 +57,11 @@ export async function collectRoleReports(
   }));
 }
 
-interface ServedSlots {
-  readonly nodes: ReadonlyMap<NodeAddress, SlotRanges>;
-  readonly moves: readonly MigrationTask[];
-  readonly config: ReportedRoles['config'];
-}
-
 function toReportedServer(
   { nodeAddress: node, role, peers: [first], status }: BackendInfo,
-  served: ServedSlots['nodes'] | null,
+  served: NodeSlotsReply['nodes'] | null,
 ): ReportedServer {
   const peer = first === undefined ? null : { node: first.nodeAddress, proxy: first.proxyAddress };
   const isManaged = status !== null && status.mode !== 'unmanaged';
   return { node, role, isManaged, peer, slots: served === null ? null : (served.get(node) ?? []) };
-}
-
-/** Parses a `UMCTL NODESLOTS` reply: the epoch, the slots of each server, the migrations and the configuration. */
-function parseNodeSlots(reply: RespValue): ServedSlots | null {
-  const [, list, tasks, settings] = getItems(reply);
-  if (list === undefined) return null;
-  const nodes = new Map<NodeAddress, SlotRanges>();
-  for (const item of getItems(list)) {
-    const [address, ranges] = getItems(item).map((value) => getReplyText(value) ?? '');
-    const node = parseNodeAddress(address);
-    const slots = parseRanges(ranges ?? '');
-    if (node === null || slots === null) return null;
-    nodes.set(node, slots);
-  }
-  const moves = (tasks === undefined ? [] : getItems(tasks)).flatMap((item) => {
-    const task = parseMigrationTask(getReplyText(item) ?? '');
-    return task.ok ? [task.value] : [];
-  });
-  return { nodes, moves, config: settings === undefined ? null : parsePairs(settings) };
-}
-
-function parsePairs(list: RespValue): (readonly [string, string])[] {
-  const texts = getItems(list).map((token) => getReplyText(token) ?? '');
-  return texts.flatMap((name, index) =>
-    index % 2 === 0 ? [[name, texts[index + 1] ?? ''] as const] : [],
-  );
-}
-
-function parseRanges(text: string): SlotRanges | null {
-  const ranges: SlotRange[] = [];
-  for (const token of text.split(' ')) {
-    const found = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(token);
-    const start = Number(found?.[1] ?? SLOT_COUNT);
-    const end = Number(found?.[2] ?? start);
-    if (start > end || end >= SLOT_COUNT) return null;
-    ranges.push([start, end]);
-  }
-  return normalizeRanges(ranges);
-}
-
-function getItems(value: RespValue): readonly RespValue[] {
-  return value.type === 'array' ? value.items : [];
 }

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import { setImmediate as yieldToLoop, setTimeout as sleep } from 'node:timers/promises';
 import { type NodeAddress, type SlotMemoryStep, toSlotValues } from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
 import { keySlot, SLOT_COUNT } from '@undermoon/slots';
@@ -69,7 +69,7 @@ export class MemoryScanner {
         const reply = await client.call(['EVAL', MEASURE_KEYS, '0', MEASURE_TAG, ...batch]);
         if (!reply.ok) return reply;
         for (const [index, key] of batch.entries()) {
-          const [size, type] = getItems(getItems(reply.value)[index]);
+          const [size, type] = getReplyItems(getReplyItems(reply.value)[index]);
           if (size?.type !== 'integer' || type?.type !== 'bulk') {
             return err('BAD_REPLY', 'unexpected reply to MEMORY USAGE');
           }
@@ -108,7 +108,7 @@ export class MemoryScanner {
       const startMs = this.#clock.monotonicMs();
       const reply = await client.call(['EVAL', MEASURE_PAGE, '0', MEASURE_TAG, cursor]);
       if (!reply.ok) return reply;
-      const [next, keys, sizes] = getItems(reply.value);
+      const [next, keys, sizes] = getReplyItems(reply.value);
       if (next?.type !== 'bulk' || keys?.type !== 'array' || sizes?.type !== 'array') {
         return err('BAD_REPLY', 'unexpected reply to SCAN');
       }
@@ -135,10 +135,6 @@ export class MemoryScanner {
   #pause(batchStartMs: number): Promise<void> {
     return sleep(Math.min(PAUSE_FACTOR * (this.#clock.monotonicMs() - batchStartMs), STEP_MS));
   }
-}
-
-function getItems(value: RespValue | undefined): readonly RespValue[] {
-  return value?.type === 'array' ? value.items : [];
 }
 
 async function readTotals(

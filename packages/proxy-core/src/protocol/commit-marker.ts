@@ -6,7 +6,7 @@
 // process adds it. The IDs start at the server's time, so they also keep increasing after the key has been evicted.
 
 import { type CommitMarker, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 
 /** The database of the proxy's own keys. Clients only use database 0, so they cannot read or flush them. */
 export const INTERNAL_DATABASE = '1';
@@ -44,8 +44,8 @@ export function buildMarkerCommand(
 
 /** Parses the reply to `READ_MARKER`. Returns `null` if there is no valid marker. */
 export function parseMarker(reply: RespValue | undefined): StoredMarker | null {
-  const [id, fields] = getItems(getItems(reply)[0]);
-  const [address, version, flag] = getItems(fields).map(getReplyText);
+  const [id, fields] = getReplyItems(getReplyItems(reply)[0]);
+  const [address, version, flag] = getReplyItems(fields).map(getReplyText);
   const master = parseNodeAddress(address);
   const numbers = /^(\d{1,15})-(\d{1,15}) (\d{1,15})$/.exec(`${id && getReplyText(id)} ${version}`);
   if (master === null || numbers === null) return null;
@@ -60,8 +60,4 @@ export function parseMarker(reply: RespValue | undefined): StoredMarker | null {
 export function isNewerMarker(marker: CommitMarker, other: CommitMarker): boolean {
   if (marker.master !== other.master) return marker.version > other.version;
   return (marker.timeMs - other.timeMs || marker.sequence - other.sequence) > 0;
-}
-
-function getItems(value: RespValue | undefined): readonly RespValue[] {
-  return value?.type === 'array' ? value.items : [];
 }

@@ -3,6 +3,7 @@ import {
   parseClusterName,
   parseEpoch,
   parseNodeAddress,
+  parseNodeSlots,
   type AddressSlots,
   type Epoch,
   type NodeAddress,
@@ -15,7 +16,6 @@ import {
   isSameReplicas,
   type LocalReplica,
   type NodeSlots,
-  parseNodeSlots,
   findReplicaSlots,
   buildReadonlyTable,
   writeNodeSlots,
@@ -146,7 +146,8 @@ describe('UMCTL NODESLOTS', () => {
     writeNodeSlots(writer, table);
     const decoder = new ValueDecoder();
     decoder.push(writer.take());
-    expect(parseNodeSlots(decoder.next() ?? { type: 'null' })).toEqual(
+    const { epoch, nodes } = parseNodeSlots(decoder.next()!)!;
+    expect({ epoch, nodes }).toEqual(
       createNodeSlots(
         7,
         [at(31), [[0, 4]]],

@@ -1,14 +1,13 @@
 import {
   clusterConfigFields,
   encodeMigrationTask,
-  parseEpoch,
-  parseNodeAddress,
-  type Epoch,
   type MigrationTask,
   type NodeAddress,
+  type NodeSlotsReply,
 } from '@undermoon/cluster-meta';
-import { type RespValue, type RespWriter, getReplyText } from '@undermoon/resp';
+import type { RespWriter } from '@undermoon/resp';
 import { SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
+import { findLocalRanges } from './departures.ts';
 import {
   createPeerTarget,
   toPeerIndex,
@@ -21,11 +20,7 @@ import { getSlotRuns, withRuns, withValues } from './slot-runs.ts';
 const NO_REPLICA = -1;
 
 /** The slots of each of another proxy's local servers, as reported by that proxy. */
-export interface NodeSlots {
-  /** The epoch of the metadata that the report is based on. */
-  readonly epoch: Epoch;
-  readonly nodes: ReadonlyMap<NodeAddress, SlotRanges>;
-}
+export type NodeSlots = Pick<NodeSlotsReply, 'epoch' | 'nodes'>;
 
 /** A local server that replicates a master of another proxy. */
 export interface LocalReplica {
@@ -140,13 +135,12 @@ export function buildReplicaPortTable(table: RoutingTable, self: NodeAddress): R
   return { ...table, slots, localNodes: [], peerStart: 0, peers };
 }
 
-/**
- * Writes the reply to UMCTL NODESLOTS: the epoch, the address and slots of each local server, the migrations from
- * or to those servers in INFOMGR format, and the cluster configuration as name-value pairs.
- */
+/** Writes the reply to UMCTL NODESLOTS, which `parseNodeSlots` reads. */
 export function writeNodeSlots(writer: RespWriter, table: RoutingTable): void {
-  const ranges = groupLocalRanges(table);
-  writer.array(4).integer(table.epoch).array(ranges.size);
+  const ranges = table.localNodes
+    .map((address) => [address, findLocalRanges(table, [address])] as const)
+    .filter(([, list]) => list.length > 0);
+  writer.array(4).integer(table.epoch).array(ranges.length);
   for (const [address, list] of ranges) {
     writer.array(2).bulk(address).bulk(list.map(formatRange).join(' '));
   }
@@ -166,62 +160,6 @@ function listMigrations({ clusterName, meta }: RoutingTable): MigrationTask[] {
     .map((slots) => ({ clusterName, slots }));
 }
 
-function groupLocalRanges({ slots, localNodes }: RoutingTable): Map<NodeAddress, SlotRange[]> {
-  const lists = new Map<NodeAddress, SlotRange[]>();
-  let start = 0;
-  for (let slot = 1; slot <= SLOT_COUNT; slot++) {
-    if (slot < SLOT_COUNT && slots[slot] === slots[start]) continue;
-    const owner = localNodes[slots[start] ?? SLOT_UNCOVERED];
-    if (owner !== undefined) {
-      const list = lists.get(owner) ?? [];
-      lists.set(owner, list);
-      list.push([start, slot - 1]);
-    }
-    start = slot;
-  }
-  return lists;
-}
-
 function formatRange([start, end]: SlotRange): string {
   return start === end ? `${start}` : `${start}-${end}`;
-}
-
-/**
- * Parses the reply to UMCTL NODESLOTS. Returns `null` if it is malformed or an error, for example from a proxy that
- * does not support the command.
- */
-export function parseNodeSlots(reply: RespValue): NodeSlots | null {
-  const [epochValue, list] = getItems(reply);
-  const epoch = parseEpoch(getText(epochValue));
-  if (epoch === null || list === undefined) return null;
-  const nodes = new Map<NodeAddress, SlotRanges>();
-  for (const item of getItems(list)) {
-    const [addressValue, rangesValue] = getItems(item);
-    const address = parseNodeAddress(getText(addressValue));
-    const ranges = parseRanges(getText(rangesValue));
-    if (address === null || ranges === null) return null;
-    nodes.set(address, ranges);
-  }
-  return { epoch, nodes };
-}
-
-function parseRanges(text: string): SlotRanges | null {
-  const ranges: SlotRange[] = [];
-  for (const token of text.split(' ')) {
-    const found = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(token);
-    if (found === null) return null;
-    const start = Number(found[1]);
-    const end = Number(found[2] ?? found[1]);
-    if (start > end || end >= SLOT_COUNT) return null;
-    ranges.push([start, end]);
-  }
-  return ranges;
-}
-
-function getItems(value: RespValue | undefined): readonly RespValue[] {
-  return value?.type === 'array' ? value.items : [];
-}
-
-function getText(value: RespValue | undefined): string {
-  return (value === undefined ? null : getReplyText(value)) ?? '';
 }

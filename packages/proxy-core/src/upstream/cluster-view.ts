@@ -1,5 +1,5 @@
 import { getAddressHost, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { normalizeRanges, type SlotRange, type SlotRanges } from '@undermoon/slots';
 
 /** A node of a Redis Cluster, as one node sees it. */
@@ -88,8 +88,8 @@ function parseNodeLine(line: string) {
 
 function parseEndpoints(slots: RespValue): ReadonlyMap<string, Endpoint> {
   const endpoints = new Map<string, Endpoint>();
-  for (const node of getItems(slots).flatMap((range) => getItems(range).slice(2))) {
-    const [host, port, id] = getItems(node);
+  for (const node of getReplyItems(slots).flatMap((range) => getReplyItems(range).slice(2))) {
+    const [host, port, id] = getReplyItems(node);
     if (host === undefined || port?.type !== 'integer' || id === undefined) continue;
     endpoints.set(getReplyText(id) ?? '', {
       host: getReplyText(host) ?? '',
@@ -97,8 +97,4 @@ function parseEndpoints(slots: RespValue): ReadonlyMap<string, Endpoint> {
     });
   }
   return endpoints;
-}
-
-function getItems(value: RespValue): readonly RespValue[] {
-  return value.type === 'array' ? value.items : [];
 }

@@ -1,4 +1,9 @@
-import type { Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import {
+  type Epoch,
+  type NodeAddress,
+  parseNodeSlots,
+  type ReplEntry,
+} from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import {
@@ -6,7 +11,6 @@ import {
   isSameReplicas,
   type LocalReplica,
   type NodeSlots,
-  parseNodeSlots,
   findReplicaSlots,
 } from '../../routing/replica-slots.ts';
 import { getMaster } from './replication.ts';
