@@ -223,3 +223,11 @@ test('reports an unknown outcome and does not retry when the server is lost duri
   proxy.destroy();
   await peer.close();
 });
+
+test('runs queued UMCTL subcommands, including those that reply later', async () => {
+  const fixture = await startFixture([ALL_SLOTS]);
+  const client = await fixture.connect();
+  const lines = await recordTranscript(client, ['MULTI', 'UMCTL GETEPOCH', 'UMCTL LEASE', 'EXEC']);
+  expect(lines.at(-1)).toMatch(/^EXEC -> \*2\r\n:1\r\n-ERR syntax error/);
+  await fixture.stop();
+});

@@ -22,29 +22,9 @@ import {
 import { findUserTag } from '../protocol/script-user.ts';
 import { parseMsetex } from '../protocol/split-command.ts';
 import { CONTROL_USER, hasPermissions, PERMISSION, type Principal } from './principal.ts';
+import { getSubcommandPermission } from './umctl-table.ts';
 
-const { DATA, STATUS, PEER, CONTROL, INTERNAL } = PERMISSION;
-
-/** UMCTL subcommands that need less than `CONTROL`. Every other one, including a future one, needs `CONTROL`. */
-const UMCTL_PERMISSIONS: ReadonlyMap<string, number> = new Map([
-  ['dbprefix', STATUS],
-  ['getepoch', STATUS],
-  ['info', STATUS],
-  ['infomgr', STATUS],
-  ['inforepl', STATUS],
-  ['infousers', STATUS],
-  ['listcluster', STATUS],
-  ['nodeslots', STATUS],
-  ['ready', STATUS],
-  ['report', STATUS],
-  ['stats', STATUS],
-  ['slowlog', DATA],
-  ['clients', PEER],
-  ['pubsub', PEER],
-  ['redirect', PEER],
-  ['script', PEER],
-  ['transaction', PEER],
-]);
+const { DATA, CONTROL, INTERNAL } = PERMISSION;
 
 /**
  * Commands whose keys follow a keyword. A repeated keyword, or one in the place of a value, makes the server use other
@@ -98,7 +78,7 @@ export function findDenial(principal: Principal, required: number): Buffer | nul
 // Cold path: UMCTL comes from the control plane, or carries a whole transaction.
 function getUmctlPermissions(bytes: Buffer, frame: CommandFrame): number {
   if (frame.argc < 2) return CONTROL;
-  const permissions = UMCTL_PERMISSIONS.get(readLowerCaseArg(bytes, frame, 1)) ?? CONTROL;
+  const permissions = getSubcommandPermission(readLowerCaseArg(bytes, frame, 1));
   const isPublish = frame.argc > 3 && argumentIs('PUBSUB', bytes, frame, 1);
   return isPublish ? permissions | getChannelPermissions(bytes, frame, 3) : permissions;
 }

@@ -25,10 +25,12 @@ export class LocalAdmin implements AdminCommands {
   }
 
   handle(client: LocalClient, scanner: RequestScanner, { bytes }: Span): void {
-    const reply = this.#control.begin(
-      getArgViews(scanner, bytes),
-      toControlSession(client),
-      (deferred) => client.replyDeferred(deferred),
+    this.handleArgs(client, getArgViews(scanner, bytes));
+  }
+
+  handleArgs(client: LocalClient, args: readonly Buffer[]): void {
+    const reply = this.#control.begin(args, toControlSession(client), (deferred) =>
+      client.replyDeferred(deferred),
     );
     if (reply === null) client.deferReply();
     else client.reply(reply);
@@ -49,15 +51,6 @@ export class LocalAdmin implements AdminCommands {
     const args = parseFrameArgs(frame, client.context.options.limits);
     client.replyDeferred(
       encodeClientReply(client, (writer) => control.execute(args, session, writer)),
-    );
-  }
-
-  handleSync(client: LocalClient, args: readonly Buffer[]): void {
-    const control = this.#control;
-    client.reply(
-      encodeClientReply(client, (writer) =>
-        control.execute(args, toControlSession(client), writer),
-      ),
     );
   }
 }

@@ -13,9 +13,9 @@ import {
   proxyToJson,
   type ShardSync,
 } from '@undermoon/cluster-meta';
-import { RespWriter } from '@undermoon/resp';
 import { findUnknownOption } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
+import { INTERNAL_SESSION } from './local-admin.ts';
 import type { ProxyControl } from './proxy-control.ts';
 
 /** The argument of `ProxyServer.setMetadata`. Addresses are "host:port". A broker's `ProxyMeta` has this shape too. */
@@ -75,7 +75,7 @@ type Fields = Readonly<Record<string, unknown>>;
  * @throws ProxyError METADATA_REJECTED.
  */
 export function installMetadata(
-  control: Pick<ProxyControl, 'execute'>,
+  control: Pick<ProxyControl, 'begin'>,
   input: ProxyMetadata,
   { ownAddress, force }: { readonly ownAddress: string; readonly force: boolean },
 ): void {
@@ -86,13 +86,9 @@ export function installMetadata(
     ['UMCTL', 'SETCLUSTER', ...encodeSetCluster(cluster, { compress: false })],
   ];
   for (const args of commands) {
-    const writer = new RespWriter();
-    control.execute(
-      args.map((arg) => Buffer.from(arg)),
-      { protocol: 2, isStandalone: false, isReplicaPort: false, fromServers: [] },
-      writer,
-    );
-    const reply = writer.take().toString().trim();
+    const encoded = args.map((arg) => Buffer.from(arg));
+    // Neither command needs I/O, so the reply is returned at once.
+    const reply = String(control.begin(encoded, INTERNAL_SESSION, () => undefined)).trim();
     if (reply.startsWith('-')) throw new ProxyError('METADATA_REJECTED', reply.slice(1));
   }
 }

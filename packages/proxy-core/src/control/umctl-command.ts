@@ -1,21 +1,29 @@
 import {
-  encodeMigrationTask,
   encodeUserSet,
   encodeUsersInfo,
-  parseMigrationTask,
   parseNodeAddress,
   writeInfoRepl,
 } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
+import { indexSubcommands, type UmctlHandlers } from '../auth/umctl-table.ts';
 import { getDatabasePrefix, isDatabase } from '../protocol/key-namespace.ts';
+import { errorReply, REPLY_INVALID_SUBCOMMAND } from '../protocol/replies.ts';
 import { writeNodeSlots } from '../routing/replica-slots.ts';
-import type { ControlCall, ControlState } from './control-state.ts';
-import { getAssignmentEpoch, handleHeartbeat } from './failover-commands.ts';
+import type { ControlCall, ControlSession, ControlState } from './control-state.ts';
+import {
+  getAssignmentEpoch,
+  handleHeartbeat,
+  handleLease,
+  handleYield,
+} from './failover-commands.ts';
+import { handleKeyStats } from './key-stats-command.ts';
+import { cancelMigration, handleMigrationRequest, writeFinished } from './migration-commands.ts';
+import { handleSlotStats } from './slot-stats-command.ts';
 import { writeClusterForSpare } from './spare-routes.ts';
 import { writeReport } from './node-report.ts';
 import { isReady } from './readiness.ts';
 import { setCluster, setRepl } from './metadata-commands.ts';
-import { decodeArg, decodeArgs, writeError } from './command-args.ts';
+import { decodeArg, writeError } from './command-args.ts';
 
 /** The migration counters of undermoon 0.6, in the same order. */
 const MIGRATION_COUNTERS: readonly string[] = [
@@ -43,75 +51,69 @@ const MIGRATION_COUNTERS: readonly string[] = [
   'importing_src_failed',
 ];
 
-/** Executes UMCTL, the admin command that coordinators, brokers, operators and other proxies send to a proxy. */
-export function executeUmctl(state: ControlState, call: ControlCall): void {
-  const { args, writer } = call;
-  if (args.length < 2) return writeError(writer, 'Missing sub command');
-  const name = decodeArg(args, 1)?.toUpperCase();
-  switch (name) {
-    case 'SETCLUSTER':
-      return setCluster(state, call);
-    case 'SETREPL':
-      return setRepl(state, call);
-    case 'GETEPOCH':
-      writer.integer(state.table.epoch);
-      return;
-    case 'READY':
-      writer.integer(isReady(state) ? 1 : 0);
-      return;
-    case 'ENDPOINT':
-      return writeEndpoint(state, call);
-    case 'INFO':
-      return writeInfo(state, call);
-    case 'INFOREPL':
-      return writeReplication(state, writer);
-    case 'INFOUSERS':
-      return writeUsersInfo(state, writer);
-    case 'GETUSERS':
-      writer.bulk(encodeUserSet(state.users.stored));
-      return;
-    case 'GETCLUSTER':
-      return writeClusterForSpare(state, call);
-    case 'ATTACH':
-      return state.slotless.attach(args, writer);
-    case 'REPLUSER':
-      return writeReplicationUser(state, call);
-    case 'SERVE':
-      return serveAnyway(state, call);
-    case 'HEARTBEAT':
-      return handleHeartbeat(state, call);
-    case 'INFOMGR':
-      return writeFinished(state, writer);
-    case 'NODESLOTS':
-      return writeNodeSlots(writer, state.metadata);
-    case 'LISTCLUSTER':
-      writer.array(1).bulk(state.table.clusterName ?? '');
-      return;
-    case 'DBPREFIX':
-      return writeDatabasePrefix(state, call);
-    case 'STATS':
-      return writeStats(writer);
-    case 'REPORT':
-      return writeReport(state, writer);
-    case 'SHUTDOWN':
-      return shutDown(state, writer);
-    case 'CANCELMGR':
-      return cancelMigration(state, call);
-    default:
-      writeError(writer, 'Invalid sub command');
-  }
+/** Writes the reply, or returns a promise of it if that needs I/O. The promise never rejects. */
+type Handler = (state: ControlState, call: ControlCall) => Promise<Buffer> | void;
+
+const HANDLERS = indexSubcommands<Handler>({
+  ATTACH: ({ slotless }, { args, writer }) => slotless.attach(args, writer),
+  CANCELMGR: cancelMigration,
+  DBPREFIX: writeDatabasePrefix,
+  ENDPOINT: writeEndpoint,
+  FINALSWITCH: (state, call) => handleMigrationRequest(state, call, 'take'),
+  GETCLUSTER: writeClusterForSpare,
+  GETEPOCH: ({ table }, { writer }) => void writer.integer(table.epoch),
+  GETUSERS: ({ users }, { writer }) => void writer.bulk(encodeUserSet(users.stored)),
+  HEARTBEAT: handleHeartbeat,
+  INFO: writeInfo,
+  INFOMGR: writeFinished,
+  INFOREPL: (state, { writer }) => writeReplication(state, writer),
+  INFOUSERS: handleInfoUsers,
+  KEYSTATS: (state, { args }) => handleKeyStats(state, args),
+  LEASE: (state, { args }) => handleLease(state, args),
+  LISTCLUSTER: ({ table }, { writer }) => void writer.array(1).bulk(table.clusterName ?? ''),
+  NODESLOTS: ({ metadata }, { writer }) => writeNodeSlots(writer, metadata),
+  PRECHECK: (state, call) => handleMigrationRequest(state, call, 'claim'),
+  PRESWITCH: (state, call) => handleMigrationRequest(state, call, 'prepare'),
+  READY: (state, { writer }) => void writer.integer(isReady(state) ? 1 : 0),
+  REPLUSER: writeReplicationUser,
+  REPORT: (state, { writer }) => writeReport(state, writer),
+  SERVE: serveAnyway,
+  SETCLUSTER: setCluster,
+  SETREPL: setRepl,
+  SHUTDOWN: (state, { writer }) => shutDown(state, writer),
+  SLOTSTATS: (state, { args }) => handleSlotStats(state, args),
+  STATS: (_, { writer }) => writeStats(writer),
+  YIELD: (state, { args }) => handleYield(state, args),
+} satisfies UmctlHandlers<'control', Handler>);
+
+/**
+ * Executes UMCTL, the admin command that coordinators, brokers, operators and other proxies send to a proxy.
+ * @returns The reply, or a promise of it if the subcommand needs I/O.
+ */
+export function executeUmctl(
+  state: ControlState,
+  args: readonly Buffer[],
+  session: ControlSession,
+): Buffer | Promise<Buffer> {
+  // Decoded as for the permission check, so that both see the same name.
+  const name = args[1]?.toString('latin1').toLowerCase();
+  if (name === undefined) return errorReply('Missing sub command');
+  const handler = HANDLERS.get(name);
+  if (handler === undefined) return REPLY_INVALID_SUBCOMMAND;
+  const writer = new RespWriter(session.protocol);
+  return handler(state, { args, session, writer }) ?? writer.take();
 }
 
 /**
  * Delays the reply to UMCTL INFOUSERS while Redis settings are being applied or spares are copying the users, because
- * the caller takes it as the confirmation of a change. Returns `null` if there is nothing to wait for.
+ * the caller takes it as the confirmation of a change.
  */
-export function handleInfoUsers(state: ControlState): Promise<Buffer> | null {
-  const due = state.replication.listServerSettings().filter(({ isDue }) => isDue);
+function handleInfoUsers(state: ControlState, { writer }: ControlCall): ReturnType<Handler> {
   const { spares, info } = state.users;
-  if (due.length === 0 && !spares.isAnyBehind(info.epoch)) return null;
-  const writer = new RespWriter();
-  writeUsersInfo(state, writer);
+  const { hasControlPassword = false } = state.options;
+  writer.bulk(encodeUsersInfo({ ...info, hasControlPassword }));
+  const due = state.replication.listServerSettings().filter(({ isDue }) => isDue);
+  if (due.length === 0 && !spares.isAnyBehind(info.epoch)) return undefined;
   const applied = due.map((server) => server.apply());
   return Promise.all([...applied, spares.awaitEpoch(info.epoch)]).then(() => writer.take());
 }
@@ -146,11 +148,6 @@ function writeInfo(state: ControlState, { session, writer }: ControlCall): void 
 function writeReplication({ replication }: ControlState, writer: RespWriter): void {
   const backends = replication.statuses().map((status) => ({ ...status.desired, status }));
   writeInfoRepl(writer, backends);
-}
-
-function writeUsersInfo({ users, options }: ControlState, writer: RespWriter): void {
-  const { hasControlPassword = false } = options;
-  writer.bulk(encodeUsersInfo({ ...users.info, hasControlPassword }));
 }
 
 /**
@@ -196,22 +193,4 @@ function shutDown(state: ControlState, writer: RespWriter): void {
   state.isShuttingDown = true;
   writer.simple('OK');
   state.options.onShutdown();
-}
-
-/** Lists the migrations that the broker can commit. */
-function writeFinished({ migrator }: ControlState, writer: RespWriter): void {
-  const tasks = migrator.finished();
-  writer.array(tasks.length);
-  for (const task of tasks) writer.bulk(encodeMigrationTask(task));
-}
-
-/** Handles UMCTL CANCELMGR: the broker cancels a migration that has this proxy as its source. */
-function cancelMigration({ migrator }: ControlState, { args, writer }: ControlCall): void {
-  const decoded = decodeArgs(args, 2);
-  const task = typeof decoded === 'number' ? null : parseMigrationTask(decoded.join(' '));
-  if (task === null || !task.ok) return writeError(writer, 'failed to parse the migration');
-  const result = migrator.cancel(task.value);
-  if (result === null) writer.error('TASK_NOT_FOUND');
-  else if (result === 'pending') writer.error('TRY_AGAIN');
-  else writer.simple(result.toUpperCase());
 }

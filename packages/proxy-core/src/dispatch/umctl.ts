@@ -1,5 +1,6 @@
-import { argumentIs, copyArgs } from '@undermoon/commands';
+import { copyArgs, readLowerCaseArg } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
+import { indexSubcommands, type UmctlHandlers } from '../auth/umctl-table.ts';
 import { umctlSlowLog } from '../commands/local/slow-log-commands.ts';
 import { handlePeerPubsub } from '../commands/pubsub/pubsub-commands.ts';
 import { handlePeerScript } from '../commands/scripts/script-commands.ts';
@@ -12,6 +13,17 @@ import { handleRedirectRequest } from '../peers/redirect-request.ts';
 import type { Progress, Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 
+type Handler = typeof handlePackedTransaction;
+
+const HANDLERS = indexSubcommands<Handler>({
+  CLIENTS: withArgs(handlePeerQuery),
+  PUBSUB: handlePeerPubsub,
+  REDIRECT: withArgs(handleRedirectRequest),
+  SCRIPT: withArgs(handlePeerScript),
+  SLOWLOG: withArgs(umctlSlowLog),
+  TRANSACTION: handlePackedTransaction,
+} satisfies UmctlHandlers<'loop', Handler>);
+
 /**
  * Handles UMCTL. Subcommands about this event loop's clients run here; those about metadata go to the control
  * plane.
@@ -23,14 +35,16 @@ export function handleUmctl(
   _id: number,
   runner: CommandRunner,
 ): Progress {
-  const isSubcommand = (name: string): boolean => argumentIs(name, span.bytes, scanner, 1);
-  if (isSubcommand('TRANSACTION')) return handlePackedTransaction(client, scanner, span, runner);
-  if (isSubcommand('SCRIPT')) handlePeerScript(client, copyArgs(scanner, span.bytes));
-  else if (isSubcommand('SLOWLOG')) umctlSlowLog(client, copyArgs(scanner, span.bytes));
-  else if (isSubcommand('CLIENTS')) handlePeerQuery(client, copyArgs(scanner, span.bytes));
-  else if (handlePeerPubsub(client, scanner, span)) return 'done';
-  else if (!handleRedirectRequest(client, scanner, span)) {
-    client.context.admin.handle(client, scanner, span);
-  }
+  const name = scanner.argc < 2 ? '' : readLowerCaseArg(span.bytes, scanner, 1);
+  const handler = HANDLERS.get(name);
+  if (handler !== undefined) return handler(client, scanner, span, runner);
+  client.context.admin.handle(client, scanner, span);
   return 'done';
+}
+
+function withArgs(handle: (client: Client, args: readonly Buffer[]) => void): Handler {
+  return (client, scanner, { bytes }) => {
+    handle(client, copyArgs(scanner, bytes));
+    return 'done';
+  };
 }

@@ -10,6 +10,8 @@ const ERROR_CODE_BYTES_MAX = 32;
 
 /** Constant replies, encoded once. */
 export const REPLY_OK: Buffer = encodeLine('+OK');
+/** The reply of undermoon 0.6 to an unknown subcommand of UMCTL. */
+export const REPLY_INVALID_SUBCOMMAND: Buffer = errorReply('Invalid sub command');
 export const REPLY_PONG: Buffer = encodeLine('+PONG');
 export const REPLY_RESET: Buffer = encodeLine('+RESET');
 export const REPLY_NOT_IN_MULTI: Buffer = encodeLine(

@@ -35,8 +35,8 @@ export interface AdminCommands {
   handle(client: Client, scanner: RequestScanner, span: Span): void;
   /** Handles the complete request `frame`. The caller must already have called `Client.deferReply`. */
   handleDeferred(client: LocalClient, frame: Buffer, fromServers: Fields): void;
-  /** Handles a command synchronously and sends one reply. `args[0]` is the command name. */
-  handleSync(client: LocalClient, args: readonly Buffer[]): void;
+  /** Like `handle`, for a command that is already split into arguments. `args[0]` is the command name. */
+  handleArgs(client: LocalClient, args: readonly Buffer[]): void;
   /** Runs a command on behalf of the event loop rather than a client. */
   execute(args: readonly (string | Buffer)[], callback: (reply: Buffer) => void): void;
 }

@@ -26,7 +26,7 @@ export class RemoteAdmin implements AdminCommands {
     this.handleDeferred(client, bytes.subarray(start, end), []);
   }
 
-  handleSync(client: LocalClient, args: readonly Buffer[]): void {
+  handleArgs(client: LocalClient, args: readonly Buffer[]): void {
     client.deferReply();
     this.handleDeferred(client, encodeCommand(args), []);
   }

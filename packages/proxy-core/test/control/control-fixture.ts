@@ -82,11 +82,10 @@ export function executeControl(
 ): string {
   const writer = new RespWriter(protocol);
   const args = command.map((arg) => Buffer.from(arg));
-  control.execute(
-    args,
-    { protocol, isStandalone: false, isReplicaPort: false, fromServers: [] },
-    writer,
-  );
+  const session = { protocol, isStandalone: false, isReplicaPort: false, fromServers: [] };
+  if (/^umctl$/i.test(String(args[0])))
+    return control.begin(args, session, () => undefined)!.toString();
+  control.execute(args, session, writer);
   return writer.take().toString();
 }
 

@@ -35,7 +35,7 @@ export function clusterCommand(client: LocalClient, args: readonly Buffer[]): vo
   const name = String(args[1]).toLowerCase();
   const isCount = name === 'countkeysinslot';
   if (!isCount && name !== 'getkeysinslot') {
-    client.context.admin.handleSync(client, args);
+    client.context.admin.handleArgs(client, args);
     return;
   }
   const [slot = 0, keysMax = null] = args.slice(2).map(parseRedisInteger);

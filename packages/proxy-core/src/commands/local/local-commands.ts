@@ -64,7 +64,7 @@ export function handleLocalCommand(
   const handler = isHelp ? help : HANDLERS.get(name);
   if (handler !== undefined) handler(client, args);
   else if (name === 'info' && client.session.tenant !== null) tenantInfo(client, args);
-  else client.context.admin.handleSync(client, args);
+  else client.context.admin.handleArgs(client, args);
 }
 
 function help(client: LocalClient, args: readonly Buffer[]): void {

@@ -9,7 +9,13 @@ import {
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { errorReply, REPLY_CROSSSLOT, REPLY_OK, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import {
+  errorReply,
+  REPLY_CROSSSLOT,
+  REPLY_INVALID_SUBCOMMAND,
+  REPLY_OK,
+  REPLY_SLOT_DOWN,
+} from '../../protocol/replies.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
@@ -129,25 +135,20 @@ export function runPubsub(
   }
 }
 
-/** Handles UMCTL PUBSUB from other proxies. Returns `false` for any other command. */
-export function handlePeerPubsub(
-  client: Client,
-  scanner: RequestScanner,
-  { bytes }: Span,
-): boolean {
-  if (!argumentIs('PUBSUB', bytes, scanner, 1)) return false;
+/** Handles UMCTL PUBSUB from other proxies. */
+export function handlePeerPubsub(client: Client, scanner: RequestScanner, { bytes }: Span): 'done' {
   const isLink = scanner.argc === 3 && argumentIs('LINK', bytes, scanner, 2);
   const isPublish = scanner.argc === 5 && argumentIs('PUBLISH', bytes, scanner, 2);
-  if (!isLink && !isPublish) return false;
   const copyArg = (index: number): Buffer =>
     Buffer.from(bytes.subarray(scanner.argStart[index], scanner.argEnd[index]));
   if (isPublish) publishForPeer(client, copyArg(3), copyArg(4));
+  else if (!isLink) client.reply(REPLY_INVALID_SUBCOMMAND);
   else if (client.session.subscriptions !== null) client.reply(LINK_IN_USE);
   else {
     client.session.isPeerLink = true;
     client.reply(REPLY_OK);
   }
-  return true;
+  return 'done';
 }
 
 /** Checks whether the client may subscribe to shard channels of several slots in one command. */
