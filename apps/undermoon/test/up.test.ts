@@ -382,10 +382,11 @@ describe('a running cluster', () => {
     expect(byName('cluster-unhealthy')).toHaveLength(1);
     expect(byName('failover').at(-1)).toMatchObject({
       cluster: 'demo',
-      failed: at(0),
-      promoted: [at(1003)],
+      proxy: at(0),
+      message: expect.stringContaining(`replica ${at(1003)} replaced`) as string,
     });
-    expect(byName('proxy-replaced')).toMatchObject([{ removed: at(0) }]);
+    expect(byName('proxy-replaced')).toMatchObject([{ proxy: at(0) }]);
+    expect(byName('cluster-created')).toEqual([]);
     for (const { time } of events) expect(time).toMatch(/^\d{4}-\d\d-\d\dT/);
     const status = await cli('status', '--json');
     expect(JSON.parse(status.stdout)).toMatchObject({

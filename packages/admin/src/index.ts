@@ -82,7 +82,7 @@ export {
 export type { NodeMigration } from './slot-ranges.ts';
 export { checkHosts } from './status/check-hosts.ts';
 export type { HostCheck } from './status/check-hosts.ts';
-export type { ClusterEvent } from './status/cluster-events.ts';
+export type { ClusterChange, ClusterEvent } from './status/cluster-events.ts';
 export { getStatus } from './status/get-status.ts';
 export type { ClusterStatus, Status, StatusOptions } from './status/get-status.ts';
 export { Inspector } from './status/inspector.ts';

@@ -159,8 +159,8 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
       signal: 'SIGKILL',
     });
     await up.event('redis-exited', 5000);
-    expect(await up.event('failover', 15_000)).toMatchObject({ failed: leaving });
-    expect(await up.event('proxy-replaced', 15_000)).toMatchObject({ removed: leaving });
+    expect(await up.event('failover', 15_000)).toMatchObject({ proxy: leaving });
+    expect(await up.event('proxy-replaced', 15_000)).toMatchObject({ proxy: leaving });
     await up.event('cluster-healthy', 15_000);
     const { clusters, proxies } = await status();
     expect(clusters).toMatchObject([

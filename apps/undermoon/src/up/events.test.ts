@@ -21,10 +21,12 @@ describe('formatEvent', () => {
   });
 
   it('describes cluster changes', () => {
-    expect(formatEvent({ event: 'cluster-deleted', cluster: 'demo' })).toBe(
+    const change = { cluster: 'demo', proxy: null, message: 'From the timeline.' };
+    expect(formatEvent({ event: 'failover', ...change })).toBe(change.message);
+    expect(formatEvent({ event: 'cluster-deleted', ...change })).toBe(
       'demo was deleted; its processes keep running',
     );
-    expect(formatEvent({ event: 'cluster-created', cluster: 'demo' })).toBe('demo was recreated');
+    expect(formatEvent({ event: 'cluster-created', ...change })).toBe('demo was recreated');
   });
 
   it('distinguishes error events from informational ones', () => {

@@ -49,12 +49,11 @@ export function formatEvent(event: UpEvent): string {
       return `${event.cluster} was deleted; its processes keep running`;
     case 'cluster-created':
       return `${event.cluster} was recreated`;
+    case 'cluster-balanced':
     case 'failover':
-      return `failover in ${event.cluster}: slots of proxy ${event.failed} are now served by ${event.promoted.join(', ')}`;
-    case 'switchover':
-      return `planned switchover in ${event.cluster}: slots of proxy ${event.from} are now served by ${event.promoted.join(', ')}`;
+    case 'proxy-drained':
     case 'proxy-replaced':
-      return `proxy ${event.added} replaced ${event.removed} in ${event.cluster}`;
+      return event.message;
     case 'cluster-unhealthy':
       return `${event.cluster} is unhealthy: ${event.problems.join('; ')}`;
     case 'cluster-healthy':

@@ -133,7 +133,7 @@ export async function fetchDeployment(broker: BrokerClient): Promise<Deployment>
 }
 
 /** Returns the fallback if the request fails because an older broker does not have the route, or with one of `codes`. */
-async function orElse<T>(fallback: T, request: Promise<T>, ...codes: string[]): Promise<T> {
+export async function orElse<T>(fallback: T, request: Promise<T>, ...codes: string[]): Promise<T> {
   try {
     return await request;
   } catch (error) {
