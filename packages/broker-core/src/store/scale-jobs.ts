@@ -6,7 +6,6 @@ import { isMigrating } from '../core/state/model.ts';
 import { hasIdleMaster } from '../core/operations/scale-ops.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { BATCH_SIZE } from '../proxies/proxy-command.ts';
-import { fetchEpochs } from '../proxies/fetch-epoch.ts';
 import type { Origin } from './mutation.ts';
 import type { StoreRunner } from './store-runner.ts';
 
@@ -106,8 +105,9 @@ export class ScaleJobs {
       if (pending.length === 0) return { ok: true };
       // Query at most one concurrent batch per round, so that a round takes no longer than one timeout.
       const batch = pending.slice(0, BATCH_SIZE);
-      for (const [address, proxyEpoch] of await fetchEpochs(batch, proxyGateway.fetchEpoch)) {
-        if (proxyEpoch !== null && proxyEpoch >= epoch) upToDate.add(address);
+      const epochs = await Promise.all(batch.map((address) => proxyGateway.fetchEpoch(address)));
+      for (const [index, address] of batch.entries()) {
+        if ((epochs[index] ?? -1) >= epoch) upToDate.add(address);
       }
       const lagging = batch.filter((address) => !upToDate.has(address));
       if (lagging.length === 0) continue;

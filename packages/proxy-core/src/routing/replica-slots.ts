@@ -1,7 +1,6 @@
 import {
   clusterConfigFields,
   encodeMigrationTask,
-  type MigrationTask,
   type NodeAddress,
   type NodeSlotsReply,
 } from '@undermoon/cluster-meta';
@@ -10,6 +9,7 @@ import { SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import { findLocalRanges } from './departures.ts';
 import {
   createPeerTarget,
+  listMigrations,
   toPeerIndex,
   SLOT_UNCOVERED,
   type ReplicaSlots,
@@ -150,14 +150,6 @@ export function writeNodeSlots(writer: RespWriter, table: RoutingTable): void {
   const config = clusterConfigFields(table.config).flat();
   writer.array(config.length);
   for (const token of config) writer.bulk(token);
-}
-
-function listMigrations({ clusterName, meta }: RoutingTable): MigrationTask[] {
-  if (clusterName === null || meta === null) return [];
-  return meta.local
-    .flatMap(({ slots }) => slots)
-    .filter(({ tag }) => tag.kind !== 'none')
-    .map((slots) => ({ clusterName, slots }));
 }
 
 function formatRange([start, end]: SlotRange): string {

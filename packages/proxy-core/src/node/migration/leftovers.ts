@@ -1,13 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
-import {
-  intersectRanges,
-  SLOT_COUNT,
-  type SlotRange,
-  type SlotRanges,
-  subtractRanges,
-} from '@undermoon/slots';
+import { intersectRanges, type SlotRanges, subtractRanges } from '@undermoon/slots';
 import { withoutSlots } from './task-record.ts';
+import { findLocalRanges } from '../../routing/departures.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { MigrationContext } from './migration-context.ts';
 
@@ -50,7 +45,7 @@ export class Leftovers {
   /** Applies new metadata. `hasStrayKeys` is true if slots have just been handed over. */
   update(table: RoutingTable, moving: SlotRanges, hasStrayKeys: boolean): void {
     this.#hasStrayKeys ||= hasStrayKeys;
-    this.#own = findServerSlots(table, this.#server);
+    this.#own = findLocalRanges(table, [this.#server]);
     this.#moving = moving;
     this.#cancelTimer();
     this.recheck();
@@ -140,19 +135,4 @@ export class Leftovers {
     if (isDone) logger.info({ node: server, ranges }, 'deleted the keys of migrated slots');
     return isDone;
   }
-}
-
-function findServerSlots({ slots, localNodes }: RoutingTable, server: NodeAddress): SlotRanges {
-  const index = localNodes.indexOf(server);
-  const ranges: SlotRange[] = [];
-  let start = -1;
-  for (let slot = 0; slot <= SLOT_COUNT; slot++) {
-    const isOwn = slot < SLOT_COUNT && index >= 0 && slots[slot] === index;
-    if (isOwn && start < 0) start = slot;
-    else if (!isOwn && start >= 0) {
-      ranges.push([start, slot - 1]);
-      start = -1;
-    }
-  }
-  return ranges;
 }

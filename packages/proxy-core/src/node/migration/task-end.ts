@@ -4,7 +4,7 @@ import {
   type MigrationTask,
 } from '@undermoon/cluster-meta';
 import type { SlotRanges } from '@undermoon/slots';
-import type { RoutingTable } from '../../routing/routing-table.ts';
+import { listMigrations, type RoutingTable } from '../../routing/routing-table.ts';
 
 /** The source or destination side of a migration, on a local server. */
 export interface TaskEnd {
@@ -18,11 +18,8 @@ export interface TaskEnd {
 }
 
 /** Lists the migrations in the metadata that this proxy takes part in. */
-export function listTaskEnds({ clusterName, meta }: RoutingTable): readonly TaskEnd[] {
-  if (clusterName === null || meta === null) return [];
-  return meta.local
-    .flatMap(({ slots }) => slots)
-    .flatMap((slots) => toTaskEnd({ clusterName, slots }) ?? []);
+export function listTaskEnds(table: RoutingTable): readonly TaskEnd[] {
+  return listMigrations(table).flatMap((task) => toTaskEnd(task) ?? []);
 }
 
 /** Returns `null` if the task's slots are not tagged as migrating or importing. */
