@@ -41,7 +41,7 @@ x-broker: &broker
     UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9799
     UNDERMOON_STORAGE_TYPE: etcd
     UNDERMOON_ETCD_ENDPOINTS: etcd-a:2379,etcd-b:2379,etcd-c:2379
-    UNDERMOON_ETCD_LEASE_TTL: '1'
+    UNDERMOON_ETCD_LEASE_TTL_SECONDS: '1'
 
 # Stores the metadata, and stays available while two of its three members are running. It has no password, so
 # only the brokers share its network.

@@ -33,8 +33,8 @@ export function toBrokerOptions(values: BrokerSettings): BrokerOptions {
     ...(values.audit_file === null ? {} : { auditFile: values.audit_file }),
     auditFileBytesMax: values.audit_file_bytes,
     auditFilesMax: values.audit_files,
-    requestTimeoutMs: values.request_timeout,
-    shutdownDelayMs: values.shutdown_delay,
+    requestTimeoutMs: values.request_timeout_ms,
+    shutdownDelayMs: values.shutdown_delay_ms,
     connectionsMax: values.connections_max,
     watchersMax: values.watchers_max,
   };

@@ -105,7 +105,7 @@ describe('undermoon-broker', () => {
       '--address=127.0.0.1:0',
       '--storage-type=etcd',
       '--etcd-endpoints=127.0.0.1:1',
-      '--storage-start-timeout=1',
+      '--storage-start-timeout-ms=1',
     ]).ended;
     expect(code).toBe(1);
     expect(stderr).toContain('no response from any etcd endpoint (http://127.0.0.1:1)');

@@ -37,7 +37,7 @@ const OWN_SETTINGS = {
     unit: 'connections',
     doc: 'Maximum number of concurrent connections to `address`.',
   },
-  session_idle_time: {
+  session_idle_ms: {
     type: 'int',
     group: 'Addresses',
     default: 300_000,
@@ -80,7 +80,7 @@ const OWN_SETTINGS = {
     unit: 'seconds',
     doc: 'Timeout for connecting to a proxy and for each command.',
   },
-  broker_timeout: {
+  broker_timeout_ms: {
     type: 'int',
     group: 'Brokers',
     default: 3000,
@@ -98,7 +98,7 @@ const OWN_SETTINGS = {
     type: 'bool',
     group: 'Brokers',
     default: true,
-    doc: 'Watch the broker for changes and push them to the proxies immediately. A broker without watch support is polled every `tick_interval`.',
+    doc: 'Watch the broker for changes and push them to the proxies immediately. A broker without watch support is polled every `tick_ms`.',
   },
   pushes_max: {
     type: 'int',
@@ -121,16 +121,16 @@ const OWN_SETTINGS = {
     default: false,
     doc: 'Detect and report failures, but never request a failover.',
   },
-  tick_interval: {
+  tick_ms: {
     type: 'int',
     group: 'Failover',
     default: 1000,
     min: 20,
     max: 60_000,
     unit: 'milliseconds',
-    doc: 'Interval for polling the broker. Proxies are probed five times per interval, or per `lease` or `proxy_down_time` if that is shorter.',
+    doc: 'Interval for polling the broker. Proxies are probed five times per interval, or per `lease_ms` or `proxy_down_ms` if that is shorter.',
   },
-  proxy_down_time: {
+  proxy_down_ms: {
     type: 'int',
     group: 'Failover',
     default: 1200,
@@ -139,7 +139,7 @@ const OWN_SETTINGS = {
     unit: 'milliseconds',
     doc: 'Time that a proxy may leave probes unanswered before it is failed over. Half of this applies if it refuses connections.',
   },
-  redis_down_time: {
+  redis_down_ms: {
     type: 'int',
     group: 'Failover',
     default: 1000,
@@ -148,7 +148,7 @@ const OWN_SETTINGS = {
     unit: 'milliseconds',
     doc: 'Time that a Redis master may be down while its proxy is reachable, before its replica is promoted. Ten times this applies if it accepts connections but does not reply. 0 disables this.',
   },
-  lease: {
+  lease_ms: {
     type: 'int',
     group: 'Failover',
     default: 1000,
@@ -157,7 +157,7 @@ const OWN_SETTINGS = {
     unit: 'milliseconds',
     doc: "Duration of the lease that a master gets from its replica's proxy. A failover from an unreachable proxy waits for it to expire. Use the same value for all coordinators. 0 disables leases and the protection against split brain, as in undermoon 0.6.",
   },
-  return_after: {
+  return_after_ms: {
     type: 'int',
     group: 'Failover',
     default: 10_000,
@@ -231,7 +231,7 @@ export const COORDINATOR_PROGRAM: Program<typeof COORDINATOR_SETTINGS> = {
     reporter_id: 'Name in failure reports. Must be unique per coordinator.',
     broker_token_file: 'File with an admin token of the broker.',
     control_password_file: 'File with the control password of the proxies.',
-    proxy_down_time: 'Time until a proxy counts as down.',
+    proxy_down_ms: 'Time until a proxy counts as down.',
     disable_failover: 'Report failures, but never request a failover.',
     tls_ca_file: 'CA certificates (PEM). Enables TLS.',
   },

@@ -1,7 +1,7 @@
 import type { ProcessExit, ProcessKind } from './child.ts';
 
 /**
- * Settings of one program, by the names in its configuration file: `{ tick_interval: 100 }` for a
+ * Settings of one program, by the names in its configuration file: `{ tick_ms: 100 }` for a
  * coordinator, `{ 'maxmemory-policy': 'allkeys-lru' }` for Redis.
  */
 export type ProgramSettings = Readonly<Record<string, string | number | boolean>>;

@@ -79,12 +79,12 @@ export interface LocalClusterOptions {
 }
 
 // The timeouts are longer than in production, so that a starved process is not taken for dead. A killed proxy refuses
-// connections, and is failed over after half of `proxy_down_time`.
+// connections, and is failed over after half of `proxy_down_ms`.
 const TEST_COORDINATOR_SETTINGS: ProgramSettings = {
-  tick_interval: 250,
-  proxy_down_time: 4000,
-  redis_down_time: 2000,
-  lease: 2000,
+  tick_ms: 250,
+  proxy_down_ms: 4000,
+  redis_down_ms: 2000,
+  lease_ms: 2000,
   balance_roles: false,
 };
 

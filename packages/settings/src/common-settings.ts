@@ -10,7 +10,7 @@ export interface LogLevelSetting extends EnumSetting {
 /** Settings that all programs share. */
 export const COMMON_SETTINGS: {
   readonly log_level: LogLevelSetting;
-  readonly shutdown_timeout: IntSetting & { readonly default: number };
+  readonly shutdown_timeout_ms: IntSetting & { readonly default: number };
 } = {
   log_level: {
     type: 'enum',
@@ -20,7 +20,7 @@ export const COMMON_SETTINGS: {
     doc: 'Minimum level of the JSON log lines written to stderr. `RUST_LOG` is also accepted; its most verbose level applies.',
     alias: { variable: 'RUST_LOG', parse: parseRustLogLevel },
   },
-  shutdown_timeout: {
+  shutdown_timeout_ms: {
     type: 'int',
     group: 'Process',
     default: 5000,

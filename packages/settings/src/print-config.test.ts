@@ -32,7 +32,7 @@ strategy = "disabled" # default
 
 # Process
 log_level = "info" # default
-shutdown_timeout = 5000 # default
+shutdown_timeout_ms = 5000 # default
 `);
   });
 

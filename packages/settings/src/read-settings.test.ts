@@ -61,7 +61,7 @@ describe('defaults', () => {
       redirect: false,
       strategy: 'disabled',
       log_level: 'info',
-      shutdown_timeout: 5000,
+      shutdown_timeout_ms: 5000,
     });
   });
 });

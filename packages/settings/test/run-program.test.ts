@@ -66,7 +66,7 @@ describe('a running program', () => {
   });
 
   it('waits for in-flight work only until the deadline', async () => {
-    const program = start('--shutdown-timeout', '50');
+    const program = start('--shutdown-timeout-ms', '50');
     const socket = await connectTo(await program.firstLine);
     program.kill('SIGTERM');
     await once(socket, 'close');
@@ -74,7 +74,7 @@ describe('a running program', () => {
   });
 
   it('is destroyed by a second signal, and exits with 1', async () => {
-    const program = start('--shutdown-timeout', '60000');
+    const program = start('--shutdown-timeout-ms', '60000');
     const socket = await connectTo(await program.firstLine);
     // The first signal has arrived once new connections are refused.
     program.kill('SIGTERM');
@@ -86,7 +86,7 @@ describe('a running program', () => {
   });
 
   it('is destroyed when closing gets stuck, and exits with 1', async () => {
-    const program = start('--stuck', '--shutdown-timeout=0');
+    const program = start('--stuck', '--shutdown-timeout-ms=0');
     await program.firstLine;
     program.kill('SIGTERM');
     const { code, stderr } = await program.ended;

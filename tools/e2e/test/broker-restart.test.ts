@@ -9,7 +9,7 @@ const COORDINATORS = 2;
 // would expire before the response arrives.
 const TICK_MS = 3000;
 const running = useCluster(() =>
-  startTestCluster({ settings: { coordinator: { tick_interval: TICK_MS } } }),
+  startTestCluster({ settings: { coordinator: { tick_ms: TICK_MS } } }),
 );
 
 async function metrics(): Promise<ReadonlyMap<string, number>> {

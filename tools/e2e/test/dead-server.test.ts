@@ -19,7 +19,7 @@ const KEYS = 50;
 const running = useCluster(() =>
   startTestCluster({
     spareProxies: 0,
-    settings: { broker: { failure_quorum: 2 }, coordinator: { redis_down_time: DOWN_MS } },
+    settings: { broker: { failure_quorum: 2 }, coordinator: { redis_down_ms: DOWN_MS } },
   }),
 );
 

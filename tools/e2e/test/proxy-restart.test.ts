@@ -8,7 +8,7 @@ import { useCluster } from './use-cluster.ts';
 const REPLY_MS = 20_000;
 
 // Commands that cannot be forwarded wait until the proxy is back.
-const settings = { proxy: { backend_wait_timeout: 10_000 } };
+const settings = { proxy: { backend_wait_timeout_ms: 10_000 } };
 const running = useCluster(() =>
   startTestCluster({ spareProxies: 0, standalonePorts: true, settings }),
 );

@@ -8,7 +8,7 @@ import { getDownSlots } from '../node/lease/down-slots.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { decodeArg, writeError } from './command-args.ts';
 
-/** A server that is down for longer counts as failed. Matches the default of `backend_wait_timeout`. */
+/** A server that is down for longer counts as failed. Matches the default of `backend_wait_timeout_ms`. */
 const OUTAGE_MS = 1500;
 const QUOTED_BYTES_MAX = 512;
 const RELAYED: readonly string[] = ['SLOTS', 'SHARDS', 'NODES', 'INFO'];

@@ -40,7 +40,12 @@ const LIVE_PARAMETERS: readonly LiveParameter[] = [
   { name: 'slowlog-max-len', setting: 'entriesMax', description: 'The setting `slowlog_len`.' },
   { name: 'slowlog_len', setting: 'entriesMax' },
   { name: 'slowlog_sample_rate', setting: 'sampleRate' },
-  { name: 'latency-monitor-threshold', setting: 'latencyMonitorThresholdMs' },
+  {
+    name: 'latency-monitor-threshold',
+    setting: 'latencyMonitorThresholdMs',
+    description: 'The setting `latency_monitor_threshold_ms`.',
+  },
+  { name: 'latency_monitor_threshold_ms', setting: 'latencyMonitorThresholdMs' },
   { name: 'acllog-max-len', setting: 'aclLogEntriesMax' },
 ];
 

@@ -488,7 +488,7 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Time to wait for a reply before probing the Redis server on another connection. The proxy keeps waiting for a server that is busy with a script, and gives up on an unresponsive one after five times this timeout.',
   },
-  replica_ack_timeout: {
+  replica_ack_timeout_ms: {
     option: 'replicaAckTimeoutMs',
     type: 'int',
     group: 'Redis servers',
@@ -497,7 +497,7 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Maximum time that commands wait while their master has no lease, and that a write waits for the replica with durability `replicated` or `replicated_strict`. After that they fail. Set it to several times the coordinator lease.',
   },
-  backend_connect_timeout: {
+  backend_connect_timeout_ms: {
     option: 'backendConnectTimeoutMs',
     type: 'int',
     group: 'Redis servers',
@@ -506,7 +506,7 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Timeout for connecting to a Redis server.',
   },
-  backend_wait_timeout: {
+  backend_wait_timeout_ms: {
     option: 'backendWaitMs',
     type: 'int',
     group: 'Redis servers',
@@ -619,7 +619,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Size of the commands in flight on one connection to another proxy or a Redis Cluster node above which the proxy stops reading from their clients. The commands are kept in case they are redirected.',
   },
-  latency_monitor_threshold: {
+  latency_monitor_threshold_ms: {
     option: 'latencyMonitorThresholdMs',
     type: 'int',
     group: 'Slow log',

@@ -124,7 +124,7 @@ async function run<D extends SettingDefinitions>(
   return runServer({
     name,
     logger,
-    shutdownTimeoutMs: settings.values.shutdown_timeout,
+    shutdownTimeoutMs: settings.values.shutdown_timeout_ms,
     switches: settings.switches,
     describeNextStep: isUnconfigured(program, settings.sources)
       ? program.describeNextStep

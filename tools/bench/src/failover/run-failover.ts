@@ -36,7 +36,7 @@ interface Candidate {
 
 const CANDIDATES: readonly Candidate[] = [
   { name: 'undermoon', title: 'undermoon', clusters: 3, start: startUndermoon },
-  // The first equals the coordinators' `proxy_down_time`, and the second is the default of Redis.
+  // The first equals the coordinators' `proxy_down_ms`, and the second is the default of Redis.
   ...[1200, 15_000].map((timeoutMs): Candidate => ({
     name: `redis-${timeoutMs}`,
     title: `Redis Cluster, node timeout ${timeoutMs / 1000} s`,

@@ -145,7 +145,7 @@ class EtcdDrill {
         `--address=127.0.0.1:${broker.port}`,
         '--storage-type=etcd',
         `--etcd-endpoints=${broker.relays.map(({ address }) => address).join(',')}`,
-        '--etcd-timeout=500',
+        '--etcd-timeout-ms=500',
         '--log-level=warn',
       ],
       { env: this.#random.chance(0.5) ? { NODE_OPTIONS: `--import=${CLOCK_JUMPS}` } : {} },

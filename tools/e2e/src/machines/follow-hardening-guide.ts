@@ -9,8 +9,8 @@ import { ADMIN_DIR, CREDENTIALS, Site } from './site.ts';
 const TIMEOUT_MS = 60_000;
 /** A busy machine must not cause a failover or an election. Rejected logins show in the proxies' counters instead. */
 const SLOW_DETECTION = {
-  coordinator: '--proxy-down-time 20000 --redis-down-time 20000 --lease 10000',
-  broker: '--etcd-lease-ttl 20 --etcd-timeout 10000',
+  coordinator: '--proxy-down-ms 20000 --redis-down-ms 20000 --lease-ms 10000',
+  broker: '--etcd-lease-ttl-seconds 20 --etcd-timeout-ms 10000',
 };
 /** Replaces the commands that need a running cluster. */
 const OFFLINE = 'drain() { :; }; restart() { :; }; redis-cli() { :; }';
