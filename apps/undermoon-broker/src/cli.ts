@@ -1,14 +1,22 @@
 #!/usr/bin/env node
-import { createBroker } from '@undermoon/broker-core';
+import { BROKER_OPTIONS, createBroker } from '@undermoon/broker-core';
+import { createConsole } from '@undermoon/console';
+import { toOptions, toTlsOptions } from '@undermoon/settings';
 import { runProgram } from '@undermoon/settings/node';
 
-import { toBrokerOptions } from './broker-options.ts';
 import { BROKER_PROGRAM } from './settings.ts';
+import { selectStorage } from './storage-choice.ts';
 
 await runProgram({
   program: BROKER_PROGRAM,
   moduleUrl: import.meta.url,
   createServer: ({ values }, logger) => ({
-    server: createBroker({ ...toBrokerOptions(values), logger }),
+    server: createBroker({
+      ...toOptions(BROKER_OPTIONS, values),
+      console: values.console ? createConsole() : null,
+      tls: toTlsOptions(values),
+      storage: selectStorage(values),
+      logger,
+    }),
   }),
 });

@@ -1,14 +1,20 @@
 #!/usr/bin/env node
-import { createCoordinator } from '@undermoon/failover';
+import { COORDINATOR_OPTIONS, createCoordinator } from '@undermoon/failover';
+import { toOptions, toTlsOptions } from '@undermoon/settings';
 import { runProgram } from '@undermoon/settings/node';
 
-import { toCoordinatorOptions } from './coordinator-options.ts';
 import { COORDINATOR_PROGRAM } from './settings.ts';
 
 await runProgram({
   program: COORDINATOR_PROGRAM,
   moduleUrl: import.meta.url,
   createServer: ({ values }, logger, version) => ({
-    server: createCoordinator({ ...toCoordinatorOptions(values), version, logger }),
+    server: createCoordinator({
+      ...toOptions(COORDINATOR_OPTIONS, values),
+      proxyTimeoutMs: values.proxy_timeout * 1000,
+      tls: toTlsOptions(values),
+      version,
+      logger,
+    }),
   }),
 });

@@ -1,12 +1,21 @@
-import { METRICS_SETTINGS, type Program } from '@undermoon/settings';
+import type { Program } from '@undermoon/settings';
 
-const OWN_SETTINGS = {
+/** The operator's settings. */
+export const OPERATOR_SETTINGS = {
   address: {
     type: 'address',
     group: 'Addresses',
     default: '127.0.0.1:8080',
     isListener: true,
     doc: 'Listen address of the `/healthz` endpoint. Port 0 selects a free port.',
+  },
+  metrics_address: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'disabled',
+    isListener: true,
+    doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS.',
   },
   namespace: {
     type: 'list',
@@ -60,12 +69,6 @@ const OWN_SETTINGS = {
     doc: 'Path of the CA certificate (PEM) used to verify `kubernetes_server`. If empty, the CAs that Node.js trusts are used.',
   },
 } as const;
-
-/** The operator's settings. */
-export const OPERATOR_SETTINGS: typeof OWN_SETTINGS & typeof METRICS_SETTINGS = {
-  ...OWN_SETTINGS,
-  ...METRICS_SETTINGS,
-};
 
 /** The definition of the `undermoon-operator` command. */
 export const OPERATOR_PROGRAM: Program<typeof OPERATOR_SETTINGS> = {

@@ -1,17 +1,13 @@
 import { PROXY_OPTIONS, type ProxyServerOptions } from '@undermoon/proxy-core';
-import { SettingsError, type SettingValues, toTlsOptions } from '@undermoon/settings';
+import { SettingsError, type SettingValues, toOptions, toTlsOptions } from '@undermoon/settings';
 
 import type { PROXY_SETTINGS } from './settings.ts';
 
 /** Converts the command's settings to options for `createProxyServer`. */
 export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions {
   if (values.upstream === null) checkControlPassword(values);
-  const valuesByName = new Map(Object.entries(values));
-  const options = Object.entries(PROXY_OPTIONS).map(
-    ([name, { option }]) => [option, valuesByName.get(name)] as const,
-  );
   return {
-    ...Object.fromEntries(options),
+    ...toOptions(PROXY_OPTIONS, values),
     upstream: toUpstream(values),
     plugins: values.plugin,
     tls: toTlsOptions(values),

@@ -1,5 +1,5 @@
 import { PROXY_OPTIONS } from '@undermoon/proxy-core';
-import { type Program, TLS_SETTINGS } from '@undermoon/settings';
+import { type Program, type SettingsOf, TLS_SETTINGS, toSettings } from '@undermoon/settings';
 
 /**
  * Settings that do not map directly to a library option. Those inherited from undermoon 0.6 keep their names, units
@@ -108,8 +108,10 @@ const OWN_SETTINGS = {
 } as const;
 
 /** The proxy's settings. */
-export const PROXY_SETTINGS: typeof PROXY_OPTIONS & typeof TLS_SETTINGS & typeof OWN_SETTINGS = {
-  ...PROXY_OPTIONS,
+export const PROXY_SETTINGS: SettingsOf<typeof PROXY_OPTIONS> &
+  typeof TLS_SETTINGS &
+  typeof OWN_SETTINGS = {
+  ...toSettings(PROXY_OPTIONS),
   ...TLS_SETTINGS,
   ...OWN_SETTINGS,
 };

@@ -1,5 +1,6 @@
 import type { BrokerErrorCode } from '@undermoon/broker-api';
-import { findUnknownOption } from '@undermoon/runtime';
+import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import { findUnknownOption, OptionValidator } from '@undermoon/runtime';
 
 /**
  * An error code of the HTTP API, or one of these:
@@ -36,6 +37,12 @@ export class BrokerError extends Error {
     this.field = detail.field ?? null;
   }
 }
+
+/** Validates option tables, and throws INVALID_OPTION. */
+export const validator: OptionValidator<NodeAddress> = new OptionValidator(
+  (message) => new BrokerError('INVALID_OPTION', message),
+  parseNodeAddress,
+);
 
 /** Throws INVALID_OPTION if `options` has a property that `known` lacks. `path` names a nested option. */
 export function checkOptionNames<T extends object>(

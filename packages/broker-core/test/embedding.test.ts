@@ -150,7 +150,7 @@ test.each<[object, string]>([
   [{ tls: { certfile: 'x' } }, 'did you mean "tls.certFile"?'],
   [{ storage: { kind: 'file', pat: 'x' } }, 'did you mean "storage.path"?'],
   [
-    { storage: { kind: 'etcd', endpoints: [], tls: { crt: 'x' } } },
+    { storage: { kind: 'etcd', endpoints: ['https://a:1'], tls: { crt: 'x' } } },
     'did you mean "storage.tls.cert"?',
   ],
   [{ storage: { kind: 'sqlite' } }, 'storage: expected'],

@@ -62,7 +62,10 @@ const POST = `POST /api/v3/proxies/meta HTTP/1.1\r\n${HEAD}Content-Type: applica
 describe('slow clients', () => {
   test('get 408 and are disconnected if their headers trickle in', async () => {
     // Long enough for a normal client's request.
-    const running = await startBroker({ requestTimeoutMs: 1000, headerBytesMax: 1024 * 1024 });
+    const running = await startBroker({
+      requestTimeoutMs: 1000,
+      internalLimits: { headerBytesMax: 1024 * 1024 },
+    });
     const peer = new Peer(running);
     peer.socket.write(`GET /api/v3/epoch HTTP/1.1\r\n${HEAD}`);
     await peer.trickle('x-a: b\r\n');
@@ -121,7 +124,7 @@ describe('limits', () => {
   });
 
   test('reject oversized headers with 431', async () => {
-    const running = await startBroker({ headerBytesMax: 2048 });
+    const running = await startBroker({ internalLimits: { headerBytesMax: 2048 } });
     const peer = new Peer(running);
     peer.socket.write(`GET /healthz HTTP/1.1\r\n${HEAD}x-a: ${'b'.repeat(4096)}\r\n\r\n`);
     expect(await peer.closed()).toMatch(/^HTTP\/1\.1 431 [\s\S]*"error":"HEADERS_TOO_LARGE"/);

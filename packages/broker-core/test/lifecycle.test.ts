@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { MetaStore } from '@undermoon/broker-api';
 import { createBrokerClient } from '@undermoon/broker-api/client';
-import { EPOCH_ZERO } from '@undermoon/cluster-meta';
+import { DEFAULT_CLUSTER_CONFIG, EPOCH_ZERO } from '@undermoon/cluster-meta';
 import { silentLogger, type Clock, type LogFields } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -36,7 +36,7 @@ describe('options', () => {
     { options: { migrationLimit: 1.5 }, names: 'migrationLimit' },
     { options: { replicaAddresses: ['a:1', 'b'] }, names: 'replicaAddresses[1]' },
     { options: { migrationScanCount: 0 }, names: 'migrationScanCount' },
-    { options: { queueLengthMax: 0 }, names: 'queueLengthMax' },
+    { options: { internalLimits: { queueLengthMax: 0 } }, names: 'queueLengthMax' },
     { options: { bodyBytesMax: Number.NaN }, names: 'bodyBytesMax' },
     { options: { shutdownDelayMs: -1 }, names: 'shutdownDelayMs' },
   ])('$names', ({ options, names }) => {
@@ -46,6 +46,13 @@ describe('options', () => {
         message: expect.stringContaining(`${names}: `) as string,
       }) as Error,
     );
+  });
+
+  test('default to the configuration that proxies assume', async () => {
+    const { client } = await startBroker();
+    await addProxies(client, 2);
+    await client.createCluster(DEMO, 4);
+    expect((await client.cluster(DEMO))?.config).toEqual(DEFAULT_CLUSTER_CONFIG);
   });
 
   test('set the configuration of new clusters', async () => {

@@ -246,7 +246,7 @@ describe('authorize', () => {
     let isLoggedIn = true;
     const { url } = await mount({
       authorize: () => (isLoggedIn ? { name: 'ann', role: 'read' } : null),
-      watchHeartbeatMs: 5,
+      internalLimits: { watchHeartbeatMs: 5 },
     });
     const stream = await fetch(`${url}/api/v3/watch`, { headers: { accept: 'text/event-stream' } });
     isLoggedIn = false;

@@ -284,7 +284,7 @@ describe('the audit log', () => {
     ['?since=1700000010000', [6, 5]],
     ['?cluster=nobody', []],
   ])('can be filtered by %s', async (query, ids) => {
-    const running = await startBroker({ auditEntriesMax: 5 });
+    const running = await startBroker({ internalLimits: { auditEntriesMax: 5 } });
     const { client, clock } = running;
     await addProxies(client, 3);
     await expect(addProxies(client, 1)).rejects.toMatchObject({ code: 'ALREADY_EXISTED' });
@@ -323,20 +323,20 @@ describe('the audit log', () => {
     await addProxies(second.client, 3);
     expect((await audit(second)).map(({ id }) => id)).toEqual([5, 4, 3, 2, 1]);
     await second.broker.close();
-    const third = await startBroker({ auditFile, auditEntriesMax: 4 });
+    const third = await startBroker({ auditFile, internalLimits: { auditEntriesMax: 4 } });
     expect((await audit(third)).map(({ id }) => id)).toEqual([5, 4, 3, 2]);
   });
 
   test('rotates its file and keeps a limited number', async () => {
     const auditFile = join(directory, 'audit.log');
-    const options = { auditFile, auditFileBytesMax: 1000, auditFilesMax: 3 };
+    const options = { auditFile, auditFileBytesMax: 1024, auditFilesMax: 3 };
     const first = await startBroker(options);
     for (let n = 0; n < 20; n++) await first.client.setEpoch(100 + n);
     await first.broker.close();
     const names = (await readdir(directory)).toSorted();
     expect(names).toEqual(['audit.log', 'audit.log.1', 'audit.log.2']);
     for (const name of names) {
-      expect((await readFile(join(directory, name))).length).toBeLessThanOrEqual(1000);
+      expect((await readFile(join(directory, name))).length).toBeLessThanOrEqual(1024);
     }
     // Entries are read back from all rotated files.
     const second = await startBroker(options);

@@ -121,12 +121,14 @@ describe('a long poll', () => {
     ['an epoch to come', { epoch: 5, stream: null }],
     ['an epoch before the start of the history', { epoch: 1, stream: null }],
   ])('requests a resync: %s', async (_, cursor) => {
-    const { client } = await withProxies(startBroker({ watchHistoryMax: 2 }));
+    const { client } = await withProxies(startBroker({ internalLimits: { watchHistoryMax: 2 } }));
     expect(await client.watch(cursor as never)).toMatchObject({ epoch: 4, isResync: true });
   });
 
   test('requests a resync after too many changes or a restore', async () => {
-    const { client, ask } = await withProxies(startBroker({ watchNamesMax: 2 }));
+    const { client, ask } = await withProxies(
+      startBroker({ internalLimits: { watchNamesMax: 2 } }),
+    );
     const start = await client.watch(null);
     const waiting = client.watch(start);
     await client.createCluster(DEMO, 4);
@@ -185,7 +187,7 @@ describe('an event stream', () => {
   });
 
   test('sends heartbeats', async () => {
-    const { broker } = await startBroker({ watchHeartbeatMs: 5 });
+    const { broker } = await startBroker({ internalLimits: { watchHeartbeatMs: 5 } });
     const listener = new Listener(broker.address, '?since=0');
     await expect(listener.until(/\n:\n\n/)).resolves.toBeUndefined();
     listener.socket.destroy();
@@ -193,7 +195,7 @@ describe('an event stream', () => {
 
   test('is disconnected if the client stops reading', async () => {
     const { client, ask, broker } = await startBroker({
-      watchBufferBytesMax: 100_000,
+      internalLimits: { watchBufferBytesMax: 100_000 },
       watchersMax: 1,
     });
     const listener = new Listener(broker.address);

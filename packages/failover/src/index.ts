@@ -1,7 +1,7 @@
-export { parseBrokerAddress } from '@undermoon/broker-api/client';
 export type { BrokerHeaders, BrokerTransportOptions } from '@undermoon/broker-api/client';
 export { createCoordinator } from './shell/coordinator.ts';
 export type { Coordinator } from './shell/coordinator.ts';
+export { COORDINATOR_OPTIONS } from './core/option-table.ts';
 export type { CoordinatorOptions } from './options.ts';
 export type { CoordinatorNotice, CoordinatorNotices, ShardNotice } from './core/notice.ts';
 export type { BlockedProxy, CoordinatorStatus } from './core/status.ts';

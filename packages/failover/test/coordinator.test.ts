@@ -393,13 +393,13 @@ describe('lifetime', () => {
 describe('options', () => {
   test.each<[CoordinatorOptions, string]>([
     [{ address: 'nowhere' }, 'address'],
-    [{ brokers: ['a:1', 'b'] }, 'brokers'],
+    [{ brokers: ['a:1', 'b'] }, 'brokers[1]'],
     [{ reporterId: 'a/b' }, 'reporterId'],
     [{ proxyTimeoutMs: 0 }, 'proxyTimeoutMs'],
     [{ brokerTimeoutMs: 1.5 }, 'brokerTimeoutMs'],
     [{ tickMs: 10 }, 'tickMs'],
-    [{ massFailureRatio: 0 }, 'massFailureRatio'],
-    [{ massFailureRatio: 2 }, 'massFailureRatio'],
+    [{ massFailurePercent: 0 }, 'massFailurePercent'],
+    [{ massFailurePercent: 101 }, 'massFailurePercent'],
     [{ massFailureMin: 0 }, 'massFailureMin'],
     [{ redisDownMs: -1 }, 'redisDownMs'],
     [{ redisDownMs: 0.5 }, 'redisDownMs'],

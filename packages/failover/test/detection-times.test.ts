@@ -287,8 +287,8 @@ describe('in virtual time, for many seeds', () => {
       world.broker.createCluster('demo', [
         { proxies: [A, B], position: 'normal', parts: [[stable(0, 9)], [stable(10, 16_383)]] },
       ]);
-      const first = world.addCoordinator('c0', { massFailureRatio: 1 });
-      const second = world.addCoordinator('c1', { massFailureRatio: 1 });
+      const first = world.addCoordinator('c0', { massFailurePercent: 100 });
+      const second = world.addCoordinator('c1', { massFailurePercent: 100 });
       world.run(5000);
       first.isCutOff = true;
       world.run(10_000);

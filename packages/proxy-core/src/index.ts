@@ -6,13 +6,7 @@ export type { ProxyErrorCode } from './errors.ts';
 export type { HandleOptions } from './options/handle-options.ts';
 export { PROXY_OPTIONS } from './options/option-table.ts';
 export type { LoginOptions } from './options/login-options.ts';
-export type {
-  ProxyOptionTable,
-  ProxyOptionValue,
-  ProxyRuntimeOptions,
-  ProxyServerOptions,
-  ProxySettingOptions,
-} from './options/options.ts';
+export type { ProxyRuntimeOptions, ProxyServerOptions } from './options/options.ts';
 export type { UpstreamOption } from './options/upstream-option.ts';
 export type {
   Command,

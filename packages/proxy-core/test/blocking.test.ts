@@ -326,7 +326,7 @@ test('limits dedicated connections and evicts idle ones', async () => {
 });
 
 test('closes idle dedicated connections', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { dedicatedIdleMs: 100 });
+  const fixture = await startFixture([ALL_SLOTS], { internalLimits: { dedicatedIdleMs: 100 } });
   await using client = await fixture.connect();
   await client.command('PING');
   const { address } = fixture.redis[0]!;

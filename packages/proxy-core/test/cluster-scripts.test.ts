@@ -42,7 +42,7 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
     standaloneAddress: '127.0.0.1:0',
     password: PASSWORD,
     // All of these proxies are responsive, so the lookup never needs to time out.
-    scriptLookupMs: 30_000,
+    internalLimits: { scriptLookupMs: 30_000 },
     ...options,
   });
   await proxy.listen();
@@ -177,7 +177,11 @@ test.each(['', '$8\r\nreturn 2\r\n', '$-1\r\n', '-ERR Invalid sub command\r\n'])
   async (reply) => {
     const { server, address, asked } = await startFaultyPeer(reply);
     const peers = [[address, '8192-16383']] as const;
-    const fixture = await startFixture([RANGES[0]], { scriptLookupMs: 50 }, peers);
+    const fixture = await startFixture(
+      [RANGES[0]],
+      { internalLimits: { scriptLookupMs: 50 } },
+      peers,
+    );
     const waiting = await Promise.all(Array.from({ length: 5 }, () => fixture.connect()));
     const digest = sha1Hex('return 1');
     const call = [`EVALSHA ${digest} 1 b`, 'PING'];
@@ -204,7 +208,7 @@ test('limits concurrent script lookups and cached results', async () => {
     giveUp = callback;
     return () => undefined;
   };
-  const options = { ...limits, clock: { ...systemClock, after } };
+  const options = { internalLimits: limits, clock: { ...systemClock, after } };
   const fixture = await startFixture([ALL_SLOTS], options, [[address, '0-16383']]);
   const waiting = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()));
   const digests = waiting.map((_, i) => sha1Hex(`return ${i}`));

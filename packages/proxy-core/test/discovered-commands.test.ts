@@ -199,13 +199,13 @@ describe('a server with renamed commands', () => {
     expect(await query(`my.set {${KEY}}x 1`)).toMatch(/OK|MOVED/);
   });
 
-  test('discovers at most discovered_commands_max commands, and none if it is 0', async () => {
+  test('discovers at most discoveredCommandsMax commands, and none if it is 0', async () => {
     for (const [discoveredCommandsMax, second] of [
       [1, /^ERR unknown command/],
       [0, /^ERR unknown command/],
       [2, /^1|null/],
     ] as const) {
-      const limited = await startProxy({ discoveredCommandsMax });
+      const limited = await startProxy({ internalLimits: { discoveredCommandsMax } });
       await setCluster(limited, [[servers[0]!.address, '0-16383']], { roles: false });
       await using other = await RawClient.connect(limited.address);
       const set = await query('my.set k 1', other);

@@ -18,7 +18,7 @@ test('does not count a process stall as client idle time', async () => {
   const fixture = await startFixture([ALL_SLOTS], {
     clock,
     sessionTimeoutMs: 60_000,
-    dedicatedIdleMs: 60_000,
+    internalLimits: { dedicatedIdleMs: 60_000 },
   });
   const client = await fixture.connect();
   await client.command('BLPOP', 'a', '0.01');
@@ -102,17 +102,11 @@ test('reports the limits in INFO and CONFIG', async () => {
     'subscriptions_max',
     'pubsub_message_bytes_max',
     'script_cache_bytes_max',
-    'script_digests_max',
-    'script_lookups_max',
-    'discovered_commands_max',
     'slot_scan_timeout_ms',
-    'slot_scan_bytes_max',
-    'slot_scans_max',
     'dedicated_connections_max',
     'backend_pending_max',
     'backend_queued_bytes_max',
     'backend_resend_bytes_max',
-    'redirect_bytes_max',
   ]);
   expect(limits.get('dedicated_connections_max')).toBe('7');
   await using client = await fixture.connect();

@@ -111,8 +111,11 @@ test("delays only the same client's later commands, and runs at EXEC in a transa
 test('limits the duration, memory and concurrency of slot scans', async () => {
   const cases = [
     [{ slotScanTimeoutMs: 0 }, /^error ERR slot scan .* within 0 ms \(slot_scan_timeout_ms\)/],
-    [{ slotScanBytesMax: 100 }, /^error ERR the keys in this slot exceed 100 bytes/],
-    [{ slotScansMax: 0 }, /^error ERR too many slot scans .* at most 0 \(slot_scans_max\)/],
+    [
+      { internalLimits: { slotScanBytesMax: 100 } },
+      /^error ERR the keys in this slot exceed 100 bytes/,
+    ],
+    [{ internalLimits: { slotScansMax: 0 } }, /^error ERR too many slot scans .* at most 0\b/],
     [{ dedicatedConnectionsMax: 1 }, /^integer/],
   ] as const;
   for (const [options, text] of cases) {

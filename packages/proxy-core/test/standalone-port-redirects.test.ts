@@ -227,9 +227,9 @@ test('replies with an error rather than MOVED when the proxies never agree', asy
   expect(replyToString(await client.command('EXISTS', low[0] ?? ''))).toBe('0');
 });
 
-test('follows redirects for commands that exceed redirect_bytes_max', async () => {
+test('follows redirects for commands that exceed redirectBytesMax', async () => {
   await closeAll();
-  await open({ redirectBytesMax: 1000 });
+  await open({ internalLimits: { redirectBytesMax: 1000 } });
   await moving.makeFirstStale();
   const large = 'v'.repeat(2000);
   const replies = await Promise.all([

@@ -1,7 +1,15 @@
 export type { CancelTimer, Clock, Millis } from './clock.ts';
 export { getErrorMessage } from './error-details.ts';
-export { findLoggerError, silentLogger } from './logger.ts';
+export { silentLogger } from './logger.ts';
 export type { LogFields, Logger, ReservedLogKey } from './logger.ts';
+export { listSettings, OptionValidator } from './options.ts';
+export type {
+  OptionDefinition,
+  OptionInput,
+  OptionTable,
+  OptionValue,
+  OptionValues,
+} from './options.ts';
 export { ok, err } from './outcome.ts';
 export type { Outcome } from './outcome.ts';
 export { quoteForShell } from './quote-for-shell.ts';

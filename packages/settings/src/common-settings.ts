@@ -31,18 +31,6 @@ export const COMMON_SETTINGS: {
   },
 };
 
-/** The settings of a program that serves its metrics with `serveMetrics`. */
-export const METRICS_SETTINGS = {
-  metrics_address: {
-    type: 'address',
-    group: 'Addresses',
-    default: null,
-    unset: 'disabled',
-    isListener: true,
-    doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS.',
-  },
-} as const;
-
 /** Returns all settings of a program by key: its own, followed by the common ones. */
 export function getAllSettings(program: Program): ReadonlyMap<string, SettingDefinition> {
   return new Map<string, SettingDefinition>([

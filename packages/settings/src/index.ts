@@ -1,4 +1,4 @@
-export { COMMON_SETTINGS, METRICS_SETTINGS } from './common-settings.ts';
+export { COMMON_SETTINGS } from './common-settings.ts';
 export type { LogLevelSetting } from './common-settings.ts';
 export type {
   AddressSetting,
@@ -21,14 +21,11 @@ export { SettingsError } from './errors.ts';
 export type { SettingsErrorCode, SettingsProblem } from './errors.ts';
 export type { ProgramAction, RunSwitches } from './flags.ts';
 export { buildFullHelp, buildShortHelp } from './help.ts';
+export { toOptions, toSettings } from './option-settings.ts';
+export type { SettingsOf, SnakeCase } from './option-settings.ts';
 export { printConfig } from './print-config.ts';
 export { readSettings } from './read-settings.ts';
 export type { Settings, SettingsInput, SettingsWarning } from './read-settings.ts';
 export type { SettingValues } from './setting-values.ts';
 export type { ReadFile } from './toml-file.ts';
-export {
-  secretFileSetting,
-  TLS_SETTINGS,
-  toSecretSource,
-  toTlsOptions,
-} from './security-settings.ts';
+export { TLS_SETTINGS, toTlsOptions } from './security-settings.ts';

@@ -1,6 +1,4 @@
 import type { TlsOptions } from '@undermoon/runtime';
-import type { StringSetting } from './definition.ts';
-import { SettingsError } from './errors.ts';
 import type { SettingValues } from './setting-values.ts';
 
 /** The TLS settings of every program. */
@@ -65,37 +63,4 @@ export function toTlsOptions(
     serverName: values.tls_server_name ?? undefined,
     authClients: values.tls_auth_clients,
   };
-}
-
-/** Defines the setting `<key>_file`, from which the secret setting `key` can be read instead. */
-export function secretFileSetting(
-  key: string,
-  group: string,
-): StringSetting & { readonly default: null } {
-  return {
-    type: 'string',
-    group,
-    default: null,
-    unset: 'none',
-    isEmptyAllowed: false,
-    doc: `Path of a file that contains \`${key}\`, reloaded when it changes. For rotation it can have several lines: the first is sent, and all are accepted.`,
-  };
-}
-
-/**
- * Returns the secret that `key` or `<key>_file` configures, or `null` if there is none. An empty value counts as unset.
- * @throws SettingsError if both are set
- */
-export function toSecretSource<K extends string>(
-  values: Readonly<Record<NoInfer<K> | `${NoInfer<K>}_file`, string | null>>,
-  key: K,
-): string | { readonly file: string } | null {
-  const value: string | null = values[key] || null;
-  const file: string | null = values[`${key}_file`];
-  if (file === null) return value;
-  if (value === null) return { file };
-  throw new SettingsError({
-    code: 'INVALID_VALUE',
-    text: `set either ${key} or ${key}_file, not both`,
-  });
 }

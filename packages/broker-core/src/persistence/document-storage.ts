@@ -33,8 +33,8 @@ export interface DocumentStore {
 export interface DocumentStorageOptions {
   readonly store: DocumentStore;
   readonly enableOrderedProxy: boolean;
-  /** Interval between background refreshes, in seconds. */
-  readonly refreshInterval: number;
+  /** Interval between background refreshes. */
+  readonly refreshIntervalSeconds: number;
   /** Time to keep retrying the store at startup. */
   readonly startTimeoutMs: number;
   readonly clock: Clock;
@@ -121,9 +121,9 @@ class DocumentStorage implements SharedStorage {
   }
 
   announce(): void {
-    const { clock, refreshInterval, logger } = this.#options;
+    const { clock, refreshIntervalSeconds, logger } = this.#options;
     if (this.#isClosed) return;
-    this.#cancelTimer = clock.after(refreshInterval * 1000, () => {
+    this.#cancelTimer = clock.after(refreshIntervalSeconds * 1000, () => {
       void this.refresh(0)
         .catch((error: unknown) =>
           logger.warn({ store: this.#store.title, error }, 'metadata refresh failed'),

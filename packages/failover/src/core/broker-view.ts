@@ -128,7 +128,7 @@ export function planReads(
       kind: 'read-inventory',
       id,
       knownEpoch: covered ?? view.epoch,
-      withFailures: !settings.isFailoverDisabled,
+      withFailures: !settings.disableFailover,
       // An old broker may be upgraded at the same address.
       withVersion: view.isLegacy !== false,
     });

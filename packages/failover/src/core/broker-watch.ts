@@ -44,7 +44,7 @@ export function planWatch(
   settings: CoordinatorSettings,
   at: number,
 ): WatchStep {
-  if (!settings.isWatching || watch.runningId !== null || watch.nextAt > at) {
+  if (!settings.watchBroker || watch.runningId !== null || watch.nextAt > at) {
     return { state: watch, effects: [] };
   }
   const id = watch.nextId;

@@ -498,7 +498,7 @@ describe("epochs above the broker's", () => {
   });
 
   test('trigger a rate-limited recovery if that is enabled', () => {
-    const story = settled({ isEpochRecoveryAutomatic: true });
+    const story = settled({ autoRecoverEpochs: true });
     goAhead(story);
     story.pass(5000, () => replyToProbes(story));
     expect(story.take('recover-epochs')).toHaveLength(1);
@@ -820,7 +820,7 @@ describe('watching the broker', () => {
   });
 
   test('can be disabled', () => {
-    const story = settled({ isWatching: false });
+    const story = settled({ watchBroker: false });
     passSecond(story);
     expect(story.take('watch')).toEqual([]);
   });

@@ -258,10 +258,10 @@ function countFailing(
 /** In a small deployment most proxies can really be down, so one responding proxy is enough to trust the results. */
 function isMassFailure(
   { failing, targets }: MassFailure,
-  { massFailureMin, massFailureRatio }: CoordinatorSettings,
+  { massFailureMin, massFailurePercent }: CoordinatorSettings,
 ): boolean {
   const isMany = failing >= massFailureMin || (failing > 1 && failing === targets);
-  return isMany && failing > targets * massFailureRatio;
+  return isMany && 100 * failing > targets * massFailurePercent;
 }
 
 function withTargets(

@@ -118,7 +118,7 @@ export function planRecovery(
   at: number,
 ): EpochStep {
   const isDue =
-    (settings.isEpochRecoveryAutomatic || state.lostEpoch !== null) &&
+    (settings.autoRecoverEpochs || state.lostEpoch !== null) &&
     state.ahead.size > 0 &&
     state.nextRecoveryAt <= at;
   if (!isDue) return { state, effects: [] };

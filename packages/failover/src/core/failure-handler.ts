@@ -176,7 +176,7 @@ function applyToCase(
   if (event.kind === 'report-done') {
     const effects = entry.report === 'done' ? [] : [notify({ kind: 'failure-reported', address })];
     // This report may complete the quorum.
-    if (!settings.isFailoverDisabled) effects.push({ kind: 'read-failures' });
+    if (!settings.disableFailover) effects.push({ kind: 'read-failures' });
     const nextReportAt = at + settings.reportIntervalMs;
     return { state: { ...entry, report: 'done', nextReportAt }, effects };
   }

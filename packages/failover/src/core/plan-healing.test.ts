@@ -36,7 +36,7 @@ class Pair {
 
   constructor(settings: Partial<CoordinatorSettings> = {}, isLegacy = false) {
     this.isLegacy = isLegacy;
-    this.story = new Story({ massFailureRatio: 1, ...settings });
+    this.story = new Story({ massFailurePercent: 100, ...settings });
     this.pass(3000);
   }
 
@@ -157,7 +157,7 @@ describe('a failed proxy that recovers', () => {
   });
 
   test('must stay healthy twice as long for each failure in the last ten minutes', () => {
-    const pair = new Pair({ isBalancing: false });
+    const pair = new Pair({ balanceRoles: false });
     const neededMs: number[] = [];
     for (let round = 0; round < 4; round++) {
       pair.failOver();
@@ -227,7 +227,7 @@ describe('masters that a failover has moved', () => {
     pair.pass(60_000);
     expect(pair.balanced).toEqual([]);
     expect(createUnbalanced({}, true).pass(60_000).balanced).toEqual([]);
-    expect(createUnbalanced({ isBalancing: false }).pass(60_000).balanced).toEqual([]);
+    expect(createUnbalanced({ balanceRoles: false }).pass(60_000).balanced).toEqual([]);
   });
 
   test.each([

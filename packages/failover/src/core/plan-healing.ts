@@ -54,7 +54,7 @@ export function onHealing(
 function findUnbalancedClusters(state: CoordinatorState): readonly ClusterName[] {
   const { settings, broker } = state;
   // The broker of undermoon 0.6.2 balances without checking the replicas, which can lose data.
-  if (!settings.isBalancing || broker.isLegacy !== false) return [];
+  if (!settings.balanceRoles || broker.isLegacy !== false) return [];
   const isReady = (address: NodeAddress): boolean =>
     !broker.failed.has(address) && isHealthy(state, address);
   const isMovable = ({ proxyAddress, peers: [replica], sync }: NodeMeta): boolean => {

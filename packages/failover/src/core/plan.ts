@@ -25,7 +25,7 @@ export function planBrokerReads(state: CoordinatorState, event: CoordinatorEvent
     ([address, { report }]) =>
       report === 'done' && !confirmed.has(address) && !state.broker.failed.has(address),
   );
-  const isUrgent = awaitsQuorum && !state.settings.isFailoverDisabled;
+  const isUrgent = awaitsQuorum && !state.settings.disableFailover;
   const moment = { at: event.at, draw: event.draw, isWatching: state.watch.isWatching, isUrgent };
   return lift(state, 'broker', view.planReads(state.broker, state.settings, moment));
 }
@@ -92,7 +92,7 @@ export function planFailovers(state: CoordinatorState, at: number): CoordinatorS
     isResponding: (address) => detector.isResponding(state.detector, address),
     isMarkedFailed: (address) => broker.failed.has(address),
     isMember: (address) => broker.clusterByProxy.has(address),
-    isBlocked: (address) => settings.isFailoverDisabled || isBlocked(state, address),
+    isBlocked: (address) => settings.disableFailover || isBlocked(state, address),
   };
   return lift(state, 'failures', failures.planRequests(state.failures, settings, conditions, at));
 }

@@ -59,7 +59,7 @@ class Chunk {
   isLegacy: boolean;
 
   constructor(settings: Partial<CoordinatorSettings> = {}, isLegacy = false) {
-    this.story = new Story({ isWatching: false, ...settings });
+    this.story = new Story({ watchBroker: false, ...settings });
     this.isLegacy = isLegacy;
     this.pass(1000);
     this.story.take('notice');
@@ -318,7 +318,7 @@ describe('ACL users', () => {
 
 describe('requests of masters', () => {
   test('are relayed in batches, even if failover is disabled', () => {
-    const chunk = new Chunk({ isFailoverDisabled: true });
+    const chunk = new Chunk({ disableFailover: true });
     const { story } = chunk;
     const requests = [createOutOfSyncRequest(A, B), createOutOfSyncRequest(B, A)];
     chunk.heartbeats.set(A, { requests: [requests[0]!] }).set(B, { requests: [requests[1]!] });
@@ -407,7 +407,7 @@ describe('a proxy that is down', () => {
   });
 
   test('is reported but not failed over if failover is disabled', () => {
-    const chunk = kill({ isFailoverDisabled: true }).pass(3000);
+    const chunk = kill({ disableFailover: true }).pass(3000);
     expect([...chunk.reported]).toEqual([A]);
     expect(chunk.story.take('failover')).toEqual([]);
   });

@@ -1,4 +1,5 @@
 import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+import { listSettings } from '@undermoon/runtime';
 import {
   isSameName,
   planConfigSet,
@@ -84,10 +85,10 @@ export function buildConfigSource(
 
 /** Lists the remaining settings as read-only parameters, except for credentials. */
 function listOtherSettings(options: ProxyOptions, others: ConfigSource): ConfigSource {
-  return Object.entries(PROXY_OPTIONS).flatMap(([name, entry]) => {
+  return listSettings(PROXY_OPTIONS).flatMap(({ setting: name, option, entry }) => {
     const isShown = others.some((other) => isSameName(other.name, name));
     if (isShown || 'secret' in entry || /password|username/.test(name)) return [];
-    const value = options[entry.option] ?? '';
+    const value = options[option] ?? '';
     const text = typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value);
     return [readOnlyParameter(name, () => text)];
   });

@@ -1,4 +1,3 @@
-import { DEFAULT_RESP_LIMITS } from '@undermoon/resp';
 import { findUnknownOption, type TlsOptions } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
@@ -18,7 +17,6 @@ const NESTED_NAMES = {
     entriesMax: 0,
     sampleRate: 0,
   } satisfies Record<keyof SlowLogSettings, 0>),
-  limits: Object.keys(DEFAULT_RESP_LIMITS),
 };
 
 /**

@@ -1,21 +1,19 @@
-/* oxlint-disable max-lines -- one table of data */
 /**
- * The proxy options that are also settings. This table is the single source for their types, defaults, ranges and
- * validation, for CONFIG GET, and for the settings of undermoon-proxy and their documentation. Each key is the name
- * of the setting and of the CONFIG parameter; `option` is the name in `ProxyServerOptions`. INFO lists the entries
- * marked `isLimit`.
+ * The proxy options that are also settings. This table is the single source for their types, defaults, ranges,
+ * validation and tooltips, for CONFIG GET, and for the settings of undermoon-proxy and their documentation. INFO lists
+ * the entries marked `isLimit`.
  */
 export const PROXY_OPTIONS = {
   address: {
-    option: 'address',
     type: 'address',
     group: 'Addresses',
     default: '127.0.0.1:5299',
     isListener: true,
     doc: 'Address to listen on for cluster clients. Port 0 selects a free port. Brokers, coordinators and other proxies connect to the control port, which is 10000 higher (lower, for a port above 55535).',
+    isNullable: true,
+    libraryDoc: '`null` opens no main port.',
   },
-  standalone_address: {
-    option: 'standaloneAddress',
+  standaloneAddress: {
     type: 'address',
     group: 'Addresses',
     default: null,
@@ -23,8 +21,7 @@ export const PROXY_OPTIONS = {
     isListener: true,
     doc: 'Address of the standalone port, where clients without cluster support see a single Redis server.',
   },
-  replica_address: {
-    option: 'replicaAddress',
+  replicaAddress: {
     type: 'address',
     group: 'Addresses',
     default: null,
@@ -32,8 +29,7 @@ export const PROXY_OPTIONS = {
     isListener: true,
     doc: 'Address to listen on for cluster clients that read from replicas. Needed while this proxy also serves masters.',
   },
-  ready_address: {
-    option: 'readyAddress',
+  readyAddress: {
     type: 'address',
     group: 'Addresses',
     default: null,
@@ -41,8 +37,7 @@ export const PROXY_OPTIONS = {
     isListener: true,
     doc: 'Address of a readiness port for TCP probes and load balancers. It is open only while the proxy is ready and each of its Redis servers is a master or a connected replica. Connections are closed immediately.',
   },
-  metrics_address: {
-    option: 'metricsAddress',
+  metricsAddress: {
     type: 'address',
     group: 'Addresses',
     default: null,
@@ -50,40 +45,35 @@ export const PROXY_OPTIONS = {
     isListener: true,
     doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS. They contain no key or user names.',
   },
-  announce_address: {
-    option: 'announceAddress',
+  announceAddress: {
     type: 'address',
     group: 'Addresses',
     default: null,
     unset: 'the value of `address`',
     doc: 'Address at which clients and other proxies reach this proxy. It is registered with the broker. Behind NAT, also map its port + 10000 to the control port.',
   },
-  announce_replica_address: {
-    option: 'announceReplicaAddress',
+  announceReplicaAddress: {
     type: 'address',
     group: 'Addresses',
     default: null,
     unset: 'the value of `replica_address`',
     doc: 'Address at which clients reach `replica_address`. It is registered with the broker.',
   },
-  announce_standalone_address: {
-    option: 'announceStandaloneAddress',
+  announceStandaloneAddress: {
     type: 'address',
     group: 'Addresses',
     default: null,
     unset: '`standalone_address`, if it has a specific host and no TLS',
     doc: 'Address at which clients reach the standalone port, for `MOVING` notifications. Behind a load balancer, set it to the address of the load balancer.',
   },
-  client_host: {
-    option: 'clientHost',
+  clientHost: {
     type: 'string',
     group: 'Addresses',
     default: null,
     unset: 'the host of each proxy',
     doc: 'Host name reported to cluster clients for every proxy; ports are unchanged. Use it when clients reach all proxies through one host, as with published container ports.',
   },
-  default_redirection_address: {
-    option: 'defaultRedirectionAddress',
+  defaultRedirectionAddress: {
     type: 'address',
     group: 'Addresses',
     default: '',
@@ -91,7 +81,6 @@ export const PROXY_OPTIONS = {
     doc: 'Address that clients are redirected to while this proxy belongs to no cluster. If empty, they get an error.',
   },
   password: {
-    option: 'password',
     type: 'string',
     group: 'Clients',
     default: null,
@@ -99,8 +88,7 @@ export const PROXY_OPTIONS = {
     secret: true,
     doc: 'Password that clients must authenticate with. An empty string counts as a password.',
   },
-  password_file: {
-    option: 'passwordFile',
+  passwordFile: {
     type: 'string',
     group: 'Clients',
     default: null,
@@ -108,8 +96,7 @@ export const PROXY_OPTIONS = {
     isEmptyAllowed: false,
     doc: 'Path of a file that contains `password`, reloaded when it changes. Each line is an accepted password.',
   },
-  control_password: {
-    option: 'controlPassword',
+  controlPassword: {
     type: 'string',
     group: 'Clients',
     default: null,
@@ -118,8 +105,7 @@ export const PROXY_OPTIONS = {
     isEmptyAllowed: false,
     doc: 'Password for admin commands (`UMCTL`), used with the user name `undermoon`. It must be the same on coordinators, brokers and all proxies of a cluster. Required if `password` is set or the proxy listens beyond loopback.',
   },
-  control_password_file: {
-    option: 'controlPasswordFile',
+  controlPasswordFile: {
     type: 'string',
     group: 'Clients',
     default: null,
@@ -127,15 +113,13 @@ export const PROXY_OPTIONS = {
     isEmptyAllowed: false,
     doc: 'Path of a file that contains `control_password`, reloaded when it changes. For rotation it can have several lines: the first is sent, and all are accepted.',
   },
-  protected_mode: {
-    option: 'protectedMode',
+  protectedMode: {
     type: 'bool',
     group: 'Clients',
     default: true,
     doc: 'Refuses to listen beyond loopback without `password`. Disable it only if everyone who can reach the proxy may read and change all data.',
   },
-  login_delay_ms: {
-    option: 'loginDelayMs',
+  loginDelayMs: {
     type: 'int',
     group: 'Clients',
     default: 1000,
@@ -144,30 +128,27 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Maximum delay of logins from an address that has failed more than 10 times in a row. 0 disables the delay.',
   },
-  allow_unauthenticated_control: {
-    option: 'allowUnauthenticatedControl',
+  allowUnauthenticatedControl: {
     type: 'bool',
     group: 'Clients',
     default: false,
     doc: 'Accepts admin commands without `password`, also on the cluster port, as undermoon 0.6 coordinators, brokers and proxies send them. Anyone who reaches the port can then take over the proxy and obtain its passwords. Cannot be combined with `control_password`.',
   },
-  tls_auth_clients_user: {
-    option: 'tlsAuthClientsUser',
+  tlsAuthClientsUser: {
     type: 'enum',
     group: 'Clients',
     default: 'off',
     values: ['off', 'cn', 'uri'],
     doc: 'Logs a client in as the ACL user that its certificate names: by common name, or by a URI among its alternative names. Requires `tls_auth_clients`.',
   },
-  enable_debug_command: {
-    option: 'enableDebugCommand',
+  enableDebugCommand: {
     type: 'bool',
     group: 'Clients',
     default: false,
     doc: 'Forwards `DEBUG` to the Redis servers, which must also allow it with `enable-debug-command`. Any client can then crash them.',
   },
-  session_timeout: {
-    option: 'sessionTimeoutMs',
+  sessionTimeoutMs: {
+    setting: 'session_timeout',
     type: 'int',
     group: 'Clients',
     default: 0,
@@ -175,8 +156,7 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Idle time after which a client is disconnected. 0 disables the timeout.',
   },
-  clients_max: {
-    option: 'clientsMax',
+  clientsMax: {
     type: 'int',
     group: 'Clients',
     default: 10_000,
@@ -185,8 +165,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum number of connected clients; further connections are rejected. Lowered, with a warning, if the open file limit is too low.',
   },
-  control_connections_max: {
-    option: 'controlConnectionsMax',
+  controlConnectionsMax: {
     type: 'int',
     group: 'Clients',
     default: 10_000,
@@ -195,8 +174,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum number of connections to the control port, divided among the event loops. They do not count toward `clients_max`. Commands that other proxies forward may take three quarters. Lowered if the open file limit is too low.',
   },
-  output_bytes_max: {
-    option: 'outputBytesMax',
+  outputBytesMax: {
     type: 'int',
     group: 'Clients',
     default: 67_108_864,
@@ -205,8 +183,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Hard limit of the output buffer of a client. A client that exceeds it is disconnected.',
   },
-  output_pause_bytes: {
-    option: 'outputPauseBytes',
+  outputPauseBytes: {
     type: 'int',
     group: 'Clients',
     default: 1_048_576,
@@ -215,8 +192,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Output buffer size above which the proxy stops reading from a client (backpressure).',
   },
-  output_shared_bytes_max: {
-    option: 'outputSharedBytesMax',
+  outputSharedBytesMax: {
     type: 'int',
     group: 'Clients',
     default: 536_870_912,
@@ -225,8 +201,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Output buffer space that all clients of a thread share beyond `output_bytes_max`. It holds large replies aggregated from several servers, and lets a slow client receive a large value without delaying other clients.',
   },
-  output_wait_ms: {
-    option: 'outputWaitMs',
+  outputWaitMs: {
     type: 'int',
     group: 'Clients',
     default: 3000,
@@ -235,8 +210,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum time that a slow client receiving one reply larger than `output_bytes_max` may block a shared backend connection once `output_shared_bytes_max` is exhausted. The client is then disconnected. 0 disconnects it immediately.',
   },
-  output_soft_bytes: {
-    option: 'outputSoftBytes',
+  outputSoftBytes: {
     type: 'int',
     group: 'Clients',
     default: 0,
@@ -245,8 +219,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Soft limit of the output buffer of a client. A client that exceeds it for `output_soft_ms` is disconnected. 0 disables the limit; other values must be at least `output_pause_bytes`.',
   },
-  output_soft_ms: {
-    option: 'outputSoftMs',
+  outputSoftMs: {
     type: 'int',
     group: 'Clients',
     default: 60_000,
@@ -255,8 +228,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum time that a client may stay above `output_soft_bytes`.',
   },
-  unauthenticated_bytes_max: {
-    option: 'unauthenticatedBytesMax',
+  unauthenticatedBytesMax: {
     type: 'int',
     group: 'Clients',
     default: 16_384,
@@ -265,8 +237,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum size of a command from an unauthenticated client. Such commands are also limited to 10 arguments.',
   },
-  query_buffer_bytes_max: {
-    option: 'queryBufferBytesMax',
+  queryBufferBytesMax: {
     type: 'int',
     group: 'Clients',
     default: 1_073_741_824,
@@ -275,8 +246,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum size of a single command. A command may have one argument per 256 bytes of this limit (4,194,304 by default), and always 1,048,576.',
   },
-  transaction_bytes_max: {
-    option: 'transactionBytesMax',
+  transactionBytesMax: {
     type: 'int',
     group: 'Clients',
     default: 67_108_864,
@@ -285,8 +255,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum total size of the commands that a client may queue between `MULTI` and `EXEC`.',
   },
-  transaction_commands_max: {
-    option: 'transactionCommandsMax',
+  transactionCommandsMax: {
     type: 'int',
     group: 'Clients',
     default: 100_000,
@@ -295,8 +264,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum number of commands that a client may queue between `MULTI` and `EXEC`.',
   },
-  subscriptions_per_client_max: {
-    option: 'subscriptionsPerClientMax',
+  subscriptionsPerClientMax: {
     type: 'int',
     group: 'Clients',
     default: 100_000,
@@ -305,8 +273,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum number of channels and patterns that one client may subscribe to.',
   },
-  subscriptions_max: {
-    option: 'subscriptionsMax',
+  subscriptionsMax: {
     type: 'int',
     group: 'Clients',
     default: 1_000_000,
@@ -315,8 +282,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum number of channels and patterns that the clients of one event loop, or one other proxy, may subscribe to.',
   },
-  pubsub_message_bytes_max: {
-    option: 'pubsubMessageBytesMax',
+  pubsubMessageBytesMax: {
     type: 'int',
     group: 'Clients',
     default: 67_108_864,
@@ -325,8 +291,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum size of a message, including its channel name, that is delivered to subscribers.',
   },
-  script_cache_bytes_max: {
-    option: 'scriptCacheBytesMax',
+  scriptCacheBytesMax: {
     type: 'int',
     group: 'Clients',
     default: 16_777_216,
@@ -335,47 +300,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Size of the script cache, from which the proxy loads scripts into Redis servers that lack them.',
   },
-  script_digests_max: {
-    option: 'scriptDigestsMax',
-    type: 'int',
-    group: 'Clients',
-    default: 65_536,
-    min: 1,
-    unit: 'digests',
-    isLimit: true,
-    doc: 'Maximum number of script digests tracked per Redis server. Also limits the cache of digests that no proxy knows.',
-  },
-  script_lookups_max: {
-    option: 'scriptLookupsMax',
-    type: 'int',
-    group: 'Clients',
-    default: 64,
-    min: 0,
-    unit: 'scripts',
-    isLimit: true,
-    doc: 'Maximum number of concurrent lookups of unknown scripts on other proxies. 0 disables lookups.',
-  },
-  script_lookup_ms: {
-    option: 'scriptLookupMs',
-    type: 'int',
-    group: 'Clients',
-    default: 200,
-    min: 1,
-    unit: 'milliseconds',
-    doc: 'Timeout for looking up a script on other proxies. A failed lookup is cached for the same time.',
-  },
-  discovered_commands_max: {
-    option: 'discoveredCommandsMax',
-    type: 'int',
-    group: 'Clients',
-    default: 1024,
-    min: 0,
-    unit: 'commands',
-    isLimit: true,
-    doc: 'Maximum number of commands, per event loop, that the proxy discovers from the Redis servers, such as module commands and those of newer versions. 0 disables discovery.',
-  },
-  slot_scan_timeout_ms: {
-    option: 'slotScanTimeoutMs',
+  slotScanTimeoutMs: {
     type: 'int',
     group: 'Clients',
     default: 30_000,
@@ -384,28 +309,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum time that `CLUSTER COUNTKEYSINSLOT` and `CLUSTER GETKEYSINSLOT` may spend scanning keys.',
   },
-  slot_scan_bytes_max: {
-    option: 'slotScanBytesMax',
-    type: 'int',
-    group: 'Clients',
-    default: 67_108_864,
-    min: 0,
-    unit: 'bytes',
-    isLimit: true,
-    doc: 'Maximum memory for the keys found by one slot scan (`CLUSTER COUNTKEYSINSLOT` or `CLUSTER GETKEYSINSLOT`).',
-  },
-  slot_scans_max: {
-    option: 'slotScansMax',
-    type: 'int',
-    group: 'Clients',
-    default: 4,
-    min: 0,
-    unit: 'commands',
-    isLimit: true,
-    doc: 'Maximum number of concurrent slot scans per event loop.',
-  },
-  backend_conn_num: {
-    option: 'backendConnNum',
+  backendConnNum: {
     type: 'int',
     group: 'Redis servers',
     default: 2,
@@ -414,8 +318,7 @@ export const PROXY_OPTIONS = {
     unit: 'connections',
     doc: 'Number of shared connections to each Redis server. A client uses one at a time. While many clients wait for single small replies, they all use the same connection.',
   },
-  backend_conn_num_large: {
-    option: 'backendConnNumLarge',
+  backendConnNumLarge: {
     type: 'int',
     group: 'Redis servers',
     default: null,
@@ -425,23 +328,20 @@ export const PROXY_OPTIONS = {
     unit: 'connections',
     doc: 'Number of shared connections to each Redis server while pipelined requests average 512 bytes or more, if greater than `backend_conn_num`. Large requests without pipelining use twice `backend_conn_num`, up to this number.',
   },
-  backend_socket_path: {
-    option: 'backendSocketPath',
+  backendSocketPath: {
     type: 'string',
     group: 'Redis servers',
     default: null,
     unset: 'TCP',
     doc: 'Path of the Unix socket of each Redis server. `{host}` and `{port}` are replaced with the parts of its address.',
   },
-  backend_tls: {
-    option: 'backendTls',
+  backendTls: {
     type: 'bool',
     group: 'Redis servers',
     default: false,
     doc: 'Connects to the Redis servers with TLS. The address of each server must be its `tls-port`, and it needs `tls-replication yes`. `backend_socket_path` stays unencrypted.',
   },
-  dedicated_connections_max: {
-    option: 'dedicatedConnectionsMax',
+  dedicatedConnectionsMax: {
     type: 'int',
     group: 'Redis servers',
     default: 1000,
@@ -450,17 +350,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum number of dedicated backend connections, which clients need for blocking commands, `WATCH` and key tracking.',
   },
-  dedicated_idle_ms: {
-    option: 'dedicatedIdleMs',
-    type: 'int',
-    group: 'Redis servers',
-    default: 60_000,
-    min: 0,
-    unit: 'milliseconds',
-    doc: 'Idle time after which a dedicated backend connection is closed.',
-  },
-  backend_pending_max: {
-    option: 'backendPendingMax',
+  backendPendingMax: {
     type: 'int',
     group: 'Redis servers',
     default: 100_000,
@@ -469,8 +359,7 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Number of pending replies on a backend connection above which the proxy stops reading from its clients.',
   },
-  backend_queued_bytes_max: {
-    option: 'backendQueuedBytesMax',
+  backendQueuedBytesMax: {
     type: 'int',
     group: 'Redis servers',
     default: 4_194_304,
@@ -479,8 +368,8 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Amount of data queued for a Redis server above which the proxy stops reading from its clients.',
   },
-  backend_timeout: {
-    option: 'backendTimeoutMs',
+  backendTimeoutMs: {
+    setting: 'backend_timeout',
     type: 'int',
     group: 'Redis servers',
     default: 3000,
@@ -488,8 +377,7 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Time to wait for a reply before probing the Redis server on another connection. The proxy keeps waiting for a server that is busy with a script, and gives up on an unresponsive one after five times this timeout.',
   },
-  replica_ack_timeout_ms: {
-    option: 'replicaAckTimeoutMs',
+  replicaAckTimeoutMs: {
     type: 'int',
     group: 'Redis servers',
     default: 5000,
@@ -497,8 +385,7 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Maximum time that commands wait while their master has no lease, and that a write waits for the replica with durability `replicated` or `replicated_strict`. After that they fail. Set it to several times the coordinator lease.',
   },
-  backend_connect_timeout_ms: {
-    option: 'backendConnectTimeoutMs',
+  backendConnectTimeoutMs: {
     type: 'int',
     group: 'Redis servers',
     default: 1000,
@@ -506,8 +393,8 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Timeout for connecting to a Redis server.',
   },
-  backend_wait_timeout_ms: {
-    option: 'backendWaitMs',
+  backendWaitMs: {
+    setting: 'backend_wait_timeout_ms',
     type: 'int',
     group: 'Redis servers',
     default: 1500,
@@ -515,8 +402,7 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Maximum time that commands wait for an unreachable Redis server, counted from when it became unreachable. After that they fail immediately until it is back. The `undermoon-proxy` command also waits this long after its start for metadata. 0 disables waiting.',
   },
-  backend_resend_bytes_max: {
-    option: 'backendResendBytesMax',
+  backendResendBytesMax: {
     type: 'int',
     group: 'Redis servers',
     default: 1_048_576,
@@ -525,16 +411,14 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Size of the buffer of in-flight commands per backend connection, from which read-only commands are retried if the connection breaks. 0 disables retries.',
   },
-  backend_username: {
-    option: 'backendUsername',
+  backendUsername: {
     type: 'string',
     group: 'Redis servers',
     default: null,
     unset: 'the default user',
     doc: 'User name for the Redis servers.',
   },
-  backend_password: {
-    option: 'backendPassword',
+  backendPassword: {
     type: 'string',
     group: 'Redis servers',
     default: null,
@@ -542,8 +426,7 @@ export const PROXY_OPTIONS = {
     secret: true,
     doc: 'Password for the Redis servers.',
   },
-  backend_password_file: {
-    option: 'backendPasswordFile',
+  backendPasswordFile: {
     type: 'string',
     group: 'Redis servers',
     default: null,
@@ -551,8 +434,7 @@ export const PROXY_OPTIONS = {
     isEmptyAllowed: false,
     doc: 'Path of a file that contains `backend_password`, reloaded when it changes. The first line is used.',
   },
-  upstream_hold_ms: {
-    option: 'upstreamHoldMs',
+  upstreamHoldMs: {
     type: 'int',
     group: 'Upstream',
     default: 10_000,
@@ -560,29 +442,25 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Maximum time that commands are held during a Sentinel failover. If no replica has been promoted by then, they go to the old master again.',
   },
-  upstream_script_users: {
-    option: 'upstreamScriptUsers',
+  upstreamScriptUsers: {
     type: 'bool',
     group: 'Upstream',
     default: false,
     doc: 'Allows the proxy to create ACL users on the upstream servers, which confine the scripts of restricted users and tenants. If `false`, those scripts are rejected.',
   },
-  active_redirection: {
-    option: 'activeRedirection',
+  activeRedirection: {
     type: 'bool',
     group: 'Redirection',
     default: false,
     doc: 'Forwards commands received on `address` to other proxies instead of redirecting clients, as the standalone port does. Commands for all servers still reach only those of this proxy. Cluster clients can use the same address.',
   },
-  split_transactions: {
-    option: 'splitTransactions',
+  splitTransactions: {
     type: 'bool',
     group: 'Redirection',
     default: true,
     doc: 'Allows `MULTI` on the standalone port to use keys on several servers. The transaction is then atomic per server only. If `false`, such keys are rejected.',
   },
   databases: {
-    option: 'databases',
     type: 'int',
     group: 'Databases',
     default: null,
@@ -592,16 +470,14 @@ export const PROXY_OPTIONS = {
     unit: 'databases',
     doc: 'Number of databases that clients of the standalone port can `SELECT`, numbered from 0. Must be the same on all proxies of a cluster.',
   },
-  databases_in_one_slot: {
-    option: 'databasesInOneSlot',
+  databasesInOneSlot: {
     type: 'string',
     group: 'Databases',
     default: null,
     unset: 'databases 1 to 15',
     doc: 'Databases, such as `1,2`, that keep all their keys in one slot, so that scripts and transactions can combine any of them. If empty, all databases are sharded. Adding or removing a database later makes it appear empty. Must be the same on all proxies of a cluster.',
   },
-  redirect_timeout_ms: {
-    option: 'redirectTimeoutMs',
+  redirectTimeoutMs: {
     type: 'int',
     group: 'Redirection',
     default: 5000,
@@ -609,18 +485,7 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Maximum time that the proxy follows redirections for a forwarded command while other proxies have newer or older metadata. In front of a Redis Cluster, it also limits the retries after TRYAGAIN, CLUSTERDOWN and LOADING.',
   },
-  redirect_bytes_max: {
-    option: 'redirectBytesMax',
-    type: 'int',
-    group: 'Redirection',
-    default: 67_108_864,
-    min: 0,
-    unit: 'bytes',
-    isLimit: true,
-    doc: 'Size of the commands in flight on one connection to another proxy or a Redis Cluster node above which the proxy stops reading from their clients. The commands are kept in case they are redirected.',
-  },
-  latency_monitor_threshold_ms: {
-    option: 'latencyMonitorThresholdMs',
+  latencyMonitorThresholdMs: {
     type: 'int',
     group: 'Slow log',
     default: 0,
@@ -628,8 +493,8 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Minimum duration of the events that `LATENCY` records. 0 disables the latency monitor.',
   },
-  acllog_max_len: {
-    option: 'aclLogEntriesMax',
+  aclLogEntriesMax: {
+    setting: 'acllog_max_len',
     type: 'int',
     group: 'Slow log',
     default: 128,
@@ -637,8 +502,7 @@ export const PROXY_OPTIONS = {
     unit: 'entries',
     doc: 'Maximum number of entries that `ACL LOG` keeps per thread.',
   },
-  key_samples_per_second: {
-    option: 'keySamplesPerSecond',
+  keySamplesPerSecond: {
     type: 'int',
     group: 'Slow log',
     default: 2000,
@@ -647,8 +511,8 @@ export const PROXY_OPTIONS = {
     unit: 'keys',
     doc: 'Key accesses that each thread samples per second, for hot keys, slot heat and rebalancing by traffic. 0 disables sampling.',
   },
-  thread_number: {
-    option: 'threads',
+  threads: {
+    setting: 'thread_number',
     type: 'int',
     group: 'Process',
     default: 1,
@@ -657,8 +521,7 @@ export const PROXY_OPTIONS = {
     unit: 'threads',
     doc: 'Number of event loop threads that serve clients. More than one helps with pipelined workloads on machines with spare cores. With TLS, the first of several threads serves no clients.',
   },
-  balance_clients: {
-    option: 'balanceClients',
+  balanceClients: {
     type: 'enum',
     group: 'Process',
     default: 'when-needed',
@@ -666,3 +529,31 @@ export const PROXY_OPTIONS = {
     doc: 'Policy for assigning clients to additional event loops. `when-needed` moves pipelining clients, and other clients while the first loop is busy and a core is idle. `at-once` distributes every new client immediately.',
   },
 } as const;
+
+/** Limits that only tests change, through the option `internalLimits`. */
+export const INTERNAL_LIMITS = {
+  /**
+   * Maximum number of script digests tracked per Redis server. Also limits the cache of digests that no proxy knows.
+   */
+  scriptDigestsMax: 65_536,
+  /** Maximum number of concurrent lookups of unknown scripts on other proxies. 0 disables lookups. */
+  scriptLookupsMax: 64,
+  /** Timeout for looking up a script on other proxies. A failed lookup is cached for the same time. */
+  scriptLookupMs: 200,
+  /**
+   * Maximum number of commands, per event loop, that the proxy discovers from the Redis servers, such as module
+   * commands and those of newer versions. 0 disables discovery.
+   */
+  discoveredCommandsMax: 1024,
+  /** Maximum memory for the keys found by one slot scan (`CLUSTER COUNTKEYSINSLOT` or `CLUSTER GETKEYSINSLOT`). */
+  slotScanBytesMax: 67_108_864,
+  /** Maximum number of concurrent slot scans per event loop. */
+  slotScansMax: 4,
+  /** Idle time after which a dedicated backend connection is closed. */
+  dedicatedIdleMs: 60_000,
+  /**
+   * Size of the commands in flight on one connection to another proxy or a Redis Cluster node above which the proxy
+   * stops reading from their clients. The commands are kept in case they are redirected.
+   */
+  redirectBytesMax: 67_108_864,
+};

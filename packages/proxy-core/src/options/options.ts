@@ -1,8 +1,10 @@
-import assert from 'node:assert/strict';
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { DEFAULT_RESP_LIMITS, PASS_THROUGH_LIMITS, type RespLimits } from '@undermoon/resp';
 import {
-  findLoggerError,
+  listSettings,
+  OptionValidator,
+  type OptionInput,
+  type OptionValues,
   type Clock,
   type Logger,
   silentLogger,
@@ -26,8 +28,8 @@ import {
   type ResolvedLoginOptions,
   resolveLoginOptions,
 } from './login-options.ts';
-import { checkNestedOptionNames, checkOptionNames } from './option-names.ts';
-import { PROXY_OPTIONS } from './option-table.ts';
+import { checkNestedOptionNames } from './option-names.ts';
+import { INTERNAL_LIMITS, PROXY_OPTIONS } from './option-table.ts';
 import { resolveUpstream, type Upstream, type UpstreamOption } from './upstream-option.ts';
 import type { SocketKind } from '../sockets/transport.ts';
 
@@ -35,46 +37,12 @@ const SOCKET_KINDS: readonly SocketKind[] = ['raw-handle', 'shared-buffer', 'dat
 /** The number of databases that Redis has by default. */
 const DEFAULT_DATABASES = 16;
 
-/** The type of `PROXY_OPTIONS`. */
-export type ProxyOptionTable = typeof PROXY_OPTIONS;
+const validator = new OptionValidator(
+  (message) => new ProxyError('INVALID_OPTION', message),
+  parseNodeAddress,
+);
 
-/** The fields of a `PROXY_OPTIONS` entry that validation uses. */
-interface Entry {
-  readonly option: string;
-  readonly type: 'address' | 'string' | 'int' | 'bool' | 'enum';
-  readonly min?: number;
-  readonly max?: number;
-  readonly values?: readonly string[];
-}
-
-/** The value type of an entry of `PROXY_OPTIONS`. */
-export type ProxyOptionValue<E> = E extends { readonly type: 'int' }
-  ? number | (E extends { readonly default: null } ? null : never)
-  : E extends { readonly type: 'bool' }
-    ? boolean
-    : E extends { readonly values: readonly (infer V)[] }
-      ? V
-      : string | null;
-
-/**
- * The options that are also settings of the `undermoon-proxy` command, such as `password` and `clientsMax`.
- * `PROXY_OPTIONS` and docs/reference/configuration.md have their descriptions, defaults and ranges. `address: null`
- * opens no main port.
- */
-export type ProxySettingOptions = {
-  -readonly [K in keyof ProxyOptionTable as ProxyOptionTable[K]['option']]?:
-    | ProxyOptionValue<ProxyOptionTable[K]>
-    | undefined;
-};
-
-/** `ProxySettingOptions` after validation, with addresses parsed. */
-type TableOptions = {
-  readonly [
-    K in keyof ProxyOptionTable as ProxyOptionTable[K]['option']
-  ]: ProxyOptionTable[K]['type'] extends 'address'
-    ? NodeAddress | null
-    : ProxyOptionValue<ProxyOptionTable[K]>;
-};
+type TableOptions = OptionValues<typeof PROXY_OPTIONS, NodeAddress>;
 
 /** Options that connect the proxy to its process, and that have no matching entry in `PROXY_OPTIONS`. */
 export interface ProxyRuntimeOptions {
@@ -120,7 +88,7 @@ export interface ProxyRuntimeOptions {
  * @typeParam Data The type of the application data that a grant attaches to a client.
  */
 export interface ProxyServerOptions<Data = unknown>
-  extends ProxySettingOptions, ProxyRuntimeOptions, LoginOptions<Data> {
+  extends OptionInput<typeof PROXY_OPTIONS>, ProxyRuntimeOptions, LoginOptions<Data> {
   /**
    * Slow log settings. `slowerThanUs` is the threshold from dispatch to reply in microseconds (default 50000;
    * negative disables the log). `entriesMax` is the log length (default 1024). One in `sampleRate` commands is
@@ -140,46 +108,42 @@ export interface ProxyServerOptions<Data = unknown>
    * all must be modules, and each thread imports its own copy. Default: none.
    */
   plugins?: readonly (ProxyPlugin<Data> | string | URL)[] | undefined;
+  /** Overrides limits, for tests. @internal */
+  internalLimits?: Partial<typeof INTERNAL_LIMITS> | undefined;
 }
 
-/** The names of all options. The type check fails if one is missing. */
-const OPTION_NAMES = [
-  ...Object.values(PROXY_OPTIONS).map(({ option }) => option),
-  ...Object.keys({
-    authenticate: 0,
-    authenticateConcurrency: 0,
-    authenticateTimeoutMs: 0,
-    backendRetryDelayMs: 0,
-    clock: 0,
-    limits: 0,
-    logger: 0,
-    loopHoldTimeoutMs: 0,
-    metadataWaitMs: 0,
-    onShutdown: 0,
-    pausesWhenBusy: 0,
-    plugins: 0,
-    prefixSegments: 0,
-    replicationCheckIntervalMs: 0,
-    slowLog: 0,
-    sockets: 0,
-    tls: 0,
-    upstream: 0,
-  } satisfies Record<Exclude<keyof ProxyServerOptions, keyof ProxySettingOptions>, 0>),
-];
+/** The options that are not in `PROXY_OPTIONS`. */
+const OTHER_OPTIONS = {
+  authenticate: 0,
+  authenticateConcurrency: 0,
+  authenticateTimeoutMs: 0,
+  backendRetryDelayMs: 0,
+  clock: 0,
+  internalLimits: 0,
+  limits: 0,
+  logger: 0,
+  loopHoldTimeoutMs: 0,
+  metadataWaitMs: 0,
+  onShutdown: 0,
+  pausesWhenBusy: 0,
+  plugins: 0,
+  prefixSegments: 0,
+  replicationCheckIntervalMs: 0,
+  slowLog: 0,
+  sockets: 0,
+  tls: 0,
+  upstream: 0,
+} as const;
 
 type WithDefaults<T> = { readonly [K in keyof T]-?: Exclude<T[K], undefined> };
 
 /** The options with every default filled in. */
-export type ProxyOptions = Omit<
-  TableOptions,
-  'address' | 'backendConnNumLarge' | keyof DatabaseOptions
-> &
+export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | keyof DatabaseOptions> &
   DatabaseOptions &
+  Readonly<typeof INTERNAL_LIMITS> &
   WithDefaults<ProxyRuntimeOptions> &
   ResolvedLoginOptions & {
-    /** Without a main port, this is only the name that the proxy gives itself. */
-    readonly address: NodeAddress;
-    /** False if the `address` option is `null`. */
+    /** False if the `address` option is `null`. `address` is then only the name that the proxy gives itself. */
     readonly hasMainPort: boolean;
     readonly backendConnNumLarge: number;
     /** The ACL users of this thread. */
@@ -198,11 +162,10 @@ export type ProxyOptions = Omit<
  * @throws ProxyError INVALID_OPTION, with the name of the option.
  */
 export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOptions {
-  checkOptionNames(input, OPTION_NAMES);
+  const values = validator.resolve(PROXY_OPTIONS, input, OTHER_OPTIONS);
   checkNestedOptionNames(input);
-  const table = { ...resolveTableOptions(input), upstream: resolveUpstream(input) };
-  const { address, backendConnNum, backendConnNumLarge, outputPauseBytes, outputSoftBytes } = table;
-  if (address === null) throw invalid('address', 'expected host:port');
+  const table = { ...values, upstream: resolveUpstream(input) };
+  const { backendConnNum, backendConnNumLarge, outputPauseBytes, outputSoftBytes } = table;
   if (table.announceReplicaAddress !== null && table.replicaAddress === null) {
     throw invalid('announceReplicaAddress', 'requires replicaAddress');
   }
@@ -213,8 +176,6 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   if (table.tlsAuthClientsUser !== 'off' && (input.tls?.authClients ?? 'no') === 'no') {
     throw invalid('tlsAuthClientsUser', 'requires tls_auth_clients "optional" or "yes"');
   }
-  const loggerError = findLoggerError(input.logger);
-  if (loggerError !== null) throw new ProxyError('INVALID_OPTION', loggerError);
   const logger = input.logger ?? silentLogger;
   const secrets = loadSecrets(table, logger);
   const clock = input.clock ?? systemClock;
@@ -222,25 +183,26 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   checkControlPassword(input, secrets);
   checkProtectedMode({ ...table, ...logins }, secrets);
   // The soft limit is only checked for clients that are paused.
-  if (outputSoftBytes !== 0) checkInteger('outputSoftBytes', outputSoftBytes, outputPauseBytes);
+  if (outputSoftBytes !== 0)
+    validator.checkInteger('outputSoftBytes', outputSoftBytes, outputPauseBytes);
   const {
     backendRetryDelayMs = 100,
     loopHoldTimeoutMs = 1000,
     metadataWaitMs = 0,
     replicationCheckIntervalMs = 1000,
   } = input;
-  checkInteger('backendRetryDelayMs', backendRetryDelayMs, 0);
-  checkInteger('metadataWaitMs', metadataWaitMs, 0);
-  checkInteger('loopHoldTimeoutMs', loopHoldTimeoutMs, 1);
-  checkInteger('replicationCheckIntervalMs', replicationCheckIntervalMs, 1);
+  validator.checkInteger('backendRetryDelayMs', backendRetryDelayMs, 0);
+  validator.checkInteger('metadataWaitMs', metadataWaitMs, 0);
+  validator.checkInteger('loopHoldTimeoutMs', loopHoldTimeoutMs, 1);
+  validator.checkInteger('replicationCheckIntervalMs', replicationCheckIntervalMs, 1);
   if (input.sockets !== undefined && !SOCKET_KINDS.includes(input.sockets)) {
     throw invalid('sockets', `expected '${SOCKET_KINDS.join("' or '")}'`);
   }
   return {
     ...table,
+    ...validator.resolveIntegers('internalLimits', INTERNAL_LIMITS, input.internalLimits),
     ...logins,
     ...resolveDatabases(table),
-    address,
     hasMainPort: input.address !== null,
     backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
     backendRetryDelayMs,
@@ -263,9 +225,9 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
 
 function resolveSlowLog(input: Partial<SlowLogSettings>): SlowLogSettings {
   const { slowerThanUs = 50_000, entriesMax = 1024, sampleRate = 1000 } = input;
-  checkInteger('slowLog.sampleRate', sampleRate, 0);
-  checkInteger('slowLog.entriesMax', entriesMax, 0);
-  checkInteger('slowLog.slowerThanUs', slowerThanUs, Number.MIN_SAFE_INTEGER);
+  validator.checkInteger('slowLog.sampleRate', sampleRate, 0);
+  validator.checkInteger('slowLog.entriesMax', entriesMax, 0);
+  validator.checkInteger('slowLog.slowerThanUs', slowerThanUs, Number.MIN_SAFE_INTEGER);
   return { slowerThanUs, entriesMax, sampleRate };
 }
 
@@ -273,14 +235,12 @@ function resolveSlowLog(input: Partial<SlowLogSettings>): SlowLogSettings {
 const BYTES_PER_ARGUMENT = 256;
 
 function resolveLimits(input: Partial<RespLimits>, queryBufferBytesMax: number): RespLimits {
-  const given = Object.entries(input).filter(([, value]) => value !== undefined);
-  for (const [name, value] of given) checkInteger(`limits.${name}`, value, 1);
   const fitting = Math.min(
     Math.floor(queryBufferBytesMax / BYTES_PER_ARGUMENT),
     PASS_THROUGH_LIMITS.arrayLengthMax,
   );
   const arrayLengthMax = Math.max(DEFAULT_RESP_LIMITS.arrayLengthMax, fitting);
-  return { ...DEFAULT_RESP_LIMITS, arrayLengthMax, ...Object.fromEntries(given) };
+  return validator.resolveIntegers('limits', { ...DEFAULT_RESP_LIMITS, arrayLengthMax }, input, 1);
 }
 
 function resolveDatabases(table: TableOptions): DatabaseOptions {
@@ -298,47 +258,10 @@ function resolveDatabases(table: TableOptions): DatabaseOptions {
 
 /** Lists the configured limits by setting name, for INFO. */
 export function listLimits(options: ProxyOptions): readonly (readonly [string, number])[] {
-  return Object.entries(PROXY_OPTIONS).flatMap(([name, entry]) => {
-    const value = options[entry.option];
-    return 'isLimit' in entry && typeof value === 'number' ? [[name, value] as const] : [];
+  return listSettings(PROXY_OPTIONS).flatMap(({ setting, option, entry }) => {
+    const value = options[option];
+    return 'isLimit' in entry && typeof value === 'number' ? [[setting, value] as const] : [];
   });
-}
-
-function resolveTableOptions(input: ProxySettingOptions): TableOptions {
-  const options: object = Object.fromEntries(
-    Object.values(PROXY_OPTIONS).map((entry) => [
-      entry.option,
-      validateValue(entry, input[entry.option] ?? entry.default),
-    ]),
-  );
-  assert(hasAllOptions(options));
-  return options;
-}
-
-/** Checks only that the keys exist: `validateValue` has already validated the values. */
-function hasAllOptions(options: object): options is TableOptions {
-  return Object.values(PROXY_OPTIONS).every(({ option }) => option in options);
-}
-
-function validateValue({ option, type, min, max, values }: Entry, value: unknown): unknown {
-  // The configuration file uses an empty string for an unset address.
-  if (value === null || (type === 'address' && value === '')) return null;
-  if (type === 'int') checkInteger(option, value, min, max);
-  else if (values !== undefined && !values.some((allowed) => allowed === value)) {
-    throw invalid(option, `expected '${values.join("' or '")}'`);
-  } else if (type === 'address' && parseNodeAddress(value) === null) {
-    throw invalid(option, `${JSON.stringify(value)} is not host:port`);
-  } else if (typeof value !== (type === 'bool' ? 'boolean' : 'string')) {
-    throw invalid(option, `expected a ${type === 'bool' ? 'boolean' : 'string'}`);
-  }
-  return value;
-}
-
-function checkInteger(name: string, value: unknown, min = 0, max = Infinity): void {
-  if (!Number.isSafeInteger(value) || Number(value) < min) {
-    throw invalid(name, `expected an integer of at least ${min}`);
-  }
-  if (Number(value) > max) throw invalid(name, `expected at most ${max}`);
 }
 
 function invalid(name: string, reason: string): ProxyError {

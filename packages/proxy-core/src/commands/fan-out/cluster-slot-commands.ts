@@ -53,7 +53,7 @@ function run(client: LocalClient, query: SlotQuery): void {
   if (server === undefined) {
     client.reply(encodeSlotReply(client, query, []));
   } else if (slotScans.count >= options.slotScansMax) {
-    const limit = `${options.slotScansMax} (slot_scans_max)`;
+    const limit = options.slotScansMax;
     client.reply(errorReply(`ERR too many slot scans in progress: at most ${limit}`));
   } else replyAsync(client, scan(client, query, server));
 }
@@ -126,7 +126,7 @@ async function scanSlotKeys(
       cursor = page.cursor;
       if (cursor === '0') return found;
       if (bytes > slotScanBytesMax) {
-        const limit = `${slotScanBytesMax} bytes (slot_scan_bytes_max)`;
+        const limit = `${slotScanBytesMax} bytes`;
         return errorReply(`ERR the keys in this slot exceed ${limit}`);
       }
       await pause(client, Math.ceil(clock.monotonicMs() - sentMs));
