@@ -2,7 +2,8 @@
 // comment, if a public signature uses a type that is not exported, or if a {@link} is dead.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { Application } from 'typedoc';
+import { Application, Comment } from 'typedoc';
+import { describeOption } from './option-docs.mjs';
 
 const root = path.join(import.meta.dirname, '../../..');
 
@@ -58,6 +59,11 @@ app.converter.on('createDeclaration', (context, reflection) => {
   if (!reflection.parent?.isProject()) return;
   const file = context.getSymbolFromReflection(reflection)?.declarations?.[0]?.getSourceFile();
   reflection.name = entryPoints.get(path.resolve(file?.fileName ?? '')) ?? reflection.name;
+});
+app.converter.on('createDeclaration', (context, reflection) => {
+  const node = context.getSymbolFromReflection(reflection)?.declarations?.[0];
+  const text = node === undefined ? null : describeOption(node);
+  if (text !== null) reflection.comment = new Comment([{ kind: 'text', text }]);
 });
 const project = await app.convert();
 if (project !== undefined) {
