@@ -1,10 +1,10 @@
-// What every storage must do. The ConfigMap is skipped without a Kubernetes API server, and etcd without an etcd.
+// What every storage must do. etcd is skipped if it is not installed.
 import { mkdir, mkdtemp, rm, truncate } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { metaStoreToJson } from '@undermoon/broker-api';
 import { createKubernetesClient, KINDS } from '@undermoon/kubernetes-client';
-import { findEtcd, findKubernetes, startControlPlane, startEtcd } from '@undermoon/testkit';
+import { findEtcd, startEtcd, startKubernetesStub, StubApiError } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { createJsonStorage, type StorageChoice } from '../src/index.ts';
 import { ContractStore } from './contract-store.ts';
@@ -80,10 +80,10 @@ async function createEtcd(): Promise<Subject> {
 }
 
 async function createConfigMap(): Promise<Subject> {
-  const plane = await startControlPlane();
-  onTestFinished(async () => plane[Symbol.asyncDispose]());
-  let { token } = plane;
-  const connection = { server: plane.server, token: () => token, ca: plane.ca };
+  const stub = await startKubernetesStub();
+  onTestFinished(() => stub[Symbol.asyncDispose]());
+  const connection = { server: stub.server, token: null, ca: null };
+  const error = new StubApiError(403, 'Forbidden', 'quota exceeded');
   const kubernetes = createKubernetesClient(connection);
   onTestFinished(() => kubernetes.close());
   const metadata = { name: 'metadata', namespace: 'default' };
@@ -92,7 +92,8 @@ async function createConfigMap(): Promise<Subject> {
   return {
     storage: { kind: 'kubernetes', ...metadata, connection },
     codes: ['EXTERNAL', 'STORE_UNREADABLE'],
-    setFailing: (isFailing) => (token = isFailing ? 'wrong' : plane.token),
+    setFailing: (isFailing) =>
+      (stub.onRequest = (method) => (isFailing && method !== 'GET' ? error : null)),
     damage: () => kubernetes.apply(KINDS.configMap, damaged, { fieldManager: 'undermoon-broker' }),
   };
 }
@@ -102,7 +103,7 @@ test.for([
   { name: 'JSON', create: createJson },
   { name: 'HTTP', create: createHttp },
   { name: 'etcd', create: createEtcd, isMissing: findEtcd() === null },
-  { name: 'ConfigMap', create: createConfigMap, isMissing: findKubernetes() === null },
+  { name: 'ConfigMap', create: createConfigMap },
 ])(
   '$name storage keeps saved changes, drops failed ones and rejects damaged data',
   { timeout: 120_000 },
