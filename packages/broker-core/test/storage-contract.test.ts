@@ -69,7 +69,8 @@ async function createEtcd(): Promise<Subject> {
   };
   return {
     storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000, leaseTtlSeconds: 30 },
-    codes: ['EXTERNAL', 'STORE_DAMAGED'],
+    // A server error from etcd leaves the outcome of a write open.
+    codes: ['EXTERNAL_TIMEOUT', 'STORE_DAMAGED'],
     setFailing: (isFailing) =>
       post('maintenance/alarm', {
         action: isFailing ? 'ACTIVATE' : 'DEACTIVATE',
