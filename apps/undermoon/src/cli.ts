@@ -1,12 +1,6 @@
 #!/usr/bin/env node
-// Commands are loaded on demand. Keep the static imports of this file small.
-import type { AdminError } from '@undermoon/admin';
-import { EXIT_CODES, packageVersion, printHelp } from '@undermoon/settings/cli';
-
-import { parseCommandLine } from './command-line.ts';
-import { loadCommands } from './commands/all-commands.ts';
-import { CommandError } from './errors.ts';
-import { buildHelp } from './help.ts';
+// Everything else is loaded on demand, so that `--version` starts as quickly as Node.js itself.
+import { createRequire } from 'node:module';
 
 // A closed stdout or stderr must not crash the process, which would stop a running cluster.
 for (const stream of [process.stdout, process.stderr]) {
@@ -15,40 +9,12 @@ for (const stream of [process.stdout, process.stderr]) {
   });
 }
 
-process.exitCode = await main(process.argv.slice(2));
-
-async function main(argv: readonly string[]): Promise<number> {
-  try {
-    const isVersion = argv.length === 1 && (argv[0] === '--version' || argv[0] === '-v');
-    const commands = isVersion ? [] : await loadCommands(argv[0]);
-    const request = parseCommandLine(argv, commands, process.env);
-    switch (request.kind) {
-      case 'help':
-        printHelp(
-          'undermoon',
-          packageVersion(import.meta.url),
-          buildHelp(commands, request.topic, request.isFull),
-        );
-        return EXIT_CODES.ok;
-      case 'version':
-        process.stdout.write(`undermoon/${packageVersion(import.meta.url)}\n`);
-        return EXIT_CODES.ok;
-      case 'run':
-        return await request.command.run(request.invocation);
-    }
-  } catch (error) {
-    if (!isExpected(error)) throw error;
-    printError(error.message);
-    const isUsage = error.code === 'USAGE' || error.code === 'INVALID_ARGUMENT';
-    return isUsage ? EXIT_CODES.usage : EXIT_CODES.failure;
-  }
-}
-
-function isExpected(error: unknown): error is CommandError | AdminError {
-  return error instanceof CommandError || (error instanceof Error && error.name === 'AdminError');
-}
-
-function printError(text: string): void {
-  const [first = '', ...rest] = text.split('\n');
-  process.stderr.write(`undermoon: ${first}\n${rest.map((line) => `${line}\n`).join('')}`);
+// oxlint-disable-next-line typescript/no-unsafe-assignment -- the manifest of this package
+const { version }: { version: string } = createRequire(import.meta.url)('../package.json');
+const argv = process.argv.slice(2);
+if (argv.length === 1 && (argv[0] === '--version' || argv[0] === '-v')) {
+  process.stdout.write(`undermoon/${version}\n`);
+} else {
+  const { main } = await import('./main.ts');
+  process.exitCode = await main(argv, version);
 }

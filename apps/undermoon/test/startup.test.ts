@@ -9,7 +9,7 @@ import { expect, it, onTestFinished } from 'vitest';
 // The build, because the bundler decides which code shares a file with the entry point.
 const CLI = fileURLToPath(new URL('../dist/cli.js', import.meta.url));
 
-it('loads no command and no heavy dependency for --version', async () => {
+it('loads no command and no dependency for --version', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-startup-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   // The coverage report lists every script that was run.
@@ -18,7 +18,7 @@ it('loads no command and no heavy dependency for --version', async () => {
   const report = readFileSync(path.join(directory, readdirSync(directory)[0]!), 'utf8');
   const { result } = JSON.parse(report) as { result: { url: string }[] };
   const files = result.map(({ url }) => url).filter((url) => url.startsWith('file:'));
-  const packages = files.flatMap((url) => /.*\/node_modules\/([^/]+)/.exec(url)?.[1] ?? []);
-  expect(new Set(packages)).toEqual(new Set(['cac', 'fastest-levenshtein']));
-  expect(files.reduce((sum, url) => sum + statSync(new URL(url)).size, 0)).toBeLessThan(100_000);
+  expect(files.filter((url) => url.includes('/node_modules/'))).toEqual([]);
+  expect(files.map((url) => fileURLToPath(url))).toContain(CLI);
+  expect(files.reduce((sum, url) => sum + statSync(new URL(url)).size, 0)).toBeLessThan(10_000);
 });

@@ -36,7 +36,9 @@ export const CONFIG_COMMANDS: readonly Command[] = [
     run: (invocation) => {
       const rest = invocation.args.slice(1);
       if (rest.length % 2 !== 0) throw usage(`setting ${rest.at(-1)} requires a value`);
-      const pairs = rest.flatMap((name, i) => (i % 2 === 0 ? [[name, rest[i + 1]]] : []));
+      const pairs = rest.flatMap((name, i) =>
+        i % 2 === 0 ? [[name, rest[i + 1] ?? ''] as const] : [],
+      );
       return runWithBroker(invocation, (call) => change(call, Object.fromEntries(pairs)));
     },
   },

@@ -29,7 +29,7 @@ import type { ProxyStatus } from '../status/snapshot.ts';
 const DEFAULT_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 100;
 const USER_SETTINGS = CLUSTER_SETTINGS.filter(({ managedBy }) => managedBy === undefined).toSorted(
-  (a, b) => Number(a.isLegacy ?? false) - Number(b.isLegacy ?? false),
+  (a, b) => Number(a.isLegacy ?? false) - Number(b.isLegacy ?? false) || (a.name < b.name ? -1 : 1),
 );
 
 /** A cluster setting or a Redis setting, with its values as text. */

@@ -82,7 +82,7 @@ export function parseCommand(
   // cac matches a single argument, so a name of several words is passed as one.
   const parsed = cli.parse(['node', program, syntax.name, ...escapeValues(argv, command, errors)]);
   // cac sets the arguments after `--` aside, but they count as positional ones.
-  const literals: readonly string[] = parsed.options['--'];
+  const literals = [parsed.options['--']].flat().map(String);
   const args = [...parsed.args.map((arg) => arg.slice(ESCAPE.length)), ...literals];
   cli.args = args;
   const flags = new Map<string, string>();

@@ -1,0 +1,36 @@
+import { AdminError } from '@undermoon/admin';
+import { EXIT_CODES, printHelp } from '@undermoon/settings/cli';
+
+import { parseCommandLine } from './command-line.ts';
+import { loadCommands } from './commands/all-commands.ts';
+import { CommandError } from './errors.ts';
+import { buildHelp } from './help.ts';
+
+/** Runs a command line and returns the exit code. */
+export async function main(argv: readonly string[], version: string): Promise<number> {
+  try {
+    const commands = await loadCommands(argv[0]);
+    const request = parseCommandLine(argv, commands, process.env);
+    switch (request.kind) {
+      case 'help':
+        printHelp('undermoon', version, buildHelp(commands, request.topic, request.isFull));
+        return EXIT_CODES.ok;
+      case 'version':
+        process.stdout.write(`undermoon/${version}\n`);
+        return EXIT_CODES.ok;
+      case 'run':
+        return await request.command.run(request.invocation);
+    }
+  } catch (error) {
+    const isExpected = error instanceof CommandError || error instanceof AdminError;
+    if (!isExpected) throw error;
+    printError(error.message);
+    const isUsage = error.code === 'USAGE' || error.code === 'INVALID_ARGUMENT';
+    return isUsage ? EXIT_CODES.usage : EXIT_CODES.failure;
+  }
+}
+
+function printError(text: string): void {
+  const [first = '', ...rest] = text.split('\n');
+  process.stderr.write(`undermoon: ${first}\n${rest.map((line) => `${line}\n`).join('')}`);
+}
