@@ -1,3 +1,4 @@
+// The files in snapshots/ record the wire format. After an intended change, update them with `vitest run -u openapi`.
 import { Validator } from '@seriousme/openapi-schema-validator';
 import {
   BROKER_ROUTES,
@@ -10,16 +11,25 @@ import { encodeSlotMemoryStep } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { describe, expect, test } from 'vitest';
-import { addProxies, startBroker, type TestResponse, type RunningBroker } from './http-fixture.ts';
+import {
+  addProxies,
+  bearer,
+  startBroker,
+  type TestResponse,
+  type RunningBroker,
+} from './http-fixture.ts';
 import { EXPANDING_DUMP, buildStatuses } from './store-fixture.ts';
 
 interface Operation {
-  readonly responses: Record<string, { readonly content?: Record<string, { schema: object }> }>;
+  readonly responses: Record<
+    string,
+    { readonly description: string; readonly content?: Record<string, { schema: object }> }
+  >;
 }
 
 const DOCUMENT = openApiDocument() as {
   readonly paths: Record<string, Record<string, Operation>>;
-  readonly components: object;
+  readonly components: { readonly schemas: object };
 };
 const ajv = new Ajv2020({ strict: false, allErrors: true });
 ajv.addSchema(DOCUMENT, 'api');
@@ -101,8 +111,10 @@ const CALLS: readonly Call[] = [
   ['proxyStatus', 404, { address: '10.9.9.9:6001' }],
   ['createToken', 200, { tokenName: 'a' }, { role: 'read', clusters: ['demo'] }],
   ['createToken', 409, { tokenName: 'a' }, { role: 'read' }],
+  ['createToken', 400, { tokenName: 'b' }, { role: 'read', cluster: ['demo'] }],
   ['tokens', 200],
   ['topology', 200],
+  ['metadata', 200],
   ['revokeToken', 200, { tokenName: 'a' }],
   ['revokeToken', 404, { tokenName: 'a' }],
   ['metrics', 200],
@@ -153,6 +165,7 @@ const CALLS: readonly Call[] = [
   ['proxy', 200, { address: '10.0.0.1:6001' }],
   ['proxy', 200, { address: '10.0.0.8:6001' }],
   ['addNodes', 200, DEMO, { node_number: 4 }, { dry_run: 'true' }],
+  ['addNodesUpTo', 200, DEMO, { cluster_node_number: 8 }, { dry_run: '1' }],
   ['addNodes', 200, DEMO, { node_number: 4 }],
   ['addNodes', 409, DEMO, { node_number: 400 }],
   ['addNodesUpTo', 409, DEMO, { cluster_node_number: 4 }],
@@ -181,6 +194,7 @@ const CALLS: readonly Call[] = [
   ['failures', 200],
   ['failover', 409, { address: '10.0.0.1:6001' }],
   ['failovers', 200],
+  ['topology', 200],
   ['failover', 200, { address: '10.0.0.1:6001' }],
   ['failover', 404, { address: '10.0.0.9:6001' }],
   ['failoverV2', 200, { address: '10.0.0.1:6001' }],
@@ -188,6 +202,10 @@ const CALLS: readonly Call[] = [
   ['drainProxy', 200, { address: '10.0.0.1:6001' }],
   ['drainProxy', 404, { address: '10.0.0.9:6001' }],
   ['drainedProxies', 200],
+  ['addProxy', 200, {}, { ...proxyBody(7), zone: 'z', weight: 5, metrics_address: '10.0.0.7:9' }],
+  ['addProxy', 400, {}, { ...proxyBody(7), nodes: ['a:1', 'a:1'] }],
+  ['addProxy', 400, {}, { ...proxyBody(7), proxy_address: 'a' }],
+  ['topology', 200],
   ['scrapeTargets', 200],
   ['undrainProxy', 200, { address: '10.0.0.1:6001' }],
   ['undrainProxy', 404, { address: '10.0.0.9:6001' }],
@@ -214,13 +232,24 @@ const CALLS: readonly Call[] = [
   ['migrations', 200, DEMO],
   ['migrations', 404, { name: 'nobody' }],
   ['pauseMigrations', 200, DEMO],
+  ['metadata', 200],
   ['resumeMigrations', 200, DEMO],
   ['cancelMigrations', 404, { name: 'nobody' }],
   ['cancelMigrations', 200, DEMO],
   ['cancelMigrations', 409, DEMO],
   ['commitMigration', 404, {}, createTask(1)],
   ['commitMigration', 200, {}, createTask(7)],
+  [
+    'commitMigration',
+    400,
+    {},
+    { cluster_name: 'demo', slot_range: { range_list: [], tag: 'None' } },
+  ],
   ['pauseMigrations', 404, DEMO],
+  ['rebalanceCluster', 200, DEMO, undefined, { dry_run: 'true' }],
+  ['deleteCluster', 200, DEMO],
+  ['createCluster', 200, DEMO, { node_number: 8, durability: 'replicated' }],
+  ['shrinkCluster', 200, { ...DEMO, nodeNumber: 4 }],
 ];
 
 function createTask(epoch: number): unknown {
@@ -242,6 +271,62 @@ async function call(
     authorization: 'Bearer secret',
   });
 }
+
+const ROUTE_NAMES = Object.keys(BROKER_ROUTES).toSorted() as BrokerRouteName[];
+
+/** Formats a response as one line, without the values that differ between runs. */
+function formatResponse(route: BrokerRouteName, { status, headers, text }: TestResponse): string {
+  const body = (route === 'metrics' || route === 'openApi' ? '…' : text)
+    .replace(/"(token|hash|stream|user_agent)":"[^"]+"/g, '"$1":"…"')
+    .replace(/"request_id":"[^"]+"(?=,"remote_address")/g, '"request_id":"…"')
+    .replace(/127\.0\.0\.1:\d+/g, '127.0.0.1:…');
+  const caching = headers.has('etag') ? 'etag' : headers.get('cache-control');
+  return [status, headers.get('content-type'), caching, body].filter(Boolean).join(' ');
+}
+
+function sortKeys(_key: string, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  return Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+// Starts with a request in which everything is wrong, and corrects one part at a time.
+test('every route checks the parts of a request in the recorded order', async () => {
+  const { ask, client } = await startBroker({ token: 'secret' });
+  const limited = bearer(await client.createToken('t', { role: 'read', clusters: ['other'] }));
+  const admin = bearer('secret');
+  const query = { dry_run: 'x', force: 'x', limit: 'x', port: 'x', since: 'x', standby: 'x' };
+  const lines: string[] = [];
+  for (const route of ROUTE_NAMES) {
+    const { method } = BROKER_ROUTES[route];
+    const [, , params = {}, body] = CALLS.find(([name, code]) => name === route && code === 200)!;
+    const names = Object.keys(params);
+    const invalidFrom = (index: number): typeof params => ({
+      ...params,
+      ...Object.fromEntries(names.slice(index).map((name) => [name, ' '.padEnd(256, '!')])),
+    });
+    const steps = [
+      [{}, invalidFrom(0), '{'],
+      [limited, invalidFrom(0), '{'],
+      [admin, invalidFrom(0), '{'],
+      ...names.map((_, index) => [admin, invalidFrom(index), []] as const),
+      [admin, params, []],
+      [admin, params, body],
+    ] as const;
+    const results = new Set<string>();
+    for (const [headers, stepParams, stepBody] of steps) {
+      const path = routePath(route, stepParams, query);
+      const { status, text } = await ask(
+        method,
+        path,
+        method === 'GET' ? undefined : stepBody,
+        headers,
+      );
+      results.add([200, 401, 403].includes(status) ? `${status}` : `${status} ${text}`);
+    }
+    lines.push(`${route} ${[...results].join(' > ')}\n`);
+  }
+  await expect(lines.join('')).toMatchFileSnapshot('snapshots/rejections.txt');
+});
 
 describe('the OpenAPI document', () => {
   test('is valid', async () => {
@@ -286,15 +371,36 @@ describe('the OpenAPI document', () => {
     });
     await addProxies(running.client, 6);
     const faults: string[] = [];
+    const recorded: string[] = [];
     for (const one of CALLS) {
       isPartnerDown = one[0] === 'failover' && one[1] === 409;
       const answer = await call(running, one);
       expect([one[0], answer.status, answer.text]).toEqual([one[0], one[1], answer.text]);
       faults.push(...validateResponse(one[0], answer));
+      recorded.push(`${one[0]} ${formatResponse(one[0], answer)}\n`);
     }
     expect(faults).toEqual([]);
-    const called = new Set(CALLS.map(([route]) => route));
-    expect(Object.keys(BROKER_ROUTES).filter((route) => !called.has(route as never))).toEqual([]);
+    const succeeded = new Set(CALLS.flatMap(([route, status]) => (status === 200 ? [route] : [])));
+    expect(ROUTE_NAMES.filter((route) => !succeeded.has(route))).toEqual([]);
+    await expect(recorded.join('')).toMatchFileSnapshot('snapshots/responses.txt');
+  });
+
+  test('is unchanged', async () => {
+    const { schemas, ...components } = DOCUMENT.components;
+    const operations = ROUTE_NAMES.map((route) => {
+      const { method, path } = BROKER_ROUTES[route];
+      const operation = findOperation(route);
+      // The description of an error response lists its codes.
+      const responses = Object.entries(operation.responses).map(([status, response]) =>
+        status === '200' ? response : `${status} ${response.description}`,
+      );
+      return [`${method} ${path}`, { ...operation, responses }] as const;
+    });
+    const head = { ...DOCUMENT, paths: undefined, components };
+    const lines = [...Object.entries({ head, ...schemas }), ...operations].map(
+      ([name, value]) => `${name} ${JSON.stringify(value, sortKeys)}\n`,
+    );
+    await expect(lines.toSorted().join('')).toMatchFileSnapshot('snapshots/openapi.txt');
   });
 
   test('lists each error code under its status', () => {
