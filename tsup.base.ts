@@ -8,8 +8,16 @@ const shared: Options = {
 };
 
 // With `isolatedDeclarations`, the declarations of a file follow from its syntax alone, so the compiler need not load
-// or check anything else. `pnpm typecheck` checks the types.
-const compilerOptions = { noCheck: true, noResolve: true, noLib: true, lib: undefined, types: [] };
+// or check anything else. `pnpm typecheck` checks the types. The option is not in tsconfig.base.json, because that
+// also applies to the sources of broker-api, which infers its types.
+const compilerOptions = {
+  isolatedDeclarations: true,
+  noCheck: true,
+  noResolve: true,
+  noLib: true,
+  lib: undefined,
+  types: [],
+};
 
 /** Builds a library as ES modules with type declarations for `dtsEntry`, by default for every entry. */
 export const lib = (

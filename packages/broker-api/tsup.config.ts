@@ -1,3 +1,4 @@
 import { lib } from '../../tsup.base.ts';
 
-export default lib({ entry: ['src/index.ts', 'src/client/index.ts'] });
+// The types are inferred from zod schemas, so the declarations need the type checker.
+export default lib({ entry: ['src/index.ts', 'src/client/index.ts'], dts: true });
