@@ -2,9 +2,10 @@
 import type { Clock, Logger, TlsOptions } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
 import type { BrokerClient } from './client/broker-calls.ts';
-import type { MetaSnapshot } from './payloads/meta-store.ts';
-import type { TokenGrant } from './payloads/tokens.ts';
-import type { BrokerRoute, BrokerRouteName } from './routes.ts';
+import type { MetaSnapshot } from './contract/meta-store.ts';
+import type { BrokerRoute } from './contract/route.ts';
+import type { TokenGrant } from './contract/tokens.ts';
+import type { BrokerRouteName } from './routes.ts';
 
 /** Header with the broker's clock, in Unix milliseconds, on the responses of a console's API. */
 export const CONSOLE_TIME_HEADER = 'x-undermoon-time';

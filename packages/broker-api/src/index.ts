@@ -1,54 +1,39 @@
 export { BROKER_STATUS, isBrokerErrorCode } from './codes.ts';
 export type { BrokerErrorCode } from './codes.ts';
-export {
-  AUDIT_TEXT_LENGTH_MAX,
-  auditEntrySchema,
-  auditEntryToJson,
-  auditPayloadSchema,
-  auditQuerySchema,
-} from './payloads/audit.ts';
-export type { AuditEntry, AuditPayload, AuditQuery } from './payloads/audit.ts';
-export { openApiDocument } from './openapi/document.ts';
-export {
-  API_PREFIX,
-  BROKER_ROUTES,
-  MASS_FAILURE_HEADER,
-  PAGE_SIZE,
-  REPORTER_HEADER,
-  routePath,
-} from './routes.ts';
-export type { BrokerMethod, BrokerRoute, BrokerRouteName, RouteAccess } from './routes.ts';
-export { BROKER_ADDRESS_FORMS, parseBrokerAddress } from './payloads/broker-address.ts';
-export { brokerConfigSchema, brokerConfigToJson } from './payloads/broker-config.ts';
-export type { BrokerConfig } from './payloads/broker-config.ts';
-export { brokersToJson } from './payloads/brokers.ts';
-export type { RunningBroker } from './payloads/brokers.ts';
-export {
-  clusterInfoSchema,
-  clusterInfoToJson,
-  clusterPayloadToJson,
-  clusterSchema,
-  configChangesSchema,
-} from './payloads/cluster.ts';
-export type { ClusterInfo, ClusterPayload, ConfigChanges } from './payloads/cluster.ts';
-export { epochPayloadSchema, epochRecoverySchema, epochRecoveryToJson } from './payloads/epoch.ts';
-export type { EpochRecovery } from './payloads/epoch.ts';
-export { errorBodySchema } from './payloads/error-body.ts';
-export type { ErrorBody } from './payloads/error-body.ts';
-export { scrapeTargetsQuerySchema } from './payloads/scrape-targets.ts';
-export type { ScrapeTarget, ScrapeTargetsQuery } from './payloads/scrape-targets.ts';
-export { addressesSchema, clusterNamesSchema, pageSchema } from './payloads/listing.ts';
-export type { AddressesPayload, ClusterNamesPayload, Page } from './payloads/listing.ts';
+export { CONSOLE_TIME_HEADER } from './console.ts';
+export type {
+  BrokerConsole,
+  ConsoleHost,
+  ConsoleRequest,
+  ConsoleResponse,
+  ConsoleRoute,
+} from './console.ts';
+export { AUDIT_TEXT_LENGTH_MAX, auditEntrySchema } from './contract/audit.ts';
+export type { AuditEntry, AuditQuery } from './contract/audit.ts';
+export type { BrokerConfig, RunningBroker } from './contract/broker.ts';
+export { fitsInMemory, getFreeBytes } from './contract/clusters.ts';
+export type { ClusterInfo, ClusterMemory, ConfigChanges } from './contract/clusters.ts';
+export { BLOCKED_REASONS, parseMassFailure } from './contract/failures.ts';
+export type {
+  BlockedFailover,
+  BlockedReason,
+  BlockedReasonCode,
+  ClusterRisk,
+  FailoversPayload,
+  HostRisk,
+  MassFailure,
+  ResourceCheck,
+  SuspendedReporter,
+} from './contract/failures.ts';
 export {
   DEFAULT_WEIGHT,
+  getMetaStoreVersion,
   META_STORE_VERSION,
   metaStoreSchema,
   metaStoreToJson,
-  getMetaStoreVersion,
-  restoreQuerySchema,
-  topologyToJson,
+  redactMetaStore,
   UNTRACKED_SHARDS,
-} from './payloads/meta-store.ts';
+} from './contract/meta-store.ts';
 export type {
   Chunk,
   ChunkPart,
@@ -61,125 +46,18 @@ export type {
   StoredMigrationMeta,
   StoredProxy,
   StoredShard,
-} from './payloads/meta-store.ts';
-export {
-  clusterMigrationsSchema,
-  clusterMigrationsToJson,
-  migrationTaskSchema,
-} from './payloads/migration.ts';
-export type { ClusterMigrations, MigrationStatus } from './payloads/migration.ts';
-export { parsePayload, parsePayloadText } from './payloads/parse-payload.ts';
-export type { PayloadOutcome, PayloadError } from './payloads/parse-payload.ts';
-export {
-  addProxySchema,
-  addProxyToJson,
-  proxyPayloadToJson,
-  proxySchema,
-} from './payloads/proxy.ts';
-export type { AddProxyRequest, ProxyPayload } from './payloads/proxy.ts';
-export {
-  failoverQuerySchema,
-  failoversSchema,
-  failoversToJson,
-  parseMassFailure,
-  BLOCKED_REASONS,
-} from './payloads/failovers.ts';
+} from './contract/meta-store.ts';
 export type {
-  SuspendedReporter,
-  FailoversPayload,
-  MassFailure,
-  BlockedFailover,
-  BlockedReason,
-  BlockedReasonCode,
-  FailoverQuery,
-} from './payloads/failovers.ts';
-export { syncRequestsSchema, syncResultSchema } from './payloads/shard-sync.ts';
-export {
-  storedTokenSchema,
-  storedTokenToJson,
-  TOKEN_NAME_RULE,
-  TOKEN_ROLES,
-  tokenGrantSchema,
-  tokenInfoToJson,
-  tokenNameSchema,
-} from './payloads/tokens.ts';
-export type { StoredToken, TokenGrant, TokenInfo, TokenRole } from './payloads/tokens.ts';
-export {
-  TIMELINE_EVENT_KINDS,
-  TIMELINE_EVENTS_MAX,
-  timelineEventSchema,
-  timelinePageSchema,
-  timelinePageToJson,
-  timelineQuerySchema,
-} from './payloads/timeline.ts';
-export type {
-  TimelineEvent,
-  TimelineEventKind,
-  TimelinePage,
-  TimelineQuery,
-  TimelineSeverity,
-} from './payloads/timeline.ts';
-export { watchChangesSchema, watchChangesToJson, watchQuerySchema } from './payloads/watch.ts';
-export type { WatchChanges, WatchCursor, WatchQuery } from './payloads/watch.ts';
-export {
-  addNodesSchema,
-  addNodesToJson,
-  addNodesUpToSchema,
-  addNodesUpToToJson,
-  clusterPlanSchema,
-  clusterPlanToJson,
-  createClusterSchema,
-  dryRunSchema,
-  forceSchema,
-  nodesSchema,
-  nodesToJson,
-} from './payloads/scale.ts';
-export type { ClusterPlan, CreateClusterRequest, NodeNumberRequest } from './payloads/scale.ts';
-export {
-  clusterNameSchema,
-  countSchema,
-  durabilitySchema,
-  epochSchema,
-  nodeAddressSchema,
-  weightSchema,
-  zoneSchema,
-} from './payloads/primitives.ts';
-export {
-  clusterMemorySchema,
-  clusterMemoryToJson,
-  getFreeBytes,
-  fitsInMemory,
-} from './payloads/cluster-memory.ts';
-export type { ClusterMemory, ClusterMemoryPayload } from './payloads/cluster-memory.ts';
-export { resourceCheckSchema, resourceCheckToJson } from './payloads/resource-check.ts';
-export type { HostRisk, ResourceCheck } from './payloads/resource-check.ts';
-export {
-  clusterUserSchema,
-  clusterUserToJson,
-  documentUsersSchema,
-  userRequestSchema,
-  userStatusToJson,
-  userUpdateSchema,
-} from './payloads/users.ts';
-export type {
-  ProxyUserStatus,
-  UserList,
-  UserPayload,
-  UserStatus,
-  UserUpdate,
-} from './payloads/users.ts';
-export { STATUS_COMMANDS } from './payloads/proxy-replies.ts';
-export type { ProxyReplies, RelayedReply } from './payloads/proxy-replies.ts';
-export type { BrokersPayload } from './payloads/brokers.ts';
-export type { RestoreOptions } from './payloads/meta-store.ts';
-export type { JsonShape } from './payloads/parse-payload.ts';
-export {
-  moveSlotsSchema,
-  REBALANCE_LIMITS,
-  rebalancePlanToJson,
-  rebalanceQuerySchema,
-  slotMovesSchema,
-} from './payloads/rebalance.ts';
+  EpochRecovery,
+  RestoreOptions,
+  WatchChanges,
+  WatchCursor,
+} from './contract/metadata.ts';
+export { dryRunResponseSchema } from './contract/migrations.ts';
+export type { ClusterMigrations, ClusterPlan, MigrationStatus } from './contract/migrations.ts';
+export { STATUS_COMMANDS } from './contract/proxies.ts';
+export type { ProxyReplies, RelayedReply, ScrapeTarget } from './contract/proxies.ts';
+export { REBALANCE_LIMITS } from './contract/rebalance.ts';
 export type {
   MasterLoad,
   RebalanceMetric,
@@ -188,12 +66,58 @@ export type {
   RebalanceWarning,
   SlotLoad,
   SlotMove,
-} from './payloads/rebalance.ts';
-export { CONSOLE_TIME_HEADER } from './console.ts';
+} from './contract/rebalance.ts';
+export { TOKEN_ROLES } from './contract/route.ts';
 export type {
-  BrokerConsole,
-  ConsoleHost,
-  ConsoleRequest,
-  ConsoleResponse,
-  ConsoleRoute,
-} from './console.ts';
+  BrokerMethod,
+  BrokerRoute,
+  RouteAccess,
+  RouteContract,
+  RouteTag,
+  TokenRole,
+} from './contract/route.ts';
+export { TIMELINE_EVENT_KINDS, TIMELINE_EVENTS_MAX } from './contract/timeline.ts';
+export type {
+  TimelineEvent,
+  TimelineEventKind,
+  TimelinePage,
+  TimelineQuery,
+  TimelineSeverity,
+} from './contract/timeline.ts';
+export { TOKEN_NAME_RULE, tokenGrantSchema } from './contract/tokens.ts';
+export type { StoredToken, TokenGrant, TokenInfo } from './contract/tokens.ts';
+export type {
+  ProxyUserStatus,
+  UserList,
+  UserPayload,
+  UserStatus,
+  UserUpdate,
+} from './contract/users.ts';
+export { openApiDocument } from './openapi.ts';
+export { BROKER_ADDRESS_FORMS, parseBrokerAddress } from './payloads/broker-address.ts';
+export type { Defaulted } from './payloads/codecs.ts';
+export { encodePayload } from './payloads/encode-payload.ts';
+export { errorBodySchema } from './payloads/error-body.ts';
+export type { ErrorBody } from './payloads/error-body.ts';
+export { parsePayload, parsePayloadText } from './payloads/parse-payload.ts';
+export type { PayloadError, PayloadOutcome } from './payloads/parse-payload.ts';
+export { epochSchema } from './payloads/primitives.ts';
+export type { Page } from './payloads/primitives.ts';
+export type { WireObject } from './payloads/wire-object.ts';
+export {
+  API_PREFIX,
+  BROKER_ROUTES,
+  MASS_FAILURE_HEADER,
+  PAGE_SIZE,
+  parseRequest,
+  REPORTER_HEADER,
+  routePath,
+} from './routes.ts';
+export type {
+  BrokerContract,
+  BrokerRouteName,
+  RequestError,
+  RequestParts,
+  RouteRequest,
+  RouteResponse,
+} from './routes.ts';

@@ -1,4 +1,19 @@
-import type { TokenRole } from './payloads/tokens.ts';
+import type { z } from 'zod';
+import { BROKER_STATUS, type BrokerErrorCode } from './codes.ts';
+import { AUDIT_ROUTES } from './contract/audit.ts';
+import { OPERATION_ROUTES } from './contract/broker.ts';
+import { CLUSTER_ROUTES } from './contract/clusters.ts';
+import { FAILURE_ROUTES } from './contract/failures.ts';
+import { METADATA_ROUTES } from './contract/metadata.ts';
+import { MIGRATION_ROUTES } from './contract/migrations.ts';
+import { listParameters, type ParameterNames, type ParameterValue } from './contract/parameters.ts';
+import { PROXY_ROUTES } from './contract/proxies.ts';
+import { REBALANCE_ROUTES } from './contract/rebalance.ts';
+import type { RouteContract } from './contract/route.ts';
+import { TIMELINE_ROUTES } from './contract/timeline.ts';
+import { TOKEN_ROUTES } from './contract/tokens.ts';
+import { USER_ROUTES } from './contract/users.ts';
+import { parsePayload } from './payloads/parse-payload.ts';
 
 /** The path prefix of the versioned API routes. */
 export const API_PREFIX = '/api/v3';
@@ -15,269 +30,101 @@ export const REPORTER_HEADER = 'undermoon-reporter';
  */
 export const MASS_FAILURE_HEADER = 'undermoon-mass-failure';
 
-/** HTTP methods used by the API. */
-export type BrokerMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
+/**
+ * The type of `BROKER_ROUTES`. An inferred type would lose the doc comments of the fields in the declaration file.
+ * @internal
+ */
+export type BrokerContract = typeof OPERATION_ROUTES &
+  typeof TOKEN_ROUTES &
+  typeof AUDIT_ROUTES &
+  typeof TIMELINE_ROUTES &
+  typeof METADATA_ROUTES &
+  typeof CLUSTER_ROUTES &
+  typeof MIGRATION_ROUTES &
+  typeof REBALANCE_ROUTES &
+  typeof USER_ROUTES &
+  typeof PROXY_ROUTES &
+  typeof FAILURE_ROUTES;
 
-/** The tokens that may use a route. */
-export interface RouteAccess {
-  /** The least role that a token needs. A `public` route needs no token. Defaults to `admin`. */
-  readonly role?: TokenRole | 'public' | undefined;
-  /**
-   * Admits tokens that are limited to some clusters, which are rejected by default:
-   * - `cluster`: if the `:name` parameter is one of their clusters.
-   * - `proxy`: if the proxy in the `:address` parameter belongs to one of their clusters.
-   * - `filtered`: always, because the handler omits other clusters from its response.
-   */
-  readonly scope?: 'cluster' | 'proxy' | 'filtered' | undefined;
+/** The `RouteContract` of each route of the broker's HTTP API, by name. */
+export const BROKER_ROUTES: BrokerContract = {
+  ...OPERATION_ROUTES,
+  ...TOKEN_ROUTES,
+  ...AUDIT_ROUTES,
+  ...TIMELINE_ROUTES,
+  ...METADATA_ROUTES,
+  ...CLUSTER_ROUTES,
+  ...MIGRATION_ROUTES,
+  ...REBALANCE_ROUTES,
+  ...USER_ROUTES,
+  ...PROXY_ROUTES,
+  ...FAILURE_ROUTES,
+};
+
+/** The name of a route, which is its `operationId` in the OpenAPI document. */
+export type BrokerRouteName = keyof BrokerContract;
+
+/** @internal */
+export type RequestParts<R extends RouteContract> = {
+  readonly params: {
+    readonly [K in ParameterNames<R['path']>]: R extends { lookup: K } ? string : ParameterValue<K>;
+  };
+  readonly query: R extends { hasDryRun: true }
+    ? { readonly isDryRun: boolean }
+    : z.output<R['query']>;
+  readonly body: z.output<R['body']>;
+};
+
+/** The validated `params`, `query` and `body` of a request to a route. */
+export type RouteRequest<N extends BrokerRouteName> = RequestParts<BrokerContract[N]>;
+
+/** The value of a route's successful response. */
+export type RouteResponse<N extends BrokerRouteName> = BrokerContract[N] extends {
+  response: infer S;
+}
+  ? z.output<S>
+  : BrokerContract[N] extends { textType: string }
+    ? string
+    : undefined;
+
+/** The reason why a request does not match its route. */
+export interface RequestError {
+  readonly ok: false;
+  readonly code: BrokerErrorCode;
+  readonly message: string;
+  /** The invalid parameter, or the path of the invalid field. */
+  readonly field?: string;
 }
 
-/** A route's method and path template. Path parameters are written as `:name`. */
-export interface BrokerRoute extends RouteAccess {
-  readonly method: BrokerMethod;
-  readonly path: string;
+/** Validates the path parameters, the decoded JSON body and the query of a request, in that order. */
+export function parseRequest<N extends BrokerRouteName>(
+  name: N,
+  request: {
+    readonly params?: Readonly<Record<string, string>>;
+    readonly query: unknown;
+    readonly body?: unknown;
+  },
+): { readonly ok: true; readonly value: RouteRequest<N> } | RequestError {
+  const route: RouteContract = BROKER_ROUTES[name];
+  const params: Record<string, unknown> = {};
+  for (const [field, { parse, reason, code = 'INVALID_REQUEST' }] of listParameters(route.path)) {
+    const text = request.params?.[field] ?? '';
+    params[field] = field === route.lookup ? text : parse(text);
+    if (params[field] !== null) continue;
+    return {
+      ok: false,
+      code,
+      message: `${field}: ${reason}`,
+      ...(BROKER_STATUS[code] === 400 && { field }),
+    };
+  }
+  const body = route.body && parsePayload(route.body, request.body);
+  if (body?.ok === false) return { ...body, code: route.fieldCodes?.[body.field] ?? body.code };
+  const query = route.query && parsePayload(route.query, request.query);
+  if (query?.ok === false) return { ...query, code: 'INVALID_QUERY' };
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the type derives from the same schemas
+  return { ok: true, value: { params, query: query?.value, body: body?.value } as RouteRequest<N> };
 }
-
-/** The routes of the broker's HTTP API. */
-export const BROKER_ROUTES = {
-  health: { method: 'GET', path: '/healthz', role: 'public' },
-  ready: { method: 'GET', path: '/readyz', role: 'public' },
-  tokens: { method: 'GET', path: '/api/v3/tokens', role: 'admin' },
-  createToken: { method: 'POST', path: '/api/v3/tokens/:tokenName', role: 'admin' },
-  revokeToken: { method: 'DELETE', path: '/api/v3/tokens/:tokenName', role: 'admin' },
-  metrics: { method: 'GET', path: '/metrics', role: 'read' },
-  openApi: { method: 'GET', path: '/api/v3/openapi.json', role: 'public' },
-  version: { method: 'GET', path: '/api/v3/version', role: 'read', scope: 'filtered' },
-  brokers: { method: 'GET', path: '/api/v3/brokers', role: 'read', scope: 'filtered' },
-  certificate: { method: 'GET', path: '/api/v3/certificate', role: 'read', scope: 'filtered' },
-  metadata: { method: 'GET', path: '/api/v3/metadata', role: 'admin' },
-  restoreMetadata: { method: 'PUT', path: '/api/v3/metadata', role: 'admin' },
-  topology: { method: 'GET', path: '/api/v3/topology', role: 'read', scope: 'filtered' },
-  clusterNames: { method: 'GET', path: '/api/v3/clusters/names', role: 'read', scope: 'filtered' },
-  cluster: { method: 'GET', path: '/api/v3/clusters/meta/:name', role: 'read', scope: 'cluster' },
-  createCluster: {
-    method: 'POST',
-    path: '/api/v3/clusters/meta/:name',
-    role: 'admin',
-    scope: 'cluster',
-  },
-  deleteCluster: {
-    method: 'DELETE',
-    path: '/api/v3/clusters/meta/:name',
-    role: 'admin',
-    scope: 'cluster',
-  },
-  clusterInfo: {
-    method: 'GET',
-    path: '/api/v3/clusters/info/:name',
-    role: 'read',
-    scope: 'cluster',
-  },
-  clusterMemory: {
-    method: 'GET',
-    path: '/api/v3/clusters/memory/:name',
-    role: 'read',
-    scope: 'cluster',
-  },
-  changeClusterConfig: {
-    method: 'PATCH',
-    path: '/api/v3/clusters/config/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  users: { method: 'GET', path: '/api/v3/clusters/users/:name', role: 'admin', scope: 'cluster' },
-  user: {
-    method: 'GET',
-    path: '/api/v3/clusters/users/:name/:user',
-    role: 'admin',
-    scope: 'cluster',
-  },
-  setUser: {
-    method: 'PUT',
-    path: '/api/v3/clusters/users/:name/:user',
-    role: 'admin',
-    scope: 'cluster',
-  },
-  deleteUser: {
-    method: 'DELETE',
-    path: '/api/v3/clusters/users/:name/:user',
-    role: 'admin',
-    scope: 'cluster',
-  },
-  userStatus: {
-    method: 'GET',
-    path: '/api/v3/clusters/user_status/:name',
-    role: 'read',
-    scope: 'cluster',
-  },
-  relayUserRequest: {
-    method: 'POST',
-    path: '/api/v3/proxies/user_requests/:address',
-    role: 'admin',
-  },
-  balanceCluster: {
-    method: 'PUT',
-    path: '/api/v3/clusters/balance/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  addNodes: {
-    method: 'PATCH',
-    path: '/api/v3/clusters/nodes/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  addNodesUpTo: {
-    method: 'PUT',
-    path: '/api/v3/clusters/nodes/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  deleteFreeNodes: {
-    method: 'DELETE',
-    path: '/api/v3/clusters/free_nodes/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  expandCluster: {
-    method: 'POST',
-    path: '/api/v3/clusters/migrations/expand/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  shrinkCluster: {
-    method: 'POST',
-    path: '/api/v3/clusters/migrations/shrink/:name/:nodeNumber',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  scaleCluster: {
-    method: 'POST',
-    path: '/api/v3/clusters/migrations/auto/:name/:nodeNumber',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  rebalanceCluster: {
-    method: 'POST',
-    path: '/api/v3/clusters/migrations/rebalance/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  planRebalance: {
-    method: 'GET',
-    path: '/api/v3/clusters/rebalance_plan/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  moveSlots: {
-    method: 'POST',
-    path: '/api/v3/clusters/migrations/move/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  migrations: {
-    method: 'GET',
-    path: '/api/v3/clusters/migrations/:name',
-    role: 'read',
-    scope: 'cluster',
-  },
-  pauseMigrations: {
-    method: 'POST',
-    path: '/api/v3/clusters/migrations/pause/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  resumeMigrations: {
-    method: 'POST',
-    path: '/api/v3/clusters/migrations/resume/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  cancelMigrations: {
-    method: 'POST',
-    path: '/api/v3/clusters/migrations/cancel/:name',
-    role: 'operate',
-    scope: 'cluster',
-  },
-  commitMigration: { method: 'PUT', path: '/api/v3/clusters/migrations', role: 'admin' },
-  proxyAddresses: {
-    method: 'GET',
-    path: '/api/v3/proxies/addresses',
-    role: 'read',
-    scope: 'filtered',
-  },
-  proxy: { method: 'GET', path: '/api/v3/proxies/meta/:address', role: 'read', scope: 'filtered' },
-  proxyStatus: {
-    method: 'GET',
-    path: '/api/v3/proxies/status/:address',
-    role: 'read',
-    scope: 'proxy',
-  },
-  addProxy: { method: 'POST', path: '/api/v3/proxies/meta', role: 'admin' },
-  removeProxy: { method: 'DELETE', path: '/api/v3/proxies/meta/:address', role: 'admin' },
-  drainProxy: {
-    method: 'PUT',
-    path: '/api/v3/proxies/drain/:address',
-    role: 'operate',
-    scope: 'proxy',
-  },
-  undrainProxy: {
-    method: 'DELETE',
-    path: '/api/v3/proxies/drain/:address',
-    role: 'operate',
-    scope: 'proxy',
-  },
-  drainedProxies: {
-    method: 'GET',
-    path: '/api/v3/proxies/drained/addresses',
-    role: 'read',
-    scope: 'filtered',
-  },
-  scrapeTargets: {
-    method: 'GET',
-    path: '/api/v3/prometheus/targets',
-    role: 'read',
-    scope: 'filtered',
-  },
-  failedProxies: {
-    method: 'GET',
-    path: '/api/v3/proxies/failed/addresses',
-    role: 'read',
-    scope: 'filtered',
-  },
-  failover: {
-    method: 'POST',
-    path: '/api/v3/proxies/failover/:address',
-    role: 'operate',
-    scope: 'proxy',
-  },
-  failoverV2: {
-    method: 'POST',
-    path: '/api/v2/proxies/failover/:address',
-    role: 'operate',
-    scope: 'proxy',
-  },
-  failovers: { method: 'GET', path: '/api/v3/failovers', role: 'read', scope: 'filtered' },
-  syncShards: { method: 'POST', path: '/api/v3/shards/sync', role: 'admin' },
-  failures: { method: 'GET', path: '/api/v3/failures', role: 'read', scope: 'filtered' },
-  reportFailure: { method: 'POST', path: '/api/v3/failures/:address/:reporterId', role: 'admin' },
-  withdrawReport: {
-    method: 'DELETE',
-    path: '/api/v3/failures/:address/:reporterId',
-    role: 'admin',
-  },
-  checkResources: { method: 'POST', path: '/api/v3/resources/failures/check', role: 'read' },
-  config: { method: 'GET', path: '/api/v3/config', role: 'read' },
-  setConfig: { method: 'PUT', path: '/api/v3/config', role: 'admin' },
-  epoch: { method: 'GET', path: '/api/v3/epoch', role: 'read', scope: 'filtered' },
-  recoverEpochs: { method: 'PUT', path: '/api/v3/epoch/recovery', role: 'admin' },
-  setEpoch: { method: 'PUT', path: '/api/v3/epoch/:epoch', role: 'admin' },
-  watch: { method: 'GET', path: '/api/v3/watch', role: 'read' },
-  events: { method: 'GET', path: '/api/v3/events', role: 'read', scope: 'filtered' },
-  audit: { method: 'GET', path: '/api/v3/audit', role: 'read' },
-} as const;
-
-/** The name of a route. */
-export type BrokerRouteName = keyof typeof BROKER_ROUTES;
 
 // undermoon 0.6.2 does not decode path segments, so RFC 3986 pchars and IPv6 brackets must stay unescaped, as in
 // `10.0.0.1:6001`.

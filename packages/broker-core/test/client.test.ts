@@ -1,12 +1,12 @@
-import { createServer, type Server } from 'node:net';
-import { once } from 'node:events';
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:net';
 import {
   createBrokerClient,
   type BrokerClient,
   type MassFailure,
 } from '@undermoon/broker-api/client';
-import { parseMigrationTaskJson } from '@undermoon/cluster-meta';
+import { MIGRATION_TASK_CODEC, readJson } from '@undermoon/cluster-meta';
 import { afterEach, describe, expect, test } from 'vitest';
 import { addProxies, startBroker } from './http-fixture.ts';
 import { address, clusterName, DEMO, epoch, EXPANDING_DUMP, proxyAt } from './store-fixture.ts';
@@ -240,7 +240,7 @@ test('commits a task in the format that proxies report', async () => {
   await client.restoreMetadata(EXPANDING_DUMP);
   const json = (await client.cluster(DEMO))?.nodes[2]?.slots[0];
   expect(json?.tag.kind).toBe('none');
-  const parsed = parseMigrationTaskJson({
+  const parsed = readJson(MIGRATION_TASK_CODEC, {
     cluster_name: 'demo',
     slot_range: {
       range_list: [[4096, 8191]],

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
   AUDIT_TEXT_LENGTH_MAX,
-  auditPayloadSchema,
+  BROKER_ROUTES,
   parsePayload,
   type AuditEntry,
 } from '@undermoon/broker-api';
@@ -22,7 +22,7 @@ afterEach(() => rm(directory, { recursive: true, force: true }));
 async function audit({ ask }: RunningBroker, query = ''): Promise<readonly AuditEntry[]> {
   const answer = await ask('GET', `/api/v3/audit${query}`);
   expect(answer.status).toBe(200);
-  const payload = parsePayload(auditPayloadSchema, answer.json);
+  const payload = parsePayload(BROKER_ROUTES.audit.response, answer.json);
   if (!payload.ok) throw new Error(payload.message);
   return payload.value.entries;
 }

@@ -54,8 +54,8 @@ const BOOLEAN: Domain<boolean> = {
   parse: (value) => (typeof value === 'boolean' ? value : null),
 };
 
-/** From the weakest to the strongest. */
-const DURABILITIES = ['async', 'replicated', 'replicated_strict'] as const;
+/** The values of `durability`, from the weakest to the strongest. */
+export const DURABILITIES = ['async', 'replicated', 'replicated_strict'] as const;
 
 const COMPRESSION_RISKS = {
   disabled: 'Clients will read existing compressed values as raw Zstandard frames.',

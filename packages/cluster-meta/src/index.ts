@@ -9,6 +9,7 @@ export {
   applyConfigField,
   CLUSTER_SETTINGS,
   clusterConfigFields,
+  DURABILITIES,
   findConfigField,
 } from './cluster-config-fields.ts';
 export type { ConfigField } from './cluster-config-fields.ts';
@@ -17,19 +18,18 @@ export type { ClusterName } from './cluster-name.ts';
 export type { ClusterMeta, ListedReplica, PeerMeta, ProxyMeta, ReplicaAddress } from './cluster.ts';
 export { EPOCH_ZERO, nextEpoch, parseEpoch } from './epoch.ts';
 export type { Epoch } from './epoch.ts';
-export { clusterConfigToJson, parseClusterConfigJson } from './json/cluster-config.ts';
+export { CLUSTER_CONFIG_CODEC } from './json/cluster-config.ts';
 export {
-  clusterToJson,
-  migrationTaskToJson,
-  nodeToJson,
-  parseClusterJson,
-  parseMigrationTaskJson,
-  parseNodeJson,
+  CLUSTER_CODEC,
+  MIGRATION_TASK_CODEC,
+  NODE_CODEC,
   parseProxyJson,
+  PROXY_CODEC,
   proxyToJson,
 } from './json/documents.ts';
-export type { JsonOutcome } from './json/form.ts';
-export { parseTaggedSlotsJson, taggedSlotsToJson } from './json/tagged-slots.ts';
+export { isJsonObject, JSON_SCHEMAS, readJson } from './json/form.ts';
+export type { JsonCodec, JsonOutcome, JsonSchema } from './json/form.ts';
+export { TAGGED_SLOTS_CODEC } from './json/tagged-slots.ts';
 export { getControlAddress, getControlPort, getControlTarget } from './control-address.ts';
 export type { ControlTarget } from './control-address.ts';
 export { NO_TAG } from './migration.ts';
@@ -50,12 +50,7 @@ export {
 export type { RedisSettingProblem, RedisSettings } from './redis-settings.ts';
 export { BROKER_LEASE_MS, getLaggingLossSeconds, UNTRACKED } from './shard-sync.ts';
 export type { ShardSync, SyncRequest, SyncState } from './shard-sync.ts';
-export {
-  parseShardSyncJson,
-  parseSyncRequestJson,
-  shardSyncToJson,
-  syncRequestToJson,
-} from './json/shard-sync.ts';
+export { SHARD_SYNC_CODEC, SYNC_REQUEST_CODEC } from './json/shard-sync.ts';
 export { encodeHeartbeat, parseHeartbeat } from './umctl/heartbeat.ts';
 export type { Heartbeat, ServerHealth } from './umctl/heartbeat.ts';
 export type { AddressSlots, ReplEntry, SetCluster, SetRepl } from './umctl/commands.ts';
@@ -109,14 +104,13 @@ export type {
   UsersInfo,
 } from './users.ts';
 export {
-  documentUsersToJson,
+  DOCUMENT_USERS_CODEC,
   encodeUserSet,
   encodeUsersInfo,
-  parseDocumentUsersJson,
-  parseUserRequestJson,
   parseUserSet,
   parseUsersInfo,
-  userRequestToJson,
+  USER_CODEC,
+  USER_REQUEST_CODEC,
 } from './json/users.ts';
 export {
   encodeKeyReport,

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { applyConfigField, clusterConfigFields } from './cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig } from './cluster-config.ts';
-import { clusterConfigToJson, parseClusterConfigJson } from './json/cluster-config.ts';
+import { CLUSTER_CONFIG_CODEC } from './json/cluster-config.ts';
+import { readJson } from './json/form.ts';
 import { formatRedisSettingProblems } from './redis-settings.ts';
 
 function applyAll(fields: readonly (readonly [string, string])[]): ClusterConfig {
@@ -20,7 +21,10 @@ it('stores settings under their canonical names, in both encodings', () => {
   ]);
   expect(config.redis).toEqual({ 'busy-reply-threshold': '7', save: '' });
   expect(applyAll(clusterConfigFields(config))).toEqual(config);
-  expect(parseClusterConfigJson(clusterConfigToJson(config))).toEqual({ ok: true, value: config });
+  expect(readJson(CLUSTER_CONFIG_CODEC, CLUSTER_CONFIG_CODEC.write(config))).toEqual({
+    ok: true,
+    value: config,
+  });
   expect(
     applyAll([...clusterConfigFields(config), ['redis_unset', 'save lua-time-limit']]),
   ).toStrictEqual(DEFAULT_CLUSTER_CONFIG);
@@ -36,7 +40,10 @@ it('drops and rejects the settings that are locked, under any of their names', (
   expect(config.redisLocked).toBe('appendonly busy-reply-threshold');
   expect(applyConfigField(config, 'redis.lua-time-limit', '1')).toMatchObject({ code: 'LOCKED' });
   expect(applyAll(clusterConfigFields(config))).toEqual(config);
-  expect(parseClusterConfigJson(clusterConfigToJson(config))).toEqual({ ok: true, value: config });
+  expect(readJson(CLUSTER_CONFIG_CODEC, CLUSTER_CONFIG_CODEC.write(config))).toEqual({
+    ok: true,
+    value: config,
+  });
   expect(
     applyAll([...clusterConfigFields(config), ['redis_locked', '']]).redisLocked,
   ).toBeUndefined();
@@ -50,7 +57,7 @@ it.each([
   ['hz', '1'.repeat(257)],
 ])('rejects setting %#, %s', (name, value) => {
   expect(applyConfigField(DEFAULT_CLUSTER_CONFIG, `redis.${name}`, value).ok).toBe(false);
-  expect(parseClusterConfigJson({ redis: { [name]: value } }).ok).toBe(false);
+  expect(readJson(CLUSTER_CONFIG_CODEC, { redis: { [name]: value } }).ok).toBe(false);
 });
 
 it('reports problems in INFO fields, whatever the error contains', () => {

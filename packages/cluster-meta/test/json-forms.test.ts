@@ -1,19 +1,10 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import {
-  clusterConfigToJson,
-  clusterToJson,
-  DEFAULT_CLUSTER_CONFIG,
-  nodeToJson,
-  parseClusterConfigJson,
-  parseClusterJson,
-  parseMigrationTaskJson,
-  parseNodeJson,
-  parseProxyJson,
-  parseTaggedSlotsJson,
-  proxyToJson,
-  taggedSlotsToJson,
-} from '../src/index.ts';
+import { DEFAULT_CLUSTER_CONFIG, parseProxyJson, proxyToJson } from '../src/index.ts';
+import { CLUSTER_CONFIG_CODEC } from '../src/json/cluster-config.ts';
+import { CLUSTER_CODEC, MIGRATION_TASK_CODEC, NODE_CODEC } from '../src/json/documents.ts';
+import { readJson } from '../src/json/form.ts';
+import { TAGGED_SLOTS_CODEC } from '../src/json/tagged-slots.ts';
 import { clusterConfig, clusterMeta, proxyMeta, taggedSlots } from './arbitraries.ts';
 import { expectError, unwrap } from './outcomes.ts';
 import { COMMIT_BODY, FREE_PROXY, MEMBER_PROXY } from './worked-example.ts';
@@ -36,11 +27,13 @@ describe('round trips', () => {
         proxyMeta,
         (slots, config, cluster, proxy) => {
           const parsed = [
-            unwrap(parseTaggedSlotsJson(overTheWire(taggedSlotsToJson(slots)))),
-            unwrap(parseClusterConfigJson(overTheWire(clusterConfigToJson(config)))),
-            unwrap(parseClusterJson(overTheWire(clusterToJson(cluster)))),
+            unwrap(readJson(TAGGED_SLOTS_CODEC, overTheWire(TAGGED_SLOTS_CODEC.write(slots)))),
+            unwrap(readJson(CLUSTER_CONFIG_CODEC, overTheWire(CLUSTER_CONFIG_CODEC.write(config)))),
+            unwrap(readJson(CLUSTER_CODEC, overTheWire(CLUSTER_CODEC.write(cluster)))),
             unwrap(parseProxyJson(overTheWire(proxyToJson(proxy)))),
-            ...cluster.nodes.map((one) => unwrap(parseNodeJson(overTheWire(nodeToJson(one))))),
+            ...cluster.nodes.map((one) =>
+              unwrap(readJson(NODE_CODEC, overTheWire(NODE_CODEC.write(one)))),
+            ),
           ];
           expect(parsed).toEqual([slots, config, cluster, proxy, ...cluster.nodes]);
         },
@@ -63,28 +56,31 @@ describe('leniency', () => {
     const document = { ...rest, free_nodes: [], clusters_config: {} };
     expect(parseProxyJson(document)).toEqual(parseProxyJson(FREE_PROXY));
     expect(parseProxyJson({ ...FREE_PROXY, cluster_name: '' })).toEqual(parseProxyJson(FREE_PROXY));
-    expect(unwrap(parseClusterJson({ name: 'c', epoch: 1, nodes: [] })).config).toEqual(
+    expect(unwrap(readJson(CLUSTER_CODEC, { name: 'c', epoch: 1, nodes: [] })).config).toEqual(
       DEFAULT_CLUSTER_CONFIG,
     );
-    expect(unwrap(parseClusterConfigJson({ compression_strategy: null }))).toEqual(
+    expect(unwrap(readJson(CLUSTER_CONFIG_CODEC, { compression_strategy: null }))).toEqual(
       DEFAULT_CLUSTER_CONFIG,
     );
   });
 
   it('reads roles and strategies in any case', () => {
     const shouted = { ...node, repl: { ...node.repl, role: 'MASTER' } };
-    expect(parseNodeJson(shouted)).toEqual(parseNodeJson(node));
+    expect(readJson(NODE_CODEC, shouted)).toEqual(readJson(NODE_CODEC, node));
     expect(
-      unwrap(parseClusterConfigJson({ compression_strategy: 'Set_Get_Only' })).compressionStrategy,
+      unwrap(readJson(CLUSTER_CONFIG_CODEC, { compression_strategy: 'Set_Get_Only' }))
+        .compressionStrategy,
     ).toBe('set_get_only');
   });
 
   it('includes split_commands only if it is true', () => {
     const on = { ...DEFAULT_CLUSTER_CONFIG, splitCommands: true };
-    expect(clusterConfigToJson(on)).toHaveProperty('split_commands', true);
-    expect(unwrap(parseClusterConfigJson(clusterConfigToJson(on)))).toEqual(on);
-    expect(clusterConfigToJson(DEFAULT_CLUSTER_CONFIG)).not.toHaveProperty('split_commands');
-    expect(unwrap(parseClusterConfigJson({ split_commands: false })).splitCommands).toBe(false);
+    expect(CLUSTER_CONFIG_CODEC.write(on)).toHaveProperty('split_commands', true);
+    expect(unwrap(readJson(CLUSTER_CONFIG_CODEC, CLUSTER_CONFIG_CODEC.write(on)))).toEqual(on);
+    expect(CLUSTER_CONFIG_CODEC.write(DEFAULT_CLUSTER_CONFIG)).not.toHaveProperty('split_commands');
+    expect(unwrap(readJson(CLUSTER_CONFIG_CODEC, { split_commands: false })).splitCommands).toBe(
+      false,
+    );
   });
 
   it('normalizes ranges', () => {
@@ -93,7 +89,9 @@ describe('leniency', () => {
       [0, 4],
       [20, 20],
     ];
-    expect(unwrap(parseTaggedSlotsJson({ range_list: ranges, tag: 'None' })).ranges).toEqual([
+    expect(
+      unwrap(readJson(TAGGED_SLOTS_CODEC, { range_list: ranges, tag: 'None' })).ranges,
+    ).toEqual([
       [0, 9],
       [20, 20],
     ]);
@@ -160,15 +158,17 @@ describe('errors name the path of the field', () => {
   });
 
   it('with the path prefix of the caller', () => {
-    expect(expectError(parseClusterJson({ name: '' }, 'clusters.demo'))).toContain(
+    expect(expectError(readJson(CLUSTER_CODEC, { name: '' }, 'clusters.demo'))).toContain(
       'clusters.demo.name: not a cluster name',
     );
-    expect(expectError(parseClusterConfigJson(1, 'config'))).toContain('config: not an object');
+    expect(expectError(readJson(CLUSTER_CONFIG_CODEC, 1, 'config'))).toContain(
+      'config: not an object',
+    );
   });
 
   it('for tasks without a tag', () => {
     const body = COMMIT_BODY.replace(/"tag":\{.*?\}\}/, '"tag":"None"');
-    expect(expectError(parseMigrationTaskJson(JSON.parse(body)))).toBe(
+    expect(expectError(readJson(MIGRATION_TASK_CODEC, JSON.parse(body)))).toBe(
       'INVALID_JSON_FIELD: slot_range.tag: not {"Migrating": …} or {"Importing": …}',
     );
   });
@@ -178,12 +178,12 @@ it('never throws on arbitrary JSON', () => {
   fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       for (const parse of [
-        parseTaggedSlotsJson,
-        parseClusterConfigJson,
-        parseNodeJson,
-        parseClusterJson,
+        (json: unknown) => readJson(TAGGED_SLOTS_CODEC, json),
+        (json: unknown) => readJson(CLUSTER_CONFIG_CODEC, json),
+        (json: unknown) => readJson(NODE_CODEC, json),
+        (json: unknown) => readJson(CLUSTER_CODEC, json),
         parseProxyJson,
-        parseMigrationTaskJson,
+        (json: unknown) => readJson(MIGRATION_TASK_CODEC, json),
       ]) {
         expect(parse(value)).toHaveProperty('ok');
       }

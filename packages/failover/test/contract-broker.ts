@@ -1,9 +1,8 @@
-import { createServer } from 'node:http';
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { gzipSync } from 'node:zlib';
 import { buffer } from 'node:stream/consumers';
-import { clusterToJson, proxyToJson } from '@undermoon/cluster-meta';
+import { gzipSync } from 'node:zlib';
+import { CLUSTER_CODEC, proxyToJson } from '@undermoon/cluster-meta';
 import { BrokerModel } from './broker-model.ts';
 import { address, clusterName } from './fixtures.ts';
 
@@ -139,7 +138,7 @@ export class ContractBroker {
         return json({ names: page([...model.clusters.keys()]) });
       case 'GET clusters/meta': {
         const cluster = model.cluster(clusterName(third ?? ''));
-        return zipped({ cluster: cluster === null ? null : clusterToJson(cluster) });
+        return zipped({ cluster: cluster === null ? null : CLUSTER_CODEC.write(cluster) });
       }
       case 'GET watch/':
         if (this.offersWatch) this.#watch(request.query, response);

@@ -1,3 +1,4 @@
+import { DURABILITIES as MODES } from '@undermoon/cluster-meta';
 import {
   checkPositiveInteger,
   invalidArgument,
@@ -9,7 +10,7 @@ import { AdminError } from '../errors.ts';
 import { countKeysWithFallback } from '../key-counts.ts';
 
 /** The values of a cluster's `durability` setting. */
-export const DURABILITIES: readonly string[] = ['async', 'replicated', 'replicated_strict'];
+export const DURABILITIES: readonly string[] = MODES;
 
 /** Options of `createCluster`. */
 export interface CreateClusterOptions extends ClusterOptions {
@@ -29,11 +30,12 @@ export interface CreatedCluster {
 /** Creates a cluster from free proxies. Coordinators configure the proxies shortly afterwards. */
 export function createCluster(options: CreateClusterOptions): Promise<CreatedCluster> {
   return runOperation(options, ['cluster', 'nodes', 'durability'], async ({ broker, access }) => {
-    const { nodes, durability } = options;
+    const { nodes } = options;
+    const durability = MODES.find((mode) => mode === options.durability);
     const name = toClusterName(options.cluster);
     checkPositiveInteger('nodes', nodes);
-    if (durability !== undefined && !DURABILITIES.includes(durability)) {
-      throw invalidArgument('durability', DURABILITIES.join(', '), durability);
+    if (durability !== options.durability) {
+      throw invalidArgument('durability', DURABILITIES.join(', '), options.durability);
     }
     await broker.createCluster(name, nodes, { durability });
     const meta = await broker.cluster(name);

@@ -1,6 +1,7 @@
 import type {
   ClusterMeta,
   ClusterName,
+  Durability,
   Epoch,
   MigrationTask,
   NodeAddress,
@@ -9,24 +10,23 @@ import type {
   SyncRequest,
   UserRequest,
 } from '@undermoon/cluster-meta';
-import type { BrokerConfig } from '../payloads/broker-config.ts';
-import type { RunningBroker } from '../payloads/brokers.ts';
-import type { ClusterInfo, ConfigChanges } from '../payloads/cluster.ts';
-import type { EpochRecovery } from '../payloads/epoch.ts';
-import type { MetaSnapshot, RestoreOptions } from '../payloads/meta-store.ts';
-import type { ClusterMigrations } from '../payloads/migration.ts';
-import type { AddProxyRequest } from '../payloads/proxy.ts';
-import type { ProxyReplies } from '../payloads/proxy-replies.ts';
-import type { ClusterMemory } from '../payloads/cluster-memory.ts';
-import type { RebalancePlan, RebalanceQuery, SlotMove } from '../payloads/rebalance.ts';
-import type { ResourceCheck } from '../payloads/resource-check.ts';
-import type { ClusterPlan } from '../payloads/scale.ts';
-import type { TimelinePage, TimelineQuery } from '../payloads/timeline.ts';
-import type { TokenInfo, TokenRole } from '../payloads/tokens.ts';
-import type { WatchChanges, WatchCursor } from '../payloads/watch.ts';
-import type { FailoversPayload } from '../payloads/failovers.ts';
-import type { UserList, UserPayload, UserStatus, UserUpdate } from '../payloads/users.ts';
-import type { ClusterChange } from './cluster-change.ts';
+import type { BrokerConfig, RunningBroker } from '../contract/broker.ts';
+import type { ClusterInfo, ClusterMemory, ConfigChanges } from '../contract/clusters.ts';
+import type { FailoverOptions, FailoversPayload, ResourceCheck } from '../contract/failures.ts';
+import type { MetaSnapshot } from '../contract/meta-store.ts';
+import type {
+  EpochRecovery,
+  RestoreOptions,
+  WatchChanges,
+  WatchCursor,
+} from '../contract/metadata.ts';
+import type { ClusterMigrations, ClusterPlan } from '../contract/migrations.ts';
+import type { NewProxy, ProxyReplies } from '../contract/proxies.ts';
+import type { RebalancePlan, RebalanceQuery, SlotMove } from '../contract/rebalance.ts';
+import type { TimelinePage, TimelineQuery } from '../contract/timeline.ts';
+import type { NewToken, TokenInfo } from '../contract/tokens.ts';
+import type { UserList, UserPayload, UserStatus, UserUpdate } from '../contract/users.ts';
+import type { CallRoute } from './route-calls.ts';
 
 /**
  * Client for the broker's HTTP API. Methods reject with `BrokerClientError`, or with `RangeError` if a parameter
@@ -34,6 +34,11 @@ import type { ClusterChange } from './cluster-change.ts';
  */
 export interface BrokerClient
   extends BrokerCalls, ClusterCalls, UserCalls, ProxyCalls, TokenCalls, AsyncDisposable {
+  /**
+   * Calls any route by its name in `BROKER_ROUTES`, as in `call('audit', { query: { limit: 10 } })`, and returns the
+   * parsed response. The named methods are shorthands for it. For a dry run, use `previewChange`.
+   */
+  readonly call: CallRoute;
   /** The addresses of the brokers, in order of preference. */
   readonly brokers: readonly string[];
   /** Takes effect with the next request. Throws INVALID_OPTION for a malformed entry. */
@@ -126,7 +131,7 @@ export interface ClusterCalls {
   createCluster(
     name: string,
     nodeNumber: number,
-    options?: { readonly durability?: string | undefined },
+    options?: { readonly durability?: Durability | undefined },
   ): Promise<void>;
   /** Deletes a cluster and frees its proxies. Rejects with CLUSTER_NOT_FOUND. */
   deleteCluster(name: string): Promise<void>;
@@ -263,35 +268,26 @@ export interface ProxyCalls {
   failovers(): Promise<FailoversPayload>;
 }
 
-/** A proxy to register. All addresses are `host:port`. */
-export interface NewProxy extends Omit<
-  AddProxyRequest,
-  'nodes' | 'replicaAddress' | 'metricsAddress'
-> {
-  /** The proxy's two Redis servers. */
-  readonly nodes: readonly [string, string];
-  /** The address of the proxy's replica port, if it has one. */
-  readonly replicaAddress?: string | undefined;
-  /** See `AddProxyRequest.metricsAddress`. */
-  readonly metricsAddress?: string | null | undefined;
-}
-
-/** The rights of a token to create. */
-export interface NewToken {
-  readonly role: TokenRole;
-  /** The clusters that the token is limited to. By default there is no limit. */
-  readonly clusters?: readonly string[] | null | undefined;
-}
+/** A change to a cluster's nodes or slots, for `BrokerClient.previewChange`. */
+export type ClusterChange =
+  | {
+      readonly kind:
+        | 'createCluster'
+        | 'addNodes'
+        | 'addNodesUpTo'
+        | 'shrinkCluster'
+        | 'scaleCluster';
+      readonly name: string;
+      readonly nodeNumber: number;
+    }
+  | {
+      readonly kind: 'deleteFreeNodes' | 'expandCluster' | 'rebalanceCluster';
+      readonly name: string;
+    };
 
 /** Set `isForced` to skip the safety checks and accept possible data loss. */
 export interface ForceOptions {
   readonly isForced?: boolean;
-}
-
-/** Options for `BrokerClient.failover`. */
-export interface FailoverOptions extends ForceOptions {
-  /** Fails over only the shard of this Redis master, and keeps the proxy in service. A 0.6 broker ignores it. */
-  readonly node?: string;
 }
 
 /** Options for `BrokerClient.events`. */

@@ -1,49 +1,16 @@
-export { createBrokerClient } from './broker-client.ts';
-export { BROKER_ADDRESS_FORMS, parseBrokerAddress, redactUrl } from '../payloads/broker-address.ts';
+export type { AuditEntry } from '../contract/audit.ts';
+export type { RunningBroker } from '../contract/broker.ts';
+export { fitsInMemory } from '../contract/clusters.ts';
 export type {
-  BrokerCalls,
-  BrokerClient,
-  ClusterCalls,
-  EventsOptions,
+  BlockedFailover,
   FailoverOptions,
-  ForceOptions,
-  NewProxy,
-  NewToken,
-  ProxyCalls,
-  TokenCalls,
-  UserCalls,
-  WatchOptions,
-} from './broker-calls.ts';
-export type { ClusterChange } from './cluster-change.ts';
-export { isBrokerUnavailable } from './broker-list.ts';
-export type { RunningBroker } from '../payloads/brokers.ts';
-export { fitsInMemory } from '../payloads/cluster-memory.ts';
-export type { MetaSnapshot, MetaStore, StoredProxy } from '../payloads/meta-store.ts';
-export type { ResourceCheck } from '../payloads/resource-check.ts';
-export type { SuspendedReporter, MassFailure, BlockedFailover } from '../payloads/failovers.ts';
-export type {
-  ProxyUserStatus,
-  UserList,
-  UserPayload,
-  UserStatus,
-  UserUpdate,
-} from '../payloads/users.ts';
-export { BrokerClientError } from './errors.ts';
-export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
-export type { BrokerClientOptions, BrokerHeaders, BrokerTransportOptions } from './options.ts';
-export { parseTokenName, TOKEN_NAME_RULE, TOKEN_ROLES } from '../payloads/tokens.ts';
-export type { TokenGrant, TokenInfo, TokenRole } from '../payloads/tokens.ts';
-export { TIMELINE_EVENTS_MAX } from '../payloads/timeline.ts';
-export type {
-  TimelineEvent,
-  TimelineEventKind,
-  TimelinePage,
-  TimelineQuery,
-  TimelineSeverity,
-} from '../payloads/timeline.ts';
-export { createConnector, isConnectFailure, toBrokerUrl } from './connector.ts';
-export type { ProxyReplies, RelayedReply } from '../payloads/proxy-replies.ts';
-export { REBALANCE_LIMITS } from '../payloads/rebalance.ts';
+  MassFailure,
+  ResourceCheck,
+  SuspendedReporter,
+} from '../contract/failures.ts';
+export type { MetaSnapshot, MetaStore, StoredProxy } from '../contract/meta-store.ts';
+export type { NewProxy, ProxyReplies, RelayedReply } from '../contract/proxies.ts';
+export { REBALANCE_LIMITS } from '../contract/rebalance.ts';
 export type {
   MasterLoad,
   RebalanceMetric,
@@ -52,4 +19,44 @@ export type {
   RebalanceWarning,
   SlotLoad,
   SlotMove,
-} from '../payloads/rebalance.ts';
+} from '../contract/rebalance.ts';
+export { TOKEN_ROLES } from '../contract/route.ts';
+export type { TokenRole } from '../contract/route.ts';
+export { TIMELINE_EVENTS_MAX } from '../contract/timeline.ts';
+export type {
+  TimelineEvent,
+  TimelineEventKind,
+  TimelinePage,
+  TimelineQuery,
+  TimelineSeverity,
+} from '../contract/timeline.ts';
+export { parseTokenName, TOKEN_NAME_RULE } from '../contract/tokens.ts';
+export type { NewToken, TokenGrant, TokenInfo } from '../contract/tokens.ts';
+export type {
+  ProxyUserStatus,
+  UserList,
+  UserPayload,
+  UserStatus,
+  UserUpdate,
+} from '../contract/users.ts';
+export { BROKER_ADDRESS_FORMS, parseBrokerAddress, redactUrl } from '../payloads/broker-address.ts';
+export type { RouteResponse } from '../routes.ts';
+export type {
+  BrokerCalls,
+  BrokerClient,
+  ClusterCalls,
+  ClusterChange,
+  EventsOptions,
+  ForceOptions,
+  ProxyCalls,
+  TokenCalls,
+  UserCalls,
+  WatchOptions,
+} from './broker-calls.ts';
+export { createBrokerClient } from './broker-client.ts';
+export { isBrokerUnavailable } from './broker-list.ts';
+export { createConnector, isConnectFailure, toBrokerUrl } from './connector.ts';
+export { BrokerClientError } from './errors.ts';
+export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
+export type { BrokerClientOptions, BrokerHeaders, BrokerTransportOptions } from './options.ts';
+export type { CallOptions, CallRoute, InputParts, RouteInput } from './route-calls.ts';

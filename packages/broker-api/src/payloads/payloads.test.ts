@@ -1,37 +1,18 @@
 import assert from 'node:assert/strict';
-import { parseNodeAddress } from '@undermoon/cluster-meta';
 import fc from 'fast-check';
+import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import type { z } from 'zod';
+import { z } from 'zod';
 import { BROKER_STATUS, isBrokerErrorCode } from '../codes.ts';
-import { brokerConfigSchema, brokerConfigToJson } from './broker-config.ts';
-import {
-  clusterInfoSchema,
-  clusterInfoToJson,
-  clusterPayloadToJson,
-  clusterSchema,
-  configChangesSchema,
-} from './cluster.ts';
-import { clusterMemorySchema, clusterMemoryToJson } from './cluster-memory.ts';
-import { epochPayloadSchema, epochRecoverySchema, epochRecoveryToJson } from './epoch.ts';
+import { getMetaStoreVersion, metaStoreSchema, metaStoreToJson } from '../contract/meta-store.ts';
+import { dryRunResponseSchema } from '../contract/migrations.ts';
+import { proxySchema } from '../contract/proxies.ts';
+import type { RouteContract } from '../contract/route.ts';
+import { BROKER_ROUTES } from '../routes.ts';
+import { encodePayload } from './encode-payload.ts';
 import { errorBodySchema } from './error-body.ts';
-import { addressesSchema, clusterNamesSchema, pageSchema } from './listing.ts';
-import { metaStoreSchema, metaStoreToJson, getMetaStoreVersion } from './meta-store.ts';
-import { migrationTaskSchema } from './migration.ts';
 import { parsePayload } from './parse-payload.ts';
-import { addProxySchema, addProxyToJson, proxyPayloadToJson, proxySchema } from './proxy.ts';
-
-import { resourceCheckSchema, resourceCheckToJson } from './resource-check.ts';
-import {
-  addNodesSchema,
-  addNodesToJson,
-  addNodesUpToSchema,
-  addNodesUpToToJson,
-  clusterPlanSchema,
-  clusterPlanToJson,
-  nodesSchema,
-  nodesToJson,
-} from './scale.ts';
+import { addressesSchema, pageSchema } from './primitives.ts';
 
 const NODE = {
   address: 'a:1',
@@ -58,42 +39,34 @@ const PROXY = {
 };
 
 /** Payloads that must serialize back to the JSON they were parsed from. */
-const ROUND_TRIPS: readonly [string, unknown, (json: unknown) => unknown][] = [
+const ROUND_TRIPS: readonly [string, unknown, z.ZodType][] = [
   [
     'cluster',
     { cluster: { name: 'demo', epoch: 3, nodes: [NODE], config: CONFIG } },
-    roundTripWith(clusterSchema, clusterPayloadToJson),
+    BROKER_ROUTES.cluster.response,
   ],
-  ['no cluster', { cluster: null }, roundTripWith(clusterSchema, clusterPayloadToJson)],
+  ['no cluster', { cluster: null }, BROKER_ROUTES.cluster.response],
   [
     'cluster info',
     { name: 'demo', node_number: 4, node_number_with_slots: 2, is_migrating: true },
-    roundTripWith(clusterInfoSchema, clusterInfoToJson),
+    BROKER_ROUTES.clusterInfo.response,
   ],
-  ['proxy', { proxy: PROXY }, roundTripWith(proxySchema, proxyPayloadToJson)],
-  ['no proxy', { proxy: null }, roundTripWith(proxySchema, proxyPayloadToJson)],
+  ['proxy', { proxy: PROXY }, proxySchema],
+  ['no proxy', { proxy: null }, proxySchema],
   [
     'new proxy',
     { proxy_address: 'a:2', nodes: ['a:3', 'a:4'], host: 'h', index: 3 },
-    roundTripWith(addProxySchema, addProxyToJson),
+    BROKER_ROUTES.addProxy.body,
   ],
   [
     'new proxy without a host',
     { proxy_address: 'a:2', nodes: ['a:3', 'a:4'], host: null, index: null },
-    roundTripWith(addProxySchema, addProxyToJson),
+    BROKER_ROUTES.addProxy.body,
   ],
-  [
-    'configuration',
-    { replica_addresses: ['a:1', '[::1]:2'] },
-    roundTripWith(brokerConfigSchema, brokerConfigToJson),
-  ],
-  ['nodes to add', { node_number: 8 }, roundTripWith(addNodesSchema, addNodesToJson)],
-  [
-    'nodes to have',
-    { cluster_node_number: 8 },
-    roundTripWith(addNodesUpToSchema, addNodesUpToToJson),
-  ],
-  ['added nodes', [NODE], roundTripWith(nodesSchema, nodesToJson)],
+  ['configuration', { replica_addresses: ['a:1', '[::1]:2'] }, BROKER_ROUTES.config.response],
+  ['nodes to add', { node_number: 8 }, BROKER_ROUTES.addNodes.body],
+  ['nodes to have', { cluster_node_number: 8 }, BROKER_ROUTES.addNodesUpTo.body],
+  ['added nodes', [NODE], BROKER_ROUTES.addNodes.response],
   [
     'preview',
     {
@@ -122,7 +95,7 @@ const ROUND_TRIPS: readonly [string, unknown, (json: unknown) => unknown][] = [
         ],
       },
     },
-    roundTripWith(clusterPlanSchema, clusterPlanToJson),
+    dryRunResponseSchema,
   ],
   [
     'resource check',
@@ -130,39 +103,24 @@ const ROUND_TRIPS: readonly [string, unknown, (json: unknown) => unknown][] = [
       hosts_cannot_fail: ['h'],
       clusters: [{ name: 'demo', hosts: [{ host: 'h', reason: 'LAST_COPY' }] }],
     },
-    roundTripWith(resourceCheckSchema, resourceCheckToJson),
+    BROKER_ROUTES.checkResources.response,
   ],
   [
     'memory',
     { memory: { used_bytes: 5, max_bytes: null, is_evicting: true } },
-    roundTripWith(clusterMemorySchema, clusterMemoryToJson),
+    BROKER_ROUTES.clusterMemory.response,
   ],
-  ['no memory', { memory: null }, roundTripWith(clusterMemorySchema, clusterMemoryToJson)],
-  [
-    'recovery',
-    { failed_addresses: ['a:1'] },
-    roundTripWith(epochRecoverySchema, epochRecoveryToJson),
-  ],
+  ['no memory', { memory: null }, BROKER_ROUTES.clusterMemory.response],
+  ['recovery', { failed_addresses: ['a:1'] }, BROKER_ROUTES.recoverEpochs.response],
 ];
 
-function roundTripWith<T>(
-  schema: z.ZodType<T>,
-  toJson: (value: T) => unknown,
-): (json: unknown) => unknown {
-  return (json) => {
-    const parsed = parsePayload(schema, json);
-    assert(parsed.ok, JSON.stringify(parsed));
-    return JSON.parse(JSON.stringify(toJson(parsed.value))) as unknown;
-  };
-}
-
 describe('payload round trips', () => {
-  test.each(ROUND_TRIPS)('%s', (_, json, roundTrip) => {
-    expect(roundTrip(json)).toEqual(json);
+  test.each(ROUND_TRIPS)('%s', (_, json, schema) => {
+    expect(encodePayload(schema, schema.parse(json))).toEqual(json);
   });
 
   test('parses a missing document as null', () => {
-    expect(parsePayload(clusterSchema, { error: 'X' })).toEqual({
+    expect(parsePayload(BROKER_ROUTES.cluster.response, { error: 'X' })).toEqual({
       ok: true,
       value: { cluster: null },
     });
@@ -170,11 +128,44 @@ describe('payload round trips', () => {
   });
 });
 
+describe('encodePayload', () => {
+  test('writes only the declared fields', () => {
+    const token = {
+      name: 'a',
+      role: 'read',
+      clusters: null,
+      createdAt: 1,
+      hash: 'secret',
+    } as const;
+    expect(encodePayload(BROKER_ROUTES.tokens.response, { tokens: [token] })).toEqual({
+      tokens: [{ name: 'a', role: 'read', clusters: null, created_at: 1 }],
+    });
+  });
+
+  test('keeps a misspelled field of a grant, so that the broker rejects it', () => {
+    const schema: z.ZodType = BROKER_ROUTES.createToken.body;
+    const json = encodePayload(schema, { role: 'read', cluster: ['demo'] });
+    expect(parsePayload(schema, json).ok).toBe(false);
+  });
+
+  test('rejects a schema that works in one direction only', () => {
+    expect(() => encodePayload(z.string().transform(Number), 1)).toThrow('convert()');
+  });
+
+  test('supports the schemas of every route', () => {
+    for (const { query, body, response } of Object.values<RouteContract>(BROKER_ROUTES)) {
+      for (const schema of [query, body, response]) {
+        if (schema !== undefined) expect(encodePayload(schema.nullable(), null)).toBeNull();
+      }
+    }
+  });
+});
+
 describe('validation errors name the field', () => {
   test.each<[z.ZodType, unknown, string]>([
-    [clusterSchema, { cluster: { ...PROXY } }, 'cluster.name'],
+    [BROKER_ROUTES.cluster.response, { cluster: { ...PROXY } }, 'cluster.name'],
     [
-      clusterSchema,
+      BROKER_ROUTES.cluster.response,
       { cluster: { name: 'x', epoch: 1, nodes: [{ ...NODE, repl: { role: 'king', peers: [] } }] } },
       'cluster.nodes[0].repl.role',
     ],
@@ -183,17 +174,17 @@ describe('validation errors name the field', () => {
     [proxySchema, { proxy: [] }, 'proxy'],
     [addressesSchema, { addresses: ['a:1', 'b'] }, 'addresses[1]'],
     [addressesSchema, { names: [] }, 'addresses'],
-    [clusterNamesSchema, { names: ['a', ''] }, 'names[1]'],
-    [clusterInfoSchema, { name: 'a', node_number: -1 }, 'node_number'],
-    [epochPayloadSchema, '7', ''],
-    [epochPayloadSchema, 1.5, ''],
+    [BROKER_ROUTES.clusterNames.response, { names: ['a', ''] }, 'names[1]'],
+    [BROKER_ROUTES.clusterInfo.response, { name: 'a', node_number: -1 }, 'node_number'],
+    [BROKER_ROUTES.epoch.response, '7', ''],
+    [BROKER_ROUTES.epoch.response, 1.5, ''],
     [errorBodySchema, { message: 'x' }, 'error'],
     [
-      migrationTaskSchema,
+      BROKER_ROUTES.commitMigration.body,
       { cluster_name: 'a', slot_range: { range_list: [[1]], tag: 'None' } },
       'slot_range.range_list[0]',
     ],
-    [configChangesSchema, { a: 'b', c: {} }, 'c'],
+    [BROKER_ROUTES.changeClusterConfig.body, { a: 'b', c: {} }, 'c'],
     [pageSchema, { offset: '1', limit: '-1' }, 'limit'],
     [metaStoreSchema, { global_epoch: 0, clusters: { 'a b': {} } }, 'clusters.a b'],
   ])('%#: %j %s', (schema, json, field) => {
@@ -206,12 +197,12 @@ describe('validation errors name the field', () => {
 
 test('never throws on arbitrary JSON', () => {
   const schemas = [
-    clusterSchema,
+    BROKER_ROUTES.cluster.response,
     proxySchema,
-    addProxySchema,
+    BROKER_ROUTES.addProxy.body,
     metaStoreSchema,
-    migrationTaskSchema,
-    configChangesSchema,
+    BROKER_ROUTES.commitMigration.body,
+    BROKER_ROUTES.changeClusterConfig.body,
     pageSchema,
   ];
   fc.assert(
@@ -280,12 +271,12 @@ describe('metadata dump', () => {
 });
 
 test('rejects a proxy whose two Redis addresses are the same', () => {
-  expect(parsePayload(addProxySchema, { proxy_address: 'a', nodes: ['a:1', 'a:1'] })).toMatchObject(
-    {
-      field: 'nodes[1]',
-      message: 'nodes[1]: expected two different Redis servers',
-    },
-  );
+  expect(
+    parsePayload(BROKER_ROUTES.addProxy.body, { proxy_address: 'a', nodes: ['a:1', 'a:1'] }),
+  ).toMatchObject({
+    field: 'nodes[1]',
+    message: 'nodes[1]: expected two different Redis servers',
+  });
 });
 
 test('maps error codes to client or server error statuses', () => {

@@ -1,11 +1,10 @@
 import {
   BROKER_ROUTES,
-  parsePayload,
-  timelinePageToJson,
-  timelineQuerySchema,
+  parseRequest,
   type TimelinePage,
   type TimelineQuery,
 } from '@undermoon/broker-api';
+import { ok } from '@undermoon/runtime';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { readTimeline } from '../core/state/timeline.ts';
 import { isShared } from '../persistence/meta-storage.ts';
@@ -15,6 +14,7 @@ import { canSeeEvent } from './access-policy.ts';
 import { sendError } from './http-errors.ts';
 import { withoutIdleTimeout } from './request-helpers.ts';
 import type { ServerContext } from './route-definition.ts';
+import { sendReply } from './send-reply.ts';
 
 /** How often a waiting request checks its client, its token, and a storage that other brokers write to. */
 const CHECK_INTERVAL_MS = 1000;
@@ -23,13 +23,12 @@ const CHECK_INTERVAL_MS = 1000;
 export function addEventsRoute(app: FastifyInstance, context: ServerContext, hub: WatchHub): void {
   const route = BROKER_ROUTES.events;
   app.get(route.path, { config: { access: route } }, async (request, reply) => {
-    const query = parsePayload(timelineQuerySchema, request.query);
-    if (!query.ok) return sendError(reply, { ...query, code: 'INVALID_QUERY' });
+    const parsed = parseRequest('events', { query: request.query });
+    if (!parsed.ok) return sendError(reply, parsed);
     const page = await withoutIdleTimeout(request, () =>
-      pollTimeline(context, hub, request, query.value),
+      pollTimeline(context, hub, request, parsed.value.query),
     );
-    reply.header('cache-control', 'no-store').type('application/json');
-    return reply.send(Buffer.from(JSON.stringify(timelinePageToJson(page))));
+    return sendReply(reply.header('cache-control', 'no-store'), route, ok(page));
   });
 }
 

@@ -1,28 +1,50 @@
-import { BROKER_ROUTES } from '@undermoon/broker-api';
+import {
+  BROKER_ROUTES,
+  parseRequest,
+  type RouteContract,
+  type RouteTag,
+} from '@undermoon/broker-api';
 import type { Logger } from '@undermoon/runtime';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
+import { done } from '../core/state/command.ts';
 import type { CustomRoute } from '../custom-route.ts';
 import { BrokerError } from '../errors.ts';
+import type { WatchHub } from '../store/watch-hub.ts';
 import { addAccessHook, getCaller, identify } from './access-hook.ts';
 import { redactTokens } from './access-policy.ts';
+import { addAdmission } from './admission.ts';
 import { addApiPage } from './api-page.ts';
-import { handleUnknownRoute, stripQuery, routedUrl } from './api-paths.ts';
-import { addEventsRoute } from './events-route.ts';
+import { handleUnknownRoute, routedUrl, stripQuery } from './api-paths.ts';
+import { BROKER_HANDLERS } from './broker-routes.ts';
+import { CLUSTER_HANDLERS } from './cluster-routes.ts';
 import { addConsoleRoute } from './console-routes.ts';
-import { handleClientError, toApiError, sendError } from './http-errors.ts';
-import { HIDDEN_CONFLICTS, ROUTES } from './http-routes.ts';
+import { addEventsRoute } from './events-route.ts';
+import { FAILURE_HANDLERS, HIDDEN_CONFLICTS } from './failure-routes.ts';
+import { handleClientError, sendError, toApiError } from './http-errors.ts';
 import { isFromConsole } from './in-process-client.ts';
+import { MIGRATION_HANDLERS } from './migration-routes.ts';
 import { addBodyReplay } from './mount.ts';
+import { PROXY_HANDLERS } from './proxy-routes.ts';
 import { decodeBody, withoutIdleTimeout } from './request-helpers.ts';
 import { getOrigin, getRequestId } from './request-origin.ts';
-import type { ServerContext, RouteDefinition, RouteReply } from './route-definition.ts';
+import type { RouteHandler, RouteHandlers, ServerContext } from './route-definition.ts';
 import { sendReply } from './send-reply.ts';
-import { addAdmission } from './admission.ts';
 import { acceptTls } from './tls-listener.ts';
-import type { WatchHub } from '../store/watch-hub.ts';
+import { USER_HANDLERS } from './user-routes.ts';
 import { addWatchRoute } from './watch-route.ts';
 
 const URL_PARAMETER_LENGTH_MAX = 512;
+
+type HandledRoute = keyof RouteHandlers<RouteTag>;
+
+const HANDLERS: { readonly [N in HandledRoute]: RouteHandler<N> } = {
+  ...BROKER_HANDLERS,
+  ...CLUSTER_HANDLERS,
+  ...USER_HANDLERS,
+  ...MIGRATION_HANDLERS,
+  ...PROXY_HANDLERS,
+  ...FAILURE_HANDLERS,
+};
 
 /** Creates the broker's HTTP server without starting it. */
 export function createHttpServer(context: ServerContext, hub: WatchHub): FastifyInstance {
@@ -55,7 +77,8 @@ export function createHttpServer(context: ServerContext, hub: WatchHub): Fastify
   // Keep bodies as buffers. Routes that accept one check its content type and decode it themselves.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, next) => next(null, body));
-  for (const row of ROUTES) addRoute(app, context, row);
+  let name: HandledRoute;
+  for (name in HANDLERS) addRoute(app, context, name);
   for (const route of options.routes) addCustomRoute(app, context, route);
   addEventsRoute(app, context, hub);
   for (const route of options.console?.routes ?? []) addConsoleRoute(app, context, route);
@@ -98,25 +121,35 @@ function observeRequests(app: FastifyInstance, { metrics, options }: ServerConte
   });
 }
 
-function addRoute(app: FastifyInstance, context: ServerContext, row: RouteDefinition): void {
-  const route = BROKER_ROUTES[row.route];
+function addRoute<N extends HandledRoute>(
+  app: FastifyInstance,
+  context: ServerContext,
+  name: N,
+): void {
+  const route: RouteContract = BROKER_ROUTES[name];
+  const handler: RouteHandler<N> = HANDLERS[name];
   app.route<{ Params: Readonly<Record<string, string>> }>({
     method: route.method,
     url: route.path,
     config: { access: route },
-    bodyLimit: row.body === 'dump' ? context.options.dumpBytesMax : context.options.bodyBytesMax,
+    bodyLimit: route.hasLargeBody ? context.options.dumpBytesMax : context.options.bodyBytesMax,
     handler: async (request, reply) => {
       const caller = getCaller(context, request);
-      const perRequest = { ...context, caller, origin: getOrigin(request, caller) };
-      const { params, query } = request;
-      const body = row.body === undefined ? undefined : decodeBody(request);
+      const body = route.body && decodeBody(request);
+      const parsed = parseRequest(name, { params: request.params, query: request.query, body });
+      if (!parsed.ok) return sendError(reply, parsed);
       const { socket } = request.raw;
-      const isAbandoned = (): boolean => socket.destroyed;
-      const call = { params, query, body, isAdmin: caller.role === 'admin', isAbandoned };
-      const handle = (): RouteReply | Promise<RouteReply> => row.handle(perRequest, call);
+      const perRequest = {
+        ...context,
+        caller,
+        origin: getOrigin(request, caller),
+        isAdmin: caller.role === 'admin',
+        isAbandoned: () => socket.destroyed,
+      };
+      const handle = () => handler(perRequest, parsed.value);
       try {
-        const result = row.isLongRunning === true ? withoutIdleTimeout(request, handle) : handle();
-        return await sendReply(request, reply, await result);
+        const result = route.isLongRunning ? withoutIdleTimeout(request, handle) : handle();
+        return await sendReply(reply, route, await result);
       } catch (error) {
         const isConflict = error instanceof BrokerError && error.code === 'ROLES_DIFFER';
         if (!isConflict || caller.clusters === null) throw error;

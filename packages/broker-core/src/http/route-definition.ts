@@ -1,25 +1,28 @@
 import type { RequestListener } from 'node:http';
-import { parsePayload, type BrokerRouteName, type StoredCluster } from '@undermoon/broker-api';
-import {
-  parseClusterName,
-  parseNodeAddress,
-  type ClusterName,
-  type NodeAddress,
-} from '@undermoon/cluster-meta';
-import type { z } from 'zod';
+import type {
+  BrokerContract,
+  BrokerRouteName,
+  ClusterPlan,
+  RouteRequest,
+  RouteResponse,
+  RouteTag,
+  StoredCluster,
+} from '@undermoon/broker-api';
+import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
+import { ok } from '@undermoon/runtime';
 import type { ApplyContext, StoreCommand, StoreError } from '../core/state/command.ts';
 import { BrokerError } from '../errors.ts';
 import type { ResolvedBrokerOptions } from '../options.ts';
-import type { AuditLog } from '../store/audit-log.ts';
-import type { DocumentCache } from '../store/document-cache.ts';
-import type { JsonDocument } from '../store/document.ts';
-import type { BrokerMetrics } from '../store/metrics.ts';
+import { AuditLog } from '../store/audit-log.ts';
+import { DocumentCache } from '../store/document-cache.ts';
+import { JsonDocument } from '../store/document.ts';
+import { BrokerMetrics } from '../store/metrics.ts';
 import type { Mutation, Origin } from '../store/mutation.ts';
-import type { ReporterRegistry } from '../store/reporter-registry.ts';
-import type { Replicator } from '../store/standby-push.ts';
-import type { RoleRecovery } from '../store/role-recovery.ts';
-import type { ScaleJobs } from '../store/scale-jobs.ts';
-import type { StoreRunner } from '../store/store-runner.ts';
+import { ReporterRegistry } from '../store/reporter-registry.ts';
+import { RoleRecovery } from '../store/role-recovery.ts';
+import { ScaleJobs } from '../store/scale-jobs.ts';
+import { Replicator } from '../store/standby-push.ts';
+import { StoreRunner } from '../store/store-runner.ts';
 import type { Caller } from './access-policy.ts';
 
 /** The components of a broker that its HTTP server uses. */
@@ -54,96 +57,65 @@ export interface RouteContext extends ServerContext {
   readonly caller: Caller;
   /** The sender's details for the audit log. */
   readonly origin: Origin;
-}
-
-/** The inputs of a route handler. */
-export interface RouteCall {
-  readonly params: Readonly<Record<string, string>>;
-  readonly query: unknown;
-  /** The parsed JSON body, for routes that accept one. */
-  readonly body: unknown;
   /** True if the caller may see secrets, such as the password hashes of ACL users. */
   readonly isAdmin: boolean;
   /** Checks whether the caller has closed the connection. */
   readonly isAbandoned: () => boolean;
 }
 
-/** The result of a route handler. An error is sent with the status that belongs to its code. */
-export type RouteReply =
-  | { readonly ok: true; readonly kind: 'empty' }
-  | { readonly ok: true; readonly kind: 'text'; readonly text: string; readonly type?: string }
-  | { readonly ok: true; readonly kind: 'json'; readonly value: unknown }
-  | { readonly ok: true; readonly kind: 'document'; readonly document: JsonDocument }
-  | StoreError;
-
-/** A route and its handler. */
-export interface RouteDefinition {
-  readonly route: BrokerRouteName;
-  /** Omit for routes without a body. `dump` raises the size limit to `dumpBytesMax`. */
-  readonly body?: 'json' | 'dump';
-  /** Set if the handler may take longer than the idle timeout of a connection. */
-  readonly isLongRunning?: true;
-  /** A thrown `BrokerError` is sent as an error response. The helpers below rely on that. */
-  handle(context: RouteContext, call: RouteCall): RouteReply | Promise<RouteReply>;
+/** The value of a successful response. `contentType` replaces the default of a text response. */
+export interface Success<T> {
+  readonly ok: true;
+  readonly value: T;
+  readonly contentType?: string;
 }
 
+/** The response to a dry run. `plan` is `null` if the change would have no effect. */
+export interface DryRunReply {
+  readonly ok: true;
+  readonly plan: ClusterPlan | null;
+}
+
+type RoutesWith<Properties> = {
+  [N in BrokerRouteName]: BrokerContract[N] extends Properties ? N : never;
+}[BrokerRouteName];
+
+/**
+ * The result of a route handler. A route with an ETag may return a pre-rendered document. An error is sent with the
+ * status that belongs to its code.
+ */
+export type RouteReply<N extends BrokerRouteName> =
+  | Success<RouteResponse<N> | (N extends RoutesWith<{ hasEtag: true }> ? JsonDocument : never)>
+  | (N extends RoutesWith<{ hasDryRun: true }> ? DryRunReply : never)
+  | StoreError;
+
+/** Handles a validated request. A thrown `BrokerError` is sent as an error response. */
+export type RouteHandler<N extends BrokerRouteName> = (
+  context: RouteContext,
+  request: RouteRequest<N>,
+) => RouteReply<N> | Promise<RouteReply<N>>;
+
+/** The handlers of all routes with a tag. `watch` and `events` need the connection, so they are added separately. */
+export type RouteHandlers<Tag extends RouteTag> = {
+  readonly [N in Exclude<RoutesWith<{ tag: Tag }>, 'watch' | 'events'>]: RouteHandler<N>;
+};
+
 /** A successful response with an empty body. */
-export const EMPTY: RouteReply = { ok: true, kind: 'empty' };
+export const EMPTY: Success<undefined> = ok(undefined);
 
 /** Applies a mutation and responds with an empty body on success. */
-export async function mutate(context: RouteContext, command: StoreCommand): Promise<RouteReply> {
+export async function mutate(
+  context: RouteContext,
+  command: StoreCommand,
+): Promise<Success<undefined> | StoreError> {
   const { outcome } = await context.runner.run(command, context.origin);
   return outcome.ok ? EMPTY : outcome;
 }
 
-/** Creates a JSON response that is serialized for this request. */
-export function json(value: unknown): RouteReply {
-  return { ok: true, kind: 'json', value };
-}
-
-/** Creates a plain-text response. */
-export function text(value: string): RouteReply {
-  return { ok: true, kind: 'text', text: value };
-}
-
-/** Creates a response from a pre-rendered document. It is compressed if the client accepts gzip. */
-export function document(rendered: JsonDocument): RouteReply {
-  return { ok: true, kind: 'document', document: rendered };
-}
-
-/** Parses the cluster name in the path. The cluster need not exist. */
-export function parseNameParam({ params }: RouteCall): ClusterName {
-  const name = parseClusterName(params['name']);
-  if (name !== null) return name;
-  const message = 'name: expected 1 to 31 characters out of A-Z a-z 0-9 @ - _';
-  throw new BrokerError('INVALID_CLUSTER_NAME', message, { field: 'name' });
-}
-
-/** Returns the cluster named in the path, or throws CLUSTER_NOT_FOUND. */
-export function requireCluster({ runner }: RouteContext, { params }: RouteCall): StoredCluster {
-  const name = parseClusterName(params['name']);
+/** Returns the cluster with a name, or throws CLUSTER_NOT_FOUND. */
+export function requireCluster({ runner }: RouteContext, text: string): StoredCluster {
+  const name = parseClusterName(text);
   const cluster = name === null ? undefined : runner.state.clusters.get(name);
   if (cluster !== undefined) return cluster;
   throw new BrokerError('CLUSTER_NOT_FOUND', 'cluster not found');
-}
-
-/** Parses the proxy address in the path. */
-export function parseAddressParam({ params }: RouteCall): NodeAddress {
-  const address = parseNodeAddress(params['address']);
-  if (address !== null) return address;
-  throw new BrokerError('PROXY_NOT_FOUND', 'address: not a registered proxy');
-}
-
-/** Validates the request body. Throws INVALID_BODY. */
-export function parseBody<T>({ body }: RouteCall, schema: z.ZodType<T>): T {
-  const parsed = parsePayload(schema, body);
-  if (parsed.ok) return parsed.value;
-  throw new BrokerError(parsed.code, parsed.message, { field: parsed.field });
-}
-
-/** Validates the query parameters. Throws INVALID_QUERY. */
-export function parseQuery<T>({ query }: RouteCall, schema: z.ZodType<T>): T {
-  const parsed = parsePayload(schema, query);
-  if (parsed.ok) return parsed.value;
-  throw new BrokerError('INVALID_QUERY', parsed.message, { field: parsed.field });
 }

@@ -1,30 +1,43 @@
+import { dryRunResponseSchema, encodePayload, type RouteContract } from '@undermoon/broker-api';
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { StoreError } from '../core/state/command.ts';
+import { JsonDocument } from '../store/document.ts';
 import { sendError } from './http-errors.ts';
-import type { RouteReply } from './route-definition.ts';
+import type { DryRunReply, Success } from './route-definition.ts';
 
-/** Sends a route handler's result as the HTTP response. */
+/** Encodes a handler's result as its route defines, and sends it. */
 export async function sendReply(
-  request: FastifyRequest,
   reply: FastifyReply,
-  result: RouteReply,
+  route: RouteContract,
+  result: Success<unknown> | DryRunReply | StoreError,
 ): Promise<FastifyReply> {
   if (!result.ok) return sendError(reply, result);
-  switch (result.kind) {
-    case 'empty':
-      return reply.send();
-    case 'text':
-      return reply.type(result.type ?? 'text/plain; charset=utf-8').send(result.text);
-    case 'json':
-      return reply.type('application/json').send(Buffer.from(JSON.stringify(result.value)));
-    case 'document': {
-      const { tag } = result.document;
-      reply.headers({ vary: 'accept-encoding, user-agent', etag: tag });
-      if (matchesEtag(request, tag)) return reply.code(304).send();
-      reply.type('application/json');
-      if (!acceptsGzip(request)) return reply.send(result.document.json);
-      return reply.header('content-encoding', 'gzip').send(await result.document.compressed());
-    }
+  if ('plan' in result) {
+    const { plan } = result;
+    return sendJson(
+      reply,
+      plan === null ? { plan } : encodePayload(dryRunResponseSchema, { plan }),
+    );
   }
+  const { value, contentType = 'text/plain; charset=utf-8' } = result;
+  if (value instanceof JsonDocument) return sendDocument(reply, value);
+  if (route.response === undefined) {
+    return route.textType === undefined ? reply.send() : reply.type(contentType).send(value);
+  }
+  const json = encodePayload(route.response, value);
+  return route.hasEtag ? sendDocument(reply, new JsonDocument(json)) : sendJson(reply, json);
+}
+
+function sendJson(reply: FastifyReply, json: unknown): FastifyReply {
+  return reply.type('application/json').send(Buffer.from(JSON.stringify(json)));
+}
+
+async function sendDocument(reply: FastifyReply, document: JsonDocument): Promise<FastifyReply> {
+  reply.headers({ vary: 'accept-encoding, user-agent', etag: document.tag });
+  if (matchesEtag(reply.request, document.tag)) return reply.code(304).send();
+  reply.type('application/json');
+  if (!acceptsGzip(reply.request)) return reply.send(document.json);
+  return reply.header('content-encoding', 'gzip').send(await document.compressed());
 }
 
 // Checks `If-None-Match` against the ETag, using weak comparison.

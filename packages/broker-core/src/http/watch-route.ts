@@ -1,20 +1,19 @@
 import type { ServerResponse } from 'node:http';
 import {
   BROKER_ROUTES,
-  parsePayload,
-  watchChangesToJson,
-  watchQuerySchema,
+  encodePayload,
+  parseRequest,
   type WatchChanges,
   type WatchCursor,
-  type WatchQuery,
 } from '@undermoon/broker-api';
 import { parseEpoch } from '@undermoon/cluster-meta';
-import type { Clock } from '@undermoon/runtime';
+import { ok, type Clock } from '@undermoon/runtime';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { BrokerError } from '../errors.ts';
+import type { WatchHub } from '../store/watch-hub.ts';
 import { sendError } from './http-errors.ts';
 import { isFromConsole } from './in-process-client.ts';
-import type { WatchHub } from '../store/watch-hub.ts';
+import { sendReply } from './send-reply.ts';
 
 export interface WatchRouteOptions {
   readonly hub: WatchHub;
@@ -37,13 +36,15 @@ export function addWatchRoute(app: FastifyInstance, options: WatchRouteOptions):
     BROKER_ROUTES.watch.path,
     { config: { access: BROKER_ROUTES.watch } },
     (request, reply) => {
-      const query = parsePayload(watchQuerySchema, request.query);
-      if (!query.ok) return sendError(reply, { ...query, code: 'INVALID_QUERY' });
+      const parsed = parseRequest('watch', { query: request.query });
+      if (!parsed.ok) return sendError(reply, parsed);
+      const { since, stream, waitMs } = parsed.value.query;
+      const cursor = since === null ? null : { epoch: since, stream };
       // The client may have left during authorization, and nothing would then end its watch.
       if (request.raw.socket.destroyed) return reply.send();
       return acceptsEvents(request)
-        ? streamEvents(request, reply, options, query.value)
-        : longPoll(request, reply, options, query.value);
+        ? streamEvents(request, reply, options, cursor)
+        : longPoll(request, reply, options, cursor, waitMs);
     },
   );
   // End the watches before the server starts waiting for requests in flight.
@@ -54,7 +55,8 @@ async function longPoll(
   request: FastifyRequest,
   reply: FastifyReply,
   options: WatchRouteOptions,
-  { since, waitMs }: WatchQuery,
+  since: WatchCursor | null,
+  waitMs: number | null,
 ): Promise<FastifyReply> {
   const { hub, waitMsMax } = options;
   const gone = new AbortController();
@@ -76,8 +78,7 @@ async function longPoll(
   request.raw.socket.off('close', onGone);
   request.raw.socket.setTimeout(timeout);
   options.authorize(request);
-  reply.header('cache-control', 'no-store').type('application/json');
-  return reply.send(Buffer.from(JSON.stringify(watchChangesToJson(changes))));
+  return sendReply(reply.header('cache-control', 'no-store'), BROKER_ROUTES.watch, ok(changes));
 
   function onGone(): void {
     gone.abort();
@@ -89,11 +90,11 @@ function streamEvents(
   request: FastifyRequest,
   reply: FastifyReply,
   options: WatchRouteOptions,
-  query: WatchQuery,
+  since: WatchCursor | null,
 ): FastifyReply {
   const response = reply.raw;
   request.raw.socket.setTimeout(0);
-  const cursor = parseLastEventId(request.headers['last-event-id']) ?? query.since;
+  const cursor = parseLastEventId(request.headers['last-event-id']) ?? since;
   let cancelHeartbeat = (): void => undefined;
   // Buffer the initial events until the response headers have been written.
   const waiting: WatchChanges[] = [];
@@ -158,7 +159,8 @@ function write(response: ServerResponse, text: string, bufferBytesMax: number): 
 function formatEvent(changes: WatchChanges): string {
   const name = changes.isResync ? 'resync' : 'change';
   const id = `${changes.stream}:${changes.epoch}`;
-  return `event: ${name}\nid: ${id}\ndata: ${JSON.stringify(watchChangesToJson(changes))}\n\n`;
+  const data = JSON.stringify(encodePayload(BROKER_ROUTES.watch.response, changes));
+  return `event: ${name}\nid: ${id}\ndata: ${data}\n\n`;
 }
 
 // On reconnect, EventSource clients send the ID of the last event they received.

@@ -2,7 +2,7 @@ import { open, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import {
   auditEntrySchema,
-  auditEntryToJson,
+  encodePayload,
   parsePayloadText,
   type AuditEntry,
 } from '@undermoon/broker-api';
@@ -55,7 +55,7 @@ export class AuditFile {
 
   /** Queues an entry. It is written with the next batch, once the write in progress has finished. */
   append(entry: AuditEntry): void {
-    const line = `${JSON.stringify(auditEntryToJson(entry))}\n`;
+    const line = `${JSON.stringify(encodePayload(auditEntrySchema, entry))}\n`;
     if (this.#waitingBytes + line.length > this.#options.bufferBytesMax) {
       this.#droppedCount += 1;
       return;

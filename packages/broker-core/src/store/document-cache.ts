@@ -1,18 +1,17 @@
-import {
-  clusterPayloadToJson,
-  proxyPayloadToJson,
-  type StoredCluster,
-} from '@undermoon/broker-api';
+import { BROKER_ROUTES, encodePayload, type StoredCluster } from '@undermoon/broker-api';
 import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
+import type { StoreState } from '../core/state/model.ts';
 import {
-  findProxyCluster,
   clusterView,
+  findProxyCluster,
   freeProxyView,
   memberView,
   redactUsers,
 } from '../core/state/query.ts';
-import type { StoreState } from '../core/state/model.ts';
 import { JsonDocument } from './document.ts';
+
+const clusterSchema = BROKER_ROUTES.cluster.response;
+const proxySchema = BROKER_ROUTES.proxy.response;
 
 interface RenderedCluster {
   readonly view: ClusterMeta;
@@ -39,18 +38,20 @@ export class DocumentCache {
   /** Returns the response document for a cluster. */
   cluster(state: StoreState, cluster: StoredCluster, withUsers: boolean): JsonDocument {
     const rendered = this.#getRendered(state, cluster, withUsers);
-    return this.#document(rendered, '', () => clusterPayloadToJson({ cluster: rendered.view }));
+    return this.#document(rendered, '', () =>
+      encodePayload(clusterSchema, { cluster: rendered.view }),
+    );
   }
 
   /** Returns the response document for a proxy. */
   proxy(state: StoreState, address: NodeAddress, withUsers: boolean): JsonDocument {
     const cluster = findProxyCluster(state, address);
     if (cluster === null) {
-      return new JsonDocument(proxyPayloadToJson({ proxy: freeProxyView(state, address) }));
+      return new JsonDocument(encodePayload(proxySchema, { proxy: freeProxyView(state, address) }));
     }
     const rendered = this.#getRendered(state, cluster, withUsers);
     return this.#document(rendered, address, () =>
-      proxyPayloadToJson({ proxy: memberView(rendered.view, address) }),
+      encodePayload(proxySchema, { proxy: memberView(rendered.view, address) }),
     );
   }
 

@@ -9,14 +9,23 @@ import {
 import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig } from '../cluster-config.ts';
 import type { RedisSettings } from '../redis-settings.ts';
 import {
+  describeObject,
   isJsonObject,
   JsonFieldError,
-  readJson,
+  named,
   type JsonCodec,
-  type JsonOutcome,
+  type JsonSchema,
 } from './form.ts';
 
-export const CLUSTER_CONFIG: JsonCodec<ClusterConfig> = {
+const REDIS_SCHEMA = {
+  description: 'Parameters for every Redis server of the cluster, by name.',
+  type: 'object',
+  propertyNames: { type: 'string' },
+  additionalProperties: { type: 'string' },
+};
+
+/** A configuration. Missing members get their defaults, but `migration_config`, if present, must have all four numbers. */
+export const CLUSTER_CONFIG_CODEC: JsonCodec<ClusterConfig> = named('ClusterConfig', {
   read: (value) => {
     const { config, errors } = readLeniently(value);
     if (errors[0] !== undefined) throw errors[0];
@@ -32,25 +41,21 @@ export const CLUSTER_CONFIG: JsonCodec<ClusterConfig> = {
     ),
     ...(config.redis === undefined ? {} : { redis: config.redis }),
   }),
-};
+  jsonSchema: describeObject(
+    {
+      ...describeFields([STRATEGY_FIELD, ...ADDED_FIELDS], ({ name }) => name),
+      migration_config: describeObject(describeFields(MIGRATION_FIELDS, toJsonKey)),
+      redis: REDIS_SCHEMA,
+    },
+    [STRATEGY_FIELD.name, 'migration_config'],
+  ),
+});
 
 export const REDIS_SETTINGS: JsonCodec<RedisSettings> = {
-  read: (redis) => CLUSTER_CONFIG.read({ redis }).redis ?? {},
+  read: (redis) => CLUSTER_CONFIG_CODEC.read({ redis }).redis ?? {},
   write: (settings) => settings,
+  jsonSchema: REDIS_SCHEMA,
 };
-
-/** Converts a configuration to its JSON form. */
-export function clusterConfigToJson(config: ClusterConfig): unknown {
-  return CLUSTER_CONFIG.write(config);
-}
-
-/**
- * Parses a configuration. Missing members get their defaults, but `migration_config`, if present, must have all
- * four numbers. An error names the path of the first invalid field.
- */
-export function parseClusterConfigJson(value: unknown, path = ''): JsonOutcome<ClusterConfig> {
-  return readJson(CLUSTER_CONFIG, value, path);
-}
 
 /** A configuration whose invalid fields were replaced by their defaults. */
 export interface LenientConfig {
@@ -96,6 +101,18 @@ export function readLeniently(value: unknown): LenientConfig {
     }
   }
   return { config, errors };
+}
+
+function describeFields(
+  fields: readonly ConfigField[],
+  getKey: (field: ConfigField) => string,
+): Record<string, JsonSchema> {
+  const describe = ({ jsonSchema, doc, getValue }: ConfigField): JsonSchema => ({
+    ...jsonSchema,
+    description: doc,
+    default: getValue(DEFAULT_CLUSTER_CONFIG),
+  });
+  return Object.fromEntries(fields.map((field) => [getKey(field), describe(field)]));
 }
 
 function toJsonKey({ name }: ConfigField): string {

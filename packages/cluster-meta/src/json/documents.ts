@@ -8,43 +8,54 @@ import type {
 } from '../cluster.ts';
 import type { MigrationTask } from '../migration.ts';
 import type { NodeMeta, ReplPeer, Role } from '../node.ts';
-import { CLUSTER_CONFIG } from './cluster-config.ts';
+import { CLUSTER_CONFIG_CODEC } from './cluster-config.ts';
 import {
   ADDRESS,
   arrayOf,
   CLUSTER_NAME,
+  described,
   EPOCH,
   JsonFieldError,
+  named,
+  namedObject,
   nullable,
   objectOf,
   omissible,
   optional,
   optionalArrayOf,
-  scalar,
   readJson,
+  scalar,
   type JsonCodec,
   type JsonOutcome,
 } from './form.ts';
-import { SHARD_SYNC } from './shard-sync.ts';
-import { TAGGED_SLOTS } from './tagged-slots.ts';
-import { DOCUMENT_USERS } from './users.ts';
+import { SHARD_SYNC_CODEC } from './shard-sync.ts';
+import { TAGGED_SLOTS_CODEC } from './tagged-slots.ts';
+import { DOCUMENT_USERS_CODEC } from './users.ts';
 
-export const LISTED_REPLICA: JsonCodec<ListedReplica> = objectOf<ListedReplica>({
-  master: ['master', ADDRESS],
-  address: ['address', ADDRESS],
-});
+export const LISTED_REPLICA: JsonCodec<ListedReplica> = namedObject<ListedReplica>(
+  'ListedReplica',
+  {
+    master: ['master', ADDRESS],
+    address: ['address', ADDRESS],
+  },
+);
 
 /** An optional cluster name. `null`, a missing member and the empty string all mean no cluster. */
 const CLUSTER_OR_NONE = nullable<ProxyMeta['clusterName']>({
   read: (value) => (value === '' ? null : CLUSTER_NAME.read(value)),
   write: (name) => name,
+  jsonSchema: CLUSTER_NAME.jsonSchema,
 });
 
 // Roles are case-insensitive.
-const ROLE = scalar((value): Role | null => {
-  const role = typeof value === 'string' ? value.toLowerCase() : value;
-  return role === 'master' || role === 'replica' ? role : null;
-}, '"master" or "replica"');
+const ROLE = scalar(
+  (value): Role | null => {
+    const role = typeof value === 'string' ? value.toLowerCase() : value;
+    return role === 'master' || role === 'replica' ? role : null;
+  },
+  '"master" or "replica"',
+  { type: 'string', enum: ['master', 'replica'] },
+);
 
 type Replication = Pick<NodeMeta, 'role' | 'peers' | 'sync'>;
 
@@ -52,7 +63,7 @@ const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly r
   {
     address: ['address', ADDRESS],
     proxyAddress: ['proxy_address', ADDRESS],
-    slots: ['slots', arrayOf(TAGGED_SLOTS)],
+    slots: ['slots', arrayOf(TAGGED_SLOTS_CODEC)],
     repl: [
       'repl',
       objectOf<Replication>({
@@ -66,91 +77,97 @@ const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly r
             }),
           ),
         ],
-        sync: ['sync', omissible(SHARD_SYNC)],
+        sync: ['sync', omissible(SHARD_SYNC_CODEC)],
       }),
     ],
   },
 );
 
-const NODE: JsonCodec<NodeMeta> = {
+/** A node. Its role is case-insensitive. */
+export const NODE_CODEC: JsonCodec<NodeMeta> = named('Node', {
+  ...NODE_WITH_REPL,
   read: (value) => {
     const { repl, ...node } = NODE_WITH_REPL.read(value);
     return { ...node, ...repl };
   },
   write: (node) => NODE_WITH_REPL.write({ ...node, repl: node }),
-};
+});
 
-/** Converts a node to its JSON form. */
-export function nodeToJson(node: NodeMeta): unknown {
-  return NODE.write(node);
-}
+const REPLICA_ADDRESS = objectOf<ReplicaAddress>({
+  proxyAddress: ['proxy_address', ADDRESS],
+  replicaAddress: ['replica_address', ADDRESS],
+});
 
-/** Parses a node; the role is case-insensitive. An error names the path of the invalid field. */
-export function parseNodeJson(value: unknown, path = ''): JsonOutcome<NodeMeta> {
-  return readJson(NODE, value, path);
-}
-
-const CLUSTER = objectOf<ClusterMeta>({
+const CLUSTER_MEMBERS = namedObject<ClusterMeta>('Cluster', {
   name: ['name', CLUSTER_NAME],
   epoch: ['epoch', EPOCH],
-  nodes: ['nodes', arrayOf(NODE)],
-  replicas: ['replicas', optionalArrayOf(LISTED_REPLICA)],
+  nodes: ['nodes', described('In chunk order, four per chunk.', arrayOf(NODE_CODEC))],
+  replicas: [
+    'replicas',
+    described(
+      'Addresses announced to clients as replicas. Omitted without `replica_addresses`.',
+      optionalArrayOf(LISTED_REPLICA),
+    ),
+  ],
   replicaAddresses: [
     'replica_addresses',
-    optionalArrayOf(
-      objectOf<ReplicaAddress>({
-        proxyAddress: ['proxy_address', ADDRESS],
-        replicaAddress: ['replica_address', ADDRESS],
-      }),
-    ),
+    described('As registered, in chunk order. Omitted if empty.', optionalArrayOf(REPLICA_ADDRESS)),
   ],
   config: [
     'config',
     {
-      read: (value) => nullable(CLUSTER_CONFIG).read(value) ?? DEFAULT_CLUSTER_CONFIG,
-      write: CLUSTER_CONFIG.write,
+      ...CLUSTER_CONFIG_CODEC,
+      read: (value) => nullable(CLUSTER_CONFIG_CODEC).read(value) ?? DEFAULT_CLUSTER_CONFIG,
     },
   ],
-  users: ['users', DOCUMENT_USERS],
+  users: ['users', DOCUMENT_USERS_CODEC],
 });
 
 /**
- * Converts a cluster to its JSON form. For compatibility with 0.6.2, `replicas` is omitted unless a proxy has a
- * replica address.
+ * A cluster. A missing `config` means the default. For compatibility with 0.6.2, `replicas` is omitted unless a proxy
+ * has a replica address.
  */
-export function clusterToJson(cluster: ClusterMeta): unknown {
-  const { replicas, replicaAddresses } = cluster;
-  return CLUSTER.write({ ...cluster, replicas: replicaAddresses.length === 0 ? [] : replicas });
-}
+export const CLUSTER_CODEC: JsonCodec<ClusterMeta> = {
+  ...CLUSTER_MEMBERS,
+  write: (cluster) =>
+    CLUSTER_MEMBERS.write(
+      cluster.replicaAddresses.length === 0 ? { ...cluster, replicas: [] } : cluster,
+    ),
+};
 
-/** Parses a cluster; a missing `config` means the default. An error names the path of the invalid field. */
-export function parseClusterJson(value: unknown, path = ''): JsonOutcome<ClusterMeta> {
-  return readJson(CLUSTER, value, path);
-}
-
-const PROXY = objectOf<ProxyMeta>({
+/** A proxy's metadata. */
+export const PROXY_CODEC: JsonCodec<ProxyMeta> = namedObject<ProxyMeta>('Proxy', {
   clusterName: ['cluster_name', CLUSTER_OR_NONE],
   address: ['address', ADDRESS],
-  replicaAddress: ['replica_address', optional(ADDRESS)],
+  replicaAddress: [
+    'replica_address',
+    described('Omitted if the proxy was registered without one.', optional(ADDRESS)),
+  ],
   epoch: ['epoch', EPOCH],
-  nodes: ['nodes', arrayOf(NODE)],
+  nodes: ['nodes', arrayOf(NODE_CODEC)],
   peers: [
     'peers',
     arrayOf(
       objectOf<PeerMeta>({
         proxyAddress: ['proxy_address', ADDRESS],
-        slots: ['slots', arrayOf(TAGGED_SLOTS)],
+        slots: ['slots', arrayOf(TAGGED_SLOTS_CODEC)],
       }),
     ),
   ],
-  replicas: ['replicas', optional(arrayOf(LISTED_REPLICA))],
-  clusterConfig: ['cluster_config', nullable(CLUSTER_CONFIG)],
-  users: ['users', DOCUMENT_USERS],
+  replicas: [
+    'replicas',
+    described(
+      'All replicas of the cluster. Present if the proxy has a `replica_address`.',
+      optional(arrayOf(LISTED_REPLICA)),
+    ),
+  ],
+  clusterConfig: ['cluster_config', nullable(CLUSTER_CONFIG_CODEC)],
+  users: ['users', DOCUMENT_USERS_CODEC],
 });
 
 /** Converts a proxy's metadata to its JSON form. */
 export function proxyToJson(proxy: ProxyMeta): unknown {
-  return PROXY.write(proxy);
+  return PROXY_CODEC.write(proxy);
 }
 
 /**
@@ -158,30 +175,24 @@ export function proxyToJson(proxy: ProxyMeta): unknown {
  * the invalid field.
  */
 export function parseProxyJson(value: unknown, path = ''): JsonOutcome<ProxyMeta> {
-  return readJson(PROXY, value, path);
+  return readJson(PROXY_CODEC, value, path);
 }
 
-const MIGRATION_TASK = objectOf<MigrationTask>({
-  clusterName: ['cluster_name', CLUSTER_NAME],
-  slots: [
-    'slot_range',
-    {
-      read: (value) => {
-        const slots = TAGGED_SLOTS.read(value);
-        if (slots.tag.kind !== 'none') return slots;
-        throw new JsonFieldError('None', '{"Migrating": …} or {"Importing": …}').within('tag');
+/** A migration task. Its slots must be tagged. */
+export const MIGRATION_TASK_CODEC: JsonCodec<MigrationTask> = namedObject<MigrationTask>(
+  'MigrationTask',
+  {
+    clusterName: ['cluster_name', CLUSTER_NAME],
+    slots: [
+      'slot_range',
+      {
+        ...TAGGED_SLOTS_CODEC,
+        read: (value) => {
+          const slots = TAGGED_SLOTS_CODEC.read(value);
+          if (slots.tag.kind !== 'none') return slots;
+          throw new JsonFieldError('None', '{"Migrating": …} or {"Importing": …}').within('tag');
+        },
       },
-      write: TAGGED_SLOTS.write,
-    },
-  ],
-});
-
-/** Converts a migration task to its JSON form. */
-export function migrationTaskToJson(task: MigrationTask): unknown {
-  return MIGRATION_TASK.write(task);
-}
-
-/** Parses a migration task, whose slots must be tagged. An error names the path of the invalid field. */
-export function parseMigrationTaskJson(value: unknown, path = ''): JsonOutcome<MigrationTask> {
-  return readJson(MIGRATION_TASK, value, path);
-}
+    ],
+  },
+);

@@ -1,10 +1,14 @@
-import { ok, err, type Outcome } from '@undermoon/runtime';
+import { err, ok, type Outcome } from '@undermoon/runtime';
 import { parseClusterName, type ClusterName } from '../cluster-name.ts';
 import { parseEpoch, type Epoch } from '../epoch.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
+import { within } from '../umctl/arg-cursor.ts';
 
 /** The result of parsing a JSON value. An error message starts with the path of the invalid field. */
 export type JsonOutcome<T> = Outcome<T, 'INVALID_JSON_FIELD'>;
+
+/** A JSON Schema object. */
+export type JsonSchema = Readonly<Record<string, unknown>>;
 
 /** Converts between a value and its JSON representation. */
 export interface JsonCodec<T> {
@@ -12,6 +16,35 @@ export interface JsonCodec<T> {
   readonly read: (value: unknown) => T;
   /** Returning `undefined` omits the member. */
   readonly write: (value: T) => unknown;
+  /** Describes what `write` returns. `read` may be more lenient about missing members, and stricter about limits. */
+  readonly jsonSchema: JsonSchema;
+  /** True if `write` may omit the member. */
+  readonly isOptional?: boolean;
+}
+
+/** The JSON Schemas of common values. `count` is a non-negative integer, such as an epoch. */
+export const JSON_SCHEMAS: Readonly<Record<'address' | 'clusterName' | 'count', JsonSchema>> = {
+  address: { type: 'string', pattern: '^.+:[0-9]{1,5}$', examples: ['10.0.0.1:6001'] },
+  clusterName: { type: 'string', pattern: '^[A-Za-z0-9@_-]{1,31}$' },
+  count: { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER },
+};
+
+/** Returns the JSON Schema of an object. By default, all its members are required. */
+export function describeObject(
+  properties: Readonly<Record<string, JsonSchema>>,
+  required: readonly string[] = Object.keys(properties),
+): JsonSchema {
+  return { type: 'object', properties, required };
+}
+
+/** Gives a codec's schema a name, under which an OpenAPI document lists it once. */
+export function named<T>(name: string, codec: JsonCodec<T>): JsonCodec<T> {
+  return { ...codec, jsonSchema: { $ref: `#/$defs/${name}`, $defs: { [name]: codec.jsonSchema } } };
+}
+
+/** Adds a description to a codec's schema. */
+export function described<T>(description: string, codec: JsonCodec<T>): JsonCodec<T> {
+  return { ...codec, jsonSchema: { ...codec.jsonSchema, description } };
 }
 
 /** An invalid JSON value. Each enclosing parser prepends its part of the path. */
@@ -36,7 +69,7 @@ export class JsonFieldError extends Error {
 }
 
 /** Parses a value and returns errors as an outcome. `path` is the prefix for error messages. */
-export function readJson<T>({ read }: JsonCodec<T>, value: unknown, path: string): JsonOutcome<T> {
+export function readJson<T>({ read }: JsonCodec<T>, value: unknown, path = ''): JsonOutcome<T> {
   try {
     return ok(read(value));
   } catch (error) {
@@ -59,7 +92,15 @@ export function isJsonObject(value: unknown): value is Readonly<Record<string, u
 export function objectOf<T extends object>(fields: {
   readonly [K in keyof T]-?: readonly [key: string, form: JsonCodec<T[K]>];
 }): JsonCodec<T> {
+  const properties: Record<string, JsonSchema> = {};
+  const required: string[] = [];
+  for (const name in fields) {
+    const [key, { jsonSchema, isOptional = false }] = fields[name];
+    properties[key] = jsonSchema;
+    if (!isOptional) required.push(key);
+  }
   return {
+    jsonSchema: describeObject(properties, required),
     read: (value) => {
       if (!isJsonObject(value)) throw new JsonFieldError(value, 'an object');
       const result: Partial<T> = {};
@@ -87,6 +128,14 @@ export function objectOf<T extends object>(fields: {
   };
 }
 
+/** Combines `named` and `objectOf`. */
+export function namedObject<T extends object>(
+  name: string,
+  fields: Parameters<typeof objectOf<T>>[0],
+): JsonCodec<T> {
+  return named(name, objectOf(fields));
+}
+
 /** A codec for an array of at most `lengthMax` elements. */
 export function arrayOf<T>(
   codec: JsonCodec<T>,
@@ -107,42 +156,51 @@ export function arrayOf<T>(
       });
     },
     write: (value) => value.map((item) => codec.write(item)),
+    jsonSchema: { type: 'array', items: codec.jsonSchema },
   };
 }
 
 /** A codec for a member that may be null or missing. `null` is written as `null`. */
-export function nullable<T>({ read, write }: JsonCodec<T>): JsonCodec<T | null> {
+export function nullable<T>({ read, write, jsonSchema }: JsonCodec<T>): JsonCodec<T | null> {
   return {
     read: (value) => (value === undefined || value === null ? null : read(value)),
     write: (value) => (value === null ? null : write(value)),
+    jsonSchema: { anyOf: [jsonSchema, { type: 'null' }] },
   };
 }
 
 /** Like `nullable`, but omits the member instead of writing `null`. */
 export function optional<T>(codec: JsonCodec<T>): JsonCodec<T | null> {
   const { read, write } = nullable(codec);
-  return { read, write: (value) => write(value) ?? undefined };
+  return { ...codec, read, write: (value) => write(value) ?? undefined, isOptional: true };
 }
 
 /** A codec for an optional property. Its member may be null or missing. */
-export function omissible<T>({ read, write }: JsonCodec<T>): JsonCodec<T | undefined> {
+export function omissible<T>({ read, write, jsonSchema }: JsonCodec<T>): JsonCodec<T | undefined> {
   return {
     read: (value) => (value === undefined || value === null ? undefined : read(value)),
     write: (value) => (value === undefined ? undefined : write(value)),
+    jsonSchema,
+    isOptional: true,
   };
 }
 
 /** A codec for an array that is omitted when empty. */
 export function optionalArrayOf<T>(codec: JsonCodec<T>): JsonCodec<readonly T[]> {
-  const { read, write } = optional(arrayOf(codec));
+  const { read, write, ...schema } = optional(arrayOf(codec));
   return {
+    ...schema,
     read: (value) => read(value) ?? [],
     write: (value) => write(value.length === 0 ? null : value),
   };
 }
 
 /** A codec for a value that needs validation but no conversion. `parse` returns `null` for invalid input. */
-export function scalar<T>(parse: (value: unknown) => T | null, expected: string): JsonCodec<T> {
+export function scalar<T>(
+  parse: (value: unknown) => T | null,
+  expected: string,
+  jsonSchema: JsonSchema = { description: expected },
+): JsonCodec<T> {
   return {
     read: (value) => {
       const parsed = parse(value);
@@ -150,25 +208,35 @@ export function scalar<T>(parse: (value: unknown) => T | null, expected: string)
       return parsed;
     },
     write: (value) => value,
+    jsonSchema,
   };
 }
 
 export const EPOCH: JsonCodec<Epoch> = scalar(
   (value) => (typeof value === 'number' ? parseEpoch(value) : null),
   `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`,
+  JSON_SCHEMAS.count,
 );
 
-export const ADDRESS: JsonCodec<NodeAddress> = scalar(parseNodeAddress, 'an address host:port');
+export const ADDRESS: JsonCodec<NodeAddress> = scalar(
+  parseNodeAddress,
+  'an address host:port',
+  JSON_SCHEMAS.address,
+);
 
 export const CLUSTER_NAME: JsonCodec<ClusterName> = scalar(
   parseClusterName,
   'a cluster name (1 to 31 of A-Z a-z 0-9 @ - _)',
+  JSON_SCHEMAS.clusterName,
 );
+
+const ID_PATTERN = /^[\w-]{1,128}$/;
 
 /** A run ID, boot ID or request ID. */
 export const ID: JsonCodec<string> = scalar(
-  (value) => (typeof value === 'string' && /^[\w-]{1,128}$/.test(value) ? value : null),
+  (value) => (typeof value === 'string' && ID_PATTERN.test(value) ? value : null),
   'an ID (1 to 128 of A-Z a-z 0-9 - _)',
+  { type: 'string', pattern: ID_PATTERN.source },
 );
 
 export function isAmount(value: unknown): value is number {
@@ -183,6 +251,7 @@ export const AMOUNT: JsonCodec<number> = scalar(
 export const BOOLEAN: JsonCodec<boolean> = scalar(
   (value) => (typeof value === 'boolean' ? value : null),
   'a boolean',
+  { type: 'boolean' },
 );
 
 /** A codec for one of the given strings. */
@@ -190,6 +259,7 @@ export function oneOf<const T extends string>(values: readonly T[]): JsonCodec<T
   return scalar(
     (value) => values.find((allowed) => allowed === value) ?? null,
     `one of ${values.join(', ')}`,
+    { type: 'string', enum: values },
   );
 }
 
@@ -201,5 +271,5 @@ export function readJsonText<T>(codec: JsonCodec<T>, text: string): JsonOutcome<
   } catch {
     return err('INVALID_JSON_FIELD', 'not JSON');
   }
-  return readJson(codec, value, '');
+  return readJson(codec, value);
 }

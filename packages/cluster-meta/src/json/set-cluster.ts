@@ -1,21 +1,21 @@
 import type { NodeAddress } from '../node-address.ts';
 import type { AddressSlots, SetCluster } from '../umctl/commands.ts';
 import { configWarning } from '../umctl/config-args.ts';
-import { CLUSTER_CONFIG, readLeniently, type LenientConfig } from './cluster-config.ts';
+import { CLUSTER_CONFIG_CODEC, readLeniently, type LenientConfig } from './cluster-config.ts';
 import { LISTED_REPLICA } from './documents.ts';
 import {
   ADDRESS,
   arrayOf,
   CLUSTER_NAME,
-  prependPath,
   isJsonObject,
   JsonFieldError,
   objectOf,
   omissible,
   optional,
+  prependPath,
   type JsonCodec,
 } from './form.ts';
-import { TAGGED_SLOTS } from './tagged-slots.ts';
+import { TAGGED_SLOTS_CODEC } from './tagged-slots.ts';
 import { USER_SET } from './users.ts';
 
 /** The content of a SETCLUSTER command after its epoch and flags. */
@@ -53,6 +53,7 @@ function createPayloadCodec(nodesMax: number): JsonCodec<PayloadMembers> {
       {
         read: (value) => (value === '' ? null : CLUSTER_NAME.read(value)),
         write: (name) => name ?? '',
+        jsonSchema: { type: 'string' },
       },
     ],
     local: ['local', addressSlots(nodesMax)],
@@ -61,16 +62,21 @@ function createPayloadCodec(nodesMax: number): JsonCodec<PayloadMembers> {
     users: ['users', omissible(USER_SET)],
     config: [
       'cluster_config',
-      { read: readLeniently, write: ({ config }) => CLUSTER_CONFIG.write(config) },
+      {
+        ...CLUSTER_CONFIG_CODEC,
+        read: readLeniently,
+        write: ({ config }) => CLUSTER_CONFIG_CODEC.write(config),
+      },
     ],
   });
 }
 
-const SLOT_LISTS = arrayOf(TAGGED_SLOTS);
+const SLOT_LISTS = arrayOf(TAGGED_SLOTS_CODEC);
 
 /** A codec for an object that maps addresses to slots. */
 function addressSlots(nodesMax: number): JsonCodec<readonly AddressSlots[]> {
   return {
+    jsonSchema: { type: 'object', additionalProperties: SLOT_LISTS.jsonSchema },
     read: (value) => {
       if (!isJsonObject(value)) throw new JsonFieldError(value, 'an object');
       const entries = Object.entries(value);

@@ -4,13 +4,11 @@ import {
   BOOLEAN,
   EPOCH,
   ID,
+  namedObject,
   nullable,
-  objectOf,
   omissible,
   oneOf,
-  readJson,
   type JsonCodec,
-  type JsonOutcome,
 } from './form.ts';
 
 export const SYNC_STATE: JsonCodec<SyncState> = oneOf([
@@ -21,7 +19,8 @@ export const SYNC_STATE: JsonCodec<SyncState> = oneOf([
   'untracked',
 ]);
 
-export const SHARD_SYNC: JsonCodec<ShardSync> = objectOf<ShardSync>({
+/** The record of a shard. */
+export const SHARD_SYNC_CODEC: JsonCodec<ShardSync> = namedObject<ShardSync>('ShardSync', {
   state: ['state', SYNC_STATE],
   version: ['version', EPOCH],
   requestId: ['request_id', nullable(ID)],
@@ -30,7 +29,8 @@ export const SHARD_SYNC: JsonCodec<ShardSync> = objectOf<ShardSync>({
   wasLagging: ['was_lagging', omissible(BOOLEAN)],
 });
 
-export const SYNC_REQUEST: JsonCodec<SyncRequest> = objectOf<SyncRequest>({
+/** A master's request to change that record. */
+export const SYNC_REQUEST_CODEC: JsonCodec<SyncRequest> = namedObject<SyncRequest>('SyncRequest', {
   id: ['id', ID],
   kind: ['kind', oneOf(['mark-out-of-sync', 'mark-in-sync', 'lease'])],
   proxy: ['proxy_address', ADDRESS],
@@ -40,23 +40,3 @@ export const SYNC_REQUEST: JsonCodec<SyncRequest> = objectOf<SyncRequest>({
   masterRunId: ['master_run_id', nullable(ID)],
   replicaRunId: ['replica_run_id', nullable(ID)],
 });
-
-/** Converts the record of a shard to its JSON form. */
-export function shardSyncToJson(sync: ShardSync): unknown {
-  return SHARD_SYNC.write(sync);
-}
-
-/** Parses the record of a shard. An error names the path of the invalid field. */
-export function parseShardSyncJson(value: unknown, path = ''): JsonOutcome<ShardSync> {
-  return readJson(SHARD_SYNC, value, path);
-}
-
-/** Converts a master's request to its JSON form. */
-export function syncRequestToJson(request: SyncRequest): unknown {
-  return SYNC_REQUEST.write(request);
-}
-
-/** Parses a master's request. An error names the path of the invalid field. */
-export function parseSyncRequestJson(value: unknown, path = ''): JsonOutcome<SyncRequest> {
-  return readJson(SYNC_REQUEST, value, path);
-}

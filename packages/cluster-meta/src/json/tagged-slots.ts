@@ -8,17 +8,16 @@ import {
 import { NO_TAG, type MigrationMeta, type MigrationTag, type TaggedSlots } from '../migration.ts';
 import {
   ADDRESS,
+  describeObject,
   EPOCH,
-  prependPath,
   isJsonObject,
   JsonFieldError,
-  objectOf,
-  readJson,
+  namedObject,
+  prependPath,
   type JsonCodec,
-  type JsonOutcome,
 } from './form.ts';
 
-const MIGRATION_META = objectOf<MigrationMeta>({
+const MIGRATION_META = namedObject<MigrationMeta>('MigrationMeta', {
   epoch: ['epoch', EPOCH],
   srcProxyAddress: ['src_proxy_address', ADDRESS],
   srcNodeAddress: ['src_node_address', ADDRESS],
@@ -26,23 +25,27 @@ const MIGRATION_META = objectOf<MigrationMeta>({
   dstNodeAddress: ['dst_node_address', ADDRESS],
 });
 
+const SLOT = { type: 'integer', minimum: 0, maximum: SLOT_COUNT - 1 };
+const RANGE = { type: 'array', prefixItems: [SLOT, SLOT], items: false, minItems: 2, maxItems: 2 };
+const RANGES = { description: 'Inclusive slot ranges.', type: 'array', items: RANGE };
+const TAGS = [
+  { type: 'string', const: 'None' },
+  describeObject({ Migrating: MIGRATION_META.jsonSchema }),
+  describeObject({ Importing: MIGRATION_META.jsonSchema }),
+];
+
 /** Slot ranges as `[[start, end], …]`. */
-export const SLOT_RANGES: JsonCodec<SlotRanges> = { read: readRanges, write: (ranges) => ranges };
+export const SLOT_RANGES: JsonCodec<SlotRanges> = {
+  read: readRanges,
+  write: (ranges) => ranges,
+  jsonSchema: RANGES,
+};
 
-export const TAGGED_SLOTS: JsonCodec<TaggedSlots> = objectOf<TaggedSlots>({
+/** Tagged slots. Reading normalizes the ranges. */
+export const TAGGED_SLOTS_CODEC: JsonCodec<TaggedSlots> = namedObject<TaggedSlots>('SlotRange', {
   ranges: ['range_list', SLOT_RANGES],
-  tag: ['tag', { read: readTag, write: writeTag }],
+  tag: ['tag', { read: readTag, write: writeTag, jsonSchema: { anyOf: TAGS } }],
 });
-
-/** Converts tagged slots to their JSON form. */
-export function taggedSlotsToJson(slots: TaggedSlots): unknown {
-  return TAGGED_SLOTS.write(slots);
-}
-
-/** Parses tagged slots and normalizes the ranges. An error names the path of the invalid field. */
-export function parseTaggedSlotsJson(value: unknown, path = ''): JsonOutcome<TaggedSlots> {
-  return readJson(TAGGED_SLOTS, value, path);
-}
 
 function readRanges(value: unknown): SlotRanges {
   if (!Array.isArray(value)) throw new JsonFieldError(value, 'an array');

@@ -12,13 +12,16 @@ import {
   arrayOf,
   BOOLEAN,
   CLUSTER_NAME,
+  described,
   EPOCH,
   ID,
+  JSON_SCHEMAS,
   JsonFieldError,
+  named,
+  namedObject,
   nullable,
   objectOf,
   omissible,
-  readJson,
   readJsonText,
   scalar,
   type JsonCodec,
@@ -28,24 +31,28 @@ import {
 const TEXT = scalar(
   (value) => (typeof value === 'string' && value !== '' ? value : null),
   'a non-empty string',
+  { type: 'string' },
 );
 
 const COUNT = scalar(
   (value) =>
     typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 ? value : null,
   'a non-negative integer',
+  JSON_SCHEMAS.count,
 );
 
-const USER = objectOf<ClusterUser>({
+/** An ACL user. */
+export const USER_CODEC: JsonCodec<ClusterUser> = objectOf<ClusterUser>({
   name: ['name', TEXT],
-  rules: ['rules', TEXT],
+  rules: ['rules', described('As in ACL LIST, with password hashes.', TEXT)],
   maxConnections: ['max_connections', COUNT],
   maxCommandsPerSecond: ['max_commands_per_second', COUNT],
 });
 
-const USER_ARRAY = arrayOf(USER, USER_LIMITS.usersMax);
+const USER_ARRAY = arrayOf(named('User', USER_CODEC), USER_LIMITS.usersMax);
 
 const USERS: JsonCodec<readonly ClusterUser[]> = {
+  ...USER_ARRAY,
   read: (value) => {
     const users = USER_ARRAY.read(value);
     if (new Set(users.map(({ name }) => name)).size < users.length) {
@@ -55,7 +62,6 @@ const USERS: JsonCodec<readonly ClusterUser[]> = {
     if (excess !== null) throw new JsonFieldError(value, `within the limits: ${excess}`);
     return users;
   },
-  write: USER_ARRAY.write,
 };
 
 export const USER_SET: JsonCodec<UserSet> = objectOf<UserSet>({
@@ -64,16 +70,24 @@ export const USER_SET: JsonCodec<UserSet> = objectOf<UserSet>({
   users: ['users', USERS],
 });
 
-export const DOCUMENT_USERS: JsonCodec<DocumentUsers> = omissible<UserSet | 'redacted'>({
-  read: (value) => (value === 'redacted' ? value : USER_SET.read(value)),
-  write: (users) => (users === 'redacted' ? users : USER_SET.write(users)),
-});
+/** The `users` member of a document. An error names the path of the invalid field, never its value. */
+export const DOCUMENT_USERS_CODEC: JsonCodec<DocumentUsers> = omissible(
+  named<UserSet | 'redacted'>('UserSet', {
+    read: (value) => (value === 'redacted' ? value : USER_SET.read(value)),
+    write: (users) => (users === 'redacted' ? users : USER_SET.write(users)),
+    jsonSchema: {
+      description: 'Omitted until a user is set. `redacted` for callers without the admin role.',
+      anyOf: [USER_SET.jsonSchema, { type: 'string', const: 'redacted' }],
+    },
+  }),
+);
 
-export const USER_REQUEST: JsonCodec<UserRequest> = objectOf<UserRequest>({
+/** A proxy's request to change users. */
+export const USER_REQUEST_CODEC: JsonCodec<UserRequest> = namedObject<UserRequest>('UserRequest', {
   id: ['id', ID],
   cluster: ['cluster_name', CLUSTER_NAME],
   version: ['version', COUNT],
-  expiresAt: ['expires_at', COUNT],
+  expiresAt: ['expires_at', described('Unix seconds.', COUNT)],
   set: ['set', USERS],
   remove: ['remove', arrayOf(TEXT, USER_LIMITS.usersMax)],
   redis: ['redis', omissible(REDIS_SETTINGS)],
@@ -85,26 +99,6 @@ const USERS_INFO = objectOf<UsersInfo>({
   version: ['version', COUNT],
   hasControlPassword: ['has_control_password', BOOLEAN],
 });
-
-/** Converts the `users` member of a document to its JSON form. */
-export function documentUsersToJson(users: DocumentUsers): unknown {
-  return DOCUMENT_USERS.write(users);
-}
-
-/** Parses the `users` member of a document. An error names the path of the invalid field, never its value. */
-export function parseDocumentUsersJson(value: unknown, path = ''): JsonOutcome<DocumentUsers> {
-  return readJson(DOCUMENT_USERS, value, path);
-}
-
-/** Converts a proxy's request to its JSON form. */
-export function userRequestToJson(request: UserRequest): unknown {
-  return USER_REQUEST.write(request);
-}
-
-/** Parses a proxy's request. An error names the path of the invalid field. */
-export function parseUserRequestJson(value: unknown, path = ''): JsonOutcome<UserRequest> {
-  return readJson(USER_REQUEST, value, path);
-}
 
 /** Encodes the USERS section of SETCLUSTER, and the reply to `UMCTL GETUSERS`. */
 export function encodeUserSet(users: UserSet): string {

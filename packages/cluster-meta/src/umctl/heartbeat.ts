@@ -13,8 +13,8 @@ import {
   scalar,
   type JsonOutcome,
 } from '../json/form.ts';
-import { SYNC_REQUEST } from '../json/shard-sync.ts';
-import { USER_REQUEST } from '../json/users.ts';
+import { SYNC_REQUEST_CODEC } from '../json/shard-sync.ts';
+import { USER_REQUEST_CODEC } from '../json/users.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { SyncRequest } from '../shard-sync.ts';
 import type { UserRequest } from '../users.ts';
@@ -75,10 +75,10 @@ const HEARTBEAT = objectOf<Heartbeat>({
   bootId: ['boot_id', ID],
   leaseEpoch: ['lease_epoch', EPOCH],
   isTakingOver: ['taking_over', BOOLEAN],
-  requests: ['requests', arrayOf(SYNC_REQUEST, SERVERS_MAX)],
+  requests: ['requests', arrayOf(SYNC_REQUEST_CODEC, SERVERS_MAX)],
   servers: ['servers', arrayOf(SERVER_HEALTH, SERVERS_MAX)],
   usersEpoch: ['users_epoch', omissible(EPOCH)],
-  userRequest: ['user_request', omissible(USER_REQUEST)],
+  userRequest: ['user_request', omissible(USER_REQUEST_CODEC)],
   incomingMigration: ['incoming_migration', omissible(oneOf(['running', 'finished']))],
 });
 

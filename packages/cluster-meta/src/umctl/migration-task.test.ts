@@ -3,24 +3,25 @@ import { describe, expect, it } from 'vitest';
 import { migrationTask } from '../../test/arbitraries.ts';
 import { expectError, unwrap } from '../../test/outcomes.ts';
 import { COMMIT_BODY, INFOMGR_ELEMENT } from '../../test/worked-example.ts';
-import { migrationTaskToJson, parseMigrationTaskJson } from '../json/documents.ts';
+import { MIGRATION_TASK_CODEC } from '../json/documents.ts';
+import { readJson } from '../json/form.ts';
 import { encodeMigrationTask, parseMigrationTask } from './migration-task.ts';
 
 describe('migration tasks', () => {
   it('match the INFOMGR element and commit body of the worked example', () => {
     const task = unwrap(parseMigrationTask(INFOMGR_ELEMENT));
-    expect(JSON.stringify(migrationTaskToJson(task))).toBe(COMMIT_BODY);
-    expect(encodeMigrationTask(unwrap(parseMigrationTaskJson(JSON.parse(COMMIT_BODY))))).toBe(
-      INFOMGR_ELEMENT,
-    );
+    expect(JSON.stringify(MIGRATION_TASK_CODEC.write(task))).toBe(COMMIT_BODY);
+    expect(
+      encodeMigrationTask(unwrap(readJson(MIGRATION_TASK_CODEC, JSON.parse(COMMIT_BODY)))),
+    ).toBe(INFOMGR_ELEMENT);
   });
 
   it('round-trip in both encodings', () => {
     fc.assert(
       fc.property(migrationTask, (task) => {
         expect(unwrap(parseMigrationTask(encodeMigrationTask(task)))).toEqual(task);
-        const json: unknown = JSON.parse(JSON.stringify(migrationTaskToJson(task)));
-        expect(unwrap(parseMigrationTaskJson(json))).toEqual(task);
+        const json: unknown = JSON.parse(JSON.stringify(MIGRATION_TASK_CODEC.write(task)));
+        expect(unwrap(readJson(MIGRATION_TASK_CODEC, json))).toEqual(task);
       }),
     );
   });

@@ -1,6 +1,6 @@
 import type { Outcome } from '@undermoon/runtime';
 import { readJsonText } from '../json/form.ts';
-import { SHARD_SYNC } from '../json/shard-sync.ts';
+import { SHARD_SYNC_CODEC } from '../json/shard-sync.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { Role } from '../node.ts';
 import { quote } from '../quote.ts';
@@ -16,7 +16,7 @@ export function encodeSetRepl(command: SetRepl): string[] {
   for (const { role, clusterName, nodeAddress, peers, sync = UNTRACKED } of command.entries) {
     args.push(role, clusterName ?? '', nodeAddress, String(peers.length));
     for (const peer of peers) args.push(peer.nodeAddress, peer.proxyAddress);
-    if (command.leaseMs !== undefined) args.push(JSON.stringify(SHARD_SYNC.write(sync)));
+    if (command.leaseMs !== undefined) args.push(JSON.stringify(SHARD_SYNC_CODEC.write(sync)));
   }
   return args;
 }
@@ -68,7 +68,7 @@ function readEntry(cursor: ArgCursor, peersMax: number): ReplEntry {
 }
 
 function readSync(cursor: ArgCursor): ShardSync {
-  const sync = readJsonText(SHARD_SYNC, cursor.required('sync'));
+  const sync = readJsonText(SHARD_SYNC_CODEC, cursor.required('sync'));
   if (!sync.ok) throw new ArgsError(`sync: ${sync.message}`);
   return sync.value;
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { parseMigrationTaskJson, type MigrationTask } from '@undermoon/cluster-meta';
+import { MIGRATION_TASK_CODEC, readJson, type MigrationTask } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import {
   address,
@@ -20,7 +20,7 @@ function task(
   change: { ranges?: unknown; epoch?: number; tag?: string; cluster?: string } = {},
 ): MigrationTask {
   const { ranges = [[4096, 8191]], epoch = 7, tag = 'Migrating', cluster = 'demo' } = change;
-  const parsed = parseMigrationTaskJson({
+  const parsed = readJson(MIGRATION_TASK_CODEC, {
     cluster_name: cluster,
     slot_range: {
       range_list: ranges,

@@ -1,9 +1,11 @@
-import { BROKER_STATUS, type BrokerErrorCode } from '../codes.ts';
-import { toJsonSchema, type JsonShape } from '../payloads/parse-payload.ts';
-import { clusterNameSchema, nodeAddressSchema } from '../payloads/primitives.ts';
-import { tokenNameSchema } from '../payloads/tokens.ts';
-import { BROKER_ROUTES, type BrokerRoute, type BrokerRouteName } from '../routes.ts';
-import { ROUTE_DOCS, type ResponseDoc, type RouteDoc } from './route-docs.ts';
+import type { JsonSchema } from '@undermoon/cluster-meta';
+import { z } from 'zod';
+import { BROKER_STATUS, type BrokerErrorCode } from './codes.ts';
+import { dryRunResponseSchema } from './contract/migrations.ts';
+import { listParameters } from './contract/parameters.ts';
+import type { RouteContract, RouteTag } from './contract/route.ts';
+import { toJsonSchema } from './payloads/codecs.ts';
+import { BROKER_ROUTES } from './routes.ts';
 
 type JsonObject = Record<string, unknown>;
 
@@ -11,20 +13,20 @@ type JsonObject = Record<string, unknown>;
  * Returns the OpenAPI 3.1 document of the broker API. It is generated once, from the schemas that validate requests
  * and responses.
  */
-export function openApiDocument(): JsonShape {
+export function openApiDocument(): JsonSchema {
   document ??= buildDocument();
   return document;
 }
 
-let document: JsonShape | null = null;
+let document: JsonSchema | null = null;
 
-function buildDocument(): JsonShape {
+function buildDocument(): JsonSchema {
   const components: JsonObject = { Error: ERROR_SHAPE };
   const paths: Record<string, JsonObject> = {};
-  for (const name of routeNames()) {
-    const { method, path } = BROKER_ROUTES[name];
+  for (const [name, route] of Object.entries(BROKER_ROUTES)) {
+    const { method, path } = route;
     const item = (paths[path.replace(/:([A-Za-z]+)/g, '{$1}')] ??= {});
-    item[method.toLowerCase()] = buildOperation(name);
+    item[method.toLowerCase()] = buildOperation(name, route);
   }
   return {
     openapi: '3.1.0',
@@ -54,89 +56,67 @@ const TAGS = [
   { name: 'broker', description: 'Broker health, metadata and configuration' },
 ];
 
-const PARAMETER_SHAPES: Readonly<Record<string, JsonShape>> = {
-  name: toJsonSchema(clusterNameSchema),
-  address: toJsonSchema(nodeAddressSchema),
-  user: { type: 'string', minLength: 1 },
-  reporterId: { type: 'string', minLength: 1, maxLength: 255 },
-  tokenName: toJsonSchema(tokenNameSchema),
-  nodeNumber: { type: 'integer', minimum: 0 },
-  epoch: { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER },
-};
-
-function routeNames(): BrokerRouteName[] {
-  return Object.keys(ROUTE_DOCS).filter((name): name is BrokerRouteName =>
-    Object.hasOwn(BROKER_ROUTES, name),
-  );
-}
-
-function buildOperation(name: BrokerRouteName): JsonObject {
-  const doc = ROUTE_DOCS[name];
-  const { method, path, role }: BrokerRoute = BROKER_ROUTES[name];
-  const { isMutation = method !== 'GET' } = doc;
-  const parameters = [...path.matchAll(/:([A-Za-z]+)/g)].map(([, key = '']) => ({
+function buildOperation(
+  name: string,
+  route: RouteContract & { readonly tag: RouteTag },
+): JsonObject {
+  const { method, path, role, isMutation = method !== 'GET' } = route;
+  const parameters = listParameters(path).map(([key, { jsonSchema }]) => ({
     name: key,
     in: 'path',
     required: true,
-    schema: PARAMETER_SHAPES[key],
+    schema: jsonSchema,
   }));
   return {
     operationId: name,
-    tags: [doc.tag],
-    summary: doc.summary,
+    tags: [route.tag],
+    summary: route.summary,
     description:
       role === 'public' ? 'Needs no token.' : `Least token role: \`${role ?? 'admin'}\`.`,
     security: role === 'public' ? [] : [{ token: [] }],
-    parameters: [...parameters, ...buildQueryParameters(doc)],
-    ...(doc.body === undefined
+    parameters: [...parameters, ...buildQueryParameters(route)],
+    ...(route.body === undefined
       ? {}
-      : { requestBody: { required: true, content: jsonContent(toJsonSchema(doc.body)) } }),
+      : { requestBody: { required: true, content: jsonContent(toJsonSchema(route.body)) } }),
     responses: {
-      200: buildSuccessResponse(doc.response),
-      ...(doc.hasEtag === true
+      200: buildSuccessResponse(route),
+      ...(route.hasEtag === true
         ? { 304: { description: 'Not modified: the ETag matches `If-None-Match`.' } }
         : {}),
-      ...buildErrorResponses({ ...doc, isMutation }, parameters.length > 0),
+      ...buildErrorResponses({ ...route, isMutation }, parameters.length > 0),
     },
   };
 }
 
-function buildQueryParameters({ query }: RouteDoc): JsonObject[] {
+function buildQueryParameters({ query }: RouteContract): JsonObject[] {
   if (query === undefined) return [];
   const { properties } = toJsonSchema(query);
   return getEntries(properties).map(([name, schema]) => ({ name, in: 'query', schema }));
 }
 
-function buildSuccessResponse(response: ResponseDoc | undefined): JsonObject {
-  switch (response?.kind) {
-    case undefined:
-      return { description: 'Success. The body is empty.' };
-    case 'text':
-      return {
-        description: 'Success.',
-        content: { [response.type]: { schema: { type: 'string' } } },
-      };
-    case 'json':
-      return { description: 'Success.', content: jsonContent(toJsonSchema(response.schema)) };
-    case 'json-or-empty':
-      return {
-        description: 'Success. The body is empty if there is no result.',
-        content: jsonContent(toJsonSchema(response.schema)),
-      };
-    case 'json-or-events':
-      return {
-        description: 'The changes. In an event stream, the data of each event is one such object.',
-        content: {
-          ...jsonContent(toJsonSchema(response.schema)),
-          'text/event-stream': { schema: { type: 'string' } },
-        },
-      };
+function buildSuccessResponse({ response, textType, hasDryRun }: RouteContract): JsonObject {
+  if (hasDryRun) {
+    // The plan is null if the previewed change would have no effect.
+    const plan = z.union([dryRunResponseSchema, z.object({ plan: z.null() })]);
+    const content = jsonContent(toJsonSchema(response ? z.union([response, plan]) : plan));
+    return { description: 'Success. The body is empty if there is no result.', content };
   }
+  if (!response && !textType) return { description: 'Success. The body is empty.' };
+  return {
+    description:
+      textType === 'text/event-stream'
+        ? 'The changes. In an event stream, the data of each event is one such object.'
+        : 'Success.',
+    content: {
+      ...(response && jsonContent(toJsonSchema(response))),
+      ...(textType && { [textType]: { schema: { type: 'string' } } }),
+    },
+  };
 }
 
-function buildErrorResponses(doc: RouteDoc, hasParameters: boolean): JsonObject {
+function buildErrorResponses(route: RouteContract, hasParameters: boolean): JsonObject {
   const codes = new Set<BrokerErrorCode>([
-    ...(doc.codes ?? []),
+    ...(route.codes ?? []),
     'INVALID_REQUEST',
     'UNAUTHORIZED',
     'FORBIDDEN',
@@ -148,9 +128,9 @@ function buildErrorResponses(doc: RouteDoc, hasParameters: boolean): JsonObject 
     'EXTERNAL',
     'EXTERNAL_TIMEOUT',
     ...(hasParameters ? (['ROUTE_NOT_FOUND'] as const) : []),
-    ...(doc.query === undefined ? [] : (['INVALID_QUERY'] as const)),
-    ...(doc.body === undefined ? [] : (['INVALID_BODY', 'UNSUPPORTED_MEDIA_TYPE'] as const)),
-    ...(doc.isMutation === true ? MUTATION_CODES : []),
+    ...(route.query === undefined ? [] : (['INVALID_QUERY'] as const)),
+    ...(route.body === undefined ? [] : (['INVALID_BODY', 'UNSUPPORTED_MEDIA_TYPE'] as const)),
+    ...(route.isMutation === true ? MUTATION_CODES : []),
   ]);
   const byStatus = new Map<number, BrokerErrorCode[]>();
   for (const code of codes) {
@@ -177,7 +157,7 @@ function buildErrorResponse(codes: readonly BrokerErrorCode[]): JsonObject {
 }
 
 const TEXT = { type: 'string' };
-const ERROR_SHAPE: JsonShape = {
+const ERROR_SHAPE: JsonSchema = {
   type: 'object',
   required: ['error'],
   properties: {
@@ -190,7 +170,7 @@ const ERROR_SHAPE: JsonShape = {
   },
 };
 
-function jsonContent(schema: JsonShape): JsonObject {
+function jsonContent(schema: JsonSchema): JsonObject {
   return { 'application/json': { schema } };
 }
 

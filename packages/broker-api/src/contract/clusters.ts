@@ -1,0 +1,180 @@
+import { CLUSTER_CODEC, DURABILITIES, NODE_CODEC, type NodeMeta } from '@undermoon/cluster-meta';
+import { z } from 'zod';
+import { entriesOf, fromJsonCodec, omitNull, orNull } from '../payloads/codecs.ts';
+import { clusterNameSchema, countSchema, forceSchema, pageSchema } from '../payloads/primitives.ts';
+import { wireObject } from '../payloads/wire-object.ts';
+import { defineRoutes } from './route.ts';
+
+const clusterInfoSchema = wireObject({
+  name: clusterNameSchema,
+  /** Total number of nodes, four per chunk. */
+  nodeNumber: countSchema,
+  /** Number of masters that own slots, plus their replicas. */
+  nodeNumberWithSlots: countSchema,
+  isMigrating: z.boolean(),
+});
+
+/** A summary of a cluster, computed after applying the migration limit. */
+export interface ClusterInfo extends z.output<typeof clusterInfoSchema> {}
+
+const clusterMemorySchema = wireObject({
+  /** Memory used by the data, including per-key overhead. */
+  usedBytes: countSchema,
+  /** Sum of the `maxmemory` limits, or `null` if any master has no limit. */
+  maxBytes: countSchema.nullable(),
+  /** True if any master has an `allkeys-*` eviction policy. */
+  isEvicting: z.boolean(),
+});
+
+/** The total memory of a cluster's masters, as reported by their Redis servers. */
+export interface ClusterMemory extends z.output<typeof clusterMemorySchema> {}
+
+/** Leaves headroom, because keys are never spread evenly and clients keep writing. */
+const MAX_FILL_RATIO = 0.9;
+
+/** Checks whether the data fits into 90% of `maxBytes`. Always true if the cluster evicts keys. */
+export function fitsInMemory({ usedBytes, isEvicting }: ClusterMemory, maxBytes: number): boolean {
+  return isEvicting || usedBytes <= MAX_FILL_RATIO * maxBytes;
+}
+
+/** Returns how many more bytes fit into 90% of `maxBytes`. */
+export function getFreeBytes(usedBytes: number, maxBytes: number): number {
+  return Math.max(0, MAX_FILL_RATIO * maxBytes - usedBytes);
+}
+
+/** Changes to a cluster's configuration, as field and value pairs that are applied in order. */
+export type ConfigChanges = readonly (readonly [field: string, value: string])[];
+
+const nodesSchema: z.ZodType<readonly NodeMeta[]> = z.array(fromJsonCodec(NODE_CODEC));
+
+export const CLUSTER_CODES = ['INVALID_CLUSTER_NAME', 'CLUSTER_NOT_FOUND'] as const;
+
+export const ALLOCATION_CODES = [
+  'INVALID_NODE_NUMBER',
+  'NO_AVAILABLE_RESOURCE',
+  'RESOURCE_NOT_BALANCE',
+  'PROXY_RESOURCE_OUT_OF_ORDER',
+] as const;
+
+const SCALE_CODES = [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'NODE_NUMBER_CHANGING'] as const;
+
+export const MIGRATE_CODES = [...SCALE_CODES, 'MIGRATION_UNSUPPORTED'] as const;
+
+/** Routes that manage clusters and their nodes. The store validates the numbers of nodes. */
+export const CLUSTER_ROUTES = defineRoutes('clusters', {
+  clusterNames: {
+    method: 'GET',
+    path: '/api/v3/clusters/names',
+    role: 'read',
+    scope: 'filtered',
+    summary: 'Lists cluster names in sorted order.',
+    query: pageSchema,
+    response: wireObject({ names: z.array(clusterNameSchema) }),
+  },
+  cluster: {
+    method: 'GET',
+    path: '/api/v3/clusters/meta/:name',
+    role: 'read',
+    scope: 'cluster',
+    summary: 'Returns the metadata of a cluster, or null if it does not exist.',
+    lookup: 'name',
+    response: wireObject({ cluster: orNull(fromJsonCodec(CLUSTER_CODEC).nullable()) }),
+    hasEtag: true,
+  },
+  createCluster: {
+    method: 'POST',
+    path: '/api/v3/clusters/meta/:name',
+    role: 'admin',
+    scope: 'cluster',
+    summary: 'Creates a cluster from free proxies.',
+    body: wireObject({
+      nodeNumber: countSchema,
+      /** `null` for the broker's default. */
+      durability: omitNull(z.enum(DURABILITIES).nullable()),
+    }),
+    codes: [
+      'ONE_CLUSTER_ALREADY_EXISTED',
+      'INVALID_CLUSTER_NAME',
+      'ALREADY_EXISTED',
+      ...ALLOCATION_CODES,
+    ],
+    hasDryRun: true,
+  },
+  deleteCluster: {
+    method: 'DELETE',
+    path: '/api/v3/clusters/meta/:name',
+    role: 'admin',
+    scope: 'cluster',
+    summary: 'Deletes a cluster and frees its proxies.',
+    codes: CLUSTER_CODES,
+  },
+  clusterInfo: {
+    method: 'GET',
+    path: '/api/v3/clusters/info/:name',
+    role: 'read',
+    scope: 'cluster',
+    summary: 'Returns a summary of a cluster.',
+    lookup: 'name',
+    response: clusterInfoSchema,
+    codes: ['CLUSTER_NOT_FOUND'],
+  },
+  clusterMemory: {
+    method: 'GET',
+    path: '/api/v3/clusters/memory/:name',
+    role: 'read',
+    scope: 'cluster',
+    summary: 'Returns the memory usage of the masters, or null if any of them does not report it.',
+    lookup: 'name',
+    response: wireObject({ memory: clusterMemorySchema.nullable() }),
+    codes: CLUSTER_CODES,
+  },
+  changeClusterConfig: {
+    method: 'PATCH',
+    path: '/api/v3/clusters/config/:name',
+    role: 'operate',
+    scope: 'cluster',
+    summary: 'Changes the configuration of a cluster.',
+    body: entriesOf((key) => key, 'a field name', z.string()),
+    codes: [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'INVALID_CONFIG'],
+  },
+  balanceCluster: {
+    method: 'PUT',
+    path: '/api/v3/clusters/balance/:name',
+    role: 'operate',
+    scope: 'cluster',
+    summary: 'Restores one master per proxy in every healthy chunk whose replicas are in sync.',
+    query: forceSchema,
+    codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC', 'VERSIONS_DIFFER'],
+  },
+  addNodes: {
+    method: 'PATCH',
+    path: '/api/v3/clusters/nodes/:name',
+    role: 'operate',
+    scope: 'cluster',
+    summary: 'Adds nodes to a cluster and returns them.',
+    body: wireObject({ nodeNumber: countSchema }),
+    response: nodesSchema,
+    codes: [...MIGRATE_CODES, ...ALLOCATION_CODES],
+    hasDryRun: true,
+  },
+  addNodesUpTo: {
+    method: 'PUT',
+    path: '/api/v3/clusters/nodes/:name',
+    role: 'operate',
+    scope: 'cluster',
+    summary: 'Adds nodes up to the given total and returns the new ones.',
+    body: wireObject({ nodeNumber: countSchema }, { nodeNumber: 'cluster_node_number' }),
+    response: nodesSchema,
+    codes: [...MIGRATE_CODES, ...ALLOCATION_CODES, 'NODE_NUM_ALREADY_ENOUGH'],
+    hasDryRun: true,
+  },
+  deleteFreeNodes: {
+    method: 'DELETE',
+    path: '/api/v3/clusters/free_nodes/:name',
+    role: 'operate',
+    scope: 'cluster',
+    summary: 'Removes the chunks without slots from a cluster.',
+    codes: [...SCALE_CODES, 'FREE_NODE_NOT_FOUND'],
+    hasDryRun: true,
+  },
+});

@@ -1,0 +1,179 @@
+import { PROXY_CODEC } from '@undermoon/cluster-meta';
+import { z } from 'zod';
+import {
+  convert,
+  fromJsonCodec,
+  listOf,
+  omitNull,
+  orNull,
+  pairOf,
+  typed,
+} from '../payloads/codecs.ts';
+import {
+  addressesSchema,
+  countSchema,
+  nodeAddressSchema,
+  pageSchema,
+  weightSchema,
+  zoneSchema,
+} from '../payloads/primitives.ts';
+import { wireObject, type RequestValue } from '../payloads/wire-object.ts';
+import { defineRoutes } from './route.ts';
+
+/** A proxy's metadata. `proxy` is `null` if it is not registered or a failover replaced nothing. */
+export const proxySchema = wireObject({ proxy: orNull(fromJsonCodec(PROXY_CODEC).nullable()) });
+
+const addProxySchema = wireObject({
+  /** Not validated here, so that the broker can respond with INVALID_PROXY_ADDRESS. */
+  proxyAddress: z.string(),
+  nodes: pairOf(nodeAddressSchema).refine(([first, second]) => first !== second, {
+    path: [1],
+    message: 'expected two different Redis servers',
+  }),
+  /** Failure domain. Defaults to the host part of the address. */
+  host: orNull(z.string().min(1).max(255).nullable()),
+  /** Ordinal of the proxy. Required in ordered mode and ignored otherwise. */
+  index: orNull(countSchema.nullable()),
+  /**
+   * Availability zone or rack. The halves of a chunk are placed in different zones, and all proxies of a host share
+   * one. Registering again updates it. Older brokers ignore it.
+   */
+  zone: omitNull(zoneSchema.nullable()),
+  /**
+   * Relative share of the slots, from 1 to 1,000. Defaults to 100. A chunk uses the lower weight of its two
+   * proxies. Registering again updates it. Older brokers ignore it.
+   */
+  weight: omitNull(weightSchema.nullable()),
+  /**
+   * Second address at which clients reach the proxy as a replica while it also hosts masters. It must not be used
+   * by any other proxy or Redis server. Registering again updates it, or removes it if omitted. Older brokers
+   * ignore it.
+   */
+  replicaAddress: omitNull(nodeAddressSchema.nullable()),
+  /**
+   * Where the proxy serves `/metrics`, for service discovery. Registering again updates it, keeps it if omitted, and
+   * removes it if `null`. Older brokers ignore it.
+   */
+  metricsAddress: nodeAddressSchema.nullish(),
+});
+
+/** A proxy to register. All addresses are `host:port`. */
+export interface NewProxy extends RequestValue<typeof addProxySchema> {}
+
+/** The commands whose replies `GET /proxies/status` relays. None of them changes anything or reveals a secret. */
+export const STATUS_COMMANDS: readonly string[] = [
+  'UMCTL GETEPOCH',
+  'UMCTL INFOREPL',
+  'UMCTL REPORT',
+];
+
+/** A RESP reply as JSON. Errors become `null`. */
+export type RelayedReply = string | number | null | readonly RelayedReply[];
+
+/** Replies by command, such as `UMCTL GETEPOCH`. */
+export type ProxyReplies = Readonly<Record<string, RelayedReply>>;
+
+// Not recursive, which limits the depth. `UMCTL INFOREPL` has two levels.
+const scalar = z.union([z.string(), z.number(), z.null()]);
+
+const reply = z.union([scalar, z.array(z.union([scalar, z.array(scalar)]))]);
+
+const portSchema = convert(z.string().regex(/^\d{1,5}$/, 'expected a port'), Number, String);
+
+const scrapeTargetSchema = wireObject({
+  /** The address of its metrics port. */
+  targets: z.array(z.string()),
+  /** `__meta_undermoon_` followed by `proxy`, `cluster`, `host`, `zone` and `state`. */
+  labels: z.record(z.string(), z.string()),
+});
+
+/** One proxy in the format of Prometheus' HTTP service discovery. */
+export interface ScrapeTarget extends z.output<typeof scrapeTargetSchema> {}
+
+/** Routes for the registration and maintenance of proxies. */
+export const PROXY_ROUTES = defineRoutes('proxies', {
+  proxyAddresses: {
+    method: 'GET',
+    path: '/api/v3/proxies/addresses',
+    role: 'read',
+    scope: 'filtered',
+    summary: 'Lists the addresses of all registered proxies in sorted order.',
+    query: pageSchema,
+    response: addressesSchema,
+  },
+  proxy: {
+    method: 'GET',
+    path: '/api/v3/proxies/meta/:address',
+    role: 'read',
+    scope: 'filtered',
+    summary: 'Returns the metadata for a proxy, or null if it is not registered.',
+    lookup: 'address',
+    response: proxySchema,
+    hasEtag: true,
+  },
+  proxyStatus: {
+    method: 'GET',
+    path: '/api/v3/proxies/status/:address',
+    role: 'read',
+    scope: 'proxy',
+    summary:
+      "Relays a proxy's replies to status commands, for callers without the control password.",
+    response: wireObject({
+      /** `null` if the proxy did not respond or rejected the broker's login. */
+      replies: typed<ProxyReplies>(z.record(z.string(), reply)).nullable(),
+    }),
+    codes: ['PROXY_NOT_FOUND'],
+  },
+  addProxy: {
+    method: 'POST',
+    path: '/api/v3/proxies/meta',
+    role: 'admin',
+    summary: 'Registers a proxy, or clears the failure state of a registered one.',
+    body: addProxySchema,
+    codes: ['INVALID_PROXY_ADDRESS', 'MISSING_SERVER_PROXY_INDEX', 'ALREADY_EXISTED'],
+  },
+  removeProxy: {
+    method: 'DELETE',
+    path: '/api/v3/proxies/meta/:address',
+    role: 'admin',
+    summary: 'Unregisters a free proxy.',
+    codes: ['PROXY_NOT_FOUND', 'IN_USE'],
+  },
+  drainProxy: {
+    method: 'PUT',
+    path: '/api/v3/proxies/drain/:address',
+    role: 'operate',
+    scope: 'proxy',
+    summary:
+      'Drains a proxy: moves its masters to its partner if the replicas are in sync, and assigns it no new ones.',
+    codes: ['PROXY_NOT_FOUND', 'NO_AVAILABLE_RESOURCE', 'PROXY_NOT_SYNC'],
+  },
+  undrainProxy: {
+    method: 'DELETE',
+    path: '/api/v3/proxies/drain/:address',
+    role: 'operate',
+    scope: 'proxy',
+    summary: 'Allows a drained proxy to host masters again.',
+    codes: ['PROXY_NOT_FOUND'],
+  },
+  drainedProxies: {
+    method: 'GET',
+    path: '/api/v3/proxies/drained/addresses',
+    role: 'read',
+    scope: 'filtered',
+    summary: 'Lists drained proxies in sorted order.',
+    response: addressesSchema,
+  },
+  scrapeTargets: {
+    method: 'GET',
+    path: '/api/v3/prometheus/targets',
+    role: 'read',
+    scope: 'filtered',
+    summary: "Lists the metrics ports of the proxies, for Prometheus' HTTP service discovery.",
+    query: wireObject({
+      /** The metrics port of the proxies that were registered without a metrics address. If unset, they are omitted. */
+      port: portSchema.refine((port) => port >= 1 && port <= 65_535, 'expected a port').optional(),
+    }),
+    response: listOf<ScrapeTarget>(scrapeTargetSchema),
+  },
+});

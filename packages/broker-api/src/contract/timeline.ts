@@ -1,0 +1,139 @@
+import { z } from 'zod';
+import { listOf, orNull, typed } from '../payloads/codecs.ts';
+import {
+  clusterNameSchema,
+  countSchema,
+  countTextSchema,
+  limitUpTo,
+} from '../payloads/primitives.ts';
+import { wireObject, type RequestValue } from '../payloads/wire-object.ts';
+import { defineRoutes } from './route.ts';
+
+/** The kinds of events that this version records. */
+export const TIMELINE_EVENT_KINDS = [
+  'failover',
+  'failover-blocked',
+  'failover-unblocked',
+  'master-restarted',
+  'replica-lagging',
+  'replica-out-of-sync',
+  'replica-in-sync',
+  'proxy-added',
+  'proxy-removed',
+  'proxy-updated',
+  'proxy-down',
+  'proxy-up',
+  'proxy-failed',
+  'proxy-recovered',
+  'proxy-replaced',
+  'spare-missing',
+  'proxy-drained',
+  'proxy-undrained',
+  'cluster-created',
+  'cluster-deleted',
+  'cluster-balanced',
+  'config-changed',
+  'user-set',
+  'user-deleted',
+  'nodes-added',
+  'nodes-removed',
+  'migration-started',
+  'migration-paused',
+  'migration-resumed',
+  'migration-cancelled',
+  'migration-finished',
+  'roles-adopted',
+  'epoch-set',
+  'metadata-restored',
+  'token-created',
+  'token-revoked',
+] as const;
+
+/** The kind of a timeline event. */
+export type TimelineEventKind = (typeof TIMELINE_EVENT_KINDS)[number];
+
+/** Maximum number of events in the timeline, and so in a page. */
+export const TIMELINE_EVENTS_MAX = 1000;
+
+export const timelineEventSchema = wireObject({
+  /** Increases with each event. IDs are not consecutive. */
+  id: countSchema,
+  /** Unix milliseconds, by the clock of the broker that recorded the event. */
+  time: countSchema.describe('Unix milliseconds.'),
+  /** A later version of the broker may send kinds that this one does not know. */
+  kind: typed<TimelineEventKind | (string & {})>(
+    z.string().meta({ examples: [...TIMELINE_EVENT_KINDS] }),
+  ),
+  severity: z.enum(['info', 'warning', 'critical']),
+  /** One sentence that describes the event, including its cluster and proxy but not its actor. */
+  message: z.string(),
+  /** It becomes `null` when the cluster has been deleted and another one takes its name. */
+  cluster: z.string().nullable(),
+  /** The `host:port` of the proxy that the event is about. */
+  proxy: z.string().nullable(),
+  /**
+   * The caller, as in the audit log: `token:<name>`, `user:<name>`, `bootstrap`, `application` or `anonymous`. It is
+   * `proxy:<address>` for an ACL command sent to a proxy, and `null` if the system acted on its own, as in an automatic
+   * failover.
+   */
+  actor: z.string().nullable(),
+  /** The global epoch after the change. */
+  epoch: countSchema,
+  /** For a failover to a lagging replica, the writes that may have been lost, in words. */
+  loss: z.string().optional(),
+});
+
+/** Something that happened to a cluster, a proxy or the broker's metadata. It never contains secrets. */
+export interface TimelineEvent extends z.output<typeof timelineEventSchema> {}
+
+/** With `warning`, something failed or redundancy is reduced. With `critical`, data is unavailable or may be lost. */
+export type TimelineSeverity = TimelineEvent['severity'];
+
+const timelinePageSchema = wireObject(
+  {
+    /** Oldest first. */
+    events: listOf<TimelineEvent>(timelineEventSchema).describe('Oldest first.'),
+    /** Pass this opaque value as `cursor` to get the events that follow. */
+    cursor: z.string().describe('Selects the events that follow this page.'),
+    /**
+     * True if the cursor in the request is unusable, for example because it came from a broker whose clock was ahead.
+     * The page is then the same as without a cursor. Cursors stay valid across restarts, leader changes and restores.
+     */
+    isReset: z.boolean().describe('The given cursor was unusable and has been ignored.'),
+  },
+  { isReset: 'reset' },
+);
+
+/** Response of `GET /events`. */
+export interface TimelinePage extends z.output<typeof timelinePageSchema> {}
+
+const timelineQuerySchema = wireObject({
+  /** Returns the oldest events after this cursor. Without one, the newest events are returned at once. */
+  cursor: orNull(z.string().min(1).max(64)),
+  /** Returns only the events of this cluster. */
+  cluster: orNull(clusterNameSchema),
+  /** Returns only events at or after this time, in Unix milliseconds. */
+  since: orNull(countTextSchema),
+  /** Maximum number of events, from 1 to `TIMELINE_EVENTS_MAX`. Defaults to 100. */
+  limit: orNull(limitUpTo(TIMELINE_EVENTS_MAX)),
+  /** With a cursor, how long to wait for a matching event (long polling). Defaults to 0. */
+  waitMs: orNull(countTextSchema),
+});
+
+/** Selects events from the timeline. */
+export interface TimelineQuery extends RequestValue<typeof timelineQuerySchema> {}
+
+/** The route of the timeline. */
+export const TIMELINE_ROUTES = defineRoutes('broker', {
+  events: {
+    method: 'GET',
+    path: '/api/v3/events',
+    role: 'read',
+    scope: 'filtered',
+    summary:
+      'Returns the timeline of failovers, migrations and other changes, or waits for the next event.',
+    query: timelineQuerySchema,
+    response: timelinePageSchema,
+    codes: ['OVERLOADED', 'SHUTTING_DOWN'],
+  },
+});

@@ -1,0 +1,79 @@
+import { isJsonObject } from '@undermoon/cluster-meta';
+import { z } from 'zod';
+import { convert } from './codecs.ts';
+
+type Encoder = (value: unknown) => unknown;
+
+const encoders = new WeakMap<z.core.$ZodType, Encoder>();
+const unchanged: Encoder = (value) => value;
+
+/**
+ * Converts a payload to its JSON form, with only the fields that its schema declares, in that order. Unlike
+ * `z.encode`, it leaves validation to the receiver, because a broker encodes its entire state whenever it saves it.
+ */
+export function encodePayload<T>(schema: z.ZodType<T>, value: NoInfer<T>): unknown {
+  return getEncoder(schema)(value);
+}
+
+function getEncoder(schema: z.core.$ZodType): Encoder {
+  let encode = encoders.get(schema);
+  if (encode === undefined) {
+    encode = createEncoder(schema);
+    encoders.set(schema, encode);
+  }
+  return encode;
+}
+
+function createEncoder(schema: z.core.$ZodType): Encoder {
+  if (schema instanceof z.ZodCodec) {
+    const { reverseTransform } = schema.def;
+    const encode = getEncoder(schema.in);
+    return (value) => encode(reverseTransform(value, { value, issues: [] }));
+  }
+  if (schema instanceof z.ZodOptional || schema instanceof z.ZodNullable) {
+    const encode = getEncoder(schema.unwrap());
+    return (value) => (value === undefined || value === null ? value : encode(value));
+  }
+  if (schema instanceof z.ZodArray) {
+    const encode = getEncoder(schema.element);
+    return encode === unchanged
+      ? encode
+      : (value) => (Array.isArray(value) ? value.map(encode) : value);
+  }
+  if (schema instanceof z.ZodTuple) {
+    const items = schema.def.items.map(getEncoder);
+    if (items.every((encode) => encode === unchanged)) return unchanged;
+    return (value) => (Array.isArray(value) ? items.map((encode, at) => encode(value[at])) : value);
+  }
+  if (schema instanceof z.ZodObject) return createObjectEncoder(schema.def);
+  if (isPlainJson(schema)) return unchanged;
+  throw new TypeError(
+    `cannot encode this ${schema._zod.def.type} schema; define it with convert()`,
+  );
+}
+
+function createObjectEncoder({ shape, catchall }: z.core.$ZodObjectDef): Encoder {
+  const fields = Object.entries(shape).map(([name, field]) => ({
+    name,
+    encode: getEncoder(field),
+  }));
+  return (value) => {
+    if (!isJsonObject(value)) return value;
+    // A strict object keeps its unknown keys, so that the receiver can reject them.
+    const json: Record<string, unknown> = catchall === undefined ? {} : { ...value };
+    for (const { name, encode } of fields) {
+      const member = encode(value[name]);
+      if (member !== undefined) json[name] = member;
+    }
+    return json;
+  };
+}
+
+const PLAIN_TYPES = ['string', 'number', 'boolean', 'null', 'literal', 'enum', 'unknown'];
+
+function isPlainJson(schema: z.core.$ZodType): boolean {
+  if (schema instanceof z.ZodUnion)
+    return schema.options.every((option) => getEncoder(option) === unchanged);
+  if (schema instanceof z.ZodRecord) return getEncoder(schema.valueType) === unchanged;
+  return PLAIN_TYPES.includes(schema._zod.def.type);
+}

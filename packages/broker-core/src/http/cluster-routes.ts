@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict';
+import { parseClusterName } from '@undermoon/cluster-meta';
+import { ok } from '@undermoon/runtime';
+import { listProxiesToCheckForBalance } from '../core/operations/drain-ops.ts';
+import { clusterInfo, clusterView, paginate } from '../core/state/query.ts';
+import { fetchClusterMemory } from '../proxies/fetch-memory.ts';
+import { collectStatuses } from '../proxies/fetch-status.ts';
+import { getVisibleState } from './access-policy.ts';
+import { change, preview, type ClusterCommand, type DryRunQuery } from './migration-routes.ts';
+import {
+  mutate,
+  requireCluster,
+  type RouteContext,
+  type RouteHandlers,
+  type RouteReply,
+} from './route-definition.ts';
+
+/** Handlers for clusters and their nodes. */
+export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
+  clusterNames: ({ caller, runner }, { query }) =>
+    ok({ names: paginate(getVisibleState(caller, runner.state).clusters.keys(), query) }),
+
+  cluster({ runner, cache, isAdmin }, { params }) {
+    const name = parseClusterName(params.name);
+    const stored = name === null ? undefined : runner.state.clusters.get(name);
+    return ok(
+      stored === undefined ? { cluster: null } : cache.cluster(runner.state, stored, isAdmin),
+    );
+  },
+
+  createCluster(context, { params: { name }, query, body }) {
+    const command = { kind: 'create-cluster', name, ...body } as const;
+    return query.isDryRun ? preview(context, name, [command]) : mutate(context, command);
+  },
+
+  deleteCluster: (context, { params }) => mutate(context, { kind: 'delete-cluster', ...params }),
+
+  clusterInfo: (context, { params }) =>
+    ok(clusterInfo(requireCluster(context, params.name), context.options.migrationLimit)),
+
+  async clusterMemory(context, { params }) {
+    const cluster = requireCluster(context, params.name);
+    return ok({
+      memory: await fetchClusterMemory(cluster, context.options.proxyGateway.fetchMemory),
+    });
+  },
+
+  changeClusterConfig: (context, { params, body }) =>
+    mutate(context, { kind: 'change-config', ...params, changes: body }),
+
+  async balanceCluster(context, { params: { name }, query: { isForced } }) {
+    const proxies = listProxiesToCheckForBalance(context.runner.state, name);
+    const statuses = await collectStatuses(proxies, context.options.proxyGateway.fetchStatus);
+    return mutate(context, { kind: 'balance', name, statuses, isForced });
+  },
+
+  addNodes: (context, { params, query, body }) =>
+    addNodes(context, query, { kind: 'add-nodes', ...params, ...body }),
+
+  addNodesUpTo: (context, { params, query, body }) =>
+    addNodes(context, query, { kind: 'add-nodes-up-to', ...params, ...body }),
+
+  deleteFreeNodes: (context, { params, query }) =>
+    change(context, query, { kind: 'delete-free-nodes', ...params }),
+};
+
+async function addNodes(
+  context: RouteContext,
+  { isDryRun }: DryRunQuery,
+  command: ClusterCommand,
+): Promise<RouteReply<'addNodes'>> {
+  if (isDryRun) return preview(context, command.name, [command]);
+  const conflict = context.scaleJobs.findConflict(command.name);
+  if (conflict !== null) return conflict;
+  const { state, outcome, events } = await context.runner.run(command, context.origin);
+  if (!outcome.ok) return outcome;
+  const added = events.find((event) => event.kind === 'nodes-added');
+  const cluster = state.clusters.get(command.name);
+  assert(added !== undefined && cluster !== undefined, 'a successful command adds nodes');
+  const { nodes } = clusterView(state, cluster, context.options.migrationLimit);
+  return ok(nodes.slice(-added.nodeNumber));
+}

@@ -1,0 +1,74 @@
+import { ok } from '@undermoon/runtime';
+import {
+  listBlockedFailovers,
+  listProxiesToCheckForFailover,
+} from '../core/operations/failover-ops.ts';
+import { checkResources } from '../core/placement/resource-check.ts';
+import { hasExpiredReports, reportedProxies } from '../core/state/failure-reports.ts';
+import { proxyView, redactUsers } from '../core/state/query.ts';
+import { collectStatuses } from '../proxies/fetch-status.ts';
+import { getVisibleState } from './access-policy.ts';
+import { mutate, type RouteHandler, type RouteHandlers } from './route-definition.ts';
+
+/** Replaces the list of metadata conflicts for a token that is limited to clusters, because it can name others. */
+export const HIDDEN_CONFLICTS =
+  'the proxies have newer metadata than this broker; an administrator must run "undermoon recover"';
+
+const failover: RouteHandler<'failover'> = async (context, { params: { address }, query }) => {
+  const { runner, options, origin, isAdmin } = context;
+  const proxies = listProxiesToCheckForFailover(runner.state, address);
+  const statuses = await collectStatuses(proxies, options.proxyGateway.fetchStatus);
+  const command = { kind: 'failover', address, statuses, ...query } as const;
+  const { state, outcome } = await runner.run(command, origin);
+  if (!outcome.ok) return outcome;
+  const view =
+    outcome.value === null ? null : proxyView(state, outcome.value, options.migrationLimit);
+  return ok({ proxy: view === null || isAdmin ? view : redactUsers(view) });
+};
+
+/** Handlers for failure reports and failovers. */
+export const FAILURE_HANDLERS: RouteHandlers<'failures'> = {
+  failover,
+  failoverV2: failover,
+
+  failedProxies: ({ caller, runner }) =>
+    ok({ addresses: [...getVisibleState(caller, runner.state).failedProxies].toSorted() }),
+
+  failovers({ caller, runner, reporters, recovery }) {
+    const blocked = listBlockedFailovers(getVisibleState(caller, runner.state));
+    const massFailures = reporters.listSuspended();
+    const isHidden = caller.clusters !== null && recovery.differences !== null;
+    const differences = isHidden ? [HIDDEN_CONFLICTS] : (recovery.differences ?? []);
+    return ok({ blocked, massFailures, differences });
+  },
+
+  async syncShards({ runner, origin }, { body: { requests } }) {
+    // Coordinators send an empty batch to find out whether the broker tracks shards.
+    if (requests.length === 0) return ok({ clusters: [] });
+    const { events } = await runner.run({ kind: 'sync-shards', requests }, origin);
+    const names = events.flatMap((event) => ('name' in event ? [event.name] : []));
+    return ok({ clusters: [...new Set(names)] });
+  },
+
+  async failures(context) {
+    const { runner } = context;
+    // Reports expire without a mutation. Purging them may free a proxy for a pending replacement.
+    if (runner.isWriter && hasExpiredReports(runner.state, context.applyContext())) {
+      await runner.run({ kind: 'purge-failures' }, context.origin);
+    }
+    const state = getVisibleState(context.caller, runner.state);
+    return ok({ addresses: reportedProxies(state, context.applyContext()) });
+  },
+
+  reportFailure(context, { params }) {
+    context.reporters.markActive(params.reporterId);
+    return mutate(context, { kind: 'report-failure', ...params });
+  },
+
+  withdrawReport(context, { params }) {
+    context.reporters.markActive(params.reporterId);
+    return mutate(context, { kind: 'withdraw-report', ...params });
+  },
+
+  checkResources: (context) => ok(checkResources(context.runner.state, context.applyContext())),
+};

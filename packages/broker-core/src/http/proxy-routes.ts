@@ -1,0 +1,77 @@
+import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
+import { ok } from '@undermoon/runtime';
+import { drainedProxies, listProxiesToCheckForDrain } from '../core/operations/drain-ops.ts';
+import { findProxyCluster, paginate } from '../core/state/query.ts';
+import { listScrapeTargets } from '../core/state/scrape-targets.ts';
+import { collectStatuses } from '../proxies/fetch-status.ts';
+import { canSeeProxy, getVisibleState } from './access-policy.ts';
+import { mutate, type RouteHandlers } from './route-definition.ts';
+
+/** Handlers for the registration and maintenance of proxies. */
+export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
+  proxyAddresses: ({ caller, runner }, { query }) =>
+    ok({ addresses: paginate(getVisibleState(caller, runner.state).proxies.keys(), query) }),
+
+  proxy({ caller, runner, cache, recovery, isAdmin }, { params }) {
+    const address = parseNodeAddress(params.address);
+    const isFree = address !== null && findProxyCluster(runner.state, address) === null;
+    // The proxy may belong to a cluster that this broker has lost. Metadata for a free proxy would make it leave.
+    const mayBeMember = isFree && recovery.differences !== null;
+    return ok(
+      address === null || mayBeMember || !canSeeProxy(caller, runner.state, address)
+        ? { proxy: null }
+        : cache.proxy(runner.state, address, isAdmin),
+    );
+  },
+
+  async proxyStatus({ runner, options }, { params: { address } }) {
+    // The broker logs in with the control password, so the caller must not be able to choose the server.
+    if (!runner.state.proxies.has(address)) {
+      return { ok: false, code: 'PROXY_NOT_FOUND', message: 'address: not a registered proxy' };
+    }
+    return ok({ replies: await options.proxyGateway.relayStatus(address) });
+  },
+
+  async addProxy(context, { body }) {
+    const { proxyAddress, nodes, host, index, zone, weight, replicaAddress, metricsAddress } = body;
+    const address = parseNodeAddress(proxyAddress);
+    if (address === null) {
+      const message = 'proxy_address: expected an address "host:port"';
+      return { ok: false, code: 'INVALID_PROXY_ADDRESS', message, field: 'proxy_address' };
+    }
+    const needsRecovery = await context.recovery.beforeRegistration(address);
+    const reply = await mutate(context, {
+      kind: 'add-proxy',
+      address,
+      nodeAddresses: nodes,
+      host: host ?? getAddressHost(address),
+      index,
+      zone,
+      weight,
+      replicaAddress,
+      ...(metricsAddress === undefined ? {} : { metricsAddress }),
+      ...(needsRecovery ? { needsRecovery } : {}),
+    });
+    await context.recovery.afterRegistration(address);
+    return reply;
+  },
+
+  removeProxy: (context, { params }) => mutate(context, { kind: 'remove-proxy', ...params }),
+
+  async drainProxy(context, { params: { address } }) {
+    const { runner, options } = context;
+    const statuses = await collectStatuses(
+      listProxiesToCheckForDrain(runner.state, address),
+      options.proxyGateway.fetchStatus,
+    );
+    return mutate(context, { kind: 'drain', address, statuses });
+  },
+
+  undrainProxy: (context, { params }) => mutate(context, { kind: 'undrain', ...params }),
+
+  drainedProxies: ({ caller, runner }) =>
+    ok({ addresses: drainedProxies(getVisibleState(caller, runner.state)) }),
+
+  scrapeTargets: ({ caller, runner }, { query }) =>
+    ok(listScrapeTargets(getVisibleState(caller, runner.state), query.port)),
+};
