@@ -43,10 +43,13 @@ const REQUIRED = '(~* resetchannels +eval +eval_ro +multi +exec +asking +command
  * strings and other basic types.
  */
 const PRIVATE_GLOBALS = {
-  cjson: `(function(json,isOwn) return setmetatable({},{__metatable=false,__index=function(_,k)
-if not isOwn and k~='encode' and k~='decode' and k~='null' then json,isOwn=json.new(),true end
-return json[k] end}) end)(cjson)`,
-  getmetatable: `function(v) return type(v)=='table' and getmetatable(v) or nil end`,
+  cjson: `(function(json, isOwn)
+    return setmetatable({}, { __metatable = false, __index = function(_, name)
+      if not isOwn and name ~= 'encode' and name ~= 'decode' and name ~= 'null' then json, isOwn = json.new(), true end
+      return json[name]
+    end })
+  end)(cjson)`,
+  getmetatable: `function(value) return type(value) == 'table' and getmetatable(value) or nil end`,
 };
 
 /**
@@ -56,54 +59,65 @@ return json[k] end}) end)(cjson)`,
  * `check` covers what the gate denies but a server would allow (`script-gate.test.ts` compares the two):
  * - If the keyword in front of a key occurs twice, the server checks one key and uses another. Servers compare keywords
  *   only up to a NUL byte.
- * - Some servers find no key in PFMERGE without sources, or do not count a comparison as a read. `need` tests a form of
+ * - Some servers find no key in PFMERGE without sources, or do not count a comparison as a read. `probe` tests a form of
  *   the command that they check fully, and runs it only to get the server's denial.
  * - COPY can write to another database of the server, which may belong to another application.
  * - A module command without keys, such as FT.SEARCH, can read any key.
  */
 const CONFINEMENT = buildSandbox(
   `
-local key,may,try='${RESERVED_KEY_PREFIX}'..(table.remove(A,1) or ''),R.acl_check_cmd,R.pcall
-if not (may and may('move',key,1) and not may('move',key..'0',1)) then
-error({err="${NOT_MIRRORED}"})
+local tagKey, mayRun, try = '${RESERVED_KEY_PREFIX}' .. (table.remove(ARGV, 1) or ''), base.acl_check_cmd, base.pcall
+if not (mayRun and mayRun('move', tagKey, 1) and not mayRun('move', tagKey .. '0', 1)) then
+  error({ err = "${NOT_MIRRORED}" })
 end
-local function need(...) return select(2,pcall(may,...))==false and try(...) end
-local function keyword(s) return type(s)=='string' and string.lower(string.match(string.sub(s,1,18),'^[^%z]*')) end
-local function check(name,...)
-local c,count=keyword(name),select('#',...)
-if c=='sort' or c=='sort_ro' or c=='georadius' or c=='georadiusbymember' or c=='xreadgroup' then
-local a,seen={...},{}
-for i=2,count do
-local k=keyword(a[i])
-local isKeyword=k=='store' or k=='storedist' or k=='streams'
-local hasNul=k and (isKeyword or c=='sort' or c=='sort_ro') and string.find(a[i],'%z')
-if hasNul or isKeyword and seen[k] then return {err='${AMBIGUOUS_KEYS}'} end
-if isKeyword then seen[k]=true end
+
+local function probe(...) return select(2, pcall(mayRun, ...)) == false and try(...) end
+
+-- Reads an argument as the server compares it. 18 bytes are one more than the longest name below.
+local function toWord(value)
+  return type(value) == 'string' and string.lower(string.match(string.sub(value, 1, 18), '^[^%z]*'))
 end
-elseif c=='set' then
-for i=3,count do
-if string.find(keyword((select(i,...))) or '','^ifd?[en][qe]$') then return need(c,(...),'','get') end
+
+-- Returns an error reply if the command must not run.
+local function check(name, ...)
+  local cmd, count = toWord(name), select('#', ...)
+  if cmd == 'sort' or cmd == 'sort_ro' or cmd == 'georadius' or cmd == 'georadiusbymember' or cmd == 'xreadgroup' then
+    local args, seen = { ... }, {}
+    for i = 2, count do
+      local word = toWord(args[i])
+      local isKeyword = word == 'store' or word == 'storedist' or word == 'streams'
+      local hasNul = word and (isKeyword or cmd == 'sort' or cmd == 'sort_ro') and string.find(args[i], '%z')
+      if hasNul or isKeyword and seen[word] then return { err = '${AMBIGUOUS_KEYS}' } end
+      if isKeyword then seen[word] = true end
+    end
+  elseif cmd == 'set' then
+    for i = 3, count do -- IFEQ, IFNE, IFDEQ and IFDNE read the key.
+      if string.find(toWord((select(i, ...))) or '', '^ifd?[en][qe]$') then return probe(cmd, (...), '', 'get') end
+    end
+  elseif cmd == 'copy' then
+    for i = 3, count do
+      if toWord((select(i, ...))) == 'db' then return { err = '${OTHER_DATABASE}' } end
+    end
+  elseif cmd == 'pfmerge' and count == 1 then
+    return probe(cmd, ..., ...)
+  elseif (cmd == 'delex' or cmd == 'delifeq') and count > 0 then
+    return select(2, pcall(mayRun, '${READ_WRITE_PROBE}', '', 1, (...))) == false and { err = '${NOT_READABLE}' }
+  elseif cmd == 'cluster' and toWord((...)) == 'getkeysinslot'
+    or cmd and string.find(name, '.', 1, true) and try('command', 'getkeys', name, ...).err then
+    return not mayRun('move', tagKey .. '${READS_ALL}', 1) and { err = '${UNKNOWN_KEYS}' }
+  end
 end
-elseif c=='copy' then
-for i=3,count do
-if keyword((select(i,...)))=='db' then return {err='${OTHER_DATABASE}'} end
+
+-- Checks and runs a command. Errors name the ACL user instead of its mirror.
+local function run(raises, ...)
+  local reply = check(...) or try(...)
+  if type(reply) ~= 'table' or not reply.err then return reply end
+  reply.err = string.gsub(reply.err, '${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:', '')
+  if raises then error(reply) end
+  return reply
 end
-elseif c=='pfmerge' and count==1 then return need(c,...,...)
-elseif (c=='delex' or c=='delifeq') and count>0 then
-return select(2,pcall(may,'${READ_WRITE_PROBE}','',1,(...)))==false and {err='${NOT_READABLE}'}
-elseif c=='cluster' and keyword((...))=='getkeysinslot'
-or c and string.find(name,'.',1,true) and try('command','getkeys',name,...).err then
-return not may('move',key..'${READS_ALL}',1) and {err='${UNKNOWN_KEYS}'}
-end
-end
-local function run(raises,...)
-local r=check(...) or try(...)
-if type(r)~='table' or not r.err then return r end
-r.err=string.gsub(r.err,'${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:','')
-if raises then error(r) end
-return r
-end
-return function(...) return run(true,...) end,function(...) return run(false,...) end`,
+
+return function(...) return run(true, ...) end, function(...) return run(false, ...) end`,
   PRIVATE_GLOBALS,
 );
 

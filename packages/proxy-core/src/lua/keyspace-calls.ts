@@ -41,6 +41,6 @@ export function findKeyspaceUse(script: Buffer): KeyspaceUse {
 function inlineCalledFunction(code: string): string {
   const name = CALLED_FUNCTION.exec(code)?.[1];
   if (name === undefined) return code;
-  const start = String.raw`(?<=server=redis; \(|['"]${name}['"]\s*,\s*(?:callback\s*=\s*)?)function\b`;
+  const start = String.raw`(?<=server=redis;\(|['"]${name}['"]\s*,\s*(?:callback\s*=\s*)?)function\b`;
   return code.replaceAll(new RegExp(String.raw`${start}|\bfunction\s+${name}\b`, 'g'), 'do');
 }

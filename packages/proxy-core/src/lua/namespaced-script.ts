@@ -59,34 +59,44 @@ function formatKeyPositions(name: string, id: number): string {
 }
 
 /**
- * Defines `keyspace(run, name, ...)`, which limits a command on all keys to the prefix `p`, and `whole(c)`, which returns
- * the name of such a command. The guard decides whether one server has all the keys that match.
+ * Defines `runOnKeyspace(run, name, ...)`, which limits a command on all keys to `prefix`, and `matchKeyspace(cmd)`, which
+ * returns the name of such a command, or false for tenants. The guard decides whether one server has all the keys that match.
  */
-const KEYSPACE_FUNCTIONS = `local function whole(c)
-c=not keys and type(c)=='string' and string.lower(c)
-return (c=='keys' or c=='scan' or c=='dbsize' or c=='randomkey' or c=='flushdb') and c
+const KEYSPACE_FUNCTIONS = `
+local function matchKeyspace(cmd)
+  cmd = not tenant and type(cmd) == 'string' and string.lower(cmd)
+  return (cmd == 'keys' or cmd == 'scan' or cmd == 'dbsize' or cmd == 'randomkey' or cmd == 'flushdb') and cmd
 end
-local function keyspace(run,name,...)
-local a={...}
-if R.acl_check_cmd and not R.acl_check_cmd(name,...) then return run(name,...) end
-if name=='keys' or name=='scan' then
-if #a==0 then return run(name) end
-for i=2,#a-1,2 do if string.find(string.lower(a[i]),'^match') then a[i+1]=p..a[i+1] end end
-local r=name=='keys' and run(name,p..a[1],unpack(a,2)) or run(name,a[1],'MATCH',p..'*',unpack(a,2))
-local found=name=='keys' and r or r[2] or {}
-for i=1,#found do found[i]=string.sub(found[i],#p+1) end
-return r
-end
-if #a>1 or a[1] and not (name=='flushdb' and string.find(string.lower(a[1]),'^a?sync$')) then error('syntax error',0) end
-local page,found,seen={'0'},{},{}
-repeat
-page=R.call('SCAN',page[1],'MATCH',p..'*','COUNT',1000)
-for _,k in ipairs(page[2]) do if not seen[k] then seen[k],found[#found+1]=true,k end end
-until page[1]=='0'
-if name=='dbsize' then return #found end
-if name=='randomkey' then return #found>0 and string.sub(found[math.random(#found)],#p+1) end
-for i=1,#found do R.call('UNLINK',found[i]) end
-return {ok='OK'}
+
+local function runOnKeyspace(run, name, ...)
+  local args = { ... }
+  if base.acl_check_cmd and not base.acl_check_cmd(name, ...) then return run(name, ...) end -- The server denies it.
+  if name == 'keys' or name == 'scan' then
+    if #args == 0 then return run(name) end
+    for i = 2, #args - 1, 2 do
+      if string.find(string.lower(args[i]), '^match') then args[i + 1] = prefix .. args[i + 1] end
+    end
+    local reply = name == 'keys' and run(name, prefix .. args[1], unpack(args, 2))
+      or run(name, args[1], 'MATCH', prefix .. '*', unpack(args, 2)) -- A later MATCH overrides this one.
+    local found = name == 'keys' and reply or reply[2] or {}
+    for i = 1, #found do found[i] = string.sub(found[i], #prefix + 1) end
+    return reply
+  end
+
+  if #args > 1 or args[1] and not (name == 'flushdb' and string.find(string.lower(args[1]), '^a?sync$')) then
+    error('syntax error', 0)
+  end
+  local page, found, seen = { '0' }, {}, {}
+  repeat
+    page = base.call('SCAN', page[1], 'MATCH', prefix .. '*', 'COUNT', 1000)
+    for _, key in ipairs(page[2]) do
+      if not seen[key] then seen[key], found[#found + 1] = true, key end
+    end
+  until page[1] == '0'
+  if name == 'dbsize' then return #found end
+  if name == 'randomkey' then return #found > 0 and string.sub(found[math.random(#found)], #prefix + 1) end
+  for i = 1, #found do base.call('UNLINK', found[i]) end
+  return { ok = 'OK' }
 end`;
 
 /**
@@ -95,42 +105,52 @@ end`;
  * What keeps a tenant's script within its namespace is not this code but its mirrored user.
  */
 const NAMESPACE_WRAPPER: Buffer = buildSandbox(`
-local p=A[#A]
-A[#A]=nil
-local keys,channels=string.match(p,'^${NAMESPACE_PREFIX} (%S+) (%S+)$')
-if keys then p=keys elseif not string.find(p,'^${NAMESPACE_PREFIX}{?%d+}?:$') then error('invalid database',0) end
-for i=1,#K do K[i]=string.sub(K[i],#p+1) end
-local all='${KEY_POSITIONS}'
-local function full(c,...)
-if type(c)~='string' then return c,... end
-local name=string.lower(c)
-local n,a,_,at=select('#',...),{...},string.find(all,' '..name..':',1,true)
-if not at then error("'"..c.."' in a script is "..(keys and 'not available to tenants' or 'available in database 0 only'),0) end
-local first,last,step=string.match(all,'^(%d)(.)(%d)',at+1)
-first=tonumber(first)
-if last=='+' then last=first-1+(tonumber(a[first-1]) or 0)*step else last=tonumber(last) end
-if last==0 then last=n end
-local function put(i,prefix)
-if type(a[i])=='number' then a[i]=string.format('%.17g',a[i]) end
-if type(a[i])=='string' then a[i]=prefix..a[i] end
+local prefix = ARGV[#ARGV]
+ARGV[#ARGV] = nil
+local tenant, channelPrefix = string.match(prefix, '^${NAMESPACE_PREFIX} (%S+) (%S+)$')
+if tenant then prefix = tenant
+elseif not string.find(prefix, '^${NAMESPACE_PREFIX}{?%d+}?:$') then error('invalid database', 0) end
+for i = 1, #KEYS do KEYS[i] = string.sub(KEYS[i], #prefix + 1) end
+local positions = '${KEY_POSITIONS}'
+
+-- Returns the command with prefixed keys and channels. Raises an error if its key positions are unknown.
+local function qualify(cmd, ...)
+  if type(cmd) ~= 'string' then return cmd, ... end
+  local name = string.lower(cmd)
+  local count, args, _, at = select('#', ...), { ... }, string.find(positions, ' ' .. name .. ':', 1, true)
+  if not at then
+    error("'" .. cmd .. "' in a script is " .. (tenant and 'not available to tenants' or 'available in database 0 only'), 0)
+  end
+  local first, last, step = string.match(positions, '^(%d)(.)(%d)', at + 1)
+  first = tonumber(first)
+  if last == '+' then last = first - 1 + (tonumber(args[first - 1]) or 0) * step else last = tonumber(last) end
+  if last == 0 then last = count end
+  local function prepend(i, text)
+    if type(args[i]) == 'number' then args[i] = string.format('%.17g', args[i]) end
+    if type(args[i]) == 'string' then args[i] = text .. args[i] end
+  end
+  if channelPrefix and (name == 'publish' or name == 'spublish') then prepend(1, channelPrefix) end
+  if first == 3 then prepend(1, prefix) end -- The destination of ZUNIONSTORE and similar commands.
+  if first > 0 then
+    for i = first, math.min(last, count), tonumber(step) do prepend(i, prefix) end
+  end
+  return cmd, unpack(args, 1, count)
 end
-if channels and (name=='publish' or name=='spublish') then put(1,channels) end
-if first==3 then put(1,p) end
-if first>0 then for i=first,math.min(last,n),tonumber(step) do put(i,p) end end
-return c,unpack(a,1,n)
-end
+
 ${KEYSPACE_FUNCTIONS}
-return function(...)
-if whole(...) then return keyspace(R.call,whole(...),select(2,...)) end
-return R.call(full(...))
-end,
-function(...)
-if whole(...) then return keyspace(R.pcall,whole(...),select(2,...)) end
-local isKnown,fault=pcall(full,...)
-if not isKnown then return {err='ERR '..fault} end
-return R.pcall(full(...))
-end,
-function(...) if pcall(full,...) then return R.acl_check_cmd(full(...)) end return R.acl_check_cmd(...) and whole(...)~=false end`);
+
+return function(...) -- redis.call
+  if matchKeyspace(...) then return runOnKeyspace(base.call, matchKeyspace(...), select(2, ...)) end
+  return base.call(qualify(...))
+end, function(...) -- redis.pcall
+  if matchKeyspace(...) then return runOnKeyspace(base.pcall, matchKeyspace(...), select(2, ...)) end
+  local isKnown, err = pcall(qualify, ...)
+  if not isKnown then return { err = 'ERR ' .. err } end
+  return base.pcall(qualify(...))
+end, function(...) -- redis.acl_check_cmd
+  if pcall(qualify, ...) then return base.acl_check_cmd(qualify(...)) end
+  return base.acl_check_cmd(...) and matchKeyspace(...) ~= false
+end`);
 
 /** Wraps a script for a tenant or a database other than 0. The result expects the namespace as its last argument. */
 export function buildNamespacedScript(body: Buffer): Buffer {

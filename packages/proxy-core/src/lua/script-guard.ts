@@ -52,44 +52,120 @@ export const KEYSPACE_COMMANDS = ' flushall flushdb dbsize randomkey keys scan '
 const OTHER_DATABASE = 'Script attempted to access another database';
 const RESERVED_NAME = 'Script attempted to access a reserved key or channel';
 
-/** Defines `safe(run, ...)`, which calls a command with `call` or `try` and keeps it away from other databases. */
-const buildRunInDatabase = (commands: string): string => `local function safe(run,c,...)
-local name=type(c)=='string' and string.lower(c)
-if not name or not string.find('${commands}',' '..name..' ',1,true) then return run(c,...) end
-local function denied(...) return R.acl_check_cmd and select(2,pcall(R.acl_check_cmd,...))==false end
-if denied(c,...) then return run(c,...) end
-if name=='flushall' then return run('flushdb',...) end
-if name=='dbsize' and (select('#',...)>0 or denied('keys','*') or denied('scan','0')) then return run(c,...) end
-${DEFAULT_DATABASE_FUNCTION}
-if run==call then return db0(call,name,false,...) end
-local failure
-local function strict(...) local r=try(...) if type(r)=='table' and r.err then failure=r error(r.err) end return r end
-local _,reply=pcall(db0,strict,name,false,...)
-return failure or reply
+/**
+ * Defines `isReserved(key)`, and `findDenial(name, ...)`, which returns an error message if a command is not available to
+ * scripts, or reaches another database or a reserved name. Any argument counts as a possible key.
+ */
+const buildDenials = (isNamespaced: boolean): string => `
+local function startsWith(text, prefix) return type(text) == 'string' and string.sub(text, 1, #prefix) == prefix end
+local function isReserved(key)
+  return startsWith(key, '${RESERVED_KEY_PREFIX}') ${isNamespaced ? `and not startsWith(key, '${NAMESPACE_PREFIX}')` : ''}
+end
+
+local function findDenial(name, ...)
+  local args = { ... }
+  if string.find(name, '%z') or string.find('${UNAVAILABLE}${COMMAND_LOGS}', ' ' .. name .. ' ', 1, true) then
+    return 'This Redis command is not allowed from script'
+  end
+  if name == 'select' and tostring(args[1]) ~= '0' then return '${OTHER_DATABASE}' end
+  if name == 'publish' or name == 'spublish' then
+    return startsWith(args[1], '${RESERVED_CHANNEL_PREFIX}') and '${RESERVED_NAME}'
+  end
+  local isSort = name == 'sort' or name == 'sort_ro'
+  for i = 1, #args do
+    local text = type(args[i]) == 'string' and args[i] or ''
+    if name == 'copy' and i > 2 and string.find(text, '^[dD][bB]') and tostring(args[i + 1]) ~= '0' then
+      return '${OTHER_DATABASE}'
+    end
+    local head = isSort and i > 1 and string.match(text, '^([^*]*)%*') -- An element could complete it to a reserved name.
+    if isReserved(text) or head and startsWith('${RESERVED_KEY_PREFIX}', head) then return '${RESERVED_NAME}' end
+  end
+end`;
+
+/** Defines `findRemote(key)`, which returns the key's slot plus 1 if it is on another server, or else false. */
+const FIND_REMOTE = `
+local function getTag(key) return string.match(key, '^[^{]*{([^}]+)}') or key end
+local cache = {} -- The results by hash tag, with 0 for this server.
+for i = 1, #KEYS do cache[getTag(KEYS[i])] = 0 end
+
+local function findRemote(key)
+  if ranges == '${ALL_SLOTS}' then return false end
+  if type(key) == 'number' then key = string.format('%.17g', key) end
+  local tag = getTag(key)
+  local slot = cache[tag]
+  if slot then return slot > 0 and slot end
+  slot = 0
+  for i = 1, #tag do -- CRC16 (XMODEM), as in the Redis Cluster specification.
+    slot = bit.bxor(slot, bit.lshift(string.byte(tag, i), 8))
+    for _ = 1, 8 do slot = bit.band(slot, 0x8000) > 0 and bit.bxor(bit.lshift(slot, 1), 0x1021) or bit.lshift(slot, 1) end
+    slot = bit.band(slot, 0xffff)
+  end
+  slot = slot % ${SLOT_COUNT}
+  for first, last in string.gmatch(ranges, '(%d+)-(%d+)') do
+    if slot >= tonumber(first) and slot <= tonumber(last) then
+      cache[tag] = 0
+      return false
+    end
+  end
+  cache[tag] = slot + 1
+  return slot + 1
+end`;
+
+/** Defines `runInDatabase(run, ...)`, which calls a command with `call` or `try` and keeps it away from other databases. */
+const buildRunInDatabase = (commands: string): string => `
+local function runInDatabase(run, cmd, ...)
+  local name = type(cmd) == 'string' and string.lower(cmd)
+  if not name or not string.find('${commands}', ' ' .. name .. ' ', 1, true) then return run(cmd, ...) end
+  local function isDenied(...) return base.acl_check_cmd and select(2, pcall(base.acl_check_cmd, ...)) == false end
+  if isDenied(cmd, ...) then return run(cmd, ...) end
+  if name == 'flushall' then return run('flushdb', ...) end
+  if name == 'dbsize' and (select('#', ...) > 0 or isDenied('keys', '*') or isDenied('scan', '0')) then
+    return run(cmd, ...)
+  end
+  ${DEFAULT_DATABASE_FUNCTION}
+  if run == call then return db0(call, name, false, ...) end
+
+  -- For redis.pcall, stop at the first error reply and return it.
+  local failure
+  local function callOrStop(...)
+    local reply = try(...)
+    if type(reply) == 'table' and reply.err then
+      failure = reply
+      error(reply.err)
+    end
+    return reply
+  end
+  local _, reply = pcall(db0, callOrStop, name, false, ...)
+  return failure or reply
 end`;
 
 /**
  * Part of `check`. A command that finds keys by itself needs a pattern with a literal hash tag of this server. Even
  * `redis.pcall` raises these errors, because a script would take an error table for an empty list of keys.
  */
-const CHECK_PATTERNS = `local patterns
-if name=='sort' or name=='sort_ro' then
-local a={...}
-patterns={}
-for i=2,#a do
-local option=string.lower(tostring(a[i-1]))
-if (option=='by' or option=='get') and string.find(tostring(a[i]),'*',1,true) then patterns[#patterns+1]=a[i] end
+const CHECK_PATTERNS = `
+local patterns
+if name == 'sort' or name == 'sort_ro' then
+  local args = { ... }
+  patterns = {}
+  for i = 2, #args do
+    local option = string.lower(tostring(args[i - 1]))
+    if (option == 'by' or option == 'get') and string.find(tostring(args[i]), '*', 1, true) then
+      patterns[#patterns + 1] = args[i]
+    end
+  end
+elseif string.find('${KEYSPACE_COMMANDS}', ' ' .. name .. ' ', 1, true) and not string.find(ranges, '${WHOLE_NODE}', 1, true)
+  and not (base.acl_check_cmd and select(2, pcall(base.acl_check_cmd, cmd, unpack({ first, ... }))) == false) then
+  local args = { ... }
+  patterns = { name == 'keys' and first or '*' }
+  for i = 2, name == 'scan' and #args or 0, 2 do
+    if string.lower(tostring(args[i - 1])) == 'match' then patterns = { args[i] } end
+  end
 end
-elseif string.find('${KEYSPACE_COMMANDS}',' '..name..' ',1,true) and not string.find(own,'${WHOLE_NODE}',1,true)
-and not (R.acl_check_cmd and select(2,pcall(R.acl_check_cmd,c,unpack({k,...})))==false) then
-local a={...}
-patterns={name=='keys' and k or '*'}
-for i=2,name=='scan' and #a or 0,2 do if string.lower(tostring(a[i-1]))=='match' then patterns={a[i]} end end
-end
-for i=1,patterns and #patterns or 0 do
-local p=tostring(patterns[i])
-local s=not string.find(p,'^[^{*?%[\\\\]*{[^}*?%[\\\\]+}') and '${ONE_SHARD_ONLY}' or far(p)
-if s then error(refuse(s),0) end
+for i = 1, patterns and #patterns or 0 do
+  local pattern = tostring(patterns[i])
+  local cause = not string.find(pattern, '^[^{*?%[\\\\]*{[^}*?%[\\\\]+}') and '${ONE_SHARD_ONLY}' or findRemote(pattern)
+  if cause then error(reject(cause), 0) end
 end`;
 
 /**
@@ -108,71 +184,52 @@ end`;
  */
 const buildGuard = (isNamespaced: boolean): Buffer =>
   buildSandbox(`
-local own,call,try,done,lost=A[#A],R.call,R.pcall,false,nil
-A[#A]=nil
-local function starts(s,prefix) return type(s)=='string' and string.sub(s,1,#prefix)==prefix end
-local function reserved(k)
-return starts(k,'${RESERVED_KEY_PREFIX}')${isNamespaced ? ` and not starts(k,'${NAMESPACE_PREFIX}')` : ''}
+local ranges, call, try, hasRun, abortCause = ARGV[#ARGV], base.call, base.pcall, false, nil
+ARGV[#ARGV] = nil
+${buildDenials(isNamespaced)}
+${FIND_REMOTE}
+
+-- Returns the error message for a result of check, or aborts a script that can be retried on another server.
+local function reject(cause)
+  if type(cause) == 'string' then return cause end
+  if hasRun or #KEYS > 0 then return '${NON_LOCAL_KEY}; ${NON_LOCAL_HINT}' end
+  abortCause = cause -- No command may run any more, even if the script catches the error.
+  error('${NON_LOCAL_KEY} (slot ' .. (cause - 1) .. ')' .. (string.match(ranges, ' #.*') or ''), 0)
 end
-local function deny(name,...)
-local a={...}
-if string.find(name,'%z') or string.find('${UNAVAILABLE}${COMMAND_LOGS}',' '..name..' ',1,true) then
-return 'This Redis command is not allowed from script'
+
+-- Returns an error message or a result of findRemote if the command must not run.
+local function check(cmd, first, ...)
+  if abortCause or type(cmd) ~= 'string' then return abortCause end
+  local name = string.lower(cmd)
+  if string.find('${FIRST_KEY_ONLY}', ' ' .. name .. ' ', 1, true) then
+    return isReserved(first) and '${RESERVED_NAME}' or first ~= nil and findRemote(first)
+  end
+  local denial = findDenial(name, first, ...)
+  if denial or ranges == '${ALL_SLOTS}' then return denial end
+  ${CHECK_PATTERNS}
+  if first == nil then return false end
+  local keys = try('COMMAND', 'GETKEYS', cmd, first, ...)
+  if type(keys) ~= 'table' or keys.err then return false end
+  for i = 1, #keys do
+    local cause = findRemote(keys[i])
+    if cause then return cause end
+  end
+  return false
 end
-if name=='select' and tostring(a[1])~='0' then return '${OTHER_DATABASE}' end
-if name=='publish' or name=='spublish' then return starts(a[1],'${RESERVED_CHANNEL_PREFIX}') and '${RESERVED_NAME}' end
-local sorts=name=='sort' or name=='sort_ro'
-for i=1,#a do
-local s=type(a[i])=='string' and a[i] or ''
-if name=='copy' and i>2 and string.find(s,'^[dD][bB]') and tostring(a[i+1])~='0' then return '${OTHER_DATABASE}' end
-local head=sorts and i>1 and string.match(s,'^([^*]*)%*')
-if reserved(s) or head and starts('${RESERVED_KEY_PREFIX}',head) then return '${RESERVED_NAME}' end
-end
-end
-local function tag(k) return string.match(k,'^[^{]*{([^}]+)}') or k end
-local known={}
-for i=1,#K do known[tag(K[i])]=0 end
-local function far(k)
-if own=='${ALL_SLOTS}' then return false end
-if type(k)=='number' then k=string.format('%.17g',k) end
-local t=tag(k)
-local s=known[t]
-if s then return s>0 and s end
-s=0
-for i=1,#t do
-s=bit.bxor(s,bit.lshift(string.byte(t,i),8))
-for _=1,8 do s=bit.band(s,32768)>0 and bit.bxor(bit.lshift(s,1),4129) or bit.lshift(s,1) end
-s=bit.band(s,65535)
-end
-s=s%16384
-for a,b in string.gmatch(own,'(%d+)-(%d+)') do if s>=tonumber(a) and s<=tonumber(b) then known[t]=0 return false end end
-known[t]=s+1
-return s+1
-end
-local function refuse(s)
-if type(s)=='string' then return s end
-if done or #K>0 then return '${NON_LOCAL_KEY}; ${NON_LOCAL_HINT}' end
-lost=s
-error('${NON_LOCAL_KEY} (slot '..(s-1)..')'..(string.match(own,' #.*') or ''),0)
-end
-local function check(c,k,...)
-if lost or type(c)~='string' then return lost end
-local name=string.lower(c)
-if string.find('${FIRST_KEY_ONLY}',' '..name..' ',1,true) then
-return reserved(k) and '${RESERVED_NAME}' or k~=nil and far(k)
-end
-local denied=deny(name,k,...)
-if denied or own=='${ALL_SLOTS}' then return denied end
-${CHECK_PATTERNS}
-if k==nil then return false end
-local keys=try('COMMAND','GETKEYS',c,k,...)
-if type(keys)~='table' or keys.err then return false end
-for i=1,#keys do local s=far(keys[i]) if s then return s end end
-return false
-end
+
 ${buildRunInDatabase(isNamespaced ? ' flushall ' : KEYSPACE_COMMANDS)}
-return function(...) local s=check(...) if s then error(refuse(s),0) end done=true return safe(call,...) end,
-function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=done or (...)~='command' return safe(try,...) end`);
+
+return function(...) -- redis.call
+  local cause = check(...)
+  if cause then error(reject(cause), 0) end
+  hasRun = true
+  return runInDatabase(call, ...)
+end, function(...) -- redis.pcall
+  local cause = check(...)
+  if cause then return { err = 'ERR ' .. reject(cause) } end
+  hasRun = hasRun or (...) ~= 'command' -- A confined script looks up keys, which has no side effects.
+  return runInDatabase(try, ...)
+end`);
 
 const GUARD = buildGuard(false);
 const NAMESPACED_GUARD = buildGuard(true);

@@ -2,6 +2,7 @@
 // reach the original, which the server keeps in the global table. Lua has lexical scope, so it is enough to shadow every
 // name that leads to that table. This relies on read-only globals, which servers have since Redis 7.0.
 import { Buffer } from 'node:buffer';
+import { joinLua } from '../protocol/join-lua.ts';
 
 const LINE_END = 0x0a;
 const SHEBANG = 0x23;
@@ -17,7 +18,7 @@ const REMOVED = 'load,getfenv,setfenv,debug,newproxy';
  * Sandboxes nest. `loadstring` first has the server's own parser check the bare code, because unbalanced code could
  * otherwise close the functions around it and reach the scope of an outer sandbox.
  *
- * @param wrapper Lua statements that see the server's API as `R`, `KEYS` as `K` and `ARGV` as `A`, and return the
+ * @param wrapper Lua statements that see the `redis` of the server or the outer sandbox as `base`, and return the
  * replacements for `redis.call`, `redis.pcall` and, optionally, `redis.acl_check_cmd`.
  * @param globals Lua expressions that replace further globals, by name. They see the original globals.
  */
@@ -27,32 +28,44 @@ export function buildSandbox(
 ): Buffer {
   const names = Object.keys(globals);
   const shadowed = ['redis,server,_G,loadstring', ...names, REMOVED].join();
-  const values = ['api,api,g,compile', ...names.map((name) => `own.${name}`)].join();
+  const values = ['api,api,env,compile', ...names.map((name) => `own.${name}`)].join();
   const code = `
-local ${shadowed}=(function(G,R,call,pcall,check)
-local function readonly() error('Attempt to modify a readonly table',2) end
-local api=setmetatable({call=call,pcall=pcall,acl_check_cmd=check},{__metatable=false,__newindex=readonly,
-__index=function(_,k) if k~='call' and k~='pcall' then return R[k] end end})
-local g,own={},{${names.map((name) => `${name}=${globals[name]}`).join()}}
-local function compile(code,name,isCheck)
-if type(code)~='string' then error('bad argument #1 to loadstring (string expected)',2) end
-local f,e=G.loadstring(' '..code,name or code,true)
-if not f then return nil,e end
-if isCheck then return true end
-f,e=G.loadstring('local ${shadowed}=... return function(...) '..code..'\\nend',name or code)
-if not f then return nil,e end
-return (f(${values}))
-end
-setmetatable(g,{__metatable=false,__newindex=readonly,__index=function(_,k)
-if k=='redis' or k=='server' then return api end
-if k=='_G' then return g end
-if k=='loadstring' then return compile end
-if own[k] then return own[k] end
-if type(k)=='string' and not string.find(',${shadowed},',','..k..',',1,true) then return G[k] end
-end})
-return ${values}
-end)(_G,redis,(function(R,K,A) ${wrapper} end)(redis,KEYS,ARGV));`;
-  return Buffer.from(code.replaceAll('\n', ' '));
+local ${shadowed} = (function(outer, base, call, pcall, aclCheck)
+  local function readonly() error('Attempt to modify a readonly table', 2) end
+
+  -- The script's "redis". Even if it removes the replacements with rawset, it does not get the originals.
+  local api = setmetatable({ call = call, pcall = pcall, acl_check_cmd = aclCheck }, {
+    __metatable = false, __newindex = readonly,
+    __index = function(_, name) if name ~= 'call' and name ~= 'pcall' then return base[name] end end
+  })
+  local env, own = {}, { ${names.map((name) => `${name} = ${globals[name]}`).join()} }
+
+  -- The script's "loadstring". A nested sandbox passes isCheck to have only the syntax checked.
+  local function compile(code, name, isCheck)
+    if type(code) ~= 'string' then error('bad argument #1 to loadstring (string expected)', 2) end
+    local chunk, err = outer.loadstring(' ' .. code, name or code, true) -- The space rules out bytecode.
+    if not chunk then return nil, err end
+    if isCheck then return true end
+    chunk, err = outer.loadstring('local ${shadowed}=... return function(...) ' .. code .. '\\nend', name or code)
+    if not chunk then return nil, err end
+    return (chunk(${values}))
+  end
+
+  -- The script's "_G", which has the same replacements as its scope.
+  setmetatable(env, { __metatable = false, __newindex = readonly, __index = function(_, name)
+    if name == 'redis' or name == 'server' then return api end
+    if name == '_G' then return env end
+    if name == 'loadstring' then return compile end
+    if own[name] then return own[name] end
+    if type(name) == 'string' and not string.find(',${shadowed},', ',' .. name .. ',', 1, true) then
+      return outer[name]
+    end
+  end })
+  return ${values} -- The remaining names become nil.
+end)(_G, redis, (function(base, KEYS, ARGV)
+  ${wrapper}
+end)(redis, KEYS, ARGV));`;
+  return Buffer.from(joinLua(code));
 }
 
 /** Prepends code to a script, after the shebang line if there is one. */

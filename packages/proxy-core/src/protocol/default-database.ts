@@ -5,6 +5,7 @@ import type { Buffer } from 'node:buffer';
 import { NAMESPACE_PREFIX } from './key-namespace.ts';
 import { errorReply } from './replies.ts';
 import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
+import { joinLua } from './join-lua.ts';
 
 /** Temporary keys of cross-slot commands in flight, which may belong to a client of another database. */
 export const TEMPORARY_PREFIXES: readonly string[] = [
@@ -28,7 +29,7 @@ const FREED_MAX = 100_000;
 const RANDOM_TRIES = 100;
 
 const IS_KEPT = [NAMESPACE_PREFIX, ...TEMPORARY_PREFIXES]
-  .map((prefix) => `string.sub(k,1,${prefix.length})=='${prefix}'`)
+  .map((prefix) => `string.sub(key, 1, ${prefix.length}) == '${prefix}'`)
   .join(' or ');
 
 /**
@@ -40,57 +41,68 @@ const IS_KEPT = [NAMESPACE_PREFIX, ...TEMPORARY_PREFIXES]
  * SCAN is preferred to KEYS because it reclaims expired keys, which DBSIZE would count. FLUSHDB always deletes the
  * witness key of a slot migration, which is how the migration notices the flush.
  */
-export const DEFAULT_DATABASE_FUNCTION: string = `
-local function db0(run,name,isBounded,...)
-local internal='${RESERVED_KEY_PREFIX}*'
-local function own(k) return string.sub(k,1,${RESERVED_KEY_PREFIX.length})~='${RESERVED_KEY_PREFIX}' end
-local function kept(k) return ${IS_KEPT} end
-local function filter(keys,test)
-local found={}
-for _,k in ipairs(keys) do if test(k) then found[#found+1]=k end end
-return found
-end
-local function scan(cursor,pattern) return unpack(run('SCAN',cursor,'MATCH',pattern,'COUNT',${2 * COUNTED_MAX})) end
-if name=='keys' then return filter(run(name,...),own) end
-if name=='scan' then local page=run(name,...) return {page[1],filter(page[2],own)} end
-local cursor,keys='0'
-if name=='randomkey' then
-for _=1,${RANDOM_TRIES} do local k=run(name,...) if not k or own(k) then return k end end
-repeat
-cursor,keys=scan(cursor,'*')
-keys=filter(keys,own)
-if #keys>0 then return keys[math.random(#keys)] end
-until cursor=='0' or isBounded
-return cursor~='0' and {err='${NEEDS_SCAN}'}
-end
-local total=run('DBSIZE')
-if name=='dbsize' then
-if total<=${COUNTED_MAX} then
-cursor,keys=scan(cursor,internal)
-if cursor=='0' or total==0 then return math.max(0,run(name)-#keys) end
-end
-if isBounded then return -total end
-local others=tonumber((...) or '')
-if not others and total>${SEARCHED_MAX} then
-cursor,keys=scan('0','*')
-others=math.floor(total*(#keys-#filter(keys,own))/math.max(1,#keys))
-end
-return math.max(0,total-(others or #run('KEYS',internal)))
-end
-local mode=string.lower(tostring((...) or total>${FREED_MAX} and 'async' or 'sync'))
-if select('#',...)>1 or mode~='sync' and mode~='async' then return {err='ERR syntax error'} end
-if isBounded and total>${SEARCHED_MAX} then return {err='${NEEDS_SCAN}'} end
-if #filter(select(2,scan('0',internal)),kept)==0 and #filter(run('KEYS',internal),kept)==0 then
-if mode=='async' then return run(name,mode) end
-return run(name,...)
-end
-if isBounded and total>${DELETED_MAX} then return {err='${NEEDS_SCAN}'} end
-repeat
-cursor,keys=scan(cursor,'*')
-for _,k in ipairs(keys) do if not kept(k) then run('UNLINK',k) end end
-until cursor=='0'
-return {ok='OK'}
-end`.replaceAll('\n', ' ');
+export const DEFAULT_DATABASE_FUNCTION: string = joinLua(`
+local function db0(run, name, isBounded, ...)
+  local internal = '${RESERVED_KEY_PREFIX}*'
+  local function isOwn(key) return string.sub(key, 1, ${RESERVED_KEY_PREFIX.length}) ~= '${RESERVED_KEY_PREFIX}' end
+  local function isKept(key) return ${IS_KEPT} end
+  local function filter(keys, test)
+    local found = {}
+    for _, key in ipairs(keys) do if test(key) then found[#found + 1] = key end end
+    return found
+  end
+  local function scan(cursor, pattern) return unpack(run('SCAN', cursor, 'MATCH', pattern, 'COUNT', ${2 * COUNTED_MAX})) end
+
+  if name == 'keys' then return filter(run(name, ...), isOwn) end
+  if name == 'scan' then
+    local page = run(name, ...)
+    return { page[1], filter(page[2], isOwn) }
+  end
+
+  local cursor, keys = '0'
+  if name == 'randomkey' then
+    for _ = 1, ${RANDOM_TRIES} do
+      local key = run(name, ...)
+      if not key or isOwn(key) then return key end
+    end
+    repeat
+      cursor, keys = scan(cursor, '*')
+      keys = filter(keys, isOwn)
+      if #keys > 0 then return keys[math.random(#keys)] end
+    until cursor == '0' or isBounded
+    return cursor ~= '0' and { err = '${NEEDS_SCAN}' }
+  end
+
+  local total = run('DBSIZE')
+  if name == 'dbsize' then
+    if total <= ${COUNTED_MAX} then
+      cursor, keys = scan(cursor, internal)
+      if cursor == '0' or total == 0 then return math.max(0, run(name) - #keys) end
+    end
+    if isBounded then return -total end
+    local others = tonumber((...) or '')
+    if not others and total > ${SEARCHED_MAX} then
+      cursor, keys = scan('0', '*')
+      others = math.floor(total * (#keys - #filter(keys, isOwn)) / math.max(1, #keys))
+    end
+    return math.max(0, total - (others or #run('KEYS', internal)))
+  end
+
+  -- FLUSHDB. The server's own command is used only if no key has to be kept.
+  local mode = string.lower(tostring((...) or total > ${FREED_MAX} and 'async' or 'sync'))
+  if select('#', ...) > 1 or mode ~= 'sync' and mode ~= 'async' then return { err = 'ERR syntax error' } end
+  if isBounded and total > ${SEARCHED_MAX} then return { err = '${NEEDS_SCAN}' } end
+  if #filter(select(2, scan('0', internal)), isKept) == 0 and #filter(run('KEYS', internal), isKept) == 0 then
+    if mode == 'async' then return run(name, mode) end
+    return run(name, ...)
+  end
+  if isBounded and total > ${DELETED_MAX} then return { err = '${NEEDS_SCAN}' } end
+  repeat
+    cursor, keys = scan(cursor, '*')
+    for _, key in ipairs(keys) do if not isKept(key) then run('UNLINK', key) end end
+  until cursor == '0'
+  return { ok = 'OK' }
+end`);
 
 /** Calls `db0`. It has no keys, and its arguments are the command name, `bounded` or `atomic`, and the rest. */
 export const DEFAULT_DATABASE_SCRIPT: string = `${DEFAULT_DATABASE_FUNCTION} return db0(redis.call,ARGV[1],ARGV[2]=='bounded',unpack(ARGV,3))`;

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../lua/script-guard.ts';
 import { stripCommentsAndStrings } from '../../lua/script-sandbox.ts';
+import { joinLua } from '../../protocol/join-lua.ts';
 
 const LINE_END = 0x0a;
 const NONE = Buffer.alloc(0);
@@ -50,28 +51,29 @@ export function parseFunctionList(reply: Buffer, guardsAll = false): KnownFuncti
  */
 export function convertFunctionToScript({ name, flags, code }: KnownFunction): Buffer {
   return Buffer.concat([
-    Buffer.from(`#!lua${flags === '' ? '' : ` flags=${flags}`}\n${LIBRARY_START}`),
+    Buffer.from(`#!lua${flags === '' ? '' : ` flags=${flags}`}\n${LIBRARY_START} `),
     code,
     Buffer.from(`${LIBRARY_END}['${name}'](KEYS,ARGV)`),
   ]);
 }
 
-const LIBRARY_START = `
-local functions_of_library={}
-local api_of_library={register_function=function(n,f)
-if type(n)=='table' then
-local t={}
-for k,v in pairs(n) do t[string.lower(k)]=v end
-n,f=t.function_name,t.callback
-end
-functions_of_library[n]=f
-end}
-local redis=setmetatable({},{
-__index=setmetatable(api_of_library,{__index=redis}),
-__newindex=function() error('Attempt to modify a readonly table',0) end
+/** Gives the library a `redis.register_function` that collects its callbacks. `findKeyspaceUse` matches the last two lines. */
+const LIBRARY_START = joinLua(`
+local functions_of_library = {}
+local api_of_library = { register_function = function(name, callback)
+  if type(name) == 'table' then
+    local named = {}
+    for field, value in pairs(name) do named[string.lower(field)] = value end
+    name, callback = named.function_name, named.callback
+  end
+  functions_of_library[name] = callback
+end }
+local redis = setmetatable({}, {
+  __index = setmetatable(api_of_library, { __index = redis }),
+  __newindex = function() error('Attempt to modify a readonly table', 0) end
 })
-local server=redis;
-(function() `.replaceAll('\n', ' ');
+local server = redis;
+(function()`);
 
 const LIBRARY_END = `
 end)()
