@@ -15,7 +15,7 @@ import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ClusterReplies } from './cluster-replies.ts';
 import type { DownSlotReports } from '../node/lease/down-slots.ts';
 import type { YieldedMasters } from '../node/lease/yielded-masters.ts';
-import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
+import type { QueryLoops } from '../event-loop/loop-request.ts';
 import type { NamedAcl } from '../stats/memory-tally.ts';
 import type { KeyScans } from '../node/key-scans.ts';
 import type { MemoryScanner } from '../node/memory-scanner.ts';
@@ -61,7 +61,7 @@ export interface ProxyControlOptions extends Connectors {
   /** Where the event loops read what they may do with each local server. */
   readonly permits?: ServerPermits;
   /** Sends a request to every event loop. Omitted if there are no event loops. */
-  readonly queryLoops?: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
+  readonly queryLoops?: QueryLoops;
   /** Puts ACL users in force, and resolves when every event loop has them. Omitted if there are no event loops. */
   readonly installUsers?: (users: readonly ClusterUser[], realm: string | null) => Promise<void>;
   /** Returns the definition of the default user that is in force. Omitted if there are no event loops. */

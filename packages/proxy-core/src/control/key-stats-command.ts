@@ -12,7 +12,12 @@ import { ok, type Outcome } from '@undermoon/runtime';
 import { keySlot } from '@undermoon/slots';
 import { errorReply } from '../protocol/replies.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
-import { EMPTY_RESPONSE, type LoopRequest, type LoopResponse } from '../event-loop/loop-request.ts';
+import {
+  type LoopKind,
+  type LoopRequest,
+  type LoopResponse,
+  queryNoLoops,
+} from '../event-loop/loop-request.ts';
 import { MemoryTally } from '../stats/memory-tally.ts';
 import { decodeArg } from './command-args.ts';
 import type { ControlState, ProxyControlOptions } from './control-state.ts';
@@ -60,7 +65,7 @@ export async function collectTraffic(
   { clusterName }: RoutingTable,
   includeNames: boolean,
 ): Promise<KeyReport> {
-  const { traffic } = await queryLoops(options, { kind: 'key-traffic', includeNames });
+  const traffic = await queryLoops(options, { kind: 'key-traffic', includeNames });
   const isSampling = options.keyStats?.isSampling ?? false;
   return { cluster: clusterName, isSampling, ...mergeKeyTraffic(traffic), memory: null };
 }
@@ -80,7 +85,7 @@ async function scanMasters(
   durationMs: number,
 ): Promise<Outcome<KeyMemory, string>> {
   const { options, keyScans } = state;
-  const { sampledKeys } = await queryLoops(options, { kind: 'sampled-keys' });
+  const sampledKeys = await queryLoops(options, { kind: 'sampled-keys' });
   const sampled = sampledKeys.map((key) => Buffer.from(key, 'latin1'));
   const { localNodes, slots } = state.metadata;
   const scans = await Promise.all(
@@ -96,12 +101,9 @@ async function scanMasters(
 }
 
 /** Sends a request to every event loop, and resolves to the merged response. */
-export function queryLoops(
+export function queryLoops<Kind extends LoopKind>(
   options: ProxyControlOptions,
-  request: LoopRequest,
-): Promise<LoopResponse> {
-  return new Promise((resolve) => {
-    if (options.queryLoops === undefined) resolve(EMPTY_RESPONSE);
-    else options.queryLoops(request, resolve);
-  });
+  request: LoopRequest<Kind>,
+): Promise<LoopResponse<Kind>> {
+  return new Promise((resolve) => (options.queryLoops ?? queryNoLoops)(request, resolve));
 }

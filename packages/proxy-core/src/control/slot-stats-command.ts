@@ -28,6 +28,6 @@ export async function handleSlotStats(
 
 async function reportTraffic({ options, bootId }: ControlState): Promise<Buffer> {
   if (options.keyStats?.isSampling !== true) return NOT_SAMPLING;
-  const { counts } = await queryLoops(options, { kind: 'slot-traffic' });
+  const counts = await queryLoops(options, { kind: 'slot-traffic' });
   return new RespWriter().bulk(encodeSlotTraffic({ bootId, slots: toSlotValues(counts) })).take();
 }

@@ -5,31 +5,67 @@ import {
   formatClientFilter,
   parseClientFilter,
 } from '../session/client-filter.ts';
-import { EMPTY_RESPONSE, type LoopResponse, type LoopRequest } from './loop-request.ts';
+import type { ClientLine, LoopRequest, LoopResponse } from './loop-request.ts';
 import type { TopicKind } from '../session/subscriptions.ts';
 
 /** The event loop requests that concern other clients. */
-export type ClientQuery = Extract<
-  LoopRequest,
-  {
-    kind:
-      | 'list'
-      | 'kill'
-      | 'unblock'
-      | 'pause'
-      | 'unpause'
-      | 'topics'
-      | 'subscribers'
-      | 'receivers';
-  }
->;
+export type ClientQueryKind =
+  | 'list'
+  | 'kill'
+  | 'unblock'
+  | 'pause'
+  | 'unpause'
+  | 'topics'
+  | 'subscribers'
+  | 'receivers';
+export type ClientQuery<Kind extends ClientQueryKind = ClientQueryKind> = LoopRequest<Kind>;
+
+const ARGUMENTS: { [Kind in ClientQueryKind]: (query: ClientQuery<Kind>) => readonly string[] } = {
+  list: ({ filter }) => formatFilter(filter),
+  kill: ({ filter }) => formatFilter(filter),
+  unblock: ({ client, reason }) => [String(client), reason],
+  pause: ({ forMs, isForAll }) => [String(forMs), isForAll ? 'ALL' : 'WRITE'],
+  unpause: () => [],
+  topics: ({ of, pattern }) => (pattern === null ? [of] : [of, pattern]),
+  subscribers: ({ of, names }) => [of, ...names],
+  receivers: (query) => [String(query.channels.length), ...query.channels, ...query.shardChannels],
+};
+
+/** The four elements of every reply. Those that a query does not use are empty. */
+interface WireResult {
+  readonly count: number;
+  readonly counts: readonly number[];
+  readonly topics: readonly string[];
+  readonly lines: readonly ClientLine[];
+}
+
+interface ResultCodec<Response> {
+  readonly toWire: (response: Response) => Partial<WireResult>;
+  readonly fromWire: (result: WireResult) => Response;
+}
+
+const RESULTS: { [Kind in ClientQueryKind]: ResultCodec<LoopResponse<Kind>> } = {
+  list: { toWire: (lines) => ({ lines }), fromWire: ({ lines }) => lines },
+  kill: { toWire: (killed) => killed, fromWire: ({ count }) => ({ count, includesCaller: false }) },
+  unblock: { toWire: (count) => ({ count }), fromWire: ({ count }) => count },
+  pause: { toWire: () => ({}), fromWire: () => undefined },
+  unpause: { toWire: () => ({}), fromWire: () => undefined },
+  topics: { toWire: (topics) => ({ topics }), fromWire: ({ topics }) => topics },
+  subscribers: { toWire: (counts) => ({ counts }), fromWire: ({ counts }) => counts },
+  receivers: {
+    toWire: ({ counts, relayedCount }) => ({ counts, count: relayedCount }),
+    fromWire: ({ counts, count }) => ({ counts, relayedCount: count }),
+  },
+};
 
 /** Client ids start at 1. */
 const NO_CLIENT = 0;
 
 /** Returns the arguments that follow UMCTL CLIENTS. */
-export function encodeClientQuery(query: ClientQuery): readonly Buffer[] {
-  return [query.kind.toUpperCase(), ...formatArguments(query)].map(encodeLatin1);
+export function encodeClientQuery<Kind extends ClientQueryKind>(
+  query: ClientQuery<Kind>,
+): readonly Buffer[] {
+  return [query.kind.toUpperCase(), ...ARGUMENTS[query.kind](query)].map(encodeLatin1);
 }
 
 /** Parses the arguments that follow UMCTL CLIENTS, one character per byte. Returns `null` if they are invalid. */
@@ -79,7 +115,11 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
 }
 
 /** Encodes the reply to UMCTL CLIENTS: a count, a list of counts, a list of topics, and lines of CLIENT LIST. */
-export function encodeClientResult({ count, counts, topics, lines }: LoopResponse): Buffer {
+export function encodeClientResult<Kind extends ClientQueryKind>(
+  kind: Kind,
+  response: LoopResponse<Kind>,
+): Buffer {
+  const { count = 0, counts = [], topics = [], lines = [] } = RESULTS[kind].toWire(response);
   const writer = new RespWriter().array(4).integer(count).array(counts.length);
   for (const value of counts) writer.integer(value);
   writer.array(topics.length);
@@ -90,40 +130,22 @@ export function encodeClientResult({ count, counts, topics, lines }: LoopRespons
 }
 
 /** Parses one complete reply to UMCTL CLIENTS. Returns `null` if it has another shape. */
-export function parseClientResult(reply: Buffer): LoopResponse | null {
+export function parseClientResult<Kind extends ClientQueryKind>(
+  kind: Kind,
+  reply: Buffer,
+): LoopResponse<Kind> | null {
   const decoder = new ValueDecoder();
   decoder.push(reply);
   const value = decoder.next();
   const [count, ...lists] = value?.type === 'array' ? value.items : [];
   const [counts, topics, lines] = lists.map(parseStrings);
   if (count?.type !== 'integer' || !counts || !topics || !lines) return null;
-  return {
-    ...EMPTY_RESPONSE,
+  return RESULTS[kind].fromWire({
     count: Number(count.value),
     counts: counts.map(Number),
     topics,
     lines: lines.map((line) => ({ id: Number(/^id=(\d+)/.exec(line)?.[1]), line })),
-  };
-}
-
-function formatArguments(query: ClientQuery): readonly string[] {
-  switch (query.kind) {
-    case 'list':
-    case 'kill':
-      return formatFilter(query.filter);
-    case 'unblock':
-      return [String(query.client), query.reason];
-    case 'pause':
-      return [String(query.forMs), query.isForAll ? 'ALL' : 'WRITE'];
-    case 'unpause':
-      return [];
-    case 'topics':
-      return query.pattern === null ? [query.of] : [query.of, query.pattern];
-    case 'subscribers':
-      return [query.of, ...query.names];
-    case 'receivers':
-      return [String(query.channels.length), ...query.channels, ...query.shardChannels];
-  }
+  });
 }
 
 function formatFilter(filter: ClientFilter): readonly string[] {

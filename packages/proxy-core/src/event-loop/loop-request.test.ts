@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { formatClientList, EMPTY_RESPONSE, mergeResponses } from './loop-request.ts';
+import { formatClientList, mergeResponses } from './loop-request.ts';
 
 const lines = [3, 1, 2].map((id) => ({ id, line: `id=${id}` }));
 
@@ -11,22 +11,15 @@ test('lists clients by id, or in the requested order', () => {
 
 test('merges the responses of several loops', () => {
   const body = new Uint8Array(3);
-  const responses = [
-    { ...EMPTY_RESPONSE, topics: ['a', 'b'], counts: [1, 0] },
-    { ...EMPTY_RESPONSE, count: 2, includesCaller: true, lines },
-    { ...EMPTY_RESPONSE, count: 1, body, topics: ['b', 'c'], counts: [2, 5] },
+  expect(mergeResponses('list', [lines.slice(0, 1), lines.slice(1)])).toEqual(lines);
+  expect(mergeResponses('script-body', [null, body])).toBe(body);
+  expect(mergeResponses('invalidate', [false, true])).toBe(true);
+  expect(mergeResponses('topics', [['a', 'b'], [], ['b', 'c']])).toEqual(['a', 'b', 'c']);
+  expect(mergeResponses('subscribers', [[1, 0], [], [2, 5]])).toEqual([3, 5]);
+  const killed = [
+    { count: 2, includesCaller: true },
+    { count: 1, includesCaller: false },
   ];
-  expect(mergeResponses(responses)).toEqual({
-    count: 3,
-    includesCaller: true,
-    lines,
-    body,
-    topics: ['a', 'b', 'c'],
-    counts: [3, 5],
-    slow: [],
-    denied: [],
-    traffic: [],
-    sampledKeys: [],
-    latency: [],
-  });
+  expect(mergeResponses('kill', killed)).toEqual({ count: 3, includesCaller: true });
+  expect(mergeResponses('receivers', [])).toEqual({ counts: [], relayedCount: 0 });
 });

@@ -6,115 +6,128 @@ import type { PortKind } from '../routing/connection-label.ts';
 import type { TopicKind } from '../session/subscriptions.ts';
 import type { SlowCommand, SlowLogSettings } from '../stats/slow-log.ts';
 
-/**
- * A query or action that is broadcast to every event loop of the proxy. It is cloned between threads, so it must be
- * plain data and must not contain views of larger buffers.
- */
-export type LoopRequest =
-  | { readonly kind: 'list'; readonly filter: ClientFilter }
-  /**
-   * CLIENT KILL. `callerId` identifies the client that sent it, which is counted if it matches but is not closed
-   * here.
-   */
-  | { readonly kind: 'kill'; readonly filter: ClientFilter; readonly callerId: number }
+/** One kind of request. Its value is the function that merges the responses of the event loops. */
+interface Query<Response, Fields = unknown> {
+  (responses: readonly Response[]): Response;
+  /** Never set. It carries the type of the request's fields. */
+  readonly fields?: Fields;
+}
+
+type ListQuery<Item, Fields = unknown> = Query<readonly Item[], Fields>;
+type Action<Fields = unknown> = Query<void, Fields>;
+/** Limits a request to the clients of one port, unless that is `null`. */
+type OnPort<Fields> = Fields & { port: PortKind | null };
+
+type Lists<Item> = readonly (readonly Item[])[];
+
+const ignore = (): void => undefined;
+const sum = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
+const some = (flags: readonly boolean[]): boolean => flags.includes(true);
+const findFirst = <T>(all: readonly T[]): T | null => all.find((each) => each !== null) ?? null;
+const concat = <T>(lists: Lists<T>): readonly T[] => lists.flat();
+const union = <T>(lists: Lists<T>): readonly T[] => [...new Set(lists.flat())];
+const mergeEvents = (all: Lists<LatencyEvent>): readonly LatencyEvent[] => mergeLatency(all.flat());
+
+/** Every kind of request, with its merge function, the type of its response, and its fields. */
+const KINDS = {
+  /** CLIENT LIST. */
+  list: concat as ListQuery<ClientLine, { filter: ClientFilter }>,
+  /** CLIENT KILL. The client that sent it is counted if it matches, but is not closed here. */
+  kill: mergeKilled as Query<KilledClients, { filter: ClientFilter; callerId: number }>,
   /** Closes a client after its pending replies. */
-  | { readonly kind: 'end'; readonly client: number }
+  end: ignore as Action<{ client: number }>,
   /** Counts the standalone clients that can follow `MOVING`. */
-  | { readonly kind: 'movable' }
-  | MoveRequest
-  | { readonly kind: 'pause'; readonly isForAll: boolean; readonly forMs: number }
-  | { readonly kind: 'unpause' }
-  | {
-      readonly kind: 'unblock';
-      readonly client: number;
-      readonly reason: 'TIMEOUT' | 'ERROR';
-      /** The port that the client must be connected to, or `null` for any port. */
-      readonly port: PortKind | null;
-    }
-  /** Delivers a key invalidation to a client (see `invalidation.ts`). `count` is 1 if the client was found. */
-  | {
-      readonly kind: 'invalidate';
-      readonly client: number;
-      /** The key prefix of the sender's tenant. The target may have logged in as another one since it was chosen. */
-      readonly tenant: string | null;
-      readonly payload: Uint8Array;
-    }
+  movable: sum as Query<number>,
+  /** Sends `MOVING` to standalone clients, and counts those that have been sent it and are still connected. */
+  move: sum as Query<number, MoveRequest>,
+  pause: ignore as Action<{ isForAll: boolean; forMs: number }>,
+  unpause: ignore as Action,
+  /** CLIENT UNBLOCK: counts the clients that were unblocked. */
+  unblock: sum as Query<number, OnPort<{ client: number; reason: 'TIMEOUT' | 'ERROR' }>>,
+  /**
+   * Delivers a key invalidation (see `invalidation.ts`), and returns whether the client was found. `tenant` is the key
+   * prefix of the sender's tenant. The target may have logged in as another one since it was chosen.
+   */
+  invalidate: some as Query<
+    boolean,
+    { client: number; tenant: string | null; payload: Uint8Array }
+  >,
   /** Announces that the script was loaded into all servers. */
-  | { readonly kind: 'script-loaded'; readonly digest: string; readonly body: Uint8Array }
-  /** Looks up the body of a script. */
-  | { readonly kind: 'script-body'; readonly digest: string }
-  /** SLOWLOG GET: returns the newest entries. */
-  | { readonly kind: 'slow-log'; readonly count: number }
-  | { readonly kind: 'slow-log-clear' }
-  /** UMCTL SLOTSTATS TRAFFIC: `counts` has the key accesses of each slot so far. */
-  | { readonly kind: 'slot-traffic' }
-  /** UMCTL KEYSTATS: returns `traffic`. */
-  | { readonly kind: 'key-traffic'; readonly includeNames: boolean }
-  /** UMCTL KEYSTATS SCAN: returns `sampledKeys`. */
-  | { readonly kind: 'sampled-keys' }
+  'script-loaded': ignore as Action<{ digest: string; body: Uint8Array }>,
+  /** Returns the body of a script, or `null` if it is unknown. */
+  'script-body': findFirst as Query<Uint8Array | null, { digest: string }>,
+  /** Announces that all scripts were flushed from every server. */
+  'scripts-flushed': ignore as Action,
+  /** Announces that functions were loaded into or deleted from the servers. */
+  'functions-changed': ignore as Action,
+  /** Checks whether a function has run as a script. */
+  'functions-converted': some as Query<boolean>,
+  /** SLOWLOG GET: returns the newest entries of each event loop. */
+  'slow-log': concat as ListQuery<SlowCommand, { count: number }>,
+  'slow-log-clear': ignore as Action,
+  /** UMCTL SLOTSTATS TRAFFIC: returns the key accesses of each slot so far. */
+  'slot-traffic': sumByIndex as ListQuery<number>,
+  /** UMCTL KEYSTATS: returns one entry for each event loop. */
+  'key-traffic': concat as ListQuery<KeyTraffic, { includeNames: boolean }>,
+  /** UMCTL KEYSTATS SCAN: returns stored names in Latin-1. */
+  'sampled-keys': union as ListQuery<string>,
   /** Applies the settings after CONFIG SET. */
-  | { readonly kind: 'settings'; readonly settings: LiveSettings }
-  /** LATENCY: returns all events. */
-  | { readonly kind: 'latency' }
+  settings: ignore as Action<{ settings: LiveSettings }>,
+  /** LATENCY: returns one entry for each event name. */
+  latency: mergeEvents as ListQuery<LatencyEvent>,
   /** LATENCY RESET: removes the named events, or all if `names` is `null`, and returns them. */
-  | { readonly kind: 'latency-reset'; readonly names: readonly string[] | null }
-  /** ACL LOG: returns the entries. */
-  | { readonly kind: 'denied' }
-  | { readonly kind: 'denied-clear' }
+  'latency-reset': mergeEvents as ListQuery<LatencyEvent, { names: readonly string[] | null }>,
+  /** ACL LOG: returns the entries, newest first. */
+  denied: mergeDenied as ListQuery<DenialEntry>,
+  'denied-clear': ignore as Action,
   /** Adjusts the number of MONITOR clients by `change`, which may be negative. */
-  | { readonly kind: 'monitors'; readonly change: number }
+  monitors: ignore as Action<{ change: number }>,
   /** Delivers lines to MONITOR clients. */
-  | { readonly kind: 'monitored'; readonly lines: Uint8Array }
+  monitored: ignore as Action<{ lines: Uint8Array }>,
   /**
    * Waits until no command is routed by an older table and `server` has replied to everything sent so far. If
-   * `server` is `null`, waits only for the table. `count` is the number of connections for which this could not be
-   * confirmed.
+   * `server` is `null`, waits only for the table. Counts the connections for which this could not be confirmed.
    */
-  | { readonly kind: 'settle'; readonly server: NodeAddress | null }
+  settle: sum as Query<number, { server: NodeAddress | null }>,
   /**
-   * Returns the number of replies pending from `master`. With `isNow`, also abandons them and stops using the
-   * master until metadata with this epoch arrives.
+   * Counts the replies pending from `master`. With `isNow`, also abandons them and stops using the master until
+   * metadata with this epoch arrives.
    */
-  | {
-      readonly kind: 'leave';
-      readonly master: NodeAddress;
-      readonly epoch: Epoch;
-      readonly isNow: boolean;
-    }
-  /** Announces that functions were loaded into or deleted from the servers. */
-  | { readonly kind: 'functions-changed' }
-  /** Counts the event loops that have run a function as a script. */
-  | { readonly kind: 'functions-converted' }
-  /** Announces that all scripts were flushed from every server. */
-  | { readonly kind: 'scripts-flushed' }
+  leave: sum as Query<number, { master: NodeAddress; epoch: Epoch; isNow: boolean }>,
   /** PUBSUB CHANNELS and SHARDCHANNELS: returns the names that have subscribers. */
-  | {
-      readonly kind: 'topics';
-      readonly of: TopicKind;
-      readonly pattern: string | null;
-      /** Counts only clients of this port, or all clients if `null`. */
-      readonly port: PortKind | null;
-    }
+  topics: union as ListQuery<string, OnPort<{ of: TopicKind; pattern: string | null }>>,
   /** PUBSUB NUMSUB and SHARDNUMSUB: returns the number of subscribers for each name. */
-  | {
-      readonly kind: 'subscribers';
-      readonly of: TopicKind;
-      readonly names: readonly string[];
-      readonly port: PortKind | null;
-    }
-  /**
-   * PUBLISH and SPUBLISH. `counts` has the number of receivers for each channel, then for each shard channel. `count` is
-   * the number of channels to which another proxy has subscribed here.
-   */
-  | {
-      readonly kind: 'receivers';
-      readonly channels: readonly string[];
-      readonly shardChannels: readonly string[];
-    };
+  subscribers: sumByIndex as ListQuery<number, OnPort<{ of: TopicKind; names: readonly string[] }>>,
+  /** PUBLISH and SPUBLISH. */
+  receivers: mergeReceivers as Query<
+    Receivers,
+    { channels: readonly string[]; shardChannels: readonly string[] }
+  >,
+};
 
-/** Sends `MOVING` to standalone clients. `count` is the number of those that have been sent it and are still connected. */
+export type LoopKind = keyof typeof KINDS;
+type RequestFields = { [Kind in LoopKind]: Readonly<NonNullable<(typeof KINDS)[Kind]['fields']>> };
+type Responses = { [Kind in LoopKind]: ReturnType<(typeof KINDS)[Kind]> };
+
+/**
+ * A query or action that is broadcast to every event loop of the proxy. Requests and responses are cloned between
+ * threads, so they must be plain data and must not contain views of larger buffers.
+ */
+export type LoopRequest<Kind extends LoopKind = LoopKind> = {
+  [Each in Kind]: { readonly kind: Each } & RequestFields[Each];
+}[Kind];
+
+/** The response of one event loop, or the merged response of all. */
+export type LoopResponse<Kind extends LoopKind = LoopKind> = Responses[Kind];
+export type LoopCallback<Kind extends LoopKind = LoopKind> = (response: LoopResponse<Kind>) => void;
+
+/** Sends a request to every event loop, and calls back with the merged response. */
+export type QueryLoops = <Kind extends LoopKind>(
+  request: LoopRequest<Kind>,
+  callback: LoopCallback<Kind>,
+) => void;
+
 export interface MoveRequest {
-  readonly kind: 'move';
   readonly id: number;
   /** The standalone addresses that clients may be sent to. */
   readonly targets: readonly NodeAddress[];
@@ -140,65 +153,44 @@ export interface ClientLine {
   readonly line: string;
 }
 
-/** The response of one event loop, or the merged response of all. Fields that do not apply to the request are empty. */
-export interface LoopResponse {
-  /** Depending on the request, the number of clients killed, notified or unblocked, or of pending replies. */
+interface KilledClients {
   readonly count: number;
   /** Set if the client that sent CLIENT KILL matches its own filter. */
   readonly includesCaller: boolean;
-  readonly lines: readonly ClientLine[];
-  /** The body of the script, or `null` if it is unknown. */
-  readonly body: Uint8Array | null;
-  /** Channels or patterns, without duplicates. */
-  readonly topics: readonly string[];
-  /** One count for each requested name. */
-  readonly counts: readonly number[];
-  readonly slow: readonly SlowCommand[];
-  /** One entry for each event name. */
-  readonly latency: readonly LatencyEvent[];
-  /** Newest first. */
-  readonly denied: readonly DenialEntry[];
-  /** One entry for each event loop. */
-  readonly traffic: readonly KeyTraffic[];
-  /** Stored names in Latin-1, without duplicates. */
-  readonly sampledKeys: readonly string[];
 }
 
-/** The response to a request that returns no data. */
-export const EMPTY_RESPONSE: LoopResponse = {
-  count: 0,
-  includesCaller: false,
-  lines: [],
-  body: null,
-  topics: [],
-  counts: [],
-  slow: [],
-  latency: [],
-  denied: [],
-  traffic: [],
-  sampledKeys: [],
-};
+interface Receivers {
+  /** The number of receivers for each channel, then for each shard channel. */
+  readonly counts: readonly number[];
+  /** The number of channels to which another proxy has subscribed here. */
+  readonly relayedCount: number;
+}
 
-/** Merges the responses of several event loops. */
-export function mergeResponses(responses: readonly LoopResponse[]): LoopResponse {
-  return {
-    count: responses.reduce((sum, { count }) => sum + count, 0),
-    includesCaller: responses.some(({ includesCaller }) => includesCaller),
-    lines: responses.flatMap(({ lines }) => lines),
-    body: responses.find(({ body }) => body !== null)?.body ?? null,
-    topics: [...new Set(responses.flatMap(({ topics }) => topics))],
-    counts: responses.reduce<number[]>((sums, { counts }) => {
-      counts.forEach((count, i) => {
-        sums[i] = (sums[i] ?? 0) + count;
-      });
-      return sums;
-    }, []),
-    slow: responses.flatMap(({ slow }) => slow),
-    latency: mergeLatency(responses.flatMap(({ latency }) => latency)),
-    denied: mergeDenied(responses.map(({ denied }) => denied)),
-    traffic: responses.flatMap(({ traffic }) => traffic),
-    sampledKeys: [...new Set(responses.flatMap(({ sampledKeys }) => sampledKeys))],
-  };
+/** Merges the responses of several event loops or proxies. Without any, returns the kind's empty response. */
+export function mergeResponses<Kind extends LoopKind>(
+  kind: Kind,
+  responses: readonly LoopResponse<Kind>[],
+): LoopResponse<Kind> {
+  const merges: { [Each in LoopKind]: Query<LoopResponse<Each>> } = KINDS;
+  return merges[kind](responses);
+}
+
+/** Stands in for the event loops when the control plane runs without any. */
+export const queryNoLoops: QueryLoops = ({ kind }, callback) => callback(mergeResponses(kind, []));
+
+function sumByIndex(lists: Lists<number>): readonly number[] {
+  const length = Math.max(0, ...lists.map((list) => list.length));
+  return Array.from({ length }, (_, i) => lists.reduce((total, list) => total + (list[i] ?? 0), 0));
+}
+
+function mergeKilled(all: readonly KilledClients[]): KilledClients {
+  const includesCaller = all.some((killed) => killed.includesCaller);
+  return { count: sum(all.map(({ count }) => count)), includesCaller };
+}
+
+function mergeReceivers(all: readonly Receivers[]): Receivers {
+  const relayedCount = sum(all.map((receivers) => receivers.relayedCount));
+  return { counts: sumByIndex(all.map(({ counts }) => counts)), relayedCount };
 }
 
 /** Formats the CLIENT LIST reply: the clients in the order of `ids`, or all clients sorted by id if `ids` is `null`. */

@@ -2,6 +2,7 @@
 // cover the event loops of every proxy. On the other ports each proxy is a separate node, as in Redis Cluster.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
+import { err, ok, type Outcome } from '@undermoon/runtime';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
 import { errorReply, isError } from '../protocol/replies.ts';
@@ -13,15 +14,16 @@ import { BufferingSink } from '../request/buffering-sink.ts';
 import { getPeerAddresses } from '../routing/routing-table.ts';
 import {
   type ClientQuery,
+  type ClientQueryKind,
   encodeClientQuery,
   encodeClientResult,
   parseClientQuery,
   parseClientResult,
 } from '../event-loop/client-query.ts';
-import { EMPTY_RESPONSE, type LoopResponse, mergeResponses } from '../event-loop/loop-request.ts';
+import { type LoopResponse, mergeResponses } from '../event-loop/loop-request.ts';
 
 /** The merged result of all proxies, or the reason why there is none. */
-export type QueryOutcome = LoopResponse | { readonly failure: string };
+export type QueryOutcome<Kind extends ClientQueryKind> = Outcome<LoopResponse<Kind>, 'INCOMPLETE'>;
 
 const INVALID_QUERY = errorReply('ERR invalid arguments for UMCTL CLIENTS');
 const LOSS_REASONS: Readonly<Record<BackendLoss, string>> = {
@@ -29,7 +31,7 @@ const LOSS_REASONS: Readonly<Record<BackendLoss, string>> = {
   lost: 'closed the connection',
   timeout: 'timed out',
 };
-const READING_QUERIES: ReadonlySet<ClientQuery['kind']> = new Set([
+const READING_QUERIES: ReadonlySet<ClientQueryKind> = new Set([
   'list',
   'topics',
   'subscribers',
@@ -37,50 +39,54 @@ const READING_QUERIES: ReadonlySet<ClientQuery['kind']> = new Set([
 ]);
 
 /** Replies to the current command with the result of `query`, or with an error if any proxy fails to contribute. */
-export function queryClients(
+export function queryClients<Kind extends ClientQueryKind>(
   client: LocalClient,
-  query: ClientQuery,
-  createReply: (result: LoopResponse) => Buffer,
+  query: ClientQuery<Kind>,
+  createReply: (result: LoopResponse<Kind>) => Buffer,
 ): void {
-  if (isInCluster(client) || listOtherProxies(client).length === 0) {
-    queryLoops(client, query, createReply);
-    return;
-  }
+  const isLocal = isInCluster(client) || listOtherProxies(client).length === 0;
   let isAsync = false;
   let isKilled = false;
   replyWhenDone(client, (done) => {
-    client.context.loops.query(query, (own) => {
-      queryPeers(client.underlying, query, own, (outcome) => {
-        isKilled = own.includesCaller;
+    client.context.loops.query<Kind>(query, (own) => {
+      const finish = (outcome: QueryOutcome<Kind>): void => {
+        isKilled = includesCaller(own);
+        // The client has killed itself, so its later commands must not run.
         if (isAsync && isKilled) client.afterReplies(() => client.endAfterReplies());
-        if (!('failure' in outcome)) done(createReply(outcome));
+        if (outcome.ok) done(createReply(outcome.value));
         else
-          done(errorReply(`CLUSTERDOWN the command did not cover all clients: ${outcome.failure}`));
-      });
+          done(errorReply(`CLUSTERDOWN the command did not cover all clients: ${outcome.message}`));
+      };
+      if (isLocal) finish(ok(own));
+      else queryPeers(client.underlying, query, own, finish);
     });
     isAsync = true;
   });
   if (isKilled) client.endAfterReplies();
 }
 
+function includesCaller(result: LoopResponse<ClientQueryKind>): boolean {
+  return typeof result === 'object' && 'includesCaller' in result && result.includesCaller;
+}
+
 /** Sends `query` to every other proxy, and merges their results with `own`. `callback` may be called synchronously. */
-export function queryPeers(
+export function queryPeers<Kind extends ClientQueryKind>(
   client: Client,
-  query: ClientQuery,
-  own: LoopResponse,
-  callback: (outcome: QueryOutcome) => void,
+  query: ClientQuery<Kind>,
+  own: LoopResponse<Kind>,
+  callback: (outcome: QueryOutcome<Kind>) => void,
 ): void {
   const { dedicated, owners } = client.context;
   const peers = listOtherProxies(client);
   const scope = owners.clusterName === null ? [] : ['IN', owners.clusterName];
   const command = encodeCommand(['UMCTL', 'CLIENTS', ...scope, ...encodeClientQuery(query)]);
   const results = [own];
-  let failed: QueryOutcome | null = null;
+  let failed: QueryOutcome<Kind> | null = null;
   let remaining = peers.length;
-  const collect = (outcome: QueryOutcome): void => {
-    if ('failure' in outcome) failed ??= outcome;
-    else results.push(outcome);
-    if (--remaining === 0) callback(failed ?? mergeResponses(results));
+  const collect = (outcome: QueryOutcome<Kind>): void => {
+    if (outcome.ok) results.push(outcome.value);
+    else failed ??= outcome;
+    if (--remaining === 0) callback(failed ?? ok(mergeResponses<Kind>(query.kind, results)));
   };
   for (const peer of peers) {
     const sink = new PeerResultSink(client, peer, query, collect);
@@ -88,7 +94,7 @@ export function queryPeers(
     const isSent = dedicated.control(peer).request(sink, 1, false, command, 0, command.length);
     if (!isSent) sink.lose('unreachable');
   }
-  if (peers.length === 0) callback(own);
+  if (peers.length === 0) callback(ok(own));
 }
 
 function listOtherProxies({ context: { owners } }: LocalClient): readonly NodeAddress[] {
@@ -104,32 +110,32 @@ export function handlePeerQuery(client: Client, args: readonly Buffer[]): void {
   if (query === null) client.reply(INVALID_QUERY);
   // A spare that has joined a cluster stays registered with its previous one for a few seconds.
   else if (cluster !== undefined && clusterName !== null && cluster !== clusterName)
-    client.reply(encodeClientResult(EMPTY_RESPONSE));
-  else queryLoops(client, query, encodeClientResult);
+    client.reply(encodeClientResult(query.kind, mergeResponses(query.kind, [])));
+  else queryLoops(client, query, (response) => encodeClientResult(query.kind, response));
 }
 
-class PeerResultSink extends BufferingSink {
+class PeerResultSink<Kind extends ClientQueryKind> extends BufferingSink {
   readonly isPart = true;
   readonly #peer: NodeAddress;
   readonly #isSlotless: boolean;
-  readonly #isReading: boolean;
-  readonly #callback: (outcome: QueryOutcome) => void;
+  readonly #kind: Kind;
+  readonly #callback: (outcome: QueryOutcome<Kind>) => void;
 
   constructor(
     client: Client,
     peer: NodeAddress,
-    query: ClientQuery,
-    callback: (outcome: QueryOutcome) => void,
+    query: ClientQuery<Kind>,
+    callback: (outcome: QueryOutcome<Kind>) => void,
   ) {
     super(client);
     this.#peer = peer;
     this.#isSlotless = client.context.owners.slotlessPeers.includes(peer);
-    this.#isReading = READING_QUERIES.has(query.kind);
+    this.#kind = query.kind;
     this.#callback = callback;
   }
 
   fail(reason: string): void {
-    this.#callback({ failure: `proxy ${this.#peer} ${reason}` });
+    this.#callback(err('INCOMPLETE', `proxy ${this.#peer} ${reason}`));
   }
 
   protected onComplete(): void {
@@ -138,9 +144,9 @@ class PeerResultSink extends BufferingSink {
     if (reply === null) this.fail('sent a reply larger than output_bytes_max');
     else if (isError(reply)) this.fail(`replied: ${reply.toString('utf8', 1)}`);
     else {
-      const result = parseClientResult(reply);
+      const result = parseClientResult(this.#kind, reply);
       if (result === null) this.fail('sent an invalid reply');
-      else this.#callback(result);
+      else this.#callback(ok(result));
     }
   }
 
@@ -156,9 +162,9 @@ class PeerResultSink extends BufferingSink {
     const isGone =
       this.#isSlotless &&
       (loss !== 'timeout' ||
-        this.#isReading ||
+        READING_QUERIES.has(this.#kind) ||
         !listOtherProxies(this.client).includes(this.#peer));
-    if (isGone) this.#callback(EMPTY_RESPONSE);
+    if (isGone) this.#callback(ok(mergeResponses(this.#kind, [])));
     else this.fail(LOSS_REASONS[loss]);
   }
 }

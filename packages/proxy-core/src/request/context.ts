@@ -3,7 +3,7 @@ import type { RequestScanner, RespValue } from '@undermoon/resp';
 import type { Clock, Logger, LoginThrottle } from '@undermoon/runtime';
 import type { DenialLog } from '../auth/denial-log.ts';
 import type { Fields } from '../stats/info.ts';
-import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
+import type { LoopCallback, LoopKind, LoopRequest } from '../event-loop/loop-request.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { CommandCatalog } from '../protocol/command-names.ts';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
@@ -170,7 +170,7 @@ export interface AllLoops {
    * Sends a request to every event loop, including this one, in call order. `callback` receives the merged
    * response; with a single event loop it does so synchronously, unless a server has to be queried.
    */
-  query(request: LoopRequest, callback: (response: LoopResponse) => void): void;
+  query<Kind extends LoopKind>(request: LoopRequest<Kind>, callback: LoopCallback<Kind>): void;
 }
 
 /** PUBLISH and SUBSCRIBE for the clients of one event loop. */

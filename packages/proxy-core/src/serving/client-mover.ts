@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
-import type { LoopRequest, LoopResponse } from '../event-loop/loop-request.ts';
+import type { LoopRequest, QueryLoops } from '../event-loop/loop-request.ts';
 import { findLocalRanges } from '../routing/departures.ts';
 import { EMPTY_TABLE, getServedCluster, type RoutingTable } from '../routing/routing-table.ts';
 
@@ -13,7 +13,7 @@ const CLOSING_LOOKUP_MS = 500;
 
 export interface ClientMoverOptions {
   readonly clock: Clock;
-  readonly queryLoops: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
+  readonly queryLoops: QueryLoops;
   readonly fetchTargets: (
     table: RoutingTable,
     timeoutMs: number,
@@ -63,7 +63,7 @@ export class ClientMover {
     }
   }
 
-  async #move(isClosing: boolean): Promise<LoopRequest | null> {
+  async #move(isClosing: boolean): Promise<LoopRequest<'move'> | null> {
     const { fetchTargets, announced } = this.#options;
     if ((await this.#count({ kind: 'movable' })) === 0) return null;
     const table = this.#table;
@@ -76,9 +76,7 @@ export class ClientMover {
     return request;
   }
 
-  #count(request: LoopRequest): Promise<number> {
-    return new Promise((resolve) =>
-      this.#options.queryLoops(request, ({ count }) => resolve(count)),
-    );
+  #count(request: LoopRequest<'move' | 'movable'>): Promise<number> {
+    return new Promise((resolve) => this.#options.queryLoops(request, resolve));
   }
 }

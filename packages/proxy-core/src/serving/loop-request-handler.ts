@@ -2,11 +2,11 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
 import type { ServerGate, ServerGates } from '../backend/server-gate.ts';
-import {
-  EMPTY_RESPONSE,
-  type LiveSettings,
-  type LoopResponse,
-  type LoopRequest,
+import type {
+  LiveSettings,
+  LoopKind,
+  LoopRequest,
+  LoopResponse,
 } from '../event-loop/loop-request.ts';
 import type { LoopClients } from '../commands/local/client-directory.ts';
 import { encodeInvalidation } from '../commands/tracking/invalidation.ts';
@@ -14,142 +14,85 @@ import type { AllLoops, Client, ProxyContext } from '../request/context.ts';
 import { clearScriptCache, recordScriptLoaded } from '../commands/scripts/script-broadcast.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { countMovableClients, moveClients } from './move-clients.ts';
+import type { PortKind } from '../routing/connection-label.ts';
 
-/** Handles broadcast requests on one event loop. If the proxy has a single event loop, commands call it directly. */
-export class LoopRequestHandler implements AllLoops {
-  readonly #clients: LoopClients;
-  readonly #gates: ServerGates;
-  readonly #getContext: () => ProxyContext;
-  readonly #getConnections: (server: NodeAddress) => readonly BackendConnection[];
-
-  /**
-   * @param getContext Returns a context that includes every backend of the loop.
-   * @param getConnections Returns the connections to a backend that carry client commands.
-   */
-  constructor(
-    clients: LoopClients,
-    gates: ServerGates,
-    getContext: () => ProxyContext,
-    getConnections: (server: NodeAddress) => readonly BackendConnection[],
-  ) {
-    this.#clients = clients;
-    this.#gates = gates;
-    this.#getContext = getContext;
-    this.#getConnections = getConnections;
-  }
-
-  query(request: LoopRequest, callback: (response: LoopResponse) => void): void {
-    const context = this.#getContext();
-    switch (request.kind) {
-      case 'unblock': {
-        const client = this.#clients.find(request.client);
-        const isMatch = request.port === null || client?.session.port === request.port;
-        unblock(isMatch ? client : undefined, request.reason, callback);
-        break;
-      }
-      case 'settle': {
-        const { server } = request;
-        const connections = server === null ? [] : this.#getConnections(server);
-        settleConnections(connections, (count) => callback({ ...EMPTY_RESPONSE, count }));
-        break;
-      }
-      case 'leave':
-        callback({
-          ...EMPTY_RESPONSE,
-          count: releaseMaster(
-            this.#gates.get(request.master),
-            this.#getConnections(request.master),
-            request,
-          ),
-        });
-        break;
-      case 'movable':
-        callback({ ...EMPTY_RESPONSE, count: countMovableClients(this.#clients.all()) });
-        break;
-      case 'move':
-        callback({ ...EMPTY_RESPONSE, count: moveClients(this.#clients.all(), request) });
-        break;
-      case 'functions-converted':
-        callback({ ...EMPTY_RESPONSE, count: Number(context.functions.hasConverted) });
-        break;
-      default:
-        callback({ ...EMPTY_RESPONSE, ...handleSync(context, this.#clients, request) });
-    }
-  }
+/** The parts of an event loop that requests read and change. */
+interface LoopParts {
+  readonly clients: LoopClients;
+  readonly gates: ServerGates;
+  /** Returns a context that includes every backend of the loop. */
+  readonly getContext: () => ProxyContext;
+  /** Returns the connections to a backend that carry client commands. */
+  readonly getConnections: (server: NodeAddress) => readonly BackendConnection[];
 }
 
-type DirectKind = 'unblock' | 'settle' | 'leave' | 'movable' | 'move' | 'functions-converted';
+type Handler<Request, Response> = (request: Request, respond: (response: Response) => void) => void;
+type Handlers = { [Kind in LoopKind]: Handler<LoopRequest<Kind>, LoopResponse<Kind>> };
 
-/** Handles a request that needs no backend round trip. Returns only the response fields that apply to it. */
-function handleSync(
-  context: ProxyContext,
-  clients: LoopClients,
-  request: Exclude<LoopRequest, { kind: DirectKind }>,
-): Partial<LoopResponse> {
-  const { clock, denialLog, loop, monitor, sampler, scripts, slowLog } = context;
-  switch (request.kind) {
-    case 'list':
-      return { lines: clients.list(request.filter) };
-    case 'kill':
-      return clients.kill(request.filter, request.callerId);
-    case 'invalidate':
-      return { count: pushInvalidation(clients.find(request.client), request) };
-    case 'script-body':
-      return { body: copyBytes(scripts.getBody(request.digest)) };
-    case 'slow-log':
-      return { slow: slowLog.newest(request.count) };
-    case 'slot-traffic':
-      return { counts: Array.from(sampler.slotAccesses) };
-    case 'key-traffic':
-      return { traffic: [sampler.recent.report(clock.monotonicMs(), request.includeNames)] };
-    case 'sampled-keys':
-      return { sampledKeys: sampler.recent.listKeys() };
-    case 'latency':
-      return { latency: loop.latency.events };
-    case 'latency-reset':
-      return { latency: loop.latency.reset(request.names) };
-    case 'denied':
-      return { denied: denialLog.entries };
-    case 'topics':
-    case 'subscribers':
-      return queryTopics(context, request);
-    case 'receivers':
-      return countReceivers(context, request);
-    case 'pause':
-      clients.pause({ isForAll: request.isForAll, untilMs: clock.monotonicMs() + request.forMs });
-      break;
-    case 'end':
-      clients.find(request.client)?.endAfterReplies();
-      break;
-    case 'unpause':
-      clients.unpause();
-      break;
-    case 'script-loaded':
-      recordScriptLoaded(context, request.digest, Buffer.from(request.body));
-      break;
-    case 'scripts-flushed':
-      clearScriptCache(context);
-      break;
-    case 'functions-changed':
-      context.functions.forget();
-      break;
-    case 'monitors':
-      monitor.onChange(request.change);
-      break;
-    case 'monitored':
-      monitor.onLines(request.lines);
-      break;
-    case 'slow-log-clear':
-      slowLog.clear();
-      break;
-    case 'denied-clear':
-      denialLog.clear();
-      break;
-    case 'settings':
-      applySettings(context, clients, request.settings);
-      break;
-  }
-  return {};
+/** Handles broadcast requests on one event loop. If the proxy has a single event loop, commands call it directly. */
+export function createLoopRequestHandler(parts: LoopParts): AllLoops {
+  const handlers = createHandlers(parts);
+  return { query: (request, callback) => handlers[request.kind](request, callback) };
+}
+
+function createHandlers({ clients, gates, getContext, getConnections }: LoopParts): Handlers {
+  /** Creates the handler of a request that needs no backend round trip. */
+  const sync =
+    <Request, Response>(
+      handle: (request: Request, context: ProxyContext) => Response,
+    ): Handler<Request, Response> =>
+    (request, respond) =>
+      respond(handle(request, getContext()));
+  return {
+    list: sync(({ filter }) => clients.list(filter)),
+    kill: sync(({ filter, callerId }) => clients.kill(filter, callerId)),
+    end: sync(({ client }) => clients.find(client)?.endAfterReplies()),
+    movable: sync(() => countMovableClients(clients.all())),
+    move: sync((request) => moveClients(clients.all(), request)),
+    pause: sync(({ isForAll, forMs }, { clock }) =>
+      clients.pause({ isForAll, untilMs: clock.monotonicMs() + forMs }),
+    ),
+    unpause: sync(() => clients.unpause()),
+    unblock: ({ client: id, port, reason }, respond) => {
+      const client = clients.find(id);
+      if (!client?.blocked || (port !== null && client.session.port !== port)) respond(0);
+      else client.blocked.unblock(reason, (isEnded) => respond(isEnded ? 1 : 0));
+    },
+    invalidate: sync((request) => pushInvalidation(clients.find(request.client), request)),
+    'script-loaded': sync(({ digest, body }, context) =>
+      recordScriptLoaded(context, digest, Buffer.from(body)),
+    ),
+    'script-body': sync(({ digest }, { scripts }) => copyBytes(scripts.getBody(digest))),
+    'scripts-flushed': sync((_, context) => clearScriptCache(context)),
+    'functions-changed': sync((_, { functions }) => functions.forget()),
+    'functions-converted': sync((_, { functions }) => functions.hasConverted),
+    'slow-log': sync(({ count }, { slowLog }) => slowLog.newest(count)),
+    'slow-log-clear': sync((_, { slowLog }) => slowLog.clear()),
+    'slot-traffic': sync((_, { sampler }) => Array.from(sampler.slotAccesses)),
+    'key-traffic': sync(({ includeNames }, { clock, sampler }) => [
+      sampler.recent.report(clock.monotonicMs(), includeNames),
+    ]),
+    'sampled-keys': sync((_, { sampler }) => sampler.recent.listKeys()),
+    settings: sync(({ settings }, context) => applySettings(context, clients, settings)),
+    latency: sync((_, { loop }) => loop.latency.events),
+    'latency-reset': sync(({ names }, { loop }) => loop.latency.reset(names)),
+    denied: sync((_, { denialLog }) => denialLog.entries),
+    'denied-clear': sync((_, { denialLog }) => denialLog.clear()),
+    monitors: sync(({ change }, { monitor }) => monitor.onChange(change)),
+    monitored: sync(({ lines }, { monitor }) => monitor.onLines(lines)),
+    settle: ({ server }, respond) =>
+      settleConnections(server === null ? [] : getConnections(server), respond),
+    leave: sync((request) =>
+      releaseMaster(gates.get(request.master), getConnections(request.master), request),
+    ),
+    topics: sync(({ of, pattern, port }, { pubsub }) =>
+      pubsub.book.listActiveNames(of, pattern, createPortFilter(port)),
+    ),
+    subscribers: sync(({ of, names, port }, { pubsub }) =>
+      names.map((name) => pubsub.book.memberCount(of, name, createPortFilter(port))),
+    ),
+    receivers: sync((request, context) => countReceivers(context, request)),
+  };
 }
 
 /** A small Buffer is a view of the pool, which would be cloned in full between threads. */
@@ -171,7 +114,7 @@ function applySettings(context: ProxyContext, clients: LoopClients, settings: Li
 function releaseMaster(
   gate: ServerGate,
   connections: readonly BackendConnection[],
-  { epoch, isNow }: Extract<LoopRequest, { kind: 'leave' }>,
+  { epoch, isNow }: LoopRequest<'leave'>,
 ): number {
   if (isNow) gate.closeUntil(epoch);
   // Commands that wait for the permit have not reached the master, and are redirected with the next table.
@@ -184,53 +127,34 @@ function releaseMaster(
   return count;
 }
 
-function queryTopics(
-  { pubsub: { book } }: ProxyContext,
-  request: Extract<LoopRequest, { kind: 'topics' | 'subscribers' }>,
-): Partial<LoopResponse> {
-  const { port, of } = request;
-  const isCounted = port === null ? undefined : ({ session }: Client) => session.port === port;
-  if (request.kind === 'topics') {
-    return { topics: book.listActiveNames(of, request.pattern, isCounted) };
-  }
-  return { counts: request.names.map((name) => book.memberCount(of, name, isCounted)) };
+function createPortFilter(port: PortKind | null): ((client: Client) => boolean) | undefined {
+  return port === null ? undefined : ({ session }) => session.port === port;
 }
 
 function countReceivers(
   { pubsub: { book } }: ProxyContext,
-  { channels, shardChannels }: Extract<LoopRequest, { kind: 'receivers' }>,
-): Partial<LoopResponse> {
+  { channels, shardChannels }: LoopRequest<'receivers'>,
+): LoopResponse<'receivers'> {
   const counts = [
     ...channels.map((name) => book.receiverCount(name)),
     ...shardChannels.map((name) => book.memberCount('shard', name)),
   ];
-  const count =
+  const relayedCount =
     channels.filter((name) => book.isRelayed('channel', name)).length +
     shardChannels.filter((name) => book.isRelayed('shard', name)).length;
-  return { counts, count };
+  return { counts, relayedCount };
 }
 
-function unblock(
-  client: Client | undefined,
-  reason: 'TIMEOUT' | 'ERROR',
-  callback: (response: LoopResponse) => void,
-): void {
-  const blocked = client?.blocked ?? null;
-  if (blocked === null) callback(EMPTY_RESPONSE);
-  else
-    blocked.unblock(reason, (isEnded) => callback({ ...EMPTY_RESPONSE, count: isEnded ? 1 : 0 }));
-}
-
-/** Pushes an invalidation message. Returns 1 if the client is on this event loop, otherwise 0. */
+/** Pushes an invalidation message. Returns whether the client is on this event loop. */
 function pushInvalidation(
   client: Client | undefined,
-  { tenant, payload }: Extract<LoopRequest, { kind: 'invalidate' }>,
-): number {
-  if (client === undefined || (client.session.tenant?.keyPrefix ?? null) !== tenant) return 0;
+  { tenant, payload }: LoopRequest<'invalidate'>,
+): boolean {
+  if (client === undefined || (client.session.tenant?.keyPrefix ?? null) !== tenant) return false;
   const { protocol, subscriptions } = client.session;
   const frame = encodeInvalidation(payload, { protocol, isSubscriber: subscriptions !== null });
   if (frame !== null) client.push(frame);
-  return 1;
+  return true;
 }
 
 /**

@@ -1,12 +1,22 @@
-import { type LoopResponse, type LoopRequest, mergeResponses } from '../event-loop/loop-request.ts';
+import {
+  type LoopCallback,
+  type LoopKind,
+  type LoopRequest,
+  type LoopResponse,
+  mergeResponses,
+} from '../event-loop/loop-request.ts';
 import type { LoopThread } from './loop-thread.ts';
 import type { AllLoops } from '../request/context.ts';
 
-interface Pending {
+interface Call {
+  readonly request: LoopRequest;
+  readonly callback: LoopCallback;
+}
+
+interface Pending extends Call {
   /** Number of event loops that have not responded yet. */
   remaining: number;
   readonly responses: LoopResponse[];
-  readonly callback: (response: LoopResponse) => void;
 }
 
 /**
@@ -33,9 +43,11 @@ export class LoopBroadcaster implements AllLoops {
     this.#own = own;
   }
 
-  query(request: LoopRequest, callback: (response: LoopResponse) => void): void {
+  query<Kind extends LoopKind>(typed: LoopRequest<Kind>, onResponse: LoopCallback<Kind>): void {
+    const { request, callback } = eraseKind(typed, onResponse);
     const number = ++this.#lastId;
-    this.#pending.set(number, { remaining: this.#threads.length + 1, responses: [], callback });
+    const remaining = this.#threads.length + 1;
+    this.#pending.set(number, { request, callback, remaining, responses: [] });
     for (const thread of this.#threads) thread.send({ kind: 'broadcast', number, request });
     this.#own?.query(request, (response) => this.onResponse(number, response));
   }
@@ -52,21 +64,22 @@ export class LoopBroadcaster implements AllLoops {
     pending.responses.push(response);
     if (--pending.remaining > 0) return;
     this.#pending.delete(number);
-    pending.callback(mergeResponses(pending.responses));
+    pending.callback(mergeResponses(pending.request.kind, pending.responses));
   }
 }
 
 /** Broadcasts requests from a worker thread by relaying them through the control loop. */
 export class RemoteBroadcaster implements AllLoops {
   readonly #send: (requestId: number, request: LoopRequest) => void;
-  readonly #waiting = new Map<number, (response: LoopResponse) => void>();
+  readonly #waiting = new Map<number, LoopCallback>();
   #nextId = 1;
 
   constructor(send: (requestId: number, request: LoopRequest) => void) {
     this.#send = send;
   }
 
-  query(request: LoopRequest, callback: (response: LoopResponse) => void): void {
+  query<Kind extends LoopKind>(typed: LoopRequest<Kind>, onResponse: LoopCallback<Kind>): void {
+    const { request, callback } = eraseKind(typed, onResponse);
     const requestId = this.#nextId++;
     this.#waiting.set(requestId, callback);
     this.#send(requestId, request);
@@ -77,4 +90,13 @@ export class RemoteBroadcaster implements AllLoops {
     this.#waiting.delete(requestId);
     callback?.(response);
   }
+}
+
+/** Messages between threads carry requests of any kind. */
+function eraseKind<Kind extends LoopKind>(
+  request: LoopRequest<Kind>,
+  callback: LoopCallback<Kind>,
+): Call {
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- a response has the number of its request
+  return { request, callback } as unknown as Call;
 }

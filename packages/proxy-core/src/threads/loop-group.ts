@@ -1,7 +1,12 @@
 import type { ClusterUser } from '@undermoon/cluster-meta';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
-import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
+import type {
+  LoopCallback,
+  LoopKind,
+  LoopRequest,
+  LoopResponse,
+} from '../event-loop/loop-request.ts';
 import { ClientBalancer, type ClientBalancerParts, countThreadClients } from './client-balancer.ts';
 import { CONTROL_CONNECTIONS, type LoopCounters } from '../stats/loop-counters.ts';
 import type { TrafficCounters } from '../stats/traffic-counters.ts';
@@ -131,7 +136,10 @@ export class LoopGroup {
     return this.#threads.reduce((sum, { stats }) => addCounts(sum, stats.pubsub), own);
   }
 
-  query(request: LoopRequest, callback: (response: LoopResponse) => void = () => undefined): void {
+  query<Kind extends LoopKind>(
+    request: LoopRequest<Kind>,
+    callback: LoopCallback<Kind> = () => undefined,
+  ): void {
     const all = this.#threads.length === 0 ? this.#own.requestHandler : this.#broadcaster;
     all.query(request, callback);
   }

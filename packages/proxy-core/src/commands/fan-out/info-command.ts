@@ -113,13 +113,10 @@ function always(): boolean {
 function countDistinctTopics({ context }: Client, callback: (counts: Fields) => void): void {
   const counts: (readonly [string, number])[] = [];
   for (const { name, of } of DISTINCT_COUNTS) {
-    context.loops.query(
-      { kind: 'topics', of, pattern: null, port: context.ownPort },
-      ({ topics }) => {
-        counts.push([name, topics.length]);
-        if (counts.length === DISTINCT_COUNTS.length) callback(counts);
-      },
-    );
+    context.loops.query({ kind: 'topics', of, pattern: null, port: context.ownPort }, (topics) => {
+      counts.push([name, topics.length]);
+      if (counts.length === DISTINCT_COUNTS.length) callback(counts);
+    });
   }
 }
 

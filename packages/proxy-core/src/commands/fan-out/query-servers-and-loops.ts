@@ -1,13 +1,13 @@
 import { encodeCommand } from '@undermoon/resp';
-import type { LoopResponse, LoopRequest } from '../../event-loop/loop-request.ts';
+import type { LoopKind, LoopRequest, LoopResponse } from '../../event-loop/loop-request.ts';
 import { queryLoops } from '../../request/query-loops.ts';
 import type { LocalClient } from '../../request/context.ts';
 import { FanOutCall } from './fan-out-call.ts';
 
-interface Queries {
+interface Queries<Kind extends LoopKind> {
   /** Commands that every server receives, in this order. */
   readonly servers: readonly (readonly (string | Buffer)[])[];
-  readonly loops: LoopRequest;
+  readonly loops: LoopRequest<Kind>;
 }
 
 /**
@@ -15,10 +15,10 @@ interface Queries {
  * connections, which slow commands cannot block.
  * @param buildReply Receives the server replies grouped by server, in command order.
  */
-export function queryServersAndLoops(
+export function queryServersAndLoops<Kind extends LoopKind>(
   client: LocalClient,
-  queries: Queries,
-  buildReply: (response: LoopResponse, replies: readonly Buffer[]) => Buffer,
+  queries: Queries<Kind>,
+  buildReply: (response: LoopResponse<Kind>, replies: readonly Buffer[]) => Buffer,
 ): void {
   const { servers, dedicated, loops } = client.context;
   const commands = queries.servers.map((args) => encodeCommand(args));

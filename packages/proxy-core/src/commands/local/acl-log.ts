@@ -4,7 +4,7 @@ import { renderClient } from '../../session/client-line.ts';
 import { type DeniedAttempt, type DenialEntry, mergeDenied } from '../../auth/denial-log.ts';
 import { errorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
-import type { LoopRequest } from '../../event-loop/loop-request.ts';
+import type { LoopKind, LoopRequest, LoopResponse } from '../../event-loop/loop-request.ts';
 import { queryScriptDenials } from './script-denials.ts';
 import { getClientInfo } from './client-directory.ts';
 import {
@@ -37,25 +37,24 @@ export function aclLog(client: LocalClient, given: Buffer | undefined): void {
   const count = given === undefined ? DEFAULT_COUNT : parseRedisInteger(given);
   if (Number.isNaN(count)) client.reply(NOT_AN_INTEGER);
   else {
-    queryLogs(client, SERVER_ENTRIES_MAX, { kind: 'denied' }, (entries) =>
-      encodeLogReply(client, entries.slice(0, Math.max(0, count))),
-    );
+    queryLogs(client, SERVER_ENTRIES_MAX, { kind: 'denied' }, (denied, inScripts) => {
+      const entries = inScripts.length === 0 ? denied : mergeDenied([denied, inScripts]);
+      return encodeLogReply(client, entries.slice(0, Math.max(0, count)));
+    });
   }
 }
 
-/** Queries the logs of the servers and of the event loops, and replies with `toReply` of the merged entries. */
-function queryLogs(
+/** Queries the logs of the servers and of the event loops, and replies with `toReply` of both results. */
+function queryLogs<Kind extends LoopKind>(
   client: LocalClient,
   argument: string,
-  request: LoopRequest,
-  toReply: (entries: readonly DenialEntry[]) => Buffer,
+  request: LoopRequest<Kind>,
+  toReply: (response: LoopResponse<Kind>, inScripts: readonly DenialEntry[]) => Buffer,
 ): void {
   const { context } = client;
   replyWhenDone(client, (done) => {
     queryScriptDenials(context, argument, (inScripts) => {
-      context.loops.query(request, ({ denied }) => {
-        done(toReply(inScripts.length === 0 ? denied : mergeDenied([denied, inScripts])));
-      });
+      context.loops.query(request, (response) => done(toReply(response, inScripts)));
     });
   });
 }

@@ -159,7 +159,7 @@ function list(client: LocalClient, args: readonly string[]): void {
   const excludedIds = new Set(requested.excludedIds);
   if (requested.skipsCaller) excludedIds.add(client.session.id);
   const filter = { ...requested, excludedIds, tenant, localAddress, port: getVisiblePort(client) };
-  queryClients(client, { kind: 'list', filter }, ({ lines }) => {
+  queryClients(client, { kind: 'list', filter }, (lines) => {
     const text = formatClientList(lines, filter.ids);
     return encodeClientReply(client, (writer) => writer.verbatim('txt', text));
   });
@@ -180,7 +180,7 @@ function kill(client: LocalClient, args: readonly string[]): void {
 function killAll(
   client: LocalClient,
   filter: ClientFilter,
-  buildReply: (response: LoopResponse) => Buffer,
+  buildReply: (response: LoopResponse<'kill'>) => Buffer,
 ): void {
   const visible = { ...filter, port: getVisiblePort(client) };
   queryClients(client, { kind: 'kill', filter: visible, callerId: client.session.id }, buildReply);
@@ -198,7 +198,7 @@ function unblock(client: LocalClient, args: readonly string[], subcommand: strin
     queryClients(
       client,
       { kind: 'unblock', client: Number(id), reason, port: getVisiblePort(client) },
-      ({ count }) => integerReply(client, count),
+      (count) => integerReply(client, count),
     );
   }
 }

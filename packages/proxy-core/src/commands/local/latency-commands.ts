@@ -17,17 +17,13 @@ export function latencyCommand(client: LocalClient, args: readonly Buffer[]): vo
   switch (String(subcommand).toLowerCase()) {
     case 'history': {
       const servers = [['LATENCY', 'HISTORY', name]];
-      queryServersAndLoops(
-        client,
-        { servers, loops: { kind: 'latency' } },
-        ({ latency }, replies) => {
-          const matching = latency.filter((event) => event.name === String(name));
-          return history(
-            client,
-            mergeLatency([...matching, ...parseLatencyHistory(String(name), replies)]),
-          );
-        },
-      );
+      queryServersAndLoops(client, { servers, loops: { kind: 'latency' } }, (latency, replies) => {
+        const matching = latency.filter((event) => event.name === String(name));
+        return history(
+          client,
+          mergeLatency([...matching, ...parseLatencyHistory(String(name), replies)]),
+        );
+      });
       break;
     }
     case 'reset':
@@ -37,7 +33,7 @@ export function latencyCommand(client: LocalClient, args: readonly Buffer[]): vo
       queryServersAndLoops(
         client,
         { servers: [LATEST], loops: { kind: 'latency' } },
-        ({ latency }, replies) =>
+        (latency, replies) =>
           latest(client, mergeLatency([...latency, ...parseLatencyLatest(replies)])),
       );
   }
@@ -48,7 +44,7 @@ function reset(client: LocalClient, given: readonly Buffer[]): void {
   const names = given.length === 0 ? null : given.map(String);
   const servers = [LATEST, ['LATENCY', 'RESET', ...given]];
   const loops = { kind: 'latency-reset', names } as const;
-  queryServersAndLoops(client, { servers, loops }, ({ latency }, replies) => {
+  queryServersAndLoops(client, { servers, loops }, (latency, replies) => {
     const serverEvents = parseLatencyLatest(replies.filter((_, i) => i % servers.length === 0));
     const { forgotten } = resetLatency(mergeLatency([...latency, ...serverEvents]), names);
     return encodeClientReply(client, (writer) => writer.integer(forgotten.length));

@@ -36,7 +36,8 @@ export function slowLogCommand(client: LocalClient, args: readonly Buffer[]): vo
 }
 
 function clear(client: LocalClient): void {
-  querySlowLogs(client, ['SLOWLOG', 'RESET'], { kind: 'slow-log-clear' }, () => REPLY_OK);
+  const servers = [['SLOWLOG', 'RESET']];
+  queryServersAndLoops(client, { servers, loops: { kind: 'slow-log-clear' } }, () => REPLY_OK);
 }
 
 function get(client: LocalClient, count: number): void {
@@ -51,11 +52,11 @@ function get(client: LocalClient, count: number): void {
 function querySlowLogs(
   client: LocalClient,
   serverCommand: readonly string[],
-  loops: LoopRequest,
+  loops: LoopRequest<'slow-log'>,
   buildReply: (entries: readonly Buffer[]) => Buffer,
 ): void {
   const { entriesMax } = client.context.slowLog.settings;
-  queryServersAndLoops(client, { servers: [serverCommand], loops }, ({ slow }, replies) =>
+  queryServersAndLoops(client, { servers: [serverCommand], loops }, (slow, replies) =>
     buildReply(mergeSlowLogs(withoutHiddenKeys(client, slow), replies, entriesMax)),
   );
 }
@@ -70,7 +71,7 @@ export function umctlSlowLog(client: LocalClient, args: readonly Buffer[]): void
   else {
     const digits = /^\d{1,9}/.exec(String(given));
     const count = digits === null ? Number.MAX_SAFE_INTEGER : Number(digits[0]);
-    queryLoops(client, ALL, ({ slow }) => {
+    queryLoops(client, ALL, (slow) => {
       const commands = selectNewest(withoutHiddenKeys(client, slow), Number.MAX_SAFE_INTEGER)
         .toReversed()
         .slice(0, count);

@@ -42,7 +42,7 @@ export function pubsubCommand(client: LocalClient, args: readonly Buffer[]): voi
       return queryClients(
         client,
         { kind: 'topics', of: 'pattern', pattern: prefix === '' ? null : `${prefix}*`, port },
-        ({ topics }) => encodeIntegerReply(topics.length),
+        (topics) => encodeIntegerReply(topics.length),
       );
     default:
       client.reply(encodeClientReply(client, writeHelp));
@@ -66,7 +66,7 @@ function listTopics(
   queryClients(
     client,
     { kind: 'topics', of: kind, pattern, port: client.context.ownPort },
-    ({ topics }) =>
+    (topics) =>
       encodeClientReply(client, (writer) => {
         writer.array(topics.length);
         for (const name of topics) writer.bulk(Buffer.from(name.slice(prefix.length), 'latin1'));
@@ -79,7 +79,7 @@ function countSubscribers(client: LocalClient, kind: TopicKind, params: readonly
   queryClients(
     client,
     { kind: 'subscribers', of: kind, names, port: client.context.ownPort },
-    ({ counts }) =>
+    (counts) =>
       encodeClientReply(client, (writer) => {
         writer.array(2 * params.length);
         params.forEach((channel, i) => writer.bulk(channel).integer(counts[i] ?? 0));

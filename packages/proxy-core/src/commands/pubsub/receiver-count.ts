@@ -1,5 +1,6 @@
 // The number that PUBLISH and SPUBLISH return. On the standalone port it covers the whole cluster. Receivers are counted
 // before the message is sent, because a subscriber may unsubscribe as soon as it has the message.
+import { ok } from '@undermoon/runtime';
 import { errorReply } from '../../protocol/replies.ts';
 import { queryPeers, type QueryOutcome } from '../../peers/client-queries.ts';
 import type { Client } from '../../request/context.ts';
@@ -44,12 +45,12 @@ export function waitsForReceivers(
   if (missing.length === 0) return false;
   const channels = missing.filter(({ isSharded }) => !isSharded);
   const shardChannels = missing.filter(({ isSharded }) => isSharded);
-  const query: ClientQuery = {
+  const query: ClientQuery<'receivers'> = {
     kind: 'receivers',
     channels: channels.map(({ channel }) => channel.toString('latin1')),
     shardChannels: shardChannels.map(({ channel }) => channel.toString('latin1')),
   };
-  const resume = (outcome: QueryOutcome): void => {
+  const resume = (outcome: QueryOutcome<'receivers'>): void => {
     const counts = cached ?? new Map<string, ReceiverCount>();
     [...channels, ...shardChannels].forEach((destination, index) => {
       counts.set(formatKey(destination), getRemoteCount(client, destination, outcome, index));
@@ -62,10 +63,10 @@ export function waitsForReceivers(
   let isSynchronous = true;
   let isParked = true;
   client.context.loops.query(query, (own) => {
-    if (!isPublishedHere || own.count > 0) {
+    if (!isPublishedHere || own.relayedCount > 0) {
       // The input must not be resumed from within its own dispatch.
       queryPeers(client, query, own, (outcome) => queueMicrotask(() => resume(outcome)));
-    } else if (!isSynchronous) resume(own);
+    } else if (!isSynchronous) resume(ok(own));
     // Only a proxy with a single event loop replies synchronously, and then all receivers are on this one.
     else isParked = false;
   });
@@ -88,16 +89,16 @@ export function waitsForQueuedReceivers(client: Client): boolean {
 function getRemoteCount(
   client: Client,
   destination: Destination,
-  outcome: QueryOutcome,
+  outcome: QueryOutcome<'receivers'>,
   index: number,
 ): ReceiverCount {
   // The message is published regardless: one failed proxy must not silence the subscribers of all others.
-  if ('failure' in outcome) {
+  if (!outcome.ok) {
     return errorReply(
-      `ERR the message was published, but its receivers could not be counted: ${outcome.failure}`,
+      `ERR the message was published, but its receivers could not be counted: ${outcome.message}`,
     );
   }
-  return Math.max(0, (outcome.counts[index] ?? 0) - countOnThisLoop(client, destination));
+  return Math.max(0, (outcome.value.counts[index] ?? 0) - countOnThisLoop(client, destination));
 }
 
 function countOnThisLoop({ context }: Client, { channel, isSharded }: Destination): number {

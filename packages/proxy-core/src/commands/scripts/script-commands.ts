@@ -154,7 +154,7 @@ export function handlePeerScript(client: Client, args: readonly Buffer[]): void 
   const subcommand = String(name).toUpperCase();
   if (subcommand === 'GET' && rest.length === 1) {
     const digest = String(rest[0]).toLowerCase();
-    queryLoops(client, { kind: 'script-body', digest }, ({ body }) =>
+    queryLoops(client, { kind: 'script-body', digest }, (body) =>
       encodeClientReply(client, (writer) => (body === null ? writer.null() : writer.bulk(body))),
     );
   } else if (subcommand === 'FLUSH') flushScripts(client, args.slice(1), []);
@@ -237,7 +237,7 @@ function runsFunctionsAsScripts({ options, loops }: ProxyContext): Promise<boole
   // In upstream mode, a restricted user may have called it through another proxy.
   if (options.users.list().some(({ acl }) => !acl.isUnrestricted)) return Promise.resolve(true);
   return new Promise((resolve) => {
-    loops.query({ kind: 'functions-converted' }, ({ count }) => resolve(count > 0));
+    loops.query({ kind: 'functions-converted' }, resolve);
   });
 }
 

@@ -113,7 +113,7 @@ class PeerSearch {
     const { clock, options, loops, owners } = this.#context;
     this.#peers = [...getPeerAddresses(owners)];
     this.#cancelTimeout = clock.after(options.scriptLookupMs, () => this.#end(null));
-    loops.query({ kind: 'script-body', digest: this.#digest }, ({ body }) => {
+    loops.query({ kind: 'script-body', digest: this.#digest }, (body) => {
       if (body === null) this.#queryMorePeers();
       else this.#end(Buffer.from(body));
     });

@@ -104,7 +104,7 @@ function changeTracking(
     ids: [redirect],
     tenant: client.session.tenant?.keyPrefix ?? null,
   };
-  client.context.loops.query({ kind: 'list', filter }, ({ lines }) => {
+  client.context.loops.query({ kind: 'list', filter }, (lines) => {
     if (lines.length === 0) done(NO_SUCH_TARGET);
     else proceed();
   });

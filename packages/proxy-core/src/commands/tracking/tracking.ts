@@ -246,8 +246,8 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     const { redirect } = this.#options;
     const tenant = this.#keyPrefix === '' ? null : this.#keyPrefix;
     let remaining = 0;
-    const onDelivered = (count: number): void => {
-      if (count === 0) this.#markRedirectBroken(redirect);
+    const onDelivered = (isFound: boolean): void => {
+      if (!isFound) this.#markRedirectBroken(redirect);
       if (--remaining === 0) this.#isRedirectInFlight = false;
       if (!this.#isRedirectInFlight && !this.#redirectBacklog.isEmpty) this.#notifyRedirectTarget();
     };
@@ -257,7 +257,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     for (const bytes of payloads) {
       const payload = new Uint8Array(bytes);
       const request = { kind: 'invalidate', client: redirect, tenant, payload } as const;
-      this.#client.context.loops.query(request, ({ count }) => onDelivered(count));
+      this.#client.context.loops.query(request, onDelivered);
     }
   }
 

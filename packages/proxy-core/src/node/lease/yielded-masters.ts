@@ -1,12 +1,12 @@
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock, Logger } from '@undermoon/runtime';
-import type { LoopResponse, LoopRequest } from '../../event-loop/loop-request.ts';
+import type { QueryLoops } from '../../event-loop/loop-request.ts';
 import type { MasterPosition } from './position.ts';
 
 export interface YieldedMastersOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly queryLoops: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
+  readonly queryLoops: QueryLoops;
   readonly fetchPosition: (master: NodeAddress) => Promise<MasterPosition>;
   /** Called whenever a master has been yielded. */
   readonly onChange: () => void;
@@ -72,7 +72,7 @@ export class YieldedMasters {
     const { clock, logger, queryLoops } = this.#options;
     const leave = (isNow: boolean): Promise<number> =>
       new Promise((resolve) => {
-        queryLoops({ kind: 'leave', master, epoch, isNow }, ({ count }) => resolve(count));
+        queryLoops({ kind: 'leave', master, epoch, isNow }, resolve);
       });
     const deadline = clock.monotonicMs() + DRAIN_MS;
     while ((await leave(false)) > 0 && clock.monotonicMs() < deadline) {

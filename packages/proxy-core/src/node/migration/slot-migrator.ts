@@ -9,7 +9,7 @@ import { SharedSource, sweepSlots, redactKeys } from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import { equalRanges, SLOT_COUNT, type SlotRanges, unionRanges } from '@undermoon/slots';
-import type { LoopResponse, LoopRequest } from '../../event-loop/loop-request.ts';
+import type { QueryLoops } from '../../event-loop/loop-request.ts';
 import { type TaskEnd, toTaskEnd, listTaskEnds } from './task-end.ts';
 import { type MovedSlots, withMovedSlots } from './task-routes.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
@@ -28,7 +28,7 @@ const HIDDEN_KEY = 'a key (named in the log of the source proxy)';
 
 export interface SlotMigratorOptions extends ServerAccess {
   readonly logger: Logger;
-  readonly queryLoops: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
+  readonly queryLoops: QueryLoops;
   /** Lists the local servers that are configured as masters, including those without slots. */
   readonly masters: () => readonly NodeAddress[];
   readonly getReplica: MigrationContext['getReplica'];
@@ -277,7 +277,7 @@ export class SlotMigrator {
     const ask = (target: NodeAddress | null): Promise<boolean> =>
       new Promise((resolve) => {
         const request = { kind: 'settle', server: target } as const;
-        this.#options.queryLoops(request, ({ count }) => resolve(count === 0));
+        this.#options.queryLoops(request, (count) => resolve(count === 0));
       });
     // Once every event loop has replied, all use the new routing table and have ended the commands that block on
     // the server.
