@@ -55,7 +55,7 @@ function createRunner({
     peers: new Connector({ tls: null, logger }),
     announceAddress: parseNodeAddress('127.0.0.1:5299')!,
     permits: new ServerPermits(),
-    useOf: () => 'owner',
+    getMasterUse: () => 'owner',
     getEpoch: () => EPOCH_ZERO,
     ...options,
   });

@@ -15,7 +15,7 @@ export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOption
   /** Returns the epoch of the newest metadata. */
   readonly getEpoch: () => Epoch;
   /** Classifies a master that was free until `freeUntil` by its slots. */
-  readonly useOf: (master: NodeAddress, freeUntil: Epoch) => MasterUse;
+  readonly getMasterUse: (master: NodeAddress, freeUntil: Epoch) => MasterUse;
 }
 
 const NOT_RESET_MESSAGE = 'cannot reset a server that is joining a cluster; not using it';
@@ -32,7 +32,7 @@ interface CheckInput {
 export class DataGuard {
   readonly #options: DataGuardOptions;
   readonly #client: RedisControlClient;
-  readonly #guard: MasterGuard;
+  readonly #masterGuard: MasterGuard;
   readonly #login: ReplicaLogin;
   readonly #onChange: () => void;
   #desired: NodeAssignment;
@@ -50,11 +50,11 @@ export class DataGuard {
   /** False until the server has been asked whether an earlier proxy process failed to reset it. */
   #hasReadResetMark = false;
   /** True if the server's snapshot may contain the mark of a failed reset. */
-  #isMarked = false;
+  #mayHaveSavedMark = false;
   /** A master's process that has been reset. `check` trusts it, after the cluster's settings have been applied. */
   #resetRunId: string | null = null;
 
-  /** `onChange` is called when `run` or the result of `getTrust` has changed. */
+  /** `onChange` is called when `servableRunId` or the result of `getTrust` has changed. */
   constructor(
     desired: NodeAssignment,
     client: RedisControlClient,
@@ -65,7 +65,7 @@ export class DataGuard {
     this.#desired = desired;
     this.#client = client;
     this.#options = options;
-    this.#guard = new MasterGuard(options);
+    this.#masterGuard = new MasterGuard(options);
     this.#login = new ReplicaLogin(options);
     this.#origin = { cluster: desired.clusterName, mustEmpty: false, freeUntil: null };
     this.#epoch = options.getEpoch();
@@ -76,14 +76,14 @@ export class DataGuard {
    * True for a master that restarted without its replica's data. This persists after it leaves its cluster, until
    * it joins another.
    */
-  get isLost(): boolean {
-    return this.#desired.role === 'master' && this.#guard.reason !== undefined;
+  get hasLostData(): boolean {
+    return this.#desired.role === 'master' && this.#masterGuard.blockReason !== undefined;
   }
 
-  /** Why the server is not used, or `undefined` if nothing speaks against it. */
-  get reason(): string | undefined {
+  /** Why the server is not used, or `undefined` if it is not blocked. */
+  get blockReason(): string | undefined {
     if (this.mustReset) return this.#resetProblem;
-    return this.isLost ? this.#guard.reason : undefined;
+    return this.hasLostData ? this.#masterGuard.blockReason : undefined;
   }
 
   /** True while the server may have data or settings from an earlier use. */
@@ -92,7 +92,7 @@ export class DataGuard {
   }
 
   /** The run ID of the process that was last connected, or `null` if it is unknown. */
-  get processId(): string | null {
+  get runId(): string | null {
     return this.#process === 'busy' ? null : (this.#process?.id ?? null);
   }
 
@@ -103,46 +103,48 @@ export class DataGuard {
 
   /** Returns what is known about the data of this process. Trust in one process never extends to the next. */
   getTrust(runId: string): Pick<ServerSample, 'isTrusted' | 'aheadReplicaRunId'> {
-    const { run } = this;
-    const aheadReplicaRunId = this.isLost ? this.#guard.findAheadReplica(runId) : null;
-    return { isTrusted: run === undefined || run === runId, aheadReplicaRunId };
+    const servable = this.servableRunId;
+    const aheadReplicaRunId = this.hasLostData ? this.#masterGuard.findAheadReplica(runId) : null;
+    return { isTrusted: servable === undefined || servable === runId, aheadReplicaRunId };
   }
 
   /** The run ID that clients may use: `null` if none, `undefined` if any. See `ServerRuns`. */
-  get run(): string | null | undefined {
+  get servableRunId(): string | null | undefined {
     const { role, peers } = this.#desired;
     if (role !== 'master') return undefined;
     const { mustEmpty, freeUntil } = this.#resolveOrigin();
     if (mustEmpty || freeUntil !== null || this.#resetRunId !== null) return null;
-    return peers.length === 0 ? undefined : this.#guard.run;
+    return peers.length === 0 ? undefined : this.#masterGuard.servableRunId;
   }
 
   /** The replica's credentials: `null` if it should use its own configuration, `undefined` if not known yet. */
-  get user(): ReplicationUser | null | undefined {
+  get credentials(): ReplicationUser | null | undefined {
     if (this.#desired.role !== 'master' && !this.#hasSuccessor) return undefined;
-    return this.#guard.getUser(this.#isConnected ? this.processId : null);
+    return this.#masterGuard.getCredentials(this.#isConnected ? this.runId : null);
   }
 
   /**
    * Checks whether the current process is trusted, regardless of its assigned role. Resolves to `null` if it has
    * not been checked yet.
    */
-  async isCounted(): Promise<boolean | null> {
-    return this.#process === 'busy' ? null : this.#guard.isCounted(this.#client, this.#process);
+  async fetchIsTrusted(): Promise<boolean | null> {
+    return this.#process === 'busy'
+      ? null
+      : this.#masterGuard.fetchIsTrusted(this.#client, this.#process);
   }
 
   /** Keeps issuing credentials to the replica of a yielded master, regardless of the master's assigned role. */
-  awaitSuccessor(): void {
+  onSuccessorRequest(): void {
     this.#hasSuccessor = true;
   }
 
-  awaitReplica(): void {
-    this.#guard.awaitReplica();
+  onCredentialsRequested(): void {
+    this.#masterGuard.onCredentialsRequested();
   }
 
   /** Accepts the server's current data on an administrator's request. */
-  force(): void {
-    this.#guard.force(this.processId);
+  forceTrust(): void {
+    this.#masterGuard.forceTrust(this.runId);
   }
 
   /** Sets the desired role. `observed` is the last observed role. */
@@ -153,16 +155,17 @@ export class DataGuard {
     this.#origin = updateOrigin(this.#origin, from, entry, this.#epoch);
     this.#epoch = this.#options.getEpoch();
     if (from.role !== entry.role) {
-      this.#guard.forget();
+      this.#masterGuard.onRoleChanged();
       this.#resetRunId = null;
       // A promoted replica's data is trusted, unless it has restarted in the meantime and must be checked first.
       const isPromoted = entry.role === 'master' && observed.kind === 'replica';
-      const id = this.processId;
+      const id = this.runId;
       const isChosen = entry.sync?.state !== 'promoting' || entry.sync.masterRunId === id;
-      if (isPromoted && isChosen && id !== null) this.#guard.accept(id);
+      if (isPromoted && isChosen && id !== null) this.#masterGuard.trust(id);
     }
-    if (from.peers[0]?.nodeAddress !== entry.peers[0]?.nodeAddress) this.#guard.expectOther();
-    this.#noteRun();
+    if (from.peers[0]?.nodeAddress !== entry.peers[0]?.nodeAddress)
+      this.#masterGuard.lockOutReplica();
+    this.#notifyIfTrustChanged();
   }
 
   /** Handles a new connection, which may lead to a different process. */
@@ -188,10 +191,10 @@ export class DataGuard {
       state === 'untracked' ||
       (state === 'out-of-sync' && (desired.role === 'replica' || isForced));
     if (isUnused && desired.leaseMs !== null && desired.clusterName !== null) {
-      const joining = { runId: this.processId, clusterName: desired.clusterName };
+      const joining = { runId: this.runId, clusterName: desired.clusterName };
       const isMarked = await hasResetMark(this.#client, joining);
       if (isMarked === null || this.#desired !== desired) return;
-      this.#isMarked = isMarked;
+      this.#mayHaveSavedMark = isMarked;
       if (isMarked) this.#origin = { cluster: null, mustEmpty: true, freeUntil: null };
     }
     this.#hasReadResetMark = true;
@@ -207,19 +210,19 @@ export class DataGuard {
     if (run === 'busy' || !this.#hasReadResetMark) return !this.mustReset;
     this.#origin = { ...this.#resolveOrigin(), mayBeOwn: false };
     if (!this.#origin.mustEmpty) return true;
-    const joining = { runId: this.processId, clusterName: desired.clusterName };
+    const joining = { runId: this.runId, clusterName: desired.clusterName };
     // The former cluster's settings go first, because they can make the server reject writes.
-    const isOther = ![null, desired.clusterName].includes(this.#origin.cluster);
-    const unreverted = isOther ? await settings.restore() : null;
+    const isFromOtherCluster = ![null, desired.clusterName].includes(this.#origin.cluster);
+    const restoreProblem = isFromOtherCluster ? await settings.restore() : null;
     if (this.#desired !== desired) return false;
     // Only a master can be flushed.
     if (desired.role === 'replica') await client.request(['REPLICAOF', 'NO', 'ONE']);
-    const problem = unreverted ?? (await emptyServer(client));
+    const problem = restoreProblem ?? (await emptyServer(client));
     const { logger } = this.#options;
     const node = desired.nodeAddress;
     if (problem !== null) {
       await writeResetMark(client, joining);
-      this.#isMarked = true;
+      this.#mayHaveSavedMark = true;
       if (problem !== this.#resetProblem) {
         // Without an AOF, the next start would load the old keys from a snapshot that lacks the mark.
         await client.request(['BGSAVE']);
@@ -236,9 +239,9 @@ export class DataGuard {
       );
     }
     // Even without persistence, a full sync leaves a snapshot that the next start would load.
-    if (keyCount !== 0 || this.#isMarked) await client.request(['SAVE']);
+    if (keyCount !== 0 || this.#mayHaveSavedMark) await client.request(['SAVE']);
     if (!isUnmarked || this.#desired !== desired) return false;
-    this.#isMarked = false;
+    this.#mayHaveSavedMark = false;
     this.#resetProblem = undefined;
     this.#origin = { cluster: desired.clusterName, mustEmpty: false, freeUntil: null };
     this.#resetRunId = desired.role === 'master' ? (run?.id ?? null) : null;
@@ -252,16 +255,16 @@ export class DataGuard {
     const [client, run] = [this.#client, this.#process];
     if (run === 'busy') return;
     if (desired.role !== 'master' || desired.clusterName === null) {
-      const isLeft = this.#hasSuccessor && observed.kind === 'master' && run !== null;
-      if (isLeft) await this.#guard.letSuccessorIn(desired, client, run);
+      const isYielded = this.#hasSuccessor && observed.kind === 'master' && run !== null;
+      if (isYielded) await this.#masterGuard.issueSuccessorCredentials(desired, client, run);
       return;
     }
     if (this.#origin.freeUntil !== null || this.#origin.mustEmpty || !this.#hasReadResetMark)
       return;
-    if (this.#resetRunId !== null) this.#guard.accept(this.#resetRunId);
+    if (this.#resetRunId !== null) this.#masterGuard.trust(this.#resetRunId);
     this.#resetRunId = null;
-    await this.#guard.check(desired, { ...input, client, run, observed });
-    this.#noteRun();
+    await this.#masterGuard.check(desired, { ...input, client, run, observed });
+    this.#notifyIfTrustChanged();
   }
 
   /**
@@ -290,14 +293,17 @@ export class DataGuard {
   #resolveOrigin(): KeyOrigin {
     const { freeUntil } = this.#origin;
     if (freeUntil === null) return this.#origin;
-    return resolveOrigin(this.#origin, this.#options.useOf(this.#desired.nodeAddress, freeUntil));
+    return resolveOrigin(
+      this.#origin,
+      this.#options.getMasterUse(this.#desired.nodeAddress, freeUntil),
+    );
   }
 
   #describeTrust(): string {
-    return `${this.run} ${this.getTrust(this.processId ?? '').aheadReplicaRunId}`;
+    return `${this.servableRunId} ${this.getTrust(this.runId ?? '').aheadReplicaRunId}`;
   }
 
-  #noteRun(): void {
+  #notifyIfTrustChanged(): void {
     const trust = this.#describeTrust();
     if (trust === this.#lastTrust) return;
     this.#lastTrust = trust;

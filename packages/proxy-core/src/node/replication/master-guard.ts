@@ -46,19 +46,25 @@ export class MasterGuard {
   readonly #options: MasterGuardOptions;
   readonly #startedAt: number;
   /** The run ID of the trusted process, or `null` if none is known. */
-  #accepted: string | null = null;
-  #isMarked = false;
+  #trustedRunId: string | null = null;
+  #hasMarkerUser = false;
   /** The process whose data an administrator has accepted. */
   #forcedRunId: string | null = null;
   /** True if the server has no ACL support or does not let the proxy create users. */
   #isUnsupported = false;
   #verdict = SERVE;
-  #user: ReplicationUser | null = null;
-  /** The process that was last judged, and the replica's process that has won against it. */
-  #judged = { runId: '', seenAt: 0, isDisputed: false, winnerRunId: null as string | null };
+  #credentials: ReplicationUser | null = null;
+  /** The process that was last compared with the replica, and the replica's process if that is ahead. */
+  #comparison = {
+    runId: '',
+    seenAt: 0,
+    isDisputed: false,
+    aheadReplicaRunId: null as string | null,
+  };
   /** True once the user's password has been removed, so that no unknown password can be valid. */
-  #isClosed = false;
-  #isAwaited = false;
+  #isPasswordRevoked = false;
+  /** True from when a replica requests credentials, or is replaced, until they are issued. */
+  #needsCredentials = false;
 
   constructor(options: MasterGuardOptions) {
     this.#options = options;
@@ -66,19 +72,19 @@ export class MasterGuard {
   }
 
   /** The run ID that clients may use: `null` if none, `undefined` if any. */
-  get run(): string | null | undefined {
-    return this.#isUnsupported ? undefined : this.#accepted;
+  get servableRunId(): string | null | undefined {
+    return this.#isUnsupported ? undefined : this.#trustedRunId;
   }
 
-  /** Why the master is not served after a restart, or `undefined` if nothing speaks against it. */
-  get reason(): string | undefined {
+  /** Why the master is not served after a restart, or `undefined` if it is not blocked. */
+  get blockReason(): string | undefined {
     return this.#verdict.reason;
   }
 
-  /** Returns the run ID of the replica if it has won against this process, otherwise `null`. */
+  /** Returns the run ID of the replica if it is ahead of this process, otherwise `null`. */
   findAheadReplica(runId: string): string | null {
-    return this.#verdict.kind === 'lost' && this.#judged.runId === runId
-      ? this.#judged.winnerRunId
+    return this.#verdict.kind === 'lost' && this.#comparison.runId === runId
+      ? this.#comparison.aheadReplicaRunId
       : null;
   }
 
@@ -87,18 +93,20 @@ export class MasterGuard {
    * @param runId The connected process, or `null` if there is none. Credentials issued by an earlier process are
    * withheld, because a restarted server accepts them if they were saved to its ACL file.
    */
-  getUser(runId: string | null): ReplicationUser | null | undefined {
+  getCredentials(runId: string | null): ReplicationUser | null | undefined {
     if (this.#isUnsupported) return null;
-    return runId !== null && this.#user?.username === getUserName(runId) ? this.#user : undefined;
+    return runId !== null && this.#credentials?.username === getUserName(runId)
+      ? this.#credentials
+      : undefined;
   }
 
   /** Trusts the data of this process without further checks. */
-  accept(runId: string): void {
-    if (this.#accepted === runId) return;
-    this.#accepted = runId;
-    this.#isMarked = false;
-    this.#isClosed = false;
-    this.#user = null;
+  trust(runId: string): void {
+    if (this.#trustedRunId === runId) return;
+    this.#trustedRunId = runId;
+    this.#hasMarkerUser = false;
+    this.#isPasswordRevoked = false;
+    this.#credentials = null;
     this.#verdict = SERVE;
   }
 
@@ -106,34 +114,34 @@ export class MasterGuard {
    * Records that the replica has requested credentials. Any replica connection that exists now is therefore dead or
    * from another replica, such as that of a replaced proxy.
    */
-  awaitReplica(): void {
-    this.#isAwaited = true;
+  onCredentialsRequested(): void {
+    this.#needsCredentials = true;
   }
 
   /** Locks out the replica because it is being replaced. Its acknowledgements would otherwise satisfy WAIT. */
-  expectOther(): void {
-    this.#user = null;
-    this.#isClosed = false;
-    this.#isAwaited = true;
+  lockOutReplica(): void {
+    this.#credentials = null;
+    this.#isPasswordRevoked = false;
+    this.#needsCredentials = true;
   }
 
   /** Accepts the data of this process, but of no later one, on an administrator's request. */
-  force(runId: string | null): void {
+  forceTrust(runId: string | null): void {
     this.#forcedRunId = runId;
   }
 
   /** Resets the state after the server's role has changed. */
-  forget(): void {
-    this.#accepted = null;
+  onRoleChanged(): void {
+    this.#trustedRunId = null;
     this.#verdict = SERVE;
-    this.#user = null;
+    this.#credentials = null;
   }
 
   /**
    * Checks the marker user to see whether this process is trusted. Resolves to `null` if it has not been marked
    * yet.
    */
-  async isCounted(client: RedisControlClient, run: ServerRun | null): Promise<boolean | null> {
+  async fetchIsTrusted(client: RedisControlClient, run: ServerRun | null): Promise<boolean | null> {
     if (run === null || this.#isUnsupported) return true;
     const userReply = await client.request(['ACL', 'GETUSER', getUserName(run.id)]);
     if (!userReply.ok) return isRejected(userReply) ? true : null;
@@ -145,14 +153,14 @@ export class MasterGuard {
    * Issues new credentials to the successor of a yielded master, provided that the process is still the trusted
    * one.
    */
-  async letSuccessorIn(
+  async issueSuccessorCredentials(
     desired: ReplEntry,
     client: RedisControlClient,
     run: ServerRun,
   ): Promise<void> {
     const name = getUserName(run.id);
-    if (this.#user?.username === name) return;
-    this.#user = null;
+    if (this.#credentials?.username === name) return;
+    this.#credentials = null;
     const reply = await client.request(['ACL', 'GETUSER', name]);
     if (isRejected(reply)) this.#disableGuard(desired, reply.message);
     else if (reply.ok && parseUserState(reply.value) === 'on')
@@ -169,47 +177,51 @@ export class MasterGuard {
     }
     if (peer === undefined) {
       // Without a replica there is no data to protect.
-      this.accept(run.id);
+      this.trust(run.id);
       return;
     }
     const name = getUserName(run.id);
     // The broker has recorded this very process as the one with the shard's data.
-    if (run.id === desired.sync?.masterRunId) this.accept(run.id);
-    if (this.#accepted !== run.id) await this.#judge(desired, name, { ...master, run });
-    if (this.#accepted !== run.id || this.#isUnsupported) return;
+    if (run.id === desired.sync?.masterRunId) this.trust(run.id);
+    if (this.#trustedRunId !== run.id)
+      await this.#checkNewProcess(desired, name, { ...master, run });
+    if (this.#trustedRunId !== run.id || this.#isUnsupported) return;
     // Repeated while the replica is missing, because ACL LOAD deletes the user and closes its connection.
-    if (!this.#isMarked || !isAttached(desired, peer.nodeAddress, observed)) {
-      const password = this.#user === null ? [] : [`>${this.#user.password}`];
+    if (!this.#hasMarkerUser || !isReplicaConnected(desired, peer.nodeAddress, observed)) {
+      const password = this.#credentials === null ? [] : [`>${this.#credentials.password}`];
       const rules = ['on', ...REPLICA_PERMISSIONS, ...password];
       const marked = await client.request(['ACL', 'SETUSER', name, ...rules]);
       if (isRejected(marked)) this.#disableGuard(desired, marked.message);
       if (!marked.ok) return;
-      this.#isMarked = true;
+      this.#hasMarkerUser = true;
     }
-    const isConnected = !this.#isAwaited && isAttached(desired, peer.nodeAddress, observed);
+    const isConnected =
+      !this.#needsCredentials && isReplicaConnected(desired, peer.nodeAddress, observed);
     await this.#updatePassword(client, name, isConnected || master.isSyncPaused);
   }
 
-  async #judge(
+  async #checkNewProcess(
     desired: NodeAssignment,
     name: string,
     master: GuardedMaster & { readonly run: ServerRun },
   ): Promise<void> {
     const { client, run } = master;
-    this.#user = null;
+    this.#credentials = null;
     const userReply = await client.request(['ACL', 'GETUSER', name]);
     if (isRejected(userReply)) this.#disableGuard(desired, userReply.message);
     if (!userReply.ok) return;
     this.#isUnsupported = false;
     const mark = parseUserState(userReply.value);
     const isTrusted = mark === 'on' || run.id === this.#forcedRunId;
-    const verdict = isTrusted ? SERVE : await this.#applyRule(desired, master, mark === 'off');
+    const verdict = isTrusted
+      ? SERVE
+      : await this.#compareWithReplica(desired, master, mark === 'off');
     if (verdict === null) return;
     const { nodeAddress: node, peers } = desired;
     const { logger } = this.#options;
     if (verdict.kind === 'serve') {
       if (this.#verdict !== SERVE) logger.warn({ node }, 'serving restarted master');
-      return this.accept(run.id);
+      return this.trust(run.id);
     }
     // The disabled user tells a later proxy that this process was rejected, regardless of its uptime by then.
     if (mark === null) await client.request(['ACL', 'SETUSER', name, 'off']);
@@ -221,18 +233,18 @@ export class MasterGuard {
   }
 
   /** Resolves to `null` if the check must be repeated. */
-  async #applyRule(
+  async #compareWithReplica(
     desired: NodeAssignment,
     { run, observed, contents, partner }: GuardedMaster & { readonly run: ServerRun },
-    wasRefused: boolean,
+    wasRejected: boolean,
   ): Promise<Verdict | null> {
     const { clock } = this.#options;
-    if (this.#judged.runId !== run.id)
-      this.#judged = {
+    if (this.#comparison.runId !== run.id)
+      this.#comparison = {
         runId: run.id,
         seenAt: clock.monotonicMs(),
         isDisputed: false,
-        winnerRunId: null,
+        aheadReplicaRunId: null,
       };
     const replica = desired.peers[0]?.nodeAddress;
     if (contents.isLoading || replica === undefined) return null;
@@ -240,22 +252,23 @@ export class MasterGuard {
       ...desired,
       sync: desired.sync ?? UNTRACKED,
       contents,
-      isFirstSeen: !wasRefused && this.#accepted === null,
+      isFirstSeen: !wasRejected && this.#trustedRunId === null,
       isReplica: observed.kind === 'replica',
       // Other clients, such as change data capture tools, may replicate from the server too.
       isFollowed:
         observed.kind === 'master' &&
-        isAttached(desired, replica, observed) &&
+        isReplicaConnected(desired, replica, observed) &&
         observed.replicas.some(({ port }) => port === getAddressPort(replica)),
       ranBeforeMs: run.uptimeMs - (clock.monotonicMs() - this.#startedAt),
-      seenAt: this.#judged.seenAt,
-      isDisputed: this.#judged.isDisputed,
+      seenAt: this.#comparison.seenAt,
+      isDisputed: this.#comparison.isDisputed,
     };
     if (isUncontested(master)) return SERVE;
     const info = (await partner?.fetchStatus(replica)) ?? null;
     const verdict = judgeMaster(master, info, clock.monotonicMs());
-    this.#judged.isDisputed ||= verdict?.kind === 'lost' || verdict?.kind === 'rival';
-    this.#judged.winnerRunId = verdict?.kind === 'lost' ? (info?.status?.runId ?? null) : null;
+    this.#comparison.isDisputed ||= verdict?.kind === 'lost' || verdict?.kind === 'rival';
+    this.#comparison.aheadReplicaRunId =
+      verdict?.kind === 'lost' ? (info?.status?.runId ?? null) : null;
     return verdict;
   }
 
@@ -265,24 +278,24 @@ export class MasterGuard {
     name: string,
     isConnected: boolean,
   ): Promise<void> {
-    if (!isConnected && this.#user !== null) this.#isAwaited = false;
-    if (isConnected && !this.#isClosed) {
-      const closed = await client.request(['ACL', 'SETUSER', name, 'resetpass']);
-      this.#isClosed = closed.ok;
-      if (closed.ok) this.#user = null;
-    } else if (!isConnected && this.#user === null) {
+    if (!isConnected && this.#credentials !== null) this.#needsCredentials = false;
+    if (isConnected && !this.#isPasswordRevoked) {
+      const revoked = await client.request(['ACL', 'SETUSER', name, 'resetpass']);
+      this.#isPasswordRevoked = revoked.ok;
+      if (revoked.ok) this.#credentials = null;
+    } else if (!isConnected && this.#credentials === null) {
       // There is only one replica, so a full sync need not wait for others. If CONFIG SET is denied, the default
       // delay of five seconds applies.
       await client.request(['CONFIG', 'SET', 'repl-diskless-sync-delay', '0']);
       const password = randomBytes(24).toString('hex');
-      const opened = await client.request(['ACL', 'SETUSER', name, 'resetpass', `>${password}`]);
-      if (!opened.ok) return;
+      const issued = await client.request(['ACL', 'SETUSER', name, 'resetpass', `>${password}`]);
+      if (!issued.ok) return;
       // Any connection that is left used a revoked password, so it cannot come back.
       const dropped = await client.request(['CLIENT', 'KILL', 'TYPE', 'replica', 'USER', name]);
       if (!dropped.ok && !isRejected(dropped)) return;
-      this.#isClosed = false;
-      this.#isAwaited = false;
-      this.#user = { username: name, password };
+      this.#isPasswordRevoked = false;
+      this.#needsCredentials = false;
+      this.#credentials = { username: name, password };
     }
   }
 
@@ -304,7 +317,11 @@ function getUserName(runId: string): string {
   return `undermoon-${runId}`;
 }
 
-function isAttached(desired: ReplEntry, replica: NodeAddress, observed: ObservedRole): boolean {
+function isReplicaConnected(
+  desired: ReplEntry,
+  replica: NodeAddress,
+  observed: ObservedRole,
+): boolean {
   if (observed.kind !== 'master') return false;
   return findObservedReplica(observed.replicas, replica, desired.peers.length) !== undefined;
 }

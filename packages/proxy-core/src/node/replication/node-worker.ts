@@ -131,7 +131,7 @@ export class NodeWorker {
     const now = this.#options.clock.monotonicMs();
     const state = this.#health;
     const link = observed.kind === 'replica' ? observed.link : 'none';
-    const runId = this.guard.processId ?? this.shard?.runId ?? null;
+    const runId = this.guard.runId ?? this.shard?.runId ?? null;
     const isFollowing = state === 'ok' || (state === 'link-down' && link !== 'sync');
     return {
       desired,
@@ -159,7 +159,7 @@ export class NodeWorker {
     return {
       lagMs: backlog === undefined ? null : getLagMs(backlog, this.#options.now()),
       usage: this.#observed.kind === 'unreachable' ? null : this.#usage.usage,
-      reason: this.guard.reason,
+      reason: this.guard.blockReason,
       failedSyncCount: this.#syncs.failedCount,
     };
   }
@@ -172,7 +172,7 @@ export class NodeWorker {
 
   get #health(): ReplicationHealth {
     // A spare server needs no data.
-    const isLost = this.guard.isLost && this.#desired.clusterName !== null;
+    const isLost = this.guard.hasLostData && this.#desired.clusterName !== null;
     if (isLost || (this.shard !== null && isWrongRun(this.shard.state))) return 'data-loss';
     if (this.guard.mustReset && this.#observed.kind !== 'unreachable') return 'not-reset';
     return getHealth(this.#desired, this.#observed);
@@ -216,22 +216,22 @@ export class NodeWorker {
     this.#beginSettling();
     if (this.#desired.role === 'replica') this.check();
     const isGone = (): boolean => this.#connection === 'refused';
-    if (this.guard.isLost || isGone()) return null;
+    if (this.guard.hasLostData || isGone()) return null;
     const reply = await this.#client.request(['INFO', 'replication']);
     // A server that is running a script still has its data.
     if (!reply.ok) return isGone() ? null : 'busy';
     const reading = parseReading(getReplyText(reply.value) ?? '', '');
     if (reading?.following !== null) return null;
-    const isCounted = await this.guard.isCounted();
-    if (isCounted === null) return 'busy';
-    return isCounted ? reading.position : null;
+    const isTrusted = await this.guard.fetchIsTrusted();
+    if (isTrusted === null) return 'busy';
+    return isTrusted ? reading.position : null;
   }
 
   /** Accepts the server's current data on an administrator's request. */
   serveAnyway(): void {
     const runId = this.shard?.runId ?? null;
     if (runId !== null) this.shard?.dispatch({ kind: 'run-accepted', runId });
-    this.guard.force();
+    this.guard.forceTrust();
     this.check();
   }
 
@@ -314,8 +314,8 @@ export class NodeWorker {
   }
 
   #onTrustChange(): void {
-    const { run } = this.guard;
-    if (typeof run === 'string') this.shard?.dispatch({ kind: 'run-accepted', runId: run });
+    const runId = this.guard.servableRunId;
+    if (typeof runId === 'string') this.shard?.dispatch({ kind: 'run-accepted', runId });
     this.shard?.dispatch({ kind: 'server-changed' });
     this.#options.onRoutes?.();
   }
@@ -368,9 +368,9 @@ export class NodeWorker {
     const opened = await this.#client.connect();
     if (opened.ok) {
       this.#connection = 'accepted';
-      const { processId } = this.guard;
+      const previousRunId = this.guard.runId;
       await this.guard.onConnected();
-      if (processId !== null && (this.guard.processId ?? processId) !== processId)
+      if (previousRunId !== null && (this.guard.runId ?? previousRunId) !== previousRunId)
         this.settings.onRestart();
       if (this.#options.servers.usesTls)
         await checkTlsReplication(this.#client, this.#options.logger);
@@ -440,7 +440,7 @@ export class NodeWorker {
     if (observed.kind !== 'unreachable') {
       const sample = this.shard?.state.server ?? null;
       const sampledKind = sample?.following === null ? 'master' : 'replica';
-      const isOtherRun = sample?.runId !== (this.guard.processId ?? sample?.runId);
+      const isOtherRun = sample?.runId !== (this.guard.runId ?? sample?.runId);
       if (sample === null || sampledKind !== observed.kind || isOtherRun) {
         this.shard?.dispatch({ kind: 'server-changed' });
       }
@@ -453,8 +453,8 @@ export class NodeWorker {
       await this.guard.check({ observed, contents, partner: this.#partner, isSyncPaused });
       const isTrusted =
         observed.kind === 'master' &&
-        this.guard.run !== null &&
-        this.guard.run === this.guard.processId;
+        this.guard.servableRunId !== null &&
+        this.guard.servableRunId === this.guard.runId;
       if (isTrusted && isAsyncMarkerDue(this.#desired, contents))
         await writeAsyncMarker(this.#client, this.#desired);
       // The connection may have been lost in the meantime.
@@ -518,7 +518,7 @@ export class NodeWorker {
     const { checkIntervalMs, retryMinMs, clock } = this.#options;
     let delayMs = checkIntervalMs;
     // A master without a trusted run ID is still being checked for data loss.
-    if (this.#health === 'ok' && this.guard.run !== null) {
+    if (this.#health === 'ok' && this.guard.servableRunId !== null) {
       this.#retryMs = retryMinMs;
       this.#lastWarning = '';
       if (this.#syncs.isExpecting) delayMs = TAKEOVER_INTERVAL_MS;

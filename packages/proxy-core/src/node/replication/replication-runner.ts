@@ -188,7 +188,7 @@ export class ReplicationRunner {
   runs(): ReadonlyMap<NodeAddress, string | null> {
     const runs = new Map<NodeAddress, string | null>();
     for (const [address, { guard }] of this.#workers) {
-      if (guard.run !== undefined) runs.set(address, guard.run);
+      if (guard.servableRunId !== undefined) runs.set(address, guard.servableRunId);
     }
     return runs;
   }
@@ -217,12 +217,12 @@ export class ReplicationRunner {
     const named = worker?.desired.peers[0]?.nodeAddress ?? (isYielded ? replica : undefined);
     if (worker === undefined || named !== replica) return undefined;
     const { guard } = worker;
-    if (isYielded) guard.awaitSuccessor();
-    if (guard.user === undefined) {
-      guard.awaitReplica();
+    if (isYielded) guard.onSuccessorRequest();
+    if (guard.credentials === undefined) {
+      guard.onCredentialsRequested();
       worker.check();
     }
-    return guard.user;
+    return guard.credentials;
   }
 
   /** Accepts this master's current data on an administrator's request. Returns false if there is no such server. */
