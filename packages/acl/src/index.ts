@@ -4,6 +4,7 @@ export { describeFlags, describeSelector, formatDefinition } from './definition.
 export type { CommandRule, Selector, SelectorDescription, UserDefinition } from './definition.ts';
 export { formatDenial } from './denial.ts';
 export type { AclDenial } from './denial.ts';
+export { matchesGlob } from './glob.ts';
 export { applyRules, hashPassword, parseDefinition, validateUserName } from './rules.ts';
 export { compileUser } from './user.ts';
 export type { AclUser } from './user.ts';

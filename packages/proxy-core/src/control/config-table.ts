@@ -1,5 +1,5 @@
 import { ok, err, type Outcome } from '@undermoon/runtime';
-import { matchesGlob } from '../protocol/glob.ts';
+import { matchesClientGlob } from '../protocol/glob.ts';
 
 /**
  * The result of validating a value: a function that applies it, or the reason that Redis gives after "CONFIG SET
@@ -93,7 +93,8 @@ export function readConfig(
 }
 
 function isGlobFor(pattern: string, name: string): boolean {
-  return /[*?[\\]/.test(pattern) && matchesGlob(pattern.toLowerCase(), name.toLowerCase());
+  if (!/[*?[\\]/.test(pattern)) return false;
+  return matchesClientGlob(Buffer.from(pattern.toLowerCase()), Buffer.from(name.toLowerCase()));
 }
 
 /** Validates all values without applying any. The caller must run the returned steps. */

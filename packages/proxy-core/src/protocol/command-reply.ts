@@ -28,7 +28,7 @@ import {
   listDiscoveredNames,
 } from './command-names.ts';
 import { type DiscoveredCommand, writeDiscoveredInfo } from './discovered-command.ts';
-import { matchesGlob } from './glob.ts';
+import { matchesClientGlob } from './glob.ts';
 
 const BUILT_IN: CommandCatalog = { byName: new Map(), hidden: new Set() };
 const SYNTAX = 'ERR syntax error';
@@ -179,10 +179,10 @@ function writeFiltered(
     const found = ids.filter((id) => isInCategory(id, value));
     writeNames(writer, [...found.map(commandName), ...listDiscoveredNames(catalog.byName, value)]);
   } else if (kind === 'pattern') {
-    const pattern = value.toLowerCase();
+    const pattern = Buffer.from(value.toLowerCase());
     writeNames(
       writer,
-      all.filter((name) => matchesGlob(pattern, name)),
+      all.filter((name) => matchesClientGlob(pattern, Buffer.from(name))),
     );
   } else writer.error(SYNTAX);
 }

@@ -1,6 +1,9 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { matchesGlob } from './glob.ts';
+import { matchesClientGlob } from './glob.ts';
+
+const matches = (pattern: string, text: string): boolean =>
+  matchesClientGlob(Buffer.from(pattern, 'latin1'), Buffer.from(text, 'latin1'));
 
 test.each([
   ['*', '', true],
@@ -26,24 +29,33 @@ test.each([
   [String.raw`\*`, '*', true],
   [String.raw`\*`, 'a', false],
   [String.raw`[\]]`, ']', true],
+  [String.raw`[\a-c]`, 'b', false],
+  [String.raw`[\a-c]`, '-', true],
   ['a*b*c', 'aXbXbXc', true],
   ['a*b*c', 'aXbXbX', false],
 ])('glob %j on %j: %s', (pattern, text, expected) => {
-  expect(matchesGlob(pattern, text)).toBe(expected);
+  expect(matches(pattern, text)).toBe(expected);
 });
 
 test('avoids exponential time on a malicious pattern', () => {
   const started = process.cpuUsage().user;
-  expect(matchesGlob('*a'.repeat(200), `${'a'.repeat(5000)}b`)).toBe(false);
+  expect(matches('*a'.repeat(200), `${'a'.repeat(5000)}b`)).toBe(false);
   expect(process.cpuUsage().user - started).toBeLessThan(3_000_000);
+});
+
+test('gives up on a match that takes too many steps', () => {
+  const text = `${'a'.repeat(5000)}b`;
+  expect(matches('*aab', text)).toBe(true);
+  expect(matches(`*${'a'.repeat(1000)}b`, text)).toBe(false);
+  expect(matches(`*[${'b'.repeat(1000)}]`, text)).toBe(false);
 });
 
 test('terminates on any input, and matches a text against its escaped form', () => {
   fc.assert(
     fc.property(fc.string(), fc.string(), (pattern, text) => {
-      matchesGlob(pattern, text);
+      matches(pattern, text);
       const escaped = text.replaceAll(/[*?[\]\\^-]/g, String.raw`\$&`);
-      expect(matchesGlob(escaped, text)).toBe(true);
+      expect(matches(escaped, text)).toBe(true);
     }),
   );
 });

@@ -1,12 +1,18 @@
+import { Buffer } from 'node:buffer';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { matchesGlob } from '../protocol/glob.ts';
+import { matchesClientGlob } from '../protocol/glob.ts';
 import type { TopicKind } from './subscriptions.ts';
+
+const NO_GLOB = new Uint8Array(0);
+const toBytes = (name: string): Buffer => Buffer.from(name, 'latin1');
 
 /** One channel or pattern with its subscribers. */
 export interface Topic<S> {
   readonly kind: TopicKind;
   /** A latin1 string, one character per byte. */
   readonly name: string;
+  /** The bytes of a pattern, in memory of their own instead of the buffer pool. Empty for a channel. */
+  readonly glob: Uint8Array;
   /** Clients with a confirmed subscription. Only they receive messages. */
   readonly members: Set<S>;
   /** Other proxies with a confirmed subscription. */
@@ -50,6 +56,7 @@ export class TopicRegistry<S> {
       topic = {
         kind,
         name,
+        glob: kind === 'pattern' ? new Uint8Array(toBytes(name)) : NO_GLOB,
         members: new Set(),
         links: new Set(),
         refCount: 0,
@@ -104,9 +111,10 @@ export class TopicRegistry<S> {
     isCounted?: (client: S) => boolean,
   ): string[] {
     const names: string[] = [];
+    const glob = pattern === null ? null : toBytes(pattern);
     for (const { name, members } of this.#topics[kind].values()) {
       const isActive = countMembers(members, isCounted) > 0;
-      if (isActive && (pattern === null || matchesGlob(pattern, name))) names.push(name);
+      if (isActive && (glob === null || matchesClientGlob(glob, toBytes(name)))) names.push(name);
     }
     return names;
   }
@@ -120,8 +128,9 @@ export class TopicRegistry<S> {
   receiverCount(channel: string): number {
     let count = this.memberCount('channel', channel);
     if (this.#activeCounts.pattern === 0) return count;
-    for (const { name, members } of this.#topics.pattern.values()) {
-      if (members.size > 0 && matchesGlob(name, channel)) count += members.size;
+    const bytes = toBytes(channel);
+    for (const { glob, members } of this.#topics.pattern.values()) {
+      if (members.size > 0 && matchesClientGlob(glob, bytes)) count += members.size;
     }
     return count;
   }
@@ -129,9 +138,10 @@ export class TopicRegistry<S> {
   /** Checks whether this event loop relays the channel's messages to another proxy. */
   isRelayed(kind: 'channel' | 'shard', channel: string): boolean {
     if ((this.find(kind, channel)?.links.size ?? 0) > 0) return true;
-    if (kind === 'shard') return false;
-    for (const { name, links } of this.#topics.pattern.values()) {
-      if (links.size > 0 && matchesGlob(name, channel)) return true;
+    if (kind === 'shard' || this.#topics.pattern.size === 0) return false;
+    const bytes = toBytes(channel);
+    for (const { glob, links } of this.#topics.pattern.values()) {
+      if (links.size > 0 && matchesClientGlob(glob, bytes)) return true;
     }
     return false;
   }

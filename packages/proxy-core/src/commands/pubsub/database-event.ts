@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import { matchesGlob } from '../../protocol/glob.ts';
+import { matchesClientGlob } from '../../protocol/glob.ts';
 import { parseNamespacedKey } from '../../protocol/key-namespace.ts';
 
 /**
@@ -17,7 +17,8 @@ export function toDatabaseEvent(
   const [channel, payload] = event.channel.startsWith('__keyspace')
     ? [`__keyspace@${database}__:${key}`, event.payload]
     : [event.channel.replace(/@\d+/, `@${database}`), key];
-  if (!matchesGlob(pattern, channel)) return null;
+  if (!matchesClientGlob(Buffer.from(pattern, 'latin1'), Buffer.from(channel, 'latin1')))
+    return null;
   const parts = ['pmessage', pattern, channel, payload];
   return encodeCommand(parts.map((part) => Buffer.from(part, 'latin1')));
 }
