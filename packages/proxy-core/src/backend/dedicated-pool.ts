@@ -7,11 +7,10 @@ import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ServerGates } from './server-gate.ts';
 import { sendTextCommand } from './reply-text.ts';
 import { LivenessCheck } from './liveness-check.ts';
+import { POOL_EXHAUSTED } from '../protocol/failure-replies.ts';
 
 /** The error for a client that needs a dedicated connection when the pool is exhausted. */
-export const REPLY_NO_CONNECTION: Buffer = errorReply(
-  'ERR max number of dedicated server connections reached',
-);
+export const REPLY_NO_CONNECTION: Buffer = errorReply(POOL_EXHAUSTED);
 
 interface SharedConnections {
   connectionsTo(address: NodeAddress): readonly BackendConnection[];

@@ -125,26 +125,3 @@ export function isError(reply: Uint8Array): boolean {
 export function hasErrorCode(reply: Buffer): boolean {
   return /^-[A-Z]+ /.test(reply.toString('latin1', 0, ERROR_CODE_BYTES_MAX));
 }
-
-/** Encodes the error for a command that was not sent because its server is unreachable. */
-export function unreachableReply(address: string): Buffer {
-  return errorReply(`${UNREACHABLE} ${address}`);
-}
-
-const UNREACHABLE = 'CLUSTERDOWN Hash slot not served: cannot reach';
-
-/** Encodes the error for a command that was not executed because its server accepts no more connections. */
-export function serverFullReply(address: string): Buffer {
-  return errorReply(
-    `${SERVER_FULL} ${address}, which rejects new connections; raise its maxclients, or stop clients that block, watch keys or connect to it directly`,
-  );
-}
-
-const SERVER_FULL = 'ERR maxclients reached on Redis server';
-
-/** Checks whether a reply came from `unreachableReply` or `serverFullReply`, so that the command was not executed. */
-export function isUnreachable(reply: Buffer): boolean {
-  const startsWith = (text: string): boolean =>
-    reply.toString('latin1', 1, 1 + text.length) === text;
-  return isError(reply) && (startsWith(UNREACHABLE) || startsWith(SERVER_FULL));
-}

@@ -5,11 +5,12 @@ import { randomBytes } from 'node:crypto';
 import { COMMAND_ID } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
 import { createKeyInSameSlot } from './key-in-slot.ts';
-import { isError, isUnreachable, REPLY_OK } from '../../protocol/replies.ts';
+import { isError, REPLY_OK } from '../../protocol/replies.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import type { Client } from '../../request/context.ts';
 import { replyAsync, sendByKey, restoreFrom } from './send-by-key.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
+import { isUnsent } from '../../protocol/failure-replies.ts';
 
 /** TTL of the temporary keys, in case they are never deleted. */
 const TEMPORARY_TTL_MS = 60_000;
@@ -107,8 +108,8 @@ async function combineWithRetry(
   const { table } = client.context;
   const reply = await copyAndRun(client, home, args, copies);
   // The command was never sent, and its keys may have migrated to different servers in the meantime.
-  const isUnsent = copies.size === 0 && isUnreachable(reply);
-  if (!isUnsent || client.context.table === table) return reply;
+  const mayRetry = copies.size === 0 && isUnsent(reply);
+  if (!mayRetry || client.context.table === table) return reply;
   const nextCopies = planCopies(client, home, args, keyIndexes);
   return nextCopies === null ? reply : combineWithRetry(client, command, nextCopies);
 }

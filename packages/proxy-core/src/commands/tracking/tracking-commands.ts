@@ -11,6 +11,7 @@ import type { TrackingOutcome } from './tracked-server.ts';
 import { Tracking } from './tracking.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { getServerKind } from '../../routing/backend-kind.ts';
+import { POOL_EXHAUSTED } from '../../protocol/failure-replies.ts';
 
 const NO_SUCH_TARGET = errorReply('ERR The client ID you want redirect to does not exist');
 const NO_OPT_IN = errorReply(
@@ -149,9 +150,7 @@ function createStartError(
   const perServer = CONNECTIONS_PER_SERVER[redirect === 0 ? 'own' : 'redirected'];
   const limit = `dedicated_connections_max is ${context.options.dedicatedConnectionsMax}`;
   const required = `tracking needs ${perServer * context.groups.length} for this client`;
-  return errorReply(
-    `ERR max number of dedicated server connections reached: ${required}, and ${limit}`,
-  );
+  return errorReply(`${POOL_EXHAUSTED}: ${required}, and ${limit}`);
 }
 
 function getTrackingFlags({ tracking: current }: LocalClient): string[] {

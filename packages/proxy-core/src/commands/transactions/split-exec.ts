@@ -39,6 +39,7 @@ import {
 } from './shard-commands.ts';
 import { getBackendKind, getServerKind } from '../../routing/backend-kind.ts';
 import { sendAsking } from '../../backend/reply-text.ts';
+import { isNotExecuted } from '../../protocol/failure-replies.ts';
 
 const MULTI = encodeCommand(['MULTI']);
 const EXEC = encodeCommand(['EXEC']);
@@ -49,8 +50,6 @@ const MINUS = 0x2d;
 const LINE_END = 0x0a;
 const CROSS_SHARD_ABORT = execAbortReply(REPLY_CROSS_SHARD_TRANSACTION);
 const EXECABORT_PREFIX = /^-EXECABORT Transaction discarded because (?:of:? )?/;
-/** Errors that prove that a part was not executed. */
-const NOT_EXECUTED = /^-(?:EXECABORT|CLUSTERDOWN|MOVED|ERR maxclients reached) /;
 
 /**
  * Checks whether a cross-shard transaction can run: each command must have its keys on one server, or be
@@ -183,8 +182,7 @@ class SplitExec {
   settle(failure: Buffer | null = null): void {
     if (failure !== null) {
       // A part that may have run must not be hidden by the error of one that did not.
-      if (this.#failure === null || NOT_EXECUTED.test(String(this.#failure)))
-        this.#failure = failure;
+      if (this.#failure === null || isNotExecuted(this.#failure)) this.#failure = failure;
       this.#failedCount++;
     }
     this.#remaining--;
