@@ -6,7 +6,7 @@ import {
   type NodeAddress,
   type ProxyReport,
 } from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import {
   RedisControlClient,
   type ControlResult,
@@ -120,7 +120,7 @@ export class NodeProbe {
   /** Sends a command and parses the `name:value` lines of its reply. Returns `null` if there is no text reply. */
   async queryFields(...args: readonly string[]): Promise<ReadonlyMap<string, string> | null> {
     const text = await this.queryText(...args);
-    return text === null ? null : parseFields(text);
+    return text === null ? null : parseInfo(text);
   }
 
   /** Sends `UMCTL REPORT`. Returns `null` without a valid reply, as from a proxy of undermoon 0.6. */
@@ -196,13 +196,4 @@ export async function withProbe<T>(
 /** Checks whether the server has replied, even with an error. */
 export function isReply(result: ControlResult): boolean {
   return result.ok || result.code === 'ERROR_REPLY';
-}
-
-function parseFields(text: string): ReadonlyMap<string, string> {
-  const fields = new Map<string, string>();
-  for (const line of text.split('\r\n')) {
-    const colon = line.indexOf(':');
-    if (colon > 0) fields.set(line.slice(0, colon), line.slice(colon + 1));
-  }
-  return fields;
 }

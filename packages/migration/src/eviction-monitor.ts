@@ -1,4 +1,4 @@
-import { encodeCommand } from '@undermoon/resp';
+import { encodeCommand, parseInfo } from '@undermoon/resp';
 import type { ServerLink } from './server-link.ts';
 
 const STATS = encodeCommand(['INFO', 'stats']);
@@ -50,4 +50,4 @@ export class EvictionMonitor {
 
 const mayEvict = (memory: string): boolean => !memory.includes('maxmemory_policy:noeviction');
 const parseEvictedKeys = (stats: string): string | null =>
-  /^evicted_keys:(\d+)/m.exec(stats)?.[1] ?? null;
+  parseInfo(stats).get('evicted_keys') ?? null;

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import type { Clock } from '@undermoon/runtime';
+import { parseInfo } from '@undermoon/resp';
 import {
   chooseInitialPace,
   UNLIMITED_PACE,
@@ -171,8 +172,8 @@ async function sampleLoad({ link, transfers, probe }: WatchedServer): Promise<Se
   const reply = new ReplyReader(Buffer.from(`${time}\r\n`, 'latin1'), 0);
   reply.header();
   const seconds = Number(reply.text());
-  const readField = (name: string): number =>
-    Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(info)?.[1] ?? 0);
+  const fields = parseInfo(info);
+  const readField = (name: string): number => Number(fields.get(name) ?? 0);
   const commands = readField('total_commands_processed') - own;
   const recentOpsPerSecond = readField('instantaneous_ops_per_sec');
   return { commands, recentOpsPerSecond, atUs: seconds * 1e6 + Number(reply.text()) };

@@ -1,3 +1,4 @@
+import { parseInfo } from '@undermoon/resp';
 import type { ServerLink } from './server-link.ts';
 import { parseCapabilities, type SourceCapabilities } from './source-capabilities.ts';
 
@@ -26,7 +27,7 @@ const MGET_KEYS_MAX = 1024;
 export async function fetchSourceInfo(link: ServerLink): Promise<SourceInfo> {
   const [info, size] = await Promise.all([link.call(['INFO', 'server']), link.call(['DBSIZE'])]);
   return {
-    runId: /^run_id:(\w+)/m.exec(info)?.[1] ?? '',
+    runId: parseInfo(info).get('run_id') ?? '',
     capabilities: parseCapabilities(info),
     isLikeRedis: isLikeRedis(info),
     isCluster: /^(redis|server)_mode:cluster/m.test(info),

@@ -31,3 +31,4 @@ export type { Reply, SimpleString } from './reply.ts';
 export { readCommands } from './read-commands.ts';
 export type { Command, CommandLimits } from './read-commands.ts';
 export { escapeByte, escapeBytes } from './escape-bytes.ts';
+export { parseInfo } from './info.ts';

@@ -3,7 +3,7 @@ import type { ConnectionOptions } from 'node:tls';
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { describeError, TRANSIENT_ERROR } from '@undermoon/migration';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { SlotRanges } from '@undermoon/slots';
 
 import { AdminError } from '../errors.ts';
@@ -108,7 +108,7 @@ export async function checkSourceServer(server: SourceServer): Promise<SourceSer
   }
   const others = info.matchAll(/^db([1-9]\d*):keys=[1-9]/gm);
   const databases = [0, ...Array.from(others, ([, database]) => Number(database))];
-  return { ...server, databases, runId: /^run_id:(\w+)/m.exec(info)?.[1] };
+  return { ...server, databases, runId: parseInfo(info).get('run_id') };
 }
 
 /** Returns the databases to import from any of the servers. */

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import { setImmediate as yieldToLoop, setTimeout as sleep } from 'node:timers/promises';
 import { type NodeAddress, type SlotMemoryStep, toSlotValues } from '@undermoon/cluster-meta';
-import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
 import { keySlot, SLOT_COUNT } from '@undermoon/slots';
@@ -144,15 +144,14 @@ async function readTotals(
   if (!size.ok) return size;
   const reply = await client.call(['INFO', 'memory']);
   if (!reply.ok) return reply;
-  const info = getReplyText(reply.value) ?? '';
-  const read = (name: string): number =>
-    Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(info)?.[1] ?? 0);
+  const info = parseInfo(getReplyText(reply.value) ?? '');
+  const read = (name: string): number => Number(info.get(name) ?? 0);
   const overhead = OVERHEAD_FIELDS.reduce((sum, name) => sum + read(name), 0);
   return ok({
     keyCount: Number(getReplyText(size.value)),
     datasetBytes: Math.max(0, read('used_memory') - overhead),
     usedBytes: Math.max(0, read('used_memory') - read('mem_not_counted_for_evict')),
     maxBytes: read('maxmemory'),
-    isEvicting: info.includes('maxmemory_policy:allkeys-'),
+    isEvicting: info.get('maxmemory_policy')?.startsWith('allkeys-') ?? false,
   });
 }

@@ -1,4 +1,4 @@
-import { omitEchoedArguments } from '@undermoon/resp';
+import { omitEchoedArguments, parseInfo } from '@undermoon/resp';
 import { ReplicationError, type ReplicationErrorCode } from './errors.ts';
 
 /** A position in a server's replication history. */
@@ -67,8 +67,8 @@ export function buildPsync(position: ReplicationPosition | null): readonly strin
 
 /** Extracts the server's current position from an INFO replication reply. */
 export function parseCurrentPosition(info: string): ReplicationPosition {
-  const field = (name: string): string =>
-    new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(info)?.[1] ?? '';
+  const fields = parseInfo(info);
+  const field = (name: string): string => fields.get(name) ?? '';
   const offset = parseOffset(field('master_repl_offset'));
   const id = field('master_replid');
   if (offset === null || !isReplicationId(id)) {

@@ -1,4 +1,5 @@
 import { joinHostPort, parseNodeAddress } from '@undermoon/cluster-meta';
+import { parseInfo } from '@undermoon/resp';
 import type { ServerSample } from './shard-state.ts';
 
 /** The part of a sample that Redis itself reports. */
@@ -9,8 +10,8 @@ export type ServerReading = Omit<ServerSample, 'isTrusted' | 'aheadReplicaRunId'
  * compared. Returns `null` if the text names no role, or if the server is a master that is still loading.
  */
 export function parseReading(text: string, fallbackRunId: string): ServerReading | null {
-  const get = (name: string): string | undefined =>
-    new RegExp(String.raw`^${name}:(\S+)`, 'm').exec(text)?.[1];
+  const fields = parseInfo(text);
+  const get = (name: string): string | undefined => fields.get(name) || undefined;
   const runId = get('run_id') ?? fallbackRunId;
   const isLoading = get('loading') === '1';
   const offset = Number(get('slave_repl_offset') ?? get('master_repl_offset') ?? 0);

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type MigrationRecord, parseRecord, formatRecord, RECORD_KEY } from '@undermoon/migration';
-import { getReplyText } from '@undermoon/resp';
+import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';
 import { buildMarkerCommand, INTERNAL_DATABASE as DATABASE } from '../../protocol/commit-marker.ts';
@@ -139,11 +139,10 @@ export class RecordStore {
   > {
     const reply = await this.#client.call(['INFO', 'memory']);
     if (!reply.ok) return reply;
-    const info = getReplyText(reply.value) ?? '';
-    const readNumber = (field: RegExp): number => Number(field.exec(info)?.[1] ?? 0);
+    const info = parseInfo(getReplyText(reply.value) ?? '');
     return ok({
-      used: readNumber(/^used_memory:(\d+)/m),
-      max: readNumber(/^maxmemory:(\d+)/m) || Infinity,
+      used: Number(info.get('used_memory') ?? 0),
+      max: Number(info.get('maxmemory') ?? 0) || Infinity,
     });
   }
 

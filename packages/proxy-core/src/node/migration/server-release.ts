@@ -1,6 +1,5 @@
 import { formatRelease, parseServerUsage, type NodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
-import { parseInfoFields } from '../replication/server-usage.ts';
+import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ServerAccess } from './record-store.ts';
 
 /** Fetches a server's release, such as `redis 7.0`. Resolves to `null` if the server does not report it in time. */
@@ -12,5 +11,5 @@ export async function fetchRelease(
   const reply = await client.call(['INFO', 'server']);
   client.destroy();
   const info = reply.ok ? getReplyText(reply.value) : null;
-  return info === null ? null : formatRelease(parseServerUsage(parseInfoFields(info), null));
+  return info === null ? null : formatRelease(parseServerUsage(parseInfo(info), null));
 }

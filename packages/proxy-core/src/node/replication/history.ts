@@ -1,5 +1,5 @@
 import type { ReplicationHistory } from '@undermoon/cluster-meta';
-import { type RespValue, getReplyText } from '@undermoon/resp';
+import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { StoredMarker } from '../../protocol/commit-marker.ts';
 
 /** A sample of a server's data set. */
@@ -24,15 +24,14 @@ export const UNKNOWN_CONTENTS: ServerContents = {
   marker: null,
 };
 
-const ID = '[0-9a-f]{40}';
+const ID = /^[0-9a-f]{40}$/;
+const OFFSET = /^\d{1,16}$/;
 
 /** Parses the reply to INFO replication. Returns `null` if it has no replication ID and offset. */
 export function parseHistory(reply: RespValue): ReplicationHistory | null {
-  const text = getReplyText(reply) ?? '';
-  const readNumber = (name: string): string | undefined =>
-    new RegExp(String.raw`^${name}:(\d{1,16})\r?$`, 'm').exec(text)?.[1];
-  const readId = (name: string): string | undefined =>
-    new RegExp(String.raw`^${name}:(${ID})\r?$`, 'm').exec(text)?.[1];
+  const info = parseInfo(getReplyText(reply) ?? '');
+  const readNumber = (name: string): string | undefined => info.get(name)?.match(OFFSET)?.[0];
+  const readId = (name: string): string | undefined => info.get(name)?.match(ID)?.[0];
   const [id, offset] = [readId('master_replid'), readNumber('master_repl_offset')];
   if (id === undefined || offset === undefined) return null;
   const [olderId, end] = [readId('master_replid2'), readNumber('second_repl_offset')];

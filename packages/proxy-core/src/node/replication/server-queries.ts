@@ -1,4 +1,4 @@
-import { getReplyText } from '@undermoon/resp';
+import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import {
@@ -42,9 +42,9 @@ export async function readServerRun(
 ): Promise<ServerRun | null | 'busy'> {
   const reply = await client.request(['INFO', 'server']);
   if (!reply.ok) return isRejected(reply) ? null : 'busy';
-  const text = getReplyText(reply.value) ?? '';
-  const id = /^run_id:([0-9a-f]{40})\r?$/m.exec(text)?.[1];
-  const uptime = /^uptime_in_seconds:(\d{1,12})\r?$/m.exec(text)?.[1];
+  const info = parseInfo(getReplyText(reply.value) ?? '');
+  const id = info.get('run_id')?.match(/^[0-9a-f]{40}$/)?.[0];
+  const uptime = info.get('uptime_in_seconds')?.match(/^\d{1,12}$/)?.[0];
   return id === undefined ? null : { id, uptimeMs: Number(uptime ?? 0) * 1000 };
 }
 

@@ -1,5 +1,5 @@
 import { parseServerUsage, type ServerUsage } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
+import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
 import { readConfig } from './server-queries.ts';
@@ -26,7 +26,7 @@ export class UsageCache {
   /** `null` until the server has replied on the current connection. */
   get usage(): ServerUsage | null {
     if (this.#info === null) return null;
-    return parseServerUsage(parseInfoFields(this.#info), this.#save);
+    return parseServerUsage(parseInfo(this.#info), this.#save);
   }
 
   /** Called when the connection is lost, because the next one may lead to another process. */
@@ -51,10 +51,4 @@ export class UsageCache {
     this.#save = save ?? this.#save;
     if (info.ok) this.#info = getReplyText(info.value);
   }
-}
-
-/** Parses a reply to INFO. */
-export function parseInfoFields(info: string): ReadonlyMap<string, string> {
-  const lines = info.matchAll(/^(\w+):(.*)$/gm);
-  return new Map(Array.from(lines, ([, name = '', value = '']) => [name, value]));
 }

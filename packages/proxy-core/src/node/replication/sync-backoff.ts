@@ -1,5 +1,5 @@
 import { getAddressPort, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
+import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
 
@@ -60,7 +60,7 @@ export class SyncBackoff {
     }
     const reply = await this.#client.request(['INFO']);
     const info = reply.ok ? (getReplyText(reply.value) ?? '') : '';
-    const total = Number(/^sync_full:(\d+)/m.exec(info)?.[1] ?? -1);
+    const total = Number(parseInfo(info).get('sync_full') ?? -1);
     if (total < 0) return;
     const now = this.#options.clock.monotonicMs();
     const replica = peer.nodeAddress;
