@@ -13,13 +13,15 @@ export async function buildWeb(outDir: string): Promise<void> {
     loader: { '.html': 'copy', '.svg': 'copy' },
     outdir: path.resolve(outDir),
     bundle: true,
+    conditions: ['@undermoon/source'],
     minify: true,
     format: 'esm',
     target: ['chrome111', 'firefox121', 'safari16.4'],
     banner: { js: '/*! The licences of the bundled libraries are in licenses.txt. */' },
     metafile: true,
   });
-  const libraries = Object.keys(metafile.inputs).flatMap(
+  const bundled = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
+  const libraries = bundled.flatMap(
     (file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? [],
   );
   const notices = [...new Set(libraries)].toSorted().map(async (library) => {

@@ -25,3 +25,4 @@ export { explainTlsError } from './tls-errors.ts';
 export { findNearest, findUnknownOption, rejectUnknownOptions, suggestion } from './nearest.ts';
 export { formatMetrics, Histogram, METRICS_CONTENT_TYPE } from './metrics.ts';
 export type { HistogramValue, MetricDefinition, MetricSample } from './metrics.ts';
+export { formatBytes, formatDuration, formatScaled } from './units.ts';

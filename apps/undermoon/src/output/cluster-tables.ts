@@ -7,9 +7,10 @@ import {
   type ShardView,
 } from '@undermoon/admin';
 import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+import { formatBytes, formatDuration } from '@undermoon/runtime';
 
 import { formatTable, paint, paintHealth, type TableStyle } from './status-table.ts';
-import { formatAmount, formatBytes, formatCount, formatDuration } from './units.ts';
+import { formatAmount, formatCount } from './units.ts';
 
 interface Column<Row> {
   readonly isNumeric?: boolean;

@@ -1,9 +1,10 @@
 // The names arrive as printable ASCII, so they are only quoted here.
 import type { KeyStats, SlowLogEntry } from '@undermoon/admin';
 import type { AccessRates, KeyMemory, KeyUsage } from '@undermoon/cluster-meta';
+import { formatBytes, formatDuration } from '@undermoon/runtime';
 
 import { formatTable } from './status-table.ts';
-import { formatBytes, formatCount, formatDuration } from './units.ts';
+import { formatCount } from './units.ts';
 
 const RATE_HEADS = ['READS/S', 'WRITES/S', 'SHARE'];
 const USAGE_HEADS = ['KEYS', 'MEMORY', 'SHARE'];

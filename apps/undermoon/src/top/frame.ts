@@ -6,6 +6,7 @@ import {
   type MonitorView,
   type ShardView,
 } from '@undermoon/admin';
+import { formatDuration } from '@undermoon/runtime';
 
 import { formatShardTable, formatTotals, type ShardColumn } from '../output/cluster-tables.ts';
 import { NO_CLUSTERS } from '../output/print.ts';
@@ -16,7 +17,7 @@ import {
   type TextStyle,
 } from '../output/problem-list.ts';
 import { formatTable, paint } from '../output/status-table.ts';
-import { formatCount, formatDuration } from '../output/units.ts';
+import { formatCount } from '../output/units.ts';
 
 /** The hot keys, why they are unavailable, or `null` if they were not requested. */
 export type HotKeys = KeyStats['hotKeys'] | Error | null;

@@ -1,8 +1,9 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import Plot from 'uplot';
+import { formatBytes } from '@undermoon/runtime';
 
-import { formatBytes, formatTime } from '../lib/format.ts';
+import { formatTime } from '../lib/format.ts';
 import { readToken, theme } from '../theme.ts';
 
 const POWERS_OF_TWO = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);

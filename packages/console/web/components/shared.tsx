@@ -1,15 +1,10 @@
 import type { Signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
+import { formatBytes, formatDuration } from '@undermoon/runtime';
 
 import type { Health, MigrationSummary, ServerView, Usage } from '../../src/api-types.ts';
 import type { Polled } from '../api.ts';
-import {
-  capitalize,
-  formatBytes,
-  formatDuration,
-  formatLatency,
-  formatPercent,
-} from '../lib/format.ts';
+import { capitalize, formatWholeSeconds, formatPercent } from '../lib/format.ts';
 import { splitQuoted } from '../lib/text.ts';
 import { Badge, Bar, Command, Loading, Notice, type Tone } from './basics.tsx';
 
@@ -73,7 +68,7 @@ export function HealthBadge({ health }: { health: Health }) {
 export function ServerState({ server: { state, lagMs } }: { server: ServerView }) {
   if (state !== 'ok')
     return <Badge tone={SERVER_STATES[state][0]}>{SERVER_STATES[state][1]}</Badge>;
-  return lagMs === null ? null : <span class="muted">lag {formatLatency(lagMs)}</span>;
+  return lagMs === null ? null : <span class="muted">lag {formatDuration(lagMs)}</span>;
 }
 
 /** Memory in use, with a bar if there is a limit. */
@@ -103,7 +98,7 @@ export function TimeLeft({ migration: { state, remainingMs } }: { migration: Mig
   if (state === 'paused') return <span>Paused</span>;
   return (
     <span>
-      {remainingMs === null ? 'Estimating…' : `About ${formatDuration(remainingMs)} left`}
+      {remainingMs === null ? 'Estimating…' : `About ${formatWholeSeconds(remainingMs)} left`}
     </span>
   );
 }

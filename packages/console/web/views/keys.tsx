@@ -1,5 +1,6 @@
 import { useSignal } from '@preact/signals';
 import { useContext } from 'preact/hooks';
+import { formatBytes, formatDuration } from '@undermoon/runtime';
 
 import type {
   GroupUsage,
@@ -13,14 +14,7 @@ import { Bar, Card, Empty } from '../components/basics.tsx';
 import { describeBucket, HeatMap } from '../components/heat-map.tsx';
 import { Loaded, Search, Notices } from '../components/shared.tsx';
 import { type Column, Table } from '../components/table.tsx';
-import {
-  formatBytes,
-  formatCount,
-  formatLatency,
-  formatPercent,
-  formatTime,
-  UNKNOWN,
-} from '../lib/format.ts';
+import { formatCount, formatPercent, formatTime, UNKNOWN } from '../lib/format.ts';
 import { matchesSearch } from '../lib/text.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 
@@ -56,7 +50,7 @@ const SLOW_LOG_COLUMNS: Column<SlowLog['entries'][number]>[] = [
     header: 'Duration',
     isNumeric: true,
     sortBy: ({ durationMs }) => durationMs,
-    render: ({ durationMs }) => formatLatency(durationMs),
+    render: ({ durationMs }) => formatDuration(durationMs),
   },
   { header: 'Command', render: ({ args }) => <Name text={args.join(' ')} /> },
   { header: 'Proxy', render: ({ proxy }) => <span class="address">{proxy}</span> },

@@ -1,3 +1,4 @@
+import { formatBytes } from '@undermoon/runtime';
 import type { MigrationSummary, MigrationView, Operation } from '../../src/api-types.ts';
 import { describeAction } from '../actions/action-button.tsx';
 import { OperationBadge } from '../actions/operations.tsx';
@@ -5,7 +6,7 @@ import { usePoll } from '../api.ts';
 import { Badge, Card, Empty } from '../components/basics.tsx';
 import { Loaded, Message, Progress, TimeLeft } from '../components/shared.tsx';
 import { type Column, Table } from '../components/table.tsx';
-import { capitalize, formatBytes, formatCount, formatTime, pluralize } from '../lib/format.ts';
+import { capitalize, formatCount, formatTime, pluralize } from '../lib/format.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 
 const MIGRATION_COLUMNS: Column<MigrationView>[] = [

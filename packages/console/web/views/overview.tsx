@@ -1,3 +1,4 @@
+import { formatBytes, formatDuration } from '@undermoon/runtime';
 import type { ClusterSummary, Health, Overview, ProblemView } from '../../src/api-types.ts';
 import { ActionButton, ClusterActions, CreateButton } from '../actions/action-button.tsx';
 import { usePoll } from '../api.ts';
@@ -13,15 +14,7 @@ import {
   TimeLeft,
 } from '../components/shared.tsx';
 import { type Column, Table, usePage } from '../components/table.tsx';
-import {
-  capitalize,
-  formatBytes,
-  formatCount,
-  formatInteger,
-  formatLatency,
-  formatTime,
-  pluralize,
-} from '../lib/format.ts';
+import { capitalize, formatCount, formatInteger, formatTime, pluralize } from '../lib/format.ts';
 import { toSparklinePath } from '../lib/scales.ts';
 import { linkTo } from '../route.ts';
 import { findCurrentCluster, NoCluster } from './cluster-page.tsx';
@@ -56,7 +49,7 @@ const CLUSTER_COLUMNS: Column<ClusterSummary>[] = [
     header: 'p99',
     isNumeric: true,
     sortBy: ({ p99Ms }) => p99Ms,
-    render: ({ p99Ms }) => formatLatency(p99Ms),
+    render: ({ p99Ms }) => formatDuration(p99Ms),
   },
   {
     header: 'Keys',
@@ -232,7 +225,7 @@ function Totals({ overview: { clusters, proxies } }: { overview: Overview }) {
       </Stat>
       <Stat
         label="Latency"
-        value={formatLatency(latencies.length > 0 ? Math.max(...latencies) : null)}
+        value={formatDuration(latencies.length > 0 ? Math.max(...latencies) : null)}
       >
         {clusters.length > 1 ? 'p99 of the slowest cluster' : '99th percentile'}
       </Stat>

@@ -1,4 +1,5 @@
 import { useSignal } from '@preact/signals';
+import { formatBytes, formatDuration } from '@undermoon/runtime';
 
 import type { History, HistoryRange, Series, ShardView } from '../../src/api-types.ts';
 import { ActionButton } from '../actions/action-button.tsx';
@@ -7,13 +8,7 @@ import { Card, Segmented, Stat } from '../components/basics.tsx';
 import { Chart } from '../components/chart.tsx';
 import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
 import { type Column, Table } from '../components/table.tsx';
-import {
-  formatBytes,
-  formatCount,
-  formatInteger,
-  formatLatency,
-  pluralize,
-} from '../lib/format.ts';
+import { formatCount, formatInteger, pluralize } from '../lib/format.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 
 const RANGES = [
@@ -23,7 +18,7 @@ const RANGES = [
 
 const CHARTS: { title: string; hint: string; field: keyof Series; format: typeof formatCount }[] = [
   { title: 'Throughput', hint: 'Commands per second', field: 'opsPerSecond', format: formatCount },
-  { title: 'Latency', hint: '99th percentile', field: 'p99Ms', format: formatLatency },
+  { title: 'Latency', hint: '99th percentile', field: 'p99Ms', format: formatDuration },
   { title: 'Errors', hint: 'Per second', field: 'errorsPerSecond', format: formatCount },
   { title: 'Memory', hint: 'Masters', field: 'memoryBytes', format: formatBytes },
 ];
@@ -55,8 +50,8 @@ const SHARD_COLUMNS: Column<ShardView>[] = [
       ),
   },
   createNumberColumn('Commands/s', 'opsPerSecond', formatCount),
-  createNumberColumn('p50', 'p50Ms', formatLatency),
-  createNumberColumn('p99', 'p99Ms', formatLatency),
+  createNumberColumn('p50', 'p50Ms', formatDuration),
+  createNumberColumn('p99', 'p99Ms', formatDuration),
   createNumberColumn('Keys', 'keys', formatCount),
   {
     header: 'Memory',
@@ -191,8 +186,8 @@ function ClusterStats({ cluster }: Pick<ClusterProps, 'cluster'>) {
       <Stat label="Commands per second" value={formatCount(cluster.opsPerSecond)}>
         {formatCount(cluster.errorsPerSecond)} errors per second
       </Stat>
-      <Stat label="Latency, p99" value={formatLatency(cluster.p99Ms)}>
-        median {formatLatency(cluster.p50Ms)}
+      <Stat label="Latency, p99" value={formatDuration(cluster.p99Ms)}>
+        median {formatDuration(cluster.p50Ms)}
       </Stat>
       <Stat label="Memory" value={formatBytes(cluster.memoryBytes)}>
         {cluster.maxMemoryBytes !== null && `of ${formatBytes(cluster.maxMemoryBytes)} · `}
