@@ -4,10 +4,11 @@ import { openApiDocument, type BrokerConsole, type MetaSnapshot } from '@undermo
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
 import type { FastifyInstance } from 'fastify';
+import { getErrorCode } from '@undermoon/runtime';
 import type { ApplyContext } from './core/state/command.ts';
 import { emptyStore, type StoreState } from './core/state/model.ts';
 import { storeViolations } from './core/state/invariants.ts';
-import { BrokerError, getErrorCode } from './errors.ts';
+import { BrokerError } from './errors.ts';
 import { resolveOptions, type BrokerOptions, type ResolvedBrokerOptions } from './options.ts';
 import { AuditLog } from './store/audit-log.ts';
 import { DocumentCache } from './store/document-cache.ts';

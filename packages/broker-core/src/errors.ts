@@ -53,9 +53,3 @@ export function checkOptionNames<T extends object>(
   const unknown = findUnknownOption(options, Object.keys(known), path);
   if (unknown !== null) throw new BrokerError('INVALID_OPTION', unknown);
 }
-
-/** Returns the `code` of a system error, such as `ENOENT`, or an empty string. */
-export function getErrorCode(error: unknown): string {
-  if (typeof error !== 'object' || error === null || !('code' in error)) return '';
-  return typeof error.code === 'string' ? error.code : '';
-}

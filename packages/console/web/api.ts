@@ -1,6 +1,7 @@
 import { signal } from '@preact/signals';
 import { createContext } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { getErrorMessage } from '@undermoon/runtime';
 
 import type { ApiError, ConsoleRoutes, Session } from '../src/api-types.ts';
 
@@ -50,10 +51,6 @@ export function signIn(token: string): void {
 export function signOut(reason = ''): void {
   sessionStorage.removeItem(TOKEN_KEY);
   loginPrompt.value = reason;
-}
-
-export function describeError(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 /** Resolves with a successful or a 304 response, and throws the broker's message for any other. */
@@ -127,7 +124,7 @@ export function usePoll<R extends Extract<Route, `GET ${string}`>>(
         error = null;
       } catch (thrown) {
         const isLoading = data === null && thrown instanceof Error && thrown.cause === 'LOADING';
-        error = isLoading ? null : describeError(thrown);
+        error = isLoading ? null : getErrorMessage(thrown);
       }
       clearTimeout(lateTimer);
       lateMs = Math.max(POLL_LATE_MS, 2 * (performance.now() - startedAt));

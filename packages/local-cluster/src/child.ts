@@ -2,8 +2,9 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getErrorCode } from '@undermoon/runtime';
 
-import { LocalClusterError, getErrorCode } from './errors.ts';
+import { LocalClusterError } from './errors.ts';
 
 /** The program that a process runs. */
 export type ProcessKind = 'broker' | 'coordinator' | 'proxy' | 'redis';

@@ -1,8 +1,9 @@
 import { spawn } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import path from 'node:path';
+import { getErrorCode } from '@undermoon/runtime';
 
-import { LocalClusterError, getErrorCode } from './errors.ts';
+import { LocalClusterError } from './errors.ts';
 
 /** A Redis or Valkey server binary. It must be started with `argv0` as its program name. */
 export interface Engine {

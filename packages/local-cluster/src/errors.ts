@@ -37,9 +37,3 @@ export class LocalClusterError extends Error {
     this.code = code;
   }
 }
-
-/** Returns the `code` of a system error, or an empty string if there is none. */
-export function getErrorCode(error: unknown): string {
-  if (typeof error !== 'object' || error === null || !('code' in error)) return '';
-  return typeof error.code === 'string' ? error.code : '';
-}

@@ -5,8 +5,9 @@ import { connect, createServer } from 'node:net';
 
 import { getControlPort } from '@undermoon/cluster-meta';
 import { isLoopbackHost } from '@undermoon/runtime/node';
+import { getErrorCode } from '@undermoon/runtime';
 
-import { LocalClusterError, getErrorCode } from './errors.ts';
+import { LocalClusterError } from './errors.ts';
 import type { FixedPort } from './plan.ts';
 
 const TAKEN_SHOWN_MAX = 5;

@@ -1,7 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
-
-import { getErrorCode } from './errors.ts';
+import { getErrorCode } from '@undermoon/runtime';
 
 /**
  * Returns an opaque start time, which distinguishes a process from a later one with the same ID.

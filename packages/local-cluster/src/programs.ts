@@ -1,8 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
+import { getErrorCode } from '@undermoon/runtime';
 
-import { LocalClusterError, getErrorCode } from './errors.ts';
+import { LocalClusterError } from './errors.ts';
 
 /** The undermoon programs that a local cluster runs. */
 export type ProgramName = 'undermoon-broker' | 'undermoon-coordinator' | 'undermoon-proxy';

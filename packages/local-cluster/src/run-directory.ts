@@ -2,9 +2,10 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync }
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { makeFolders } from '@undermoon/runtime/node';
+import { getErrorCode } from '@undermoon/runtime';
 
 import { killProcessGroup } from './child.ts';
-import { LocalClusterError, getErrorCode } from './errors.ts';
+import { LocalClusterError } from './errors.ts';
 import { getProcessStartTime } from './process-identity.ts';
 import {
   createRunFile,

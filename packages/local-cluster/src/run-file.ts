@@ -10,8 +10,7 @@ import {
   type Stats,
 } from 'node:fs';
 import path from 'node:path';
-
-import { getErrorCode } from './errors.ts';
+import { getErrorCode } from '@undermoon/runtime';
 
 /** A process in the run file. `start` distinguishes it from a later process with the same ID. */
 export interface RecordedProcess {

@@ -1,4 +1,4 @@
-import type { Clock } from '@undermoon/runtime';
+import { type Clock, sleep } from '@undermoon/runtime';
 import type { TransferLimits } from './transfer-types.ts';
 import { ServerLink, type TransferEndpoint, type LinkOptions } from './server-link.ts';
 
@@ -43,7 +43,7 @@ export class LatencyProbe {
       await link.call(['PING']);
       this.#totalMs += this.#clock.monotonicMs() - sentAt;
       this.#count += 1;
-      await new Promise<void>((resolve) => this.#clock.after(PAUSE_MS, resolve));
+      await sleep(this.#clock, PAUSE_MS);
     }
     this.#isProbing = false;
   }

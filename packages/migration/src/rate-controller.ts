@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import type { Clock } from '@undermoon/runtime';
+import { type Clock, sleep } from '@undermoon/runtime';
 import { parseInfo } from '@undermoon/resp';
 import {
   chooseInitialPace,
@@ -162,7 +162,7 @@ export class RateController {
   }
 
   #wait(delayMs: number): Promise<void> {
-    return new Promise((resolve) => this.#clock.after(delayMs, resolve));
+    return sleep(this.#clock, delayMs);
   }
 }
 

@@ -7,7 +7,7 @@ import {
   type ReplicationStream,
   type ReplicationStreamOptions,
 } from '@undermoon/replication-stream';
-import { ok, err, type Clock, type Outcome } from '@undermoon/runtime';
+import { type Clock, err, ok, type Outcome, sleep } from '@undermoon/runtime';
 import type { TransferErrorCode } from './transfer-types.ts';
 import type { TransferEndpoint } from './server-link.ts';
 
@@ -86,7 +86,7 @@ export class SourceTail {
           return err(code, `replication stream error: ${result.message}`);
         }
         helper.start();
-        await new Promise<void>((resolve) => this.#options.clock.after(BACKLOG_RETRY_MS, resolve));
+        await sleep(this.#options.clock, BACKLOG_RETRY_MS);
       }
     } finally {
       helper.stop();
@@ -126,7 +126,7 @@ export class SourceTail {
     for (;;) {
       const result = await this.#attachOnce(from);
       if (typeof result === 'number' || !['BUSY', 'LOADING'].includes(result.code)) return result;
-      await new Promise<void>((resolve) => clock.after(RESUME_RETRY_MS, resolve));
+      await sleep(clock, RESUME_RETRY_MS);
       if (this.#isClosed || clock.monotonicMs() >= retryUntil) return result;
     }
   }
@@ -190,7 +190,7 @@ export class SourceTail {
       }
       if (attempt === RESUMES_MAX || ['HISTORY_LOST', 'BUSY', 'LOADING'].includes(result.code))
         break;
-      await new Promise<void>((resolve) => clock.after(RESUME_RETRY_MS, resolve));
+      await sleep(clock, RESUME_RETRY_MS);
     }
     if (!this.#isClosed) onLost(`replication stream error: ${reason.message}`);
   }

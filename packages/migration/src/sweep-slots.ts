@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { ok, err, rejectUnknownOptions, type Clock, type Outcome } from '@undermoon/runtime';
+import { type Clock, err, ok, type Outcome, rejectUnknownOptions, sleep } from '@undermoon/runtime';
 import { ScannedKeys } from './scanned-keys.ts';
 import type { KeyFrames } from './key-frames.ts';
 import { DEFAULT_TRANSFER_LIMITS } from './transfer-types.ts';
@@ -100,7 +100,7 @@ class Sweep implements SlotSweep {
       const startedAt = clock.monotonicMs();
       await this.#sweepPage();
       const pause = Math.min(PAGE_MS_MAX, clock.monotonicMs() - startedAt) * (1 / busyShare - 1);
-      if (pause >= 1) await new Promise<void>((resolve) => clock.after(pause, resolve));
+      if (pause >= 1) await sleep(clock, pause);
     }
     if (this.#keys.partitions.isEnded) return ok(this.#keysDeleted);
     return err('STOPPED', 'the sweep was stopped');

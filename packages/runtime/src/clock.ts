@@ -13,3 +13,17 @@ export interface Clock {
   /** Calls `callback` once after `delayMs`. */
   after(delayMs: number, callback: () => void): CancelTimer;
 }
+
+/** Resolves after `delayMs`, or as soon as `signal` is aborted. Never rejects. */
+export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal?.aborted === true) return resolve();
+    const end = (): void => {
+      cancel();
+      signal?.removeEventListener('abort', end);
+      resolve();
+    };
+    const cancel = clock.after(delayMs, signal === undefined ? resolve : end);
+    signal?.addEventListener('abort', end);
+  });
+}

@@ -1,5 +1,7 @@
 export type { CancelTimer, Clock, Millis } from './clock.ts';
-export { getErrorMessage } from './error-details.ts';
+export { sleep } from './clock.ts';
+export { groupBy } from './group-by.ts';
+export { getErrorCode, getErrorMessage } from './error-details.ts';
 export { silentLogger } from './logger.ts';
 export type { LogFields, Logger, ReservedLogKey } from './logger.ts';
 export { listSettings, OptionValidator } from './options.ts';

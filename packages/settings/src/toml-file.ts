@@ -1,5 +1,5 @@
 import { parse, TomlError } from 'smol-toml';
-import { getErrorMessage } from '@undermoon/runtime';
+import { getErrorCode, getErrorMessage } from '@undermoon/runtime';
 
 import { SettingsError } from './errors.ts';
 
@@ -44,12 +44,7 @@ function readWithOptionalExtension(
   throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `file not found: ${path}` });
 }
 
-function getErrorCode(error: unknown): string | undefined {
-  if (!(error instanceof Error) || !('code' in error)) return undefined;
-  return typeof error.code === 'string' ? error.code : undefined;
-}
-
-function describeReadError(code: string | undefined, error: unknown): string {
+function describeReadError(code: string, error: unknown): string {
   if (code === 'EISDIR') return 'it is a directory';
   if (code === 'EACCES') return 'permission denied';
   if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return 'it is not UTF-8 text';

@@ -6,15 +6,10 @@ import {
   type ProxyReport,
   type ServerUsage,
 } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
 
 import { sum } from '../status/rates.ts';
-import {
-  createProblem,
-  groupBy,
-  nameFirst,
-  type Problem,
-  type Severity,
-} from '../status/problem.ts';
+import { createProblem, nameFirst, type Problem, type Severity } from '../status/problem.ts';
 import { isDevelopmentSetup, listChunks } from '../status/redundancy.ts';
 import { getProxyHealth, isSpare, type ProxyStatus, type Snapshot } from '../status/snapshot.ts';
 

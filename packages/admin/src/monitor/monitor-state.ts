@@ -1,10 +1,11 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
 
 import { buildSnapshot } from '../status/build-snapshot.ts';
 import { describeUnreachableBroker } from '../status/control-plane.ts';
 import type { Assignment, Failures, Layout } from '../status/metadata.ts';
 import { NO_REPLY, type Observation } from '../status/observe.ts';
-import { groupBy, sortBySeverity, type Problem } from '../status/problem.ts';
+import { sortBySeverity, type Problem } from '../status/problem.ts';
 import { findProblemsWith } from '../status/problems.ts';
 import {
   getRunningMigrations,

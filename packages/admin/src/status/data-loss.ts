@@ -1,7 +1,8 @@
 import type { TimelineEvent } from '@undermoon/broker-api/client';
 import type { ClusterMeta } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
 
-import { createProblem, groupBy, type Problem } from './problem.ts';
+import { createProblem, type Problem } from './problem.ts';
 import type { DataLoss, Snapshot } from './snapshot.ts';
 
 /** How long a possible data loss is reported. */

@@ -4,9 +4,9 @@ import {
   type BrokerClient,
 } from '@undermoon/broker-api/client';
 import type { ClusterMeta, ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
 
 import { DATA_LOSS_WINDOW_MS, listDataLosses } from './data-loss.ts';
-import { groupBy } from './problem.ts';
 import { numberShards } from './shards.ts';
 import type { Deployment, ProxyStatus, Snapshot } from './snapshot.ts';
 

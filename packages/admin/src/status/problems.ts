@@ -1,11 +1,12 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
 
 import { describeMigrationProblem } from '../migrations/migration-progress.ts';
 import { findAvailabilityProblems, findFailedProxyProblem } from './availability.ts';
 import { findCertificateWarnings, listCertificates } from './certificates.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
-import { createProblem, groupBy, sortBySeverity, type Problem } from './problem.ts';
+import { createProblem, sortBySeverity, type Problem } from './problem.ts';
 import { findLeaseWarnings, findRedundancyWarnings } from './redundancy.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
 import {

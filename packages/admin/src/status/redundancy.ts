@@ -1,8 +1,9 @@
 import type { RunningBroker } from '@undermoon/broker-api/client';
 import { getAddressHost } from '@undermoon/cluster-meta';
 import { isLoopbackHost } from '@undermoon/runtime/node';
+import { groupBy } from '@undermoon/runtime';
 
-import { createProblem, groupBy, nameFirst, type Problem } from './problem.ts';
+import { createProblem, nameFirst, type Problem } from './problem.ts';
 import type { ProxyStatus, Snapshot } from './snapshot.ts';
 
 const CHUNKS_NAMED_MAX = 3;

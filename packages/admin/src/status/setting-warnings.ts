@@ -1,4 +1,5 @@
-import { createProblem, groupBy, nameFirst, type Problem } from './problem.ts';
+import { groupBy } from '@undermoon/runtime';
+import { createProblem, nameFirst, type Problem } from './problem.ts';
 import type { ProxyStatus } from './snapshot.ts';
 
 /** Warns about Redis settings that servers have rejected or no longer have. Servers with the same problem share a warning. */

@@ -1,6 +1,6 @@
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
-import { explainTlsError } from '@undermoon/runtime';
+import { explainTlsError, getErrorCode } from '@undermoon/runtime';
 import { Agent, errors, type Dispatcher } from 'undici';
 import { isBrokerErrorCode } from '../codes.ts';
 import { formatMassFailure } from '../contract/failures.ts';
@@ -203,11 +203,6 @@ function connectionError(broker: string, exchange: ExchangeRequest, cause: unkno
   }
   const reason = code === '' ? String(cause) : code;
   return new BrokerClientError('BROKER_UNREACHABLE', `${context}: ${reason}`, { broker, cause });
-}
-
-function getErrorCode(error: unknown): string {
-  if (typeof error !== 'object' || error === null || !('code' in error)) return '';
-  return typeof error.code === 'string' ? error.code : '';
 }
 
 function responseError(

@@ -5,7 +5,7 @@ import {
   REPORTER_HEADER,
   type RouteAccess,
 } from '@undermoon/broker-api';
-import { LoginThrottle } from '@undermoon/runtime';
+import { LoginThrottle, sleep } from '@undermoon/runtime';
 import type { ConnectionLimit } from '@undermoon/runtime/node';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { BrokerError } from '../errors.ts';
@@ -160,7 +160,7 @@ async function delayFailedLogin(
   if (request.headers.authorization === undefined) return;
   const delayMs = throttle.recordFailure(getPeerAddress(request), request.raw.socket);
   if (throttle.mustClose(request.raw.socket)) reply.header('connection', 'close');
-  if (delayMs > 0) await new Promise<void>((resolve) => void clock.after(delayMs, resolve));
+  if (delayMs > 0) await sleep(clock, delayMs);
 }
 
 function mayHaveLargeBody({ options }: ServerContext, { headers }: FastifyRequest): boolean {

@@ -4,7 +4,8 @@ import Module from 'node:module';
 import { join } from 'node:path';
 import { API_PREFIX } from '@undermoon/broker-api';
 import type { FastifyInstance } from 'fastify';
-import { BrokerError, getErrorCode } from '../errors.ts';
+import { getErrorCode } from '@undermoon/runtime';
+import { BrokerError } from '../errors.ts';
 import { stripQuery } from './api-paths.ts';
 
 // All assets come from this server, so the page works offline and makes no third-party requests.

@@ -2,8 +2,9 @@ import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { BROKER_STATUS, isBrokerErrorCode, type BrokerErrorCode } from '@undermoon/broker-api';
 import type { FastifyReply } from 'fastify';
+import { getErrorCode } from '@undermoon/runtime';
 import type { StoreError } from '../core/state/command.ts';
-import { BrokerError, getErrorCode } from '../errors.ts';
+import { BrokerError } from '../errors.ts';
 
 /** Sends an error response with the HTTP status that belongs to its code. */
 export function sendError(reply: FastifyReply, error: StoreError): FastifyReply {

@@ -6,9 +6,9 @@ import {
   parsePayloadText,
   type AuditEntry,
 } from '@undermoon/broker-api';
-import type { Logger } from '@undermoon/runtime';
+import { getErrorCode, type Logger } from '@undermoon/runtime';
 import { makeFolders } from '@undermoon/runtime/node';
-import { BrokerError, getErrorCode } from '../errors.ts';
+import { BrokerError } from '../errors.ts';
 import { DIRECTORY_MODE, FILE_MODE, readIfExists, syncDirectory } from './durable-files.ts';
 
 export interface AuditFileOptions {

@@ -1,6 +1,6 @@
 import { open, readFile, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { getErrorCode } from '../errors.ts';
+import { getErrorCode } from '@undermoon/runtime';
 
 /** The state has hashes of tokens and passwords, so only its owner may read it. */
 export const FILE_MODE = 0o600;

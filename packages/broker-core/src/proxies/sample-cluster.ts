@@ -1,7 +1,7 @@
 import type { RebalanceMetric, StoredCluster } from '@undermoon/broker-api';
 import { parseSlotMemoryStep, parseSlotTraffic, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
+import { type Clock, err, ok, type Outcome, sleep } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
 import type { ClusterSample } from '../core/operations/rebalance-plan.ts';
 import type { MemorySample } from '../core/placement/slot-memory.ts';
@@ -104,7 +104,7 @@ async function measureTraffic(
   const startMs = clock.monotonicMs();
   const before = await addCounters(-1);
   while (clock.monotonicMs() - startMs < durationMs && !isCancelled()) {
-    await new Promise<void>((resolve) => clock.after(POLL_INTERVAL_MS, resolve));
+    await sleep(clock, POLL_INTERVAL_MS);
   }
   const seconds = (clock.monotonicMs() - startMs) / 1000;
   const after = await addCounters(1);

@@ -1,7 +1,7 @@
 import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
-import type { Logger } from '@undermoon/runtime';
+import { getErrorCode, type Logger } from '@undermoon/runtime';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
-import { BrokerError, getErrorCode } from '../errors.ts';
+import { BrokerError } from '../errors.ts';
 import { isShared, type MetaStorage } from '../persistence/meta-storage.ts';
 import { BROKER_GAUGES, type BrokerStats } from './metric-definitions.ts';
 import { isStandbyPush, type Mutation, SHARD_CHANGES } from './mutation.ts';

@@ -1,8 +1,9 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
+import { getErrorMessage } from '@undermoon/runtime';
 
 import type { Preview } from '../../src/api-types.ts';
-import { describeError, post } from '../api.ts';
+import { post } from '../api.ts';
 import { Command, Notice, Segmented } from '../components/basics.tsx';
 import { Message, Notices } from '../components/shared.tsx';
 import { describeAction, getVerb, openAction, type Draft } from './action-button.tsx';
@@ -40,7 +41,7 @@ function useActionSteps(initial: Draft, onStarted: () => void) {
       } else preview.value = await post('POST api/previews', action.value);
     } catch (cause) {
       // A preview can be confirmed only once, so another attempt needs a new one.
-      error.value = describeError(cause);
+      error.value = getErrorMessage(cause);
       back();
     }
     isBusy.value = false;

@@ -1,3 +1,4 @@
+import { groupBy } from '@undermoon/runtime';
 import type { Timeline } from '../../src/api-types.ts';
 import { getServerTime, usePoll } from '../api.ts';
 import { Card, Empty, PageHeader } from '../components/basics.tsx';
@@ -6,7 +7,6 @@ import { Icon } from '../components/icon.tsx';
 import { Loaded, Message } from '../components/shared.tsx';
 import { usePage } from '../components/table.tsx';
 import { formatAge, formatDay, formatTime } from '../lib/format.ts';
-import { groupBy } from '../lib/text.ts';
 
 export function TimelineView() {
   const timeline = usePoll('GET api/events');
@@ -17,7 +17,7 @@ export function TimelineView() {
     ({ message, cluster, actor, type }) => [message, cluster, actor, type],
   );
   const { visible, pager } = usePage('Timeline', matching, 100);
-  const days = groupBy(visible, ({ time }) => formatDay(time)).map(([day, events]) => (
+  const days = [...groupBy(visible, ({ time }) => formatDay(time))].map(([day, events]) => (
     <Card key={day} title={day}>
       <EventList events={events} />
     </Card>

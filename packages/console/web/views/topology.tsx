@@ -1,4 +1,5 @@
 import { useMemo } from 'preact/hooks';
+import { groupBy } from '@undermoon/runtime';
 
 import type { Overview, ProxyView, ServerView } from '../../src/api-types.ts';
 import { ActionButton } from '../actions/action-button.tsx';
@@ -9,7 +10,6 @@ import { Icon } from '../components/icon.tsx';
 import { Loaded, Memory, ServerState } from '../components/shared.tsx';
 import { usePage } from '../components/table.tsx';
 import { capitalize, formatInteger, pluralize } from '../lib/format.ts';
-import { groupBy } from '../lib/text.ts';
 
 const FILTERS = {
   Problems: ({ health }: ProxyView) => health !== 'ok',
@@ -52,7 +52,7 @@ function listFields({ address, host, zone, cluster, status, servers }: ProxyView
 function Zones({ proxies, matching }: Record<'proxies' | 'matching', readonly ProxyView[]>) {
   const { visible, pager } = usePage('Topology', matching, 36);
   if (visible.length === 0) return <Empty icon="server" title="No matching proxies" />;
-  const zones = groupBy(visible, toZoneTitle).map(([title, ofZone]) => {
+  const zones = [...groupBy(visible, toZoneTitle)].map(([title, ofZone]) => {
     const all = proxies.filter((proxy) => toZoneTitle(proxy) === title);
     const hostCount = new Set(all.map(({ host }) => host)).size;
     return (
@@ -65,7 +65,7 @@ function Zones({ proxies, matching }: Record<'proxies' | 'matching', readonly Pr
           </span>
         </header>
         <div class="tiles">
-          {groupBy(ofZone, ({ host }) => host).map(([host, ofHost]) => (
+          {[...groupBy(ofZone, ({ host }) => host)].map(([host, ofHost]) => (
             <Host key={host} host={host} proxies={ofHost} />
           ))}
         </div>

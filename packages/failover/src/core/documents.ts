@@ -6,6 +6,7 @@ import type {
   ProxyMeta,
   TaggedSlots,
 } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
 
 /** The metadata of one proxy with its push priority. Lower ranks are pushed first. */
 export interface RankedDocument {
@@ -28,7 +29,7 @@ export function buildDocuments(
   cluster: ClusterMeta,
   first: readonly NodeAddress[],
 ): readonly RankedDocument[] {
-  const nodesByProxy = groupByProxy(cluster);
+  const nodesByProxy = groupBy(cluster.nodes, (node) => node.proxyAddress);
   const peers: PeerMeta[] = [];
   for (const [proxyAddress, nodes] of nodesByProxy) {
     const masters = nodes.filter((node) => node.role === 'master');
@@ -60,7 +61,7 @@ export function buildDocuments(
 
 /** The proxies of a cluster, each once, in chunk order. */
 export function listMembers(cluster: ClusterMeta): readonly NodeAddress[] {
-  return [...groupByProxy(cluster).keys()];
+  return [...groupBy(cluster.nodes, (node) => node.proxyAddress).keys()];
 }
 
 /** Counts the slots that a proxy serves from one master, or from all of its masters if `node` is `null`. */
@@ -77,16 +78,6 @@ export function countServedSlots(
   const served = listMasterSlots(masters).filter(({ tag }) => tag.kind !== 'importing');
   const ranges = served.flatMap((entry) => entry.ranges);
   return ranges.reduce((sum, [start, end]) => sum + end - start + 1, 0);
-}
-
-function groupByProxy(cluster: ClusterMeta): ReadonlyMap<NodeAddress, readonly NodeMeta[]> {
-  const groups = new Map<NodeAddress, NodeMeta[]>();
-  for (const node of cluster.nodes) {
-    const group = groups.get(node.proxyAddress);
-    if (group === undefined) groups.set(node.proxyAddress, [node]);
-    else group.push(node);
-  }
-  return groups;
 }
 
 function computeRank(

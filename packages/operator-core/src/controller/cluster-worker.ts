@@ -4,14 +4,13 @@ import {
   KubernetesError,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { type Clock, type Logger, sleep } from '@undermoon/runtime';
 import { isSubset } from '../core/objects/desired.ts';
 import { computeInvalidStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { parseUndermoon, UNDERMOON, type Undermoon } from '../core/resource.ts';
 import type { OperatorStats } from './metrics.ts';
 import { Reconciler, formatTimestamp } from './reconciler.ts';
 import { deleteCluster, addFinalizer } from './deletion.ts';
-import { wait } from './leadership.ts';
 import { FIELD_MANAGER, NameConflictError } from './object-sync.ts';
 import type { Semaphore } from './semaphore.ts';
 
@@ -81,8 +80,8 @@ export class ClusterWorker {
         if (this.#wakeup.signal.aborted) continue;
         break;
       }
-      await wait(clock, MIN_INTERVAL_MS, signal);
-      await wait(clock, pauseMs, AbortSignal.any([signal, this.#wakeup.signal]));
+      await sleep(clock, MIN_INTERVAL_MS, signal);
+      await sleep(clock, pauseMs, AbortSignal.any([signal, this.#wakeup.signal]));
     }
     await this.#reconciler.close();
   }

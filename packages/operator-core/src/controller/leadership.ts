@@ -4,7 +4,7 @@ import {
   KubernetesError,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { type Clock, type Logger, sleep } from '@undermoon/runtime';
 import { z } from 'zod';
 
 const LEASE_SECONDS = 15;
@@ -54,7 +54,7 @@ export class Leadership {
     const { clock, logger, identity } = this.#options;
     while (!stopped.aborted) {
       if (!(await this.#tryAcquireOrRenew())) {
-        await wait(clock, RENEW_MS, stopped);
+        await sleep(clock, RENEW_MS, stopped);
         continue;
       }
       logger.info({ identity }, 'acquired leadership');
@@ -71,7 +71,7 @@ export class Leadership {
   async #keepRenewing(stopped: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     for (let isHeld = true; !stopped.aborted;) {
-      await wait(clock, isHeld ? RENEW_MS : RETRY_MS, stopped);
+      await sleep(clock, isHeld ? RENEW_MS : RETRY_MS, stopped);
       if (stopped.aborted) return;
       isHeld = await this.#tryAcquireOrRenew();
       if (!isHeld && clock.monotonicMs() - this.#renewedAt > RENEW_DEADLINE_MS) return;
@@ -145,18 +145,4 @@ export class Leadership {
       if (!(error instanceof KubernetesError)) throw error;
     }
   }
-}
-
-/** Resolves after `ms` milliseconds, or as soon as the signal aborts. */
-export function wait(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) return resolve();
-    const end = (): void => {
-      cancel();
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const cancel = clock.after(ms, end);
-    signal.addEventListener('abort', end);
-  });
 }

@@ -9,18 +9,19 @@ import {
   type ListOptions,
 } from '@undermoon/kubernetes-client';
 import {
+  type Clock,
   formatMetrics,
   Histogram,
-  rejectUnknownOptions,
-  type Clock,
   type Logger,
+  rejectUnknownOptions,
+  sleep,
 } from '@undermoon/runtime';
 import { createPublicServer, serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
 import { buildCrd } from '../core/crd.ts';
 import { getOwnerLabels } from '../core/names.ts';
 import { UNDERMOON } from '../core/resource.ts';
 import { ClusterWorker, type WorkerOptions } from './cluster-worker.ts';
-import { Leadership, wait } from './leadership.ts';
+import { Leadership } from './leadership.ts';
 import { OPERATOR_METRICS, type OperatorStats } from './metrics.ts';
 import { Semaphore } from './semaphore.ts';
 
@@ -274,7 +275,7 @@ class OperatorServer implements Operator {
         if (!(error instanceof KubernetesError)) throw error;
         this.#watchErrors++;
         logger.warn({ kind: kind.kind, reason: error.message }, 'watch failed; retrying');
-        await wait(clock, RETRY_MS, signal);
+        await sleep(clock, RETRY_MS, signal);
       }
     }
   }

@@ -1,3 +1,4 @@
+import { groupBy } from '@undermoon/runtime';
 import type { OrderedSink, LostUnit, ResendPlan } from './resend-rules.ts';
 import type { RunQueue } from './run-queue.ts';
 import {
@@ -61,7 +62,7 @@ export function handleConnectionLoss<
 >(source: Source, { failed, again }: ResendPlan<Sink>, loss: BackendLoss, isCut: boolean): void {
   // Resend first: a notified client may send new commands, which must not overtake the resent ones.
   const late: FailedReply<Sink>[] = [];
-  for (const [owner, units] of groupByOwner(again)) {
+  for (const [owner, units] of groupBy(again, ({ sink }) => sink.owner)) {
     if (owner === null) resendAll(source, units, late);
     else owner.resendLost(source, units, late);
   }
@@ -123,17 +124,4 @@ function resendAll<Sink>(
 
 export function toFailedReply<Sink>({ sink, count, wasSent }: LostUnit<Sink>): FailedReply<Sink> {
   return { sink, count, loss: wasSent ? 'lost' : 'unreachable' };
-}
-
-function groupByOwner<Source, Sink extends LossHandler<Source, Sink>>(
-  units: readonly LostUnit<Sink>[],
-): ReadonlyMap<CommandOwner<Source, Sink> | null, LostUnit<Sink>[]> {
-  const owners = new Map<CommandOwner<Source, Sink> | null, LostUnit<Sink>[]>();
-  for (const unit of units) {
-    const { owner } = unit.sink;
-    const existing = owners.get(owner);
-    if (existing === undefined) owners.set(owner, [unit]);
-    else existing.push(unit);
-  }
-  return owners;
 }

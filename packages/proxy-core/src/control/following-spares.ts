@@ -1,5 +1,5 @@
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
-import type { Clock } from '@undermoon/runtime';
+import { type Clock, sleep } from '@undermoon/runtime';
 
 /** How often a spare asks its member for new metadata. */
 export const SPARE_POLL_INTERVAL_MS = 250;
@@ -34,7 +34,7 @@ export class FollowingSpares {
     const clock = this.#clock;
     const endAtMs = clock.monotonicMs() + SILENT_MS;
     while (this.isAnyBehind(epoch) && clock.monotonicMs() < endAtMs)
-      await new Promise<void>((resolve) => clock.after(CHECK_INTERVAL_MS, resolve));
+      await sleep(clock, CHECK_INTERVAL_MS);
   }
 
   #dropSilent(): void {

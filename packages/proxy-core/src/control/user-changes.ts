@@ -20,12 +20,13 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import {
-  err,
-  ok,
   type CancelTimer,
   type Clock,
+  err,
   type Logger,
+  ok,
   type Outcome,
+  sleep,
 } from '@undermoon/runtime';
 import { ProxyCalls } from '../node/lease/proxy-calls.ts';
 import type { Connector } from '../sockets/connector.ts';
@@ -284,7 +285,7 @@ export class UserChanges {
         // An unreachable proxy gets the users with its next metadata, and one of undermoon 0.6.2 never does.
         const info = parseUsersInfo(reply.ok ? (getReplyText(reply.value) ?? '') : '');
         if (!info.ok || (info.value.cluster === cluster && info.value.version >= version)) return;
-        await new Promise<void>((resolve) => clock.after(PEER_POLL_INTERVAL_MS, resolve));
+        await sleep(clock, PEER_POLL_INTERVAL_MS);
       }
     };
     await Promise.all([...listPeers().map(awaitPeer), this.spares.awaitEpoch(this.#source.epoch)]);

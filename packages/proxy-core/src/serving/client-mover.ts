@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { Clock } from '@undermoon/runtime';
+import { type Clock, sleep } from '@undermoon/runtime';
 import type { LoopRequest, QueryLoops } from '../event-loop/loop-request.ts';
 import { findLocalRanges } from '../routing/departures.ts';
 import { EMPTY_TABLE, getServedCluster, type RoutingTable } from '../routing/routing-table.ts';
@@ -57,9 +57,7 @@ export class ClientMover {
     if (request === null) return;
     // Repeating the request also reaches connections that were still in their handshake.
     while (!signal.aborted && (await this.#count(request)) > 0) {
-      await new Promise<void>((resolve) => {
-        this.#options.clock.after(POLL_INTERVAL_MS, resolve);
-      });
+      await sleep(this.#options.clock, POLL_INTERVAL_MS);
     }
   }
 

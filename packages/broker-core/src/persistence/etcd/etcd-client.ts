@@ -1,8 +1,8 @@
 import { parsePayload } from '@undermoon/broker-api';
-import type { Clock } from '@undermoon/runtime';
+import { type Clock, getErrorCode, sleep } from '@undermoon/runtime';
 import { Agent, request } from 'undici';
 import { z } from 'zod';
-import { BrokerError, getErrorCode } from '../../errors.ts';
+import { BrokerError } from '../../errors.ts';
 import {
   base64,
   endOfPrefix,
@@ -133,7 +133,7 @@ export class EtcdClient {
       if (this.#isClosed) break;
       // Every endpoint fails during an etcd leader election, so pause between rounds.
       if (attempt > 0 && attempt % endpoints.length === 0) {
-        await new Promise<void>((resolve) => void clock.after(ROUND_PAUSE_MS, resolve));
+        await sleep(clock, ROUND_PAUSE_MS);
       }
       const endpoint = this.endpoint;
       try {

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { MetaStore } from '@undermoon/broker-api';
-import { type Clock, getErrorMessage, type Logger } from '@undermoon/runtime';
+import { type Clock, getErrorMessage, type Logger, sleep } from '@undermoon/runtime';
 import { BrokerError } from '../../errors.ts';
 import {
   BUCKET_PREFIX,
@@ -120,7 +120,7 @@ class EtcdStorage implements SharedStorage {
         }
         logger.warn({ reason: cause.message }, 'cannot read from etcd; retrying');
       }
-      await new Promise<void>((resolve) => void clock.after(START_RETRY_MS, resolve));
+      await sleep(clock, START_RETRY_MS);
     }
   }
 

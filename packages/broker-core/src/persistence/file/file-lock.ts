@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { link, mkdir, readFile, rm, rmdir, stat, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { BrokerError, getErrorCode } from '../../errors.ts';
+import { getErrorCode } from '@undermoon/runtime';
+import { BrokerError } from '../../errors.ts';
 
 interface LockOwner {
   readonly pid: number;

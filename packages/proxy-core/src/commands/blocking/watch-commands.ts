@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
+import { groupBy } from '@undermoon/runtime';
 import { isRedirectionTo, parseRedirection } from '../../routing/read-redirection.ts';
 import {
   errorReply,
@@ -256,12 +257,5 @@ class Watch implements Watching, DedicatedConnectionHolder {
 }
 
 function groupKeysBySlot(keys: readonly Buffer[]): Buffer[][] {
-  const parts = new Map<number, Buffer[]>();
-  for (const key of keys) {
-    const slot = keySlot(key, 0, key.length);
-    const part = parts.get(slot);
-    if (part === undefined) parts.set(slot, [key]);
-    else part.push(key);
-  }
-  return [...parts.values()];
+  return [...groupBy(keys, (key) => keySlot(key, 0, key.length)).values()];
 }

@@ -8,6 +8,7 @@ import {
   type RespValue,
 } from '@undermoon/resp';
 import { keySlot, SLOT_COUNT } from '@undermoon/slots';
+import { sleep } from '@undermoon/runtime';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import { REPLY_NO_CONNECTION } from '../../backend/dedicated-pool.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
@@ -15,7 +16,7 @@ import { errorReply } from '../../protocol/replies.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { isHiddenKey } from '../../request/internal-keys.ts';
 import type { LocalClient } from '../../request/context.ts';
-import { replyAsync, pause } from './send-by-key.ts';
+import { replyAsync } from './send-by-key.ts';
 
 /** The COUNT for each SCAN. A page of this size takes a fraction of a millisecond. */
 const PAGE_KEYS = '500';
@@ -101,7 +102,7 @@ async function scanSlotKeys(
   const { clock, dedicated, options } = client.context;
   const { slotScanTimeoutMs, slotScanBytesMax } = options;
   const startedMs = clock.monotonicMs();
-  await pause(client, 0);
+  await sleep(client.context.clock, 0);
   const reservation = dedicated.acquire(server, 2, { isBlocking: false });
   if (reservation === null) return REPLY_NO_CONNECTION;
   // SCAN may return duplicates while the server rehashes.
@@ -129,7 +130,7 @@ async function scanSlotKeys(
         const limit = `${slotScanBytesMax} bytes`;
         return errorReply(`ERR the keys in this slot exceed ${limit}`);
       }
-      await pause(client, Math.ceil(clock.monotonicMs() - sentMs));
+      await sleep(clock, Math.ceil(clock.monotonicMs() - sentMs));
     }
     return found;
   } finally {

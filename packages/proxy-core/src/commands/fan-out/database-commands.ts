@@ -3,6 +3,7 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
+import { groupBy, sleep } from '@undermoon/runtime';
 import {
   getDatabasePrefix,
   isInNamespace,
@@ -13,7 +14,7 @@ import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { isError, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { Client } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import { replyAsync, sendEachByKey, pause } from './send-by-key.ts';
+import { replyAsync, sendEachByKey } from './send-by-key.ts';
 import { planOnAll } from './fan-out-commands.ts';
 import { hasValidFlushMode, REPLY_COUNTING, usesDatabaseScript } from './server-commands.ts';
 import { PEER_USER } from '../../auth/principal.ts';
@@ -62,7 +63,7 @@ async function runScriptOrScan(
     const isRejected = isError(reply) && SCRIPT_REJECTED.test(reply.toString('latin1'));
     if (isRejected || reply.equals(REPLY_NEEDS_SCAN)) return scan(client);
     if (!reply.equals(REPLY_COUNTING) || client.isClosed) return reply;
-    await pause(client, COUNTING_RETRY_MS);
+    await sleep(client.context.clock, COUNTING_RETRY_MS);
   }
 }
 
@@ -148,7 +149,8 @@ async function sendToAll(
   args: readonly (string | Buffer)[],
 ): Promise<Buffer> {
   // The owner of a blocked slot is unknown until the handover ends.
-  while (client.context.slots !== client.context.table.slots) await pause(client, BLOCKED_RETRY_MS);
+  while (client.context.slots !== client.context.table.slots)
+    await sleep(client.context.clock, BLOCKED_RETRY_MS);
   const plan = planOnAll(
     client,
     id,
@@ -161,19 +163,12 @@ async function sendToAll(
 async function unlink(client: Client, keys: readonly Buffer[]): Promise<Buffer | null> {
   if (keys.length === 0) return null;
   // Other proxies accept only one slot per command.
-  const bySlot = new Map<number, Buffer[]>();
-  for (const key of keys) {
-    const slot = keySlot(key, 0, key.length);
-    const others = bySlot.get(slot);
-    if (others === undefined) bySlot.set(slot, [key]);
-    else others.push(key);
-  }
-  const groups = [...bySlot.values()];
+  const groups = [...groupBy(keys, (key) => keySlot(key, 0, key.length)).values()];
   const firstKeys = groups.flatMap((group) => group.slice(0, 1));
   const commands = groups.map((group) => encodeCommand(['UNLINK', ...group]));
   for (;;) {
     const replies = await sendEachByKey(client, firstKeys, commands);
     if (replies !== 'blocked') return replies.find((reply) => isError(reply)) ?? null;
-    await pause(client, BLOCKED_RETRY_MS);
+    await sleep(client.context.clock, BLOCKED_RETRY_MS);
   }
 }

@@ -1,6 +1,7 @@
 import { getBulkPayload } from '../../protocol/split-command.ts';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
+import { sleep } from '@undermoon/runtime';
 import { isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import { isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import { failClient } from '../../request/fail-client.ts';
@@ -18,12 +19,6 @@ export function replyAsync(client: LocalClient, reply: Promise<Buffer>): void {
     .catch((error: unknown) => failClient(client.underlying, error));
 }
 
-export function pause({ context }: LocalClient, ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    context.clock.after(ms, resolve);
-  });
-}
-
 /** Sends a command to the current owner of `key`, waiting first if its slot is blocked. */
 export async function sendByKey(
   client: Client,
@@ -33,7 +28,7 @@ export async function sendByKey(
   while (!client.context.moves.isStopped) {
     const replies = await sendEachByKey(client, [key], [encodeCommand(args)]);
     if (replies !== 'blocked') return replies[0] ?? REPLY_SLOT_DOWN;
-    await pause(client, BLOCKED_RETRY_MS);
+    await sleep(client.context.clock, BLOCKED_RETRY_MS);
   }
   return REPLY_SLOT_DOWN;
 }

@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
+import { groupBy } from '@undermoon/runtime';
 import {
   type FanOutPart,
   type Merge,
@@ -69,7 +70,7 @@ export function groupByServer(
   defaultSlot: number,
 ): ReadonlyMap<number, readonly ShardCommand[]> | null {
   if (!commands.every(({ slots }) => areTogether(routes, slots))) return null;
-  const byServer = groupCommands(commands, ({ slots: [slot = defaultSlot], pinnedTo }) => {
+  const byServer = groupBy(commands, ({ slots: [slot = defaultSlot], pinnedTo }) => {
     const pinned = routes.groups.findIndex(({ address }) => address === pinnedTo);
     return pinned >= 0 ? pinned : (routes.table.slots[slot] ?? -1);
   });
@@ -95,7 +96,7 @@ export function groupBySlot(
     const [first = defaultSlot, ...others] = new Set(slots.map(findRoot));
     for (const other of others) parents.set(other, first);
   }
-  return [...groupCommands(commands, ({ slots }) => findRoot(slots[0] ?? defaultSlot)).values()];
+  return [...groupBy(commands, ({ slots }) => findRoot(slots[0] ?? defaultSlot)).values()];
 }
 
 /**
@@ -111,18 +112,4 @@ export function groupForSingleSlot(
     else runs.push([command], []);
   }
   return runs.flatMap((run) => groupBySlot(run, run.flatMap(({ slots }) => slots)[0] ?? 0));
-}
-
-function groupCommands(
-  commands: readonly ShardCommand[],
-  getKey: (command: ShardCommand) => number,
-): ReadonlyMap<number, readonly ShardCommand[]> {
-  const groups = new Map<number, ShardCommand[]>();
-  for (const command of commands) {
-    const key = getKey(command);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [command]);
-    else group.push(command);
-  }
-  return groups;
 }

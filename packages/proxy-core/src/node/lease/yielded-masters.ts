@@ -1,5 +1,5 @@
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { type Clock, type Logger, sleep } from '@undermoon/runtime';
 import type { QueryLoops } from '../../event-loop/loop-request.ts';
 import type { MasterPosition } from './position.ts';
 
@@ -76,9 +76,7 @@ export class YieldedMasters {
       });
     const deadline = clock.monotonicMs() + DRAIN_MS;
     while ((await leave(false)) > 0 && clock.monotonicMs() < deadline) {
-      await new Promise<void>((resolve) => {
-        clock.after(POLL_INTERVAL_MS, resolve);
-      });
+      await sleep(clock, POLL_INTERVAL_MS);
     }
     const lost = await leave(true);
     if (lost > 0)

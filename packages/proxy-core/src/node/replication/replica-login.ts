@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { type Clock, type Logger, sleep } from '@undermoon/runtime';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 import { isRejected, readConfig } from './server-queries.ts';
 import type { Connector } from '../../sockets/connector.ts';
@@ -60,9 +60,7 @@ export class ReplicaLogin {
   ): Promise<void> {
     for (let attempt = 1; !(await this.prepare(client, pair, partner)); attempt++) {
       if (attempt === ATTEMPTS) return this.#lockOut(client);
-      await new Promise<void>((resolve) => {
-        this.#options.clock.after(ATTEMPT_PAUSE_MS, resolve);
-      });
+      await sleep(this.#options.clock, ATTEMPT_PAUSE_MS);
     }
   }
 
