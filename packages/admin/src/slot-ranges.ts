@@ -1,5 +1,5 @@
 import type { NodeAddress, TaggedSlots } from '@undermoon/cluster-meta';
-import { normalizeRanges } from '@undermoon/slots';
+import { countSlots, formatRanges, normalizeRanges } from '@undermoon/slots';
 
 /** A running slot migration, as seen from one of its two Redis servers. */
 export interface NodeMigration {
@@ -13,16 +13,12 @@ export interface NodeMigration {
 
 /** Formats slots as sorted ranges, such as `0-8191 9000`. */
 export function formatSlots(slots: readonly Pick<TaggedSlots, 'ranges'>[]): string {
-  return (normalizeRanges(slots.flatMap(({ ranges }) => ranges)) ?? [])
-    .map(([start, end]) => (start === end ? `${start}` : `${start}-${end}`))
-    .join(' ');
+  return formatRanges(normalizeRanges(slots.flatMap(({ ranges }) => ranges)) ?? []);
 }
 
 /** Counts the slots in some ranges. */
 export function countTaggedSlots(slots: readonly TaggedSlots[]): number {
-  return slots
-    .flatMap(({ ranges }) => ranges)
-    .reduce((sum, [start, end]) => sum + end - start + 1, 0);
+  return slots.reduce((sum, { ranges }) => sum + countSlots(ranges), 0);
 }
 
 /** Returns the slots that a server owns. Slots that it is importing still belong to their source. */

@@ -94,8 +94,8 @@ export function getReplyItems(value: RespValue | undefined): readonly RespValue[
 }
 
 /** Returns a simple, bulk, verbatim or integer value as a UTF-8 string, or `null` for any other type. */
-export function getReplyText(value: RespValue): string | null {
-  switch (value.type) {
+export function getReplyText(value: RespValue | undefined): string | null {
+  switch (value?.type) {
     case 'simple':
       return value.value;
     case 'bulk':

@@ -6,9 +6,12 @@ export type { SlotId } from './slot-id.ts';
 export {
   countSlots,
   equalRanges,
+  formatRanges,
   hasSlot,
   intersectRanges,
+  listSlots,
   normalizeRanges,
+  parseRanges,
   subtractRanges,
   unionRanges,
 } from './slot-ranges.ts';

@@ -1,15 +1,17 @@
 import * as fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, test } from 'vitest';
 import {
   countSlots,
   equalRanges,
+  formatRanges,
   hasSlot,
   intersectRanges,
   normalizeRanges,
-  subtractRanges,
-  unionRanges,
+  parseRanges,
   type SlotRange,
   type SlotRanges,
+  subtractRanges,
+  unionRanges,
 } from './slot-ranges.ts';
 
 // Use a few dozen slots at each end, so that ranges often touch, overlap and reach the limits.
@@ -154,4 +156,9 @@ describe('set arithmetic agrees with sets of numbers', () => {
     expect(hasSlot(even.ranges, 16_382)).toBe(true);
     expect(even.reads() - before).toBeLessThan(20);
   });
+});
+
+test('parses and formats ranges as text', () => {
+  expect(formatRanges(parseRanges('9000 0-5 6-8191') ?? [])).toBe('0-8191 9000');
+  for (const text of ['', '2-1', '0-16384', '1,2', '-1']) expect(parseRanges(text)).toBeNull();
 });

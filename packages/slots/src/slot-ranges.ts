@@ -83,6 +83,29 @@ export function hasSlot(ranges: SlotRanges, slot: number): boolean {
   return candidate !== undefined && candidate[0] <= slot && slot <= candidate[1];
 }
 
+/** Lists every slot of a set, in ascending order. */
+export function listSlots(ranges: SlotRanges): number[] {
+  return ranges.flatMap(([start, end]) =>
+    Array.from({ length: end - start + 1 }, (_, i) => start + i),
+  );
+}
+
+/** Formats a set as CLUSTER NODES does: `0-8191 9000`. */
+export function formatRanges(ranges: SlotRanges, separator = ' '): string {
+  return ranges.map(([start, end]) => (start === end ? start : `${start}-${end}`)).join(separator);
+}
+
+/** Parses text such as `0-8191 9000` into normal form. Returns `null` if it is empty or has an invalid range. */
+export function parseRanges(text: string): SlotRanges | null {
+  const ranges: SlotRange[] = [];
+  for (const token of text.split(' ')) {
+    const [, start, end = start] = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(token) ?? [];
+    if (start === undefined || Number(start) > Number(end)) return null;
+    ranges.push([Number(start), Number(end)]);
+  }
+  return normalizeRanges(ranges);
+}
+
 function isNormal(ranges: readonly SlotRange[]): boolean {
   let last = -2;
   for (const [start, end] of ranges) {

@@ -2,7 +2,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { readRdbFile, type RdbFileItem } from '@undermoon/migration';
-import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { throwIfAborted } from '../abort.ts';
@@ -123,12 +123,6 @@ async function checkFile(
   }
   for (const slot of leftovers.flatMap(listSlots)) isLeftover[slot] = 1;
   return { path, databases, leftovers, slots, includes };
-}
-
-function listSlots(ranges: SlotRanges): number[] {
-  return ranges.flatMap(([start, end]) =>
-    Array.from({ length: end - start + 1 }, (_, i) => start + i),
-  );
 }
 
 export async function* readItems(path: string, signal: AbortSignal): AsyncGenerator<RdbFileItem> {

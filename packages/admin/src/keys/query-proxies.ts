@@ -1,5 +1,5 @@
 import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { err, explainTlsError, type Outcome } from '@undermoon/runtime';
 
@@ -108,7 +108,7 @@ async function checkCluster(
 ): Promise<Outcome<never, string> | null> {
   const reply = await client.call(['UMCTL', 'LISTCLUSTER']);
   if (!reply.ok) return reply;
-  const [name] = reply.value.type === 'array' ? reply.value.items : [];
+  const [name] = getReplyItems(reply.value);
   return name !== undefined && getReplyText(name) === cluster ? null : OTHER_CLUSTER;
 }
 

@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { escapeBytes, type RespValue } from '@undermoon/resp';
+import { escapeBytes, getReplyItems, type RespValue } from '@undermoon/resp';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 
 import { checkPositiveInteger, runAbortable, type ClusterOptions } from '../context.ts';
@@ -80,7 +80,7 @@ function parseEntries(reply: RespValue, proxy: NodeAddress): Outcome<RawEntry[],
   if (reply.type !== 'array') return malformed;
   const entries: RawEntry[] = [];
   for (const item of reply.items) {
-    const [id, second, duration, args, client, name] = item.type === 'array' ? item.items : [];
+    const [id, second, duration, args, client, name] = getReplyItems(item);
     const hasNumbers =
       id?.type === 'integer' && second?.type === 'integer' && duration?.type === 'integer';
     if (!hasNumbers || args?.type !== 'array') return malformed;

@@ -1,7 +1,7 @@
 // The reply to UMCTL NODESLOTS: the epoch, the address and slots of each local server, the migrations from or to those
 // servers in INFOMGR format, and the cluster configuration as alternating names and values.
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
-import { normalizeRanges, type SlotRange, type SlotRanges } from '@undermoon/slots';
+import { parseRanges, type SlotRanges } from '@undermoon/slots';
 import { type Epoch, parseEpoch } from '../epoch.ts';
 import type { MigrationTask } from '../migration.ts';
 import { type NodeAddress, parseNodeAddress } from '../node-address.ts';
@@ -38,16 +38,6 @@ export function parseNodeSlots(reply: RespValue): NodeSlotsReply | null {
     index % 2 === 0 ? [[name, texts[index + 1] ?? ''] as const] : [],
   );
   return { epoch, nodes, moves, config: settings === undefined ? null : config };
-}
-
-function parseRanges(text: string): SlotRanges | null {
-  const ranges: SlotRange[] = [];
-  for (const token of text.split(' ')) {
-    const [, start, end = start] = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(token) ?? [];
-    if (start === undefined || Number(start) > Number(end)) return null;
-    ranges.push([Number(start), Number(end)]);
-  }
-  return normalizeRanges(ranges);
 }
 
 function getTexts(list: RespValue | undefined): readonly string[] {

@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { type AclUser, hashPassword, parseDefinition, type UserDefinition } from '@undermoon/acl';
 import { NEWER_KEY_COMMANDS } from '@undermoon/commands';
-import { omitEchoedArguments, ValueDecoder } from '@undermoon/resp';
+import { omitEchoedArguments } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import { compileRules } from '../auth/grant.ts';
 import type { UserTable } from '../auth/user-table.ts';
@@ -18,6 +18,7 @@ import { hideMirrorName, MIRROR_PREFIX, parseUserTag } from '../protocol/script-
 import { buildMirrorRules, type MirrorScope, restrictToTenant } from '../lua/confined-script.ts';
 import type { BackendConnection } from './backend-connection.ts';
 import { sendOnce, sendTextCommand } from './reply-text.ts';
+import { decodeValue } from '../protocol/decode-value.ts';
 
 /** Deleting a user closes its connections, so an outdated mirror is kept until the scripts in flight have run. */
 const CLEANUP_DELAY_MS = 1000;
@@ -190,9 +191,7 @@ export class MirroredUsers {
   /** Reads a reply to COMMAND INFO. After an error, tenants' scripts are limited to the commands known so far. */
   #addNewerCommands(reply: string | null): void {
     if (reply === null) return;
-    const decoder = new ValueDecoder();
-    decoder.push(Buffer.from(`${reply}\r\n`, 'latin1'));
-    const value = decoder.next();
+    const value = decodeValue(Buffer.from(`${reply}\r\n`, 'latin1'));
     for (const command of value === undefined ? [] : parseCommandInfo(value)) {
       // A renamed command has its original name here.
       if (command !== null && NEWER_COMMANDS.includes(command.name))

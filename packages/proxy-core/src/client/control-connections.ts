@@ -1,6 +1,7 @@
-import { hasPermissions, PEER_USER, PERMISSION } from '../auth/principal.ts';
+import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { Client, ControlBudget } from '../request/context.ts';
 import { CONTROL_CONNECTIONS } from '../stats/loop-counters.ts';
+import { isPeerProxy } from '../forwarding/escaped-errors.ts';
 
 /** Clients can make other proxies open any number of connections, with blocking commands for example. */
 const PEER_SHARE = 3 / 4;
@@ -30,7 +31,7 @@ export class ControlConnections implements ControlBudget {
 
   hasRoomForPeer(): boolean {
     const peersMax = Math.floor(PEER_SHARE * this.#countMax);
-    return this.#open.size <= peersMax || [...this.#open].filter(isPeer).length < peersMax;
+    return this.#open.size <= peersMax || [...this.#open].filter(isPeerProxy).length < peersMax;
   }
 
   add(client: Client): void {
@@ -43,10 +44,6 @@ export class ControlConnections implements ControlBudget {
   }
 }
 
-function isPeer({ session }: Client): boolean {
-  return session.principal.user === PEER_USER;
-}
-
 function isStranger(client: Client): boolean {
-  return !isPeer(client) && !hasPermissions(client.session.principal, PERMISSION.CONTROL);
+  return !isPeerProxy(client) && !hasPermissions(client.session.principal, PERMISSION.CONTROL);
 }

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { lookupCommand } from '@undermoon/commands';
-import { encodeCommand, RespProtocolError, type RespValue, ValueDecoder } from '@undermoon/resp';
+import { encodeCommand, RespProtocolError, type RespValue } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import { HIDDEN_WITH_UPSTREAM } from '../protocol/command-names.ts';
 import { renderCommandList } from '../protocol/command-reply.ts';
@@ -16,6 +16,7 @@ import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Client, ProxyContext, ServerCommands } from '../request/context.ts';
 import type { Routes } from '../request/routes.ts';
 import { ReplyText } from '../backend/reply-text.ts';
+import { decodeValue } from '../protocol/decode-value.ts';
 
 /** How long an unknown name stays cached. A server may load a module that provides it later. */
 const UNKNOWN_TTL_MS = 10_000;
@@ -184,9 +185,7 @@ function getServersToQuery({ servers, table }: Routes): readonly BackendGroup[] 
 /** Decodes a reply. Returns `null` if it is malformed or was truncated. */
 function parseReplyText(text: string): RespValue | null {
   try {
-    const decoder = new ValueDecoder();
-    decoder.push(Buffer.from(`${text}\r\n`, 'latin1'));
-    return decoder.next() ?? null;
+    return decodeValue(Buffer.from(`${text}\r\n`, 'latin1')) ?? null;
   } catch (error) {
     if (error instanceof RespProtocolError) return null;
     throw error;

@@ -1,5 +1,5 @@
 // The wire format of UMCTL CLIENTS, with which one proxy queries the clients of another: see docs/reference/protocols.md.
-import { RespWriter, type RespValue, ValueDecoder } from '@undermoon/resp';
+import { getReplyItems, type RespValue, RespWriter } from '@undermoon/resp';
 import {
   type ClientFilter,
   formatClientFilter,
@@ -7,6 +7,7 @@ import {
 } from '../session/client-filter.ts';
 import type { ClientLine, LoopRequest, LoopResponse } from './loop-request.ts';
 import type { TopicKind } from '../session/subscriptions.ts';
+import { decodeValue } from '../protocol/decode-value.ts';
 
 /** The event loop requests that concern other clients. */
 export type ClientQueryKind =
@@ -134,10 +135,8 @@ export function parseClientResult<Kind extends ClientQueryKind>(
   kind: Kind,
   reply: Buffer,
 ): LoopResponse<Kind> | null {
-  const decoder = new ValueDecoder();
-  decoder.push(reply);
-  const value = decoder.next();
-  const [count, ...lists] = value?.type === 'array' ? value.items : [];
+  const value = decodeValue(reply);
+  const [count, ...lists] = getReplyItems(value);
   const [counts, topics, lines] = lists.map(parseStrings);
   if (count?.type !== 'integer' || !counts || !topics || !lines) return null;
   return RESULTS[kind].fromWire({

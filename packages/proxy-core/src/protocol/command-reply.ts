@@ -27,7 +27,11 @@ import {
   listCommandIds,
   listDiscoveredNames,
 } from './command-names.ts';
-import { type DiscoveredCommand, writeDiscoveredInfo } from './discovered-command.ts';
+import {
+  type DiscoveredCommand,
+  writeDiscoveredInfo,
+  writeStringSet,
+} from './discovered-command.ts';
 import { matchesClientGlob } from './glob.ts';
 
 const BUILT_IN: CommandCatalog = { byName: new Map(), hidden: new Set() };
@@ -213,16 +217,11 @@ function writeKeys(writer: RespWriter, args: readonly Uint8Array[], hasFlags: bo
       for (const index of indexes) {
         if (hasFlags) writer.array(2);
         writer.bulk(args[index] ?? '');
-        if (hasFlags) writeKeyFlags(writer, resolveKeyFlags(id, index, bytes, frame));
+        if (hasFlags) writeStringSet(writer, resolveKeyFlags(id, index, bytes, frame));
       }
     } else if (mayLackKeys(id)) writer.array(0);
     else writer.error('ERR Invalid arguments specified for command');
   }
-}
-
-function writeKeyFlags(writer: RespWriter, flags: readonly string[]): void {
-  writer.set(flags.length);
-  for (const flag of flags) writer.simple(flag);
 }
 
 const WRITES = ['OW', 'update'];

@@ -265,7 +265,8 @@ function writeSpec(writer: RespWriter, { flags, begin, find }: DiscoveredKeySpec
   }
 }
 
-function writeStringSet(writer: RespWriter, values: readonly string[]): void {
+/** Writes a set of simple strings, such as flags. */
+export function writeStringSet(writer: RespWriter, values: readonly string[]): void {
   writer.set(values.length);
   for (const value of values) writer.simple(value);
 }
@@ -288,7 +289,7 @@ function getItems(value: RespValue | undefined): readonly RespValue[] {
 }
 
 function getText(value: RespValue | undefined): string {
-  return (value === undefined ? null : getReplyText(value)) ?? '';
+  return getReplyText(value) ?? '';
 }
 
 function getTexts(value: RespValue | undefined): readonly string[] {

@@ -5,7 +5,7 @@ import {
   type NodeSlotsReply,
 } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
-import { SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
+import { formatRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { findLocalRanges } from './departures.ts';
 import {
   createPeerTarget,
@@ -142,7 +142,7 @@ export function writeNodeSlots(writer: RespWriter, table: RoutingTable): void {
     .filter(([, list]) => list.length > 0);
   writer.array(4).integer(table.epoch).array(ranges.length);
   for (const [address, list] of ranges) {
-    writer.array(2).bulk(address).bulk(list.map(formatRange).join(' '));
+    writer.array(2).bulk(address).bulk(formatRanges(list));
   }
   const migrations = listMigrations(table);
   writer.array(migrations.length);
@@ -150,8 +150,4 @@ export function writeNodeSlots(writer: RespWriter, table: RoutingTable): void {
   const config = clusterConfigFields(table.config).flat();
   writer.array(config.length);
   for (const token of config) writer.bulk(token);
-}
-
-function formatRange([start, end]: SlotRange): string {
-  return start === end ? `${start}` : `${start}-${end}`;
 }

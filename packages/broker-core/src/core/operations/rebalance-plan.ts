@@ -6,8 +6,14 @@ import {
   type StoredCluster,
 } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { SLOT_COUNT, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
-import { listSlots, planLoad, sumSlots, type LoadBlocker } from '../placement/plan-load.ts';
+import {
+  listSlots,
+  SLOT_COUNT,
+  type SlotRanges,
+  subtractRanges,
+  unionRanges,
+} from '@undermoon/slots';
+import { planLoad, sumSlots, type LoadBlocker } from '../placement/plan-load.ts';
 import { estimateSlotMemory, type MemorySample } from '../placement/slot-memory.ts';
 import type { StoreState } from '../state/model.ts';
 import { listShards } from '../state/shard.ts';

@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict';
 import {
   countSlots,
+  listSlots,
   SLOT_COUNT,
+  type SlotRanges,
   subtractRanges,
   unionRanges,
-  type SlotRanges,
 } from '@undermoon/slots';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { listSlots, planLoad, sumSlots, type LoadPlan, type LoadProblem } from './plan-load.ts';
+import { planLoad, sumSlots, type LoadPlan, type LoadProblem } from './plan-load.ts';
 
 const THRESHOLD = 0.05;
 

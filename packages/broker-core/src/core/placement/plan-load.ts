@@ -11,7 +11,7 @@
 // Invariants: the highest load per weight never rises, a slot moves at most once, a source keeps at least one slot,
 // and a master gets no more slots once it has given up some, so the migrations form no cycle.
 
-import { normalizeRanges, type SlotRanges } from '@undermoon/slots';
+import { listSlots, normalizeRanges, type SlotRanges } from '@undermoon/slots';
 import type { SlotMigrationPlan } from './plan-slots.ts';
 
 /** The input of `planLoad`. */
@@ -76,13 +76,6 @@ export function planLoad(problem: LoadProblem): LoadPlan {
   const byLoad = masters.toSorted((left, right) => getLevel(right) - getLevel(left));
   for (const { index } of byLoad) masters = relieve(problem, masters, index) ?? masters;
   return { moves: masters.flatMap(listMoves), blockers: findBlockers(problem, masters) };
-}
-
-/** Lists the slots of the ranges. */
-export function listSlots(ranges: SlotRanges): number[] {
-  return ranges.flatMap(([start, end]) =>
-    Array.from({ length: end - start + 1 }, (_, i) => start + i),
-  );
 }
 
 /** Adds up the values of some slots. */

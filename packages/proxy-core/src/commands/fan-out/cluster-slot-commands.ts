@@ -1,11 +1,12 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { parseRedisInteger } from '@undermoon/commands';
 import {
-  encodeCommand,
-  getReplyText,
-  ValueDecoder,
   type BulkValue,
+  encodeCommand,
+  getReplyItems,
+  getReplyText,
   type RespValue,
+  ValueDecoder,
 } from '@undermoon/resp';
 import { keySlot, SLOT_COUNT } from '@undermoon/slots';
 import { sleep } from '@undermoon/runtime';
@@ -165,7 +166,7 @@ function fetchPage(connection: BackendConnection, cursor: string): Promise<Page 
 
 function readPage(reply: RespValue): Page | Buffer {
   if (reply.type === 'error') return errorReply(reply.value);
-  const [cursor, keys] = reply.type === 'array' ? reply.items : [];
+  const [cursor, keys] = getReplyItems(reply);
   return cursor?.type === 'bulk' && keys?.type === 'array' && keys.items.every(isBulk)
     ? { cursor: String(getReplyText(cursor)), keys: keys.items }
     : errorReply('ERR unexpected reply to SCAN from the server');

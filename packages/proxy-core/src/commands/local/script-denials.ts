@@ -1,11 +1,12 @@
 // The servers deny the commands of scripts, so those entries of ACL LOG come from the servers' logs.
-import { getReplyText, type RespValue, scanReply, ValueDecoder } from '@undermoon/resp';
+import { getReplyItems, getReplyText, type RespValue, scanReply } from '@undermoon/resp';
 import type { DenialEntry } from '../../auth/denial-log.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
 import { hideMirrorName, MIRROR_PREFIX } from '../../protocol/script-user.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { getOwnServers } from '../../routing/routing-table.ts';
+import { decodeValue } from '../../protocol/decode-value.ts';
 
 const REASONS = ['command', 'key', 'channel'] as const;
 const DATABASE_PREFIX = new RegExp(`^${NAMESPACE_PREFIX}[{\\d}]+:`);
@@ -38,14 +39,12 @@ function decodeItems(text: string | null): readonly RespValue[] {
   const bytes = Buffer.from(`${text ?? '*0'}\r\n`, 'latin1');
   // A reply of many megabytes is truncated.
   if (scanReply(bytes, 0, bytes.length) < 0) return [];
-  const decoder = new ValueDecoder();
-  decoder.push(bytes);
-  const reply = decoder.next();
-  return reply?.type === 'array' ? reply.items : [];
+  const reply = decodeValue(bytes);
+  return getReplyItems(reply);
 }
 
 function parseEntry(entry: RespValue, nowMs: number): DenialEntry | null {
-  const items = entry.type === 'array' ? entry.items : [];
+  const items = getReplyItems(entry);
   const read = (name: string): string => {
     const index = items.findIndex((item, i) => i % 2 === 0 && getReplyText(item) === name);
     const value = index < 0 ? undefined : items[index + 1];

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
-import { encodeCommand, ValueDecoder } from '@undermoon/resp';
+import { encodeCommand, getReplyItems } from '@undermoon/resp';
 import { RequestQueue } from './request-queue.ts';
 import { FrameSplitter } from './frame-splitter.ts';
 import {
@@ -17,6 +17,7 @@ import type { DataLoop } from '../../event-loop/data-loop.ts';
 import { type ReplyTimeout, getHardTimeoutMs } from '../../backend/reply-timeout.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 import type { TurnFlush } from '../../event-loop/turn-flush.ts';
+import { decodeValue } from '../../protocol/decode-value.ts';
 
 /** The handshake command for another proxy. It restricts the link to messages published on that proxy's own servers. */
 const LINK_COMMAND: readonly string[] = ['UMCTL', 'PUBSUB', 'LINK'];
@@ -255,11 +256,9 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   // Cold path: once per subscription.
   /** Handles a frame that is not a message. Returns `false` if it is unexpected. */
   #onReply(frame: Buffer): boolean {
-    const decoder = new ValueDecoder();
-    decoder.push(frame);
-    const value = decoder.next();
+    const value = decodeValue(frame);
     if (value?.type === 'error') return this.#onError(value.value);
-    const items = value?.type === 'array' ? value.items : [];
+    const items = getReplyItems(value);
     const [first, second] = items.map((item) => (item.type === 'bulk' ? item.value : null));
     if (value?.type === 'simple' || first?.toString() === 'pong') {
       this.#isPinged = false;

@@ -1,6 +1,6 @@
 // The replies to UMCTL LEASE and UMCTL YIELD, which the two proxies of a shard send to each other.
 
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import type { Outcome } from '@undermoon/runtime';
 import type { Position } from './position.ts';
 import type { LeaseReply } from './shard-state.ts';
@@ -9,7 +9,7 @@ import type { YieldReply } from './takeover.ts';
 /** Parses an array of lease duration, run ID, replication ID and offset. Anything else is not a grant. */
 export function parseLeaseReply(reply: RespValue): LeaseReply {
   if (reply.type === 'error' && reply.value.startsWith('RESYNC ')) return 'resync';
-  const [leaseMs, runId, ...rest] = reply.type === 'array' ? reply.items : [];
+  const [leaseMs, runId, ...rest] = getReplyItems(reply);
   const position = parsePosition(rest);
   if (leaseMs?.type !== 'integer' || runId?.type !== 'bulk' || position === null) return null;
   return { leaseMs: Number(leaseMs.value), runId: getReplyText(runId) ?? '', position };

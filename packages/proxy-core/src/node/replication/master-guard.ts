@@ -5,7 +5,7 @@ import {
   type ReplEntry,
   UNTRACKED,
 } from '@undermoon/cluster-meta';
-import { type RespValue, getReplyText } from '@undermoon/resp';
+import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
 import { isUncontested, judgeMaster, SERVE, type Verdict } from './restarted-master.ts';
@@ -328,7 +328,7 @@ function isReplicaConnected(
 
 /** Parses the reply to ACL GETUSER. Returns whether the user is enabled, or `null` if it does not exist. */
 function parseUserState(reply: RespValue): 'on' | 'off' | null {
-  const [, flags] = reply.type === 'array' ? reply.items : [];
+  const [, flags] = getReplyItems(reply);
   if (flags?.type !== 'array') return null;
   return flags.items.some((flag) => getReplyText(flag) === 'on') ? 'on' : 'off';
 }

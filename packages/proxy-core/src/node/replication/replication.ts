@@ -6,7 +6,7 @@ import {
   type ReplEntry,
   type ReplPeer,
 } from '@undermoon/cluster-meta';
-import { getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { unreachable } from '@undermoon/runtime';
 import type { ObservedRole, ReplicaLink, ObservedReplica } from '../../stats/observed-role.ts';
 
@@ -48,9 +48,9 @@ export type ReplicationHealth =
 export const NOT_OBSERVED: ObservedRole = { kind: 'unknown', reason: 'not checked yet' };
 
 export function parseRoleReply(reply: RespValue): ObservedRole {
-  const items = reply.type === 'array' ? reply.items : [];
+  const items = getReplyItems(reply);
   const [kind, second, third, link, offset] = items;
-  const kindText = textAt(kind);
+  const kindText = getReplyText(kind);
   if (kindText === 'master') {
     const followers = third?.type === 'array' ? third.items.map(parseReplica) : [];
     // A slot transfer also replicates from the server. It reports no listening port and is not a replica.
@@ -60,9 +60,9 @@ export function parseRoleReply(reply: RespValue): ObservedRole {
   if (kindText === 'slave' || kindText === 'replica') {
     return {
       kind: 'replica',
-      masterHost: textAt(second) ?? '',
+      masterHost: getReplyText(second) ?? '',
       masterPort: numberAt(third),
-      link: parseLink(textAt(link)),
+      link: parseLink(getReplyText(link)),
       offset: numberAt(offset),
     };
   }
@@ -70,16 +70,12 @@ export function parseRoleReply(reply: RespValue): ObservedRole {
 }
 
 function parseReplica(reply: RespValue): ObservedReplica {
-  const [host, port, offset] = reply.type === 'array' ? reply.items : [];
-  return { host: textAt(host) ?? '', port: numberAt(port), offset: numberAt(offset) };
-}
-
-function textAt(value: RespValue | undefined): string | null {
-  return value === undefined ? null : getReplyText(value);
+  const [host, port, offset] = getReplyItems(reply);
+  return { host: getReplyText(host) ?? '', port: numberAt(port), offset: numberAt(offset) };
 }
 
 function numberAt(value: RespValue | undefined): number {
-  const number = Number(textAt(value) ?? -1);
+  const number = Number(getReplyText(value) ?? -1);
   return Number.isSafeInteger(number) ? number : -1;
 }
 

@@ -33,7 +33,7 @@ export function isRejected(
 export async function readConfig(client: RedisControlClient, name: string): Promise<string | null> {
   const reply = await client.request(['CONFIG', 'GET', name]);
   const value = reply.ok && reply.value.type === 'array' ? reply.value.items[1] : undefined;
-  return value === undefined ? null : getReplyText(value);
+  return getReplyText(value);
 }
 
 /** Reads the run ID and uptime of a server: `null` if it does not report them, `busy` if it must be asked again. */
