@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { truncateArgument } from '../protocol/truncate-argument.ts';
 
 /**
  * An ACL LOG entry: one failed login or denied command, or a group of similar ones. It is cloned between threads, so it must be plain
@@ -54,7 +55,7 @@ export class DenialLog {
   record(attempt: DeniedAttempt, nowMs: number): void {
     const kept: DenialEntry = {
       ...attempt,
-      username: truncateUsername(attempt.username),
+      username: truncateArgument(attempt.username, USERNAME_BYTES_MAX),
       id: this.#ids.next,
       count: 1,
       createdMs: nowMs,
@@ -105,12 +106,4 @@ function isSimilar(a: DenialEntry, b: DenialEntry): boolean {
 function combineEntries(later: DenialEntry, earlier: DenialEntry): DenialEntry {
   const { id, createdMs } = earlier;
   return { ...later, id, createdMs, count: later.count + earlier.count };
-}
-
-/** Always copies into a dedicated allocation, because a small Buffer is a view of the shared pool. */
-function truncateUsername(username: Uint8Array): Uint8Array {
-  const over = username.length - USERNAME_BYTES_MAX;
-  if (over <= 0) return new Uint8Array(username);
-  const kept = Buffer.from(username.subarray(0, USERNAME_BYTES_MAX));
-  return new Uint8Array(Buffer.concat([kept, Buffer.from(`... (${over} more bytes)`)]));
 }

@@ -1,5 +1,5 @@
 import { type AclUser, compileUser, hashPassword } from '@undermoon/acl';
-import type { ClusterUser } from '@undermoon/cluster-meta';
+import { type ClusterUser, isSameUser } from '@undermoon/cluster-meta';
 import { createUsageMemory, UserUsage } from './user-usage.ts';
 
 export const DEFAULT_USER = 'default';
@@ -107,12 +107,4 @@ export class UserTable {
 function toClusterUser(user: ClusterUser): ClusterUser {
   const { name, rules, maxConnections, maxCommandsPerSecond } = user;
   return { name, rules, maxConnections, maxCommandsPerSecond };
-}
-
-function isSameUser(a: ClusterUser, b: ClusterUser): boolean {
-  return (
-    a.rules === b.rules &&
-    a.maxConnections === b.maxConnections &&
-    a.maxCommandsPerSecond === b.maxCommandsPerSecond
-  );
 }

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import type { CommandFrame } from '@undermoon/commands';
+import { truncateArgument } from '../protocol/truncate-argument.ts';
 
 /** A slow log entry. It is cloned between threads, so it must be plain data without views of larger buffers. */
 export interface SlowCommand {
@@ -106,26 +107,17 @@ export function truncateArguments(bytes: Uint8Array, frame: CommandFrame): reado
   const { argc } = frame;
   const count = argc > ARGUMENTS_MAX ? ARGUMENTS_MAX - 1 : argc;
   const args = Array.from({ length: count }, (_, i) =>
-    truncateArgument(bytes, frame.argStart[i] ?? 0, frame.argEnd[i] ?? 0),
+    truncateArgument(
+      bytes.subarray(frame.argStart[i] ?? 0, frame.argEnd[i] ?? 0),
+      ARGUMENT_BYTES_MAX,
+    ),
   );
   if (argc > count) args.push(encodeText(`... (${argc - count} more arguments)`));
   return args;
 }
 
-function truncateArgument(bytes: Uint8Array, start: number, end: number): Uint8Array {
-  const over = end - start - ARGUMENT_BYTES_MAX;
-  if (over <= 0) return copyBytes(bytes.subarray(start, end));
-  const kept = Buffer.from(bytes.subarray(start, start + ARGUMENT_BYTES_MAX));
-  return copyBytes(Buffer.concat([kept, Buffer.from(`... (${over} more bytes)`)]));
-}
-
 function encodeText(text: string): Uint8Array {
-  return copyBytes(Buffer.from(text));
-}
-
-/** Copies into a dedicated allocation, because a small Buffer is a view of the shared pool. */
-function copyBytes(bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(bytes);
+  return new TextEncoder().encode(text);
 }
 
 const LEGACY_ARGS_MAX = 5;

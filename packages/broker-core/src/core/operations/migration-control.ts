@@ -33,6 +33,7 @@ import {
   type StoreState,
 } from '../state/model.ts';
 import { findVisibleMigrations, taggedSlots, taskKey } from '../state/query.ts';
+import { sourceKey } from './migration-ops.ts';
 
 /** Suspends running migrations and starts no new ones. undermoon 0.6 proxies finish their running migrations. */
 export function pauseMigrations(
@@ -199,10 +200,6 @@ function sourceEntries(cluster: StoredCluster): StoredMigration[] {
   return cluster.chunks.flatMap((chunk) =>
     chunk.migratingSlots.flatMap((entries) => entries.filter((entry) => entry.isMigrating)),
   );
-}
-
-function sourceKey({ meta }: StoredMigration): string {
-  return `${meta.srcChunkIndex}.${meta.srcChunkPart}`;
 }
 
 // Returns the distinct hosts of the source and destination masters.

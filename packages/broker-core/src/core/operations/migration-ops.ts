@@ -109,7 +109,8 @@ function findEntry(
   return null;
 }
 
-function sourceKey({ meta }: StoredMigration): string {
+/** Identifies the shard that a migration takes its slots from. */
+export function sourceKey({ meta }: StoredMigration): string {
   return `${meta.srcChunkIndex}.${meta.srcChunkPart}`;
 }
 

@@ -3,14 +3,13 @@ import {
   countSlots,
   normalizeRanges,
   SLOT_COUNT,
+  type SlotRanges,
   subtractRanges,
   unionRanges,
-  type SlotRanges,
 } from '@undermoon/slots';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
-  countMoved,
   planMigrations,
   computeSlotQuotas,
   type CutEnd,
@@ -90,7 +89,10 @@ function checkMinimal(
       above++;
     }
   }
-  assert.equal(countMoved(moves), bound - Math.min(leftOver, above));
+  assert.equal(
+    moves.reduce((total, move) => total + countSlots(move.ranges), 0),
+    bound - Math.min(leftOver, above),
+  );
   const givers = new Set(moves.map((move) => move.source));
   const takers = new Set(moves.map((move) => move.destination));
   assert(moves.length === 0 || moves.length <= givers.size + takers.size - 1);

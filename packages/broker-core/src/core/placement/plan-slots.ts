@@ -83,11 +83,6 @@ export function planMigrations(
   return moves;
 }
 
-/** Returns the total number of slots in the moves. */
-export function countMoved(moves: readonly SlotMigrationPlan[]): number {
-  return moves.reduce((sum, move) => sum + countSlots(move.ranges), 0);
-}
-
 function findNextDeficit(deficits: readonly number[], from: number): number {
   let master = from;
   while (master < deficits.length && (deficits[master] ?? 0) <= 0) master++;
