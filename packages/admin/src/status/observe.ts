@@ -2,12 +2,13 @@ import {
   parseServerUsage,
   type NodeAddress,
   type ProxyReport,
+  type ServerState,
   type ServerUsage,
 } from '@undermoon/cluster-meta';
 
 import type { NodeProbe } from '../node-probe.ts';
 import { fetchLegacyReport, type LegacyReport } from './legacy-report.ts';
-import { parseReplication, type ObservedServer } from './server-info.ts';
+import { parseReplication } from './server-info.ts';
 import type { NodeStatus, ProxyStatus } from './snapshot.ts';
 
 /** The outcome of one poll of a proxy. */
@@ -20,7 +21,7 @@ export interface Observation extends Pick<
   /** Present if the proxy runs undermoon 0.6. */
   readonly legacyReport?: LegacyReport;
   /** The Redis servers that the proxy lists. Those of undermoon 0.6 have no state. */
-  readonly servers: ReadonlyMap<NodeAddress, ObservedServer | null>;
+  readonly servers: ReadonlyMap<NodeAddress, ServerState | null>;
   /** Absent if the replica address was not checked. */
   readonly isReplicaAddressUp?: boolean | undefined;
 }

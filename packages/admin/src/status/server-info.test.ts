@@ -1,13 +1,13 @@
-import { type ShardSync, UNTRACKED } from '@undermoon/cluster-meta';
+import { type ServerState, type ShardSync, UNTRACKED } from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 
 import { createLayout, NO_FAILURES } from '../../test/reports.ts';
 import type { NodeProbe } from '../node-probe.ts';
 import { buildSnapshot } from './build-snapshot.ts';
 import { observeServer } from './observe.ts';
-import { isMemoryFull, isOutOfSync, parseReplication, type ObservedServer } from './server-info.ts';
+import { isMemoryFull, isOutOfSync, parseReplication } from './server-info.ts';
 
-const backend = (state: Partial<ObservedServer>): ObservedServer => state as ObservedServer;
+const backend = (state: Partial<ServerState>): ServerState => state as ServerState;
 
 it.each([
   ['10.0.0.1', '10.0.0.1:7001'],

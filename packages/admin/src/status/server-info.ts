@@ -7,15 +7,8 @@ import {
 
 import type { Replication } from './snapshot.ts';
 
-/** A Redis server as its proxy sees it. */
-export type ObservedServer = Pick<
-  ServerState,
-  'observedRole' | 'link' | 'state' | 'downForMs' | 'runId' | 'hasSynced' | 'mode'
-> &
-  Partial<Pick<ServerState, 'lagMs' | 'usage' | 'condition' | 'reason'>>;
-
 /** A server's state; `null` if its proxy runs undermoon 0.6, `undefined` if the proxy did not report the server. */
-type Reported = ObservedServer | null | undefined;
+type Reported = ServerState | null | undefined;
 
 type Fields = ReadonlyMap<string, string>;
 
@@ -33,7 +26,7 @@ export function parseReplication(info: Fields | null): Replication | null {
 
 /** Derives a server's replication state from its proxy's report. `peer` is the other server of its shard. */
 export function toReplication(
-  { observedRole: role, state, link }: ObservedServer,
+  { observedRole: role, state, link }: ServerState,
   peer: string | null,
 ): Replication | null {
   if (role === 'master') return { role, masterAddress: null, isLinkUp: false };

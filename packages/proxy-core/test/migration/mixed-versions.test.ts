@@ -102,6 +102,7 @@ describe('a migration that has not started', () => {
     stopProxy(SOURCE);
     await sendMigration(DESTINATION);
     await expectLegacyRequestsRefused();
+    expect(await atServer(DESTINATION, 'DBSIZE')).toBe(0);
     await expectNoRecords();
     await upgrade(SOURCE);
     await expectMigrated(['old', 'old', 'old']);
@@ -155,6 +156,7 @@ describe('a migration that two 0.6 proxies have started', () => {
     await moveLikeLegacySource('{a}2');
     await sendMigration(DESTINATION);
     await expectLegacyRequestsRefused();
+    expect(await atServer(DESTINATION, 'MGET', ...KEYS)).toEqual(['new', 'old', null]);
     await expectRollbackToFinish();
   });
 
