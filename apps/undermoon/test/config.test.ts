@@ -42,6 +42,8 @@ it('changes all settings or none, and keeps them in a dump', { timeout: 120_000 
   );
   expect(await run('cluster config set demo hz 30 split_commands on', 2)).toContain('true, false');
   expect(await run('cluster config unset demo hz durability', 2)).toMatch(/no replica.*--yes/s);
+  const audit = await run('audit --cluster demo --command change-config --since 1h --json');
+  expect(JSON.parse(audit)).toMatchObject({ detail: 'durability=replicated redis.hz=20' });
 
   await run('metadata dump backup');
   expect(statSync(path.join(cwd, 'backup')).mode & 0o777).toBe(0o600);

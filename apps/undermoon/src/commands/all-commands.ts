@@ -7,6 +7,7 @@ const MODULES: readonly (readonly [words: readonly string[], load: Loader])[] = 
   [['up'], async () => (await import('./up.ts')).UP_COMMAND],
   [['status'], async () => (await import('./status.ts')).STATUS_COMMAND],
   [['events'], async () => (await import('./events.ts')).EVENTS_COMMAND],
+  [['audit'], async () => (await import('./events.ts')).AUDIT_COMMAND],
   [['top'], async () => (await import('./top.ts')).TOP_COMMAND],
   [['doctor'], async () => (await import('./doctor.ts')).DOCTOR_COMMAND],
   [['hotkeys', 'bigkeys', 'slowlog'], async () => (await import('./keys.ts')).KEY_COMMANDS],

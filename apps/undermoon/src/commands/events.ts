@@ -12,11 +12,13 @@ import {
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { printJson, printText } from '../output/print.ts';
+import { formatTable } from '../output/status-table.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 
 const DEFAULT_LIMIT = 50;
+const AUDIT_LIMIT_MAX = 1000;
 const WAIT_MS = 10_000;
 const RETRY_MS = 500;
 const UNIT_MS: Readonly<Record<string, number>> = {
@@ -26,6 +28,15 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 
+const FILTER_FLAGS = [
+  {
+    name: 'since',
+    value: 'time',
+    doc: 'Start at a duration ago (30m, 12h, 7d) or an ISO 8601 time',
+  },
+  { name: 'cluster', value: 'name', doc: 'Show only the events of this cluster' },
+];
+
 /** `undermoon events`. */
 export const EVENTS_COMMAND: Command = {
   name: 'events',
@@ -34,12 +45,7 @@ export const EVENTS_COMMAND: Command = {
   details: `Prints the newest events of the broker's timeline, oldest first, with times in UTC.\nThe broker keeps up to ${TIMELINE_EVENTS_MAX} events.`,
   flags: [
     { name: 'follow', short: 'f', doc: 'Keep printing new events, also across broker restarts' },
-    {
-      name: 'since',
-      value: 'time',
-      doc: 'Start at a duration ago (30m, 12h, 7d) or an ISO 8601 time',
-    },
-    { name: 'cluster', value: 'name', doc: 'Show only the events of this cluster' },
+    ...FILTER_FLAGS,
     {
       name: 'limit',
       value: 'number',
@@ -49,19 +55,62 @@ export const EVENTS_COMMAND: Command = {
   ],
   examples: ['undermoon events --since 12h', 'undermoon events --follow --cluster demo --json'],
   run: (invocation) => {
-    const query = readQuery(invocation);
+    const query = readQuery(invocation, TIMELINE_EVENTS_MAX);
     return runWithBroker(invocation, (call) => showEvents(call, query));
   },
 };
 
-function readQuery(invocation: Invocation): TimelineQuery {
+/** `undermoon audit`. */
+export const AUDIT_COMMAND: Command = {
+  name: 'audit',
+  args: [],
+  summary: "Show the broker's audit log, including rejected changes.",
+  details: 'Prints the newest entries first. --json adds the address of the caller and the epochs.',
+  flags: [
+    ...FILTER_FLAGS,
+    { name: 'proxy', value: 'address', doc: 'Show only the entries of this proxy' },
+    { name: 'command', value: 'name', doc: 'Show only this operation, such as create-cluster' },
+    { name: 'outcome', value: 'code', doc: 'Show only this outcome: ok, or an error code' },
+    {
+      name: 'limit',
+      value: 'number',
+      doc: `Number of entries (default: ${DEFAULT_LIMIT}, or ${AUDIT_LIMIT_MAX} with --since)`,
+    },
+    { name: 'before', value: 'id', doc: 'Show the entries before this one' },
+    ...BROKER_FLAGS,
+  ],
+  examples: ['undermoon audit --cluster demo --since 12h'],
+  run: (invocation) => runWithBroker(invocation, showAudit),
+};
+
+async function showAudit({ broker, invocation }: Call): Promise<void> {
+  const query = {
+    ...readQuery(invocation, AUDIT_LIMIT_MAX),
+    before: readInteger(invocation, 'before', { min: 1, max: 999_999_999, otherwise: 0 }) || null,
+    proxy: invocation.text('proxy'),
+    command: invocation.text('command'),
+    outcome: invocation.text('outcome'),
+  };
+  const { entries } = await broker.call('audit', { query });
+  if (invocation.has('json')) return entries.forEach(printJson);
+  const rows = entries.map(({ id, time, actor, outcome, command, cluster, proxy, detail }) => {
+    const change = [command, cluster, proxy, detail].filter((part) => part !== null).join(' ');
+    return [`${id}`, new Date(time).toISOString(), actor ?? '-', outcome, change];
+  });
+  printText(formatTable(['ID', 'TIME', 'ACTOR', 'OUTCOME', 'COMMAND'], rows));
+}
+
+function readQuery(
+  invocation: Invocation,
+  max: number,
+): { since: number | null; cluster: string | null; limit: number } {
   const since = invocation.text('since');
   const cluster = invocation.text('cluster');
-  const otherwise = since === null ? DEFAULT_LIMIT : TIMELINE_EVENTS_MAX;
+  const otherwise = since === null ? DEFAULT_LIMIT : max;
   return {
     since: since === null ? null : parseSince(since),
     cluster: cluster === null ? null : toClusterName(cluster, '--cluster'),
-    limit: readInteger(invocation, 'limit', { min: 1, max: TIMELINE_EVENTS_MAX, otherwise }),
+    limit: readInteger(invocation, 'limit', { min: 1, max, otherwise }),
   };
 }
 
