@@ -79,9 +79,9 @@ it('fits a small screen, with the degraded shard before the busiest', () => {
     '',
     'demo: 50 shards, 0 keys, 0 B, 20 connections',
     'SHARD MASTER OPS/S ERR/S P50 P99 KEYS MEMORY LAG',
-    '7 10.100.100.7:7001 7,000 0 0.25 ms 12 ms 123,456 1.5 GiB 75% down',
+    '7 10.100.100.7:7001 7,000 0 0.25 ms 12.3 ms 123,456 1.5 GiB 75% down',
     ...[50, 49, 48, 47, 46].map(
-      (n) => `${n} 10.100.100.${n}:7001 ${n},000 0 0.25 ms 12 ms 123,456 1.5 GiB 75% 0 ms`,
+      (n) => `${n} 10.100.100.${n}:7001 ${n},000 0 0.25 ms 12.3 ms 123,456 1.5 GiB 75% 0 ms`,
     ),
     'and 44 more shards',
     '',
