@@ -161,7 +161,7 @@ describe('a running cluster', () => {
     cluster.disconnect();
     for (const end of [hot, big, slow]) expect(end).toMatchObject({ code: 0, stderr: '' });
     expect(hot.stdout).toContain(`\n"${escaped}" `);
-    expect(big.stdout).toMatch(/^"hot:\\x1b\[2J" +0 +string +\d+ KiB/m);
+    expect(big.stdout).toMatch(/^"hot:\\x1b\[2J" +0 +string +\d+(\.\d+)? KiB/m);
     const { entries } = JSON.parse(slow.stdout) as { entries: { args: string[] }[] };
     expect(entries.flatMap(({ args }) => args)).toContain(escaped);
   });
