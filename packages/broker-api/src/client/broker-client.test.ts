@@ -123,6 +123,32 @@ describe('malformed responses', () => {
   });
 });
 
+describe('call', () => {
+  test('renames and escapes query parameters, and omits those that are not set', async () => {
+    const broker = await startScriptedBroker(http(200, '{"events":[],"cursor":"1","reset":true}'));
+    const { call } = createClient([broker.at], { timeoutMs: 30_000 });
+    const page = await call('events', { query: { cursor: 'a&b', waitMs: 0, limit: null } });
+    expect(page).toEqual({ events: [], cursor: '1', isReset: true });
+    await call('failover', { params: { address: ADDRESS }, query: { isForced: false } });
+    expect(broker.requests).toEqual([
+      'GET /api/v3/events?cursor=a%26b&wait_ms=0 HTTP/1.1',
+      `POST /api/v3/proxies/failover/${ADDRESS} HTTP/1.1`,
+    ]);
+  });
+
+  test('requires the input of the route', async () => {
+    const { call } = createClient([]);
+    // @ts-expect-error -- the path has a parameter
+    await expect(call('clusterInfo')).rejects.toThrow(RangeError);
+    const params = { name: 'demo' };
+    // @ts-expect-error -- the body needs nodeNumber
+    await expect(call('addNodes', { params, body: {} })).rejects.toThrow('no brokers');
+    // @ts-expect-error -- only previewChange checks that the broker supports dry runs
+    const dryRun = call('expandCluster', { params, query: { isDryRun: true } });
+    await expect(dryRun).rejects.toThrow('no brokers');
+  });
+});
+
 describe('listings', () => {
   const page = (from: number, count: number): Buffer =>
     http(
