@@ -5,6 +5,7 @@ import { dryRunResponseSchema } from './contract/migrations.ts';
 import { listParameters } from './contract/parameters.ts';
 import type { RouteContract, RouteTag } from './contract/route.ts';
 import { toJsonSchema } from './payloads/codecs.ts';
+import { errorBodySchema } from './payloads/error-body.ts';
 import { BROKER_ROUTES } from './routes.ts';
 
 type JsonObject = Record<string, unknown>;
@@ -21,7 +22,7 @@ export function openApiDocument(): JsonSchema {
 let document: JsonSchema | null = null;
 
 function buildDocument(): JsonSchema {
-  const components: JsonObject = { Error: ERROR_SHAPE };
+  const components: JsonObject = { Error: toJsonSchema(errorBodySchema) };
   const paths: Record<string, JsonObject> = {};
   for (const [name, route] of Object.entries(BROKER_ROUTES)) {
     const { method, path } = route;
@@ -156,20 +157,6 @@ function buildErrorResponse(codes: readonly BrokerErrorCode[]): JsonObject {
   return { description: codes.join(', '), content: jsonContent(schema) };
 }
 
-const TEXT = { type: 'string' };
-const ERROR_SHAPE: JsonSchema = {
-  type: 'object',
-  required: ['error'],
-  properties: {
-    error: TEXT,
-    message: TEXT,
-    field: { ...TEXT, description: 'The invalid request field.' },
-    key: { ...TEXT, description: 'For INVALID_CONFIG, the configuration key.' },
-    value: { ...TEXT, description: 'For INVALID_CONFIG, the rejected value.' },
-    reason: { ...TEXT, description: 'For FAILOVER_BLOCKED, the reason code.' },
-  },
-};
-
 function jsonContent(schema: JsonSchema): JsonObject {
   return { 'application/json': { schema } };
 }
@@ -181,7 +168,6 @@ function hoistDefinitions(value: unknown, components: JsonObject): unknown {
   const copy: JsonObject = {};
   for (const [key, member] of Object.entries(value)) {
     if (key === '$defs') collectDefinitions(member, components);
-    else if (key === '$schema' || key === 'id') continue;
     else copy[key] = hoistDefinitions(member, components);
   }
   return copy;
