@@ -36,6 +36,7 @@ export interface ConfigField {
   readonly canChangeDuringMigration?: boolean;
   /** Explains how a change of this field endangers data or clients, or returns `null` if it does not. */
   readonly findRisk?: (before: ClusterConfig, after: ClusterConfig) => string | null;
+  /** Returns the value of this field in a configuration. */
   readonly getValue: (config: ClusterConfig) => string | number | boolean;
   /** Returns a copy of the configuration with this field set, or `null` if the value is invalid. */
   readonly withValue: (config: ClusterConfig, value: unknown) => ClusterConfig | null;
