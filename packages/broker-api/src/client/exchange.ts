@@ -5,7 +5,6 @@ import { Agent, errors, type Dispatcher } from 'undici';
 import { isBrokerErrorCode } from '../codes.ts';
 import { formatMassFailure } from '../contract/failures.ts';
 import type { BrokerMethod } from '../contract/route.ts';
-import { reject } from '../payloads/codecs.ts';
 import { errorBodySchema } from '../payloads/error-body.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { MASS_FAILURE_HEADER, REPORTER_HEADER } from '../routes.ts';

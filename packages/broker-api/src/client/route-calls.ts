@@ -11,7 +11,7 @@ import {
   type BrokerRouteName,
   type RouteResponse,
 } from '../routes.ts';
-import { BrokerList } from './broker-list.ts';
+import type { BrokerList } from './broker-list.ts';
 import { BrokerClientError } from './errors.ts';
 import type { ExchangeResponse } from './exchange.ts';
 

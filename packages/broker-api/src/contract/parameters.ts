@@ -22,7 +22,7 @@ interface PathParameter {
 const REPORTER_ID_LENGTH_MAX = 255;
 
 /** The path parameters. A name has the same meaning in every route. */
-export const PATH_PARAMETERS = {
+const PATH_PARAMETERS = {
   name: {
     parse: parseClusterName,
     jsonSchema: JSON_SCHEMAS.clusterName,

@@ -1,6 +1,5 @@
 import { isJsonObject } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import { convert } from './codecs.ts';
 
 type Encoder = (value: unknown) => unknown;
 

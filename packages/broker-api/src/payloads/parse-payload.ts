@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import type { z } from 'zod';
 
 /** A validation error. `field` is the path of the first invalid field (`nodes[1]`), or empty for the body itself. */
 export interface PayloadError {

@@ -6,7 +6,6 @@ import {
 } from '@undermoon/broker-api';
 import type { Logger } from '@undermoon/runtime';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
-import { done } from '../core/state/command.ts';
 import type { CustomRoute } from '../custom-route.ts';
 import { BrokerError } from '../errors.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
@@ -121,6 +120,7 @@ function observeRequests(app: FastifyInstance, { metrics, options }: ServerConte
   });
 }
 
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- N ties the handler to its request
 function addRoute<N extends HandledRoute>(
   app: FastifyInstance,
   context: ServerContext,

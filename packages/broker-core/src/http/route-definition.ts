@@ -13,16 +13,16 @@ import { ok } from '@undermoon/runtime';
 import type { ApplyContext, StoreCommand, StoreError } from '../core/state/command.ts';
 import { BrokerError } from '../errors.ts';
 import type { ResolvedBrokerOptions } from '../options.ts';
-import { AuditLog } from '../store/audit-log.ts';
-import { DocumentCache } from '../store/document-cache.ts';
-import { JsonDocument } from '../store/document.ts';
-import { BrokerMetrics } from '../store/metrics.ts';
+import type { AuditLog } from '../store/audit-log.ts';
+import type { DocumentCache } from '../store/document-cache.ts';
+import type { JsonDocument } from '../store/document.ts';
+import type { BrokerMetrics } from '../store/metrics.ts';
 import type { Mutation, Origin } from '../store/mutation.ts';
-import { ReporterRegistry } from '../store/reporter-registry.ts';
-import { RoleRecovery } from '../store/role-recovery.ts';
-import { ScaleJobs } from '../store/scale-jobs.ts';
-import { Replicator } from '../store/standby-push.ts';
-import { StoreRunner } from '../store/store-runner.ts';
+import type { ReporterRegistry } from '../store/reporter-registry.ts';
+import type { RoleRecovery } from '../store/role-recovery.ts';
+import type { ScaleJobs } from '../store/scale-jobs.ts';
+import type { Replicator } from '../store/standby-push.ts';
+import type { StoreRunner } from '../store/store-runner.ts';
 import type { Caller } from './access-policy.ts';
 
 /** The components of a broker that its HTTP server uses. */

@@ -2,7 +2,6 @@ import { err, ok, type Outcome } from '@undermoon/runtime';
 import { parseClusterName, type ClusterName } from '../cluster-name.ts';
 import { parseEpoch, type Epoch } from '../epoch.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
-import { within } from '../umctl/arg-cursor.ts';
 
 /** The result of parsing a JSON value. An error message starts with the path of the invalid field. */
 export type JsonOutcome<T> = Outcome<T, 'INVALID_JSON_FIELD'>;
