@@ -69,7 +69,7 @@ async function createEtcd(): Promise<Subject> {
   };
   return {
     storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000, leaseTtlSeconds: 30 },
-    // A server error from etcd leaves the outcome of a write open.
+    // A full etcd responds with 429, which the client retries until it gives up.
     codes: ['EXTERNAL_TIMEOUT', 'STORE_DAMAGED'],
     setFailing: (isFailing) =>
       post('maintenance/alarm', {
