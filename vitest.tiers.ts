@@ -60,6 +60,7 @@ const LONG_TESTS = [
   'tools/cluster-sim/test/model-check.test.ts',
   'tools/e2e/test/broker-faults.test.ts',
   'tools/e2e/test/chaos.test.ts',
+  'tools/e2e/test/former-replica.test.ts',
   'tools/e2e/test/hardening.test.ts',
   'tools/e2e/test/kvrocks.test.ts',
   'tools/e2e/test/rebalance.test.ts',

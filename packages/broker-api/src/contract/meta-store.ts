@@ -48,6 +48,8 @@ const shardSchema = wireObject({
   sync: fromJsonCodec(SHARD_SYNC_CODEC),
   /** When the replica stopped being in sync, in Unix seconds, or `null` if unknown. Used only in messages. */
   leftSyncAt: countSchema.nullable(),
+  /** The replica that was replaced, until its successor has synced. It may have the only other copy. */
+  formerReplica: nodeAddressSchema.optional(),
 });
 
 /** The stored record of a shard. */

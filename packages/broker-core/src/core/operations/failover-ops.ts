@@ -174,7 +174,8 @@ function promoteReplicas(
       next = markBlocked(next, address, master, null);
       continue;
     }
-    const explanation = { ...blocker, node: master, command: formatForceCommand(command) };
+    const loss = blocker.loss + describeFormerReplica(state, shard);
+    const explanation = { ...blocker, loss, node: master, command: formatForceCommand(command) };
     const entry = { ...explanation, since: context.nowSeconds };
     blocked.push(entry);
     // A shard without slots needs no manual action.
@@ -198,6 +199,16 @@ function promoteReplicas(
   const loss = blocked.map((each) => each.loss).join(', and ');
   const message = `${reasons}; "${first.command}" would lose ${loss}`;
   return { ...block(next, first.reason, message, first.command), events };
+}
+
+/** A proxy that has joined a cluster since then has been emptied. */
+function describeFormerReplica(state: StoreState, { formerReplica }: Shard): string {
+  if (formerReplica === undefined) return '';
+  const proxy = [...state.proxies.values()].find(({ nodeAddresses }) =>
+    nodeAddresses.includes(formerReplica),
+  );
+  if (proxy?.cluster !== null) return '';
+  return ` (the former replica ${formerReplica} may still have that data: first run SAVE there and copy its RDB file, which "undermoon import" can restore afterwards)`;
 }
 
 // Marks a half without masters as failed and replaces it.
@@ -313,12 +324,14 @@ function replace(
   const [first, second] = replacement.nodeAddresses;
   const version = nextEpoch(state.globalEpoch);
   const changed: Chunk = {
-    // The master may not have seen the confirmation of its mark-out-of-sync request yet, so that request ID is kept.
-    ...mapTrackedShards(chunk, ({ sync }) =>
-      sync.state === 'out-of-sync'
+    ...mapTrackedShards(chunk, ({ sync, replica, formerReplica }) => ({
+      // The master may not have seen the confirmation of its mark-out-of-sync request yet, so that request ID is kept.
+      ...(sync.state === 'out-of-sync'
         ? { sync: { ...sync, version }, leftSyncAt: null }
-        : createOutOfSync(version, sync.masterRunId),
-    ),
+        : createOutOfSync(version, sync.masterRunId)),
+      // A replacement that fails before it has synced has less data than the replica that it replaced.
+      formerReplica: formerReplica ?? replica,
+    })),
     hosts: withEntry(chunk.hosts, half, replacement.host),
     proxyAddresses: withEntry(chunk.proxyAddresses, half, replacement.proxyAddress),
     nodeAddresses:

@@ -16,6 +16,7 @@ import {
   proxyAt,
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
+import { isAllocatable } from '../placement/allocate.ts';
 import type { StoreCommand, StoreOutcome } from '../state/command.ts';
 import { emptyStore } from '../state/model.ts';
 import type { BackendStatus } from '../state/proxy-status.ts';
@@ -542,5 +543,47 @@ describe('a broker that is restored from a backup', () => {
       [B2, 'out-of-sync'],
     ]);
     expect(restored.store.chunk().stableSlots).toEqual(primary.store.chunk().stableSlots);
+  });
+});
+
+describe('a replica that was replaced', () => {
+  /** Proxy 3 replaces proxy 1, which then returns as a spare. */
+  function replaceFirstProxy(): Scenario {
+    const scenario = new Scenario().markAllInSync();
+    scenario.store.report(1);
+    scenario.failover(1);
+    scenario.markOutOfSync(A2);
+    expect(scenario.failover(1)).toEqual(REPLACED);
+    scenario.markOutOfSync(B1);
+    scenario.store.run(addProxyCommand(1));
+    return scenario;
+  }
+
+  const isReusable = ({ store: { state } }: Scenario): boolean =>
+    isAllocatable(state, state.proxies.get(proxyAt(1))!);
+
+  test('is named and not reused while the failover of its shard is blocked', () => {
+    const dump = parseDump(metaStoreToJson(replaceFirstProxy().store.state));
+    assert(dump.ok);
+    const scenario = new Scenario(new CheckedStore(dump.value));
+    expect(isReusable(scenario)).toBe(true);
+    scenario.store.report(2);
+    scenario.failover(2);
+    expect(scenario.blocked.map(({ node, loss }) => [node, loss])).toEqual([
+      [B1, expect.stringContaining(`former replica ${B2}`)],
+      [A2, expect.stringContaining(`former replica ${A1}`)],
+    ]);
+    expect(isReusable(scenario)).toBe(false);
+  });
+
+  test('is forgotten once its successor has synced', () => {
+    const scenario = replaceFirstProxy().markAllInSync();
+    scenario.markOutOfSync(B1);
+    scenario.store.report(2);
+    scenario.failover(2);
+    expect(scenario.blocked.map(({ loss }) => loss)).toEqual([
+      expect.not.stringContaining('former'),
+    ]);
+    expect(isReusable(scenario)).toBe(true);
   });
 });

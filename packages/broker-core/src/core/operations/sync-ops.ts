@@ -72,7 +72,7 @@ function decideState({ sync }: Shard, request: SyncRequest, config: ClusterConfi
 }
 
 function createRecord(
-  { sync, leftSyncAt }: Shard,
+  { sync, leftSyncAt, formerReplica }: Shard,
   { id: requestId, masterRunId, replicaRunId }: SyncRequest,
   state: GrantedState,
   version: Epoch,
@@ -84,5 +84,6 @@ function createRecord(
   return {
     sync: state === 'lagging' ? record : { ...record, replicaRunId: null },
     leftSyncAt: wasInSync ? nowSeconds : leftSyncAt,
+    ...(formerReplica && { formerReplica }),
   };
 }

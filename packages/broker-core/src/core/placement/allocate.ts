@@ -25,6 +25,7 @@ import { LinkTable } from './link-table.ts';
 import { getReleaseKey } from './server-fit.ts';
 import type { ServerProfiles } from '../state/proxy-status.ts';
 import { compareText, PROXIES_PER_CHUNK, type StoreState } from '../state/model.ts';
+import { hasLastCopy } from '../state/shard.ts';
 
 /** Two proxies that form a chunk. The first is half 0. */
 export type ProxyPair = readonly [StoredProxy, StoredProxy];
@@ -131,13 +132,14 @@ export function listProxies(chunks: readonly Chunk[]): NodeAddress[] {
   return chunks.flatMap((chunk) => chunk.proxyAddresses);
 }
 
-/** Checks whether a proxy can join a chunk: it must be free, and not failed, drained or reported. */
+/** Checks whether a proxy can join a chunk: it must be free, not failed, drained or reported, and safe to empty. */
 export function isAllocatable(state: StoreState, proxy: StoredProxy): boolean {
   return (
     proxy.cluster === null &&
     !proxy.isDrained &&
     !state.failedProxies.has(proxy.proxyAddress) &&
-    !state.failures.has(proxy.proxyAddress)
+    !state.failures.has(proxy.proxyAddress) &&
+    !hasLastCopy(state, proxy)
   );
 }
 

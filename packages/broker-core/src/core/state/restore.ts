@@ -70,8 +70,8 @@ export function restore(state: StoreState, dump: StoreState, withTokens = false)
 function withoutInSyncReplicas(state: StoreState): StoreState {
   const clusters = [...state.clusters].map(([name, cluster]) => {
     const chunks = cluster.chunks.map((chunk) =>
-      mapTrackedShards(chunk, (shard) =>
-        shard.sync.state === 'out-of-sync' ? shard : createOutOfSync(shard.sync.version),
+      mapTrackedShards(chunk, ({ sync, part }) =>
+        sync.state === 'out-of-sync' ? chunk.shards[part] : createOutOfSync(sync.version),
       ),
     );
     return [name, { ...cluster, chunks }] as const;

@@ -1,12 +1,14 @@
-import type { Chunk, ChunkPart, StoredShard } from '@undermoon/broker-api';
+import type { Chunk, ChunkPart, StoredProxy, StoredShard } from '@undermoon/broker-api';
 import { UNTRACKED, type Epoch, type NodeAddress } from '@undermoon/cluster-meta';
 import {
   CHUNK_PARTS,
+  findMember,
   getHalf,
   getMasterIndex,
   getPeerIndex,
   isIdle,
   type MemberPosition,
+  type StoreState,
   withEntry,
 } from './model.ts';
 
@@ -65,8 +67,21 @@ export function endLagging(
 }
 
 /** Returns the chunk with the record of each tracked shard replaced. */
-export function mapTrackedShards(chunk: Chunk, change: (shard: StoredShard) => StoredShard): Chunk {
-  const changeTracked = (shard: StoredShard): StoredShard =>
-    shard.sync.state === 'untracked' ? shard : change(shard);
-  return { ...chunk, shards: [changeTracked(chunk.shards[0]), changeTracked(chunk.shards[1])] };
+export function mapTrackedShards(chunk: Chunk, change: (shard: Shard) => StoredShard): Chunk {
+  let { shards } = chunk;
+  for (const shard of listShards(chunk)) {
+    if (shard.sync.state !== 'untracked') shards = withEntry(shards, shard.part, change(shard));
+  }
+  return { ...chunk, shards };
+}
+
+/** Checks whether a proxy has the former replica of a shard whose failover is blocked, which may be its last copy. */
+export function hasLastCopy(state: StoreState, { nodeAddresses }: StoredProxy): boolean {
+  for (const [address, { blocked }] of state.failures) {
+    const member = blocked.length === 0 ? null : findMember(state, address);
+    for (const { formerReplica } of member === null ? [] : listMasterShards(member)) {
+      if (formerReplica !== undefined && nodeAddresses.includes(formerReplica)) return true;
+    }
+  }
+  return false;
 }
