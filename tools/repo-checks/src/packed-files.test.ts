@@ -10,13 +10,7 @@ const manifest = {
   },
   dependencies: { undici: '7.30.2' },
 };
-const completeFiles = [
-  'package.json',
-  'README.md',
-  'LICENSE',
-  'dist/index.js',
-  'dist/index.d.ts',
-];
+const completeFiles = ['package.json', 'README.md', 'LICENSE', 'dist/index.js', 'dist/index.d.ts'];
 
 describe('checkPackedFiles', () => {
   it('accepts dist, manifest, readme and licence', () => {
