@@ -75,7 +75,7 @@ pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-
   The default is 30 rounds per row. Exits with 1 if a goal is missed, and 77 without network namespaces.
   --only NAME   a subject (undermoon, redis-1200, or redis-15000, which runs only on request) or a row (host-killed,
                 host-frozen, host-partitioned, redis-killed, replica-lost, planned); repeatable
-  --clusters N  clusters that run rounds concurrently (default: 3 of undermoon, 6 of Redis Cluster)
+  --clusters N  clusters that run rounds concurrently (default: 1 of undermoon, 6 of Redis Cluster)
   --overload MINUTES            write while 10 busy loops per core run
   --control-plane-down MINUTES  write while the broker and the coordinators are down
                 With either of these two, other rows run only if --only names them.

@@ -29,13 +29,13 @@ type Row = (typeof ROWS)[number];
 interface Candidate {
   readonly name: string;
   readonly title: string;
-  /** Number of clusters that run rounds concurrently. Most of a round is spent waiting. */
+  /** Number of clusters that run rounds concurrently. Restarting one cluster's processes can slow the others. */
   readonly clusters: number;
   readonly start: (network: Network, prefix: string) => Promise<FailoverSubject>;
 }
 
 const CANDIDATES: readonly Candidate[] = [
-  { name: 'undermoon', title: 'undermoon', clusters: 3, start: startUndermoon },
+  { name: 'undermoon', title: 'undermoon', clusters: 1, start: startUndermoon },
   // The first equals the coordinators' `proxy_down_ms`, and the second is the default of Redis.
   ...[1200, 15_000].map((timeoutMs): Candidate => ({
     name: `redis-${timeoutMs}`,
