@@ -161,7 +161,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     try {
       await running.metrics.start(this.#options);
       // Check for stale metadata before serving, or proxies could receive outdated roles.
-      if (running.runner.isWriter) await running.recovery.start();
+      if (running.runner.isWriter) await running.recovery.start(storage.isRestored);
       await (hasPort ? this.#bind(running.app) : running.app.ready());
       if (this.#stopping !== null) {
         throw new BrokerError('NOT_RUNNING', 'the broker was stopped during startup');

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { metaStoreToJson } from '@undermoon/broker-api';
@@ -6,6 +6,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { afterEach, expect, test } from 'vitest';
 import type { ReportedRoles } from '../src/core/state/reported-roles.ts';
 import type { StoreState } from '../src/core/state/model.ts';
+import { listShards } from '../src/core/state/shard.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
 import {
   addProxyCommand,
@@ -14,6 +15,7 @@ import {
   proxyAt,
   storeWithCluster,
   buildRoleReports,
+  buildSyncRequest,
   forceFailover,
 } from './store-fixture.ts';
 
@@ -54,6 +56,32 @@ test("a broker restored from a backup adopts its proxies' roles and settings bef
   expect(await client.epoch()).toBe(now.globalEpoch + 2);
   await client.drainProxy(proxyAt(1));
 });
+
+test.each([
+  { when: 'the masters are told', unreachable: [], addedEpochs: 2 },
+  { when: 'a master that may be solo is unreachable', unreachable: [proxyAt(1)], addedEpochs: 0 },
+])(
+  'no replica of a dump file counts as in sync, and $when',
+  async ({ unreachable, addedEpochs }) => {
+    const store = storeWithCluster(2, 4);
+    const requests = listShards(store.chunk()).map((shard) =>
+      buildSyncRequest(shard, 'mark-in-sync'),
+    );
+    store.must({ kind: 'sync-shards', requests });
+    const listStates = ({ clusters }: StoreState) =>
+      clusters.get(DEMO)?.chunks[0]?.shards.map(({ sync }) => sync.state);
+    expect(listStates(store.state)).toEqual(['in-sync', 'in-sync']);
+    const storage = { kind: 'file', path: path.join(directory, 'metadata') } as const;
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(storage.path, JSON.stringify(metaStoreToJson(store.state)));
+    const { broker } = await startBroker({
+      storage,
+      ...proxiesWith(store.state, new Set(unreachable)),
+    });
+    expect(listStates(broker.state())).toEqual(['out-of-sync', 'out-of-sync']);
+    expect(broker.state().globalEpoch).toBe(store.state.globalEpoch + addedEpochs);
+  },
+);
 
 test('rejects changes and reports the conflicts until they are resolved or forced', async () => {
   const unreachable = new Set([proxyAt(2), proxyAt(3)]);

@@ -4,6 +4,8 @@ import type { MetaStore } from '@undermoon/broker-api';
 export interface MetaStorage {
   /** Returns the last saved state, or `null` if there is none. Called once, before the broker listens. */
   load(): Promise<MetaStore | null>;
+  /** True if `load` found a restored backup. The broker then checks it against the proxies. */
+  readonly isRestored?: boolean;
   /**
    * Replaces the saved state. Once it resolves, the state must survive a crash. If it rejects, the broker keeps its
    * previous state and responds with PERSISTENCE_IO_ERROR, or with the API code of a `BrokerError`. Reject with

@@ -58,13 +58,14 @@ export class RoleRecovery {
   }
 
   /** Checks whether the loaded state is stale, and recovers if it is. */
-  async start(): Promise<void> {
+  async start(isRestored = false): Promise<void> {
     const { runner } = this.#options;
     const reports = await this.#fetchRoles(runner.state.proxies.keys(), STARTUP_QUERY_TIMEOUT_MS);
     // A proxy flagged for recovery may be unreachable right now, so its flag alone triggers a recovery.
     const needsRecovery = [...runner.state.proxies.values()].some((proxy) => proxy.needsRecovery);
     if (needsRecovery || reports.some((each) => isAhead(runner.state, each)))
       await this.#tryRecover();
+    else if (isRestored) await this.afterRestore();
   }
 
   /**

@@ -67,7 +67,8 @@ export function restore(state: StoreState, dump: StoreState, withTokens = false)
   return done(restored, [{ kind: 'store-restored', epoch }]);
 }
 
-function withoutInSyncReplicas(state: StoreState): StoreState {
+/** Marks every replica of an older state as out of sync, because its master may have gone solo since. */
+export function withoutInSyncReplicas(state: StoreState): StoreState {
   const clusters = [...state.clusters].map(([name, cluster]) => {
     const chunks = cluster.chunks.map((chunk) =>
       mapTrackedShards(chunk, ({ sync, part }) =>
