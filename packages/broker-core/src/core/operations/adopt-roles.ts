@@ -13,7 +13,7 @@
 // again, and all tracked shards become out of sync until their masters mark them in sync. This is skipped while a proxy is unreachable and no other has newer metadata, because raising the epoch
 // could let stale roles overwrite that proxy's newer ones.
 
-import type { Chunk, StoredCluster } from '@undermoon/broker-api';
+import type { Chunk, StoredCluster, StoredShard } from '@undermoon/broker-api';
 import {
   applyConfigField,
   DEFAULT_CLUSTER_CONFIG,
@@ -244,10 +244,10 @@ function trackManagedShards(state: StoreState, reports: readonly RoleReport[]): 
       .map(({ proxy }) => proxy),
   );
   // The version is set when the epochs are raised.
-  const record = createOutOfSync(EPOCH_ZERO);
+  const reset = (shard: StoredShard): StoredShard => ({ ...shard, ...createOutOfSync(EPOCH_ZERO) });
   const track = (chunk: Chunk): Chunk =>
     chunk.proxyAddresses.some((address) => managed.has(address))
-      ? { ...chunk, shards: [record, record] }
+      ? { ...chunk, shards: [reset(chunk.shards[0]), reset(chunk.shards[1])] }
       : chunk;
   const clusters = [...state.clusters].map(
     ([name, cluster]) => [name, { ...cluster, chunks: cluster.chunks.map(track) }] as const,

@@ -13,6 +13,7 @@ import {
   CheckedStore,
   DEMO,
   getRunId,
+  epoch,
   proxyAt,
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
@@ -573,6 +574,17 @@ describe('a replica that was replaced', () => {
       [B1, expect.stringContaining(`former replica ${B2}`)],
       [A2, expect.stringContaining(`former replica ${A1}`)],
     ]);
+    expect(isReusable(scenario)).toBe(false);
+  });
+
+  test('is remembered when the epochs are raised', () => {
+    const scenario = replaceFirstProxy();
+    scenario.store.report(2);
+    scenario.failover(2);
+    scenario.store.must({ kind: 'set-epoch', epoch: epoch(1000) });
+    expect(isReusable(scenario)).toBe(false);
+    const reports = buildRoleReports(scenario.store.state);
+    scenario.store.must({ kind: 'adopt-roles', reports, isForced: false });
     expect(isReusable(scenario)).toBe(false);
   });
 

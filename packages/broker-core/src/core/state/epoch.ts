@@ -52,7 +52,12 @@ export function recoverEpoch(state: StoreState, proxyEpochMax: Epoch): StoreStep
 function withAllEpochs(state: StoreState, epoch: Epoch): StoreState {
   const record = createOutOfSync(epoch);
   const clusters = [...state.clusters].map(([name, cluster]) => {
-    const chunks = cluster.chunks.map((chunk) => mapTrackedShards(chunk, () => record));
+    const chunks = cluster.chunks.map((chunk) =>
+      mapTrackedShards(chunk, ({ formerReplica }) => ({
+        ...record,
+        ...(formerReplica && { formerReplica }),
+      })),
+    );
     return [name, { ...cluster, epoch, chunks }] as const;
   });
   return { ...state, globalEpoch: epoch, clusters: new Map(clusters) };
