@@ -135,6 +135,14 @@ describe('request ids', () => {
 describe('the audit log', () => {
   const CALLER = { 'x-request-id': 'r-1', 'user-agent': 'test/1' };
 
+  test('omits the value of an unsupported setting', async () => {
+    const running = await startBroker();
+    const changes = { 'redis.requirepass': 'secret', 'redis.maxmemory': '1gb' };
+    await running.ask('PATCH', '/api/v3/clusters/config/demo', changes);
+    const [entry] = await audit(running);
+    expect(entry?.detail).toBe('redis.requirepass=(redacted) redis.maxmemory=1gb');
+  });
+
   test('records the caller, command and outcome', async () => {
     const running = await startBroker();
     const { ask, client } = running;

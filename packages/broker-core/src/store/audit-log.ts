@@ -4,7 +4,11 @@ import {
   type AuditQuery,
   type BlockedReasonCode,
 } from '@undermoon/broker-api';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import {
+  applyConfigField,
+  DEFAULT_CLUSTER_CONFIG,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import type { AuditFile } from '../persistence/audit-file.ts';
 import { type AuditedCommand, type Mutation, SHARD_CHANGES } from './mutation.ts';
@@ -191,7 +195,7 @@ function formatDetail(command: AuditedCommand): string | null {
   if ('task' in command) return `range_list=${JSON.stringify(command.task.slots.ranges)}`;
   switch (command.kind) {
     case 'change-config':
-      return command.changes.map(([key, value]) => `${key}=${value}`).join(' ');
+      return command.changes.map(formatChange).join(' ');
     case 'set-config':
       return `replica_addresses=${command.replicaAddresses.join(',')}`;
     case 'failover': {
@@ -215,4 +219,10 @@ function formatDetail(command: AuditedCommand): string | null {
     default:
       return null;
   }
+}
+
+/** Every reader sees the log, and the value of an unsupported setting such as `requirepass` may be a secret. */
+function formatChange([key, value]: readonly [string, string]): string {
+  const applied = applyConfigField(DEFAULT_CLUSTER_CONFIG, key, value);
+  return `${key}=${!applied.ok && applied.code === 'FIELD_NOT_FOUND' ? '(redacted)' : value}`;
 }
