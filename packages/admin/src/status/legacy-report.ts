@@ -1,6 +1,7 @@
 import {
   parseInfoRepl,
   parseNodeAddress,
+  type BackendInfo,
   type NodeAddress,
   type ProxyReport,
   type ServerReport,
@@ -14,6 +15,8 @@ import type { NodeProbe } from '../node-probe.ts';
 export interface LegacyReport extends Pick<ProxyReport, 'cluster' | 'coveredSlots' | 'peers'> {
   readonly epoch: number;
   readonly servers: readonly Pick<ServerReport, 'address' | 'role' | 'peer' | 'slotRanges'>[];
+  /** These have a status if the proxy is a newer one whose report could not be parsed. */
+  readonly backends: readonly BackendInfo[];
 }
 
 /** Queries a proxy that lacks `UMCTL REPORT`. Returns `null` if it does not reply, or is no proxy. */
@@ -32,6 +35,7 @@ export async function fetchLegacyReport(probe: NodeProbe): Promise<LegacyReport 
   const partners = backends.flatMap(({ peers }) => peers.map((peer) => peer.proxyAddress));
   return {
     epoch,
+    backends,
     cluster: backends[0]?.clusterName ?? null,
     coveredSlots: countSlots(normalizeRanges([...slots.values(), ...others.values()].flat()) ?? []),
     peers: [...others.keys(), ...partners],

@@ -6,6 +6,7 @@ import { expect, it } from 'vitest';
 import { withProbe } from '../node-probe.ts';
 import { address } from '../../test/snapshots.ts';
 import { observeProxy, observeServer } from './observe.ts';
+import { surveyProxies } from './survey-proxies.ts';
 
 it('accepts a report only if its certificate expiry is a valid date', () => {
   const isAccepted = (certificateExpiresAt: number): boolean => {
@@ -39,17 +40,24 @@ function encode(value: Nested): string {
 }
 
 it('reads the roles, slots and peers of an undermoon 0.6 proxy', async () => {
-  const roles = [['cluster:demo\n', 'role:master\n', 'node_address:h:11\n', 'replica:h:22@h:2\n']];
+  const roles = [
+    [
+      'cluster:demo\n',
+      'role:master\n',
+      'node_address:127.0.0.2:11\n',
+      'replica:127.0.0.2:22@127.0.0.2:2\n',
+    ],
+  ];
   const moving = [
     '7',
-    'src_proxy: h:3',
-    'src_node: h:31',
-    'dst_proxy: h:1',
-    'dst_node: h:11',
+    'src_proxy: 127.0.0.2:3',
+    'src_node: 127.0.0.2:31',
+    'dst_proxy: 127.0.0.2:1',
+    'dst_node: 127.0.0.2:11',
     '1 100-199',
   ];
-  const local = ['name: demo', 'epoch: 7', 'nodes:', ['h:11', [['1 0-99'], moving]]];
-  const remote = ['peers:', ['h:3', [['2 200-299 301-16383'], moving]]];
+  const local = ['name: demo', 'epoch: 7', 'nodes:', ['127.0.0.2:11', [['1 0-99'], moving]]];
+  const remote = ['peers:', ['127.0.0.2:3', [['2 200-299 301-16383'], moving]]];
   const info = ['Cluster', ['demo', 'local', local, 'peer', remote], 'Replication', roles];
   const steps = [
     { expect: ['UMCTL', 'REPORT'], reply: '-Invalid sub command\r\n' },
@@ -57,15 +65,19 @@ it('reads the roles, slots and peers of an undermoon 0.6 proxy', async () => {
     { expect: ['UMCTL', 'INFOREPL'], reply: encode(roles) },
     { expect: ['UMCTL', 'INFO'], reply: encode(info) },
   ];
-  await using proxy = await startScriptedPeer({ connections: [steps] });
+  await using proxy = await startScriptedPeer({ connections: [steps, steps] });
   expect(await withProbe(address(proxy.address), null, observeProxy)).toMatchObject({
     epoch: 7,
     coveredSlots: 16_383,
     report: null,
     legacyReport: {
       cluster: 'demo',
-      peers: ['h:3', 'h:2'],
-      servers: [{ address: 'h:11', role: 'master', peer: 'h:22', slotRanges: [[0, 99]] }],
+      peers: ['127.0.0.2:3', '127.0.0.2:2'],
+      servers: [
+        { address: '127.0.0.2:11', role: 'master', peer: '127.0.0.2:22', slotRanges: [[0, 99]] },
+      ],
     },
   });
+  const [surveyed] = await surveyProxies({ seeds: [proxy.address] });
+  expect(surveyed?.health).toBe('slots down');
 });

@@ -52,8 +52,8 @@ export async function observeProxy(probe: NodeProbe): Promise<Observation> {
   const mayBeLegacy = failure === null && !requiresAuth && tlsProblem === null;
   const legacyReport = mayBeLegacy ? await fetchLegacyReport(probe) : null;
   if (legacyReport === null) return { ...NO_REPLY, requiresAuth, tlsProblem };
-  const servers = new Map(legacyReport.servers.map(({ address }) => [address, null]));
-  const { epoch, coveredSlots } = legacyReport;
+  const { epoch, coveredSlots, backends } = legacyReport;
+  const servers = new Map(backends.map(({ nodeAddress, status }) => [nodeAddress, status]));
   return { ...NO_REPLY, epoch, coveredSlots, legacyReport, servers };
 }
 

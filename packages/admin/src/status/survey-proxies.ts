@@ -1,4 +1,5 @@
 import type { ClusterName, NodeAddress, Role, ServerState } from '@undermoon/cluster-meta';
+import { SLOT_COUNT } from '@undermoon/slots';
 
 import { ABORTED, unlessAborted } from '../abort.ts';
 import { createClusterAccess } from '../cluster-access.ts';
@@ -101,7 +102,8 @@ function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
       return { proxy: { address, health, cluster: null, epoch: null, nodes: [] }, peers: [] };
     }
     const { cluster, epoch, servers, peers } = known;
-    const serving = (report?.unavailableSlots ?? 0) === 0 ? 'ok' : 'slots down';
+    const unavailableSlots = report?.unavailableSlots ?? SLOT_COUNT - known.coveredSlots;
+    const serving = unavailableSlots === 0 ? 'ok' : 'slots down';
     const health = cluster === null ? 'no cluster' : serving;
     const nodes = servers.map(({ address: node, role, peer, slotRanges: ranges }, index) => {
       const state = describeState(report?.servers[index]);
