@@ -49,7 +49,7 @@ describe('parseCommandLine', () => {
   });
 
   it('shows help and version, with and without a command or a group', () => {
-    for (const line of ['', '-h', '--help', 'help']) {
+    for (const line of ['', '-h', '--help', 'help', 'help help', 'help --help']) {
       expect(parse(line)).toEqual({ kind: 'help', topic: null, isFull: false });
     }
     for (const line of ['cluster -h', 'cluster --help', 'help cluster']) {

@@ -43,7 +43,10 @@ export function parseCommandLine(
   commands: readonly Command[],
   env: Invocation['env'],
 ): Request {
-  if (argv[0] === 'help') return parseCommandLine([...argv.slice(1), '--help'], commands, env);
+  if (argv[0] === 'help') {
+    const topic = argv.filter((arg) => !['help', '--help', '-h'].includes(arg));
+    return parseCommandLine([...topic, '--help'], commands, env);
+  }
   const words = readCommandWords(argv, commands);
   const name = words.join(' ');
   const command = commands.find((each) => each.name === name);
