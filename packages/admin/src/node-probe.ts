@@ -194,6 +194,6 @@ export async function withProbe<T>(
 }
 
 /** Checks whether the server has replied, even with an error. */
-export function isReply(result: ControlResult): boolean {
+function isReply(result: ControlResult): boolean {
   return result.ok || result.code === 'ERROR_REPLY';
 }

@@ -24,6 +24,7 @@ export const BROKER_OPTIONS = {
     type: 'list',
     group: 'Addresses',
     default: [],
+    /** Validates one address of the list. */
     parseUrl: (text: string): string | null => parseBrokerAddress(text),
     doc: 'Addresses of standby brokers that the metadata is replicated to.',
   },

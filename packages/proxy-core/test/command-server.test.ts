@@ -429,7 +429,7 @@ describe('COMMAND', () => {
     expect(names).not.toContain('config|rewrite');
     decoder.push(ours(3, ['COMMAND']));
     const entries = getItems(decoder.next() ?? { type: 'null' });
-    expect(entries.map((entry) => getReplyText(getItems(entry)[0]!))).toEqual(
+    expect(entries.map((entry) => getReplyText(getItems(entry)[0]))).toEqual(
       listed.filter((name) => !name.includes('|')),
     );
     expect(ours(2, ['COMMAND', 'COUNT']).toString()).toBe(`:${entries.length}\r\n`);

@@ -1,5 +1,5 @@
 /** A sample is unreliable if other processes used more than this many cores. */
-export const OTHER_CORES_MAX = 0.15;
+const OTHER_CORES_MAX = 0.15;
 
 /** Maximum fraction of requests that a fixed-rate load generator may send late. */
 const LATE_SHARE_MAX = 0.005;

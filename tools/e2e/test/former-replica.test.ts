@@ -59,7 +59,7 @@ it(
     onTestFinished(() => rmSync(folder, { recursive: true }));
     for (const [index, address] of (await listCopies()).entries()) {
       const getSetting = async (setting: string) =>
-        getReplyText(getReplyItems(await send(address, 'CONFIG', 'GET', setting))![1]!)!;
+        getReplyText(getReplyItems(await send(address, 'CONFIG', 'GET', setting))[1])!;
       await send(address, 'SAVE');
       const file = path.join(await getSetting('dir'), await getSetting('dbfilename'));
       copyFileSync(file, path.join(folder, `${index}.rdb`));

@@ -52,18 +52,3 @@ export function nameFirst(items: readonly { readonly address: string }[]): strin
   const first = items[0]?.address ?? '';
   return items.length > 1 ? `${first} and ${items.length - 1} more` : first;
 }
-
-/** Like `Map.groupBy`, which Node.js 20 lacks. */
-export function groupBy<Item, Key>(
-  items: Iterable<Item>,
-  getKey: (item: Item) => Key,
-): Map<Key, [Item, ...Item[]]> {
-  const groups = new Map<Key, [Item, ...Item[]]>();
-  for (const item of items) {
-    const key = getKey(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return groups;
-}

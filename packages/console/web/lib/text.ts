@@ -31,18 +31,3 @@ export function matchesSearch(search: string, fields: readonly (string | null)[]
     .split(' ')
     .every((word) => text.includes(word));
 }
-
-/** Groups items by a label, in the order of first occurrence. */
-export function groupBy<Item>(
-  items: readonly Item[],
-  getLabel: (item: Item) => string,
-): [label: string, items: Item[]][] {
-  const groups = new Map<string, Item[]>();
-  for (const item of items) {
-    const label = getLabel(item);
-    const group = groups.get(label);
-    if (group) group.push(item);
-    else groups.set(label, [item]);
-  }
-  return [...groups];
-}

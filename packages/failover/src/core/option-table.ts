@@ -18,6 +18,7 @@ export const COORDINATOR_OPTIONS = {
     type: 'list',
     group: 'Addresses',
     default: ['127.0.0.1:7799'],
+    /** Validates one address of the list. */
     parseUrl: (text: string): string | null => parseBrokerAddress(text),
     doc: 'Broker addresses, in order of preference. Each is a URL, which may have a path, or `host:port`, which follows `tls_mode`. If empty, the coordinator waits for `CONFIG SET brokers`.',
   },

@@ -42,6 +42,7 @@ export interface ParsedCommand {
 export interface SyntaxErrors {
   /** `hint` is `, did you mean --x?`, or empty if no flag is similar. */
   readonly unknownFlag: (flag: string, hint: string) => Error;
+  /** Creates the error for any other mistake, which `text` describes. */
   readonly invalid: (text: string, code: SettingsErrorCode) => Error;
 }
 
