@@ -23,7 +23,7 @@ import {
   type StoreCommand,
   type StoreStep,
 } from '../state/command.ts';
-import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
+import { bumpCluster, bumpGlobal, joinCluster } from '../state/epoch.ts';
 import { endLagging } from '../state/shard.ts';
 import { isMigrating, withCluster, withMembership, type StoreState } from '../state/model.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
@@ -57,7 +57,7 @@ export function createCluster(
   const defaults = context.defaultClusterConfig;
   const config = { ...defaults, durability: durability ?? defaults.durability };
   const cluster = { name, epoch: state.globalEpoch, chunks, config, isPaused: false };
-  const next = bumpCluster(withMembership(state, listProxies(chunks), name), cluster);
+  const next = joinCluster(state, cluster, listProxies(chunks));
   return done(next, [{ kind: 'cluster-created', name, nodeNumber }]);
 }
 

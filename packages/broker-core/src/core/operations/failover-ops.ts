@@ -36,7 +36,7 @@ import {
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
-import { bumpCluster } from '../state/epoch.ts';
+import { joinCluster } from '../state/epoch.ts';
 import {
   dropReports,
   isDown,
@@ -174,7 +174,7 @@ function promoteReplicas(
       next = markBlocked(next, address, master, null);
       continue;
     }
-    const loss = blocker.loss + describeFormerReplica(state, shard);
+    const loss = blocker.loss + describeFormerReplica(shard);
     const explanation = { ...blocker, loss, node: master, command: formatForceCommand(command) };
     const entry = { ...explanation, since: context.nowSeconds };
     blocked.push(entry);
@@ -201,13 +201,8 @@ function promoteReplicas(
   return { ...block(next, first.reason, message, first.command), events };
 }
 
-/** A proxy that has joined a cluster since then has been emptied. */
-function describeFormerReplica(state: StoreState, { formerReplica }: Shard): string {
+function describeFormerReplica({ formerReplica }: Shard): string {
   if (formerReplica === undefined) return '';
-  const proxy = [...state.proxies.values()].find(({ nodeAddresses }) =>
-    nodeAddresses.includes(formerReplica),
-  );
-  if (proxy?.cluster !== null) return '';
   return ` (the former replica ${formerReplica} may still have that data: first run SAVE there and copy its RDB file, which "undermoon import" can restore afterwards)`;
 }
 
@@ -338,9 +333,8 @@ function replace(
       half === 0 ? [first, second, nodes[2], nodes[3]] : [nodes[0], nodes[1], first, second],
   };
   const freed = withMembership(dropReports(state, address), [address], null);
-  const joined = withMembership(freed, [replacement.proxyAddress], cluster.name);
-  const next = bumpCluster(joined, withChunk(cluster, chunkIndex, changed));
   const by = replacement.proxyAddress;
+  const next = joinCluster(freed, withChunk(cluster, chunkIndex, changed), [by]);
   const replaced: StoreEvent = {
     kind: 'proxy-replaced',
     name: cluster.name,

@@ -22,7 +22,7 @@ import {
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
-import { bumpCluster } from '../state/epoch.ts';
+import { bumpCluster, joinCluster } from '../state/epoch.ts';
 import {
   CHUNK_PARTS,
   isIdle,
@@ -63,9 +63,8 @@ export function addNodes(
   if (!allocation.ok) return { state, events: [], outcome: allocation };
   const added = allocation.pairs.map(createChunk);
   const chunks = [...cluster.chunks, ...added];
-  const joined = withMembership(state, listProxies(added), name);
   const event: StoreEvent = { kind: 'nodes-added', name, nodeNumber };
-  return done(bumpCluster(joined, { ...cluster, chunks }), [event]);
+  return done(joinCluster(state, { ...cluster, chunks }, listProxies(added)), [event]);
 }
 
 /** Adds nodes until the cluster has `nodeNumber` of them. */

@@ -2,7 +2,12 @@
 // has B1 and the replica of A1. Proxy 3 is a spare.
 import assert from 'node:assert/strict';
 import { metaStoreToJson } from '@undermoon/broker-api';
-import { getAddressHost, type NodeAddress, type SyncRequest } from '@undermoon/cluster-meta';
+import {
+  getAddressHost,
+  type NodeAddress,
+  parseClusterName,
+  type SyncRequest,
+} from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import {
   address,
@@ -586,6 +591,20 @@ describe('a replica that was replaced', () => {
     const reports = buildRoleReports(scenario.store.state);
     scenario.store.must({ kind: 'adopt-roles', reports, isForced: false });
     expect(isReusable(scenario)).toBe(false);
+  });
+
+  test('is forgotten once its proxy has been reused', () => {
+    const scenario = replaceFirstProxy();
+    scenario.store.must(addProxyCommand(4));
+    scenario.store.must({
+      kind: 'create-cluster',
+      name: parseClusterName('other')!,
+      nodeNumber: 4,
+    });
+    expect(scenario.shards.map(({ formerReplica }) => formerReplica)).toEqual([
+      undefined,
+      undefined,
+    ]);
   });
 
   test('is forgotten once its successor has synced', () => {

@@ -1,7 +1,7 @@
-import type { StoredCluster } from '@undermoon/broker-api';
-import { nextEpoch, parseEpoch, type Epoch } from '@undermoon/cluster-meta';
+import type { Chunk, StoredCluster, StoredShard } from '@undermoon/broker-api';
+import { nextEpoch, parseEpoch, type Epoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { done, rejected, type StoreStep } from './command.ts';
-import { withCluster, type StoreState } from './model.ts';
+import { withCluster, withMembership, type StoreState } from './model.ts';
 import { createOutOfSync, mapTrackedShards } from './shard.ts';
 
 /** Upper limit for forced epochs, which leaves ample headroom below `Number.MAX_SAFE_INTEGER`. */
@@ -19,6 +19,26 @@ export function bumpGlobal(state: StoreState): StoreState {
 export function bumpCluster(state: StoreState, cluster: StoredCluster): StoreState {
   const bumped = bumpGlobal(state);
   return withCluster(bumped, cluster.name, { ...cluster, epoch: bumped.globalEpoch });
+}
+
+/** Like `bumpCluster`, for a cluster with new members. Their servers are emptied, so they are no shard's former replica. */
+export function joinCluster(
+  state: StoreState,
+  cluster: StoredCluster,
+  added: readonly NodeAddress[],
+): StoreState {
+  const emptied = new Set(added.flatMap((proxy) => state.proxies.get(proxy)?.nodeAddresses));
+  const isStale = ({ formerReplica }: StoredShard) => formerReplica && emptied.has(formerReplica);
+  const forget = (chunk: Chunk): Chunk =>
+    mapTrackedShards(chunk, ({ part, sync, leftSyncAt }) =>
+      isStale(chunk.shards[part]) ? { sync, leftSyncAt } : chunk.shards[part],
+    );
+  let next = bumpCluster(withMembership(state, added, cluster.name), cluster);
+  for (const each of next.clusters.values()) {
+    if (!each.chunks.some(({ shards }) => shards.some(isStale))) continue;
+    next = withCluster(next, each.name, { ...each, chunks: each.chunks.map(forget) });
+  }
+  return next;
 }
 
 /** Sets all epochs to `epoch`, which must be above the current global epoch. */
