@@ -1,3 +1,4 @@
+import { DURABILITIES } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { UNDERMOON } from './resource.ts';
 
@@ -113,7 +114,7 @@ const clusterSchemas = (): Schema => ({
   ),
   durability: stringField(
     'Write acknowledgement mode. async acknowledges once the master has the write, as Redis does; replicated also waits for the replica while one is available; replicated_strict always requires the replica.',
-    { enum: ['async', 'replicated', 'replicated_strict'], default: 'replicated' },
+    { enum: DURABILITIES, default: 'replicated' },
   ),
   failoverMaxLoss: integerField(
     'Seconds that a replica may fall behind and still be promoted automatically. With async, a failover can lose this much plus 3 seconds of writes; replicated_strict loses none, and replicated ignores the setting. With 0, the replica must be in sync.',

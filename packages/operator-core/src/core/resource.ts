@@ -1,5 +1,5 @@
 import type { Kind, KubernetesObject } from '@undermoon/kubernetes-client';
-import type { Durability } from '@undermoon/cluster-meta';
+import { DURABILITIES, type Durability } from '@undermoon/cluster-meta';
 import { z } from 'zod';
 
 /** The `Undermoon` custom resource kind. Each resource describes one cluster. */
@@ -125,7 +125,7 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
   chunkNumber: z.int().min(1),
   maxMemory: z.int().min(1),
   maxMemoryPolicy: z.string(),
-  durability: z.enum(['async', 'replicated', 'replicated_strict']),
+  durability: z.enum(DURABILITIES),
   failoverMaxLoss: z.int().min(0).optional(),
   port: z.int().min(1).max(65_535),
   image: z.string(),
