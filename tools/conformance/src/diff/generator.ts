@@ -17,6 +17,9 @@ const RARE_NAMES: ReadonlySet<string> = new Set([
   'function|flush',
 ]);
 
+/** Unlike Redis, the proxy closes a connection after five failed logins in a row. */
+const LOGINS_MAX = 4;
+
 const BLOCKING_COMMAND = /^(?:b[lrz]|xread|wait)/;
 const DIGEST_COMMANDS: ReadonlySet<string> = new Set(['evalsha', 'evalsha_ro', 'script|exists']);
 
@@ -26,6 +29,7 @@ export class ProgramGenerator {
   readonly #maker: CommandMaker;
   readonly #names: ReadonlySet<string>;
   readonly #isValkey: boolean;
+  #logins = 0;
 
   constructor(seed: number, list: CommandList, port: Port = 'cluster') {
     this.#random = seededRandom(seed);
@@ -57,6 +61,7 @@ export class ProgramGenerator {
     while (made.name !== null && RARE_NAMES.has(made.name) && !this.#random.chance(RARE_CHANCE)) {
       made = this.#maker.make();
     }
+    if (made.name === 'auth' && ++this.#logins > LOGINS_MAX) return this.#singleCommand(connection);
     const names = made.name === null ? [] : [made.name];
     return createSingleUnit(connection, made.request, made.rule, names);
   }
