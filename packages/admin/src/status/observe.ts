@@ -1,5 +1,6 @@
 import {
   parseServerUsage,
+  type BackendInfo,
   type NodeAddress,
   type ProxyReport,
   type ServerState,
@@ -53,8 +54,19 @@ export async function observeProxy(probe: NodeProbe): Promise<Observation> {
   const legacyReport = mayBeLegacy ? await fetchLegacyReport(probe) : null;
   if (legacyReport === null) return { ...NO_REPLY, requiresAuth, tlsProblem };
   const { epoch, coveredSlots, backends } = legacyReport;
-  const servers = new Map(backends.map(({ nodeAddress, status }) => [nodeAddress, status]));
+  const servers = new Map(backends.map((backend) => [backend.nodeAddress, toServerState(backend)]));
   return { ...NO_REPLY, epoch, coveredSlots, legacyReport, servers };
+}
+
+function toServerState({
+  nodeAddress: address,
+  role,
+  peers,
+  status,
+}: BackendInfo): ServerState | null {
+  // INFOREPL lacks these. The snapshot takes slots and sync states from the broker.
+  const missing = { slotCount: 0, sync: 'untracked', lagMs: null, usage: null } as const;
+  return status && { ...status, ...missing, address, role, peer: peers[0]?.nodeAddress ?? null };
 }
 
 /** Converts a proxy's report. */
