@@ -85,7 +85,9 @@ test('names the port in use or the invalid option in the error', async () => {
   await expect(second.listen()).rejects.toThrow(
     `cannot listen on ${first.address}: address already in use`,
   );
-  expect(() => createProxyServer({ address: 'nonsense' })).toThrow('address: "nonsense"');
+  expect(() => createProxyServer({ address: 'nonsense' })).toThrow(
+    'address: expected host:port, got "nonsense"',
+  );
   expect(() => createProxyServer({ backendConnNum: 0 })).toThrow('backendConnNum');
   first.destroy();
   await expect(first.listen()).rejects.toThrow('closed');

@@ -139,7 +139,9 @@ export class OptionValidator<Address> {
         );
       case 'address':
         if (value === '' && (entry.default ?? '') === '') return null;
-        return this.#parseAddress(value) ?? this.#reject(name, 'host:port');
+        return (
+          this.#parseAddress(value) ?? this.#reject(name, `host:port, got ${JSON.stringify(value)}`)
+        );
       case 'list':
         if (!Array.isArray(value)) this.#reject(name, 'an array');
         return value.map(
