@@ -41,9 +41,11 @@ export function serverFullReply(address: string): Buffer {
 
 /** Encodes the error for a command that was sent, but whose reply did not arrive. */
 export function unknownOutcomeReply(address: string, loss: 'lost' | 'timeout'): Buffer {
-  const cause =
-    loss === 'lost' ? `${LOST} ${address} was lost` : `${TIMEOUT} ${address} for too long`;
-  return errorReply(`${cause}, the command may have been executed`);
+  return errorReply(
+    loss === 'lost'
+      ? `${LOST} ${address} was lost, the command may have been executed`
+      : `${TIMEOUT} ${address} for too long, the command may have been executed`,
+  );
 }
 
 /** Checks whether a reply proves that the command never reached its server. */
