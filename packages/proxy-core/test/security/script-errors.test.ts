@@ -13,7 +13,9 @@ const redis8 = findRedis8();
 
 async function connectThroughProxy(redis: RedisServer, login = '') {
   const upstream = `redis://${login}${redis.address}`;
-  const proxy = await createProxyServer({ address: '127.0.0.1:0', upstream }).listen();
+  // Each connection learns separately whether the server rejects MULTI, and a client may move between them.
+  const options = { address: '127.0.0.1:0', upstream, backendConnNum: 1 };
+  const proxy = await createProxyServer(options).listen();
   onTestFinished(() => proxy.close({ drainTimeoutMs: 0 }));
   const client = await connect(proxy.address);
   await send(client, 'SET', 'k', 'v');
