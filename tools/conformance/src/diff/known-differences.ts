@@ -77,6 +77,14 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
     example: [['ACL', 'LOAD']],
   },
   {
+    name: 'CONFIG GET of all parameters',
+    reason: 'The proxy lists its own settings, and only some of those of its servers.',
+    request: /config"? "?get\b.* "?\*/i,
+    ours: /\r\nclients_max\r\n/,
+    theirs: /\r\nappendfilename\r\n/,
+    example: [['CONFIG', 'GET', '*']],
+  },
+  {
     name: 'CLIENT TRACKING in a transaction',
     reason:
       'Tracking switches backend connections, which is impossible while commands are queued for one.',
