@@ -36,6 +36,13 @@ export interface WatchedProxy {
   readonly standaloneAddress: string | null;
 }
 
+export interface BackgroundClientsOptions {
+  /** How long a proxy may leave PING unanswered. Default: 15,000. */
+  readonly silenceMsMax?: number;
+  /** The interval between new clients on each proxy after a routing change. Default: 40. */
+  readonly busyIntervalMs?: number;
+}
+
 /**
  * Keeps short-lived, blocking, subscribing and transactional clients coming and going on every proxy, and checks that
  * each keeps answering PING. The replies to the other commands are ignored, because any of them may fail during a fault.
@@ -43,6 +50,7 @@ export interface WatchedProxy {
 export class BackgroundClients {
   readonly #listProxies: () => readonly WatchedProxy[];
   readonly #silenceMsMax: number;
+  readonly #busyIntervalMs: number;
   readonly #sockets = new Set<Socket>();
   /** The checks in progress, by process ID. */
   readonly #checks = new Map<number, Promise<void>>();
@@ -55,9 +63,10 @@ export class BackgroundClients {
   #sessionCount = 0;
 
   /** Starts the clients. `listProxies` is called often, and its result may change. */
-  constructor(listProxies: () => readonly WatchedProxy[], silenceMsMax: number = SILENCE_MS_MAX) {
+  constructor(listProxies: () => readonly WatchedProxy[], options: BackgroundClientsOptions = {}) {
     this.#listProxies = listProxies;
-    this.#silenceMsMax = silenceMsMax;
+    this.#silenceMsMax = options.silenceMsMax ?? SILENCE_MS_MAX;
+    this.#busyIntervalMs = options.busyIntervalMs ?? BUSY_INTERVAL_MS;
     this.#pingTimer = setInterval(() => this.#checkAll(), PING_INTERVAL_MS).unref();
     this.#checkAll();
     this.#startSessions();
@@ -84,7 +93,7 @@ export class BackgroundClients {
       const address = pick([proxy.address, proxy.standaloneAddress]) ?? proxy.address;
       this.#startSession(address, pick([BLOCK, ...OTHER_SESSIONS]) ?? BLOCK);
     }
-    const delayMs = performance.now() < this.#busyUntil ? BUSY_INTERVAL_MS : QUIET_INTERVAL_MS;
+    const delayMs = performance.now() < this.#busyUntil ? this.#busyIntervalMs : QUIET_INTERVAL_MS;
     this.#sessionTimer = setTimeout(() => this.#startSessions(), delayMs).unref();
   }
 

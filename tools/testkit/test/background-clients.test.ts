@@ -15,7 +15,7 @@ async function start(
   const admin = await RawClient.connect(server.address);
   const { pid, address } = server;
   const proxies = [{ pid, exited, address, standaloneAddress: null }];
-  const clients = new BackgroundClients(() => proxies, SILENCE_MS_MAX);
+  const clients = new BackgroundClients(() => proxies, { silenceMsMax: SILENCE_MS_MAX });
   onTestFinished(async () => {
     await server.stop();
     await clients.stop().catch(() => undefined);

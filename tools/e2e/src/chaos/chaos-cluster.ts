@@ -185,11 +185,14 @@ export class ChaosCluster {
 
   /** Starts `BackgroundClients` on every proxy. */
   startBackgroundClients(): BackgroundClients {
-    return new BackgroundClients(() =>
-      this.dataHosts.flatMap(
-        ({ proxy: { pid, exited }, proxyAddress: address, standaloneAddress }) =>
-          pid === null ? [] : [{ pid, exited, address, standaloneAddress }],
-      ),
+    return new BackgroundClients(
+      () =>
+        this.dataHosts.flatMap(
+          ({ proxy: { pid, exited }, proxyAddress: address, standaloneAddress }) =>
+            pid === null ? [] : [{ pid, exited, address, standaloneAddress }],
+        ),
+      // Routing changes all the time here, so the default pace would take the CPU from the checked clients.
+      { busyIntervalMs: 120 },
     );
   }
 

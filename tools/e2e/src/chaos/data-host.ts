@@ -135,7 +135,8 @@ export function createProgram(
   program: ProgramName,
   flags: readonly string[],
 ): HostProcess {
-  const args = [...network.on(host), process.execPath, programFile(program), ...flags];
+  // All hosts share one machine, and V8's optimizer would use a quarter of the CPU time of these short-lived processes.
+  const args = [...network.on(host), process.execPath, '--no-opt', programFile(program), ...flags];
   const name = program === 'undermoon-proxy' ? `${host.name}-proxy` : host.name;
   const env = { UNDERMOON_CONTROL_PASSWORD: CONTROL_PASSWORD, ...CREDENTIALS[program] };
   return new HostProcess({ name, env, args: [...args, '--exit-with-parent'] });

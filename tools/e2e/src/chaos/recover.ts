@@ -1,4 +1,6 @@
 import { failOverProxy, getStatus } from '@undermoon/admin';
+import { getReplyItems, getReplyText } from '@undermoon/resp';
+import { RawClient, until } from '@undermoon/testkit';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
 import { logEvent } from './enter-lab.ts';
@@ -15,7 +17,15 @@ export interface Interventions {
     'proxy failover --force' | 'proxy add' | 'UMCTL SERVE' | 'redis-check-aof --fix'
   >;
   /** The lists whose shard was failed over by force, and which may therefore lack writes. */
-  readonly forcedKeys: Set<string>;
+  readonly forcedKeys: Map<string, Copies>;
+}
+
+/** The values of a list that had survived when its failover was forced. */
+export interface Copies {
+  /** On the former replica that `status` named, which an operator can save and import. */
+  readonly named: ReadonlySet<unknown>;
+  /** On any server. */
+  readonly all: ReadonlySet<unknown>;
 }
 
 /**
@@ -52,15 +62,38 @@ async function forceFailovers(
   { commands, forcedKeys }: Interventions,
 ): Promise<void> {
   const servers = cluster.dataHosts.flatMap((host) => host.servers);
-  for (const { address, node, reason } of (await getStatus(cluster.admin())).snapshot.blocked) {
+  const survivors = servers.filter(({ isLost }) => !isLost).map(({ address }) => address);
+  const { blocked } = (await getStatus(cluster.admin())).snapshot;
+  for (const { address, node, reason, loss } of blocked) {
     if (!servers.some((server) => server.address === node && server.isLost)) continue;
+    const named = survivors.filter((server) => loss.includes(`former replica ${server}`));
     for (const key of keys) {
-      if ((await cluster.locate(key)).masterServer.address === node) forcedKeys.add(key);
+      if ((await cluster.locate(key)).masterServer.address !== node) continue;
+      forcedKeys.set(key, {
+        named: await readValues(named, key),
+        all: await readValues(survivors, key),
+      });
     }
     commands.add('proxy failover --force');
     logEvent(`OPERATOR forces the failover of ${node} (${reason})`);
     await failOverProxy({ ...cluster.admin(), address, node, force: true });
   }
+}
+
+/** Reads a list directly from Redis servers, and returns the values that any of them has. */
+async function readValues(servers: readonly string[], key: string): Promise<Set<unknown>> {
+  const read = async (server: string): Promise<unknown[]> => {
+    await using client = await RawClient.connect(server);
+    const reply = await client.command('LRANGE', key, '0', '-1');
+    if (reply.type === 'error') throw new Error(reply.value);
+    return getReplyItems(reply).map(getReplyText);
+  };
+  const lists = await Promise.all(
+    servers.map((server) =>
+      until(`${server} is readable`, () => read(server), { timeoutMs: OUTAGE_MS }),
+    ),
+  );
+  return new Set(lists.flat());
 }
 
 /** Accepts the data of restarted masters that wait for a replica that is lost for good, as `status` advises. */

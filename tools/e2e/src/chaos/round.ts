@@ -6,7 +6,12 @@ import { requestBroker } from '../broker-http.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { Clients } from './clients.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
-import { checkHistory, findLongestPauseMs, type Operation } from './history.ts';
+import {
+  checkHistory,
+  findLongestPauseMs,
+  isAcknowledgedWrite,
+  type Operation,
+} from './history.ts';
 import { JobQueue } from './job-queue.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
 import { type Interventions, recover } from './recover.ts';
@@ -27,6 +32,8 @@ export interface RoundResult {
   readonly lost: number;
   /** Writes that a forced failover has lost. They are not included in `lost` and `lossMs`. */
   readonly givenUp: number;
+  /** Those of `givenUp` that were on the former replica that `status` named. */
+  readonly restorable: number;
   /** The largest `lossMs` of any list. */
   readonly lossMs: number;
   /** Summed over the lists. A round without any has tested no failover. */
@@ -80,7 +87,7 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   const healedAt = performance.now();
   cluster.healAll();
   logEvent('all temporary faults are healed');
-  const interventions: Interventions = { commands: new Set(), forcedKeys: new Set() };
+  const interventions: Interventions = { commands: new Set(), forcedKeys: new Map() };
   const isRecovered = await attempt('no-recovery', () => recover(cluster, clients, interventions));
   const recoveryMs = isRecovered ? performance.now() - healedAt : null;
   await Promise.all([
@@ -89,20 +96,39 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
     attempt('dead-proxy', () => backgroundClients.stop()),
   ]);
   const outageMs = measureOutageMs(clients, healedAt);
-  const totals = { acknowledged: 0, lost: 0, givenUp: 0, lossMs: 0, masterChanges: 0 };
+  const totals = {
+    acknowledged: 0,
+    lost: 0,
+    givenUp: 0,
+    restorable: 0,
+    lossMs: 0,
+    masterChanges: 0,
+  };
   const lists = new Map<string, readonly string[]>();
   const check = async (key: string, history: readonly Operation[]): Promise<void> => {
     const list = await clients.readList(key, READ_MS);
-    const isForced = interventions.forcedKeys.has(key);
-    const report = checkHistory(history, list, isForced ? Infinity : maxLossMs);
+    const copies = interventions.forcedKeys.get(key);
+    const report = checkHistory(history, list, copies === undefined ? maxLossMs : Infinity);
     lists.set(key, list);
     totals.acknowledged += report.acknowledged;
     totals.masterChanges += report.masterChanges;
     failures.push(...report.violations.map((violation) => ({ key, ...violation })));
-    if (isForced) totals.givenUp += report.lost;
-    else {
+    if (copies === undefined) {
       totals.lost += report.lost;
       totals.lossMs = Math.max(totals.lossMs, report.lossMs);
+      return;
+    }
+    const kept = new Set<unknown>(list);
+    const givenUp = history.filter((write) => isAcknowledgedWrite(write) && !kept.has(write.value));
+    totals.givenUp += givenUp.length;
+    totals.restorable += givenUp.filter(({ value }) => copies.named.has(value)).length;
+    const evidence = givenUp.filter(
+      ({ value }) => copies.all.has(value) && !copies.named.has(value),
+    );
+    // With `async`, an earlier master may still have writes that its failover was allowed to lose.
+    if (maxLossMs === null && evidence.length > 0) {
+      const message = `${evidence.length} writes were given up, although a server that status did not name had them`;
+      failures.push({ kind: 'unreported-copy', key, message, evidence });
     }
   };
   await Promise.all(
@@ -138,7 +164,8 @@ export function describeRound(result: RoundResult): string {
     `${lost} of ${acknowledged} acknowledged writes lost${age}, ${result.masterChanges} master changes, ${result.moves} jobs moved, ${recovery}`,
     ...result.interventions.map((command) => `  OPERATOR had to run \`${command}\``),
   ];
-  if (result.givenUp > 0) lines.push(`  forcing gave up ${result.givenUp} more writes`);
+  if (result.givenUp > 0)
+    lines.push(`  forcing gave up ${result.givenUp} more writes (${result.restorable} restorable)`);
   for (const kind of new Set(failures.map((failure) => failure.kind))) {
     const same = failures.filter((failure) => failure.kind === kind);
     lines.push(`  FAILED ${kind} (${same.length}): ${same[0]?.key ?? ''} ${same[0]?.message}`);

@@ -173,8 +173,9 @@ function summarize(
   applied: readonly FaultType[],
   results: readonly RoundResult[],
 ): string {
-  const sum = (field: 'acknowledged' | 'lost' | 'givenUp' | 'moves' | 'masterChanges'): number =>
-    results.reduce((total, result) => total + result[field], 0);
+  const sum = (
+    field: 'acknowledged' | 'lost' | 'givenUp' | 'restorable' | 'moves' | 'masterChanges',
+  ): number => results.reduce((total, result) => total + result[field], 0);
   const failed = results.filter(({ failures }) => failures.length > 0);
   const helped = results.filter(({ interventions }) => interventions.length > 0);
   const failedKinds = failed.flatMap(({ failures }) => [
@@ -191,7 +192,7 @@ function summarize(
       : 'limit: no lost write',
     `${sum('masterChanges')} master changes, summed over the lists; ${sum('moves')} jobs moved`,
     `slowest recovery: ${formatSeconds(recoveryMs)}`,
-    `${helped.length} of ${results.length} rounds needed an operator, who gave up ${sum('givenUp')} more writes`,
+    `${helped.length} of ${results.length} rounds needed an operator, who gave up ${sum('givenUp')} more writes (${sum('restorable')} restorable)`,
     ...formatCounts(helped.flatMap(({ interventions }) => interventions)),
     `${failed.length} of ${results.length} rounds failed`,
     ...formatCounts(failedKinds),
