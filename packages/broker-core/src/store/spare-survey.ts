@@ -2,7 +2,7 @@ import type { StoredProxy } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
-import { isAllocatable } from '../core/placement/allocate.ts';
+import { isSpare } from '../core/placement/allocate.ts';
 import type { ServerProfiles } from '../core/state/proxy-status.ts';
 import type { ApplyContext, StoreCommand, StoreStep } from '../core/state/command.ts';
 import { isDown } from '../core/state/failure-reports.ts';
@@ -60,7 +60,7 @@ export class SpareSurvey {
     for (const proxy of step.state.proxies.values()) {
       const { proxyAddress: address, cluster } = proxy;
       const hasJoined = cluster !== null && cluster !== state.proxies.get(address)?.cluster;
-      if (hasJoined || isAllocatable(step.state, proxy)) proxies.add(address);
+      if (hasJoined || isSpare(step.state, proxy)) proxies.add(address);
       // A spare that does not fit one chunk is offered to the next.
       const member =
         hasJoined || step.state.failedProxies.has(address) ? findMember(step.state, address) : null;

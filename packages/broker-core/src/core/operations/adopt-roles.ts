@@ -33,6 +33,7 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import { recoverEpoch } from '../state/epoch.ts';
+import { inferFormerReplicas } from '../state/former-replica.ts';
 import { storeViolations } from '../state/invariants.ts';
 import { withCluster, withMembership, type StoreState } from '../state/model.ts';
 import { createOutOfSync } from '../state/shard.ts';
@@ -76,7 +77,8 @@ export function adoptRoles(
   );
   if (differences.length > 0 && (!isForced || isUnknown))
     return rejectWithConflicts(state, differences);
-  const raised = recoverEpoch(trackManagedShards(next, reports), highestEpoch(reports));
+  next = inferFormerReplicas(state, trackManagedShards(next, reports));
+  const raised = recoverEpoch(next, highestEpoch(reports));
   if (!raised.outcome.ok) return { ...raised, state };
   const violations = storeViolations(raised.state);
   if (violations.length > 0) return rejectWithConflicts(state, [...differences, ...violations]);

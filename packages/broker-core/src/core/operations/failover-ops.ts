@@ -19,14 +19,14 @@ import {
   type StoredProxy,
 } from '@undermoon/broker-api';
 import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
-import { isAllocatable } from '../placement/allocate.ts';
+import { isSpare } from '../placement/allocate.ts';
 import {
   findLaggingBlocker,
   findPromotionBlocker,
   promote,
   type PromotionBlocker,
 } from '../placement/promotion.ts';
-import { chooseReplacement } from '../placement/replacement.ts';
+import { chooseReplacement, findFormerPartner } from '../placement/replacement.ts';
 import { findMisfit, getReleaseKey } from '../placement/server-fit.ts';
 import {
   done,
@@ -123,7 +123,7 @@ export function retryReplacements(state: StoreState, context: ApplyContext): Sto
   let next = state;
   const events: StoreEvent[] = [];
   if (state.enableOrderedProxy || state.failedProxies.size === 0) return done(state, events);
-  const hasFree = [...state.proxies.values()].some((proxy) => isAllocatable(state, proxy));
+  const hasFree = [...state.proxies.values()].some((proxy) => isSpare(state, proxy));
   for (const address of [...state.failedProxies].toSorted()) {
     const member = findMember(next, address);
     // A failed half with masters was written by a broker with different rules. It needs a failover first.
@@ -302,7 +302,7 @@ function replace(
     return misfit === null;
   };
   const getRelease = (proxy: NodeAddress): string => getReleaseKey(context.servers?.[proxy] ?? []);
-  const replacement = chooseReplacement(state, {
+  const ordinary = chooseReplacement(state, {
     isSuitable,
     isSameRelease: (spare) => getRelease(spare.proxyAddress) === getRelease(getPartner(member)),
     failedHost: chunk.hosts[half],
@@ -310,6 +310,7 @@ function replace(
     survivorZone: state.proxies.get(getPartner(member))?.zone ?? null,
     weight: state.proxies.get(address)?.weight ?? DEFAULT_WEIGHT,
   });
+  const replacement = ordinary ?? findFormerPartner(state, getPartner(member), isSuitable);
   if (replacement === null) {
     const except = misfits.size === 0 ? '' : `, except ${[...misfits].slice(0, 3).join(', ')}`;
     const message = `no free proxy outside host ${survivorHost}, where ${getPartner(member)} runs${except}`;

@@ -565,14 +565,29 @@ describe('a replica that was replaced', () => {
     return scenario;
   }
 
+  const createOther = {
+    kind: 'create-cluster',
+    name: parseClusterName('other')!,
+    nodeNumber: 4,
+  } as const;
+  const listFormer = ({ shards }: Scenario) => shards.flatMap((each) => each.formerReplica ?? []);
+  const adopt = ({ store }: Scenario, from: Scenario) =>
+    store.must({
+      kind: 'adopt-roles',
+      reports: buildRoleReports(from.store.state),
+      isForced: false,
+    });
   const isReusable = ({ store: { state } }: Scenario): boolean =>
     isAllocatable(state, state.proxies.get(proxyAt(1))!);
 
-  test('is named and not reused while the failover of its shard is blocked', () => {
+  test('is not reused, and is named when the failover of its shard is blocked', () => {
     const dump = parseDump(metaStoreToJson(replaceFirstProxy().store.state));
     assert(dump.ok);
     const scenario = new Scenario(new CheckedStore(dump.value));
-    expect(isReusable(scenario)).toBe(true);
+    scenario.store.must(addProxyCommand(4));
+    expect(scenario.store.run(createOther)).toMatchObject({
+      message: expect.stringContaining(`${proxyAt(1)} is reserved`),
+    });
     scenario.store.report(2);
     scenario.failover(2);
     expect(scenario.blocked.map(({ node, loss }) => [node, loss])).toEqual([
@@ -593,18 +608,44 @@ describe('a replica that was replaced', () => {
     expect(isReusable(scenario)).toBe(false);
   });
 
-  test('is forgotten once its proxy has been reused', () => {
+  test('replaces its failed successor only if there is no other spare', () => {
     const scenario = replaceFirstProxy();
     scenario.store.must(addProxyCommand(4));
-    scenario.store.must({
-      kind: 'create-cluster',
-      name: parseClusterName('other')!,
-      nodeNumber: 4,
+    expect(scenario.failover(3)).toEqual({ ok: true, value: proxyAt(4) });
+    expect(listFormer(scenario)).toEqual([A1, B2]);
+    expect(scenario.failover(4)).toEqual({ ok: true, value: proxyAt(1) });
+    expect(listFormer(scenario)).toEqual([]);
+  });
+
+  test('does not replace its failed successor while a master is down', () => {
+    const scenario = replaceFirstProxy();
+    expect(scenario.failover(3, { [A2]: { isUp: false } })).toMatchObject({ reason: 'ONLY_COPY' });
+    scenario.store.report(2);
+    expect(scenario.failover(3)).toMatchObject({ code: 'NO_AVAILABLE_RESOURCE' });
+    expect(listFormer(scenario)).toEqual([A1, B2]);
+  });
+
+  test('is released by a forced failover', () => {
+    const scenario = replaceFirstProxy();
+    expect(scenario.store.run(scenario.prepare(2, {}, true))).toEqual({
+      ok: true,
+      value: proxyAt(1),
     });
-    expect(scenario.shards.map(({ formerReplica }) => formerReplica)).toEqual([
-      undefined,
-      undefined,
-    ]);
+  });
+
+  test('is forgotten when adopted roles show that its proxy was reused', () => {
+    const primary = replaceFirstProxy();
+    primary.store.must(addProxyCommand(4));
+    const restored = new Scenario(new CheckedStore(primary.store.state));
+    primary.markAllInSync().store.must(createOther);
+    adopt(restored, primary);
+    expect(listFormer(restored)).toEqual([]);
+  });
+
+  test('is recorded when adopted roles show its replacement', () => {
+    const restored = startInSync();
+    adopt(restored, replaceFirstProxy());
+    expect(listFormer(restored)).toEqual([A1, B2]);
   });
 
   test('is forgotten once its successor has synced', () => {

@@ -25,7 +25,7 @@ import { LinkTable } from './link-table.ts';
 import { getReleaseKey } from './server-fit.ts';
 import type { ServerProfiles } from '../state/proxy-status.ts';
 import { compareText, PROXIES_PER_CHUNK, type StoreState } from '../state/model.ts';
-import { hasLastCopy } from '../state/shard.ts';
+import { listFormerShards } from '../state/former-replica.ts';
 
 /** Two proxies that form a chunk. The first is half 0. */
 export type ProxyPair = readonly [StoredProxy, StoredProxy];
@@ -65,8 +65,11 @@ function allocateFrom(state: StoreState, hosts: FreeHost[], chunkCount: number):
   if (cap === null) {
     const total = hosts.reduce((sum, host) => sum + host.proxies.length, 0);
     const needed = chunkCount * PROXIES_PER_CHUNK;
+    const reserved = [...state.proxies.values()]
+      .filter((proxy) => isSpare(state, proxy) && !isAllocatable(state, proxy))
+      .map(({ proxyAddress }) => `; ${proxyAddress} is reserved until its replacement is in sync`);
     return noResource(
-      `need ${needed} proxies on at least two hosts (and two zones, if zones are set); ${total} are free`,
+      `need ${needed} proxies on at least two hosts (and two zones, if zones are set); ${total} are free${reserved.slice(0, 3).join('')}`,
     );
   }
   for (const host of hosts) host.unused = host.proxies.splice(usableAt(host, cap)).length;
@@ -132,14 +135,18 @@ export function listProxies(chunks: readonly Chunk[]): NodeAddress[] {
   return chunks.flatMap((chunk) => chunk.proxyAddresses);
 }
 
-/** Checks whether a proxy can join a chunk: it must be free, not failed, drained or reported, and safe to empty. */
+/** Checks whether a proxy can join any chunk: it must be a spare that is safe to empty. */
 export function isAllocatable(state: StoreState, proxy: StoredProxy): boolean {
+  return isSpare(state, proxy) && listFormerShards(state, proxy).length === 0;
+}
+
+/** Checks whether a proxy is free and not failed, drained or reported. It may still have a former replica. */
+export function isSpare(state: StoreState, proxy: StoredProxy): boolean {
   return (
     proxy.cluster === null &&
     !proxy.isDrained &&
     !state.failedProxies.has(proxy.proxyAddress) &&
-    !state.failures.has(proxy.proxyAddress) &&
-    !hasLastCopy(state, proxy)
+    !state.failures.has(proxy.proxyAddress)
   );
 }
 

@@ -1,6 +1,8 @@
 import type { StoredProxy } from '@undermoon/broker-api';
-import { isAllocatable } from './allocate.ts';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { isAllocatable, isSpare } from './allocate.ts';
 import { countHostLinks } from './link-table.ts';
+import { listFormerShards } from '../state/former-replica.ts';
 import { compareText, type StoreState } from '../state/model.ts';
 
 /** A chunk with one half that must be replaced. */
@@ -42,6 +44,25 @@ export function chooseReplacement(state: StoreState, chunk: BrokenChunk): Stored
     if (best === null || isBefore(candidate, best, getRank)) best = candidate;
   }
   return best?.proxy ?? null;
+}
+
+/**
+ * Finds the spare with the former replicas of the masters on `survivor`. Without another spare, taking it back is the
+ * only way to get replicas again. That overwrites its copy, so no failover of these masters may be blocked.
+ */
+export function findFormerPartner(
+  state: StoreState,
+  survivor: NodeAddress,
+  isSuitable: (spare: StoredProxy) => boolean,
+): StoredProxy | null {
+  if (state.failures.get(survivor)?.blocked.length) return null;
+  for (const proxy of state.proxies.values()) {
+    if (!isSpare(state, proxy) || proxy.host === state.proxies.get(survivor)?.host) continue;
+    const shards = listFormerShards(state, proxy);
+    const isOwn = shards.length > 0 && shards.every(({ masterProxy }) => masterProxy === survivor);
+    if (isOwn && isSuitable(proxy)) return proxy;
+  }
+  return null;
 }
 
 /** Returns the free proxy with the closest weight on each eligible host. */

@@ -1,6 +1,7 @@
-import type { Chunk, StoredCluster, StoredShard } from '@undermoon/broker-api';
+import type { StoredCluster } from '@undermoon/broker-api';
 import { nextEpoch, parseEpoch, type Epoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { done, rejected, type StoreStep } from './command.ts';
+import { forgetReusedReplicas } from './former-replica.ts';
 import { withCluster, withMembership, type StoreState } from './model.ts';
 import { createOutOfSync, mapTrackedShards } from './shard.ts';
 
@@ -27,18 +28,7 @@ export function joinCluster(
   cluster: StoredCluster,
   added: readonly NodeAddress[],
 ): StoreState {
-  const emptied = new Set(added.flatMap((proxy) => state.proxies.get(proxy)?.nodeAddresses));
-  const isStale = ({ formerReplica }: StoredShard) => formerReplica && emptied.has(formerReplica);
-  const forget = (chunk: Chunk): Chunk =>
-    mapTrackedShards(chunk, ({ part, sync, leftSyncAt }) =>
-      isStale(chunk.shards[part]) ? { sync, leftSyncAt } : chunk.shards[part],
-    );
-  let next = bumpCluster(withMembership(state, added, cluster.name), cluster);
-  for (const each of next.clusters.values()) {
-    if (!each.chunks.some(({ shards }) => shards.some(isStale))) continue;
-    next = withCluster(next, each.name, { ...each, chunks: each.chunks.map(forget) });
-  }
-  return next;
+  return forgetReusedReplicas(bumpCluster(withMembership(state, added, cluster.name), cluster));
 }
 
 /** Sets all epochs to `epoch`, which must be above the current global epoch. */

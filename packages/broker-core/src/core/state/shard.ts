@@ -1,14 +1,12 @@
-import type { Chunk, ChunkPart, StoredProxy, StoredShard } from '@undermoon/broker-api';
+import type { Chunk, ChunkPart, StoredShard } from '@undermoon/broker-api';
 import { UNTRACKED, type Epoch, type NodeAddress } from '@undermoon/cluster-meta';
 import {
   CHUNK_PARTS,
-  findMember,
   getHalf,
   getMasterIndex,
   getPeerIndex,
   isIdle,
   type MemberPosition,
-  type StoreState,
   withEntry,
 } from './model.ts';
 
@@ -73,15 +71,4 @@ export function mapTrackedShards(chunk: Chunk, change: (shard: Shard) => StoredS
     if (shard.sync.state !== 'untracked') shards = withEntry(shards, shard.part, change(shard));
   }
   return { ...chunk, shards };
-}
-
-/** Checks whether a proxy has the former replica of a shard whose failover is blocked, which may be its last copy. */
-export function hasLastCopy(state: StoreState, { nodeAddresses }: StoredProxy): boolean {
-  for (const [address, { blocked }] of state.failures) {
-    const member = blocked.length === 0 ? null : findMember(state, address);
-    for (const { formerReplica } of member === null ? [] : listMasterShards(member)) {
-      if (formerReplica !== undefined && nodeAddresses.includes(formerReplica)) return true;
-    }
-  }
-  return false;
 }
