@@ -131,7 +131,12 @@ function escapeValues(argv: readonly string[], command: Command, errors: SyntaxE
     const option = options.get(flag);
     if (option === undefined) {
       const longFlags = [...options.keys()].filter((each) => each.startsWith('--'));
-      throw errors.unknownFlag(flag, suggestion(flag, longFlags, ''));
+      // Whatever follows the name may be a password, as in `-aSECRET`.
+      const name = /^(?:--[\w-]*|-.)/s.exec(flag)?.[0] ?? flag;
+      throw errors.unknownFlag(
+        name === flag ? flag : `${name}...`,
+        suggestion(flag, longFlags, ''),
+      );
     }
     // Unless it is spelled `--dryRun`, cac lets `--dry-run` consume the next argument.
     if (value === undefined) return `--${option.name}`;
