@@ -69,8 +69,7 @@ async function createEtcd(): Promise<Subject> {
   };
   return {
     storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 10_000, leaseTtlSeconds: 30 },
-    // A full etcd responds with 429, which the client retries until it gives up.
-    codes: ['EXTERNAL_TIMEOUT', 'STORE_DAMAGED'],
+    codes: ['EXTERNAL', 'STORE_DAMAGED'],
     setFailing: (isFailing) =>
       post('maintenance/alarm', {
         action: isFailing ? 'ACTIVATE' : 'DEACTIVATE',

@@ -206,10 +206,18 @@ function describeFailure(failure: unknown, endpoint: string): string {
   return `${failure.message}${isTlsClosed ? hint : ''}`;
 }
 
+/** etcd has reached its quota. It may still have applied the write that exceeded it. */
+export class EtcdFullError extends BrokerError {}
+
 class InvalidTokenError extends BrokerError {}
 
 function toResponseError(status: number, responseText: string): Error {
   const message = `etcd responded with ${status}: ${responseText.slice(0, 300)}`;
+  if (responseText.includes('database space exceeded')) {
+    const text =
+      'etcd is full (NOSPACE): compact and defragment it, then run "etcdctl alarm disarm"';
+    return new EtcdFullError('EXTERNAL', text);
+  }
   if (status === 401) return new InvalidTokenError('EXTERNAL', message);
   return RETRIED_STATUS.has(status) ? new Error(message) : new BrokerError('EXTERNAL', message);
 }

@@ -15,7 +15,7 @@ import {
   splitState,
   type Bucket,
 } from './etcd-buckets.ts';
-import { EtcdClient, type EtcdCredentials, type EtcdTls } from './etcd-client.ts';
+import { EtcdClient, EtcdFullError, type EtcdCredentials, type EtcdTls } from './etcd-client.ts';
 import { EtcdLeadership } from './etcd-leadership.ts';
 import {
   base64,
@@ -250,19 +250,20 @@ class EtcdStorage implements SharedStorage {
     this.#confirmedAt = requestedAt;
   }
 
-  // Returns `null` if the request timed out but the write turns out to have been applied.
+  // Returns `null` if the request failed but the write turns out to have been applied.
   async #send(transaction: EtcdTransaction, writeId: string): Promise<EtcdResponse | null> {
     try {
       return await this.#client.transaction(transaction);
     } catch (error) {
-      if (!(error instanceof BrokerError) || error.code !== 'EXTERNAL_TIMEOUT') throw error;
+      if (!(error instanceof BrokerError)) throw error;
+      if (error.code !== 'EXTERNAL_TIMEOUT' && !(error instanceof EtcdFullError)) throw error;
       this.#confirmedAt = Number.NEGATIVE_INFINITY;
       const before = this.#state;
       await this.#readWithoutNotifying().catch(() => undefined);
       if (this.#writeId === writeId) return null;
       if (this.#state !== null && this.#state !== before) this.#listener(before, this.#state);
       const message = `${error.message}; the change may or may not have been applied`;
-      throw new BrokerError('EXTERNAL_TIMEOUT', message, { cause: error });
+      throw new BrokerError(error.code, message, { cause: error });
     }
   }
 
