@@ -217,12 +217,21 @@ function prepareWithRedis() {
   return env;
 }
 
+/**
+ * Node.js 20 parses NODE_EXTRA_CA_CERTS at every start, which can take longer than the start itself. Builds and tests
+ * start thousands of processes, and only `installWithNpm` in the testkit needs the certificates.
+ * @param {NodeJS.ProcessEnv} env @returns {NodeJS.ProcessEnv}
+ */
+function hideExtraCertificates({ NODE_EXTRA_CA_CERTS, ...env }) {
+  return { ...env, UNDERMOON_TEST_CA_CERTS: NODE_EXTRA_CA_CERTS };
+}
+
 const [script, ...rest] = process.argv.slice(2);
 if (script === 'start') start(prepareWithRedis(), rest);
 else if (script === 'image') image(prepare());
 else if (script === 'tarballs') packTarballs(prepare());
 else if (script === 'test') {
-  const env = prepareWithRedis();
+  const env = hideExtraCertificates(prepareWithRedis());
   buildCommands(env);
   await runSteps(QUICK_STEPS, env);
 } else if (script === 'test:full' || script === 'test:long') {
@@ -231,6 +240,8 @@ else if (script === 'test') {
   installTestTools(env);
   if (script === 'test:long') fetchFromConda('kvrocks', { root, env, note });
   note('building');
-  runQuietly('pnpm', ['run', 'build'], env, 'the build failed');
-  await runSteps(steps, env, script === 'test:full' ? STATIC_CHECKS : []);
+  runQuietly('pnpm', ['run', 'build'], hideExtraCertificates(env), 'the build failed');
+  // Several steps of the long tier download their own tools.
+  if (script === 'test:long') await runSteps(steps, env);
+  else await runSteps(steps, hideExtraCertificates(env), STATIC_CHECKS);
 } else fail('usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|image|tarballs');

@@ -6,7 +6,13 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
-import { type InstalledFolder, installTarballs, RawClient, startRedis } from '@undermoon/testkit';
+import {
+  type InstalledFolder,
+  installTarballs,
+  installWithNpm,
+  RawClient,
+  startRedis,
+} from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 
 const run = promisify(execFile);
@@ -107,7 +113,7 @@ it.each(projects)(
     onTestFinished(() => rm(cwd, { recursive: true, force: true }));
     await cp(path.join(EXAMPLES, name), cwd, { recursive: true });
     await useTarballs(cwd);
-    await run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund'], { cwd });
+    await installWithNpm(cwd);
 
     await using redis = await startRedis();
     const inherited = Object.entries(process.env).filter(([key]) => !key.startsWith('VITEST'));

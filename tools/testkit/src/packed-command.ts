@@ -3,6 +3,7 @@ import { mkdtemp, readdir, readFile, readlink, rm, writeFile } from 'node:fs/pro
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { installWithNpm } from './npm-install.ts';
 import { type ProgramEnd, type RunningProgram, startProgram } from './program.ts';
 
 const run = promisify(execFile);
@@ -54,10 +55,9 @@ export async function installTarballs(
     }
     const tarballs = (await readdir(directory)).filter((name) => name.endsWith('.tgz'));
     await writeFile(path.join(directory, 'package.json'), '{ "private": true }\n');
-    const quiet = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=warn'];
     const names = [...tarballs.map((name) => `./${name}`), ...otherDirs];
-    const { stderr } = await run('npm', ['install', ...quiet, ...names], { cwd: directory });
-    return { directory, warnings: stderr, [Symbol.asyncDispose]: remove };
+    const warnings = await installWithNpm(directory, names);
+    return { directory, warnings, [Symbol.asyncDispose]: remove };
   } catch (error) {
     await remove();
     throw error;
