@@ -36,6 +36,8 @@ test('reports a running function in FUNCTION STATS in RESP2 and RESP3', async ()
       while redis.call('EXISTS', 'never') == 0 do end
     end)`;
   await client.command('FUNCTION', 'LOAD', 'REPLACE', library);
+  // The server answers other clients only after the function has run for this long.
+  await server.command('CONFIG', 'SET', 'busy-reply-threshold', '100');
   const caller = await fixture.connect();
   for (const protocol of ['2', '3']) {
     await Promise.all([caller, server].map((each) => each.command('HELLO', protocol)));
@@ -56,6 +58,7 @@ test('reports a running function in FUNCTION STATS in RESP2 and RESP3', async ()
     expect(await running).toMatchObject({ type: 'error' });
   }
   await caller.close();
+  await server.command('CONFIG', 'SET', 'busy-reply-threshold', '5000');
   await server.command('HELLO', '2');
 });
 

@@ -111,13 +111,16 @@ const INTERNAL: readonly string[] = [
   'SPUBLISH __undermoon_mark 1',
 ];
 
+const MODULE_COMMAND = ['--rename-command', 'getdel', 'module.getdel'];
+
 let redis: RedisServer;
 let proxy: ProxyServer;
 let cases: readonly Case[];
 let restrictedCases: readonly Case[];
 
 beforeAll(async () => {
-  redis = await startRedis({ args: ['--rename-command', 'getdel', 'module.getdel'] });
+  // PFSELFTEST computes for seconds, and all that matters here is whether the proxy lets it through.
+  redis = await startRedis({ args: [...MODULE_COMMAND, '--rename-command', 'pfselftest', ''] });
   proxy = createProxyServer({
     ...RELAXED_TIMEOUTS,
     address: '127.0.0.1:0',
@@ -196,7 +199,8 @@ async function generateCases(): Promise<readonly Case[]> {
 
 /** Adds cases with other keys and channels. A server with the same user says which of them are allowed. */
 async function generateRestrictedCases(): Promise<readonly Case[]> {
-  await using server = await RawClient.connect(redis.address);
+  await using reference = await startRedis({ args: MODULE_COMMAND });
+  await using server = await RawClient.connect(reference.address);
   await server.command('ACL', 'SETUSER', 'app', ...RULES.split(' '));
   const variants = cases.flatMap(({ args }): Case[] => {
     const index = args.indexOf(RESERVED_KEY);
