@@ -60,6 +60,8 @@ const LONG_TESTS = [
   'tools/cluster-sim/test/model-check.test.ts',
   'tools/e2e/test/broker-faults.test.ts',
   'tools/e2e/test/chaos.test.ts',
+  // The smoke tier runs the same scenario with ioredis.
+  'tools/e2e/test/failover-node-redis.test.ts',
   'tools/e2e/test/former-replica.test.ts',
   'tools/e2e/test/hardening.test.ts',
   'tools/e2e/test/kvrocks.test.ts',
@@ -84,6 +86,7 @@ const RANDOMIZED_TESTS = [
   'packages/proxy-core/test/reply-fuzz.test.ts',
   'packages/proxy-core/test/session-fuzz.test.ts',
   'packages/proxy-core/test/threads/standalone-swap.test.ts',
+  'packages/proxy-core/test/threads/table-swap.test.ts',
   'packages/proxy-core/test/tls/hostile-clients.test.ts',
   'packages/proxy-core/test/tracking-coherence.test.ts',
   'packages/proxy-core/test/upstream/redis-cluster-load.test.ts',

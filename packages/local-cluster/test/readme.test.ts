@@ -3,9 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { runReadmeExample } from '../../../tools/repo-checks/src/readme-example.ts';
 import { startCluster } from '../src/index.ts';
 
-it('runs the README example', async () => {
-  await expect(runReadmeExample(new URL('..', import.meta.url).href)).resolves.toBeUndefined();
-});
+// packed-libraries.test.ts in tools/e2e runs the examples in the README of this package.
 
 // It needs a cluster, and @undermoon/admin cannot depend on this package.
 it('runs the README example of @undermoon/admin', async () => {

@@ -37,8 +37,12 @@ async function fill(): Promise<void> {
   }
 }
 
-/** migration-schedules.test.ts also kills these two, so only the long tier repeats them with a complete cluster. */
-const COVERED_BY_SCHEDULES = new Set(["the source's proxy", "the destination's Redis server"]);
+/** migration-schedules.test.ts also kills these, so only the long tier repeats them with a complete cluster. */
+const COVERED_BY_SCHEDULES = new Set([
+  "the source's proxy",
+  "the source's Redis server",
+  "the destination's Redis server",
+]);
 
 it.each(VICTIMS.filter(([name]) => isLongTier() || !COVERED_BY_SCHEDULES.has(name)))(
   'a migration finishes when %s is killed, losing at most unreplicated writes',

@@ -1,5 +1,6 @@
+import assert from 'node:assert/strict';
 import { encodeCommand, type RespValue } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { RawClient, type RedisServer, sizeForTier, startRedis } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
@@ -11,6 +12,7 @@ import { buildMetadata } from './metadata.ts';
 const SECOND_BASE = 1_000_000_000;
 const CLIENTS = 12;
 const PIPELINE = 10;
+const FLIPS = sizeForTier({ full: 100, long: 200 });
 
 /** State shared by all clients for checking replies. */
 class Oracle {
@@ -79,9 +81,9 @@ async function runLoad(
       const target = oracle.check(reply, floor);
       if (target === 'peer' || reply.type !== 'integer') continue;
       counts[target]++;
-      // Counters must increase in order, without gaps or duplicates.
+      // Counters must increase in order, without gaps or duplicates. `assert` is much faster than `expect`.
       const base = target === 'first' ? 0 : SECOND_BASE;
-      expect(reply.value).toBe(base + counts[target]);
+      assert.equal(reply.value, base + counts[target]);
     }
     newest = oracle.seen;
     oracle.batchDone(index);
@@ -161,7 +163,7 @@ test.each([
     const flip = (): boolean => {
       // Usually swap after the previous change has settled, and sometimes earlier.
       if (oracle.isSettled || oracle.flips % 7 === 0) install(oracle.installed + 1);
-      return oracle.flips < 200;
+      return oracle.flips < FLIPS;
     };
     const counts = await Promise.all(
       clients.map((client, index) => runLoad(client, index, oracle, flip)),
