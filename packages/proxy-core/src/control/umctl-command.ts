@@ -109,13 +109,13 @@ export function executeUmctl(
  * the caller takes it as the confirmation of a change.
  */
 function handleInfoUsers(state: ControlState, { writer }: ControlCall): ReturnType<Handler> {
-  const { spares, info } = state.users;
+  const { spares, info, changeEpoch } = state.users;
   const { hasControlPassword = false } = state.options;
   writer.bulk(encodeUsersInfo({ ...info, hasControlPassword }));
   const due = state.replication.listServerSettings().filter(({ isDue }) => isDue);
-  if (due.length === 0 && !spares.isAnyBehind(info.epoch)) return undefined;
+  if (due.length === 0 && !spares.isAnyBehind(changeEpoch)) return undefined;
   const applied = due.map((server) => server.apply());
-  return Promise.all([...applied, spares.awaitEpoch(info.epoch)]).then(() => writer.take());
+  return Promise.all([...applied, spares.awaitEpoch(changeEpoch)]).then(() => writer.take());
 }
 
 /** Handles UMCTL ENDPOINT: replies with the standalone address to which the named cluster's clients may move, or null. */

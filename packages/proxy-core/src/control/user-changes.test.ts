@@ -37,12 +37,12 @@ class Fixture {
   });
 
   /** Delivers metadata. Without `users`, it comes from a coordinator of undermoon 0.6.2. */
-  push(cluster: string | null, users?: Partial<UserSet>): this {
+  push(cluster: string | null, users?: Partial<UserSet>, epoch = 1): this {
     const command = buildSetCluster({
       address: parseNodeAddress('127.0.0.1:6001')!,
       replicaAddress: null,
       clusterName: parseClusterName(cluster),
-      epoch: parseEpoch(1)!,
+      epoch: parseEpoch(epoch)!,
       nodes: [],
       peers: [],
       replicas: null,
@@ -131,4 +131,13 @@ test('disables a user whose rules it does not understand', () => {
     users: [createUser('default', 'on nopass +@all -future')],
   });
   expect(proxy.installed).toEqual([createUser('default', 'off resetchannels -@all')]);
+});
+
+test('expects spares to reach only the epoch that changed the users', () => {
+  const proxy = new Fixture().push('demo', {}, 2);
+  expect(proxy.push('demo', {}, 3).changes.changeEpoch).toBe(2);
+  expect(proxy.push('demo', { version: 1 }, 4).changes.changeEpoch).toBe(4);
+  // Forced metadata can lower the epoch.
+  expect(proxy.push('demo', { version: 1 }, 1).changes.changeEpoch).toBe(1);
+  expect(proxy.push('other', { version: 1 }, 5).changes.changeEpoch).toBe(5);
 });

@@ -1,6 +1,7 @@
 // The ACL users of this proxy's cluster, and changes to them. See docs/decisions/0032-acl-users.md.
 
 import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { parseDefinition } from '@undermoon/acl';
 import {
   applyUserChange,
@@ -11,6 +12,7 @@ import {
   USER_LIMITS,
   type ClusterName,
   type ClusterUser,
+  type Epoch,
   type NodeAddress,
   type RedisSettings,
   type SetCluster,
@@ -80,6 +82,8 @@ const UNKNOWN_OUTCOME =
 export class UserChanges {
   /** The users in force. */
   stored: UserSet = NO_USERS;
+  /** The epoch since which the users are unchanged. A spare that has reached it enforces them. */
+  changeEpoch: Epoch = EPOCH_ZERO;
   /** The request for the first pending change. */
   request: UserRequest | undefined;
   readonly spares: FollowingSpares;
@@ -143,6 +147,8 @@ export class UserChanges {
       if (isNewCluster) this.#install(clusterName === null ? this.stored : NO_USERS);
       return;
     }
+    const isSuccessor = this.#source.cluster === clusterName && epoch >= this.#source.epoch;
+    if (!isSuccessor || !isDeepStrictEqual(users, this.stored)) this.changeEpoch = epoch;
     this.#source = { cluster: clusterName, epoch };
     this.#install(users);
 
@@ -184,6 +190,7 @@ export class UserChanges {
   #switchCluster(cluster: ClusterName | null): void {
     this.#cluster = cluster;
     this.#source = NO_SOURCE;
+    this.changeEpoch = EPOCH_ZERO;
     this.#failAll('this proxy has left its cluster');
     this.#cancelExpiry();
     if (cluster === null && this.stored.users.length > 0) this.#expireUsers();
@@ -288,7 +295,7 @@ export class UserChanges {
         await sleep(clock, PEER_POLL_INTERVAL_MS);
       }
     };
-    await Promise.all([...listPeers().map(awaitPeer), this.spares.awaitEpoch(this.#source.epoch)]);
+    await Promise.all([...listPeers().map(awaitPeer), this.spares.awaitEpoch(this.changeEpoch)]);
     this.#peerCalls.delete(calls);
     calls.retain([]);
     return ok(undefined);
