@@ -15,8 +15,11 @@ import {
 
 const DEFAULT_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 50;
-/** A single slow reply must not end the wait for a proxy. */
-const UNREACHABLE_POLLS_MIN = 3;
+/**
+ * Consecutive polls that a proxy must miss before it is no longer awaited. A healthy one can miss one per concurrent
+ * change, because it delays its reply for most of the broker's timeout while spares copy the users.
+ */
+const UNREACHABLE_POLLS_MIN = 5;
 
 /** Options of an operation on one ACL user. */
 export interface UserOptions extends ClusterOptions {
@@ -101,7 +104,8 @@ async function waitForProxies(
 ): Promise<UserChangeResult['pending']> {
   const endAt = performance.now() + timeoutMs;
   let pending: UserChangeResult['pending'] = null;
-  for (let unreachablePolls = 0; ;) {
+  let missedPolls = new Map<string, number>();
+  for (;;) {
     try {
       const status = await broker.userStatus(name);
       // A follower may not have the change yet.
@@ -110,9 +114,13 @@ async function waitForProxies(
     } catch (error) {
       if (!(error instanceof BrokerClientError)) throw error;
     }
-    if (pending?.some(({ state }) => state === 'unreachable')) unreachablePolls++;
-    const isAwaited = ({ state }: ProxyUserStatus): boolean =>
-      state === 'behind' || (state === 'unreachable' && unreachablePolls < UNREACHABLE_POLLS_MIN);
+    missedPolls = new Map(
+      pending
+        ?.filter(({ state }) => state === 'unreachable')
+        .map(({ address }) => [address, (missedPolls.get(address) ?? 0) + 1]),
+    );
+    const isAwaited = ({ address, state }: ProxyUserStatus): boolean =>
+      state === 'behind' || (missedPolls.get(address) ?? Infinity) < UNREACHABLE_POLLS_MIN;
     const isDone = pending !== null && !pending.some(isAwaited);
     if (isDone || performance.now() >= endAt) return pending;
     await sleep(POLL_INTERVAL_MS, signal);
