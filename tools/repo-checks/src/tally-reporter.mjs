@@ -1,4 +1,5 @@
 import { appendFileSync } from 'node:fs';
+import { stripVTControlCharacters } from 'node:util';
 
 /**
  * Prints one closing line: "N passed, N failed[, N skipped]". If UNDERMOON_TEST_TALLY names a file, the three counts
@@ -38,6 +39,16 @@ export default class TallyReporter {
 /** @param {string} name @param {import('vitest/node').SerializedError | undefined} error */
 function describeFailure(name, error) {
   const frames = (error?.stacks ?? []).slice(0, 3).map(({ file, line }) => ` at ${file}:${line}`);
-  const message = `${error?.message.slice(0, 500)}${frames.join('')}`;
+  const message = `${error?.message.slice(0, 500)}${describeValues(error)}${frames.join('')}`;
   return `FAIL ${name}: ${message}`.replaceAll(/\s+/g, ' ');
+}
+
+/**
+ * Returns the compared values, which the message of an assertion abbreviates.
+ * @param {import('vitest/node').SerializedError | undefined} error
+ */
+function describeValues(error) {
+  const diff = error?.['diff'];
+  if (typeof diff !== 'string') return '';
+  return ` (${stripVTControlCharacters(diff).replaceAll(/\s+/g, ' ').slice(0, 1500)})`;
 }
