@@ -365,12 +365,21 @@ describe('a running cluster', () => {
 
   it('reports process exits and the failover', async () => {
     const [victim] = info.proxies;
+    const findLast = (name: string) =>
+      parseEvents(program).findLastIndex(({ event }) => event === name);
+    // On a busy machine, a slow reply may have made the cluster unhealthy for a moment before.
+    const isHealthy = () => findLast('cluster-healthy') >= findLast('cluster-unhealthy');
+    await until('a healthy cluster', isHealthy);
+    const from = parseEvents(program).length;
     process.kill(info.coordinators[0]!.pid, 'SIGKILL');
     for (const { pid } of [victim!, ...victim!.redis]) process.kill(pid, 'SIGKILL');
-    await until('a healthy cluster after a failover', () =>
-      parseEvents(program).some(({ event }) => event === 'cluster-healthy'),
+    await until(
+      'a healthy cluster after a failover',
+      () =>
+        findLast('proxy-replaced') >= from &&
+        findLast('cluster-healthy') > findLast('proxy-replaced'),
     );
-    const events = parseEvents(program).slice(1);
+    const events = parseEvents(program).slice(from);
     const byName = (name: string) => events.filter(({ event }) => event === name);
     const exit = { code: null, signal: 'SIGKILL' };
     expect(byName('coordinator-exited')).toMatchObject([
@@ -386,7 +395,7 @@ describe('a running cluster', () => {
       message: expect.stringContaining(`replica ${at(1003)} replaced`) as string,
     });
     expect(byName('proxy-replaced')).toMatchObject([{ proxy: at(0) }]);
-    expect(byName('cluster-created')).toEqual([]);
+    expect(findLast('cluster-created')).toBe(-1);
     for (const { time } of events) expect(time).toMatch(/^\d{4}-\d\d-\d\dT/);
     const status = await cli('status', '--json');
     expect(JSON.parse(status.stdout)).toMatchObject({

@@ -143,7 +143,7 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
         const freed = proxies.filter(({ address }) => spares.includes(address));
         return freed.every((proxy) => proxy.cluster === null && proxy.coveredSlots === 0);
       },
-      { timeoutMs: 10_000 },
+      { timeoutMs: 30_000 },
     );
   });
 
@@ -152,16 +152,18 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
     const [leaving] = servingAddresses(await clusterDocument(broker, cluster));
     const proxy = up.ready.proxies.find(({ address }) => address === leaving);
     if (proxy === undefined) throw new Error('no proxy');
+    up.skipEvents();
     for (const { pid } of [proxy, ...proxy.redis]) process.kill(pid, 'SIGKILL');
-    expect(await up.event('proxy-exited', 5000)).toMatchObject({
+    expect(await up.event('proxy-exited')).toMatchObject({
       address: leaving,
       pid: proxy.pid,
       signal: 'SIGKILL',
     });
-    await up.event('redis-exited', 5000);
-    expect(await up.event('failover', 15_000)).toMatchObject({ proxy: leaving });
-    expect(await up.event('proxy-replaced', 15_000)).toMatchObject({ proxy: leaving });
-    await up.event('cluster-healthy', 15_000);
+    await up.event('redis-exited');
+    expect(await up.event('failover')).toMatchObject({ proxy: leaving });
+    expect(await up.event('proxy-replaced')).toMatchObject({ proxy: leaving });
+    up.skipEvents('proxy-replaced');
+    await up.event('cluster-healthy');
     const { clusters, proxies } = await status();
     expect(clusters).toMatchObject([
       { name: 'demo', isHealthy: true, migrations: [], problems: [] },

@@ -16,6 +16,7 @@ import { programFile } from '../src/programs.ts';
 // The product's own limit is 60 s.
 const START_TIMEOUT_MS = 75_000;
 const STOP_TIMEOUT_MS = 20_000;
+const EVENT_TIMEOUT_MS = 60_000;
 
 /** How to connect to a cluster with generated credentials. */
 export interface ConnectInfo {
@@ -53,6 +54,7 @@ export class UpCommand {
   readonly #flags: readonly string[];
   #program: RunningProgram | null = null;
   #ready: ReadyObject | null = null;
+  #skippedEvents = 0;
 
   /** `port` comes from `freeClusterPort`. */
   constructor(port: number, ...flags: readonly string[]) {
@@ -91,12 +93,18 @@ export class UpCommand {
     return this.#ready;
   }
 
+  /** Makes `event` ignore the events so far, or only those up to the last one with this name. */
+  skipEvents(name?: string): void {
+    this.#skippedEvents =
+      this.events.findLastIndex(({ event }) => name === undefined || event === name) + 1;
+  }
+
   /** Waits for an event, which may already have been printed. */
-  event(name: string, timeoutMs: number): Promise<UpEvent> {
+  event(name: string): Promise<UpEvent> {
     return until(
       `undermoon up reports ${name}`,
-      () => this.events.find(({ event }) => event === name) ?? null,
-      { timeoutMs },
+      () => this.events.slice(this.#skippedEvents).find(({ event }) => event === name) ?? null,
+      { timeoutMs: EVENT_TIMEOUT_MS },
     );
   }
 
