@@ -7,13 +7,10 @@ import type { StockClient } from './stock-client.ts';
 import { Workload } from './workload.ts';
 import { startWriteProbe } from './writers.ts';
 
-/** Writes must succeed again within this time after a proxy fails. */
-export const RECOVERY_MS_MAX = 10_000;
-
 /** Time that writes must keep succeeding before the cluster counts as recovered. */
 const STEADY_MS = 3000;
 
-/** Longer than `RECOVERY_MS_MAX`, so that a slow recovery is measured instead of timing out. */
+/** Allows for other tests on the same cores. The recovery time is asserted in takeover.test.ts, which runs alone. */
 const TIMEOUT_MS = 30_000;
 
 /** Replication lag on a busy machine. Writes acknowledged within this time before a fault may be lost. */

@@ -31,6 +31,9 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
 /**
  * Starts a local cluster, by default with two spare proxies, and waits until it is able to fail over.
  *
+ * The default preset is `production`, which fails over a proxy that gets no CPU for about a second. Tests that are not
+ * about failure detection should pass `preset: 'test'`.
+ *
  * Masters are not moved back after a failover unless `balance_roles` is set. Such a switchover starts on a timer and
  * leaves the replica out of sync for a moment, so a test's next fault would block the failover at random.
  */

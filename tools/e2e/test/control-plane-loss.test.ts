@@ -2,7 +2,7 @@ import type { LocalProxy } from '@undermoon/local-cluster';
 import { expect, it } from 'vitest';
 import { brokerEpoch, brokerMetadata, clusterDocument } from '../src/broker-http.ts';
 import { servingAddresses } from '../src/cluster-state.ts';
-import { describeReport, FaultDrill, RECOVERY_MS_MAX } from '../src/fault-drill.ts';
+import { describeReport, FaultDrill } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { getProxy, crashHost, startTestCluster } from '../src/test-cluster.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
@@ -33,7 +33,6 @@ it(
         leaving: proxy.address,
       });
       console.info(`${what}: ${describeReport(report)}`);
-      expect(report.outageMs).toBeLessThanOrEqual(RECOVERY_MS_MAX);
     };
     try {
       await cluster.coordinators[0]!.kill();

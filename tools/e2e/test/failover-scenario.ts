@@ -2,7 +2,7 @@ import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
 import { expect } from 'vitest';
 import { clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
 import { memberAddresses, servingAddresses } from '../src/cluster-state.ts';
-import { describeReport, FaultDrill, type FaultReport } from '../src/fault-drill.ts';
+import { describeReport, FaultDrill } from '../src/fault-drill.ts';
 import type { StockClient } from '../src/stock-client.ts';
 import { getProxy, crashHost } from '../src/test-cluster.ts';
 import { printedSeed } from './use-cluster.ts';
@@ -10,14 +10,9 @@ import { printedSeed } from './use-cluster.ts';
 /**
  * Kills three of four hosts under load: a serving one, then its replacement once that is in sync, then the other
  * original member.
- * @returns A report for each failure.
  */
-export async function loseThreeOfFour(
-  cluster: LocalCluster,
-  client: StockClient,
-): Promise<readonly FaultReport[]> {
+export async function loseThreeOfFour(cluster: LocalCluster, client: StockClient): Promise<void> {
   const label = client.name.replace(' ', '-');
-  const reports: FaultReport[] = [];
   const drill = new FaultDrill({ cluster, client, seed: printedSeed(client.name), label });
   try {
     await drill.calm(1000);
@@ -43,7 +38,6 @@ export async function loseThreeOfFour(
     await drill.calm(1000);
     await drill.finish();
     console.info(drill.workload.summary());
-    return reports;
   } finally {
     await drill.abandon();
   }
@@ -57,7 +51,6 @@ export async function loseThreeOfFour(
     const report = await at.survive({ inject, leaving: proxy.address, hasSpare });
     console.info(`${client.name}: ${proxy.address} killed: ${describeReport(report)}`);
     expect(servingAddresses(report.document)).not.toContain(proxy.address);
-    reports.push(report);
     return report.document;
   }
 }

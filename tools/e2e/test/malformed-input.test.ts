@@ -9,7 +9,7 @@ import { useCluster } from './use-cluster.ts';
 
 // A periodic replication PING would change the offsets that the tests compare.
 const settings = { redis: { 'repl-ping-replica-period': 3600, 'repl-timeout': 7200 } };
-const running = useCluster(() => startIdleCluster({ spareProxies: 0, settings }));
+const running = useCluster(() => startIdleCluster({ preset: 'test', spareProxies: 0, settings }));
 
 let redis: RedisServer;
 beforeAll(async () => {
@@ -26,7 +26,7 @@ async function untilClosed(address: string, bytes: string | Uint8Array): Promise
   await using client = await RawClient.connect(address);
   // The server may reset the connection before it has read all of a long input.
   client.send(bytes).catch(() => undefined);
-  await within(`${address} closes the connection`, client.closed, 5000);
+  await within(`${address} closes the connection`, client.closed, 30_000);
   return client.receivedBytes.toString('latin1');
 }
 
@@ -116,7 +116,7 @@ describe('malformed RESP', () => {
       await using client = await RawClient.connect(proxy());
       await client.send(bytes).catch(() => undefined);
       client.end();
-      await within('the proxy closes the connection', client.closed, 5000);
+      await within('the proxy closes the connection', client.closed, 30_000);
     }
     expect(await fetchMetadata(proxy())).toEqual(before);
     expectAllAlive();

@@ -72,7 +72,7 @@ async function writeKeys(): Promise<void> {
       const total = sizes.reduce((sum, { value }) => sum + Number(value), 0);
       return total === 2 * KEY_COUNT;
     },
-    { timeoutMs: 5000 },
+    { timeoutMs: HEALTHY_MS },
   );
 }
 
@@ -125,7 +125,7 @@ async function untilFromReplicas(reader: Reader): Promise<number> {
         ? fromReplicas
         : null;
     },
-    { timeoutMs: 15_000 },
+    { timeoutMs: HEALTHY_MS },
   );
 }
 

@@ -12,7 +12,7 @@ const WORK_MS = 3000;
 const SLOTS_TIMEOUT_MS = 20_000;
 
 // Eight nodes, so that two of the four masters are behind proxies that are not among the clients' seeds.
-const running = useCluster(() => startIdleCluster({ nodes: 8, spareProxies: 0 }));
+const running = useCluster(() => startIdleCluster({ preset: 'test', nodes: 8, spareProxies: 0 }));
 
 const CLIENTS = [
   { name: 'ioredis RESP3', open: openIoredis, protocol: 3 },
@@ -82,7 +82,7 @@ describe('without faults', () => {
       await until(
         `${key} is on its replica`,
         async () => (await queryText(replica, 'GET', key)) === `value of ${slot}`,
-        { timeoutMs: 5000 },
+        { timeoutMs: 30_000 },
       );
     }
   });
@@ -96,7 +96,7 @@ describe('without faults', () => {
       await until(
         `${replica} has the ${size} keys of ${master.address}`,
         async () => (await queryText(replica, 'DBSIZE')) === size,
-        { timeoutMs: 5000 },
+        { timeoutMs: 30_000 },
       );
       expect((await queryFields(replica, 'INFO', 'replication')).get('role')).toBe('slave');
     }

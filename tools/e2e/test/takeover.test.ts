@@ -1,16 +1,29 @@
 // Repeats planned failovers and failbacks under write load. Clients must see no errors or long pauses, and every
-// acknowledged write must be applied exactly once.
+// acknowledged write must be applied exactly once. Then measures how long unplanned failovers interrupt writes.
+import type { LocalProxy } from '@undermoon/local-cluster';
 import { CheckedWriter, until } from '@undermoon/testkit';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { requestBroker, clusterDocument } from '../src/broker-http.ts';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { registerAgain, startTestCluster } from '../src/test-cluster.ts';
+import { openNodeRedis } from '../src/node-redis-client.ts';
+import type { StockClient } from '../src/stock-client.ts';
+import {
+  crashHost,
+  getProxy,
+  pauseAll,
+  registerAgain,
+  startTestCluster,
+} from '../src/test-cluster.ts';
+import { startWriteProbe } from '../src/writers.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 60_000;
 const ROLE_CHANGES = 20;
 const WRITERS = 12;
+/** Writes must succeed again within this time after a proxy fails. */
+const RECOVERY_MS_MAX = 10_000;
+const STABLE_MS = 500;
 
 const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
 
@@ -70,3 +83,43 @@ it(
     expect(median).toBeLessThan(300);
   },
 );
+
+/** Fails a proxy that serves slots, checks the outage of each client, and returns the proxy. */
+async function expectTimelyRecovery(
+  clients: readonly StockClient[],
+  inject: (proxy: LocalProxy) => Promise<number>,
+): Promise<LocalProxy> {
+  const probes = clients.map((client) => {
+    const probe = startWriteProbe(client, client.name);
+    onTestFinished(() => probe.stop().then(() => client.close()));
+    return { name: client.name, probe };
+  });
+  for (const { probe } of probes) await probe.waitForWrites(0, HEALTHY_MS);
+  const [address] = servingAddresses(await untilHealthy(running(), HEALTHY_MS));
+  const proxy = getProxy(running(), address);
+  const faultAt = await inject(proxy);
+  for (const { name, probe } of probes) {
+    // A signal takes effect with a delay, so a single write may still succeed.
+    await probe.waitForWrites(faultAt, HEALTHY_MS, 5);
+    await probe.waitUntilStable(faultAt, STABLE_MS, HEALTHY_MS);
+    const outageMs = Math.round(probe.getOutageMs(faultAt));
+    console.info(`${name}: writes recovered after ${outageMs} ms`);
+    expect(outageMs, name).toBeLessThanOrEqual(RECOVERY_MS_MAX);
+  }
+  return proxy;
+}
+
+it('writes recover in time after a proxy freezes', async () => {
+  const nodes = startNodes(running());
+  const client = await openIoredis({ nodes, protocol: 3, commandTimeoutMs: 1000 });
+  const frozen = await expectTimelyRecovery([client], (proxy) => pauseAll([proxy]));
+  frozen.resume();
+  await registerAgain(running(), frozen);
+});
+
+it('writes recover in time after a host crashes, with one coordinator left', async () => {
+  await untilHealthy(running(), HEALTHY_MS);
+  await running().coordinators[0]!.kill();
+  const options = { nodes: startNodes(running()), protocol: 3 } as const;
+  await expectTimelyRecovery([await openIoredis(options), await openNodeRedis(options)], crashHost);
+});
