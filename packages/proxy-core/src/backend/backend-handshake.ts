@@ -12,6 +12,9 @@ import type { Logger } from '@undermoon/runtime';
 /** The reason why a handshake fails if the server is not the trusted process. */
 export const UNEXPECTED_RUN = 'unexpected run_id; the server may have restarted without its data';
 
+/** Starts the error that a server at `maxclients` sends on a new connection, without reading any command. */
+export const MAX_CLIENTS_ERROR = 'ERR max number of clients';
+
 /** Credentials for a password-protected Redis server. */
 export interface BackendCredentials {
   /** The ACL user, or `null` for the default user. */
@@ -90,6 +93,9 @@ export class BackendHandshake {
     try {
       this.#decoder.push(bytes);
       for (let reply = this.#decoder.next(); reply !== undefined; reply = this.#decoder.next()) {
+        if (reply.type === 'error' && reply.value.startsWith(MAX_CLIENTS_ERROR)) {
+          return this.#fail(reply.value);
+        }
         const isLogin = this.#loginsLeft > 0;
         if (isLogin) this.#recordLogin(reply.type !== 'error');
         if (reply.type === 'error' && !(isLogin ? this.#mayLogIn : this.#isAllowed(reply.value))) {
@@ -147,6 +153,7 @@ export interface HandshakeOptions {
   readonly logins: () => readonly BackendCredentials[];
   readonly database?: number;
   readonly isExternal?: boolean;
+  readonly isDedicated?: boolean;
   readonly request: readonly string[] | null;
   readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
   readonly logger: Logger;
@@ -174,14 +181,18 @@ export class HandshakeRunner {
   /** Starts a handshake. Returns the bytes to send, or `null` if none is needed. */
   begin(): Buffer | null {
     const { address, protocol, logins, database, request, getExpectedRunId } = this.#options;
-    const isOptional = request !== null;
     const run = getExpectedRunId?.(address);
     const credentials = logins();
-    const handshake = new BackendHandshake(protocol, credentials, request, isOptional, {
+    // Only a handshake can tell a rejected connection from a script that ran and returned the same error.
+    // A dedicated connection starts with CLIENT ID, which serves the same purpose.
+    const { isExternal, isDedicated } = this.#options;
+    const needsPing = isExternal === true && isDedicated !== true && credentials.length === 0;
+    const last = request ?? (needsPing ? ['PING'] : null);
+    const handshake = new BackendHandshake(protocol, credentials, last, last !== null, {
       run,
       database,
       // The user on an upstream server is often restricted.
-      checksMulti: this.#options.isExternal === true && credentials.length > 0,
+      checksMulti: isExternal === true && credentials.length > 0,
     });
     this.rejectsMulti = false;
     if (handshake.isDone) return null;

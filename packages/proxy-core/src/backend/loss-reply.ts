@@ -1,5 +1,6 @@
 import { REPLY_NOT_PERMITTED } from '../protocol/replies.ts';
 import type { BackendConnection } from './backend-connection.ts';
+import { MAX_CLIENTS_ERROR } from './backend-handshake.ts';
 import type { BackendLoss } from './lost-replies.ts';
 import {
   serverFullReply,
@@ -10,8 +11,7 @@ import {
 /** Builds the error for a client whose command will get no reply from the backend. */
 export function lossReply(source: BackendConnection, loss: BackendLoss): Buffer {
   const { address, gate, kind, isDedicated } = source.options;
-  const isServerFull =
-    !kind.speaksUmctl && source.rejection.startsWith('ERR max number of clients');
+  const isServerFull = !kind.speaksUmctl && source.rejection.startsWith(MAX_CLIENTS_ERROR);
   // A shared connection can also fail commands that it had sent on an earlier socket.
   if (isServerFull && (isDedicated || loss === 'unreachable')) return serverFullReply(address);
   if (loss !== 'unreachable') return unknownOutcomeReply(address, loss);

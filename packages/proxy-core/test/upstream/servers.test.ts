@@ -64,7 +64,7 @@ test('passes cross-slot commands to a single server unchanged', async () => {
   for (const args of commands) {
     expect(String(await send(...args))).not.toMatch(/^-/);
     let line = String(await direct.next());
-    while (/ lua\]|"CLIENT"|"error\(/.test(line)) line = String(await direct.next());
+    while (/ lua\]|"CLIENT"|"PING"|"error\(/.test(line)) line = String(await direct.next());
     expect(line.slice(line.indexOf('] ') + 2)).toBe(args.map((arg) => `"${arg}"`).join(' '));
   }
 });
@@ -175,33 +175,35 @@ test('names a server that is at maxclients, and counts it as unavailable like NO
     .toMatch(/^undermoon_proxy_errors_total\{.*class="unavailable"\} 2$/m);
 });
 
-test('fails only the part of a cross-shard transaction whose server is at maxclients', async () => {
-  const shards = await Promise.all([useRedis(), useRedis()]);
-  const [full, healthy] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
-  // The login makes the proxy see the server's rejection before it sends any command.
-  const upstream = shards.map(({ address }) => `redis://default:any@${address}`).join(',');
-  const proxy = await useProxy({ upstream, backendWaitMs: 300 });
-  const [send, other] = await Promise.all([useClient(proxy), useClient(proxy)]);
-  const atMaxClients = matching(/^-ERR maxclients reached /);
-  const incrementBoth = async (): Promise<unknown> => {
-    for (const args of [['MULTI'], ['INCR', 'b'], ['INCR', 'a']]) await send(...args);
-    return send('EXEC');
-  };
-  await full('CONFIG', 'SET', 'maxclients', '1');
-  await full('CLIENT', 'KILL', 'TYPE', 'normal');
-  await expect.poll(() => send('GET', 'b')).toEqual(atMaxClients);
-  await expect.poll(() => send('GET', 'a')).toBeNull();
-  expect(await incrementBoth()).toEqual([atMaxClients, 1]);
+test.each(['', 'default:any@'])(
+  'fails only the part of a cross-shard transaction whose server is at maxclients (login %j)',
+  async (login) => {
+    const shards = await Promise.all([useRedis(), useRedis()]);
+    const [full, healthy] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
+    const upstream = shards.map(({ address }) => `redis://${login}${address}`).join(',');
+    const proxy = await useProxy({ upstream, backendWaitMs: 300 });
+    const [send, other] = await Promise.all([useClient(proxy), useClient(proxy)]);
+    const atMaxClients = matching(/^-ERR maxclients reached /);
+    const incrementBoth = async (): Promise<unknown> => {
+      for (const args of [['MULTI'], ['INCR', 'b'], ['INCR', 'a']]) await send(...args);
+      return send('EXEC');
+    };
+    await full('CONFIG', 'SET', 'maxclients', '1');
+    await full('CLIENT', 'KILL', 'TYPE', 'normal');
+    await expect.poll(() => send('GET', 'b')).toEqual(atMaxClients);
+    await expect.poll(() => send('GET', 'a')).toBeNull();
+    expect(await incrementBoth()).toEqual([atMaxClients, 1]);
 
-  // If the other part is lost afterwards, the client must not conclude that nothing ran.
-  await healthy('CLIENT', 'PAUSE', '60000', 'WRITE');
-  const reply = incrementBoth();
-  await expect.poll(() => healthy('INFO', 'clients')).toMatch(/^blocked_clients:1/m);
-  await expect.poll(() => other('GET', 'b')).toEqual(atMaxClients);
-  await healthy('CLIENT', 'KILL', 'TYPE', 'normal');
-  expect(await reply).toMatch(/^-ERR connection to .* may have been executed$/);
-  expect(await full('EXISTS', 'b')).toBe(0);
-});
+    // If the other part is lost afterwards, the client must not conclude that nothing ran.
+    await healthy('CLIENT', 'PAUSE', '60000', 'WRITE');
+    const reply = incrementBoth();
+    await expect.poll(() => healthy('INFO', 'clients')).toMatch(/^blocked_clients:1/m);
+    await expect.poll(() => other('GET', 'b')).toEqual(atMaxClients);
+    await healthy('CLIENT', 'KILL', 'TYPE', 'normal');
+    expect(await reply).toMatch(/^-ERR connection to .* may have been executed$/);
+    expect(await full('EXISTS', 'b')).toBe(0);
+  },
+);
 
 test('does not report the password that a server without AUTH repeats', async () => {
   const redis = await useRedis({ args: ['--rename-command', 'AUTH', ''] });
