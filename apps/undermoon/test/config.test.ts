@@ -37,9 +37,9 @@ it('changes all settings or none, and keeps them in a dump', { timeout: 120_000 
   }
   await post('clusters/meta/demo', { node_number: 4 });
 
-  expect(await run('cluster config set demo durability replicated hz 20')).toContain(
-    'durability: async -> replicated\nhz: not set -> 20\n',
-  );
+  const output = await run('cluster config set demo durability replicated hz 20', 1);
+  expect(output).toContain('durability: async -> replicated\nhz: not set -> 20\n');
+  expect(output).toContain('hz is stored, but no server could check');
   expect(await run('cluster config set demo hz 30 split_commands on', 2)).toContain('true, false');
   expect(await run('cluster config unset demo hz durability', 2)).toMatch(/no replica.*--yes/s);
   const audit = await run('audit --cluster demo --command change-config --since 1h --json');

@@ -80,17 +80,23 @@ async function change(call: Call, settings: Record<string, string | null>): Prom
   for (const message of [...plan.notes, ...plan.risks])
     process.stderr.write(`${formatWarning({ message })}\n`);
   if (plan.risks.length > 0) await requireConfirmation(invocation, `Change cluster ${cluster}?`);
-  const { pending, warnings } = await changeSettings({ ...admin, cluster, settings });
-  if (invocation.has('json')) printJson({ cluster, settings, ...plan, pending, warnings });
+  const { pending, warnings, unchecked } = await changeSettings({ ...admin, cluster, settings });
+  if (invocation.has('json'))
+    printJson({ cluster, settings, ...plan, pending, warnings, unchecked });
   else {
     if (plan.changes.length === 0) printText(`cluster ${cluster} already has these settings`);
     for (const { name, from, to } of plan.changes)
       printText(`${name}: ${from ?? 'not set'} -> ${to ?? 'not set'}`);
     for (const warning of warnings) printText(formatWarning(warning));
+    for (const name of unchecked) {
+      const message = `${name} is stored, but no server could check its value. Run "undermoon status" once the servers are up`;
+      printText(formatWarning({ message }));
+    }
     for (const proxy of pending) {
       const message = `proxy ${proxy} has not confirmed the change. It applies it once a coordinator reaches it`;
       printText(formatWarning({ message }));
     }
   }
+  if (unchecked.length > 0) return 1;
   return warnings.some(({ code }) => code === 'REDIS_SETTING_REJECTED') ? 1 : 0;
 }

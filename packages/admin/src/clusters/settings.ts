@@ -71,6 +71,8 @@ export interface SettingsResult {
   readonly pending: readonly NodeAddress[];
   /** The changed settings that servers have rejected, or that have another value there. */
   readonly warnings: readonly Problem[];
+  /** The Redis settings whose new value may be invalid, because no server could check it. */
+  readonly unchecked: readonly string[];
 }
 
 /**
@@ -141,7 +143,14 @@ export function changeSettings(options: SettingsOptions): Promise<SettingsResult
       const pending = proxies.filter(isPending);
       if (pending.every(({ epoch }) => epoch === null) || performance.now() >= endAt) {
         const warnings = findSettingWarnings(proxies);
-        return { pending: pending.map(({ address }) => address), warnings };
+        const isChecked = proxies.some(
+          (proxy) =>
+            !isPending(proxy) && proxy.nodes.some(({ replication }) => replication !== null),
+        );
+        const unchecked = [...settings.keys()].filter(
+          (name) => !isChecked && settings.get(name) !== null && !findConfigField(name),
+        );
+        return { pending: pending.map(({ address }) => address), warnings, unchecked };
       }
       await sleep(POLL_INTERVAL_MS, signal);
       throwIfAborted(signal);
