@@ -57,6 +57,13 @@ describe('accepts', () => {
     });
   });
 
+  it('a write that the new master holds while the old one still serves', () => {
+    const history = parse('A:a=1 B:b=2 A:x=2 B:c=3').map((operation) =>
+      operation.value === 'b' ? { ...operation, endedAt: 2500 } : operation,
+    );
+    expect(findKinds(history, 'abc', 1000)).toEqual([]);
+  });
+
   it('two short losses on one node that are far apart', () => {
     expect(findKinds('A:x=1 B:a=1 B:b=2 B:c=3 A:y=4 C:d=4', 'abcd', 1000)).toEqual([]);
   });

@@ -147,9 +147,11 @@ function findForks(writes: readonly Success[], isKept: IsKept): Violation[] {
     lastIndexes.set(write.node, index);
     const last = writes[lastIndex];
     if (last?.length !== write.length - 1 || isKept(last) !== isKept(write)) continue;
+    // A new master holds its first write until it is promoted, so only the reply shows that it was serving.
     const rival = writes
       .slice(lastIndex + 1, index)
-      .find((other) => other.endedAt < write.startedAt && isKept(other) !== isKept(write));
+      .filter((other) => other.startedAt > last.endedAt && other.endedAt < write.startedAt)
+      .find((other) => isKept(other) !== isKept(write));
     if (rival === undefined) continue;
     const message = `${write.node} acknowledged positions ${last.length} and ${write.length}, and ${rival.node} acknowledged position ${rival.length} in between`;
     violations.push({ kind: 'split-brain', message, evidence: [last, rival, write] });
