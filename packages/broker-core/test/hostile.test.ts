@@ -163,6 +163,16 @@ describe('requests', () => {
     expect(await peer.closed()).toBe('');
   });
 
+  test.each([
+    ['Node.js', 'GET / HTTP/1.1\r\nExpect: x'],
+    ['the router', 'GET /% HTTP/1.1'],
+  ])('that %s rejects count toward the pipelining limit', async (_, start) => {
+    const peer = new Peer(await startBroker());
+    const first = `GET /api/v3/docs/swagger-ui-bundle.js HTTP/1.1\r\n${HEAD}\r\n`;
+    peer.socket.write(first + `${start}\r\n${HEAD}\r\n`.repeat(300));
+    expect(await peer.closed()).toBe('');
+  });
+
   test('with a wrong token close the connection at the fifth in a row', async () => {
     const peer = new Peer(await startBroker({ token: 'right' }));
     const guess = `GET /api/v3/epoch HTTP/1.1\r\n${HEAD}Authorization: Bearer wrong\r\n\r\n`;

@@ -5,6 +5,7 @@ import {
   type RouteTag,
 } from '@undermoon/broker-api';
 import type { Logger } from '@undermoon/runtime';
+import { LimitedResponse } from '@undermoon/runtime/node';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { CustomRoute } from '../custom-route.ts';
 import { BrokerError } from '../errors.ts';
@@ -53,6 +54,7 @@ export function createHttpServer(context: ServerContext, hub: WatchHub): Fastify
     requestTimeout: options.requestTimeoutMs,
     connectionTimeout: options.requestTimeoutMs,
     http: {
+      ServerResponse: LimitedResponse,
       maxHeaderSize: options.headerBytesMax,
       headersTimeout: options.requestTimeoutMs,
       // Interval at which Node.js checks for requests that have timed out.

@@ -67,3 +67,10 @@ test('handles a pipelined request only after the previous response has been writ
   finishers[1]?.();
   await expect.poll(() => text.match(/(?<=\r\n\r\n)\/[a-z]+/g)).toEqual(paths);
 });
+
+test('counts pipelined requests that never reach the handler', async () => {
+  const { near, far } = await (await listen(createPublicServer(() => undefined)))();
+  const request = 'GET / HTTP/1.1\r\nHost: localhost\r\n';
+  near.write(`${request}\r\n${`${request}Expect: x\r\n\r\n`.repeat(17)}`);
+  await expect.poll(() => far.destroyed).toBe(true);
+});

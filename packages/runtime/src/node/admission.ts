@@ -4,7 +4,7 @@ import {
   type IncomingMessage,
   type RequestListener,
   type Server as HttpServer,
-  type ServerResponse,
+  ServerResponse,
 } from 'node:http';
 import type { Server, Socket } from 'node:net';
 
@@ -92,6 +92,31 @@ function getKey({ localAddress, remoteAddress, remotePort }: Socket): string {
 
 const pipelinedCounts = new WeakMap<Socket, number>();
 
+/** Counts a response until it is its turn, and closes a connection on which too many wait. */
+function limitPipelining(socket: Socket, response: ServerResponse): void {
+  const count = (change: number): number => {
+    const total = (pipelinedCounts.get(socket) ?? 0) + change;
+    pipelinedCounts.set(socket, total);
+    return total;
+  };
+  if (count(1) > PIPELINED_REQUESTS_MAX) socket.destroy();
+  else response.once('socket', () => count(-1));
+}
+
+/**
+ * The `ServerResponse` option for an HTTP server. It extends the limit of `admitRequest` to requests that Node.js or a
+ * framework rejects before any handler runs.
+ */
+export class LimitedResponse<
+  Request extends IncomingMessage = IncomingMessage,
+> extends ServerResponse<Request> {
+  // Node.js passes more arguments than its types declare.
+  constructor(...args: [request: Request]) {
+    super(...args);
+    limitPipelining(this.req.socket, this);
+  }
+}
+
 /**
  * Calls `handle` once the connection's earlier responses have been written, so that a client that does not read holds
  * at most one response in memory. Closes a connection on which more than 16 requests wait.
@@ -103,24 +128,14 @@ export function admitRequest(
 ): void {
   // Node.js gives a response the socket when it is its turn.
   if (response.socket !== null) return handle();
-  const count = (change: number): number => {
-    const total = (pipelinedCounts.get(socket) ?? 0) + change;
-    pipelinedCounts.set(socket, total);
-    return total;
-  };
-  if (count(1) > PIPELINED_REQUESTS_MAX) socket.destroy();
-  else {
-    response.once('socket', () => {
-      count(-1);
-      // Node.js flushes the response right after this event, and would finish a complete one twice.
-      queueMicrotask(handle);
-    });
-  }
+  if (!(response instanceof LimitedResponse)) limitPipelining(socket, response);
+  // Node.js flushes the response right after this event, and would finish a complete one twice.
+  if (!socket.destroyed) response.once('socket', () => queueMicrotask(handle));
 }
 
 /** Creates an HTTP server for a port without authentication, such as for metrics or health checks. */
 export function createPublicServer(handle: RequestListener): HttpServer {
-  const server = createServer((request, response) =>
+  const server = createServer({ ServerResponse: LimitedResponse }, (request, response) =>
     admitRequest(request, response, () => handle(request, response)),
   );
   new ConnectionLimit(PUBLIC_CONNECTIONS_MAX).watch(server);

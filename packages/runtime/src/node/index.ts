@@ -2,6 +2,7 @@ export {
   admitRequest,
   ConnectionLimit,
   createPublicServer,
+  LimitedResponse,
   UNAUTHENTICATED_CONNECTIONS_MAX,
 } from './admission.ts';
 export { makeFolders } from './make-folders.ts';
