@@ -48,6 +48,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #isParked = false;
   #afterPark: (() => void) | null = null;
   #endsWhenUnparked = false;
+  #cancelsOnDisconnect = false;
   /** Set once the balancer has been told that this client pipelines. */
   #hasPipelined = false;
   #isEnding = false;
@@ -74,12 +75,18 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.updateReading();
   }
 
+  cancelOnDisconnect(): void {
+    this.#cancelsOnDisconnect = true;
+    this.updateReading();
+  }
+
   whenUnparked(action: () => void): void {
     this.#afterPark = action;
   }
 
   unpark(): void {
     this.#isParked = false;
+    this.#cancelsOnDisconnect = false;
     const action = this.#afterPark;
     this.#afterPark = null;
     if (!this.isClosed) this.#resume(action);
@@ -220,6 +227,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   onEnd(): void {
+    if (this.#cancelsOnDisconnect) this.#isParked = false;
     // A client may half-close the connection and still read its pending replies.
     if (!this.isClosed) this.endAfterReplies();
   }
@@ -331,7 +339,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const { outputPauseBytes } = this.context.options;
     const isReading =
       this.#isEnding ||
-      ((!this.#isStalled || this.blocked !== null || this.isPaused) &&
+      ((!this.#isStalled || this.blocked !== null || this.isPaused || this.#cancelsOnDisconnect) &&
         !this.isBackendFull &&
         this.bufferedBytes <= outputPauseBytes &&
         transport.queuedBytes <= this.#pauseBytes);

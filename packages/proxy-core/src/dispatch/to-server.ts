@@ -97,7 +97,11 @@ export function runAtServer(
   const maySpanSlots = commonSlot === SLOTS_DIFFER && isForShard(client, id);
   const slots = maySpanSlots ? getKeySlots(context, scanner, span.bytes) : null;
   const slot = slots === null ? commonSlot : pickShardSlot(client, id, slots);
-  if (waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id)) return 'parked';
+  const isBlocking = isDedicated(id) || keyCount === BLOCKS;
+  if (waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id)) {
+    if (isBlocking && !isQueued) client.cancelOnDisconnect();
+    return 'parked';
+  }
   if (waitsForKeyOrder(client, scanner, span.bytes, commonSlot)) return 'parked';
   if (slot === SLOTS_DIFFER && !isQueued && subscriberError === null) {
     const outcome = runSplit(client, { scanner, span, id }, rerun);
@@ -122,7 +126,6 @@ export function runAtServer(
   session.transaction?.noteSlots(slots ?? []);
   const use = getCompression(context, slot) === null ? null : getValueUse(id, span.bytes, scanner);
   if (use === null) {
-    const isBlocking = isDedicated(id) || keyCount === BLOCKS;
     return send(client, { scanner, span, id, slot }, { isKeyless, isForMaster, isBlocking });
   }
   runWithValues(client, { scanner, span, id, slot }, use);

@@ -6,6 +6,11 @@ export interface Waiting {
   readonly isAccepting: boolean;
   /** Suspends processing before the current command, until `unpark`. Commands already in flight are unaffected. */
   park(): void;
+  /**
+   * Marks the parked command as a blocking one. As for a blocked client, input is still read, and a disconnect cancels
+   * the command.
+   */
+  cancelOnDisconnect(): void;
   /** Sets an action for `unpark` to run before it resumes processing input. */
   whenUnparked(action: () => void): void;
   unpark(): void;

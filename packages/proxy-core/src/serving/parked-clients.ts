@@ -12,7 +12,7 @@ export class ParkedClients {
   #blocked: SlotMarks | null = null;
   /** Slots that the current routing table blocks. */
   #awaited: SlotMarks | null = null;
-  #parked: Waiting[] = [];
+  readonly #parked = new Set<Waiting>();
 
   /**
    * @param routeBy Blocks all commands for the given slots.
@@ -42,13 +42,18 @@ export class ParkedClients {
 
   park(client: Waiting): void {
     client.park();
-    this.#parked.push(client);
+    this.#parked.add(client);
+  }
+
+  /** Removes a client that has disconnected. */
+  forget(client: Waiting): void {
+    this.#parked.delete(client);
   }
 
   /** Resumes parked clients in FIFO order. Those that are still blocked park again. */
   retry(): void {
-    const parked = this.#parked;
-    this.#parked = [];
+    const parked = [...this.#parked];
+    this.#parked.clear();
     for (const client of parked) client.unpark();
     this.#flush();
   }

@@ -1,5 +1,6 @@
 import type { RespValue } from '@undermoon/resp';
 import {
+  BackgroundClients,
   RawClient,
   type RedisServer,
   type RedisServerOptions,
@@ -28,6 +29,14 @@ export function useProxy(options: ProxyServerOptions): Promise<ProxyServer> {
   });
   onTestFinished(() => proxy.close({ drainTimeoutMs: 0 }));
   return proxy.listen();
+}
+
+/** Runs `BackgroundClients` on a proxy in this process. */
+export function useBackgroundClients({ address }: ProxyServer): void {
+  const exited = new Promise<never>(() => undefined);
+  const proxies = [{ pid: process.pid, exited, address, standaloneAddress: null }];
+  const clients = new BackgroundClients(() => proxies);
+  onTestFinished(() => clients.stop());
 }
 
 export async function useClient({ address }: { readonly address: string }): Promise<Send> {

@@ -12,6 +12,7 @@ import {
 } from '@undermoon/testkit';
 import { expect, test, vi } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
+import { useBackgroundClients } from './helpers.ts';
 import {
   call,
   callNode,
@@ -31,6 +32,7 @@ const SCRIPT = "redis.call('incr', KEYS[2]) return redis.call('incr', KEYS[1])";
 const cli = findProgram('redis-cli') ?? findProgram('valkey-cli');
 
 async function startWriter(proxy: ProxyServer, prefix: string): Promise<CheckedWriter> {
+  useBackgroundClients(proxy);
   const client = await fixture.connect(proxy);
   const send: WriterClient['send'] = async (_, args) => {
     const reply = await call(client, ...args);
@@ -188,6 +190,7 @@ test('serves the replica of a killed master that was its only seed', async () =>
   const [master, replica] = [fixture.node(0), fixture.node(3)];
   const proxy = await fixture.startProxy({ upstream: { cluster: [`redis://${master.address}`] } });
   const [subscriber, client] = [await fixture.connect(proxy), await fixture.connect(proxy)];
+  useBackgroundClients(proxy);
   const key = fixture.createTag(0);
   await call(subscriber, 'SUBSCRIBE', 'news');
   expect(await call(client, 'INCR', key)).toBe(1);

@@ -1,8 +1,8 @@
 // Upstream mode in front of a Sentinel group.
-import { CheckedWriter, startFaultRelay } from '@undermoon/testkit';
+import { CheckedWriter, RawClient, startFaultRelay } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../../src/index.ts';
-import { type Send, useClient, useProxy, useRedis } from './helpers.ts';
+import { type Send, useBackgroundClients, useClient, useProxy, useRedis } from './helpers.ts';
 
 const LOGINS = { requirepass: 'server', masterauth: 'server' };
 
@@ -80,6 +80,7 @@ test('a manual failover fails no command and loses no write', async () => {
   await expect.poll(() => onMaster('INFO', 'clients')).toContain('blocked_clients:0');
   await onMaster('SET', 'mark', '1');
   await onMaster('WAIT', '1', '0');
+  useBackgroundClients(proxy);
   relay.thaw();
 
   await writer.waitForWrites(performance.now(), 50_000, 20);
@@ -101,6 +102,7 @@ test('follows the failover of a killed master and repeats no write', async () =>
     commands: ['RPUSH'],
   });
   await writer.waitForWrites(0, 30_000, 20);
+  useBackgroundClients(proxy);
   await master.kill();
   const { epoch } = proxy;
   await leader(
@@ -148,4 +150,17 @@ test('resumes on the old master when a failover outlasts the hold', async () => 
   await expect.poll(() => proxy.epoch).toBeGreaterThan(epoch);
   expect(await send('SET', 'a', '1')).toBe('OK');
   expect(await onMaster('GET', 'a')).toBe('1');
+});
+
+test('cancels the held blocking command of a client that disconnects', async () => {
+  const { relay, leader, proxy, send } = await useGroup();
+  relay.freeze();
+  expect(await leader('SENTINEL', 'FAILOVER', 'main')).toBe('OK');
+  await expect.poll(() => send('INFO', 'undermoon')).toContain('upstream_held:1');
+  const worker = await RawClient.connect(proxy.address);
+  await worker.send('PING\r\nBLPOP jobs 0\r\n');
+  await worker.reply();
+  await worker.close();
+  await expect.poll(() => send('INFO', 'clients')).toContain('connected_clients:1\r');
+  expect(await send('INFO', 'undermoon')).toContain('upstream_held:1');
 });
