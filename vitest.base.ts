@@ -8,6 +8,15 @@ import { selectTestFiles } from './vitest.tiers.ts';
 // Tests import the workspace's packages from src, so they need no build.
 const conditions = ['@undermoon/source', 'module', 'node', 'development|production'];
 
+const NO_OPTIMIZER = path.join(import.meta.dirname, 'tools/testkit/src/no-optimizer.cjs');
+
+/** The environment of tests that start whole clusters. The timed and long tiers run the programs as users do. */
+export const CLUSTER_TEST_ENV: Record<string, string> = /timed|long/.test(
+  process.env['UNDERMOON_TEST_TIERS'] ?? 'long',
+)
+  ? {}
+  : { NODE_OPTIONS: `--require=${JSON.stringify(NO_OPTIMIZER)}` };
+
 /**
  * Creates the vitest configuration of one workspace package.
  * @param projectDir Absolute path of the package.

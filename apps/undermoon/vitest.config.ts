@@ -1,6 +1,7 @@
-import { defineTests } from '../../vitest.base.ts';
+import { CLUSTER_TEST_ENV, defineTests } from '../../vitest.base.ts';
 
 export default defineTests(import.meta.dirname, {
+  env: CLUSTER_TEST_ENV,
   // Most tests start many processes.
   testTimeout: 120_000,
   hookTimeout: 120_000,

@@ -1,6 +1,7 @@
-import { defineTests } from '../../vitest.base.ts';
+import { CLUSTER_TEST_ENV, defineTests } from '../../vitest.base.ts';
 
 export default defineTests(import.meta.dirname, {
+  env: CLUSTER_TEST_ENV,
   // These tests measure failover times, so they run after the CPU-bound tests of the packages.
   sequence: { groupOrder: 1 },
 });

@@ -17,7 +17,7 @@ export interface ProgramEnd {
 
 export interface ProgramOptions {
   readonly cwd?: string;
-  /** Environment variables. Only PATH and HOME are inherited. */
+  /** Environment variables. Only PATH, HOME and NODE_OPTIONS are inherited. */
   readonly env?: Readonly<Record<string, string>>;
   /** Limit on open files (`ulimit -n`). Inherited by default. */
   readonly openFilesMax?: number;
@@ -54,7 +54,7 @@ export function startProgram(
   argv: readonly string[],
   options: ProgramOptions = {},
 ): RunningProgram {
-  const { PATH, HOME, UNDERMOON_TEST_BUILT } = process.env;
+  const { PATH, HOME, NODE_OPTIONS, UNDERMOON_TEST_BUILT } = process.env;
   const main = UNDERMOON_TEST_BUILT === undefined ? file : toBuiltFile(file);
   const flags = main.endsWith('.ts') ? SOURCE_FLAGS : [];
   const commandLine = [process.execPath, ...flags, main, ...argv];
@@ -63,7 +63,7 @@ export function startProgram(
       ? commandLine
       : ['/bin/sh', '-c', `ulimit -n ${options.openFilesMax} && exec "$0" "$@"`, ...commandLine];
   const child = spawn(command, args, {
-    env: { PATH, HOME, ...options.env },
+    env: { PATH, HOME, NODE_OPTIONS, ...options.env },
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
   });
   return new ProgramProcess(child);
