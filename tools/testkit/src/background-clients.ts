@@ -9,6 +9,8 @@ const QUIET_INTERVAL_MS = 200;
 /** Races with a new routing table have a window of about a millisecond, so clients speed up around such changes. */
 const BUSY_INTERVAL_MS = 40;
 const BUSY_FOR_MS = 1500;
+/** On average. A load that grew with the cluster would make leases expire, and each new epoch would prolong it. */
+const BLOCKING_SESSIONS_PER_TICK = 2;
 /** Most sessions end within a few ticks, and some span a whole failover or handover. */
 const SHORT_SESSION_MS = 40;
 const LONG_SESSION_MS = 2000;
@@ -39,8 +41,8 @@ export interface WatchedProxy {
 export interface BackgroundClientsOptions {
   /** How long a proxy may leave PING unanswered. Default: 15,000. */
   readonly silenceMsMax?: number;
-  /** The interval between new clients on each proxy after a routing change. Default: 40. */
-  readonly busyIntervalMs?: number;
+  /** Multiplies the intervals between new clients and between checks. Default: 1. */
+  readonly slowdown?: number;
 }
 
 /**
@@ -50,7 +52,7 @@ export interface BackgroundClientsOptions {
 export class BackgroundClients {
   readonly #listProxies: () => readonly WatchedProxy[];
   readonly #silenceMsMax: number;
-  readonly #busyIntervalMs: number;
+  readonly #slowdown: number;
   readonly #sockets = new Set<Socket>();
   /** The checks in progress, by process ID. */
   readonly #checks = new Map<number, Promise<void>>();
@@ -66,8 +68,11 @@ export class BackgroundClients {
   constructor(listProxies: () => readonly WatchedProxy[], options: BackgroundClientsOptions = {}) {
     this.#listProxies = listProxies;
     this.#silenceMsMax = options.silenceMsMax ?? SILENCE_MS_MAX;
-    this.#busyIntervalMs = options.busyIntervalMs ?? BUSY_INTERVAL_MS;
-    this.#pingTimer = setInterval(() => this.#checkAll(), PING_INTERVAL_MS).unref();
+    this.#slowdown = options.slowdown ?? 1;
+    this.#pingTimer = setInterval(
+      () => this.#checkAll(),
+      this.#slowdown * PING_INTERVAL_MS,
+    ).unref();
     this.#checkAll();
     this.#startSessions();
   }
@@ -86,6 +91,7 @@ export class BackgroundClients {
   #startSessions(): void {
     const proxies = this.#listProxies().filter(({ pid }) => this.#epochs.has(pid));
     for (const { address, standaloneAddress } of proxies) {
+      if (Math.random() * proxies.length >= BLOCKING_SESSIONS_PER_TICK) continue;
       this.#startSession(standaloneAddress ?? address, BLOCK);
     }
     const proxy = pick(proxies);
@@ -93,8 +99,8 @@ export class BackgroundClients {
       const address = pick([proxy.address, proxy.standaloneAddress]) ?? proxy.address;
       this.#startSession(address, pick([BLOCK, ...OTHER_SESSIONS]) ?? BLOCK);
     }
-    const delayMs = performance.now() < this.#busyUntil ? this.#busyIntervalMs : QUIET_INTERVAL_MS;
-    this.#sessionTimer = setTimeout(() => this.#startSessions(), delayMs).unref();
+    const delayMs = performance.now() < this.#busyUntil ? BUSY_INTERVAL_MS : QUIET_INTERVAL_MS;
+    this.#sessionTimer = setTimeout(() => this.#startSessions(), this.#slowdown * delayMs).unref();
   }
 
   #startSession(address: string, session: Session): void {

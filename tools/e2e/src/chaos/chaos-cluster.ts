@@ -19,7 +19,9 @@ import type { HostProcess } from './host-process.ts';
 import type { Heal, Host, Network } from './network.ts';
 
 /** Starting two dozen processes can be slow on a busy machine. */
-const START = { timeoutMs: 120_000, intervalMs: 100 };
+const START = { timeoutMs: 120_000, intervalMs: 250 };
+/** Each status connects to every proxy. */
+const STATUS_INTERVAL_MS = 750;
 const REQUEST_MS = 15_000;
 const BROKER_PORT = 7799;
 const COORDINATOR_PORT = 6699;
@@ -192,7 +194,7 @@ export class ChaosCluster {
             pid === null ? [] : [{ pid, exited, address, standaloneAddress }],
         ),
       // Routing changes all the time here, so the default pace would take the CPU from the checked clients.
-      { busyIntervalMs: 120 },
+      { slowdown: 4 },
     );
   }
 
@@ -203,7 +205,7 @@ export class ChaosCluster {
   async repair(timeoutMs: number): Promise<void> {
     const isHealthy = (): Promise<true> =>
       this.#registerFailedProxies().then(() => this.#checkHealth());
-    await until('the cluster is healthy', isHealthy, { timeoutMs, intervalMs: 200 });
+    await until('the cluster is healthy', isHealthy, { timeoutMs, intervalMs: STATUS_INTERVAL_MS });
   }
 
   async #registerFailedProxies(): Promise<void> {
@@ -222,7 +224,7 @@ export class ChaosCluster {
   async untilHealthy(timeoutMs: number): Promise<void> {
     await until('the cluster is healthy', () => this.#checkHealth(), {
       timeoutMs,
-      intervalMs: 200,
+      intervalMs: STATUS_INTERVAL_MS,
     });
   }
 
