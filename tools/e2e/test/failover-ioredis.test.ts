@@ -1,4 +1,4 @@
-import { it } from 'vitest';
+import { expect, it } from 'vitest';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { startTestCluster } from '../src/test-cluster.ts';
 import { loseThreeOfFour } from './failover-scenario.ts';
@@ -12,7 +12,7 @@ it(
   async () => {
     const client = await openIoredis({ nodes: startNodes(running()), protocol: 3 });
     try {
-      await loseThreeOfFour(running(), client);
+      await expect(loseThreeOfFour(running(), client)).resolves.toBeUndefined();
     } finally {
       await client.close();
     }

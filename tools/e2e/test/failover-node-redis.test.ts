@@ -1,4 +1,4 @@
-import { it } from 'vitest';
+import { expect, it } from 'vitest';
 import { openNodeRedis } from '../src/node-redis-client.ts';
 import { startTestCluster } from '../src/test-cluster.ts';
 import { loseThreeOfFour } from './failover-scenario.ts';
@@ -14,7 +14,7 @@ it(
     const nodes = running().proxies.map(({ address }) => address);
     const client = await openNodeRedis({ nodes, protocol: 3 });
     try {
-      await loseThreeOfFour(running(), client);
+      await expect(loseThreeOfFour(running(), client)).resolves.toBeUndefined();
     } finally {
       await client.close();
     }

@@ -84,11 +84,11 @@ it(
   },
 );
 
-/** Fails a proxy that serves slots, checks the outage of each client, and returns the proxy. */
-async function expectTimelyRecovery(
+/** Fails a proxy that serves slots, and returns it with the longest outage of any client. */
+async function measureOutage(
   clients: readonly StockClient[],
   inject: (proxy: LocalProxy) => Promise<number>,
-): Promise<LocalProxy> {
+): Promise<{ proxy: LocalProxy; longestMs: number }> {
   const probes = clients.map((client) => {
     const probe = startWriteProbe(client, client.name);
     onTestFinished(() => probe.stop().then(() => client.close()));
@@ -98,28 +98,32 @@ async function expectTimelyRecovery(
   const [address] = servingAddresses(await untilHealthy(running(), HEALTHY_MS));
   const proxy = getProxy(running(), address);
   const faultAt = await inject(proxy);
+  let longestMs = 0;
   for (const { name, probe } of probes) {
     // A signal takes effect with a delay, so a single write may still succeed.
     await probe.waitForWrites(faultAt, HEALTHY_MS, 5);
     await probe.waitUntilStable(faultAt, STABLE_MS, HEALTHY_MS);
     const outageMs = Math.round(probe.getOutageMs(faultAt));
     console.info(`${name}: writes recovered after ${outageMs} ms`);
-    expect(outageMs, name).toBeLessThanOrEqual(RECOVERY_MS_MAX);
+    longestMs = Math.max(longestMs, outageMs);
   }
-  return proxy;
+  return { proxy, longestMs };
 }
 
 it('writes recover in time after a proxy freezes', async () => {
   const nodes = startNodes(running());
   const client = await openIoredis({ nodes, protocol: 3, commandTimeoutMs: 1000 });
-  const frozen = await expectTimelyRecovery([client], (proxy) => pauseAll([proxy]));
+  const { proxy: frozen, longestMs } = await measureOutage([client], (proxy) => pauseAll([proxy]));
   frozen.resume();
   await registerAgain(running(), frozen);
+  expect(longestMs).toBeLessThanOrEqual(RECOVERY_MS_MAX);
 });
 
 it('writes recover in time after a host crashes, with one coordinator left', async () => {
   await untilHealthy(running(), HEALTHY_MS);
   await running().coordinators[0]!.kill();
   const options = { nodes: startNodes(running()), protocol: 3 } as const;
-  await expectTimelyRecovery([await openIoredis(options), await openNodeRedis(options)], crashHost);
+  const clients = [await openIoredis(options), await openNodeRedis(options)];
+  const { longestMs } = await measureOutage(clients, crashHost);
+  expect(longestMs).toBeLessThanOrEqual(RECOVERY_MS_MAX);
 });

@@ -98,11 +98,9 @@ export function runAtServer(
   const slots = maySpanSlots ? getKeySlots(context, scanner, span.bytes) : null;
   const slot = slots === null ? commonSlot : pickShardSlot(client, id, slots);
   const isBlocking = isDedicated(id) || keyCount === BLOCKS;
-  if (waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id)) {
-    if (isBlocking && !isQueued) client.cancelOnDisconnect();
-    return 'parked';
-  }
-  if (waitsForKeyOrder(client, scanner, span.bytes, commonSlot)) return 'parked';
+  const isHeld = waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id);
+  if (isHeld && isBlocking && !isQueued) client.cancelOnDisconnect();
+  if (isHeld || waitsForKeyOrder(client, scanner, span.bytes, commonSlot)) return 'parked';
   if (slot === SLOTS_DIFFER && !isQueued && subscriberError === null) {
     const outcome = runSplit(client, { scanner, span, id }, rerun);
     if (outcome !== 'unsplit') return outcome;
@@ -125,10 +123,9 @@ export function runAtServer(
   if (probeResult !== null) return probeResult;
   session.transaction?.noteSlots(slots ?? []);
   const use = getCompression(context, slot) === null ? null : getValueUse(id, span.bytes, scanner);
-  if (use === null) {
-    return send(client, { scanner, span, id, slot }, { isKeyless, isForMaster, isBlocking });
-  }
-  runWithValues(client, { scanner, span, id, slot }, use);
+  const command = { scanner, span, id, slot };
+  if (use === null) return send(client, command, { isKeyless, isForMaster, isBlocking });
+  runWithValues(client, command, use);
   return 'done';
 }
 

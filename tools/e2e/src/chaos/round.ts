@@ -14,7 +14,7 @@ import {
 } from './history.ts';
 import { JobQueue } from './job-queue.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
-import { type Interventions, recover } from './recover.ts';
+import { type Copies, type Interventions, recover } from './recover.ts';
 
 const SETTLE_MS = 60_000;
 const READ_MS = 20_000;
@@ -96,14 +96,8 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
     attempt('dead-proxy', () => backgroundClients.stop()),
   ]);
   const outageMs = measureOutageMs(clients, healedAt);
-  const totals = {
-    acknowledged: 0,
-    lost: 0,
-    givenUp: 0,
-    restorable: 0,
-    lossMs: 0,
-    masterChanges: 0,
-  };
+  const totals = { acknowledged: 0, lost: 0, lossMs: 0, masterChanges: 0 };
+  const forced = { givenUp: 0, restorable: 0 };
   const lists = new Map<string, readonly string[]>();
   const check = async (key: string, history: readonly Operation[]): Promise<void> => {
     const list = await clients.readList(key, READ_MS);
@@ -118,18 +112,11 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
       totals.lossMs = Math.max(totals.lossMs, report.lossMs);
       return;
     }
-    const kept = new Set<unknown>(list);
-    const givenUp = history.filter((write) => isAcknowledgedWrite(write) && !kept.has(write.value));
-    totals.givenUp += givenUp.length;
-    totals.restorable += givenUp.filter(({ value }) => copies.named.has(value)).length;
-    const evidence = givenUp.filter(
-      ({ value }) => copies.all.has(value) && !copies.named.has(value),
-    );
+    const { restorable, unreported } = findCopies(key, history, list, copies);
+    forced.givenUp += report.lost;
+    forced.restorable += restorable;
     // With `async`, an earlier master may still have writes that its failover was allowed to lose.
-    if (maxLossMs === null && evidence.length > 0) {
-      const message = `${evidence.length} writes were given up, although a server that status did not name had them`;
-      failures.push({ kind: 'unreported-copy', key, message, evidence });
-    }
+    if (maxLossMs === null) failures.push(...unreported);
   };
   await Promise.all(
     [...clients.histories].map(([key, history]) =>
@@ -143,8 +130,26 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   }
   const evidenceDir =
     failures.length === 0 ? null : await saveEvidence(cluster, clients, lists, failures);
-  const measured = { ...totals, moves: queue.moves, outageMs, recoveryMs };
+  const measured = { ...totals, ...forced, moves: queue.moves, outageMs, recoveryMs };
   return { ...measured, interventions: [...interventions.commands], failures, evidenceDir };
+}
+
+/** Looks for the writes that a forced failover gave up on the servers that had survived. */
+function findCopies(
+  key: string,
+  history: readonly Operation[],
+  list: readonly unknown[],
+  { named, all }: Copies,
+): { restorable: number; unreported: Failure[] } {
+  const givenUp = history.filter(
+    (write) => isAcknowledgedWrite(write) && !list.includes(write.value),
+  );
+  const evidence = givenUp.filter(({ value }) => all.has(value) && !named.has(value));
+  const message = `${evidence.length} writes were given up, although a server that status did not name had them`;
+  return {
+    restorable: givenUp.filter(({ value }) => named.has(value)).length,
+    unreported: evidence.length === 0 ? [] : [{ kind: 'unreported-copy', key, message, evidence }],
+  };
 }
 
 function measureOutageMs(clients: Clients, since: number): number {
