@@ -71,7 +71,7 @@ describe('parseCommandLine', () => {
     ['MISSING_FLAG_VALUE', '--password requires a value', ['--password']],
     ['MISSING_FLAG_VALUE', '--password requires a value', ['--password', '--redirect']],
     ['MISSING_FLAG_VALUE', '--password requires a value', ['--password', '--', 'a.toml']],
-    ['UNKNOWN_FLAG', 'unknown flag --password.x', ['--password.x=1']],
+    ['UNKNOWN_FLAG', 'unknown flag --password...', ['--password.x=1']],
     ['REPEATED_FLAG', '--redirect was specified more than once', ['--redirect', '--no-redirect']],
     [
       'UNEXPECTED_ARGUMENT',
