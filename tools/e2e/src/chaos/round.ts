@@ -135,7 +135,7 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
 }
 
 /** Looks for the writes that a forced failover gave up on the servers that had survived. */
-function findCopies(
+export function findCopies(
   key: string,
   history: readonly Operation[],
   list: readonly unknown[],
