@@ -1,4 +1,8 @@
+import { setTimeout as wait } from 'node:timers/promises';
 import type { Cluster, Redis } from 'ioredis';
+
+/** An import cannot catch up with a writer that takes as much of a shared CPU as it can get. */
+const PACE_MS = 1;
 
 /** Writes increasing numbers until a write fails, and returns how many were acknowledged. */
 export async function writeUntilRejected(
@@ -7,6 +11,7 @@ export async function writeUntilRejected(
   for (let written = 0; ; written++) {
     try {
       await client.rpush(`list:${written % 100}`, written);
+      await wait(PACE_MS);
     } catch (error) {
       return { written, rejection: String(error) };
     }

@@ -1,6 +1,7 @@
 // Preloaded into the processes that tests start. undermoon's programs live for seconds there, so V8's optimizing
-// compilers would take about a third of their CPU time without paying it back.
-if (/undermoon[\w-]*\/dist\/cli\.js$/.test(process.argv[1] ?? '')) {
+// compilers would take about a third of their CPU time without paying it back. An import is the exception.
+const [, file = '', command] = process.argv;
+if (/undermoon[\w-]*\/dist\/cli\.js$/.test(file) && command !== 'import') {
   const { setFlagsFromString } = process.getBuiltinModule('node:v8');
   setFlagsFromString('--no-opt');
   setFlagsFromString('--liftoff-only');
