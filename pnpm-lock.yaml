@@ -27,6 +27,9 @@ catalogs:
     ajv:
       specifier: 8.20.0
       version: 8.20.0
+    aws4fetch:
+      specifier: 1.0.20
+      version: 1.0.20
     axe-core:
       specifier: 4.14.1
       version: 4.14.1
@@ -206,6 +209,9 @@ importers:
       '@undermoon/admin':
         specifier: workspace:*
         version: link:../../packages/admin
+      '@undermoon/backup':
+        specifier: workspace:*
+        version: link:../../packages/backup
       '@undermoon/broker-api':
         specifier: workspace:*
         version: link:../../packages/broker-api
@@ -400,6 +406,40 @@ importers:
       '@undermoon/slots':
         specifier: workspace:*
         version: link:../slots
+    devDependencies:
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../../tools/testkit
+      ioredis:
+        specifier: 'catalog:'
+        version: 6.0.0(supports-color@7.2.0)
+
+  packages/backup:
+    dependencies:
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../admin
+      '@undermoon/broker-api':
+        specifier: workspace:*
+        version: link:../broker-api
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../cluster-meta
+      '@undermoon/replication-stream':
+        specifier: workspace:*
+        version: link:../replication-stream
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../resp
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../runtime
+      '@undermoon/slots':
+        specifier: workspace:*
+        version: link:../slots
+      aws4fetch:
+        specifier: 'catalog:'
+        version: 1.0.20
     devDependencies:
       '@undermoon/testkit':
         specifier: workspace:*
@@ -880,6 +920,9 @@ importers:
       '@undermoon/admin':
         specifier: workspace:*
         version: link:../../packages/admin
+      '@undermoon/backup':
+        specifier: workspace:*
+        version: link:../../packages/backup
       '@undermoon/broker-api':
         specifier: workspace:*
         version: link:../../packages/broker-api
@@ -3092,6 +3135,9 @@ packages:
 
   avvio@9.3.1:
     resolution: {integrity: sha512-QyTKW61/qlba+cUQBm/sT9X8lri4UdomqSDwCnrnj1IvLVDRRiXRkz4CgBRWB+/cmfC7SK5WQc8T1vSdGvaUcQ==}
+
+  aws4fetch@1.0.20:
+    resolution: {integrity: sha512-/djoAN709iY65ETD6LKCtyyEI04XIBP5xVvfmNxsEP0uJB5tyaGBztSryRr4HqMStr9R06PisQE7m9zDTXKu6g==}
 
   axe-core@4.14.1:
     resolution: {integrity: sha512-FHfa+lmNjQZfJz1q8wKqIDwC6DExcHt/pkjNQb09a3NPjCKg2rhu5qb2S4r76ASyFNNtuFooJpZe37OgudVGtQ==}
@@ -6900,6 +6946,8 @@ snapshots:
     dependencies:
       '@fastify/error': 4.2.1
       fastq: 1.20.3
+
+  aws4fetch@1.0.20: {}
 
   axe-core@4.14.1: {}
 

@@ -12,6 +12,7 @@ catalog:
   '@seriousme/openapi-schema-validator': 2.11.0
   '@types/express': 5.0.3
   ajv: 8.20.0
+  aws4fetch: 1.0.20
   axe-core: 4.14.1
   bullmq: 6.7.0
   cac: 7.1.0

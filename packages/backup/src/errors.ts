@@ -1,0 +1,42 @@
+/** The stable `code` of a `BackupError`. */
+export type BackupErrorCode =
+  /** An option is unknown. The message suggests the nearest name. */
+  | 'INVALID_OPTION'
+  /** An option is missing or malformed. */
+  | 'INVALID_ARGUMENT'
+  /** The request conflicts with the state of the cluster or the archive. The message says how. */
+  | 'REFUSED'
+  /** The store is unreachable or full, or denies access. */
+  | 'STORE'
+  /** The location contains no archive. */
+  | 'NO_ARCHIVE'
+  /** The archive belongs to another cluster. */
+  | 'WRONG_ARCHIVE'
+  /** An object was encrypted with a key that was not given. */
+  | 'WRONG_KEY'
+  /** An object is missing, truncated or altered. The message names it. */
+  | 'DAMAGED'
+  /** The archive has no data for some slots at or before the requested time. */
+  | 'NOT_COVERED'
+  /** The requested time is in a gap. `allowStale` accepts the older data. */
+  | 'STALE'
+  /** The scratch server could not be started, or could not replay the log. */
+  | 'REPLAY'
+  /** The operation made no progress in time. The message says what it waited for. */
+  | 'TIMEOUT'
+  /** The operation was aborted through its signal. */
+  | 'INTERRUPTED';
+
+/**
+ * An expected failure of a backup operation. Branch on `code`; the message may change. Operations on a cluster can
+ * also throw the errors of `@undermoon/admin`.
+ */
+export class BackupError extends Error {
+  readonly code: BackupErrorCode;
+
+  constructor(code: BackupErrorCode, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.name = 'BackupError';
+    this.code = code;
+  }
+}

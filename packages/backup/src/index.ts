@@ -1,0 +1,3 @@
+export { BackupError } from './errors.ts';
+export type { BackupErrorCode } from './errors.ts';
+export type { ObjectStore } from './store/object-store.ts';

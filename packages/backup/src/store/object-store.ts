@@ -1,0 +1,18 @@
+import type { Buffer } from 'node:buffer';
+
+/**
+ * Where an archive's objects are kept. Names are relative paths such as `index/123`. Every method rejects if the store
+ * fails or the signal aborts; a failure is never reported as a missing object or an empty list.
+ */
+export interface ObjectStore {
+  /** The path or URL, for messages. It contains no credentials. */
+  readonly location: string;
+  /** Stores an object atomically, and resolves once it is durable. A retry replaces the object. */
+  put(name: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void>;
+  /** Returns an object, or `null` if it does not exist. */
+  get(name: string, signal?: AbortSignal): Promise<Buffer | null>;
+  /** Returns the full names of all objects below a folder, sorted. `folder` is empty or ends with a slash. */
+  list(folder: string, signal?: AbortSignal): Promise<string[]>;
+  /** Deletes an object if it exists. */
+  delete(name: string, signal?: AbortSignal): Promise<void>;
+}
