@@ -7,9 +7,14 @@ import {
   type AuditEntry,
 } from '@undermoon/broker-api';
 import { getErrorCode, type Logger } from '@undermoon/runtime';
-import { makeFolders } from '@undermoon/runtime/node';
+import {
+  DIRECTORY_MODE,
+  FILE_MODE,
+  makeFolders,
+  readIfExists,
+  syncDirectory,
+} from '@undermoon/runtime/node';
 import { BrokerError } from '../errors.ts';
-import { DIRECTORY_MODE, FILE_MODE, readIfExists, syncDirectory } from './durable-files.ts';
 
 export interface AuditFileOptions {
   readonly path: string;

@@ -5,6 +5,13 @@ export {
   LimitedResponse,
   UNAUTHENTICATED_CONNECTIONS_MAX,
 } from './admission.ts';
+export {
+  DIRECTORY_MODE,
+  FILE_MODE,
+  readIfExists,
+  replaceFile,
+  syncDirectory,
+} from './durable-files.ts';
 export { makeFolders } from './make-folders.ts';
 export { systemClock } from './system-clock.ts';
 export { systemRandom } from './system-random.ts';

@@ -1,9 +1,10 @@
 import { open, readFile, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { getErrorCode } from '@undermoon/runtime';
+import { getErrorCode } from '../error-details.ts';
 
-/** The state has hashes of tokens and passwords, so only its owner may read it. */
+/** Permissions of a file that only its owner may read. */
 export const FILE_MODE = 0o600;
+/** Permissions of a directory that only its owner may enter. */
 export const DIRECTORY_MODE = 0o700;
 
 const NO_DIRECTORY_SYNC: ReadonlySet<string> = new Set(['EPERM', 'EISDIR', 'EINVAL', 'EACCES']);
@@ -20,13 +21,13 @@ export async function readIfExists(path: string): Promise<Buffer | null> {
 
 /**
  * Replaces a file atomically: writes and syncs `tempPath`, runs `beforeRename`, renames the file into place and
- * syncs the directory. The temporary file is removed on failure.
+ * syncs the directory. The temporary file is removed on failure. The new file has `FILE_MODE`.
  */
 export async function replaceFile(
   path: string,
   tempPath: string,
-  bytes: Buffer,
-  beforeRename: () => Promise<void>,
+  bytes: Uint8Array,
+  beforeRename: () => Promise<void> | void,
 ): Promise<void> {
   try {
     await writeSynced(tempPath, bytes);
@@ -39,7 +40,7 @@ export async function replaceFile(
   await syncDirectory(dirname(path));
 }
 
-async function writeSynced(path: string, bytes: Buffer): Promise<void> {
+async function writeSynced(path: string, bytes: Uint8Array): Promise<void> {
   const file = await open(path, 'wx', FILE_MODE);
   try {
     await file.writeFile(bytes);
