@@ -425,6 +425,9 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../cluster-meta
+      '@undermoon/migration':
+        specifier: workspace:*
+        version: link:../migration
       '@undermoon/replication-stream':
         specifier: workspace:*
         version: link:../replication-stream

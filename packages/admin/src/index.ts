@@ -27,8 +27,20 @@ export { deleteUser, setUser } from './clusters/users.ts';
 export type { SetUserOptions, UserChangeResult, UserOptions } from './clusters/users.ts';
 export { createClusterAccess } from './cluster-access.ts';
 export type { AccessOptions, ClusterAccess, ClusterCredentials } from './cluster-access.ts';
-export { connectToBrokers, parseBrokerUrls, toAddress, toClusterName } from './context.ts';
-export type { AdminOptions, BrokerLogin, ClusterOptions, ProxyOptions } from './context.ts';
+export {
+  connectToBrokers,
+  parseBrokerUrls,
+  runOperation,
+  toAddress,
+  toClusterName,
+} from './context.ts';
+export type {
+  AdminOptions,
+  BrokerLogin,
+  ClusterOptions,
+  Context,
+  ProxyOptions,
+} from './context.ts';
 export { AdminError } from './errors.ts';
 export type { AdminErrorCode } from './errors.ts';
 export { importData } from './import/import-data.ts';
@@ -52,7 +64,7 @@ export type {
 } from './migrations/follow-migrations.ts';
 export { describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';
-export { withProbe } from './node-probe.ts';
+export { getConnectOptions, withProbe } from './node-probe.ts';
 export type { Credentials, NodeAccess } from './node-probe.ts';
 export { listProxies } from './proxies/list-proxies.ts';
 export type { ProxyInfo, ProxyState } from './proxies/list-proxies.ts';

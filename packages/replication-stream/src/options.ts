@@ -98,6 +98,7 @@ const OPTION_NAMES = {
   onPart: 0,
   onSnapshotEnd: 0,
   onCommand: 0,
+  onBytes: 0,
 } satisfies Record<keyof ReplicationStreamOptions, 0>;
 
 export function rejectUnknownOptions(options: object, known: object, path?: string): void {

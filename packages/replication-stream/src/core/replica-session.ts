@@ -124,12 +124,19 @@ export class ReplicaSession {
       case 'frame':
         return this.#readFrame();
       case 'snapshot':
-        return this.#readSnapshot();
+      case 'commands':
+        return this.#readData();
       case 'mark':
         return this.#readMark();
-      case 'commands':
-        return this.#readCommands();
     }
+  }
+
+  #readData(): boolean {
+    const { input } = this;
+    const { start } = input;
+    const hasMore = this.#phase === 'snapshot' ? this.#readSnapshot() : this.#readCommands();
+    if (input.start > start) this.#options.onBytes?.(input.bytes.subarray(start, input.start));
+    return hasMore;
   }
 
   #readReply(): boolean {

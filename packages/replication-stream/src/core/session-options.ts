@@ -28,6 +28,11 @@ export interface ReplicationHandlers {
   readonly onSnapshotEnd?: () => void;
   /** Called for each command of the live stream. */
   readonly onCommand?: (command: ReplicatedCommand) => void;
+  /**
+   * Called with the raw bytes that have been parsed: those of the RDB file until `onSnapshotEnd`, and whole commands
+   * of the live stream afterwards. It is called after the other handlers of these bytes, even if one has paused.
+   */
+  readonly onBytes?: (bytes: Buffer) => void;
 }
 
 /** Size limits on the data from the server. Exceeding one ends the stream with LIMIT_EXCEEDED. */

@@ -1,0 +1,238 @@
+import { Buffer } from 'node:buffer';
+
+import { findUnknownOption } from '@undermoon/runtime';
+import type { Secret, SecretSource } from '@undermoon/runtime/node';
+
+import { BackupError } from '../errors.ts';
+import type { ObjectStore } from '../store/object-store.ts';
+import { openStore } from '../store/open-store.ts';
+import { decrypt, encrypt, loadKeys } from './encryption.ts';
+import {
+  FORMAT,
+  formatPartName,
+  MANIFEST_NAME,
+  parseIndexName,
+  parseNameTime,
+  parseSegmentName,
+  type ArchivedConfig,
+  type Index,
+  type IndexEntry,
+  type Manifest,
+  type Segment,
+  type Timeline,
+} from './layout.ts';
+
+/** Options that every operation on an archive accepts. */
+export interface ArchiveOptions {
+  /** A directory, `s3://bucket/prefix`, or a store of your own. */
+  readonly location: string | ObjectStore;
+  /**
+   * The encryption key as 64 hexadecimal digits, or a file with one key per line. The first encrypts, and all of them
+   * decrypt. Changes to the file apply without a restart.
+   */
+  readonly key: SecretSource;
+  /** Aborts the operation with the code `INTERRUPTED`. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Everything that leads to one offset of a timeline. */
+export interface History {
+  readonly timeline: Timeline;
+  /** The ancestor with the snapshot, which may be the timeline itself. */
+  readonly root: Timeline;
+  /** Contiguous from `root.start` to the offset. `to` is lowered where only the start of an object is needed. */
+  readonly segments: readonly Segment[];
+}
+
+/** Hides the latency of a remote store. */
+const READ_AHEAD = 4;
+
+/**
+ * Validates the options and reads the manifest.
+ * @param ownOptions The options that the operation accepts in addition to `ArchiveOptions`.
+ * @throws BackupError INVALID_OPTION, INVALID_ARGUMENT, STORE, NO_ARCHIVE or DAMAGED
+ */
+export async function openArchive<Options extends ArchiveOptions>(
+  options: Options,
+  ownOptions: readonly (keyof Options & string)[] = [],
+): Promise<Archive> {
+  const unknown = findUnknownOption(options, ['location', 'key', 'signal', ...ownOptions]);
+  if (unknown !== null) throw new BackupError('INVALID_OPTION', unknown);
+  const store = openStore(options.location);
+  const manifest = await readManifest(store, options.signal);
+  if (manifest !== null) return new Archive(store, manifest, loadKeys(options.key), options.signal);
+  throw new BackupError(
+    'NO_ARCHIVE',
+    `${store.location} is not a backup archive: it has no ${MANIFEST_NAME}. Check the location, or create an archive with "undermoon backup init"`,
+  );
+}
+
+/** Returns `null` if the store has no manifest. */
+export async function readManifest(
+  store: ObjectStore,
+  signal?: AbortSignal,
+): Promise<Manifest | null> {
+  const bytes = await store.get(MANIFEST_NAME, signal);
+  if (bytes === null) return null;
+  const { format, id, cluster } = parseObject(bytes.toString());
+  if (format === FORMAT && typeof id === 'string' && typeof cluster === 'string') {
+    if (/^[\w@-]+$/.test(id + cluster)) return { format, id, cluster };
+  }
+  const isNewer = typeof format === 'number' && format > FORMAT;
+  const reason = isNewer ? `has format ${format}. Upgrade undermoon` : 'is truncated or altered';
+  throw new BackupError('DAMAGED', `${MANIFEST_NAME} in ${store.location} ${reason}`);
+}
+
+function parseObject(text: string): Record<string, unknown> {
+  try {
+    return { ...(JSON.parse(text) as object) };
+  } catch {
+    return {};
+  }
+}
+
+/** The decrypted view of a store. Reading an object that is missing or altered throws an error that names it. */
+export class Archive {
+  readonly store: ObjectStore;
+  readonly manifest: Manifest;
+  readonly signal: AbortSignal | undefined;
+  readonly #keys: Secret;
+
+  constructor(store: ObjectStore, manifest: Manifest, keys: Secret, signal?: AbortSignal) {
+    this.store = store;
+    this.manifest = manifest;
+    this.signal = signal;
+    this.#keys = keys;
+  }
+
+  async write(name: string, contents: Buffer | Timeline | Index | ArchivedConfig): Promise<void> {
+    const bytes = Buffer.isBuffer(contents) ? contents : Buffer.from(JSON.stringify(contents));
+    const encrypted = await encrypt(this.#keys, `${this.manifest.id}/${name}`, bytes);
+    await this.store.put(name, encrypted, this.signal);
+  }
+
+  /** @throws BackupError STORE, DAMAGED or WRONG_KEY */
+  async read(name: string): Promise<Buffer> {
+    const bytes = await this.store.get(name, this.signal);
+    if (bytes === null) throw this.createMissingError(name);
+    const result = await decrypt(this.#keys, `${this.manifest.id}/${name}`, bytes);
+    if (typeof result !== 'string') return result;
+    const reason = {
+      DAMAGED: 'is truncated, altered or from another archive',
+      WRONG_KEY: 'was encrypted with another key. Use a key file that contains that key',
+    }[result];
+    throw new BackupError(result, `${name} in ${this.store.location} ${reason}`);
+  }
+
+  createMissingError(name: string): BackupError {
+    return new BackupError('DAMAGED', `${name} is missing from ${this.store.location}`);
+  }
+
+  list(folder: string): Promise<string[]> {
+    return this.store.list(folder, this.signal);
+  }
+
+  /** Returns the names of the timelines, oldest first. */
+  async listTimelines(): Promise<string[]> {
+    const names = (await this.list('timelines/')).filter((name) => parseNameTime(name) >= 0);
+    return names.map((name) => name.slice('timelines/'.length));
+  }
+
+  /** Sorted by offset. */
+  async listSegments(timeline: string): Promise<Segment[]> {
+    return (await this.list(`logs/${timeline}/`)).flatMap((name) => parseSegmentName(name) ?? []);
+  }
+
+  /** Sorted by `first`. Their periods can overlap. */
+  async listIndexes(): Promise<IndexEntry[]> {
+    return (await this.list('index/')).flatMap((name) => parseIndexName(name) ?? []);
+  }
+
+  readTimeline(timeline: string): Promise<Timeline> {
+    return this.#readJson(`timelines/${timeline}`);
+  }
+
+  readIndex(name: string): Promise<Index> {
+    return this.#readJson(name);
+  }
+
+  /** @param name The `config` of a mark. */
+  readConfig(name: string): Promise<ArchivedConfig> {
+    return this.#readJson(name);
+  }
+
+  /** Proves that the key is the archive's, by reading its newest configuration. */
+  async checkKey(): Promise<void> {
+    const newest = (await this.list('config/')).findLast((name) => parseNameTime(name) >= 0);
+    if (newest === undefined) return;
+    await this.read(newest).catch((error: unknown) => {
+      if (!isDamage(error)) throw error;
+    });
+  }
+
+  /** @throws BackupError DAMAGED if any object that leads to the offset is missing */
+  async findHistory(name: string, offset: number): Promise<History> {
+    const timeline = await this.readTimeline(name);
+    const own: Segment[] = [];
+    let reached = timeline.start;
+    for (const segment of await this.listSegments(name)) {
+      if (reached === offset || segment.from !== reached) break;
+      reached = Math.min(segment.to, offset);
+      if (reached > segment.from) own.push({ ...segment, to: reached });
+    }
+    if (reached !== offset) {
+      throw this.createMissingError(`logs/${name}/${`${reached}`.padStart(16, '0')}-*`);
+    }
+    if (timeline.parent !== null) {
+      const { root, segments } = await this.findHistory(timeline.parent, timeline.start);
+      return { timeline, root, segments: [...segments, ...own] };
+    }
+    const stored = new Set(await this.list(`snapshots/${name}/`));
+    const missing = listParts(timeline).find((part) => !stored.has(part));
+    if (missing !== undefined) throw this.createMissingError(missing);
+    return { timeline, root: timeline, segments: own };
+  }
+
+  /** Yields the RDB file of a timeline that has no parent. */
+  readSnapshot(root: Timeline): AsyncGenerator<Buffer> {
+    return readAhead(listParts(root), (name) => this.read(name));
+  }
+
+  /** Yields one buffer of whole commands per segment. */
+  readLog(segments: readonly Segment[]): AsyncGenerator<Buffer> {
+    return readAhead(segments, async ({ name, from, to }) =>
+      (await this.read(name)).subarray(0, to - from),
+    );
+  }
+
+  /** The object is authenticated, so it has the shape in which it was written. */
+  async #readJson<T>(name: string): Promise<T> {
+    return JSON.parse((await this.read(name)).toString()) as T;
+  }
+}
+
+/** Checks whether an error concerns one missing or altered object, rather than the key or the store. */
+export function isDamage(error: unknown): error is BackupError {
+  return error instanceof BackupError && error.code === 'DAMAGED';
+}
+
+/** Returns the names of the parts of a timeline's snapshot. */
+export function listParts({ name, snapshot }: Pick<Timeline, 'name' | 'snapshot'>): string[] {
+  return Array.from({ length: snapshot.parts }, (_, part) => formatPartName(name, part));
+}
+
+/** Yields the results in order, with a few reads in flight. */
+export async function* readAhead<Item, Result>(
+  items: Iterable<Item>,
+  read: (item: Item) => Promise<Result>,
+): AsyncGenerator<Result> {
+  const inFlight: Promise<Result>[] = [];
+  for (const item of items) {
+    const result = read(item);
+    // The failure is thrown in its turn, unless the consumer has stopped by then.
+    result.catch(() => undefined);
+    inFlight.push(result);
+    if (inFlight.length === READ_AHEAD) yield* inFlight.splice(0, 1);
+  }
+  yield* inFlight;
+}

@@ -1,0 +1,82 @@
+// An object is: key ID (8 bytes), nonce (12), authentication tag (16), and its gzipped contents encrypted with
+// AES-256-GCM. The archive ID and the object's name are associated data, so objects cannot be swapped or renamed.
+import { Buffer } from 'node:buffer';
+import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
+import { promisify } from 'node:util';
+import zlib from 'node:zlib';
+
+import { getErrorMessage } from '@undermoon/runtime';
+import { Secret, type SecretSource } from '@undermoon/runtime/node';
+
+import { BackupError } from '../errors.ts';
+
+const NONCE_AT = 8;
+const TAG_AT = 20;
+const BODY_AT = 36;
+const SAMPLE_BYTES = 64 * 1024;
+const gzip = promisify(zlib.gzip);
+const gunzip = promisify(zlib.gunzip);
+
+/** @throws BackupError INVALID_ARGUMENT if the file is unreadable or a key is malformed */
+export function loadKeys(source: SecretSource): Secret {
+  try {
+    return new Secret(source, undefined, (key) => {
+      if (/^[\da-f]{64}\s*$/i.test(key)) return;
+      throw new Error('expected 64 hexadecimal digits, as from "openssl rand -hex 32"');
+    });
+  } catch (cause) {
+    const reason = source ? getErrorMessage(cause) : 'the option "key" is required';
+    throw new BackupError('INVALID_ARGUMENT', `cannot load the backup key: ${reason}`, { cause });
+  }
+}
+
+/** Compresses and encrypts with the first key. */
+export async function encrypt(keys: Secret, label: string, bytes: Uint8Array): Promise<Buffer> {
+  const level = (await isCompressible(bytes)) ? 1 : 0;
+  const compressed = await gzip(bytes, { level, chunkSize: getChunkSize(bytes.length) });
+  const key = Buffer.from(keys.current, 'hex');
+  const nonce = randomBytes(TAG_AT - NONCE_AT);
+  const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(label));
+  const body = [cipher.update(compressed), cipher.final()];
+  return Buffer.concat([getKeyId(key), nonce, cipher.getAuthTag(), ...body]);
+}
+
+/** Authenticates an object and returns its contents, or the reason why that failed. */
+export async function decrypt(
+  keys: Secret,
+  label: string,
+  bytes: Buffer,
+): Promise<Buffer | 'WRONG_KEY' | 'DAMAGED'> {
+  if (bytes.length <= BODY_AT) return 'DAMAGED';
+  const key = keys.all
+    .map((text) => Buffer.from(text, 'hex'))
+    .find((candidate) => getKeyId(candidate).equals(bytes.subarray(0, NONCE_AT)));
+  if (key === undefined) return 'WRONG_KEY';
+  const cipher = createDecipheriv('aes-256-gcm', key, bytes.subarray(NONCE_AT, TAG_AT));
+  cipher.setAAD(Buffer.from(label)).setAuthTag(bytes.subarray(TAG_AT, BODY_AT));
+  const compressed = cipher.update(bytes.subarray(BODY_AT));
+  try {
+    cipher.final();
+  } catch {
+    return 'DAMAGED';
+  }
+  // A gzip stream ends with its uncompressed size.
+  const size = compressed.readUInt32LE(compressed.length - 4);
+  return await gunzip(compressed, { chunkSize: getChunkSize(size) });
+}
+
+function getKeyId(key: Buffer): Buffer {
+  return createHash('sha256').update(key).digest().subarray(0, NONCE_AT);
+}
+
+/** With room for the whole output, zlib needs one call to the thread pool and no copy. */
+function getChunkSize(plainBytes: number): number {
+  return plainBytes + 4096;
+}
+
+/** Values that are already compressed would cost most of the archiver's CPU time and save nothing. */
+async function isCompressible(bytes: Uint8Array): Promise<boolean> {
+  if (bytes.length < 4 * SAMPLE_BYTES) return true;
+  const sample = bytes.subarray(bytes.length >>> 1).subarray(0, SAMPLE_BYTES);
+  return (await gzip(sample, { level: 1 })).length < 0.9 * SAMPLE_BYTES;
+}
