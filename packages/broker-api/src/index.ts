@@ -10,6 +10,7 @@ export type {
 } from './console.ts';
 export { AUDIT_TEXT_LENGTH_MAX, auditEntrySchema } from './contract/audit.ts';
 export type { AuditEntry, AuditQuery } from './contract/audit.ts';
+export type { BackupReport, BackupStatus, StoredBackup } from './contract/backups.ts';
 export type { BrokerConfig, RunningBroker } from './contract/broker.ts';
 export { fitsInMemory, getFreeBytes } from './contract/clusters.ts';
 export type { ClusterInfo, ClusterMemory, ConfigChanges } from './contract/clusters.ts';
@@ -67,7 +68,7 @@ export type {
   SlotLoad,
   SlotMove,
 } from './contract/rebalance.ts';
-export { TOKEN_ROLES } from './contract/route.ts';
+export { includesRole, TOKEN_ROLES } from './contract/route.ts';
 export type {
   BrokerMethod,
   BrokerRoute,

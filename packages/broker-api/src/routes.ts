@@ -1,6 +1,7 @@
 import type { z } from 'zod';
 import { BROKER_STATUS, type BrokerErrorCode } from './codes.ts';
 import { AUDIT_ROUTES } from './contract/audit.ts';
+import { BACKUP_ROUTES } from './contract/backups.ts';
 import { OPERATION_ROUTES } from './contract/broker.ts';
 import { CLUSTER_ROUTES } from './contract/clusters.ts';
 import { FAILURE_ROUTES } from './contract/failures.ts';
@@ -43,6 +44,7 @@ export type BrokerContract = typeof OPERATION_ROUTES &
   typeof MIGRATION_ROUTES &
   typeof REBALANCE_ROUTES &
   typeof USER_ROUTES &
+  typeof BACKUP_ROUTES &
   typeof PROXY_ROUTES &
   typeof FAILURE_ROUTES;
 
@@ -57,6 +59,7 @@ export const BROKER_ROUTES: BrokerContract = {
   ...MIGRATION_ROUTES,
   ...REBALANCE_ROUTES,
   ...USER_ROUTES,
+  ...BACKUP_ROUTES,
   ...PROXY_ROUTES,
   ...FAILURE_ROUTES,
 };

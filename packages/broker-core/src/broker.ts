@@ -406,7 +406,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
 }
 
 function getStats(
-  { tls }: ResolvedBrokerOptions,
+  { tls, clock }: ResolvedBrokerOptions,
   parts: {
     runner: StoreRunner;
     hub: WatchHub;
@@ -417,6 +417,7 @@ function getStats(
   const { runner, hub, reporters, recovery } = parts;
   return {
     state: runner.state,
+    time: clock.now(),
     isLeader: runner.isWriter,
     isStorageUp: runner.saveFailure === null,
     hasDifferingRoles: recovery.differences !== null,

@@ -31,6 +31,7 @@ const READ_FILTERED: Routes = [
   'failedProxies',
   'failovers',
   'events',
+  'backups',
   'failures',
 ];
 const READ_ONE: Routes = [
@@ -62,10 +63,11 @@ const OPERATE_ONE: Routes = [
   'failover',
   'failoverV2',
 ];
+const BACKUP_ONE: Routes = ['users', 'reportBackup'];
 const ADMIN_ONE: Routes = [
   'createCluster',
   'deleteCluster',
-  'users',
+  ...BACKUP_ONE,
   'user',
   'setUser',
   'deleteUser',
@@ -93,6 +95,10 @@ const PASSWORD_HASH = createHash('sha256').update('app secret').digest('hex');
 
 const GRANTS: Readonly<Record<string, readonly [TokenGrant, Routes]>> = {
   read: [{ role: 'read', clusters: null }, [...READ_FILTERED, ...READ_ONE, ...READ_ALL]],
+  backup: [
+    { role: 'backup', clusters: null },
+    [...READ_FILTERED, ...READ_ONE, ...READ_ALL, ...BACKUP_ONE],
+  ],
   operate: [
     { role: 'operate', clusters: null },
     [...READ_FILTERED, ...READ_ONE, ...READ_ALL, ...OPERATE_ONE],
@@ -107,6 +113,11 @@ const GRANTS: Readonly<Record<string, readonly [TokenGrant, Routes]>> = {
     { role: 'admin', clusters: [DEMO] },
     [...READ_FILTERED, ...READ_ONE, ...OPERATE_ONE, ...ADMIN_ONE],
   ],
+  'backup-demo': [
+    { role: 'backup', clusters: [DEMO] },
+    [...READ_FILTERED, ...READ_ONE, ...BACKUP_ONE],
+  ],
+  'backup-elsewhere': [{ role: 'backup', clusters: [OTHER] }, READ_FILTERED],
   'admin-elsewhere': [{ role: 'admin', clusters: [OTHER] }, READ_FILTERED],
 };
 
@@ -139,6 +150,7 @@ async function createCallers(
   await addProxies(client, 4);
   await client.createCluster(DEMO, 4);
   await client.createCluster(OTHER, 4);
+  await client.changeClusterConfig(DEMO, [['backup_archive_id', 'a1']]);
   await ask('PUT', '/api/v3/clusters/users/demo/app', { rules: ['>app secret'] }, bearer(TOKEN));
   expect(JSON.stringify(await client.metadata())).toContain(PASSWORD_HASH);
   // These put the members into the lists of failures.

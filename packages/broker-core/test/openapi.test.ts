@@ -101,6 +101,17 @@ const USER_REQUEST = {
   remove: [],
 };
 
+const BACKUP_REPORT = {
+  archive_id: 'a1',
+  location: '/backup',
+  mode: 'continuous',
+  newest_time: null,
+  max_age_ms: 60_000,
+  periods: [],
+  error: 'disk full',
+  sent_at: 1,
+};
+
 // Calls every route successfully at least once, and most of them once with an error.
 const CALLS: readonly Call[] = [
   ['health', 200],
@@ -210,6 +221,11 @@ const CALLS: readonly Call[] = [
   ['undrainProxy', 200, { address: '10.0.0.1:6001' }],
   ['undrainProxy', 404, { address: '10.0.0.9:6001' }],
   ['checkResources', 200],
+  ['reportBackup', 409, DEMO, BACKUP_REPORT],
+  ['changeClusterConfig', 200, DEMO, { backup_archive_id: 'a1' }],
+  ['reportBackup', 400, DEMO, { ...BACKUP_REPORT, newest_time: 9e15 }],
+  ['reportBackup', 200, DEMO, BACKUP_REPORT],
+  ['backups', 200],
   ['deleteCluster', 200, DEMO],
   ['deleteCluster', 404, DEMO],
   ['config', 200],

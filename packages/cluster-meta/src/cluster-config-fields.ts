@@ -146,6 +146,20 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
       return withRedisSettings({ ...config, redisLocked }, kept);
     },
   },
+  {
+    name: 'backup_archive_id',
+    doc: 'ID of the backup archive, set by "undermoon backup init". Empty if the cluster has no backup.',
+    expected: 'an archive ID from "undermoon backup init"',
+    jsonSchema: { type: 'string' },
+    canChangeDuringMigration: true,
+    findRisk: ({ backupArchiveId }) =>
+      backupArchiveId === undefined ? null : 'Backups to the current archive will be refused.',
+    getValue: ({ backupArchiveId }) => backupArchiveId ?? '',
+    withValue: ({ backupArchiveId: _previous, ...config }, value) => {
+      if (typeof value !== 'string' || !/^[\w-]{0,64}$/.test(value)) return null;
+      return value === '' ? config : { ...config, backupArchiveId: value };
+    },
+  },
 ];
 
 /** Every setting of a cluster, apart from its Redis settings. */
@@ -255,7 +269,9 @@ function parseValue(text: string): string | number | boolean {
   return word === 'true' || word === 'false' ? word === 'true' : text;
 }
 
-function field<K extends Exclude<keyof ClusterConfig, 'migration' | 'redis' | 'redisLocked'>>(
+function field<
+  K extends Exclude<keyof ClusterConfig, 'migration' | 'redis' | 'redisLocked' | 'backupArchiveId'>,
+>(
   name: string,
   key: K,
   { parse, ...domain }: Domain<ClusterConfig[K]>,

@@ -40,6 +40,8 @@ export interface ClusterConfig {
    * names are canonical, sorted and separated by spaces. Absent if there are none.
    */
   readonly redisLocked?: string;
+  /** The ID of the cluster's backup archive. Absent if it has none. It is not sent to proxies. */
+  readonly backupArchiveId?: string;
 }
 
 /** Pacing of the undermoon 0.6.2 migration protocol. */

@@ -6,7 +6,7 @@ import {
   CONSOLE_TIME_HEADER,
   parsePayload,
   TIMELINE_EVENTS_MAX,
-  TOKEN_ROLES,
+  includesRole,
   type BrokerRoute,
   type ConsoleHost,
   type ConsoleRequest,
@@ -215,8 +215,7 @@ export async function handleApiRequest(
 
 function describeSession({ isAuthenticating }: ConsoleHost, { caller }: ConsoleRequest): Session {
   const { actor, role, clusters } = caller;
-  const allows = ({ role: needed = 'admin' }: RouteAccess): boolean =>
-    needed === 'public' || TOKEN_ROLES.indexOf(role) >= TOKEN_ROLES.indexOf(needed);
+  const allows = ({ role: needed = 'admin' }: RouteAccess): boolean => includesRole(role, needed);
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the record has exactly these keys
   const kinds = Object.keys(ACTION_ROUTES) as ActionKind[];
   return {

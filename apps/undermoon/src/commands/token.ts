@@ -21,8 +21,9 @@ export const TOKEN_COMMANDS: readonly Command[] = [
     details:
       'The token is shown only once, because the broker stores just its hash. Its name appears in the audit log.\n' +
       'read:    status, metrics and the audit log.\n' +
-      'operate: also scaling, migrations, drain, failover and cluster configuration.\n' +
-      'admin:   everything, including clusters, proxies, users, tokens and backups. Coordinators need it.',
+      'backup:  read, plus password hashes of users and backup reports. For "backup run" and "backup snapshot".\n' +
+      'operate: read, plus scaling, migrations, drain, failover and cluster configuration.\n' +
+      'admin:   everything, including clusters, proxies, users, tokens and metadata dumps. Coordinators need it.',
     flags: [
       { name: 'role', value: TOKEN_ROLES.join('|'), doc: 'What the token may do (required)' },
       {

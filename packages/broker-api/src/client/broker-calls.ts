@@ -10,6 +10,7 @@ import type {
   SyncRequest,
   UserRequest,
 } from '@undermoon/cluster-meta';
+import type { BackupReport, BackupStatus } from '../contract/backups.ts';
 import type { BrokerConfig, RunningBroker } from '../contract/broker.ts';
 import type { ClusterInfo, ClusterMemory, ConfigChanges } from '../contract/clusters.ts';
 import type { FailoverOptions, FailoversPayload, ResourceCheck } from '../contract/failures.ts';
@@ -137,6 +138,13 @@ export interface ClusterCalls {
   deleteCluster(name: string): Promise<void>;
   /** Sets configuration values of a cluster. Rejects with INVALID_CONFIG. */
   changeClusterConfig(name: string, changes: ConfigChanges): Promise<void>;
+  /** Returns the backup status of every cluster that has a `backup_archive_id`. */
+  backups(): Promise<readonly BackupStatus[]>;
+  /**
+   * Records an archiver's progress. The report's times must come from this machine's clock. Long texts and lists are
+   * truncated. Rejects with ARCHIVE_MISMATCH if the cluster has another archive, or none.
+   */
+  reportBackup(name: string, report: BackupReport): Promise<void>;
   /**
    * Restores one master per chunk half. Unless `isForced`, it skips chunks and rejects with PROXY_NOT_SYNC if a replica
    * is not in sync, or with VERSIONS_DIFFER if a master could not load the data of its successor.

@@ -1,3 +1,4 @@
+import { truncateReport } from '../contract/backups.ts';
 import { metaStoreSchema, type MetaStore } from '../contract/meta-store.ts';
 import { dryRunResponseSchema } from '../contract/migrations.ts';
 import { REBALANCE_LIMITS } from '../contract/rebalance.ts';
@@ -146,6 +147,11 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
     deleteCluster: (name) => call('deleteCluster', { params: { name } }),
     changeClusterConfig: (name, changes) =>
       call('changeClusterConfig', { params: { name }, body: changes }),
+    backups: async () => (await call('backups')).backups,
+    reportBackup: (name, report) => {
+      const body = { ...truncateReport(report), sentAt: Date.now() };
+      return call('reportBackup', { params: { name }, body });
+    },
     balanceCluster: (name, query) => call('balanceCluster', { params: { name }, query }),
     addNodes: (name, nodeNumber) => call('addNodes', { params: { name }, body: { nodeNumber } }),
     addNodesUpTo: (name, nodeNumber) =>

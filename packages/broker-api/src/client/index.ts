@@ -1,4 +1,5 @@
 export type { AuditEntry } from '../contract/audit.ts';
+export type { BackupReport, BackupStatus } from '../contract/backups.ts';
 export type { RunningBroker } from '../contract/broker.ts';
 export { fitsInMemory } from '../contract/clusters.ts';
 export type {

@@ -34,6 +34,7 @@ import {
   zoneSchema,
 } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';
+import { storedBackupSchema, type StoredBackup } from './backups.ts';
 import { blockedReasonSchema, type BlockedReason } from './failures.ts';
 import { timelineEventSchema, type TimelineEvent } from './timeline.ts';
 import { parseTokenName, storedTokenSchema, type StoredToken } from './tokens.ts';
@@ -192,6 +193,8 @@ export interface MetaStore {
   readonly enableOrderedProxy: boolean;
   /** API tokens by name. Not in the 0.6.2 dump; written only if there are any. */
   readonly tokens: ReadonlyMap<string, StoredToken>;
+  /** Backup reports by cluster. Not in the 0.6.2 dump; written only if there are any. */
+  readonly backups?: ReadonlyMap<ClusterName, StoredBackup> | undefined;
   /**
    * Recent events, oldest first. It is saved with the state and pushed to standby brokers, but `GET /metadata` and
    * `GET /topology` omit it.
@@ -226,6 +229,7 @@ const dumpSchema = wireObject(
         'expected each token under its own name',
       )
       .optional(),
+    backups: mapOf(parseClusterName, 'a cluster name', storedBackupSchema).optional(),
     timeline: z.array(timelineEventSchema).optional(),
   },
   { proxies: 'all_proxies' },
@@ -252,6 +256,7 @@ export const metaStoreSchema: z.ZodType<MetaStore> = convert(
       blockedFailovers:
         blocked.length === 0 ? undefined : mapValues(blocked, (each) => each.blocked),
       tokens: store.tokens.size === 0 ? undefined : store.tokens,
+      backups: store.backups?.size === 0 ? undefined : store.backups,
     };
   },
 );

@@ -3,15 +3,21 @@ import type { BrokerErrorCode } from '../codes.ts';
 import { flagSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';
 
-/** The roles of tokens. Each includes the rights of those before it. */
-export const TOKEN_ROLES = ['read', 'operate', 'admin'] as const;
+/** The roles of tokens. */
+export const TOKEN_ROLES = ['read', 'backup', 'operate', 'admin'] as const;
 
 /**
  * - `read`: status, metrics and the audit log, without secrets.
- * - `operate`: also scaling, migrations, drain, failover and cluster configuration.
+ * - `backup`: `read`, plus the users of a cluster with their password hashes, and backup reports.
+ * - `operate`: `read`, plus scaling, migrations, drain, failover and cluster configuration.
  * - `admin`: everything.
  */
 export type TokenRole = (typeof TOKEN_ROLES)[number];
+
+/** Checks whether a role has the rights of another. `backup` and `operate` do not include each other. */
+export function includesRole(role: TokenRole, needed: TokenRole | 'public'): boolean {
+  return role === needed || role === 'admin' || needed === 'read' || needed === 'public';
+}
 
 /** HTTP methods used by the API. */
 export type BrokerMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';

@@ -67,7 +67,7 @@ export const USER_ROUTES = defineRoutes('users', {
   users: {
     method: 'GET',
     path: '/api/v3/clusters/users/:name',
-    role: 'admin',
+    role: 'backup',
     scope: 'cluster',
     summary: 'Lists the ACL users of a cluster, with their password hashes.',
     lookup: 'name',

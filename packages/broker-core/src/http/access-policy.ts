@@ -3,7 +3,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import {
   BROKER_ROUTES,
-  TOKEN_ROLES,
+  includesRole,
   type BrokerRoute,
   type RouteAccess,
   type TimelineEvent,
@@ -148,6 +148,7 @@ export function getVisibleState(caller: Caller, state: StoreState): StoreState {
     proxies: new Map([...state.proxies].filter(([address]) => isVisible(address))),
     failedProxies: new Set([...state.failedProxies].filter(isVisible)),
     failures: new Map([...state.failures].filter(([address]) => isVisible(address))),
+    backups: new Map([...(state.backups ?? [])].filter(([name]) => canSeeCluster(caller, name))),
     timeline: state.timeline?.filter((event) => canSeeEvent(caller, state, event)),
   };
 }
@@ -189,7 +190,7 @@ function findTokenCaller(bootstrap: Secret | null, { tokens }: StoreState, secre
 }
 
 function checkRole(caller: Caller, { role = 'admin' }: RouteAccess): void {
-  if (role === 'public' || TOKEN_ROLES.indexOf(caller.role) >= TOKEN_ROLES.indexOf(role)) return;
+  if (includesRole(caller.role, role)) return;
   throw new BrokerError(
     'FORBIDDEN',
     `this request needs the role ${role}, but ${caller.actor} has the role ${caller.role}; use a token from "undermoon token create <name> --role ${role}"`,

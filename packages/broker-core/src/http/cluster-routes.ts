@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { parseClusterName } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';
+import { listBackups } from '../core/operations/backup-ops.ts';
 import { listProxiesToCheckForBalance } from '../core/operations/drain-ops.ts';
 import { clusterInfo, clusterView, paginate } from '../core/state/query.ts';
 import { fetchClusterMemory } from '../proxies/fetch-memory.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
+import { sanitize } from '../store/timeline-events.ts';
 import { getVisibleState } from './access-policy.ts';
 import { change, preview, type ClusterCommand, type DryRunQuery } from './migration-routes.ts';
 import {
@@ -47,6 +49,16 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
 
   changeClusterConfig: (context, { params, body }) =>
     mutate(context, { kind: 'change-config', ...params, changes: body }),
+
+  backups: ({ caller, runner, options }) =>
+    ok({ backups: listBackups(getVisibleState(caller, runner.state), options.clock.now()) }),
+
+  reportBackup(context, { params: { name }, body: { sentAt, ...body } }) {
+    const error = body.error && sanitize(body.error.replaceAll(/\s+/g, ' '));
+    const report = { ...body, location: sanitize(body.location), error };
+    const receivedAt = context.options.clock.now();
+    return mutate(context, { kind: 'report-backup', name, report, sentAt, receivedAt });
+  },
 
   async balanceCluster(context, { params: { name }, query: { isForced } }) {
     const proxies = listProxiesToCheckForBalance(context.runner.state, name);

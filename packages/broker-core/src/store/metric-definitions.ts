@@ -1,5 +1,6 @@
 import type { Chunk, StoredCluster } from '@undermoon/broker-api';
 import type { MetricDefinition, MetricSample } from '@undermoon/runtime';
+import { listBackups } from '../core/operations/backup-ops.ts';
 import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
 import { countMigrations, countProxies, countShards } from '../core/state/counts.ts';
 import type { StoreState } from '../core/state/model.ts';
@@ -8,6 +9,8 @@ import { listShards, type Shard } from '../core/state/shard.ts';
 /** The values that a broker's gauges are read from. */
 export interface BrokerStats {
   readonly state: StoreState;
+  /** Unix milliseconds. */
+  readonly time: number;
   /** False for a follower on etcd and for a standby broker. */
   readonly isLeader: boolean;
   readonly isStorageUp: boolean;
@@ -85,6 +88,28 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     ['cluster'],
     '1 while slot migrations are paused.',
     perCluster(({ isPaused }) => Number(isPaused)),
+  ),
+  leaderGauge(
+    'backup_configured',
+    ['cluster'],
+    '1 if the cluster has a backup archive.',
+    perCluster(({ config }) => Number(config.backupArchiveId !== undefined)),
+  ),
+  leaderGauge(
+    'backup_stale',
+    ['cluster'],
+    '1 if the archive has no restorable point, or the newest is too old.',
+    ({ state, time }) =>
+      listBackups(state, time).map((each) => [[each.cluster], Number(each.isStale)]),
+  ),
+  leaderGauge(
+    'backup_age_seconds',
+    ['cluster'],
+    'Age of the newest restorable point that an archiver has reported.',
+    ({ state, time }) =>
+      listBackups(state, time).flatMap(({ cluster, ageMs }): MetricSample[] =>
+        ageMs === null ? [] : [[[cluster], ageMs / 1000]],
+      ),
   ),
   leaderGauge(
     'proxies',

@@ -1,3 +1,4 @@
+import { resetConfigField } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
 import type { ProxyMeta } from '../cluster.ts';
 import { getAddressHost, type NodeAddress } from '../node-address.ts';
@@ -34,7 +35,8 @@ export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): 
     peers: meta.peers.map(({ proxyAddress, slots }) => ({ address: proxyAddress, slots })),
     replicas: meta.replicas,
     ...(users === undefined ? {} : { users }),
-    config: meta.clusterConfig ?? DEFAULT_CLUSTER_CONFIG,
+    // Proxies have no use for this field, and those of 0.6.2 discard the entire configuration if one is unknown.
+    config: resetConfigField(meta.clusterConfig ?? DEFAULT_CLUSTER_CONFIG, 'backup_archive_id'),
     configWarning: null,
   };
 }

@@ -99,6 +99,7 @@ const ALLOWED_WHILE_BEHIND: ReadonlySet<StoreCommand['kind']> = new Set([
   'purge-failures',
   'create-token',
   'revoke-token',
+  'report-backup',
 ]);
 
 /** Checks whether some proxy is unreachable while no reachable proxy has newer metadata. */
@@ -142,7 +143,11 @@ function rebuildCluster(
     name,
     epoch: before?.epoch ?? EPOCH_ZERO,
     chunks,
-    config: getReportedConfig(name, reports) ?? before?.config ?? context.defaultClusterConfig,
+    config: {
+      ...(getReportedConfig(name, reports) ?? before?.config ?? context.defaultClusterConfig),
+      // Proxies do not get this field.
+      ...(before?.config.backupArchiveId && { backupArchiveId: before.config.backupArchiveId }),
+    },
     isPaused: before?.isPaused ?? false,
   };
   return { cluster, differences };

@@ -25,7 +25,13 @@ import {
 } from '../state/command.ts';
 import { bumpCluster, bumpGlobal, joinCluster } from '../state/epoch.ts';
 import { endLagging } from '../state/shard.ts';
-import { isMigrating, withCluster, withMembership, type StoreState } from '../state/model.ts';
+import {
+  isMigrating,
+  withBackup,
+  withCluster,
+  withMembership,
+  type StoreState,
+} from '../state/model.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
 import { computeSlotQuotas } from '../placement/plan-slots.ts';
 
@@ -66,7 +72,7 @@ export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   const freed = withMembership(state, listProxies(cluster.chunks), null);
-  const next = bumpGlobal(withCluster(freed, name, null));
+  const next = bumpGlobal(withCluster(withBackup(freed, name, null), name, null));
   return done(next, [{ kind: 'cluster-deleted', name }]);
 }
 
@@ -115,7 +121,9 @@ export function changeConfig(
     config.failoverMaxLoss < cluster.config.failoverMaxLoss;
   const version = nextEpoch(state.globalEpoch);
   const chunks = cluster.chunks.map((chunk) => (isStricter ? endLagging(chunk, version) : chunk));
-  return done(bumpCluster(state, { ...cluster, config, chunks }), [
+  const isSameArchive = config.backupArchiveId === cluster.config.backupArchiveId;
+  const next = isSameArchive ? state : withBackup(state, name, null);
+  return done(bumpCluster(next, { ...cluster, config, chunks }), [
     { kind: 'config-changed', name },
   ]);
 }

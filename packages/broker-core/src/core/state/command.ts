@@ -1,4 +1,5 @@
 import type {
+  BackupReport,
   BrokerErrorCode,
   ConfigChanges,
   BlockedReason,
@@ -97,6 +98,8 @@ export interface StoreCommands {
   restore: { store: StoreState; withTokens?: boolean | undefined };
   'create-token': { token: StoredToken };
   'revoke-token': { tokenName: string };
+  /** `sentAt` is on the archiver's clock and `receivedAt` on the broker's, in Unix milliseconds. */
+  'report-backup': { name: ClusterName; report: BackupReport; sentAt: number; receivedAt: number };
 }
 
 /** The inputs of a command that promotes replicas. */

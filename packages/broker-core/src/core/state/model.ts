@@ -3,6 +3,7 @@ import type {
   ChunkPart,
   MetaStore,
   RolePosition,
+  StoredBackup,
   StoredCluster,
 } from '@undermoon/broker-api';
 import { EPOCH_ZERO, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
@@ -126,6 +127,16 @@ export function withCluster(
   cluster: StoredCluster | null,
 ): StoreState {
   return { ...state, clusters: withKey(state.clusters, name, cluster) };
+}
+
+/** Returns a state with the backup record of a cluster stored, or removed if it is `null`. */
+export function withBackup(
+  state: StoreState,
+  name: ClusterName,
+  backup: StoredBackup | null,
+): StoreState {
+  const backups = withKey(state.backups ?? new Map<ClusterName, StoredBackup>(), name, backup);
+  return { ...state, backups: backups.size === 0 ? undefined : backups };
 }
 
 /** Returns a state in which the proxies belong to `cluster`, or are free if it is `null`. */

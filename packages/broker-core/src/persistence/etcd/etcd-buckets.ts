@@ -7,6 +7,7 @@ import {
   parsePayloadText,
   type MetaStore,
   type ReportedFailure,
+  type StoredBackup,
   type StoredCluster,
   type StoredProxy,
   type StoredToken,
@@ -18,7 +19,7 @@ import { emptyStore } from '../../core/state/model.ts';
 import { BrokerError } from '../../errors.ts';
 
 // The state is sharded across keys, so that a change writes little and a large state stays below etcd's request
-// size limit. Each cluster, token, and proxy with its failure state, is in the bucket given by the hash of its name.
+// size limit. Each cluster, backup, token, and proxy with its failure state, is in the bucket given by the hash of its name.
 // Global fields are in the head, which every change rewrites. The timeline has buckets of its own, so that an event
 // rewrites only a small part of it.
 //
@@ -51,7 +52,7 @@ export interface StateHead {
 /** The part of a state that is stored in one bucket. */
 export type Bucket = Pick<
   MetaStore,
-  'clusters' | 'proxies' | 'failedProxies' | 'failures' | 'tokens' | 'timeline'
+  'clusters' | 'proxies' | 'failedProxies' | 'failures' | 'tokens' | 'backups' | 'timeline'
 >;
 
 const headSchema: z.ZodType<StateHead> = z
@@ -123,6 +124,7 @@ export function changedBuckets(before: MetaStore | null, after: MetaStore): Read
   compare(before.proxies, after.proxies);
   compare(before.failures, after.failures);
   compare(before.tokens, after.tokens);
+  compare(before.backups ?? new Map(), after.backups ?? new Map());
   const failed = [...after.failedProxies, ...before.failedProxies];
   for (const key of failed) {
     if (after.failedProxies.has(key) !== before.failedProxies.has(key))
@@ -146,6 +148,8 @@ export function splitState(state: MetaStore, indexes: ReadonlySet<number>): Map<
     split.get(getBucketIndex(address))?.failedProxies.add(address);
   for (const [name, token] of state.tokens)
     split.get(getBucketIndex(name))?.tokens.set(name, token);
+  for (const [name, backup] of state.backups ?? [])
+    split.get(getBucketIndex(name))?.backups.set(name, backup);
   for (const event of state.timeline ?? [])
     split.get(getEventBucketIndex(event))?.timeline.push(event);
   return split;
@@ -153,13 +157,15 @@ export function splitState(state: MetaStore, indexes: ReadonlySet<number>): Map<
 
 /** Assembles a state from its head and buckets. */
 export function joinState(head: StateHead, buckets: Iterable<Bucket>): MetaStore {
-  const { clusters, proxies, failedProxies, failures, tokens, timeline } = new MutableBucket();
+  const { clusters, proxies, failedProxies, failures, tokens, backups, timeline } =
+    new MutableBucket();
   for (const bucket of buckets) {
     for (const [name, cluster] of bucket.clusters) clusters.set(name, cluster);
     for (const [address, proxy] of bucket.proxies) proxies.set(address, proxy);
     for (const [address, failure] of bucket.failures) failures.set(address, failure);
     for (const address of bucket.failedProxies) failedProxies.add(address);
     for (const [name, token] of bucket.tokens) tokens.set(name, token);
+    for (const [name, backup] of bucket.backups ?? []) backups.set(name, backup);
     timeline.push(...(bucket.timeline ?? []));
   }
   timeline.sort((left, right) => left.id - right.id);
@@ -172,6 +178,7 @@ export function joinState(head: StateHead, buckets: Iterable<Bucket>): MetaStore
     failedProxies,
     failures,
     tokens,
+    ...(backups.size > 0 && { backups }),
     timeline,
   };
 }
@@ -182,6 +189,7 @@ class MutableBucket implements Bucket {
   readonly failedProxies = new Set<NodeAddress>();
   readonly failures = new Map<NodeAddress, ReportedFailure>();
   readonly tokens = new Map<string, StoredToken>();
+  readonly backups = new Map<ClusterName, StoredBackup>();
   readonly timeline: TimelineEvent[] = [];
 }
 

@@ -1,0 +1,91 @@
+import { z } from 'zod';
+import { listOf, typed } from '../payloads/codecs.ts';
+import { clusterNameSchema, countSchema } from '../payloads/primitives.ts';
+import { wireObject } from '../payloads/wire-object.ts';
+import { CLUSTER_CODES } from './clusters.ts';
+import { defineRoutes } from './route.ts';
+
+const PERIODS_MAX = 100;
+const TEXT_LENGTH_MAX = 1024;
+/** The limit of `Date`. */
+const TIME_MAX = 8.64e15;
+
+const timeSchema = z.number().min(0).max(TIME_MAX);
+const textSchema = z.string().max(TEXT_LENGTH_MAX);
+
+const backupReportSchema = wireObject({
+  /** It must equal the cluster's `backup_archive_id`. */
+  archiveId: textSchema,
+  /** The archive's directory or URL. Every reader sees it, so it must not contain credentials. */
+  location: textSchema,
+  /** Whether the report is from `backup run` or from `backup snapshot`. */
+  mode: z.enum(['continuous', 'snapshot']),
+  /** The newest restorable point, or `null` if the archiver knows of none. */
+  newestTime: timeSchema.nullable(),
+  /** The age of that point above which the backup is stale. */
+  maxAgeMs: countSchema,
+  /** The newest 100 restorable periods, oldest first. */
+  periods: z.array(wireObject({ from: timeSchema, to: timeSchema })).max(PERIODS_MAX),
+  /** Why the archiver is failing, or `null`. */
+  error: textSchema.nullable(),
+});
+
+/** What an archiver tells the broker. Times are Unix milliseconds on the archiver's clock. */
+export interface BackupReport extends z.output<typeof backupReportSchema> {}
+
+export const storedBackupSchema = wireObject({
+  report: typed<BackupReport>(backupReportSchema),
+  /** The newest restorable point on the broker's clock, in Unix milliseconds; `null` if none was reported. */
+  restorableAt: z.number().nullable(),
+});
+
+/** The merged reports of a cluster's archivers. */
+export interface StoredBackup extends z.output<typeof storedBackupSchema> {}
+
+const backupStatusSchema = wireObject({
+  cluster: clusterNameSchema,
+  /** No restorable point was reported, or the newest is older than the report's `maxAgeMs`. */
+  isStale: z.boolean(),
+  /** The age of the newest restorable point, or `null` if none was reported. */
+  ageMs: countSchema.nullable(),
+  /** The report with the newest point, and the last error of any archiver since. `null` before the first report. */
+  report: typed<BackupReport>(backupReportSchema).nullable(),
+});
+
+/** The backup of a cluster that has a `backup_archive_id`. */
+export interface BackupStatus extends z.output<typeof backupStatusSchema> {}
+
+/** Shortens a report to what the broker accepts. */
+export function truncateReport(report: BackupReport): BackupReport {
+  return {
+    ...report,
+    location: report.location.slice(0, TEXT_LENGTH_MAX),
+    periods: report.periods.slice(-PERIODS_MAX),
+    error: report.error?.slice(0, TEXT_LENGTH_MAX) ?? null,
+  };
+}
+
+/** Routes that track the backups of clusters. */
+export const BACKUP_ROUTES = defineRoutes('clusters', {
+  backups: {
+    method: 'GET',
+    path: '/api/v3/backups',
+    role: 'read',
+    scope: 'filtered',
+    summary: 'Returns the backup status of every cluster that has an archive.',
+    response: wireObject({ backups: listOf<BackupStatus>(backupStatusSchema) }),
+  },
+  reportBackup: {
+    method: 'PUT',
+    path: '/api/v3/clusters/backup/:name',
+    role: 'backup',
+    scope: 'cluster',
+    summary: "Records an archiver's progress.",
+    body: wireObject({
+      ...backupReportSchema.fields,
+      /** The archiver's current time, with which the broker corrects for clock skew. */
+      sentAt: timeSchema,
+    }),
+    codes: [...CLUSTER_CODES, 'ARCHIVE_MISMATCH'],
+  },
+});
