@@ -12,6 +12,7 @@ const TOOLS = {
   valkey: { program: 'valkey-server', package: 'valkey-server=9.1', variable: 'UNDERMOON_VALKEY' },
   redis8: { program: null, package: 'redis-server=8.8', variable: 'UNDERMOON_REDIS8' },
   kvrocks: { program: 'kvrocks', package: 'kvrocks=2.14', variable: 'UNDERMOON_KVROCKS' },
+  seaweedfs: { program: 'weed', package: 'seaweedfs=4.18', variable: 'UNDERMOON_SEAWEEDFS' },
   'redis-py': { program: null, package: 'redis-py=6', variable: 'UNDERMOON_REDIS_PY' },
   actionlint: { program: 'actionlint', package: 'actionlint', variable: 'UNDERMOON_ACTIONLINT' },
   helm: { program: 'helm', package: 'kubernetes-helm=4', variable: 'UNDERMOON_HELM' },

@@ -238,7 +238,9 @@ else if (script === 'test') {
   const steps = script === 'test:full' ? FULL_STEPS : selectLongSteps(rest);
   const env = prepareWithRedis();
   installTestTools(env);
-  if (script === 'test:long') fetchFromConda('kvrocks', { root, env, note });
+  if (script === 'test:long') {
+    for (const name of ['kvrocks', 'seaweedfs']) fetchFromConda(name, { root, env, note });
+  }
   note('building');
   runQuietly('pnpm', ['run', 'build'], hideExtraCertificates(env), 'the build failed');
   // Several steps of the long tier download their own tools.

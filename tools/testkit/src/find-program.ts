@@ -31,6 +31,10 @@ export const findValkey = (): string | null =>
 export const findKvrocks = (): string | null =>
   findFetched('UNDERMOON_KVROCKS', 'kvrocks', 'kvrocks');
 
+/** Finds SeaweedFS, an S3 server that only the long tier installs. */
+export const findSeaweedFs = (): string | null =>
+  findFetched('UNDERMOON_SEAWEEDFS', 'weed', 'seaweedfs');
+
 /** Finds actionlint, the checker for GitHub Actions workflows. */
 export const findActionlint = (): string | null =>
   findFetched('UNDERMOON_ACTIONLINT', 'actionlint', 'actionlint');

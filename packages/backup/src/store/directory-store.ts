@@ -48,7 +48,8 @@ async function writeObject(
     await replaceFile(file, tempFile, bytes, () => makeFolders(dirname(file), DIRECTORY_MODE));
   } catch (error) {
     // A concurrent `delete` can remove the folder while it is still empty.
-    if (getErrorCode(error) !== 'ENOENT' || attempt === PUT_ATTEMPTS) throw error;
+    const isRace = ['ENOENT', 'EEXIST'].includes(getErrorCode(error));
+    if (!isRace || attempt === PUT_ATTEMPTS) throw error;
     return writeObject(root, name, bytes, attempt + 1);
   }
   // A new folder is durable only after its parent has been synced.

@@ -1,0 +1,100 @@
+// Responses that a healthy S3 server does not give. See s3-store.test.ts for a real one.
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { createS3Store, type S3StoreOptions } from '../src/index.ts';
+import { openStore } from '../src/store/open-store.ts';
+
+type Step = (response: ServerResponse) => void;
+
+const reply =
+  (status: number, body = '', headers = {}): Step =>
+  (response) =>
+    void response.writeHead(status, headers).end(body);
+const page = (xml: string): Step => reply(200, `<ListBucketResult>${xml}</ListBucketResult>`);
+
+/** Answers each request with the next step. Further requests get no response. */
+async function serve(steps: Step[], options: Partial<S3StoreOptions> = {}) {
+  const requests: IncomingMessage[] = [];
+  const server = createServer((request, response) => steps[requests.push(request) - 1]?.(response));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const credentials = { accessKeyId: 'id', secretAccessKey: 'secret' };
+  const store = createS3Store({
+    bucket: 'b',
+    region: 'us-east-1',
+    endpoint,
+    credentials,
+    ...options,
+  });
+  return { store, requests, endpoint };
+}
+
+it('retries throttling and a truncated response', async () => {
+  const truncated = reply(200, 'da', { 'content-length': 4, connection: 'close' });
+  const { store } = await serve([reply(503), truncated, reply(200, 'data')]);
+  expect(String(await store.get('a'))).toBe('data');
+});
+
+it('gives up on a server that does not respond', async () => {
+  const { store } = await serve([], { timeoutMs: 5 });
+  await expect(store.get('a')).rejects.toThrow(
+    /^Cannot read a in s3:\/\/b: .*timed out after 20 ms/,
+  );
+});
+
+it('aborts a request in flight', async () => {
+  const stop = new AbortController();
+  const { store } = await serve([() => stop.abort()], { timeoutMs: 600_000 });
+  await expect(store.get('a', stop.signal)).rejects.toMatchObject({ code: 'INTERRUPTED' });
+});
+
+it.each([
+  ['Create the bucket', reply(404, '<Error><Code>NoSuchBucket</Code></Error>')],
+  ['Check AWS_ENDPOINT_URL', reply(404, '<html></html>')],
+  ['s3:ListBucket', reply(403, '<Error><Code>AccessDenied</Code></Error>')],
+  ['AWS_REGION=eu-west-1', reply(301, '', { 'x-amz-bucket-region': 'eu-west-1' })],
+])('suggests "%s" without retrying', async (fix, step) => {
+  const { store } = await serve([step]);
+  await expect(store.get('a')).rejects.toThrow(fix);
+});
+
+it('follows continuation tokens and skips folder markers', async () => {
+  const { store, requests } = await serve([
+    page('<Key>a/</Key><Key>a/1</Key><NextContinuationToken>x+=</NextContinuationToken>'),
+    page('<Key>a/&amp;&#x41;</Key><IsTruncated>false</IsTruncated>'),
+  ]);
+  expect(await store.list('')).toEqual(['a/&A', 'a/1']);
+  expect(requests[1]?.url).toContain('continuation-token=x%2B%3D');
+});
+
+it.each([reply(200, '<html></html>'), page('<IsTruncated>true</IsTruncated>')])(
+  'rejects incomplete listing %#',
+  async (step) => {
+    const { store } = await serve([step]);
+    await expect(store.list('')).rejects.toThrow('not a complete S3 listing');
+  },
+);
+
+it('reads the standard AWS variables', async () => {
+  const { endpoint, requests } = await serve([reply(404, '<Code>NoSuchKey</Code>')]);
+  vi.stubEnv('AWS_ENDPOINT_URL', 'http://unused.invalid');
+  vi.stubEnv('AWS_ENDPOINT_URL_S3', endpoint);
+  vi.stubEnv('AWS_REGION', 'eu-west-1');
+  vi.stubEnv('AWS_ACCESS_KEY_ID', 'id');
+  vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'secret');
+  vi.stubEnv('AWS_SESSION_TOKEN', 'token');
+  expect(await openStore('s3://b/demo').get('a')).toBeNull();
+  expect(requests[0]?.url).toBe('/b/demo/a');
+  expect(requests[0]?.headers['x-amz-security-token']).toBe('token');
+  expect(requests[0]?.headers.authorization).toMatch(/Credential=id\/\d+\/eu-west-1\/s3/);
+});
+
+it('explains how to provide credentials', async () => {
+  vi.stubEnv('AWS_ACCESS_KEY_ID', '');
+  await expect(openStore('s3://b').get('a')).rejects.toThrow(
+    /no AWS credentials.*Set AWS_ACCESS_KEY_ID/,
+  );
+});
