@@ -9,6 +9,8 @@
 #   docker compose kill {proxy,broker,coordinator,etcd}-a redis-a{1,2}
 #                                                  simulate a host failure; `docker compose start` with the same names brings it back
 #   docker compose restart                         data survives this, and also `docker compose down` without --volumes
+#   docker volume create undermoon-backup && docker compose --profile backup up --detach
+#                                                  back up continuously; see docs/guides/docker.md for restoring
 #
 # Each "host" has a proxy with two standalone Redis servers, a broker, a coordinator and an etcd member. Hosts a and b
 # serve the slots and replicate each other; host c is a spare that replaces a failed host.
@@ -85,6 +87,18 @@ x-redis: &redis
     RES_OPTIONS: timeout:1 attempts:1
   restart: unless-stopped
   depends_on: *credentials
+
+# The volume `backup` has the encryption key and, unless the location is an s3:// URL, the backup itself.
+x-backup-location: &location ${UNDERMOON_BACKUP_LOCATION:-/var/lib/undermoon/demo}
+x-backup-environment: &backup-environment
+  <<: *environment
+  UNDERMOON_BACKUP_KEY_FILE: /var/lib/undermoon/key
+  # Variables without a value are passed through from your shell.
+  AWS_ACCESS_KEY_ID:
+  AWS_SECRET_ACCESS_KEY:
+  AWS_SESSION_TOKEN:
+  AWS_REGION:
+  AWS_ENDPOINT_URL:
 
 services:
   # Generates the passwords and the broker token, unless they exist. The Redis servers get only their own password.
@@ -185,6 +199,59 @@ services:
     command: etcd --name c --advertise-client-urls http://etcd-c:2379 --initial-advertise-peer-urls http://etcd-c:2380
     volumes: [etcd-c:/data]
 
+  # Prepares the key and the location, and gives the archiver only the credentials that it needs.
+  backup-init:
+    <<: *undermoon
+    profiles: [backup]
+    restart: 'no'
+    depends_on:
+      setup: { condition: service_completed_successfully }
+    environment: *backup-environment
+    volumes: [credentials:/credentials:ro, backup-credentials:/home/node, backup:/var/lib/undermoon]
+    command:
+      - sh
+      - -euc
+      - |
+        cd /home/node
+        cp /credentials/redis-password .
+        if [ ! -s broker-token ]; then
+          undermoon token revoke archiver 2> /dev/null || true
+          undermoon token create archiver --role backup --clusters demo > broker-token
+        fi
+        exec undermoon backup init demo "$$1" --force
+      - backup-init
+      - *location
+  backup:
+    <<: *undermoon
+    profiles: [backup]
+    depends_on:
+      backup-init: { condition: service_completed_successfully }
+    environment:
+      <<: *backup-environment
+      UNDERMOON_CONTROL_PASSWORD_FILE: ''
+    volumes: [backup-credentials:/credentials:ro, backup:/var/lib/undermoon]
+    command: [undermoon, backup, run, demo, *location, --keep, '${UNDERMOON_BACKUP_KEEP:-7d}']
+
+  # `docker compose run --rm restore [flags]` replays the backup on the scratch server and imports the result.
+  restore:
+    <<: *undermoon
+    profiles: [restore]
+    restart: 'no'
+    depends_on: [scratch]
+    network_mode: service:scratch
+    environment: *backup-environment
+    volumes: [credentials:/credentials:ro, backup:/var/lib/undermoon:ro, scratch:/tmp]
+    entrypoint: [undermoon, backup, restore, *location, demo, --scratch, /tmp]
+  scratch:
+    image: ${REDIS_IMAGE:-valkey/valkey:8}
+    profiles: [restore]
+    # The user of the undermoon image, which must be able to open the socket and the files.
+    user: '1000:1000'
+    read_only: true
+    cap_drop: [ALL]
+    volumes: [scratch:/tmp]
+    command: valkey-server --port 0 --unixsocket /tmp/scratch.sock --unixsocketperm 660 --dir /tmp --save "" --enable-debug-command yes
+
 networks:
   default: {}
   metadata: { internal: true }
@@ -201,3 +268,7 @@ volumes:
   redis-b2:
   redis-c1:
   redis-c2:
+  backup-credentials:
+  scratch:
+  # An external volume survives `docker compose down --volumes`.
+  backup: { external: true, name: '${UNDERMOON_BACKUP_VOLUME:-undermoon-backup}' }

@@ -12,7 +12,7 @@ import { runTool } from '../src/run-tool.ts';
 /** The fields of a Compose file that these tests read. */
 interface ComposeFile {
   readonly services: Readonly<Record<string, Service>>;
-  readonly volumes: Readonly<Record<string, null>>;
+  readonly volumes: Readonly<Record<string, object | null>>;
 }
 
 interface Service {
@@ -114,12 +114,17 @@ it('every host has a broker and an etcd member that all their clients know', () 
   }
 });
 
-it('every volume is declared and written by exactly one service', () => {
+it('every volume is declared, and only those for backup and restore have two writers', () => {
   const used = Object.values(services).flatMap((service) => service.volumes ?? []);
   const names = used
     .filter((volume) => !volume.endsWith(':ro'))
     .map((volume) => volume.replace(/:.*/, ''));
-  expect(names.toSorted()).toEqual(Object.keys(volumes).toSorted());
+  expect(names.toSorted()).toEqual([...Object.keys(volumes), 'backup', 'scratch'].toSorted());
+});
+
+it('keeps the backup when the cluster is deleted, and the admin token from the archiver', () => {
+  expect(volumes['backup']).toMatchObject({ external: true });
+  expect(services['backup']?.volumes).not.toContainEqual(expect.stringMatching(/^credentials:/));
 });
 
 const hasCompose = spawnSync('docker', ['compose', 'version']).status === 0;

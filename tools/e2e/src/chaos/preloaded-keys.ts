@@ -19,6 +19,7 @@ export interface PreloadedKeyCounts {
 export class PreloadedKeys {
   readonly #client: ClusterClient;
   readonly #keys: readonly string[];
+  readonly #round: number;
   #version = 0;
 
   /** `round` is part of every key name, as in `startHostFaultWriter`. */
@@ -27,6 +28,7 @@ export class PreloadedKeys {
     round: number,
     { count = KEYS, password }: { readonly count?: number; readonly password?: string } = {},
   ) {
+    this.#round = round;
     this.#keys = Array.from({ length: count }, (_, index) => `stock:${round}:${index}`);
     this.#client = new ClusterClient({ seeds: proxies, password, timeoutMs: TIMEOUT_MS });
   }
@@ -55,6 +57,16 @@ export class PreloadedKeys {
     if (lost + stale + unreadable > 0) {
       throw new Error(`preloaded keys: ${lost} lost, ${stale} stale, ${unreadable} unreadable`);
     }
+  }
+
+  /** Like `verify`, in another cluster. */
+  async verifyCopy(proxies: readonly string[], password: string, timeoutMs: number): Promise<void> {
+    await using copy = new PreloadedKeys(proxies, this.#round, {
+      count: this.#keys.length,
+      password,
+    });
+    copy.#version = this.#version;
+    await copy.verify(timeoutMs);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -1,6 +1,8 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import type { ContainerEngine } from '../image/engine.ts';
 
+const ALL_PROFILES = ['--profile', 'backup', '--profile', 'restore'];
+
 /** A Compose implementation and its container engine. */
 export interface ComposeTool {
   readonly engine: ContainerEngine;
@@ -27,6 +29,7 @@ export class ComposeProject {
   readonly #tool: ComposeTool;
   readonly #name: string;
   readonly #file: string;
+  readonly #backupVolume: string;
   readonly #env: NodeJS.ProcessEnv;
 
   constructor(options: {
@@ -39,20 +42,38 @@ export class ComposeProject {
     this.#tool = options.tool;
     this.#name = options.name;
     this.#file = options.file;
-    this.#env = { ...process.env, ...options.variables };
+    this.#backupVolume = `${options.name}-backup`;
+    // The caller's own backup must stay untouched.
+    const backup = { UNDERMOON_BACKUP_VOLUME: this.#backupVolume, UNDERMOON_BACKUP_LOCATION: '' };
+    this.#env = { ...process.env, ...backup, ...options.variables };
   }
 
   up(): void {
     this.#compose('up', '--detach');
   }
 
+  /** Creates the external volume and starts the profile `backup`. */
+  startBackup(): void {
+    this.#call([this.#tool.engine, 'volume', 'create', this.#backupVolume]);
+    this.#compose('--profile', 'backup', 'up', '--detach', '--no-recreate');
+  }
+
+  /** Restores the newest point of the backup. Throws if that fails. */
+  restore(): void {
+    this.#compose('--profile', 'restore', 'run', '--rm', '-T', 'restore', '--yes');
+  }
+
+  removeBackup(): void {
+    this.#call([this.#tool.engine, 'volume', 'rm', '--force', this.#backupVolume]);
+  }
+
   restart(): void {
     this.#compose('restart');
   }
 
-  /** Removes the containers, the network and the volumes. */
+  /** Removes the containers, the network and all volumes but the backup. */
   remove(): void {
-    this.#compose('down', '--volumes');
+    this.#compose(...ALL_PROFILES, 'down', '--volumes');
   }
 
   /** Runs a command in a service's container and returns its output. Throws if it fails. */
@@ -62,7 +83,7 @@ export class ComposeProject {
   }
 
   logs(): string {
-    return this.#compose('logs', '--tail', '20');
+    return this.#compose(...ALL_PROFILES, 'logs', '--tail', '20');
   }
 
   /** Kills services simultaneously, as the loss of their host would. */

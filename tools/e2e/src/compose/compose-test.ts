@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -41,13 +42,16 @@ export async function testCompose(tool: ComposeTool, image: string): Promise<voi
   const variables = { UNDERMOON_IMAGE: image };
   const project = new ComposeProject({ tool, name: 'undermoon-test', file, variables });
   project.remove();
+  project.removeBackup();
   try {
     await runSteps(project);
+    await runBackupSteps(project);
   } catch (error) {
     console.error(project.logs());
     throw error;
   } finally {
     project.remove();
+    project.removeBackup();
     rmSync(folder, { recursive: true });
   }
 }
@@ -109,6 +113,39 @@ async function runSteps(project: ComposeProject): Promise<void> {
     await preloaded.verify(READ_MS);
     console.info(`        ${writers.acknowledged} writes acknowledged`);
   });
+}
+
+async function runBackupSteps(project: ComposeProject): Promise<void> {
+  const readPassword = (): string => project.run('broker-c', 'cat', '/credentials/password').trim();
+  await using keys = new PreloadedKeys(PROXIES, 1, { password: readPassword() });
+  await runStep('the profile "backup" archives new writes without an admin token', async () => {
+    project.startBackup();
+    await untilArchived(project);
+    await keys.fill(READ_MS);
+    await untilArchived(project);
+    assert.throws(() => project.run('backup', 'undermoon', 'token', 'list'), /admin/);
+  });
+  await runStep('a restore refuses a cluster that has data', () => {
+    assert.throws(() => project.restore(), /on-conflict/);
+  });
+  await runStep('the backup survives "down --volumes" and fills a new cluster', async () => {
+    project.remove();
+    project.up();
+    await untilHealthy(project);
+    project.restore();
+    await keys.verifyCopy(PROXIES, readPassword(), READ_MS);
+  });
+}
+
+/** Waits until the backup has all writes so far. */
+async function untilArchived(project: ComposeProject): Promise<void> {
+  const now = Number(project.run('backup', 'node', '-p', 'Date.now()'));
+  const isArchived = (): boolean => {
+    const text = project.run('backup', 'undermoon', 'backup', 'list', 'demo', '--json');
+    const { periods } = JSON.parse(text) as { periods: readonly { to: number }[] };
+    return periods.some(({ to }) => to > now);
+  };
+  await until('the backup is up to date', isArchived, { timeoutMs: START_MS, intervalMs: 2000 });
 }
 
 async function runStep(what: string, attempt: () => Promise<void> | void): Promise<void> {

@@ -23,6 +23,7 @@ interface Service {
   readonly environment?: Readonly<Record<string, string | number>>;
   readonly volumes?: readonly string[];
   readonly restart?: string;
+  readonly profiles?: readonly string[];
 }
 
 /**
@@ -49,6 +50,7 @@ export class LabProject {
       readonly services: Readonly<Record<string, Service>>;
     };
     for (const [name, service] of Object.entries(services)) {
+      if (service.profiles !== undefined) continue;
       this.#processes.set(name, this.#createProcess(name, service));
     }
   }
