@@ -19,6 +19,7 @@ export type KindName =
   | 'customResourceDefinition'
   | 'deployment'
   | 'event'
+  | 'job'
   | 'lease'
   | 'networkPolicy'
   | 'node'
@@ -44,6 +45,7 @@ export const KINDS: Readonly<Record<KindName, Kind>> = {
   serviceAccount: kind('v1', 'ServiceAccount', 'serviceaccounts'),
   deployment: kind('apps/v1', 'Deployment', 'deployments'),
   statefulSet: kind('apps/v1', 'StatefulSet', 'statefulsets'),
+  job: kind('batch/v1', 'Job', 'jobs'),
   lease: kind('coordination.k8s.io/v1', 'Lease', 'leases'),
   networkPolicy: kind('networking.k8s.io/v1', 'NetworkPolicy', 'networkpolicies'),
   podDisruptionBudget: kind('policy/v1', 'PodDisruptionBudget', 'poddisruptionbudgets'),

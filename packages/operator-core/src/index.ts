@@ -13,13 +13,23 @@ export type {
 } from './core/plan/observed-state.ts';
 export { computeStatus } from './core/plan/status.ts';
 export type {
+  BackupProgress,
   Condition,
   ReconcileActions,
   UndermoonStatus,
   UserReport,
 } from './core/plan/status.ts';
 export { parseUndermoon, UNDERMOON } from './core/resource.ts';
-export type { ContainerType, Undermoon, UndermoonSpec, UserSpec } from './core/resource.ts';
+export type {
+  ArchiveSpec,
+  BackupSpec,
+  ContainerType,
+  RestoreSpec,
+  Undermoon,
+  UndermoonSpec,
+  UserSpec,
+} from './core/resource.ts';
 export { buildDesiredObjects } from './core/objects/desired.ts';
+export type { BackupPlan, RestoreStage } from './core/objects/desired.ts';
 export { OPERATOR_METRICS } from './controller/metrics.ts';
 export type { OperatorStats } from './controller/metrics.ts';

@@ -39,6 +39,8 @@ const EVERYTHING = {
   users: [
     { name: 'app', rules: '~app:* +get', passwordSecret: { name: 'app' }, maxConnections: 5 },
   ],
+  backup: { location: 's3://bucket/new', keySecret: 'key', credentialsSecret: 's3', keep: '30d' },
+  restore: { location: 'old', claimName: 'backups', keySecret: 'key', at: '2027-01-05T09:41:07Z' },
   image: 'registry/undermoon:1',
   redisImage: 'registry/redis:7',
   imagePullPolicy: 'Always',

@@ -18,6 +18,10 @@ cluster:
   # settings: { broker: { console: 'false' } }
   # users:
   #   - { name: app, rules: '~app:* +@all -@dangerous', passwordSecret: { name: app-password } }
+  # Continuous backup. You create both Secrets; keep a copy of the key outside Kubernetes.
+  # backup: { location: s3://bucket/my-cluster, keySecret: backup-key, credentialsSecret: s3, keep: 7d }
+  # Fills a new cluster from the backup of another one.
+  # restore: { location: s3://bucket/old-cluster, keySecret: backup-key, credentialsSecret: s3 }
   # Who may scrape the metrics port. Defaults to pods with the label app.kubernetes.io/name=prometheus.
   # metrics:
   #   allowFrom: [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } } }]

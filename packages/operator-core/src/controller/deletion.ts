@@ -5,7 +5,13 @@ import {
   type KubernetesObject,
   type RemoveOptions,
 } from '@undermoon/kubernetes-client';
-import { getObjectNames, getOwnerLabels, SIDES, storageSetName } from '../core/names.ts';
+import {
+  getComponent,
+  getObjectNames,
+  getOwnerLabels,
+  SIDES,
+  storageSetName,
+} from '../core/names.ts';
 import { isSubset } from '../core/objects/desired.ts';
 import { UNDERMOON, type Undermoon } from '../core/resource.ts';
 import { listOwned } from './object-sync.ts';
@@ -48,9 +54,11 @@ export async function deleteCluster(
       await remove(KINDS.statefulSet, metadata.name, { orphanDependents: true });
     }
   }
+  // The Job must not live to see a new cluster of the same name.
+  await removeIfOwned(KINDS.job, getObjectNames(resource).restore);
   const pods = owned
     .of(KINDS.pod)
-    .filter(({ metadata }) => metadata.labels?.['app.kubernetes.io/component'] === 'storage');
+    .filter(({ metadata }) => ['storage', 'restore'].includes(getComponent(metadata)));
   for (const { metadata } of pods) {
     const grace = metadata.deletionGracePeriodSeconds ?? Number.POSITIVE_INFINITY;
     if (grace > GRACE_SECONDS)

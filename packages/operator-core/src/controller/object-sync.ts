@@ -24,6 +24,7 @@ const OWNED_KINDS: readonly Kind[] = [
   KINDS.service,
   KINDS.statefulSet,
   KINDS.deployment,
+  KINDS.job,
   KINDS.podDisruptionBudget,
   KINDS.networkPolicy,
   KINDS.pod,
@@ -32,20 +33,20 @@ const OWNED_KINDS: readonly Kind[] = [
 
 /** A snapshot of all objects that belong to one resource. */
 export class OwnedObjects {
-  readonly #objects: readonly KubernetesObject[];
+  readonly all: readonly KubernetesObject[];
 
   constructor(objects: readonly KubernetesObject[]) {
-    this.#objects = objects;
+    this.all = objects;
   }
 
   of({ kind }: Kind): readonly KubernetesObject[] {
-    return this.#objects.filter((object) => object.kind === kind);
+    return this.all.filter((object) => object.kind === kind);
   }
 
   find({ kind, metadata }: KubernetesObject): KubernetesObject | null {
     const isSame = (one: KubernetesObject): boolean =>
       one.kind === kind && one.metadata.name === metadata.name;
-    return this.#objects.find(isSame) ?? null;
+    return this.all.find(isSame) ?? null;
   }
 }
 
@@ -134,7 +135,7 @@ export async function applyDesired(
   return { changed, rejection: rejections[0] ?? null };
 }
 
-/** Deletes the disruption budgets of removed chunks, and the external Service once it is disabled. */
+/** Deletes the disruption budgets of removed chunks, and the external Service and the archiver once they are disabled. */
 export async function removeSurplus(
   kubernetes: KubernetesClient,
   resource: Undermoon,
@@ -142,7 +143,7 @@ export async function removeSurplus(
   owned: OwnedObjects,
 ): Promise<void> {
   const kept = new OwnedObjects(desired);
-  for (const kind of [KINDS.podDisruptionBudget, KINDS.service]) {
+  for (const kind of [KINDS.podDisruptionBudget, KINDS.service, KINDS.deployment]) {
     for (const object of owned.of(kind)) {
       // Labels are not proof of ownership: a user may have copied them to a Service of their own.
       if (kept.find(object) !== null || !isControlledBy(object, resource)) continue;

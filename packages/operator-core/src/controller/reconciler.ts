@@ -13,7 +13,7 @@ import {
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
 import { type Logger, type TlsOptions, unreachable } from '@undermoon/runtime';
-import { getObjectNames, PORTS, serviceHost } from '../core/names.ts';
+import { ARCHIVER_TOKEN, getComponent, getObjectNames, PORTS, serviceHost } from '../core/names.ts';
 import {
   buildPasswordSecret,
   findSecretProblem,
@@ -30,6 +30,7 @@ import {
   parseWorkload,
   type ObservedState,
 } from '../core/plan/observed-state.ts';
+import { planBackup } from '../core/plan/backup.ts';
 import { isShrinking, findShrinkBlocker } from '../core/plan/capacity.ts';
 import {
   FAILED_CREATE,
@@ -50,7 +51,7 @@ import {
   removeSurplus,
 } from './object-sync.ts';
 import { fetchSecrets } from './secret-values.ts';
-import { syncUsers } from './user-sync.ts';
+import { lockOutClients, syncUsers } from './user-sync.ts';
 
 const BROKER_TIMEOUT_MS = 5000;
 /** A resource chooses its broker's image, and must not be able to exhaust the memory of the shared operator. */
@@ -84,16 +85,17 @@ export class Reconciler {
   /** Runs one reconcile pass. Rejects with `KubernetesError` if an API request fails, or with `NameConflictError`. */
   async run(resource: Undermoon, now: number): Promise<ReconcileResult> {
     const { state: initial, owned, secrets } = await this.#observe(resource, now);
+    const backup = planBackup(initial, owned.all, secrets);
     if (resource.spec.paused) {
       const managed = listManagedUsers(resource);
       const users = { reason: 'Pending', message: 'reconciliation is paused', managed } as const;
-      const status = computeStatus(initial, { ...NO_ACTIONS, users }, formatTimestamp(now));
+      const status = computeStatus(initial, { ...NO_ACTIONS, users, backup }, formatTimestamp(now));
       return { status, hasActed: false };
     }
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
     const replicas = computeStorageReplicas(state);
-    const desired = buildDesiredObjects(state.resource, replicas);
+    const desired = buildDesiredObjects(state.resource, replicas, backup);
     const needed = [...desired, ...listDerivedObjects(resource, replicas)];
     await checkNamesAreFree(this.#kubernetes, resource, needed, owned);
     const credentials = await this.#generateCredentials(state, secrets);
@@ -106,10 +108,15 @@ export class Reconciler {
     if (changed.length > 0) this.#logger.info({ objects: changed }, 'applied Kubernetes objects');
     // Do not start to roll out a spec that was only partly accepted.
     const steps = planSteps(state).filter(({ kind }) => rejection === null || kind !== 'drain');
+    steps.push(...backup.steps);
     const stepError = await this.#executeSteps(resource, steps);
-    const users = await syncUsers(this.#broker?.client ?? null, state, secrets, this.#logger);
+    const broker = this.#broker?.client ?? null;
+    const users = backup.isRestoring
+      ? await lockOutClients(broker, state)
+      : await syncUsers(broker, state, secrets, this.#logger);
     const actions = {
       users,
+      backup,
       stepError,
       rejection,
       hasChanged: changed.length > 0,
@@ -141,7 +148,9 @@ export class Reconciler {
     const owned = await listOwned(this.#kubernetes, resource);
     const pods = parsePods(owned);
     this.#updateBrokerClient(resource, owned, secrets);
-    const workloads = [...owned.of(KINDS.statefulSet), ...owned.of(KINDS.deployment)];
+    const workloads = [...owned.of(KINDS.statefulSet), ...owned.of(KINDS.deployment)].filter(
+      isEssential,
+    );
     const state: ObservedState = {
       resource,
       now,
@@ -296,6 +305,10 @@ export class Reconciler {
         await this.#kubernetes.remove(kind, name, namespace, options);
         return;
       }
+      case 'delete-job': {
+        const { restore } = getObjectNames(resource);
+        return this.#kubernetes.remove(KINDS.job, restore, namespace, { uid: step.uid });
+      }
       default: {
         const client = this.#broker?.client;
         if (client !== undefined) await executeBrokerStep(client, resource, step);
@@ -304,7 +317,7 @@ export class Reconciler {
   }
 }
 
-type BrokerStep = Exclude<ReconcileStep, { kind: 'delete-pod' | 'delete-claim' }>;
+type BrokerStep = Exclude<ReconcileStep, { kind: 'delete-pod' | 'delete-claim' | 'delete-job' }>;
 
 async function executeBrokerStep(
   broker: BrokerClient,
@@ -334,6 +347,9 @@ async function executeBrokerStep(
       return broker.scaleCluster(name, step.nodes);
     case 'remove-free':
       return broker.deleteFreeNodes(name);
+    case 'end-backup':
+      await broker.changeClusterConfig(name, [['backup_archive_id', '']]);
+      return broker.revokeToken(ARCHIVER_TOKEN);
     default:
       return unreachable(step);
   }
@@ -368,8 +384,15 @@ function getTlsOptions(resource: Undermoon, secrets: SecretValues): TlsOptions |
   return { ca, serverName: serviceHost(resource, getObjectNames(resource).broker) };
 }
 
+/** A failing archiver or restore must not hold up rollouts and repairs, so only `planBackup` sees them. */
+const isEssential = ({ metadata }: KubernetesObject): boolean =>
+  !['backup', 'restore'].includes(getComponent(metadata));
+
 const parsePods = (owned: OwnedObjects): readonly ObservedPod[] =>
-  owned.of(KINDS.pod).map((pod) => parsePod(pod, Date.parse));
+  owned
+    .of(KINDS.pod)
+    .filter(isEssential)
+    .map((pod) => parsePod(pod, Date.parse));
 
 /** Formats a time as a Kubernetes timestamp (RFC 3339, without fractional seconds). */
 export const formatTimestamp = (unixMs: number): string =>

@@ -1,10 +1,34 @@
 import { type BrokerClient, BrokerClientError } from '@undermoon/broker-api/client';
+import { parseClusterName } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import type { SecretValues } from '../core/objects/secrets.ts';
 import { findCluster } from '../core/plan/members.ts';
 import type { ObservedState } from '../core/plan/observed-state.ts';
 import type { UserReport } from '../core/plan/status.ts';
 import { listManagedUsers, planUsers } from '../core/plan/users.ts';
+
+/**
+ * Keeps clients out during a restore, by turning the user `default` off in place of applying `spec.users`. That user
+ * counts as managed, so `syncUsers` deletes it afterwards, which brings back the password of the proxies.
+ */
+export async function lockOutClients(
+  broker: BrokerClient | null,
+  { resource }: ObservedState,
+): Promise<UserReport> {
+  const cluster = parseClusterName(resource.spec.clusterName);
+  const managed = ['default'];
+  try {
+    // The observed state is of no use here: this pass may just have created the cluster.
+    if (cluster !== null && broker !== null && broker.brokers.length > 0) {
+      const isLocked = (await broker.users(cluster)).users.some(({ name }) => name === 'default');
+      if (!isLocked) await broker.setUser(cluster, 'default', { rules: ['reset'] });
+    }
+    return { reason: 'Pending', message: 'waiting for the restore', managed };
+  } catch (error) {
+    if (!(error instanceof BrokerClientError)) throw error;
+    return { reason: 'BrokerError', message: error.message, managed };
+  }
+}
 
 /** Applies `spec.users` through the broker. A user that is invalid or rejected does not hold up the others. */
 export async function syncUsers(

@@ -43,6 +43,7 @@ function specSchema(): Schema {
     properties: {
       ...clusterSchemas(),
       ...securitySchemas(),
+      ...backupSchemas(),
       ...imageSchemas(),
       ...placementSchemas(),
       ...podSchemas(),
@@ -78,6 +79,11 @@ function specSchema(): Schema {
         // Redis serves TLS and plaintext on different ports, so old and new pods could not replicate each other.
         rule: 'has(self.tls) == has(oldSelf.tls)',
         message: 'tls cannot be added or removed: create a new cluster and import the data',
+      },
+      {
+        rule: '!has(self.backup) || !has(self.restore) || self.backup.location != self.restore.location',
+        message:
+          'backup.location must differ from restore.location: clusters cannot share a backup',
       },
     ],
   };
@@ -192,6 +198,43 @@ const userSchema = (): Schema => ({
   },
 });
 
+const backupSchemas = (): Schema => ({
+  backup: archiveSchema('Backs up the cluster continuously. Requires Redis 7 or Valkey.', {
+    keep: stringField('Retention period.', { pattern: '^[1-9][0-9]*[mhd]$', default: '7d' }),
+  }),
+  restore: archiveSchema('Fills a new cluster from a backup. An existing cluster ignores it.', {
+    at: stringField('Time to restore. If unset, the newest is used.', { format: 'date-time' }),
+    allowStale: { type: 'boolean', description: 'Accepts older data if that time is in a gap.' },
+    settings: { type: 'boolean', description: "Also restores the cluster's settings." },
+  }),
+});
+
+const archiveSchema = (description: string, properties: Schema): Schema => ({
+  type: 'object',
+  description,
+  required: ['location', 'keySecret'],
+  properties: {
+    location: stringField('s3://bucket/prefix, or a directory on the volume of claimName.', {
+      pattern: String.raw`^(s3://.+|\w[-.\w]*(/\w[-.\w]*)*)$`,
+    }),
+    keySecret: stringField('Name of a Secret whose "key" holds the encryption key.', {
+      minLength: 1,
+    }),
+    claimName: stringField('Name of a PersistentVolumeClaim to use instead of S3.'),
+    credentialsSecret: stringField('Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.'),
+    serviceAccountName: stringField('Service account with an IAM role for the bucket.'),
+    endpoint: stringField('URL of an S3-compatible service. If unset, AWS is used.'),
+    region: stringField('Region of the bucket.'),
+    ...properties,
+  },
+  'x-kubernetes-validations': [
+    {
+      rule: "self.location.startsWith('s3://') != has(self.claimName)",
+      message: 'set either an s3:// location, or claimName and a directory',
+    },
+  ],
+});
+
 const programSchemas = (): Schema => ({
   settings: {
     type: 'object',
@@ -276,6 +319,7 @@ const placementSchemas = (): Schema => ({
       redis: opaqueField('Resources of each Redis server.'),
       broker: opaqueField('Resources of each broker.'),
       coordinator: opaqueField('Resources of each coordinator.'),
+      backup: opaqueField('Resources of the archiver and of the restore command.'),
     },
   },
   nodeSelector: stringMapField('Node selector for all pods.'),
@@ -344,6 +388,7 @@ const STATUS: Schema = {
     selector: { type: 'string' },
     chunkNumber: { type: 'integer', format: 'int32' },
     readyPods: { type: 'string' },
+    restore: { type: 'string' },
     created: { type: 'boolean' },
     users: { type: 'array', items: { type: 'string' } },
     conditions: {

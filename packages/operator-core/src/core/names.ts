@@ -8,7 +8,7 @@ export type Side = 'a' | 'b';
 export const SIDES: readonly Side[] = ['a', 'b'];
 
 /** Value of a pod's `app.kubernetes.io/component` label. */
-export type Component = 'storage' | 'broker' | 'coordinator';
+export type Component = 'storage' | 'broker' | 'coordinator' | 'backup' | 'restore';
 
 /** Fixed ports, identical in every cluster. */
 export const PORTS = {
@@ -32,6 +32,8 @@ export interface Names {
   readonly storage: string;
   readonly broker: string;
   readonly coordinator: string;
+  readonly backup: string;
+  readonly restore: string;
   readonly metadata: string;
   readonly passwords: string;
 }
@@ -44,6 +46,8 @@ export function getObjectNames({ name }: Pick<Undermoon, 'name'>): Names {
     storage: `${name}-storage`,
     broker: `${name}-broker`,
     coordinator: `${name}-coordinator`,
+    backup: `${name}-backup`,
+    restore: `${name}-restore`,
     metadata: `${name}-metadata`,
     passwords: `${name}-passwords`,
   };
@@ -52,6 +56,18 @@ export function getObjectNames({ name }: Pick<Undermoon, 'name'>): Names {
 /** Returns the name of one side's StatefulSet. */
 export const storageSetName = ({ name }: Pick<Undermoon, 'name'>, side: Side): string =>
   `${name}-${side}`;
+
+/** Returns the names of the storage pods of a cluster with this many chunks. */
+export const listStoragePods = (resource: Undermoon, length: number): readonly string[] =>
+  SIDES.flatMap((side) =>
+    Array.from({ length }, (_, n) => `${storageSetName(resource, side)}-${n}`),
+  );
+
+/** Name of the broker token that the archiver's pod creates for itself. */
+export const ARCHIVER_TOKEN = 'kubernetes-archiver';
+
+/** Annotation of the metadata ConfigMap, with the stage of the restore. */
+export const RESTORE_ANNOTATION = 'undermoon.io/restore';
 
 /** Name of the volume with a storage pod's data. Its claim is named `<volume>-<pod>`. */
 export const DATA_VOLUME = 'data';
@@ -70,9 +86,11 @@ export function hasClusterName(
     case 'StatefulSet':
       return matches(name, /^-(?:a|b|broker)$/);
     case 'Deployment':
-      return matches(name, /^-coordinator$/);
+      return matches(name, /^-(?:coordinator|backup)$/);
+    case 'Job':
+      return matches(name, /^-restore$/);
     case 'Pod':
-      return matches(name, /^-(?:(?:a|b|broker)-\d+$|coordinator-)/);
+      return matches(name, /^-(?:(?:a|b|broker)-\d+$|(?:coordinator|backup|restore)-)/);
     case 'PersistentVolumeClaim':
       return matches(`${DATA_VOLUME}-${name}`, /^-[ab]-\d+$/);
     default:
@@ -95,6 +113,10 @@ export function getSelector(
 ): Readonly<Record<string, string>> {
   return { ...getOwnerLabels(name), 'app.kubernetes.io/component': component };
 }
+
+/** Returns the component that an object belongs to, or an empty string. */
+export const getComponent = ({ labels }: ObjectMeta): string =>
+  labels?.['app.kubernetes.io/component'] ?? '';
 
 /** Returns the labels shared by all objects of a resource. */
 export const getOwnerLabels = (name: string): Readonly<Record<string, string>> => ({

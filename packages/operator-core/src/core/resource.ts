@@ -10,7 +10,7 @@ export const UNDERMOON: Kind = {
 };
 
 /** A container type that can be configured separately. */
-export type ContainerType = 'proxy' | 'redis' | 'broker' | 'coordinator';
+export type ContainerType = 'proxy' | 'redis' | 'broker' | 'coordinator' | 'backup';
 
 /** An ACL user that the operator manages. */
 export interface UserSpec {
@@ -23,6 +23,37 @@ export interface UserSpec {
   readonly maxConnections: number;
   /** Limit per proxy; 0 for none. */
   readonly maxCommandsPerSecond: number;
+}
+
+/** Where a backup is stored, and how to access it. */
+export interface ArchiveSpec {
+  /** `s3://bucket/prefix`, or a directory on the volume of `claimName`. */
+  readonly location: string;
+  /** Name of a Secret whose `key` holds the encryption keys, one per line. */
+  readonly keySecret: string;
+  readonly claimName?: string | undefined;
+  /** Name of a Secret with `AWS_*` variables. */
+  readonly credentialsSecret?: string | undefined;
+  readonly serviceAccountName?: string | undefined;
+  /** URL of an S3-compatible service. */
+  readonly endpoint?: string | undefined;
+  readonly region?: string | undefined;
+}
+
+/** A continuous backup of the cluster. */
+export interface BackupSpec extends ArchiveSpec {
+  /** The retention period, such as `7d`. */
+  readonly keep: string;
+}
+
+/** The backup that a new cluster starts with. */
+export interface RestoreSpec extends ArchiveSpec {
+  /** An RFC 3339 time. Defaults to the newest restorable one. */
+  readonly at?: string | undefined;
+  /** Accepts older data for slots that have a gap at that time. */
+  readonly allowStale?: boolean | undefined;
+  /** Also restores the cluster's settings. */
+  readonly settings?: boolean | undefined;
 }
 
 /** The desired state of a cluster. The API server fills in defaults from the CRD. */
@@ -57,9 +88,16 @@ export interface UndermoonSpec {
   /** Requires TLS on every connection. The Secret has `tls.crt`, `tls.key` and `ca.crt`. */
   readonly tls?: { readonly secretName: string } | undefined;
   readonly users: readonly UserSpec[];
+  readonly backup?: BackupSpec | undefined;
+  readonly restore?: RestoreSpec | undefined;
   /** Additional settings for each component, by setting key. */
   readonly settings: Readonly<
-    Partial<Record<Exclude<ContainerType, 'redis'>, Readonly<Record<string, string>> | undefined>>
+    Partial<
+      Record<
+        Exclude<ContainerType, 'redis' | 'backup'>,
+        Readonly<Record<string, string>> | undefined
+      >
+    >
   >;
   /** Additional command-line arguments for the Redis servers. */
   readonly redisArgs: readonly string[];
@@ -120,6 +158,16 @@ const userSchema: z.ZodType<UserSpec> = z.object({
   maxCommandsPerSecond: z.int().min(0),
 });
 
+const archiveSchema = z.object({
+  location: z.string(),
+  keySecret: z.string(),
+  claimName: z.string().optional(),
+  credentialsSecret: z.string().optional(),
+  serviceAccountName: z.string().optional(),
+  endpoint: z.string().optional(),
+  region: z.string().optional(),
+});
+
 const specSchema: z.ZodType<UndermoonSpec> = z.object({
   clusterName: z.string(),
   chunkNumber: z.int().min(1),
@@ -144,6 +192,14 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
   credentialsSecret: z.string().optional(),
   tls: z.object({ secretName: z.string() }).optional(),
   users: z.array(userSchema).default([]),
+  backup: archiveSchema.extend({ keep: z.string() }).optional(),
+  restore: archiveSchema
+    .extend({
+      at: z.string().optional(),
+      allowStale: z.boolean().optional(),
+      settings: z.boolean().optional(),
+    })
+    .optional(),
   settings: z
     .object({
       proxy: stringMapSchema.optional(),
@@ -158,6 +214,7 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
       redis: recordSchema.optional(),
       broker: recordSchema.optional(),
       coordinator: recordSchema.optional(),
+      backup: recordSchema.optional(),
     })
     .default({}),
   nodeSelector: stringMapSchema.default({}),

@@ -5,8 +5,9 @@ ARG NODE_IMAGE=docker.io/library/node:24-bookworm-slim
 FROM ${NODE_IMAGE} AS install
 WORKDIR /opt/undermoon
 COPY tarballs /tmp/tarballs
+# The AWS package lets backups use an IAM role.
 RUN echo '{ "private": true }' > package.json \
-  && npm install --omit=dev --no-audit --no-fund --loglevel=error /tmp/tarballs/*.tgz \
+  && npm install --omit=dev --no-audit --no-fund --loglevel=error /tmp/tarballs/*.tgz @aws-sdk/credential-provider-node@3 \
   && find node_modules -type f \( -name '*.map' -o -name '*.d.ts' -o -name '*.d.mts' -o -name '*.d.cts' \) -delete
 # Aliases for the binary names in undermoon 0.6.2 images.
 RUN cd node_modules/.bin \

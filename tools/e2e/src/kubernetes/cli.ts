@@ -4,6 +4,7 @@
 import { parseArgs } from 'node:util';
 import { parseToolArguments, exitWithUsage } from '@undermoon/testkit';
 import { findNodesBlocker, startRealKubernetes } from './real/real-kubernetes.ts';
+import { BACKUP } from './scenarios/backup.ts';
 import { INSTALLED } from './scenarios/charts.ts';
 import { OBJECTS } from './scenarios/objects.ts';
 import { PLANNED } from './scenarios/planned.ts';
@@ -18,7 +19,7 @@ const USAGE = "usage: pnpm e2e kubernetes [--real] [part of a scenario's name â€
 const { values, positionals: filters } = parseToolArguments(USAGE, (args) =>
   parseArgs({ args, allowPositionals: true, options: { real: { type: 'boolean' } } }),
 );
-const all = [...OBJECTS, ...SECURITY, ...INSTALLED, ...PLANNED, ...UNPLANNED];
+const all = [...OBJECTS, ...SECURITY, ...BACKUP, ...INSTALLED, ...PLANNED, ...UNPLANNED];
 const unknown = filters.find((filter) => !all.some(({ name }) => name.includes(filter)));
 if (unknown !== undefined) exitWithUsage(USAGE, `no scenario has "${unknown}" in its name`);
 const scenarios = all.filter(

@@ -1,3 +1,4 @@
+import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import { KINDS, type KubernetesObject } from '@undermoon/kubernetes-client';
 import { createCertificateAuthority } from '@undermoon/local-cluster';
 import { UNDERMOON, type UndermoonStatus } from '@undermoon/operator-core';
@@ -13,6 +14,7 @@ const statusSchema: z.ZodType<UndermoonStatus> = z.looseObject({
   chunkNumber: z.number(),
   readyPods: z.string(),
   created: z.boolean(),
+  restore: z.enum(['None', 'Pending', 'Completed']),
   users: z.array(z.string()),
   conditions: z.array(
     z.object({
@@ -116,6 +118,26 @@ export class TestedCluster {
       throw new Error(`${status.phase}: ${status.message} (${status.readyPods} pods are ready)`);
     };
     await until(what, probe, { timeoutMs, intervalMs: POLL_MS });
+  }
+
+  /** Waits until a condition has this reason, and returns its message. */
+  async untilCondition(type: string, reason: string, timeoutMs: number): Promise<string> {
+    let message: string | undefined;
+    await this.untilStatus(`${type} has the reason ${reason}`, timeoutMs, ({ conditions }) => {
+      message = conditions.find((one) => one.type === type && one.reason === reason)?.message;
+      return message !== undefined;
+    });
+    return message ?? '';
+  }
+
+  /** Connects with the admin token. Pass the CA if the cluster has TLS. */
+  async connectToBroker(ca?: string): Promise<BrokerClient> {
+    const serverName = `${this.name}-broker.${this.namespace}.svc.cluster.local`;
+    return createBrokerClient({
+      brokers: (await this.pods('broker')).map(({ ip }) => `${ip}:7799`),
+      token: await this.readCredential('broker-token'),
+      tls: ca === undefined ? {} : { ca, serverName },
+    });
   }
 
   async pods(component: string): Promise<readonly Pod[]> {

@@ -246,6 +246,117 @@
                       }
                     }
                   },
+                  "backup": {
+                    "type": "object",
+                    "description": "Backs up the cluster continuously. Requires Redis 7 or Valkey.",
+                    "required": [
+                      "location",
+                      "keySecret"
+                    ],
+                    "properties": {
+                      "location": {
+                        "type": "string",
+                        "description": "s3://bucket/prefix, or a directory on the volume of claimName.",
+                        "pattern": "^(s3://.+|\\w[-.\\w]*(/\\w[-.\\w]*)*)$"
+                      },
+                      "keySecret": {
+                        "type": "string",
+                        "description": "Name of a Secret whose \"key\" holds the encryption key.",
+                        "minLength": 1
+                      },
+                      "claimName": {
+                        "type": "string",
+                        "description": "Name of a PersistentVolumeClaim to use instead of S3."
+                      },
+                      "credentialsSecret": {
+                        "type": "string",
+                        "description": "Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
+                      },
+                      "serviceAccountName": {
+                        "type": "string",
+                        "description": "Service account with an IAM role for the bucket."
+                      },
+                      "endpoint": {
+                        "type": "string",
+                        "description": "URL of an S3-compatible service. If unset, AWS is used."
+                      },
+                      "region": {
+                        "type": "string",
+                        "description": "Region of the bucket."
+                      },
+                      "keep": {
+                        "type": "string",
+                        "description": "Retention period.",
+                        "pattern": "^[1-9][0-9]*[mhd]$",
+                        "default": "7d"
+                      }
+                    },
+                    "x-kubernetes-validations": [
+                      {
+                        "rule": "self.location.startsWith('s3://') != has(self.claimName)",
+                        "message": "set either an s3:// location, or claimName and a directory"
+                      }
+                    ]
+                  },
+                  "restore": {
+                    "type": "object",
+                    "description": "Fills a new cluster from a backup. An existing cluster ignores it.",
+                    "required": [
+                      "location",
+                      "keySecret"
+                    ],
+                    "properties": {
+                      "location": {
+                        "type": "string",
+                        "description": "s3://bucket/prefix, or a directory on the volume of claimName.",
+                        "pattern": "^(s3://.+|\\w[-.\\w]*(/\\w[-.\\w]*)*)$"
+                      },
+                      "keySecret": {
+                        "type": "string",
+                        "description": "Name of a Secret whose \"key\" holds the encryption key.",
+                        "minLength": 1
+                      },
+                      "claimName": {
+                        "type": "string",
+                        "description": "Name of a PersistentVolumeClaim to use instead of S3."
+                      },
+                      "credentialsSecret": {
+                        "type": "string",
+                        "description": "Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
+                      },
+                      "serviceAccountName": {
+                        "type": "string",
+                        "description": "Service account with an IAM role for the bucket."
+                      },
+                      "endpoint": {
+                        "type": "string",
+                        "description": "URL of an S3-compatible service. If unset, AWS is used."
+                      },
+                      "region": {
+                        "type": "string",
+                        "description": "Region of the bucket."
+                      },
+                      "at": {
+                        "type": "string",
+                        "description": "Time to restore. If unset, the newest is used.",
+                        "format": "date-time"
+                      },
+                      "allowStale": {
+                        "type": "boolean",
+                        "description": "Accepts older data if that time is in a gap."
+                      },
+                      "settings": {
+                        "type": "boolean",
+                        "description": "Also restores the cluster's settings."
+                      }
+                    },
+                    "x-kubernetes-validations": [
+                      {
+                        "rule": "self.location.startsWith('s3://') != has(self.claimName)",
+                        "message": "set either an s3:// location, or claimName and a directory"
+                      }
+                    ]
+                  },
                   "image": {
                     "type": "string",
                     "description": "Container image for proxies, brokers and coordinators. If unset, the cluster uses the operator's image and is upgraded with the operator.",
@@ -328,6 +439,11 @@
                       "coordinator": {
                         "type": "object",
                         "description": "Resources of each coordinator.",
+                        "x-kubernetes-preserve-unknown-fields": true
+                      },
+                      "backup": {
+                        "type": "object",
+                        "description": "Resources of the archiver and of the restore command.",
                         "x-kubernetes-preserve-unknown-fields": true
                       }
                     }
@@ -534,6 +650,10 @@
                   {
                     "rule": "has(self.tls) == has(oldSelf.tls)",
                     "message": "tls cannot be added or removed: create a new cluster and import the data"
+                  },
+                  {
+                    "rule": "!has(self.backup) || !has(self.restore) || self.backup.location != self.restore.location",
+                    "message": "backup.location must differ from restore.location: clusters cannot share a backup"
                   }
                 ]
               },
@@ -558,6 +678,9 @@
                     "format": "int32"
                   },
                   "readyPods": {
+                    "type": "string"
+                  },
+                  "restore": {
                     "type": "string"
                   },
                   "created": {

@@ -32,6 +32,9 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets, deployments]
     verbs: *all
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [get, list, create, patch, delete]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: *all

@@ -1,6 +1,5 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import {
-  retainedMeta,
   getObjectNames,
   buildObject,
   ownedMeta,
@@ -27,16 +26,18 @@ type ControlComponent = 'broker' | 'coordinator';
 const HOSTNAME = 'kubernetes.io/hostname';
 const ZONE = 'topology.kubernetes.io/zone';
 
-/** Brokers and coordinators have no local state, so evict them from a failed node quickly. */
-const FAST_EVICTION_TOLERATIONS: readonly Json[] = ['not-ready', 'unreachable'].map((state) => ({
-  key: `node.kubernetes.io/${state}`,
-  operator: 'Exists',
-  effect: 'NoExecute',
-  tolerationSeconds: 15,
-}));
+/** Evicts a pod without local state from a failed node quickly. */
+export const FAST_EVICTION_TOLERATIONS: readonly Json[] = ['not-ready', 'unreachable'].map(
+  (state) => ({
+    key: `node.kubernetes.io/${state}`,
+    operator: 'Exists',
+    effect: 'NoExecute',
+    tolerationSeconds: 15,
+  }),
+);
 
 /** Returns one address per broker pod, so that clients can fail over to the next broker. */
-function brokerAddresses(resource: Undermoon): readonly string[] {
+export function brokerAddresses(resource: Undermoon): readonly string[] {
   const { broker } = getObjectNames(resource);
   const host = serviceHost(resource, broker);
   const { brokers } = resource.spec;
@@ -64,8 +65,6 @@ function buildBrokerRbac(resource: Undermoon): KubernetesObject[] {
   const group = 'rbac.authorization.k8s.io';
   const meta = ownedMeta(resource, broker, 'broker');
   return [
-    // Created empty and filled by the brokers. Like the data volumes, it outlives the resource.
-    buildObject('v1', 'ConfigMap', retainedMeta(resource, metadata), {}),
     buildObject('v1', 'ServiceAccount', meta, {}),
     buildObject(`${group}/v1`, 'Role', meta, {
       rules: [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { parseUndermoon } from '../resource.ts';
-import { buildDesiredObjects } from './desired.ts';
+import { type BackupPlan, buildDesiredObjects } from './desired.ts';
 
 const SPEC = {
   clusterName: 'demo',
@@ -22,12 +22,12 @@ const SPEC = {
 };
 
 /** Returns the `spec` of each object by its kind and name. */
-function build(more: object): Readonly<Record<string, unknown>> {
+function build(more: object, plan?: BackupPlan): Readonly<Record<string, unknown>> {
   const object = { apiVersion: '', kind: '', metadata: { name: 'um' }, spec: { ...SPEC, ...more } };
   const resource = parseUndermoon(object, 'operator-image');
   assert(typeof resource !== 'string');
   return Object.fromEntries(
-    buildDesiredObjects(resource, 2).map(({ kind, metadata, spec }) => [
+    buildDesiredObjects(resource, 2, plan).map(({ kind, metadata, spec }) => [
       `${kind} ${metadata.name}`,
       spec,
     ]),
@@ -124,4 +124,45 @@ test("opens the control port only to the cluster's own pods and the operator", (
     expect.stringMatching(/^\{"from":.*storage.*broker.*coordinator.*undermoon-operator/),
   ]);
   expect(JSON.stringify(objects['Service um'])).not.toContain('15299');
+});
+
+const ARCHIVE = { location: 's3://bucket/demo', keySecret: 'key', keep: '7d' };
+
+test('gives the archiver access to the brokers and Redis, but no admin credentials', () => {
+  const objects = build({ backup: ARCHIVE });
+  const { spec } = (
+    objects['Deployment um-backup'] as { template: { spec: Record<string, object[]> } }
+  ).template;
+  expect(JSON.stringify(spec['initContainers'])).toContain('admin-secrets');
+  expect(JSON.stringify(spec['containers'])).not.toContain('admin-secrets');
+  const sources = [{ secret: { items: [{ key: 'redis-password' }] } }];
+  expect(spec['volumes']?.[0]).toMatchObject({ name: 'secrets', projected: { sources } });
+  const ports = ['storage', 'broker']
+    .flatMap((name) => (objects[`NetworkPolicy um-${name}`] as { ingress: object[] }).ingress)
+    .map((rule) => JSON.stringify(rule))
+    .flatMap((rule) => (rule.includes('"backup"') ? rule.match(/\d+/g) : []));
+  expect(ports).toEqual(['7001', '7002', '7799']);
+});
+
+test('does not replace other pods when a backup is added', () => {
+  expect(build({ backup: ARCHIVE })).toMatchObject(build({}));
+});
+
+test('restores with the modules of the cluster, and without client Services', () => {
+  const redisArgs = ['--io-threads', '2', '--loadmodule', 'json.so', 'x', '--hz', '5'];
+  const plan = {
+    stage: 'Pending',
+    isRestoring: true,
+    createsJob: true,
+    hasArchiver: false,
+  } as const;
+  const objects = build(
+    { restore: ARCHIVE, redisArgs, externalAccess: { type: 'NodePort' } },
+    plan,
+  );
+  expect(JSON.stringify(objects['Job um-restore'])).toContain(
+    '"scratch","--loadmodule","json.so","x"]',
+  );
+  const services = Object.keys(objects).filter((name) => name.startsWith('Service '));
+  expect(services).toEqual(['Service um-broker', 'Service um-storage']);
 });

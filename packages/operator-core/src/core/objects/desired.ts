@@ -1,19 +1,54 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
-import { buildObject, DATA_VOLUME, getObjectNames, SIDES, storageSetName } from '../names.ts';
+import {
+  buildObject,
+  DATA_VOLUME,
+  getObjectNames,
+  listStoragePods,
+  RESTORE_ANNOTATION,
+  retainedMeta,
+} from '../names.ts';
 import type { Undermoon } from '../resource.ts';
+import { buildArchiver, buildRestoreJob } from './backup.ts';
 import { buildControlObjects } from './control.ts';
 import { buildProtectionObjects } from './protection.ts';
-import { buildStorageObjects } from './storage.ts';
+import { buildClientServices, buildStorageObjects } from './storage.ts';
 
-/** Builds every object of a cluster except the Secret with its credentials, with `replicas` pods in each storage StatefulSet. */
+/** How far the restore of `spec.restore` has got. It stays `None` for a cluster that existed before. */
+export type RestoreStage = 'None' | 'Pending' | 'Completed';
+
+/** The objects for `spec.backup` and `spec.restore` that are due, which depends on the state of the cluster. */
+export interface BackupPlan {
+  /** The stage to record. */
+  readonly stage: RestoreStage;
+  /** Keeps clients out. True until the end of the restore has been recorded. */
+  readonly isRestoring: boolean;
+  readonly createsJob: boolean;
+  readonly hasArchiver: boolean;
+}
+
+/**
+ * Builds every object of a cluster except the Secret with its credentials, with `replicas` pods in each storage
+ * StatefulSet. By default, these are the objects of a running cluster.
+ */
 export function buildDesiredObjects(
   resource: Undermoon,
   replicas: number,
+  plan: BackupPlan = { stage: 'None', isRestoring: false, createsJob: false, hasArchiver: true },
 ): readonly KubernetesObject[] {
+  const { backup, restore } = resource.spec;
+  const metadata = {
+    ...retainedMeta(resource, getObjectNames(resource).metadata),
+    annotations: { [RESTORE_ANNOTATION]: plan.stage },
+  };
   return [
+    // Created empty and filled by the brokers. Like the data volumes, it outlives the resource.
+    buildObject('v1', 'ConfigMap', metadata, {}),
     ...buildControlObjects(resource),
     ...buildStorageObjects(resource, replicas),
+    ...(plan.isRestoring ? [] : buildClientServices(resource)),
     ...buildProtectionObjects(resource, replicas),
+    ...(backup !== undefined && plan.hasArchiver ? [buildArchiver(resource, backup)] : []),
+    ...(restore !== undefined && plan.createsJob ? [buildRestoreJob(resource, restore)] : []),
   ];
 }
 
@@ -22,10 +57,9 @@ export function listDerivedObjects(
   resource: Undermoon,
   replicas: number,
 ): readonly KubernetesObject[] {
-  const listPods = (set: string, length: number): string[] =>
-    Array.from({ length }, (_, n) => `${set}-${n}`);
-  const storage = SIDES.flatMap((side) => listPods(storageSetName(resource, side), replicas));
-  const brokers = listPods(getObjectNames(resource).broker, resource.spec.brokers);
+  const storage = listStoragePods(resource, replicas);
+  const { broker } = getObjectNames(resource);
+  const brokers = Array.from({ length: resource.spec.brokers }, (_, n) => `${broker}-${n}`);
   const claims = resource.spec.persistence.enabled
     ? storage.map((pod) => `${DATA_VOLUME}-${pod}`)
     : [];

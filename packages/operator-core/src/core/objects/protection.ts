@@ -12,7 +12,8 @@ import type { Undermoon } from '../resource.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
-const COMPONENTS: readonly Component[] = ['storage', 'broker', 'coordinator'];
+const COMPONENTS: readonly Component[] = ['storage', 'broker', 'coordinator', 'restore'];
+const REDIS_CLIENTS: readonly Component[] = ['storage', 'backup', 'restore'];
 
 /** Builds the PodDisruptionBudgets and NetworkPolicies of a cluster with `chunks` pairs of storage pods. */
 export function buildProtectionObjects(resource: Undermoon, chunks: number): KubernetesObject[] {
@@ -26,9 +27,11 @@ export function buildProtectionObjects(resource: Undermoon, chunks: number): Kub
     buildNetworkPolicy(resource, 'storage', [
       { ports: clientPorts.map(tcp) },
       { from: controlPlane, ports: [tcp(getControlPort(port))] },
-      { from: [selectPods(resource, 'storage')], ports: PORTS.redis.map(tcp) },
+      { from: REDIS_CLIENTS.map((one) => selectPods(resource, one)), ports: PORTS.redis.map(tcp) },
     ]),
-    buildNetworkPolicy(resource, 'broker', [{ from: controlPlane, ports: [tcp(PORTS.broker)] }]),
+    buildNetworkPolicy(resource, 'broker', [
+      { from: [...controlPlane, selectPods(resource, 'backup')], ports: [tcp(PORTS.broker)] },
+    ]),
     buildNetworkPolicy(resource, 'coordinator', []),
     buildDisruptionBudget(resource, 'broker'),
     buildDisruptionBudget(resource, 'coordinator'),

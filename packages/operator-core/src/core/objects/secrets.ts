@@ -51,9 +51,9 @@ function listMountedKeys(resource: Undermoon, credentials: readonly Credential[]
 /** Lists the names of all Secrets that a resource uses. */
 export function listSecretNames(resource: Undermoon): readonly string[] {
   const users = resource.spec.users.map(({ passwordSecret }) => passwordSecret);
-  return [
-    ...new Set([...listMountedKeys(resource, CREDENTIALS), ...users].map(({ name }) => name)),
-  ];
+  const names = [...listMountedKeys(resource, CREDENTIALS), ...users].map(({ name }) => name);
+  const keys = [resource.spec.backup, resource.spec.restore].flatMap((one) => one?.keySecret ?? []);
+  return [...new Set([...names, ...keys])];
 }
 
 /** Returns the non-empty lines of a value. During a rotation there are several, and the first is the one to send. */

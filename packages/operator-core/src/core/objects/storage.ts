@@ -37,22 +37,27 @@ const EXTERNAL_PORT = 6379;
 const REDIS_SECRETS_VOLUME = 'redis-secrets';
 const SOCKET_VOLUME = 'sockets';
 
-/** Builds the two storage StatefulSets, with `replicas` pods each, and their Services. */
+/** Builds the two storage StatefulSets, with `replicas` pods each, and their headless Service. */
 export function buildStorageObjects(resource: Undermoon, replicas: number): KubernetesObject[] {
-  const { clients, storage } = getObjectNames(resource);
-  const selector = getSelector(resource, 'storage');
-  const ports = [{ name: 'redis', port: resource.spec.port, targetPort: resource.spec.port }];
+  // Proxies must be able to resolve each other before any of them is ready.
+  const headless = { clusterIP: 'None', publishNotReadyAddresses: true };
   return [
-    buildObject('v1', 'Service', ownedMeta(resource, storage, 'storage'), {
-      // Proxies must be able to resolve each other before any of them is ready.
-      spec: { clusterIP: 'None', publishNotReadyAddresses: true, selector, ports },
-    }),
-    buildObject('v1', 'Service', ownedMeta(resource, clients, 'storage'), {
-      spec: { selector, ports },
-    }),
+    buildProxyService(resource, getObjectNames(resource).storage, headless),
     ...SIDES.map((side) => storageSet(resource, side, replicas)),
-    ...buildExternalService(resource),
   ];
+}
+
+/** Builds the Services through which clients find the cluster. */
+export const buildClientServices = (resource: Undermoon): KubernetesObject[] => [
+  buildProxyService(resource, getObjectNames(resource).clients, {}),
+  ...buildExternalService(resource),
+];
+
+function buildProxyService(resource: Undermoon, name: string, fields: Json): KubernetesObject {
+  const ports = [{ name: 'redis', port: resource.spec.port, targetPort: resource.spec.port }];
+  return buildObject('v1', 'Service', ownedMeta(resource, name, 'storage'), {
+    spec: { ...fields, selector: getSelector(resource, 'storage'), ports },
+  });
 }
 
 /** Exposes the standalone port, which never redirects a client to a pod name that it cannot resolve. */

@@ -90,7 +90,9 @@ const conditionsSchema = z
   .array(z.object({ type: z.string(), status: z.string(), message: z.string().optional() }))
   .default([]);
 
-const terminatedSchema = z.object({ reason: z.string().default('Error') }).optional();
+const terminatedSchema = z
+  .object({ reason: z.string().default('Error'), message: z.string().optional() })
+  .optional();
 
 const containersSchema = z
   .array(
@@ -193,6 +195,28 @@ export function parsePod(
     ),
     oomKilled: containers.filter(isOomKilled).map((container) => container.name),
   };
+}
+
+/** Checks whether all containers of a pod have exited for good. */
+export const hasFinished = (pod: KubernetesObject): boolean =>
+  ['Succeeded', 'Failed'].includes(podSchema.parse(pod).status.phase ?? '');
+
+const ERROR_LINES = 3;
+
+/** Returns the last lines of a container that has failed, or `null` if none has. */
+export function findLastError(pod: KubernetesObject): string | null {
+  const { status } = podSchema.parse(pod);
+  const containers = [...status.containerStatuses, ...status.initContainerStatuses];
+  // A restore that loses its scratch server reports only a closed connection.
+  const killed = containers.find(isOomKilled);
+  if (killed !== undefined) return `${killed.name}: OOMKilled`;
+  for (const { name, state, lastState } of containers) {
+    const { reason = 'Completed', message = reason } =
+      state.terminated ?? lastState.terminated ?? {};
+    if (reason === 'Completed') continue;
+    return `${name}: ${message.trim().split('\n').slice(-ERROR_LINES).join(' ')}`;
+  }
+  return null;
 }
 
 const setSchema = z.object({

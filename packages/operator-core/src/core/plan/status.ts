@@ -1,6 +1,7 @@
 import type { Chunk } from '@undermoon/broker-api';
 import { z } from 'zod';
 import { getSelector } from '../names.ts';
+import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
 import type { Undermoon } from '../resource.ts';
 import { findCluster, isMigrating, listMembers } from './members.ts';
 import type { ObservedPod, ObservedState } from './observed-state.ts';
@@ -26,6 +27,7 @@ export interface UndermoonStatus {
   readonly chunkNumber: number;
   readonly readyPods: string;
   readonly created: boolean;
+  readonly restore: RestoreStage;
   /** The ACL users that the operator manages. */
   readonly users: readonly string[];
   readonly conditions: readonly Condition[];
@@ -45,6 +47,12 @@ export interface UserReport {
   readonly managed: readonly string[];
 }
 
+/** The state of `spec.backup` and `spec.restore`. */
+export interface BackupProgress extends Pick<BackupPlan, 'stage' | 'isRestoring'> {
+  /** `Restored` and `ArchiverRunning`, each only if its field is set. `phase` becomes the reason. */
+  readonly conditions: readonly { type: string; is: boolean; phase: string; message: string }[];
+}
+
 /** The outcome of the actions taken in a reconcile pass. */
 export interface ReconcileActions {
   /** Error message of the step that failed, or `null` if none did. */
@@ -56,6 +64,7 @@ export interface ReconcileActions {
   /** The reason the cluster was not shrunk as requested, or `null`. */
   readonly tooSmall: string | null;
   readonly users: UserReport;
+  readonly backup: BackupProgress;
 }
 
 /** Computes the status of a resource. `time` is the current time as an RFC 3339 timestamp. */
@@ -76,8 +85,8 @@ export function computeStatus(
   const isReady = summary.phase === 'Ready';
   const conditions: readonly [string, boolean][] = [
     ['Ready', isReady],
-    ['Available', isServing(state)],
-    ['Progressing', ['Starting', 'Scaling', 'Upgrading'].includes(summary.phase)],
+    ['Available', isServing(state) && !isRestoring(state, actions)],
+    ['Progressing', ['Starting', 'Restoring', 'Scaling', 'Upgrading'].includes(summary.phase)],
     ['Degraded', summary.phase === 'Degraded'],
   ];
   return {
@@ -89,12 +98,14 @@ export function computeStatus(
     chunkNumber: cluster?.chunks.length ?? (state.store === null ? getLastChunkCount(resource) : 0),
     readyPods: `${ready}/${Math.max(members.length, 2 * resource.spec.chunkNumber)}`,
     created: wasCreated(state) || cluster !== null,
+    restore: actions.backup.stage,
     users: actions.users.managed,
     conditions: [
       ...conditions.map(([type, is]) => buildCondition(state, { type, is, time }, summary)),
       buildMemoryCondition(state, time),
       buildRedundancyCondition(state, time),
       buildUsersCondition(state, actions.users, time),
+      ...actions.backup.conditions.map((one) => buildCondition(state, { ...one, time }, one)),
     ],
   };
 }
@@ -188,10 +199,13 @@ function describeProblem(state: ObservedState, pod: ObservedPod): string {
 const describeUnready = (pod: ObservedPod | undefined): string =>
   `${pod?.isWaitingForSidecar === true ? 'a sidecar of ' : ''}${pod?.name ?? 'a storage pod'} is not ready`;
 
-function summarize(
-  state: ObservedState,
-  { stepError, rejection, hasChanged, tooSmall }: ReconcileActions,
-): Summary {
+/** A restore is over once clients can log in again. */
+const isRestoring = ({ resource }: ObservedState, { backup, users }: ReconcileActions): boolean =>
+  backup.isRestoring ||
+  (resource.status['phase'] === 'Restoring' && ['Pending', 'BrokerError'].includes(users.reason));
+
+function summarize(state: ObservedState, actions: ReconcileActions): Summary {
+  const { stepError, rejection, hasChanged, tooSmall, backup } = actions;
   const { resource, store, pods, secretProblem } = state;
   const { chunkNumber, paused } = resource.spec;
   const members = listMembers(state);
@@ -221,6 +235,10 @@ function summarize(
     return { phase: 'Degraded', message: problem === null ? message : `${message}; ${problem}` };
   }
   if (problem !== null) return { phase: 'Degraded', message: problem };
+  if (isRestoring(state, actions)) {
+    const { phase, message = '' } = backup.conditions.find(({ type }) => type === 'Restored') ?? {};
+    return { phase: phase === 'Failed' ? 'Degraded' : 'Restoring', message };
+  }
   if (isMigrating(cluster) || cluster.chunks.length !== chunkNumber) {
     const message = `scaling from ${cluster.chunks.length} to ${chunkNumber} chunks${errorSuffix}`;
     return {

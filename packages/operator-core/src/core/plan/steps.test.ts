@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { metaStoreSchema, type MetaStore } from '@undermoon/broker-api';
+import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { describe, expect, test } from 'vitest';
 import { buildControlObjects } from '../objects/control.ts';
 import { buildStorageObjects } from '../objects/storage.ts';
 import { parseUndermoon, type Undermoon } from '../resource.ts';
+import { planBackup } from './backup.ts';
 import { isShrinking, findShrinkBlocker } from './capacity.ts';
 import { findCreationFailure } from './creation-failure.ts';
 import { type ObservedPod, parsePod, parseWorkload, type ObservedState } from './observed-state.ts';
@@ -353,7 +355,7 @@ describe('rolling upgrade', () => {
 function getStatus(state: ObservedState): UndermoonStatus {
   const users = { reason: 'Synced', message: '', managed: [] } as const;
   const actions = { stepError: null, rejection: null, hasChanged: false, tooSmall: null, users };
-  return computeStatus(state, actions, 'now');
+  return computeStatus(state, { ...actions, backup: planBackup(state, [], new Map()) }, 'now');
 }
 
 describe('pods that are killed for their memory limit', () => {
@@ -519,5 +521,97 @@ describe('separation of the control plane', () => {
       ).match(/(?<="maxSkew":)\d+/g);
     expect(listSkews('Required')).toEqual(['1', '2']);
     expect(listSkews('Preferred')).toBeNull();
+  });
+});
+
+const ARCHIVE = { location: 's3://bucket/demo', keySecret: 'key', keep: '7d' };
+
+function planArchives(
+  objects: KubernetesObject[],
+  more: Partial<ObservedState> = {},
+  fields: object = { backup: ARCHIVE, restore: ARCHIVE },
+): ReturnType<typeof planBackup> {
+  const { resource, ...state } = createState({
+    resource: createResource(1, { created: true }),
+    ...more,
+  });
+  const spec = { ...resource.spec, ...fields };
+  const secrets = new Map([['key', new Map([['key', 'secret']])]]);
+  return planBackup({ ...state, resource: { ...resource, spec } }, objects, secrets);
+}
+
+function createRestoreObject(kind: string, status: object, annotations = {}): KubernetesObject {
+  const name = kind === 'ConfigMap' ? 'um-metadata' : 'um-restore';
+  const labels = { 'app.kubernetes.io/component': 'restore' };
+  return { apiVersion: 'v1', kind, metadata: { name, labels, annotations }, spec: {}, status };
+}
+
+const recordStage = (stage?: string): KubernetesObject =>
+  createRestoreObject('ConfigMap', {}, { 'undermoon.io/restore': stage });
+const createJob = (type: string, revision = 'u/0'): KubernetesObject =>
+  createRestoreObject(
+    'Job',
+    { conditions: [{ type, status: 'True' }] },
+    { 'undermoon.io/revision': revision },
+  );
+
+describe('restore', () => {
+  const pending = recordStage('Pending');
+  const running = createRestoreObject('Pod', { phase: 'Running' });
+
+  test('applies only to a cluster without any trace of data', () => {
+    const fresh = { resource: createResource(1), pods: [], store: null };
+    expect(planArchives([], fresh)).toMatchObject({ stage: 'Pending', createsJob: false });
+    for (const plan of [
+      planArchives([recordStage()], fresh),
+      planArchives([createRestoreObject('PersistentVolumeClaim', {})], fresh),
+      planArchives([], { ...fresh, pods: [createPod('um-a-0')] }),
+      planArchives([], { pods: [] }),
+    ]) {
+      expect(plan).toMatchObject({ stage: 'None', isRestoring: false, createsJob: false });
+    }
+  });
+
+  test('admits clients and the archiver only after its completion is recorded', () => {
+    const closed = { isRestoring: true, hasArchiver: false };
+    expect(planArchives([pending])).toMatchObject({ ...closed, createsJob: true });
+    expect(planArchives([pending, createJob('Complete')])).toMatchObject({
+      ...closed,
+      stage: 'Completed',
+    });
+    const open = { isRestoring: false, hasArchiver: true, createsJob: false };
+    expect(planArchives([recordStage('Completed')])).toMatchObject(open);
+  });
+
+  test('keeps the cluster from being ready, even if the ConfigMap is lost', () => {
+    const resource = createResource(1, { created: true, restore: 'Pending' });
+    const { phase, conditions } = getStatus(
+      createState({ resource: { ...resource, spec: { ...resource.spec, restore: ARCHIVE } } }),
+    );
+    expect(phase).toBe('Restoring');
+    expect(conditions.slice(0, 2)).toMatchObject([{ status: 'False' }, { status: 'False' }]);
+  });
+
+  test('replaces the Job of another spec, but never runs two pods', () => {
+    const waiting = { stage: 'Pending', createsJob: false };
+    expect(planArchives([pending, createJob('Complete', 'other/0')])).toMatchObject({
+      ...waiting,
+      steps: [{ kind: 'delete-job' }],
+    });
+    expect(planArchives([pending, running])).toMatchObject(waiting);
+  });
+
+  test('is cancelled only once its pod has stopped', () => {
+    expect(planArchives([pending, running], {}, {}).stage).toBe('Pending');
+    expect(planArchives([pending], {}, {}).stage).toBe('None');
+  });
+
+  test('reports the error of the command', () => {
+    const containerStatuses = [
+      { name: 'restore', state: { terminated: { message: 'wrong key\n' } } },
+    ];
+    const pod = createRestoreObject('Pod', { phase: 'Failed', containerStatuses });
+    const [restored] = planArchives([pending, createJob('Failed'), pod]).conditions;
+    expect(restored?.message).toMatch(/delete the Job um-restore; restore: wrong key$/);
   });
 });

@@ -14,7 +14,8 @@ export type ReconcileStep =
   | { readonly kind: 'set-durability'; readonly durability: Durability }
   | { readonly kind: 'set-failover-max-loss'; readonly seconds: number }
   | { readonly kind: 'lock-redis-settings'; readonly names: string }
-  | { readonly kind: 'remove-free' }
+  | { readonly kind: 'remove-free' | 'end-backup' }
+  | { readonly kind: 'delete-job'; readonly uid: string | undefined }
   | {
       readonly kind: 'delete-pod' | 'delete-claim';
       readonly name: string;

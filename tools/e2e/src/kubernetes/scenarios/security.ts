@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
-import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import { toClusterName } from '@undermoon/admin';
 import { KINDS } from '@undermoon/kubernetes-client';
-import type { TestedCluster } from '../cluster.ts';
 import type { Scenario } from '../scenario.ts';
 import { removeAll } from './objects.ts';
 
@@ -25,20 +23,23 @@ export const SECURITY: readonly Scenario[] = [
       const ca = await cluster.issueCertificate(tls.secretName);
       await cluster.apply({ deletionPolicy: 'Delete' });
       await cluster.untilReady(STEP_MS);
-      await untilUsers(cluster, 'InvalidUser', 'user app: the Secret secure-app is missing');
+      assert.equal(
+        await cluster.untilCondition('UsersSynced', 'InvalidUser', STEP_MS),
+        'user app: the Secret secure-app is missing',
+      );
 
       const name = toClusterName(cluster.name);
-      const broker = await connectToBroker(cluster, ca);
+      const broker = await cluster.connectToBroker(ca);
       const listUsers = async (): Promise<readonly string[]> =>
         (await broker.users(name)).users.map((user) => `${user.name} ${user.maxConnections}`);
       try {
         await broker.setUser(name, 'manual', { rules: ['on', '>manual-password'] });
         await cluster.applySecret('secure-app', { password: 'app-password' });
         await cluster.apply({ users: [{ ...APP, maxConnections: 7 }] });
-        await untilUsers(cluster, 'Synced', '');
+        assert.equal(await cluster.untilCondition('UsersSynced', 'Synced', STEP_MS), '');
         assert.deepEqual(await listUsers(), ['app 7', 'manual 0']);
         await cluster.apply({ users: [] });
-        await untilUsers(cluster, 'Synced', '');
+        assert.equal(await cluster.untilCondition('UsersSynced', 'Synced', STEP_MS), '');
         assert.deepEqual(await listUsers(), ['manual 0']);
       } finally {
         await broker.close();
@@ -70,20 +71,3 @@ export const SECURITY: readonly Scenario[] = [
     },
   },
 ];
-
-function untilUsers(cluster: TestedCluster, reason: string, message: string): Promise<void> {
-  return cluster.untilStatus(`UsersSynced has the reason ${reason}`, STEP_MS, ({ conditions }) =>
-    conditions.some(
-      (one) => one.type === 'UsersSynced' && one.reason === reason && one.message === message,
-    ),
-  );
-}
-
-async function connectToBroker(cluster: TestedCluster, ca: string): Promise<BrokerClient> {
-  const pods = await cluster.pods('broker');
-  return createBrokerClient({
-    brokers: pods.map(({ ip }) => `https://${ip}:7799`),
-    token: await cluster.readCredential('broker-token'),
-    tls: { ca, serverName: `${cluster.name}-broker.${cluster.namespace}.svc.cluster.local` },
-  });
-}

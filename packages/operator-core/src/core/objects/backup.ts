@@ -1,0 +1,204 @@
+import type { KubernetesObject } from '@undermoon/kubernetes-client';
+import {
+  ARCHIVER_TOKEN,
+  buildObject,
+  getObjectNames,
+  getSelector,
+  listStoragePods,
+  ownedMeta,
+  PORTS,
+  proxyHost,
+} from '../names.ts';
+import type { ArchiveSpec, BackupSpec, RestoreSpec, Undermoon } from '../resource.ts';
+import { buildContainerDefaults, buildPodDefaults, buildPodMetadata } from './containers.ts';
+import { brokerAddresses, FAST_EVICTION_TOLERATIONS } from './control.ts';
+import { buildSecretVolume, buildTlsVariables, getSecretPath, mountSecrets } from './secrets.ts';
+
+type Json = Readonly<Record<string, unknown>>;
+
+const ADMIN_VOLUME = 'admin-secrets';
+const KEY_MOUNT = { name: 'key', mountPath: '/etc/undermoon/backup', readOnly: true };
+const ARCHIVE_MOUNT = { name: 'archive', mountPath: '/archive' };
+/** Shared by the containers of a pod: for the archiver's token, or for the files of a restore. */
+const SHARED_MOUNT = { name: 'shared', mountPath: '/shared' };
+const TOKEN_FILE = `${SHARED_MOUNT.mountPath}/token`;
+
+/** Puts the last lines of a failed container into the pod's status, where the operator reads them. */
+const REPORT_ERRORS = { terminationMessagePolicy: 'FallbackToLogsOnError' };
+
+/** A token cannot be read again, so each pod replaces it. `--force` lets the cluster move to a new location. */
+const INIT_SCRIPT = `if [ ! -s ${TOKEN_FILE} ]; then
+  undermoon token revoke ${ARCHIVER_TOKEN} 2>/dev/null || true
+  undermoon token create ${ARCHIVER_TOKEN} --role backup --clusters "$1" >${TOKEN_FILE}
+fi
+exec undermoon backup init "$@" --force`;
+
+const SCRATCH_SCRIPT = `exec "$(command -v valkey-server || command -v redis-server)" --port 0 --save '' \\
+  --dir ${SHARED_MOUNT.mountPath} --unixsocket ${SHARED_MOUNT.mountPath}/scratch.sock --unixsocketperm 660 --enable-debug-command yes "$@"`;
+
+/** Builds the Deployment of the archiver. Only its init container has the brokers' admin token. */
+export function buildArchiver(resource: Undermoon, backup: BackupSpec): KubernetesObject {
+  const target = [resource.spec.clusterName, getLocation(backup)];
+  const init = {
+    ...buildCliContainer(resource, backup, 'init'),
+    command: ['sh', '-euc', INIT_SCRIPT, 'init', ...target],
+  };
+  const archiver = {
+    ...buildCliContainer(resource, backup, 'archiver'),
+    command: ['undermoon', 'backup', 'run', ...target, '--keep', backup.keep],
+  };
+  const metadata = ownedMeta(resource, getObjectNames(resource).backup, 'backup');
+  return buildObject('apps/v1', 'Deployment', metadata, {
+    spec: {
+      replicas: 1,
+      // The old pod must upload the rest of its log before the new one revokes its token or takes its volume.
+      strategy: { type: 'Recreate' },
+      selector: { matchLabels: metadata.labels },
+      template: buildTemplate(resource, backup, 'backup', {
+        tolerations: [...resource.spec.tolerations, ...FAST_EVICTION_TOLERATIONS],
+        initContainers: [init],
+        containers: [archiver],
+      }),
+    },
+  });
+}
+
+/** Annotation of a restore Job, with the `getRevision` of the resource that it was built from. */
+export const REVISION_ANNOTATION = 'undermoon.io/revision';
+
+/** Identifies one version of the spec of one resource. */
+export const getRevision = ({ uid, generation }: Undermoon): string => `${uid}/${generation}`;
+
+/** Builds the Job that empties the cluster and restores a backup into it. `planBackup` decides when that is safe. */
+export function buildRestoreJob(resource: Undermoon, restore: RestoreSpec): KubernetesObject {
+  const { clusterName, redisArgs } = resource.spec;
+  const scratch = {
+    name: 'scratch',
+    ...buildContainerDefaults(resource, 'redis'),
+    restartPolicy: 'Always',
+    command: ['sh', '-euc', SCRATCH_SCRIPT, 'scratch', ...listModuleArgs(redisArgs)],
+    volumeMounts: [SHARED_MOUNT],
+  };
+  const container = {
+    ...buildCliContainer(resource, restore, 'restore'),
+    command: ['undermoon', 'backup', 'restore', getLocation(restore), clusterName, '--yes'],
+    args: [
+      `--scratch=${SHARED_MOUNT.mountPath}`,
+      ...(restore.at === undefined ? [] : [`--at=${restore.at}`]),
+      ...(restore.allowStale === true ? ['--allow-stale'] : []),
+      ...(restore.settings === true ? ['--settings'] : []),
+    ],
+  };
+  const metadata = {
+    ...ownedMeta(resource, getObjectNames(resource).restore, 'restore'),
+    annotations: { [REVISION_ANNOTATION]: getRevision(resource) },
+  };
+  const onPodConditions = [{ type: 'DisruptionTarget', status: 'True' }];
+  return buildObject('batch/v1', 'Job', metadata, {
+    spec: {
+      // Attempts must not overlap, because each one empties the cluster.
+      podReplacementPolicy: 'Failed',
+      podFailurePolicy: { rules: [{ action: 'Ignore', onPodConditions }] },
+      template: buildTemplate(resource, restore, 'restore', {
+        restartPolicy: 'Never',
+        initContainers: [buildFlushContainer(resource), scratch],
+        containers: [container],
+      }),
+    },
+  });
+}
+
+/** Selects each `--loadmodule` flag with its values. */
+const listModuleArgs = (args: readonly string[]): readonly string[] =>
+  args.filter((_, index) =>
+    args.findLast((arg, at) => at <= index && arg.startsWith('--'))?.startsWith('--loadmodule'),
+  );
+
+/**
+ * Deletes what an interrupted attempt has written, which may be from another point in time. Replicas reply with an
+ * error. Ignoring errors is safe, because the restore refuses a cluster that has keys.
+ */
+function buildFlushContainer(resource: Undermoon): Json {
+  const { tls, chunkNumber } = resource.spec;
+  const flags = tls === undefined ? '' : ` --tls --cacert ${getSecretPath('ca.crt')}`;
+  const script = String.raw`cli=$(command -v valkey-cli || command -v redis-cli)
+export REDISCLI_AUTH="$(tr -d '\r' <${getSecretPath('redis-password')} | grep -m 1 .)"
+for host; do for port in ${PORTS.redis.join(' ')}; do
+  printf 'FLUSHDB ASYNC\nFUNCTION FLUSH\n' | "$cli" -h "$host" -p $port${flags}
+done; done`;
+  const hosts = listStoragePods(resource, chunkNumber).map((pod) => proxyHost(resource, pod));
+  return {
+    name: 'flush',
+    ...buildContainerDefaults(resource, 'redis'),
+    ...REPORT_ERRORS,
+    command: ['sh', '-euc', script, 'flush', ...hosts],
+    volumeMounts: [mountSecrets()],
+  };
+}
+
+const getLocation = ({ location, claimName }: ArchiveSpec): string =>
+  claimName === undefined ? location : `${ARCHIVE_MOUNT.mountPath}/${location}`;
+
+function buildCliContainer(
+  resource: Undermoon,
+  { claimName, credentialsSecret, endpoint, region }: ArchiveSpec,
+  name: 'init' | 'archiver' | 'restore',
+): Json {
+  const isAdmin = name !== 'archiver';
+  const hasTls = resource.spec.tls !== undefined;
+  const brokers = brokerAddresses(resource).map((one) => `${hasTls ? 'https' : 'http'}://${one}`);
+  const variables = {
+    UNDERMOON_BROKER: brokers.join(','),
+    UNDERMOON_BROKER_TOKEN_FILE: isAdmin ? getSecretPath('broker-token') : TOKEN_FILE,
+    ...(isAdmin && { UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password') }),
+    UNDERMOON_BACKEND_PASSWORD_FILE: getSecretPath('redis-password'),
+    UNDERMOON_BACKEND_TLS: `${hasTls}`,
+    UNDERMOON_BACKUP_KEY_FILE: `${KEY_MOUNT.mountPath}/key`,
+    ...buildTlsVariables(resource),
+    ...(endpoint !== undefined && { AWS_ENDPOINT_URL_S3: endpoint }),
+    ...(region !== undefined && { AWS_REGION: region }),
+  };
+  const archiveMount = { ...ARCHIVE_MOUNT, ...(name === 'restore' && { readOnly: true }) };
+  return {
+    name,
+    ...buildContainerDefaults(resource, 'backup'),
+    ...REPORT_ERRORS,
+    env: Object.entries(variables).map(([key, value]) => ({ name: key, value })),
+    envFrom: credentialsSecret === undefined ? [] : [{ secretRef: { name: credentialsSecret } }],
+    volumeMounts: [
+      isAdmin ? mountSecrets(ADMIN_VOLUME) : mountSecrets(),
+      KEY_MOUNT,
+      SHARED_MOUNT,
+      ...(claimName === undefined ? [] : [archiveMount]),
+    ],
+  };
+}
+
+function buildTemplate(
+  resource: Undermoon,
+  { keySecret, claimName, serviceAccountName = 'default' }: ArchiveSpec,
+  component: 'backup' | 'restore',
+  fields: Json,
+): Json {
+  const key = { secret: { name: keySecret, items: [{ key: 'key', path: 'key' }] } };
+  const claim = { name: ARCHIVE_MOUNT.name, persistentVolumeClaim: { claimName } };
+  const admin = ['broker-token', 'control-password', 'redis-password'] as const;
+  return {
+    metadata: buildPodMetadata(resource, getSelector(resource, component)),
+    spec: {
+      ...buildPodDefaults(resource),
+      affinity: resource.spec.affinity,
+      serviceAccountName,
+      // Workload identity mounts a token of its own.
+      automountServiceAccountToken: false,
+      volumes: [
+        buildSecretVolume(resource, ['redis-password']),
+        buildSecretVolume(resource, admin, ADMIN_VOLUME),
+        { name: KEY_MOUNT.name, projected: { defaultMode: 0o440, sources: [key] } },
+        { name: SHARED_MOUNT.name, emptyDir: component === 'backup' ? { medium: 'Memory' } : {} },
+        ...(claimName === undefined ? [] : [claim]),
+      ],
+      ...fields,
+    },
+  };
+}

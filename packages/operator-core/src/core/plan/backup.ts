@@ -1,0 +1,142 @@
+// A restore empties its cluster, so it must never meet one that has served clients:
+//
+// 1. Only a cluster without metadata, volumes or pods enters the stage `Pending`.
+// 2. While that stage is recorded, clients can neither find the cluster nor log in.
+// 3. The stage ends only when no restore pod can run any more.
+//
+// The stage is recorded on the metadata ConfigMap, which outlives the resource together with the data.
+
+import type { KubernetesObject } from '@undermoon/kubernetes-client';
+import { z } from 'zod';
+import { ARCHIVER_TOKEN, getComponent, getObjectNames, RESTORE_ANNOTATION } from '../names.ts';
+import { getRevision, REVISION_ANNOTATION } from '../objects/backup.ts';
+import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
+import { findKeyProblem, type SecretValues } from '../objects/secrets.ts';
+import type { ArchiveSpec } from '../resource.ts';
+import { findCreationFailure } from './creation-failure.ts';
+import { findCluster, isMigrating, listMembers } from './members.ts';
+import { findLastError, hasFinished, type ObservedState, parsePod } from './observed-state.ts';
+import type { BackupProgress } from './status.ts';
+import { type ReconcileStep, wasCreated } from './steps.ts';
+
+type Objects = readonly KubernetesObject[];
+
+interface BackupDecision extends BackupPlan, BackupProgress {
+  readonly steps: readonly ReconcileStep[];
+}
+
+const stageSchema = z.enum(['None', 'Pending', 'Completed']).catch('None');
+const jobStatusSchema = z
+  .object({ conditions: z.array(z.object({ type: z.string(), status: z.string() })) })
+  .catch({ conditions: [] });
+
+const hasCondition = (job: KubernetesObject | undefined, name: string): boolean =>
+  jobStatusSchema
+    .parse(job?.['status'])
+    .conditions.some(({ type, status }) => type === name && status === 'True');
+
+const select = (objects: Objects, component: string, kind: string): Objects =>
+  objects.filter((one) => one.kind === kind && getComponent(one.metadata) === component);
+
+/** Decides about the archiver and the restore Job. `objects` are all objects of the resource. */
+export function planBackup(
+  state: ObservedState,
+  objects: Objects,
+  secrets: SecretValues,
+): BackupDecision {
+  const { backup } = state.resource.spec;
+  const restore = planRestore(state, objects, secrets);
+  const pods = select(objects, 'backup', 'Pod');
+  const [deployment] = select(objects, 'backup', 'Deployment');
+  if (backup === undefined) {
+    // The token tells the operator's archiver from one that a user runs elsewhere.
+    const isLeftOver = state.store?.tokens.has(ARCHIVER_TOKEN) === true;
+    const isGone = deployment === undefined && pods.every(hasFinished);
+    const steps = isLeftOver && isGone ? [{ kind: 'end-backup' } as const] : [];
+    return { ...restore, hasArchiver: false, steps: [...restore.steps, ...steps] };
+  }
+  const hasArchiver = wasCreated(state) && !restore.isRestoring;
+  const is = pods.some((pod) => parsePod(pod, () => 0).isReady);
+  const rejection = deployment && findCreationFailure(deployment, [], [], () => 0);
+  const problem = is ? null : (rejection ?? findProblem(backup, pods, secrets));
+  const phase = is ? 'Running' : problem === null ? 'Waiting' : 'Failed';
+  const condition = { type: 'ArchiverRunning', is, phase, message: problem ?? '' };
+  return { ...restore, hasArchiver, conditions: [...restore.conditions, condition] };
+}
+
+function planRestore(
+  state: ObservedState,
+  objects: Objects,
+  secrets: SecretValues,
+): Omit<BackupDecision, 'hasArchiver'> {
+  const { resource } = state;
+  const { restore, paused } = resource.spec;
+  const [job] = select(objects, 'restore', 'Job');
+  const pods = select(objects, 'restore', 'Pod');
+  const isIdle = job === undefined && pods.every(hasFinished);
+  const isCurrent = job?.metadata.annotations?.[REVISION_ANNOTATION] === getRevision(resource);
+  const recorded = readStage(state, objects);
+  let stage = recorded ?? (restore === undefined || paused ? 'None' : 'Pending');
+  if (restore === undefined && isIdle) stage = 'None';
+  else if (stage === 'Pending' && isCurrent && hasCondition(job, 'Complete')) stage = 'Completed';
+  // A Job cannot be updated. One that has completed the restore is kept for its log.
+  const isObsolete = restore === undefined || (stage !== 'Completed' && !isCurrent);
+  const problem = restore === undefined ? null : findProblem(restore, pods, secrets);
+  const condition = { type: 'Restored', ...describeRestore(stage, job, problem) };
+  return {
+    stage,
+    isRestoring: stage === 'Pending' || recorded === 'Pending',
+    createsJob: stage === 'Pending' && isIdle && isSettled(state),
+    steps: job !== undefined && isObsolete ? [{ kind: 'delete-job', uid: job.metadata.uid }] : [],
+    conditions: restore === undefined ? [] : [condition],
+  };
+}
+
+/** Returns the recorded stage, or `null` for a new cluster. The status has a copy in case the ConfigMap is lost. */
+function readStage(state: ObservedState, objects: Objects): RestoreStage | null {
+  const name = getObjectNames(state.resource).metadata;
+  const map = objects.find(({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === name);
+  const copy = stageSchema.parse(state.resource.status['restore']);
+  if (map !== undefined) return stageSchema.parse(map.metadata.annotations?.[RESTORE_ANNOTATION]);
+  const hasVolumes = objects.some(
+    ({ kind, metadata }) => kind === 'PersistentVolumeClaim' && !metadata.deletionTimestamp,
+  );
+  return hasVolumes || wasCreated(state) || listMembers(state).length > 0 ? copy : null;
+}
+
+/** An import fails if slots or masters move. */
+function isSettled(state: ObservedState): boolean {
+  const { chunkNumber } = state.resource.spec;
+  const cluster = findCluster(state);
+  const ready = listMembers(state).filter(({ pod }) => pod.isReady).length;
+  return (
+    cluster?.chunks.length === chunkNumber && !isMigrating(cluster) && ready >= 2 * chunkNumber
+  );
+}
+
+function describeRestore(
+  stage: RestoreStage,
+  job: KubernetesObject | undefined,
+  problem: string | null,
+): Omit<BackupProgress['conditions'][number], 'type'> {
+  if (stage === 'Completed') return { is: true, phase: stage, message: '' };
+  if (stage === 'None') {
+    const message = 'spec.restore applies only to a new cluster without retained data';
+    return { is: false, phase: 'Skipped', message };
+  }
+  if (hasCondition(job, 'Failed')) {
+    const message = `the restore failed; to retry, change the spec or delete the Job ${job?.metadata.name}`;
+    return { is: false, phase: 'Failed', message: problem ? `${message}; ${problem}` : message };
+  }
+  if (problem !== null) return { is: false, phase: 'Retrying', message: problem };
+  return { is: false, phase: 'InProgress', message: 'restoring the backup' };
+}
+
+/** Explains why the newest pod with a problem does not start, or why it exited. */
+function findProblem(archive: ArchiveSpec, pods: Objects, secrets: SecretValues): string | null {
+  const getTime = ({ metadata }: KubernetesObject): string => metadata.creationTimestamp ?? '';
+  const [newest = null] = pods
+    .toSorted((a, b) => getTime(b).localeCompare(getTime(a)))
+    .flatMap((pod) => findLastError(pod) ?? parsePod(pod, () => 0).problem ?? []);
+  return findKeyProblem(secrets, { name: archive.keySecret, key: 'key' }) ?? newest;
+}
