@@ -10,3 +10,7 @@ export { listBackups } from './archive/periods.ts';
 export type { BackupList, Gap, Period } from './archive/periods.ts';
 export type { PointOptions } from './archive/plan-restore.ts';
 export type { Progress } from './progress.ts';
+export { initBackup } from './archiver/cluster-archive.ts';
+export type { InitBackupOptions, InitBackupResult } from './archiver/cluster-archive.ts';
+export { runBackup, takeSnapshot } from './archiver/run-backup.ts';
+export type { BackupOptions, RunBackupOptions, SnapshotOptions } from './archiver/run-backup.ts';

@@ -85,7 +85,8 @@ export async function readManifest(
 
 function parseObject(text: string): Record<string, unknown> {
   try {
-    return { ...(JSON.parse(text) as object) };
+    const value: unknown = JSON.parse(text);
+    return typeof value === 'object' ? { ...value } : {};
   } catch {
     return {};
   }
@@ -205,8 +206,8 @@ export class Archive {
     );
   }
 
-  /** The object is authenticated, so it has the shape in which it was written. */
   async #readJson<T>(name: string): Promise<T> {
+    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- an authenticated object has the shape in which it was written
     return JSON.parse((await this.read(name)).toString()) as T;
   }
 }

@@ -1,4 +1,4 @@
-// The objects of an archive. See docs/decisions/0040-continuous-backup.md.
+// The objects of an archive. See docs/decisions/0037-continuous-backup.md.
 //
 //   archive.json                                   Manifest, in plain text
 //   timelines/<timeline>                           Timeline, stored after its snapshot and before its log

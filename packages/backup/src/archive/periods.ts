@@ -1,7 +1,7 @@
 import { SLOT_COUNT, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
 import { openArchive, readAhead, type Archive, type ArchiveOptions } from './archive.ts';
-import type { Mark } from './layout.ts';
+import type { IndexEntry, Mark } from './layout.ts';
 
 /** A slot whose newest mark is older than this is in a gap. */
 export const MARK_AGE_MAX_MS = 5000;
@@ -58,6 +58,21 @@ export async function readPeriods(archive: Archive): Promise<Pick<BackupList, 'p
     .filter(({ from, to }) => to - from > MARK_AGE_MAX_MS)
     .map((gap) => ({ ...gap, slots: rounds.findMissingSlots(gap) }));
   return { periods, gaps };
+}
+
+/** Returns the newest time at which these indexes have marks for all slots. */
+export async function findNewestTime(
+  archive: Archive,
+  entries: readonly IndexEntry[],
+): Promise<number | null> {
+  const rounds = new Rounds();
+  let newest = entries.reduce((time, { isFull, last }) => Math.max(time, isFull ? last : 0), 0);
+  for (const { name, last } of entries.toSorted((a, b) => b.last - a.last)) {
+    if (last <= newest) break;
+    rounds.add((await archive.readIndex(name)).marks);
+    newest = Math.max(newest, rounds.listPeriods().at(-1)?.to ?? 0);
+  }
+  return newest === 0 ? null : newest;
 }
 
 /** Sorts periods, and joins those with no gap between them. */

@@ -10,7 +10,7 @@ import {
 import { BackupError } from '../errors.ts';
 import type { Archive } from './archive.ts';
 import { parseIndexName, type IndexEntry, type Mark } from './layout.ts';
-import { ALL_SLOTS, MARK_AGE_MAX_MS, Rounds } from './periods.ts';
+import { ALL_SLOTS, findNewestTime, MARK_AGE_MAX_MS } from './periods.ts';
 
 /** Selects the point in time to restore. */
 export interface PointOptions {
@@ -36,9 +36,13 @@ export async function planRestore(archive: Archive, options: PointOptions): Prom
   const entries = await archive.listIndexes();
   const newestFirst = entries.toSorted((a, b) => b.last - a.last);
   const at =
-    options.at === undefined
-      ? await findNewestTime(archive, newestFirst)
-      : toTime(options.at, 'at');
+    options.at === undefined ? await findNewestTime(archive, entries) : toTime(options.at, 'at');
+  if (at === null) {
+    throw new BackupError(
+      'NOT_COVERED',
+      `${archive.store.location} has no complete backup yet. Create one with "undermoon backup run" or "undermoon backup snapshot"`,
+    );
+  }
   let plan = selectMarks([], at);
   for (const { name, last } of newestFirst.filter(({ first }) => first <= at)) {
     if (plan.missing.length === 0 && plan.marks.every(({ time }) => time >= last)) break;
@@ -79,20 +83,6 @@ function selectMarks(all: readonly Mark[], at: number): { marks: Mark[]; missing
   return { marks, missing };
 }
 
-async function findNewestTime(archive: Archive, newestFirst: IndexEntry[]): Promise<number> {
-  const full = newestFirst.find(({ isFull }) => isFull)?.last ?? 0;
-  const rounds = new Rounds();
-  for (const { name } of newestFirst.filter(({ last }) => last > full)) {
-    rounds.add((await archive.readIndex(name)).marks);
-  }
-  const time = Math.max(full, rounds.listPeriods().at(-1)?.to ?? 0);
-  if (time > 0) return time;
-  throw new BackupError(
-    'NOT_COVERED',
-    `${archive.store.location} has no complete backup yet. Create one with "undermoon backup run" or "undermoon backup snapshot"`,
-  );
-}
-
 /** Without this check, a lost index would look like a gap, or silently give slightly older data. */
 async function checkForLostIndex(
   archive: Archive,
@@ -113,7 +103,7 @@ function checkAge(marks: readonly Mark[], at: number): void {
   const slots = stale.reduce<SlotRanges>((all, mark) => unionRanges(all, mark.slots), []);
   throw new BackupError(
     'STALE',
-    `the backup has a gap at ${formatTime(at)}: the data of slots ${formatRanges(slots)} is up to ${formatDuration(at - oldest)} older, from ${formatTime(oldest)}. Choose another time, or accept the older data with --allow-stale`,
+    `the backup has a gap at ${formatTime(at)}: the data of slots ${formatRanges(slots)} is up to ${formatDuration(at - oldest)} older, from ${formatTime(oldest)}. Choose another time, or accept the older data with options.allowStale`,
   );
 }
 

@@ -8,7 +8,8 @@ import { createS3Store } from './s3-store.ts';
  * Returns the store for a path, a `file:///` URL or `s3://bucket/prefix`, without accessing it.
  * @throws {BackupError} `INVALID_ARGUMENT` for any other location.
  */
-export function openStore(location: string): ObjectStore {
+export function openStore(location: string | ObjectStore = ''): ObjectStore {
+  if (typeof location !== 'string') return location;
   const [, bucket, prefix = ''] = /^s3:\/\/([\w.-]+)(?:\/([^?]*))?$/i.exec(location) ?? [];
   if (bucket !== undefined) return createS3Store({ bucket, prefix });
   if (location.startsWith('file:///')) return createDirectoryStore(fileURLToPath(location));

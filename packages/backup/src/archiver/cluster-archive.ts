@@ -1,0 +1,136 @@
+// Which archive belongs to which cluster. Both store the same random ID, so that two clusters never share one.
+import { Buffer } from 'node:buffer';
+import { randomBytes, randomUUID } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+
+import {
+  runOperation,
+  toClusterName,
+  type ClusterOptions,
+  type NodeAccess,
+} from '@undermoon/admin';
+import type { BrokerClient } from '@undermoon/broker-api/client';
+import type { ClusterMeta } from '@undermoon/cluster-meta';
+import { getErrorCode, getErrorMessage } from '@undermoon/runtime';
+
+import { Archive, readManifest, type ArchiveOptions } from '../archive/archive.ts';
+import { loadKeys } from '../archive/encryption.ts';
+import { createName, FORMAT, MANIFEST_NAME } from '../archive/layout.ts';
+import { BackupError } from '../errors.ts';
+import { openStore } from '../store/open-store.ts';
+import { Servers } from './servers.ts';
+
+/** Options of `initBackup`. */
+export interface InitBackupOptions extends ClusterOptions, ArchiveOptions {
+  /** Proceeds if the cluster has another archive, which stays restorable but gets no more backups. Default: false. */
+  readonly force?: boolean | undefined;
+}
+
+/** The result of `initBackup`. */
+export interface InitBackupResult {
+  readonly archiveId: string;
+  readonly location: string;
+  /** True if the key file did not exist and was created. Nothing can be restored without it. */
+  readonly isKeyNew: boolean;
+}
+
+/**
+ * Creates an archive in an empty location and assigns it to a cluster. It can be repeated. The token needs the role
+ * `operate`.
+ * @throws BackupError REFUSED if the location is not empty or the cluster has another archive, WRONG_ARCHIVE, WRONG_KEY or STORE
+ */
+export function initBackup(options: InitBackupOptions): Promise<InitBackupResult> {
+  return runOperation(options, ['cluster', 'location', 'key', 'force'], async (context) => {
+    const { broker, access, signal } = context;
+    const store = openStore(options.location);
+    const cluster = await getCluster(broker, options.cluster);
+    const existing = await readManifest(store, signal);
+    const manifest = existing ?? { format: FORMAT, id: randomUUID(), cluster: cluster.name };
+    const { backupArchiveId = manifest.id } = cluster.config;
+    if (backupArchiveId !== manifest.id && options.force !== true) {
+      throw new BackupError(
+        'REFUSED',
+        `cluster ${cluster.name} already has another backup archive. To back up to ${store.location} instead, use options.force`,
+      );
+    }
+    const isKeyNew = existing === null && (await createKeyFile(options.key));
+    const archive = new Archive(store, manifest, loadKeys(options.key), signal);
+    await (existing === null ? createArchive(archive) : archive.checkKey());
+    if (cluster.config.backupArchiveId !== manifest.id) {
+      if (!(await isArchiveOf(archive, cluster, access.servers))) checkArchiveId(archive, cluster);
+      // No mark refers to this object. It lets `checkKey` reject another key before the first backup.
+      await archive.write(`config/${createName(Date.now())}`, { settings: {}, users: [] });
+      await broker.changeClusterConfig(cluster.name, [['backup_archive_id', manifest.id]]);
+    }
+    return { archiveId: manifest.id, location: store.location, isKeyNew };
+  });
+}
+
+/** @throws BackupError REFUSED if the cluster does not exist */
+export async function getCluster(broker: BrokerClient, name: string): Promise<ClusterMeta> {
+  const cluster = await broker.cluster(toClusterName(name));
+  if (cluster !== null) return cluster;
+  throw new BackupError(
+    'REFUSED',
+    `cluster ${name} does not exist. "undermoon cluster list" shows the clusters`,
+  );
+}
+
+/** @throws BackupError WRONG_ARCHIVE */
+export function checkArchiveId({ manifest, store }: Archive, { name, config }: ClusterMeta): void {
+  if (config.backupArchiveId === manifest.id) return;
+  const reattach = `undermoon cluster config set ${name} backup_archive_id ${manifest.id}`;
+  throw new BackupError(
+    'WRONG_ARCHIVE',
+    manifest.cluster === name
+      ? `${store.location} is not the current archive of cluster ${name}, and may belong to another cluster of that name. Run "undermoon backup init" with an empty location, or, if it is the same cluster, "${reattach}"`
+      : `${store.location} is the archive of cluster ${manifest.cluster}, not of ${name}. Run "undermoon backup init" with an empty location`,
+  );
+}
+
+async function createArchive({ store, manifest, signal }: Archive): Promise<void> {
+  const [found] = await store.list('', signal);
+  if (found !== undefined) {
+    throw new BackupError(
+      'REFUSED',
+      `${store.location} is not empty: it contains ${JSON.stringify(found)}. Choose an empty location, and keep the key outside it`,
+    );
+  }
+  await store.put(MANIFEST_NAME, Buffer.from(`${JSON.stringify(manifest)}\n`), signal);
+}
+
+/** Returns false if the key exists. */
+async function createKeyFile(key: ArchiveOptions['key']): Promise<boolean> {
+  if (typeof key !== 'object') return false;
+  try {
+    const text = `${randomBytes(32).toString('hex')}\n`;
+    await writeFile(key.file, text, { flag: 'wx', mode: 0o600, flush: true });
+    return true;
+  } catch (cause) {
+    if (getErrorCode(cause) === 'EEXIST') return false;
+    const message = `cannot create the backup key: ${getErrorMessage(cause)}`;
+    throw new BackupError('INVALID_ARGUMENT', message, { cause });
+  }
+}
+
+/**
+ * Recognizes an archive that is still empty, or whose replication IDs the cluster's servers have. The name alone
+ * proves nothing: a new, empty cluster would bury the backups of the one that it replaces.
+ */
+async function isArchiveOf(
+  archive: Archive,
+  { name, nodes }: ClusterMeta,
+  access: NodeAccess,
+): Promise<boolean> {
+  if (archive.manifest.cluster !== name) return false;
+  const newest = (await archive.listTimelines()).slice(-nodes.length);
+  if (newest.length === 0) return true;
+  const timelines = await Promise.all(newest.map((timeline) => archive.readTimeline(timeline)));
+  const servers = new Servers(access);
+  const { samples } = await servers.survey(nodes).finally(() => servers.close());
+  const ids = [...samples.values()].flatMap(({ info }) => [
+    info.get('master_replid'),
+    info.get('master_replid2'),
+  ]);
+  return timelines.some(({ replicationId }) => ids.includes(replicationId));
+}

@@ -1,0 +1,77 @@
+// The archiver's decisions, as pure functions of the metadata and of what the servers reported.
+import type { NodeMeta } from '@undermoon/cluster-meta';
+import { subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
+
+/** How archivers appear in a server's `INFO replication`. */
+export const ANNOUNCED_HOST = 'undermoon-backup';
+
+/** The state of a server whose process and role are those in the broker's record. */
+export interface Sample {
+  readonly address: string;
+  readonly info: ReadonlyMap<string, string>;
+  /** The slots that its migration record lists as taken. They were read before `info`. */
+  readonly taken: SlotRanges;
+  readonly repliedAt: number;
+}
+
+/** A timeline that is stored up to `end`, or will be. */
+export interface Extent {
+  readonly name: string;
+  readonly replicationId: string;
+  readonly start: number;
+  readonly end: number;
+  /** When the snapshot that it descends from was taken. */
+  readonly snapshotTime: number;
+}
+
+/**
+ * Returns the slots whose current data is on a master. The metadata lags behind a handover, so the destination's own
+ * record decides about a migrating range. Without that record, the range belongs to neither end.
+ */
+export function findOwnedSlots(node: NodeMeta, samples: ReadonlyMap<string, Sample>): SlotRanges {
+  const owned = node.slots.filter(({ ranges, tag }) => {
+    if (tag.kind === 'none') return true;
+    const destination = samples.get(tag.meta.dstNodeAddress);
+    if (destination === undefined) return false;
+    const isTaken = subtractRanges(ranges, destination.taken).length === 0;
+    return isTaken === (tag.kind === 'importing');
+  });
+  return owned.reduce<SlotRanges>((all, { ranges }) => unionRanges(all, ranges), []);
+}
+
+/**
+ * Returns the highest archived position that is also in a server's history and backlog. This is Redis' own condition
+ * for a partial resync. Trying PSYNC instead would make the server fork after every miss.
+ */
+export function findResumePoint<T extends Extent>(
+  timelines: readonly T[],
+  { info }: Pick<Sample, 'info'>,
+): { readonly parent: T; readonly offset: number } | null {
+  if (info.get('repl_backlog_active') !== '1') return null;
+  const backlogStart = Number(info.get('repl_backlog_first_byte_offset')) - 1;
+  const ends = new Map([
+    [info.get('master_replid'), Number(info.get('master_repl_offset'))],
+    [info.get('master_replid2'), Number(info.get('second_repl_offset')) - 1],
+  ]);
+  const points = timelines
+    .map((parent) => ({
+      parent,
+      offset: Math.min(parent.end, ends.get(parent.replicationId) ?? -1),
+    }))
+    .filter(({ parent, offset }) => offset >= parent.start && offset >= backlogStart)
+    .toSorted((a, b) => a.offset - b.offset || a.parent.snapshotTime - b.parent.snapshotTime);
+  return points.at(-1) ?? null;
+}
+
+/**
+ * Checks whether a replica or a slot migration needs a snapshot from this server. Redis writes one snapshot at a time,
+ * at the pace of its slowest reader, so the archiver must get out of their way.
+ */
+export function isSnapshotContended({ info }: Pick<Sample, 'info'>): boolean {
+  return [...info].some(
+    ([name, value]) =>
+      /^slave\d+$/.test(name) &&
+      !value.includes('state=online') &&
+      !value.startsWith(`ip=${ANNOUNCED_HOST},`),
+  );
+}

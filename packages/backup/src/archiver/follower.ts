@@ -1,0 +1,218 @@
+import type { NodeMeta } from '@undermoon/cluster-meta';
+import type { Logger } from '@undermoon/runtime';
+
+import { parseNameTime } from '../archive/layout.ts';
+import { BackupError } from '../errors.ts';
+import type { Progress } from '../progress.ts';
+import { findResumePoint, isSnapshotContended, type Sample } from './decisions.ts';
+import type { Servers, Survey } from './servers.ts';
+import { TimelineWriter, type Parent } from './timeline-writer.ts';
+import type { Uploader } from './uploader.ts';
+
+/** For shards that have no stream. Periodic snapshots run one at a time. */
+const SNAPSHOTS_MAX = 4;
+const BACKOFF_MS = 500;
+const BACKOFF_MAX_MS = 300_000;
+/** How long a server may miss samples before the other server of its shard is followed. */
+const SILENCE_MAX_MS = 3000;
+/** Older timelines are unlikely to be within any backlog. */
+const PARENTS_MAX = 1024;
+
+interface FollowerOptions {
+  readonly servers: Servers;
+  readonly uploader: Uploader;
+  readonly logger: Logger;
+  readonly snapshotIntervalMs: number;
+}
+
+/** Keeps one replication stream per shard, and a second one during a periodic snapshot. */
+export class Follower {
+  readonly #options: FollowerOptions;
+  #writers: TimelineWriter[] = [];
+  /** Timelines that have ended, oldest first. */
+  #parents: Parent[] = [];
+  /** Writers that have closed since the last `flush`. They may still cover some marks. */
+  #retired: TimelineWriter[] = [];
+  /** By address. Each failed attempt may have forked the server. */
+  readonly #failures = new Map<string, { count: number; retryAt: number; message: string }>();
+  readonly #sampledAt = new Map<string, number>();
+
+  constructor(options: FollowerOptions) {
+    this.#options = options;
+  }
+
+  /** Why a stream could not be opened, or `null`. */
+  get error(): string | null {
+    return this.#failures.values().next().value?.message ?? null;
+  }
+
+  /** `null` unless a snapshot is running. Its size is estimated from the server's memory. */
+  get progress(): Progress | null {
+    if (this.#countSnapshots() === 0) return null;
+    let [doneBytes, totalBytes] = [0, 0];
+    for (const { snapshot, isEstablished, source } of this.#writers) {
+      const estimate = isEstablished ? 0 : Number(source.info.get('used_memory_dataset') ?? 0);
+      doneBytes += snapshot.bytes;
+      totalBytes += Math.max(snapshot.bytes, estimate);
+    }
+    return { phase: 'snapshot', doneBytes, totalBytes };
+  }
+
+  /** Finds the intact timelines of earlier processes that these servers can resume. */
+  async loadParents(samples: readonly Sample[]): Promise<void> {
+    const { uploader, snapshotIntervalMs } = this.#options;
+    const { archive } = uploader;
+    const oldest = Date.now() - 2 * snapshotIntervalMs;
+    const stored: Parent[] = [];
+    for (const name of (await archive.listTimelines()).slice(-PARENTS_MAX)) {
+      if (parseNameTime(name) < oldest) continue;
+      const timeline = await this.#unlessDamaged(archive.readTimeline(name));
+      if (timeline === null) continue;
+      const end = (await archive.listSegments(name)).at(-1)?.to ?? timeline.start;
+      stored.push({ ...timeline, end, snapshotTime: 0 });
+    }
+    for (const parent of new Set(
+      samples.flatMap((s) => findResumePoint(stored, s)?.parent ?? []),
+    )) {
+      const history = await this.#unlessDamaged(archive.findHistory(parent.name, parent.end));
+      if (history)
+        this.#parents.push({ ...parent, snapshotTime: parseNameTime(history.root.name) });
+    }
+  }
+
+  /** Schedules a snapshot for each shard whose history has lost an object, as to a lifecycle rule of the bucket. */
+  async checkHistories(): Promise<void> {
+    for (const writer of this.#writers.filter(({ isEstablished }) => isEstablished)) {
+      const { name, end, uploads } = writer;
+      await uploads;
+      const history = this.#options.uploader.archive.findHistory(name, end);
+      if ((await this.#unlessDamaged(history)) === null) writer.snapshotTime = 0;
+    }
+  }
+
+  /** Opens and closes streams to match the cluster. */
+  async follow(nodes: readonly NodeMeta[], { samples }: Survey): Promise<void> {
+    const addresses = new Set<string>(nodes.map(({ address }) => address));
+    for (const address of samples.keys()) this.#sampledAt.set(address, performance.now());
+    for (const address of this.#failures.keys()) {
+      if (!samples.has(address)) this.#failures.delete(address);
+    }
+    for (const writer of this.#writers) {
+      const sample = samples.get(writer.source.address);
+      const isInTheWay = isTakingSnapshot(writer) && sample && isSnapshotContended(sample);
+      if (isInTheWay || !addresses.has(writer.source.address)) writer.close();
+    }
+    this.#retire();
+    for (const node of nodes) {
+      if (node.role === 'master') await this.#followShard(node, samples);
+    }
+  }
+
+  /** Starts to upload everything that has arrived. Returns the timelines that marks may refer to. */
+  flush(): TimelineWriter[] {
+    for (const writer of this.#writers) writer.flush();
+    return [...this.#retired.splice(0), ...this.#writers].filter((w) => w.isEstablished);
+  }
+
+  /** Disconnects, and waits for the remaining uploads to finish or be aborted. */
+  async close(): Promise<void> {
+    for (const writer of this.#writers) writer.close();
+    await Promise.allSettled(this.#writers.splice(0).map(({ uploads }) => uploads));
+  }
+
+  async #followShard(master: NodeMeta, samples: Survey['samples']): Promise<void> {
+    const replica = master.peers[0]?.nodeAddress ?? '';
+    const [current, next] = this.#writers.filter(({ source }) =>
+      [master.address, replica].includes(source.address),
+    );
+    // The replica spares the master a fork and a second copy of its stream.
+    const isReplicaUsable = master.sync?.state === 'in-sync' && this.#isResponsive(replica);
+    const sample = samples.get(isReplicaUsable ? replica : master.address);
+    if (next?.isEstablished === true) {
+      // The old stream lasts until it reaches the new snapshot, so that no mark falls between them.
+      if (current?.replicationId !== next.replicationId || current.end >= next.start) {
+        current?.close();
+      }
+    }
+    if (sample === undefined) return;
+    if (current === undefined) return await this.#open(sample, 'resume');
+    if (current.source.address !== sample.address && this.#shouldSwitch(current, sample, master)) {
+      current.close();
+      next?.close();
+      this.#retire();
+      return await this.#open(sample, 'resume');
+    }
+    if (next !== undefined || !current.isEstablished) return;
+    const isDue = Date.now() - current.snapshotTime >= this.#options.snapshotIntervalMs;
+    if (isDue) return await this.#open(sample, 'refresh');
+    for (const address of [master.address, replica]) this.#failures.delete(address);
+  }
+
+  /** A snapshot that still runs, or a stream from the master, is not worth giving up for a new snapshot. */
+  #shouldSwitch(current: TimelineWriter, to: Sample, master: NodeMeta): boolean {
+    if (!current.isEstablished) return !this.#isResponsive(current.source.address);
+    if (to.address === master.address) return true;
+    if (this.#countSnapshots() > 0) return false;
+    current.flush();
+    return findResumePoint([current], to) !== null;
+  }
+
+  async #open(sample: Sample, purpose: 'resume' | 'refresh'): Promise<void> {
+    const { servers, uploader, logger } = this.#options;
+    const { address } = sample;
+    const from = purpose === 'resume' ? findResumePoint(this.#parents, sample) : null;
+    if (uploader.isFull) return;
+    if (from === null) {
+      const isBackingOff = performance.now() < (this.#failures.get(address)?.retryAt ?? 0);
+      if (isBackingOff || uploader.error !== null || isSnapshotContended(sample)) return;
+      if (this.#countSnapshots() >= (purpose === 'resume' ? SNAPSHOTS_MAX : 1)) return;
+    }
+    const encodings = await servers.readEncodings(address);
+    if (encodings === null) return;
+    logger.info({ address }, from === null ? 'taking a snapshot' : 'resuming from the backlog');
+    const source = { sample, access: servers.access, encodings, from };
+    this.#writers.push(new TimelineWriter(uploader, source));
+  }
+
+  #retire(): void {
+    for (const writer of this.#writers.filter(({ isClosed }) => isClosed)) {
+      const { name, replicationId, start, end, snapshotTime, uploads, error } = writer;
+      const { address } = writer.source;
+      if (error !== null) this.#options.logger.warn({ address, error }, 'replication stream ended');
+      if (writer.isEstablished) {
+        this.#retired.push(writer);
+        this.#parents.push({ name, replicationId, start, end, snapshotTime, uploads });
+      } else if (error !== null) {
+        const count = (this.#failures.get(address)?.count ?? 0) + 1;
+        const retryAt = performance.now() + Math.min(BACKOFF_MS * 2 ** count, BACKOFF_MAX_MS);
+        const message = `cannot archive Redis server ${address}: ${error}`;
+        this.#failures.set(address, { count, retryAt, message });
+      }
+    }
+    this.#writers = this.#writers.filter(({ isClosed }) => !isClosed);
+    this.#parents = this.#parents.slice(-PARENTS_MAX);
+  }
+
+  #isResponsive(address: string): boolean {
+    return performance.now() - (this.#sampledAt.get(address) ?? -Infinity) < SILENCE_MAX_MS;
+  }
+
+  #countSnapshots(): number {
+    return this.#writers.filter(isTakingSnapshot).length;
+  }
+
+  async #unlessDamaged<T>(reading: Promise<T>): Promise<T | null> {
+    try {
+      return await reading;
+    } catch (error) {
+      if (!(error instanceof BackupError && ['DAMAGED', 'WRONG_KEY'].includes(error.code)))
+        throw error;
+      this.#options.logger.error({ error: error.message }, 'cannot continue a damaged timeline');
+      return null;
+    }
+  }
+}
+
+function isTakingSnapshot({ isRoot, isEstablished, isClosed }: TimelineWriter): boolean {
+  return isRoot && !isEstablished && !isClosed;
+}

@@ -1,0 +1,235 @@
+import { setMaxListeners } from 'node:events';
+
+import { runOperation, type ClusterOptions } from '@undermoon/admin';
+import type { BackupReport } from '@undermoon/broker-api/client';
+import { getErrorMessage, silentLogger, sleep, type Logger } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
+
+import { openArchive, type ArchiveOptions } from '../archive/archive.ts';
+import { BackupError } from '../errors.ts';
+import type { Progress } from '../progress.ts';
+import { Archiver } from './archiver.ts';
+
+const HOUR_MS = 3_600_000;
+const REPORT_INTERVAL_MS = 10_000;
+const STALE_AFTER_MS = 60_000;
+/** The pace until the first restorable point. */
+const STARTUP_INTERVAL_MS = 500;
+/** How long the last uploads may take. */
+const SHUTDOWN_MS = 10_000;
+/** How long `takeSnapshot` waits in total while no snapshot is running. */
+const SNAPSHOT_WAIT_MS = 60_000;
+
+/** Options of the operations that write backups. They need a token with the role `backup`, and `credentials.servers`. */
+export interface BackupOptions extends ClusterOptions, ArchiveOptions {
+  /** Deletes what is this many milliseconds older than the newest restorable point. Default: nothing is deleted. */
+  readonly keepMs?: number | undefined;
+  /** Default: no logging. */
+  readonly logger?: Logger | undefined;
+  /** Called while snapshots are uploaded. */
+  readonly onProgress?: ((progress: Progress) => void) | undefined;
+}
+
+/** Options of `runBackup`. */
+export interface RunBackupOptions extends BackupOptions {
+  /** The time between snapshots of a shard, which limits the log that a restore replays. Default: 24 hours. */
+  readonly snapshotIntervalMs?: number | undefined;
+  /** The time between restorable points, at most 2,000. Default: 1,000. */
+  readonly markIntervalMs?: number | undefined;
+  /** The time between uploads, and so about what a disaster loses, at most 30,000. Default: 10,000. */
+  readonly uploadIntervalMs?: number | undefined;
+  /** Called with the newest restorable time whenever it advances, in milliseconds since the Unix epoch. */
+  readonly onRestorable?: ((time: number) => void) | undefined;
+}
+
+/** Options of `takeSnapshot`. */
+export interface SnapshotOptions extends BackupOptions {
+  /** The cluster reports `BACKUP_STALE` if no newer backup exists after this time. Default: 25 hours. */
+  readonly maxAgeMs?: number | undefined;
+}
+
+/**
+ * Archives a cluster continuously until `signal` aborts, then uploads what it has and resolves. It keeps no local state.
+ * Once it has started, it outlasts failures of the store, the broker and the servers, and reports them to the broker.
+ * @throws BackupError NO_ARCHIVE, WRONG_ARCHIVE, WRONG_KEY, REFUSED, DAMAGED if the archive is deleted, or STORE at the start
+ */
+export async function runBackup(options: RunBackupOptions): Promise<void> {
+  const { markIntervalMs = 1000, uploadIntervalMs = 10_000, logger = silentLogger } = options;
+  checkDuration('markIntervalMs', markIntervalMs, 2000);
+  checkDuration('uploadIntervalMs', uploadIntervalMs, STALE_AFTER_MS / 2);
+  const names = [
+    'snapshotIntervalMs',
+    'markIntervalMs',
+    'uploadIntervalMs',
+    'onRestorable',
+  ] as const;
+  await withArchiver('continuous', options, names, async (archiver, stopping) => {
+    const report = createReporter(archiver, logger);
+    const mark = async (): Promise<void> => {
+      await archiver.mark();
+      if (archiver.follower.progress) options.onProgress?.(archiver.follower.progress);
+    };
+    const upload = async (): Promise<void> => {
+      const before = archiver.newestTime;
+      await archiver.upload();
+      const time = archiver.newestTime;
+      if (time === null || time === before) return;
+      if (before === null) await report();
+      options.onRestorable?.(time);
+    };
+    const startupEndsAt = performance.now() + uploadIntervalMs;
+    const getUploadPace = (): number => {
+      const isStarting = archiver.newestTime === null && performance.now() < startupEndsAt;
+      return Math.min(uploadIntervalMs, isStarting ? STARTUP_INTERVAL_MS : Infinity);
+    };
+    await Promise.all([
+      repeat(mark, () => markIntervalMs, stopping),
+      repeat(upload, getUploadPace, stopping),
+      repeat(report, () => REPORT_INTERVAL_MS, stopping),
+      repeat(
+        () => archiver.maintain(),
+        () => HOUR_MS,
+        stopping,
+      ),
+    ]);
+    // The last point has every write from before the shutdown, if the streams deliver them in time.
+    await archiver.mark();
+    await sleep(systemClock, Math.min(markIntervalMs, STARTUP_INTERVAL_MS));
+    await upload();
+  }).catch((error: unknown) => {
+    if (options.signal?.aborted !== true) throw error;
+    logger.warn({ error: getErrorMessage(error) }, 'stopped before the last upload');
+  });
+}
+
+/**
+ * Adds one restorable point to an archive, from new snapshots of all shards. The shards' logs bring them to the same
+ * instant, however long each snapshot takes.
+ * @returns The time of the point, in milliseconds since the Unix epoch.
+ * @throws BackupError TIMEOUT if a shard stays unavailable for a minute, STORE, or as `runBackup`
+ */
+export async function takeSnapshot(options: SnapshotOptions): Promise<{ readonly time: number }> {
+  const { maxAgeMs = 25 * HOUR_MS, logger = silentLogger } = options;
+  checkDuration('maxAgeMs', maxAgeMs, Number.MAX_SAFE_INTEGER);
+  return await withArchiver('snapshot', options, ['maxAgeMs'], async (archiver, stopping) => {
+    const report = createReporter(archiver, logger, maxAgeMs);
+    // Without this, a full disk could not be freed by a shorter retention.
+    await archiver.maintain();
+    try {
+      const time = await archiveOnePoint(archiver, stopping, options);
+      await archiver.close();
+      await archiver.maintain();
+      return { time };
+    } finally {
+      await report();
+    }
+  });
+}
+
+async function archiveOnePoint(
+  archiver: Archiver,
+  stopping: AbortSignal,
+  { onProgress }: SnapshotOptions,
+): Promise<number> {
+  let waitedMs = 0;
+  while (archiver.newestTime === null) {
+    const startedAt = performance.now();
+    await archiver.mark();
+    await sleep(systemClock, STARTUP_INTERVAL_MS, stopping);
+    if (stopping.aborted) throw new BackupError('INTERRUPTED', 'the snapshot was aborted');
+    if (archiver.uploader.error !== null) throw new BackupError('STORE', archiver.uploader.error);
+    const { progress } = archiver.follower;
+    if (progress !== null) onProgress?.(progress);
+    else waitedMs += performance.now() - startedAt;
+    if (waitedMs > SNAPSHOT_WAIT_MS) {
+      const reason = archiver.error ?? 'a server is busy with another snapshot';
+      throw new BackupError('TIMEOUT', `no snapshot was taken: ${reason}`);
+    }
+    if (progress === null) await archiver.upload();
+  }
+  return archiver.newestTime;
+}
+
+/** `stopping` aborts with `options.signal` or after a failure. Uploads get some more time after that. */
+function withArchiver<
+  Options extends BackupOptions & Pick<RunBackupOptions, 'snapshotIntervalMs'>,
+  T,
+>(
+  mode: BackupReport['mode'],
+  options: Options,
+  ownOptions: readonly (keyof Options & string)[],
+  run: (archiver: Archiver, stopping: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const { cluster, location, key, logger = silentLogger } = options;
+  const { keepMs = Infinity, snapshotIntervalMs = 24 * HOUR_MS } = options;
+  checkDuration('keepMs', keepMs);
+  checkDuration('snapshotIntervalMs', snapshotIntervalMs);
+  const common = ['cluster', 'location', 'key', 'keepMs', 'logger', 'onProgress'] as const;
+  return runOperation(options, [...common, ...ownOptions], async (context) => {
+    const [stopping, stopped] = [new AbortController(), new AbortController()];
+    setMaxListeners(0, stopped.signal);
+    const stop = (): void => {
+      stopping.abort();
+      const reason = new BackupError('INTERRUPTED', 'the store did not accept the last uploads');
+      setTimeout(() => stopped.abort(reason), SHUTDOWN_MS).unref();
+    };
+    if (context.signal.aborted) stop();
+    context.signal.addEventListener('abort', stop, { signal: stopped.signal });
+    let archiver: Archiver | undefined;
+    try {
+      const archive = await openArchive({ location, key, signal: stopped.signal });
+      archiver = new Archiver({
+        ...context,
+        mode,
+        archive,
+        cluster,
+        logger,
+        keepMs,
+        snapshotIntervalMs,
+      });
+      await archiver.start();
+      return await run(archiver, stopping.signal);
+    } finally {
+      stop();
+      await archiver?.close();
+      stopped.abort();
+    }
+  });
+}
+
+/** Starts `step` once per interval, without overlap. */
+async function repeat(
+  step: () => Promise<void>,
+  getIntervalMs: () => number,
+  stopping: AbortSignal,
+): Promise<void> {
+  while (!stopping.aborted) {
+    const startedAt = performance.now();
+    await step();
+    const leftMs = startedAt + getIntervalMs() - performance.now();
+    await sleep(systemClock, Math.max(0, leftMs), stopping);
+  }
+}
+
+/** Returns a function that logs changes of the archiver's problem and reports to the broker. It never rejects. */
+function createReporter(
+  archiver: Archiver,
+  logger: Logger,
+  maxAgeMs = STALE_AFTER_MS,
+): () => Promise<void> {
+  let logged: string | null = null;
+  return async () => {
+    const failure = await archiver.report(maxAgeMs).then(() => null, getErrorMessage);
+    const error = archiver.error ?? failure;
+    if (error === logged) return;
+    logged = error;
+    if (error === null) logger.info({}, 'the backup has recovered');
+    else logger.warn({ error }, 'the backup has a problem');
+  };
+}
+
+function checkDuration(name: string, ms: number, max = Infinity): void {
+  if (typeof ms === 'number' && ms > 0 && ms <= max) return;
+  const expected = `a positive duration${max <= HOUR_MS ? ` of at most ${max} ms` : ''}`;
+  throw new BackupError('INVALID_ARGUMENT', `options.${name}: expected ${expected}, got ${ms}`);
+}

@@ -1,0 +1,113 @@
+import { getConnectOptions, type NodeAccess } from '@undermoon/admin';
+import type { NodeMeta } from '@undermoon/cluster-meta';
+import { parseRecord, RECORD_KEY } from '@undermoon/migration';
+import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
+import { RedisControlClient } from '@undermoon/resp/node';
+import { unionRanges, type SlotRanges } from '@undermoon/slots';
+
+import { BackupError } from '../errors.ts';
+import type { Sample } from './decisions.ts';
+
+/** A server that hangs must not delay the marks of the others. */
+const TIMEOUTS = { connectTimeoutMs: 1000, commandTimeoutMs: 500 };
+const TOO_OLD = 'backups need Redis 7 or later, or Valkey';
+const ENCODING_SETTINGS = ['*-max-listpack-*', '*-intset-*', 'stream-node-*', 'hll-sparse-*'];
+
+/** One round of samples. Each server is in exactly one of the maps. */
+export interface Survey {
+  readonly samples: ReadonlyMap<string, Sample>;
+  readonly failures: ReadonlyMap<string, string>;
+}
+
+/** Read-only queries to the Redis servers of a cluster. */
+export class Servers {
+  readonly access: NodeAccess;
+  readonly #clients = new Map<string, RedisControlClient>();
+  #isClosed = false;
+
+  constructor(access: NodeAccess) {
+    this.access = access;
+  }
+
+  /** @throws BackupError REFUSED if every server rejects the password */
+  async survey(nodes: readonly NodeMeta[]): Promise<Survey> {
+    this.#disconnect(nodes);
+    const samples = new Map<string, Sample>();
+    const failures = new Map<string, string>();
+    await Promise.all(
+      nodes.map(async (node) => {
+        const sample = await this.#sample(node);
+        if (typeof sample === 'string') failures.set(node.address, sample);
+        else samples.set(node.address, sample);
+      }),
+    );
+    if (nodes.every(({ address }) => failures.get(address)?.startsWith('NOAUTH'))) {
+      throw new BackupError(
+        'REFUSED',
+        'the Redis servers reject the login. Give the archiver their backend_password',
+      );
+    }
+    return { samples, failures };
+  }
+
+  /** Returns the settings that decide how values are encoded, or `null` if the server does not reply. */
+  async readEncodings(address: string): Promise<Record<string, string> | null> {
+    const reply = await this.#getClient(address).call(['CONFIG', 'GET', ...ENCODING_SETTINGS]);
+    // Where CONFIG is disabled, a replay uses the defaults.
+    if (!reply.ok) return /^(?:NOPERM|ERR unknown command)/.test(reply.message) ? {} : null;
+    const texts = getReplyItems(reply.value).map((item) => getReplyText(item) ?? '');
+    return Object.fromEntries(
+      texts.flatMap((name, i) => (i % 2 === 0 ? [[name, texts[i + 1] ?? '']] : [])),
+    );
+  }
+
+  /** Later queries fail, so that a round that is still running opens nothing. */
+  close(): void {
+    this.#isClosed = true;
+    this.#disconnect([]);
+  }
+
+  #disconnect(kept: readonly NodeMeta[]): void {
+    for (const [address, client] of this.#clients) {
+      if (kept.some((node) => node.address === address)) continue;
+      client.destroy();
+      this.#clients.delete(address);
+    }
+  }
+
+  /** Returns the reason if the server's data cannot be trusted. */
+  async #sample({ address, role, sync }: NodeMeta): Promise<Sample | string> {
+    const client = this.#getClient(address);
+    // The record comes first, so that the offset includes everything that `taken` promises.
+    const [selected, recordReply, infoReply] = await Promise.all([
+      client.call(['SELECT', '1']),
+      client.call(['GET', RECORD_KEY]),
+      client.call(['INFO', 'server', 'replication', 'memory']),
+    ]);
+    if (!selected.ok) return selected.message;
+    if (!recordReply.ok) return recordReply.message;
+    if (!infoReply.ok) return infoReply.message.replace('ERR syntax error', TOO_OLD);
+    const info = parseInfo(getReplyText(infoReply.value) ?? '');
+    const record = parseRecord(getReplyText(recordReply.value) ?? '');
+    if (record === null) return `${RECORD_KEY} is malformed`;
+    if (sync === undefined) return 'its proxy has not reported yet, or runs undermoon 0.6';
+    const isRecorded =
+      role === 'master'
+        ? info.get('run_id') === sync.masterRunId && info.get('role') === 'master'
+        : info.get('run_id') === sync.replicaRunId && info.get('master_link_status') === 'up';
+    if (!isRecorded) return 'it has restarted, or is changing its role';
+    const taken = record
+      .filter(({ state }) => state === 'taken')
+      .reduce<SlotRanges>((all, { ranges }) => unionRanges(all, ranges), []);
+    return { address, info, taken, repliedAt: Date.now() };
+  }
+
+  #getClient(address: string): RedisControlClient {
+    const client =
+      this.#clients.get(address) ??
+      new RedisControlClient({ ...getConnectOptions(address, this.access), ...TIMEOUTS });
+    this.#clients.set(address, client);
+    if (this.#isClosed) client.destroy();
+    return client;
+  }
+}

@@ -1,0 +1,165 @@
+import { Buffer } from 'node:buffer';
+
+import type { NodeAccess } from '@undermoon/admin';
+import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+import { openReplicationStream, type ReplicationStream } from '@undermoon/replication-stream';
+import { getErrorMessage } from '@undermoon/runtime';
+
+import { listParts } from '../archive/archive.ts';
+import { createName, formatPartName, formatSegmentName, type Timeline } from '../archive/layout.ts';
+import { ANNOUNCED_HOST, type Extent, type Sample } from './decisions.ts';
+import type { Uploader } from './uploader.ts';
+
+const OBJECT_BYTES = 4 * 1024 * 1024;
+/** While a snapshot is paused, the server keeps a forked process and buffers its new writes. */
+const PAUSE_MAX_MS = 30_000;
+
+/** A timeline that another can continue. `uploads` resolves once it is stored up to `end`. */
+export interface Parent extends Extent {
+  readonly uploads?: Promise<void>;
+}
+
+interface TimelineSource {
+  readonly sample: Sample;
+  readonly access: NodeAccess;
+  readonly encodings: Timeline['encodings'];
+  /** `null` takes a snapshot. */
+  readonly from: { readonly parent: Parent; readonly offset: number } | null;
+}
+
+/**
+ * Archives one PSYNC session. Its objects are stored in order: snapshot, header, log. It never acknowledges an offset,
+ * so WAIT does not count it, and only a snapshot pauses the socket.
+ */
+export class TimelineWriter implements Parent {
+  readonly name: string = createName(Date.now());
+  readonly source: Sample;
+  readonly snapshot = { parts: 0, bytes: 0 };
+  readonly isRoot: boolean;
+  snapshotTime: number;
+  replicationId = '';
+  start = 0;
+  /** The offset up to which the log has been handed to `uploads`. */
+  end = 0;
+  uploads: Promise<void>;
+  /** True once the snapshot is stored, or the server has agreed to resume. Until then, it may be abandoned. */
+  isEstablished = false;
+  isClosed = false;
+  /** Why it has ended, unless that was intended. */
+  error: string | null = null;
+
+  readonly #uploader: Uploader;
+  readonly #stream: ReplicationStream;
+  #chunks: Buffer[] = [];
+  #chunkBytes = 0;
+
+  constructor(uploader: Uploader, { sample, access, encodings, from }: TimelineSource) {
+    this.#uploader = uploader;
+    this.source = sample;
+    this.isRoot = from === null;
+    this.snapshotTime = from?.parent.snapshotTime ?? Date.now();
+    this.uploads = from?.parent.uploads ?? Promise.resolve();
+    const parent = from?.parent.name ?? null;
+    const { credentials, tls } = access;
+    this.#stream = openReplicationStream({
+      host: getAddressHost(sample.address),
+      port: getAddressPort(sample.address),
+      ...(tls && { tls }),
+      ...(credentials && { password: credentials.password }),
+      ...(credentials?.username && { username: credentials.username }),
+      announcedHost: ANNOUNCED_HOST,
+      from: from === null ? 'snapshot' : { id: from.parent.replicationId, offset: from.offset },
+      acceptSnapshot: this.isRoot,
+      onStart: ({ id, offset }) => {
+        this.replicationId = id;
+        this.start = this.end = offset;
+        if (!this.isRoot) this.#establish({ parent, encodings });
+      },
+      // With this handler, a large value is not buffered in full.
+      onPart: () => undefined,
+      onBytes: (bytes) => this.#append(bytes),
+      onSnapshotEnd: () => this.#storePart(() => this.#establish({ parent, encodings })),
+    });
+    void this.#stream.ended.then(({ message }) => this.close(message));
+  }
+
+  /** Starts to upload the log that has arrived. Even an empty segment tells retention that the timeline is in use. */
+  flush(): void {
+    if (!this.isEstablished || this.isClosed) return;
+    const bytes = this.#takeChunks();
+    const range = { from: this.end, to: this.end + bytes.length, time: Date.now() };
+    this.end = range.to;
+    this.#uploader.bufferedBytes += bytes.length;
+    this.#enqueue(async () => {
+      await this.#uploader.write(formatSegmentName(this.name, range), bytes);
+      this.#uploader.bufferedBytes -= bytes.length;
+    });
+  }
+
+  /** Disconnects. The log that has arrived is still uploaded, but an unfinished snapshot is deleted. */
+  close(error: string | null = null): void {
+    if (this.isClosed) return;
+    this.flush();
+    this.isClosed = true;
+    this.error = error;
+    this.#stream.destroy();
+    if (this.isEstablished) return;
+    const { store, signal } = this.#uploader.archive;
+    this.#enqueue(async () => {
+      // If this fails, retention deletes the parts later.
+      for (const name of listParts(this)) await store.delete(name, signal);
+    });
+  }
+
+  #append(bytes: Buffer): void {
+    this.#chunks.push(Buffer.from(bytes));
+    this.#chunkBytes += bytes.length;
+    if (this.#chunkBytes < OBJECT_BYTES) return;
+    if (!this.isEstablished) this.#storePart();
+    else if (this.#uploader.isFull) this.close('the store does not keep up with the writes');
+    else this.flush();
+  }
+
+  /** Pauses the stream while a part is uploaded. A failure abandons the snapshot, so that the server does not wait. */
+  #storePart(onStored?: () => void): void {
+    const bytes = this.#takeChunks();
+    const name = formatPartName(this.name, this.snapshot.parts++);
+    this.snapshot.bytes += bytes.length;
+    this.#stream.pause();
+    const timer = setTimeout(() => this.close('the store is too slow'), PAUSE_MAX_MS).unref();
+    this.#enqueue(async () => {
+      try {
+        await this.#uploader.writeOnce(name, bytes);
+        if (!this.isClosed) onStored?.();
+        this.#stream.resume();
+      } catch (error) {
+        this.close(getErrorMessage(error));
+      } finally {
+        clearTimeout(timer);
+      }
+    });
+  }
+
+  #establish(fields: Pick<Timeline, 'parent' | 'encodings'>): void {
+    const { name, replicationId, start, snapshot } = this;
+    const { address, info } = this.source;
+    const product = info.has('valkey_version') ? 'valkey' : 'redis';
+    const engine = { name: product, version: info.get(`${product}_version`) ?? '' };
+    const header = { name, replicationId, start, snapshot, address, engine, ...fields };
+    this.isEstablished = true;
+    this.#enqueue(() => this.#uploader.write(`timelines/${name}`, header));
+  }
+
+  #enqueue(upload: () => Promise<void>): void {
+    this.uploads = this.uploads.then(upload);
+    // Nobody waits for the uploads that a shutdown aborts.
+    this.uploads.catch(() => undefined);
+  }
+
+  #takeChunks(): Buffer {
+    const bytes = Buffer.concat(this.#chunks, this.#chunkBytes);
+    this.#chunks = [];
+    this.#chunkBytes = 0;
+    return bytes;
+  }
+}
