@@ -1,7 +1,8 @@
+import { Watchdog } from '@undermoon/runtime/node';
+
 import { Child, type ChildSpec, type ProcessExit } from './child.ts';
 import { LocalClusterError } from './errors.ts';
 import type { RunDirectory } from './run-directory.ts';
-import { Watchdog } from './watchdog.ts';
 
 const GRACE_PERIOD_MS = 4000;
 

@@ -22,3 +22,6 @@ export { TLS_HANDSHAKE_BYTE, TlsContext } from './tls-context.ts';
 export type { TlsMode, TlsOptions } from '../tls-options.ts';
 export { PROCESS_METRICS, serveMetrics } from './serve-metrics.ts';
 export type { MetricsServer, MetricsServerOptions } from './serve-metrics.ts';
+export { listEngines, probeEngine } from './engines.ts';
+export type { Engine } from './engines.ts';
+export { Watchdog } from './watchdog.ts';

@@ -31,16 +31,18 @@ export class Watchdog {
       env: {},
     });
     this.pid = this.#shell.pid ?? -1;
-    // If the watchdog fails, the next run still cleans up using the run file.
+    // If the watchdog fails, the caller still cleans up unless it is killed too.
     this.#shell.on('error', () => undefined);
     this.#shell.stdin?.on('error', () => undefined);
     this.#shell.unref();
   }
 
+  /** Registers the leader of a process group. */
   add(pid: number): void {
     this.#shell.stdin?.write(`add ${pid}\n`);
   }
 
+  /** Unregisters a process that has exited. */
   remove(pid: number): void {
     this.#shell.stdin?.write(`drop ${pid}\n`);
   }
