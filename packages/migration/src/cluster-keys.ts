@@ -10,3 +10,8 @@ export function isJournalKey(key: string): boolean {
 export function isClusterKey(key: string): boolean {
   return key === UNFINISHED_IMPORTS_KEY || isJournalKey(key);
 }
+
+/** Checks whether a key has the prefix that proxies reserve for themselves. */
+export function isInternalKey(key: string): boolean {
+  return key.startsWith('undermoon:');
+}

@@ -5,16 +5,27 @@ export type {
   TransferProgress,
   TransferSpeed,
 } from './transfer-types.ts';
-export { isClusterKey, isJournalKey, UNFINISHED_IMPORTS_KEY } from './cluster-keys.ts';
+export {
+  isClusterKey,
+  isInternalKey,
+  isJournalKey,
+  UNFINISHED_IMPORTS_KEY,
+} from './cluster-keys.ts';
 export { buildFormatProbe, detectDumpFormat } from './dump-format.ts';
 export type { DumpFormat } from './dump-format.ts';
-export { describeError, redactKeys, TRANSIENT_ERROR, UNAVAILABLE_ERROR } from './error-replies.ts';
+export {
+  describeError,
+  quoteKey,
+  redactKeys,
+  TRANSIENT_ERROR,
+  UNAVAILABLE_ERROR,
+} from './error-replies.ts';
 export { KeyOwner, KeyOwners } from './key-owners.ts';
 export type { KeyDecision, KeyWrite } from './key-owners.ts';
 export { formatRecord, parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 export type { MigrationRecord, RecordEntry } from './migration-record.ts';
 export { NAMESPACE_PREFIX, parseNamespacedKey } from './namespaced-key.ts';
-export { readRdbFile } from './rdb-file.ts';
+export { buildRestorePayload, parseStoredKey, readRdbFile } from './rdb-file.ts';
 export type { RdbFileItem } from './rdb-file.ts';
 export type { TransferEndpoint } from './server-link.ts';
 export { SharedSource } from './shared-source.ts';

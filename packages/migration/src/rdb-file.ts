@@ -1,8 +1,13 @@
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { createReadStream } from 'node:fs';
-import { convertDump, readRdb } from '@undermoon/replication-stream';
-import { latin1KeySlot, type SlotRanges } from '@undermoon/slots';
-import { UNFINISHED_IMPORTS_KEY } from './cluster-keys.ts';
+import {
+  convertDump,
+  readRdbBatches,
+  type RdbEntry,
+  type RdbItem,
+} from '@undermoon/replication-stream';
+import { keySlot, type SlotRanges } from '@undermoon/slots';
+import { isInternalKey, UNFINISHED_IMPORTS_KEY } from './cluster-keys.ts';
 import type { DumpFormat } from './dump-format.ts';
 import { parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 import { parseNamespacedKey } from './namespaced-key.ts';
@@ -14,14 +19,12 @@ export type RdbFileItem =
       readonly type: 'key';
       /** The database that clients see the key in. */
       readonly database: number;
-      /** The name that clients use. */
-      readonly key: Buffer;
+      /** The name that clients use, as latin1. */
+      readonly key: string;
       /** The slot of the key as the file stores it. */
       readonly slot: number;
-      /** Unix milliseconds, or -1 if the key does not expire. */
-      readonly expiresAt: number;
-      /** Returns the RESTORE payload for a server of this format, or an error message that names the key. */
-      readonly toPayload: (format: DumpFormat) => Buffer | string;
+      /** The value and its expiry time. Valid only until the next item is requested. */
+      readonly entry: RdbEntry;
     }
   /** Slots whose keys in this file are copies left by a slot migration. Another server owned them. Follows those keys. */
   | { readonly type: 'leftovers'; readonly slots: SlotRanges }
@@ -34,50 +37,63 @@ const BOOKKEEPING_KEYS = [
   /^undermoon:(?:commit|reset)$/,
 ];
 
+const CHUNK_BYTES = 256 * 1024;
+
 const MODULE_DATA =
   'the file has data that modules keep outside of values, such as search index definitions, which is not imported';
 const AOF_BASE =
   'the file is the base of an append-only file; later writes in its .incr.aof files are not imported';
 
 /**
- * Reads the contents of an RDB file in the form that RESTORE and FUNCTION LOAD accept. In a file of an undermoon
+ * Reads the contents of an RDB file in batches; finish each before you request the next. In a file of an undermoon
  * cluster, it returns the keys of emulated databases as clients see them, and leaves out the proxies' bookkeeping.
  * @throws Error if the file cannot be read, or is not a complete RDB file
  */
-export async function* readRdbFile(path: string): AsyncGenerator<RdbFileItem> {
-  for await (const item of readRdb(createReadStream(path))) {
+export async function* readRdbFile(path: string): AsyncGenerator<Iterable<RdbFileItem>> {
+  const chunks = createReadStream(path, { highWaterMark: CHUNK_BYTES });
+  for await (const items of readRdbBatches(chunks)) yield translateItems(items);
+}
+
+function* translateItems(items: Iterable<RdbItem>): Generator<RdbFileItem> {
+  for (const item of items) {
     if (item.type === 'function') yield item;
     if (item.type === 'module-data') yield { type: 'warning', message: MODULE_DATA };
     if (item.type === 'field' && item.name === 'aof-base' && item.value === '1')
       yield { type: 'warning', message: AOF_BASE };
     if (item.type !== 'key') continue;
-    const { database, expiresAt } = item.entry;
-    const stored = item.entry.key();
-    const name = stored.toString('latin1');
-    if (database === 1 && name === RECORD_KEY) {
-      yield* listLeftovers(item.entry.string());
+    const { entry } = item;
+    const name = entry.keyBytes.toString('latin1', entry.keyStart, entry.keyEnd);
+    if (entry.database === 1 && name === RECORD_KEY) {
+      yield* listLeftovers(entry.string());
       continue;
     }
-    if (BOOKKEEPING_KEYS[database]?.test(name) === true) continue;
-    const emulated = database === 0 ? parseNamespacedKey(name) : null;
-    const key = stored.subarray(name.length - (emulated?.key ?? name).length);
-    const payload = item.entry.dump();
-    const toPayload = ({ rdbVersion, isListpackPadded }: DumpFormat): Buffer | string => {
-      const result = convertDump(payload, rdbVersion, isListpackPadded);
-      return 'payload' in result
-        ? result.payload
-        : describeUnsupportedValue(key, result.unsupported);
-    };
-    const slot = latin1KeySlot(name);
-    yield {
-      type: 'key',
-      database: emulated?.database ?? database,
-      key,
-      slot,
-      expiresAt,
-      toPayload,
-    };
+    const found = parseStoredKey(entry.database, name);
+    if (found === null) continue;
+    const slot = keySlot(entry.keyBytes, entry.keyStart, entry.keyEnd);
+    yield { type: 'key', database: found.database, key: found.key, slot, entry };
   }
+}
+
+/** Returns the database and name that clients use for a server's key, or `null` for the proxies' bookkeeping. */
+export function parseStoredKey(
+  database: number,
+  key: string,
+): { database: number; key: string } | null {
+  if (!isInternalKey(key)) return { database, key };
+  if (BOOKKEEPING_KEYS[database]?.test(key) === true) return null;
+  return (database === 0 ? parseNamespacedKey(key) : null) ?? { database, key };
+}
+
+/** Returns the RESTORE payload for a server of this format, or an error message that names the latin1 key. */
+export function buildRestorePayload(
+  key: string,
+  entry: RdbEntry,
+  format: DumpFormat,
+): Buffer | string {
+  const result = convertDump(entry.dump(), format.rdbVersion, format.isListpackPadded);
+  return 'payload' in result
+    ? result.payload
+    : describeUnsupportedValue(Buffer.from(key, 'latin1'), result.unsupported);
 }
 
 function listLeftovers(text: Buffer | null): RdbFileItem[] {

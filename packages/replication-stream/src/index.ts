@@ -19,7 +19,8 @@ export type { ReplicationHandlers, ReplicationLimits } from './core/session-opti
 export type { ReplicationPosition, ReplicationStart } from './core/handshake.ts';
 export { convertDump } from './core/convert-dump.ts';
 export type { DumpConversion } from './core/convert-dump.ts';
-export { readRdb } from './core/read-rdb.ts';
+export { RdbWriter } from './core/rdb-writer.ts';
+export { readRdb, readRdbBatches } from './core/read-rdb.ts';
 export type { RdbItem } from './core/read-rdb.ts';
 export { DumpFooter } from './core/rdb-entry.ts';
 export type { RdbEntry } from './core/rdb-entry.ts';

@@ -41,7 +41,7 @@ export class ImportClient {
     for (;;) {
       const reply = await this.tryCall(...command);
       if (reply.ok) return reply.value;
-      if (!TRANSIENT_ERROR.test(reply.message) || performance.now() > deadline)
+      if (!isTransient(reply) || performance.now() > deadline)
         throw new AdminError('IMPORT', describeError(command[0], this.address, reply.message));
       await wait(RETRY_DELAY_MS);
     }
@@ -60,7 +60,33 @@ export class ImportClient {
    */
   async tryCall(...command: Command): Promise<ControlResult> {
     const connected = await (this.#connected ??= this.#client.connect());
-    const result = connected.ok ? await this.#client.request(command) : connected;
+    return this.#checkReplied(connected.ok ? await this.#client.request(command) : connected);
+  }
+
+  /**
+   * Sends encoded commands, which end at the offsets `ends`, and retries those that get BUSY or LOADING. It returns
+   * other error replies as failures.
+   * @throws AdminError IMPORT if there is no reply
+   */
+  async tryCallAll(bytes: Uint8Array, ends: readonly number[]): Promise<ControlResult[]> {
+    const deadline = performance.now() + REPLY_TIMEOUT_MS;
+    this.#checkReplied(await (this.#connected ??= this.#client.connect()));
+    const results = await this.#client.requestAll(bytes, ends.length);
+    for (let i = 0; i < results.length; i++) {
+      for (
+        let delayMs = 0;
+        isTransient(results[i]) && performance.now() < deadline;
+        delayMs = RETRY_DELAY_MS
+      ) {
+        await wait(delayMs);
+        const command = bytes.subarray(ends[i - 1] ?? 0, ends[i]);
+        results.splice(i, 1, ...(await this.#client.requestAll(command, 1)));
+      }
+    }
+    return results.map((result) => this.#checkReplied(result));
+  }
+
+  #checkReplied<T>(result: ControlResult<T>): ControlResult<T> {
     if (result.ok || result.code === 'ERROR_REPLY') return result;
     throw new AdminError('IMPORT', `${this.address} did not reply: ${result.message}`);
   }
@@ -68,6 +94,10 @@ export class ImportClient {
   close(): void {
     this.#client.destroy();
   }
+}
+
+function isTransient(result: ControlResult | undefined): boolean {
+  return result?.ok === false && TRANSIENT_ERROR.test(result.message);
 }
 
 /** Runs a callback with a client, and closes the client afterwards. */

@@ -1,7 +1,7 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-import { readRdbFile, type RdbFileItem } from '@undermoon/migration';
+import { isInternalKey, quoteKey, readRdbFile, type RdbFileItem } from '@undermoon/migration';
 import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage } from '@undermoon/runtime';
 
@@ -9,7 +9,6 @@ import { throwIfAborted } from '../abort.ts';
 import { AdminError } from '../errors.ts';
 import type { DatabaseMap } from './import-options.ts';
 import { LibraryVersions } from './preflight.ts';
-import { formatKey } from './target-clients.ts';
 
 export type RdbKey = Extract<RdbFileItem, { type: 'key' }>;
 
@@ -22,6 +21,10 @@ export interface CheckedFile {
   readonly leftovers: readonly SlotRanges[];
   /** The slots that have keys. */
   readonly slots: ReadonlySet<number>;
+  /** The size of the values, as RESTORE payloads. */
+  readonly valueBytes: number;
+  /** True if `isPortable` holds for all keys. */
+  readonly isPortable: boolean;
   /** Checks whether a key is imported, unless it has expired. */
   includes(key: RdbKey): boolean;
 }
@@ -35,7 +38,8 @@ interface CheckOptions {
 /** `redis-cli --cluster backup` writes this list of nodes after the last RDB file. */
 const MANIFEST = 'nodes.json';
 const BACKUP_FILE = /^redis-node-.*\.rdb$/;
-const INTERNAL_PREFIX = 'undermoon:';
+/** The RDB version of Redis 7.0, and the lowest possible `proto-max-bulk-len`. */
+const PORTABLE = { rdbVersion: 10, bytes: 1024 * 1024 };
 const OTHER_WAY = 'If a Redis server can load the file, import from that server instead.';
 
 /**
@@ -105,31 +109,42 @@ async function checkFile(
   const isLeftover = new Uint8Array(SLOT_COUNT);
   const includes = ({ database, slot }: RdbKey): boolean =>
     isLeftover[slot] === 0 && (selected === undefined || database in selected);
-  for await (const item of readItems(path, signal)) {
+  const totals = { valueBytes: 0, isPortable: true };
+  await visitItems(path, signal, (item) => {
     if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
     if (item.type === 'leftovers') leftovers.push(item.slots);
     if (item.type === 'function') {
       const code = item.library.toString('latin1');
       libraries.add(path, /name=(\S+)/i.exec(code)?.[1] ?? code, code);
     }
-    if (item.type !== 'key' || hasExpired(item)) continue;
+    if (item.type !== 'key') return;
+    totals.valueBytes += item.entry.dumpBytes;
+    if (hasExpired(item)) return;
+    totals.isPortable &&= isPortable(item);
     slots.add(item.slot);
     if (includes(item)) databases.add(item.database);
-    if (item.key.toString('latin1', 0, INTERNAL_PREFIX.length) !== INTERNAL_PREFIX) continue;
+    if (!isInternalKey(item.key)) return;
     const outcome = includes(item) ? 'imported unchanged' : 'not imported';
     onWarning?.(
-      `${path}: the internal key ${JSON.stringify(formatKey(item.key))} may hold data of an unfinished command, such as a move between shards. It is ${outcome}`,
+      `${path}: the internal key ${quoteKey(item.key)} may hold data of an unfinished command, such as a move between shards. It is ${outcome}`,
     );
-  }
+  });
   for (const slot of leftovers.flatMap(listSlots)) isLeftover[slot] = 1;
-  return { path, databases, leftovers, slots, includes };
+  return { path, databases, leftovers, slots, includes, ...totals };
 }
 
-export async function* readItems(path: string, signal: AbortSignal): AsyncGenerator<RdbFileItem> {
+/** Calls `onItem` for each item of a file, and waits for `afterBatch` after every few hundred kilobytes. */
+export async function visitItems(
+  path: string,
+  signal: AbortSignal,
+  onItem: (item: RdbFileItem) => void,
+  afterBatch?: () => Promise<void>,
+): Promise<void> {
   try {
-    for await (const item of readRdbFile(path)) {
+    for await (const items of readRdbFile(path)) {
       throwIfAborted(signal);
-      yield item;
+      for (const item of items) onItem(item);
+      await afterBatch?.();
     }
   } catch (error) {
     if (error instanceof AdminError) throw error;
@@ -138,7 +153,16 @@ export async function* readItems(path: string, signal: AbortSignal): AsyncGenera
   }
 }
 
-export function hasExpired({ expiresAt }: RdbKey): boolean {
+/** Checks whether every server from Redis 7.0 on accepts a value, provided that it is well-formed. */
+export function isPortable({ entry }: RdbKey): boolean {
+  return (
+    entry.kind !== 'module' &&
+    entry.typeSince <= PORTABLE.rdbVersion &&
+    entry.dumpBytes < PORTABLE.bytes
+  );
+}
+
+export function hasExpired({ entry: { expiresAt } }: RdbKey): boolean {
   return expiresAt !== -1 && expiresAt <= Date.now();
 }
 

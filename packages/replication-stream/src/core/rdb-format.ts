@@ -35,6 +35,9 @@ export interface RdbType {
 
 type Shape = keyof typeof STEP | number | readonly Shape[];
 
+/** The first RDB version that only Valkey reads. */
+export const VALKEY_VERSION_MIN = 80;
+
 const TIME = 8;
 const STREAM_ID = 16;
 

@@ -6,7 +6,7 @@ export const INVALID = -2;
 export const TOO_LONG = -3;
 
 const SPECIAL = 0xc0;
-const LENGTH_32 = 0x80;
+export const LENGTH_32 = 0x80;
 const LENGTH_64 = 0x81;
 export const LZF = 0xc3;
 

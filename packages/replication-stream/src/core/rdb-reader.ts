@@ -8,6 +8,7 @@ import {
   REDIS_TYPES,
   VALKEY_META_STEPS,
   VALKEY_TYPES,
+  VALKEY_VERSION_MIN,
   type RdbType,
 } from './rdb-format.ts';
 import { INCOMPLETE, stringEnd, TOO_LONG } from './rdb-length.ts';
@@ -39,7 +40,6 @@ const HEADER_BYTES = 9;
 const HEADER = /^(?:REDIS0|(VALKEY))(\d{3})$/;
 const REDIS_VERSION_MIN = 1;
 const CHECKSUM_VERSION_MIN = 5;
-const VALKEY_VERSION_MIN = 80;
 const CHECKSUM_BYTES = 8;
 const EXPIRY_BYTES = 8;
 

@@ -30,10 +30,20 @@ const LIMITS = {
  * continues after the snapshot, as an append-only file does.
  */
 export async function* readRdb(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<RdbItem> {
+  for await (const items of readRdbBatches(chunks)) yield* items;
+}
+
+/**
+ * Like `readRdb`, but faster, because it yields the items of each chunk together. They are parsed as you iterate, so
+ * finish each batch before you request the next.
+ */
+export async function* readRdbBatches(
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Iterable<RdbItem>> {
   const input = new InputBuffer();
   const reader = new RdbReader(input, LIMITS);
   let isComplete = false;
-  for await (const chunk of chunks) {
+  function* parse(chunk: Uint8Array): Generator<RdbItem> {
     for (let at = 0; at < chunk.length;) {
       at += input.append(chunk, at);
       while (!isComplete) {
@@ -53,6 +63,7 @@ export async function* readRdb(chunks: AsyncIterable<Uint8Array>): AsyncGenerato
         throw corruptSnapshot('data follows its end, as in an append-only file');
     }
   }
+  for await (const chunk of chunks) yield parse(chunk);
   if (!isComplete) throw corruptSnapshot('it is truncated');
-  if (reader.hasSkippedModuleData) yield { type: 'module-data' };
+  if (reader.hasSkippedModuleData) yield [{ type: 'module-data' }];
 }

@@ -5,7 +5,12 @@ import { RespProtocolError } from '../errors.ts';
 import { omitEchoedArguments, type RespValue } from '../resp-value.ts';
 import { rejectUnknownOptions } from '../unknown-options.ts';
 import { ValueDecoder } from '../value-decoder.ts';
-import { openConnection, SYSTEM_TIMERS, type Timers } from './open-connection.ts';
+import {
+  openConnection,
+  SYSTEM_TIMERS,
+  type ConnectAddress,
+  type Timers,
+} from './open-connection.ts';
 
 /** Why a command failed. After `COMMAND_TIMEOUT`, `CONNECTION_LOST` or `BAD_REPLY` it may have been executed. */
 export type ControlFailure =
@@ -46,6 +51,8 @@ export type ControlCredentials = () => readonly RedisCredentials[];
 export interface RedisControlClientOptions {
   /** `host:port`. */
   readonly address: string;
+  /** Path of a Unix socket to connect to instead of `address`. Default: none. */
+  readonly socketPath?: string | undefined;
   /** A `host:port` to try whenever `address` refuses the connection. Default: none. */
   readonly fallbackAddress?: string | null | undefined;
   /** Options of `tls.connect`. Default: no TLS. */
@@ -84,6 +91,7 @@ export interface RedisControlClientOptions {
 
 const OPTION_NAMES = {
   address: 0,
+  socketPath: 0,
   fallbackAddress: 0,
   tls: 0,
   credentials: 0,
@@ -145,23 +153,40 @@ export class RedisControlClient {
 
   /** Like `call`, but never connects, for sequences of commands that must reach the same server process. */
   request(args: readonly (string | Uint8Array)[]): Promise<ControlResult> {
-    const { clock = SYSTEM_TIMERS, commandTimeoutMs, slow, pendingMax = 64 } = this.#options;
+    return new Promise((resolve) => this.#send(encodeCommand(args), 1, resolve));
+  }
+
+  /** Like `request`, for `count` encoded commands that share one time limit. Keep `bytes` unchanged until it resolves. */
+  requestAll(bytes: Uint8Array, count: number): Promise<ControlResult[]> {
+    const results: ControlResult[] = [];
+    if (count === 0) return Promise.resolve(results);
     return new Promise((resolve) => {
-      if (!this.#isConnected) return resolve(fail('NOT_CONNECTED', 'not connected'));
-      if (this.#pending.length >= pendingMax) {
-        return resolve(fail('TOO_MANY_PENDING', `${pendingMax} commands are already in flight`));
-      }
-      const cancelSlow = slow && clock.after(slow.afterMs, slow.onSlow);
-      const expire = (): void =>
-        this.#drop('COMMAND_TIMEOUT', `no reply within ${commandTimeoutMs} ms`);
-      const cancel = commandTimeoutMs === Infinity ? null : clock.after(commandTimeoutMs, expire);
-      this.#pending.push((result) => {
-        cancelSlow?.();
-        cancel?.();
-        resolve(result);
+      this.#send(bytes, count, (result) => {
+        if (results.push(result) === count) resolve(results);
       });
-      this.#socket?.write(encodeCommand(args));
     });
+  }
+
+  #send(bytes: Uint8Array, count: number, onResult: (result: ControlResult) => void): void {
+    const { clock = SYSTEM_TIMERS, commandTimeoutMs, slow, pendingMax = 64 } = this.#options;
+    if (!this.#isConnected || this.#pending.length + count > pendingMax) {
+      const failure = this.#isConnected
+        ? fail('TOO_MANY_PENDING', `${pendingMax} commands are already in flight`)
+        : fail('NOT_CONNECTED', 'not connected');
+      for (let i = 0; i < count; i++) onResult(failure);
+      return;
+    }
+    const cancelSlow = slow && clock.after(slow.afterMs, slow.onSlow);
+    const expire = (): void =>
+      this.#drop('COMMAND_TIMEOUT', `no reply within ${commandTimeoutMs} ms`);
+    const cancel = commandTimeoutMs === Infinity ? null : clock.after(commandTimeoutMs, expire);
+    for (let i = 1; i < count; i++) this.#pending.push(onResult);
+    this.#pending.push((result) => {
+      cancelSlow?.();
+      cancel?.();
+      onResult(result);
+    });
+    this.#socket?.write(bytes);
   }
 
   /** Closes the client permanently. Commands in flight fail. */
@@ -179,7 +204,8 @@ export class RedisControlClient {
     if (this.#isConnected) return CONNECTED;
     if (this.#isDestroyed) return fail('NOT_CONNECTED', 'the client was closed');
     const { address, fallbackAddress, credentials, logins, isAuthOptional = false } = this.#options;
-    let opened = await this.#open(address);
+    const { socketPath: path } = this.#options;
+    let opened = await this.#open(path === undefined ? address : { path });
     if (!opened.ok && opened.code === 'CONNECT_REFUSED' && fallbackAddress && !this.#isDestroyed)
       opened = await this.#open(fallbackAddress);
     if (!opened.ok) return opened;
@@ -198,7 +224,7 @@ export class RedisControlClient {
     return CONNECTED;
   }
 
-  #open(address: string): Promise<ControlResult<null>> {
+  #open(address: ConnectAddress): Promise<ControlResult<null>> {
     const { tls, clock, connectTimeoutMs: timeoutMs } = this.#options;
     return new Promise((resolve) => {
       const onConnect = (): void => {
