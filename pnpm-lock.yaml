@@ -416,6 +416,9 @@ importers:
 
   packages/backup:
     dependencies:
+      '@undermoon/acl':
+        specifier: workspace:*
+        version: link:../acl
       '@undermoon/admin':
         specifier: workspace:*
         version: link:../admin

@@ -55,6 +55,7 @@ const TIMED_TESTS = ['tools/e2e/test/takeover.test.ts'];
 /** Benchmarks, model checking, randomized fault injection and other Redis-compatible servers. */
 const LONG_TESTS = [
   'packages/backup/test/s3-store.test.ts',
+  'packages/backup/test/export-engines.test.ts',
   'packages/migration/test/documented-writes.test.ts',
   'packages/proxy-core/test/security/script-gate.test.ts',
   'tools/bench/test/smoke.test.ts',

@@ -8,6 +8,8 @@ export type BackupErrorCode =
   | 'REFUSED'
   /** The store is unreachable or full, or denies access. */
   | 'STORE'
+  /** A local file cannot be written, for example because its disk is full. The message names it. */
+  | 'FILE'
   /** The location contains no archive. */
   | 'NO_ARCHIVE'
   /** The archive belongs to another cluster. */

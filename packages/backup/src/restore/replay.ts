@@ -1,0 +1,170 @@
+// This process acts as the master of the scratch server. A replica expires nothing and accepts every command of its
+// master, so it ends up with exactly the data that the archived server had.
+import assert from 'node:assert/strict';
+import { Buffer } from 'node:buffer';
+import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { once } from 'node:events';
+import net from 'node:net';
+
+import { encodeCommand, parseInfo, readCommands, type Command } from '@undermoon/resp';
+
+import type { Archive, History } from '../archive/archive.ts';
+import { rewriteLog } from './rewrite-log.ts';
+import {
+  ScratchError,
+  withScratchServer,
+  type ScratchOptions,
+  type ScratchServer,
+} from './scratch-server.ts';
+
+interface ReplayOptions extends ScratchOptions {
+  /** All histories of the operation, so that the first replay picks a server that suits them all. */
+  readonly histories?: readonly History[];
+  /** Called with the size of each piece of the history that was sent. */
+  readonly onBytes?: ((count: number) => void) | undefined;
+}
+
+/** A connection on which the scratch server has sent PSYNC. */
+interface Link {
+  readonly socket: net.Socket;
+  readonly commands: AsyncIterator<Command, void>;
+}
+
+const SETTINGS = {
+  'repl-diskless-load': 'swapdb',
+  'repl-diskless-sync': 'yes',
+  'repl-diskless-sync-delay': '0',
+  // No pings are sent while the store is slow or the result is being read.
+  'repl-timeout': '604800',
+  'proto-max-bulk-len': '4gb',
+  'client-query-buffer-limit': '8gb',
+};
+const CONNECT_TIMEOUT_MS = 60_000;
+const HANDSHAKE_BYTES_MAX = 4096;
+const STOPPED =
+  "stopped during the replay. Check that it has the memory for one shard, and the cluster's modules";
+
+/**
+ * Replays a history on a scratch server, and runs `work` while that has the result. The archive's signal aborts it.
+ * @throws BackupError REPLAY, FILE, INTERRUPTED, or an error of `Archive.read`
+ */
+export async function withReplay<T>(
+  archive: Archive,
+  history: History,
+  options: ReplayOptions,
+  work: (server: ScratchServer) => Promise<T>,
+): Promise<T> {
+  const { histories = [history] } = options;
+  // Replication needs TCP, which other local users can reach. They lack the password, and cannot take over as master
+  // because the port stays bound for as long as the server replicates.
+  const password = randomBytes(20).toString('hex');
+  const sockets = new Set<net.Socket>();
+  const disconnect = (): void => sockets.forEach((socket) => socket.destroy());
+  const master = net.createServer({ noDelay: true }, (socket) => {
+    sockets.add(socket.on('close', () => sockets.delete(socket)));
+    void answerHandshake(socket, password)
+      .catch(() => null)
+      .then((link) => (link !== null && master.emit('link', link)) || socket.destroy());
+  });
+  await once(master.listen(0, '127.0.0.1'), 'listening');
+  archive.signal?.addEventListener('abort', disconnect);
+  try {
+    return await withScratchServer(histories, options, archive.signal, async (server) => {
+      const settings = { ...history.timeline.encodings, ...SETTINGS, masterauth: password };
+      for (const setting of Object.entries(settings))
+        await server.call('CONFIG', 'SET', ...setting);
+      try {
+        const link = await connectReplica(master, server, archive.signal);
+        await sendHistory(link, archive, history, options);
+        await checkForErrors(server, history);
+        return await work(server);
+      } finally {
+        disconnect();
+      }
+    });
+  } finally {
+    archive.signal?.removeEventListener('abort', disconnect);
+    master.close();
+    disconnect();
+  }
+}
+
+/** Returns `null` unless the peer gives the password and then sends PSYNC. */
+async function answerHandshake(socket: net.Socket, password: string): Promise<Link | null> {
+  const commands = readCommands(socket, { commandBytesMax: HANDSHAKE_BYTES_MAX });
+  let isAuthenticated = false;
+  for (;;) {
+    const { done, value } = await commands.next();
+    if (done === true || socket.bytesRead > HANDSHAKE_BYTES_MAX) return null;
+    if (value.name === 'PSYNC') return isAuthenticated ? { socket, commands } : null;
+    const [given] = value.args;
+    if (value.name === 'AUTH' && given?.length === password.length)
+      isAuthenticated = timingSafeEqual(given, Buffer.from(password));
+    socket.write(value.name === 'PING' ? '+PONG\r\n' : '+OK\r\n');
+  }
+}
+
+function connectReplica(
+  master: net.Server,
+  server: ScratchServer,
+  signal?: AbortSignal,
+): Promise<Link> {
+  const bound = master.address();
+  assert(typeof bound === 'object' && bound !== null);
+  const { address, port } = bound;
+  let timer: NodeJS.Timeout;
+  return new Promise<Link>((resolve, reject) => {
+    const problem = `did not connect to ${address}:${port}. It must share this network namespace`;
+    timer = setTimeout(() => reject(new ScratchError(problem)), CONNECT_TIMEOUT_MS);
+    once(master, 'link', { signal }).then(([link]: Link[]) => link && resolve(link), reject);
+    server.call('REPLICAOF', address, `${port}`).catch(reject);
+  }).finally(() => clearTimeout(timer));
+}
+
+async function sendHistory(
+  link: Link,
+  archive: Archive,
+  { root, segments }: History,
+  { onBytes }: ReplayOptions,
+): Promise<void> {
+  const send = (bytes: string | Buffer): Promise<void> =>
+    new Promise((resolve, reject) => {
+      link.socket.write(bytes, (error) => (error ? reject(new ScratchError(STOPPED)) : resolve()));
+    });
+  const id = randomBytes(20).toString('hex');
+  await send(`+FULLRESYNC ${id} 0\r\n$EOF:${id}\r\n`);
+  for await (const part of archive.readSnapshot(root)) {
+    await send(part);
+    onBytes?.(part.length);
+  }
+  await send(id);
+  // A replica discards what it reads beyond the end of the snapshot.
+  await waitForAck(link, 0);
+  let offset = 0;
+  for await (const segment of archive.readLog(segments)) {
+    const commands = rewriteLog(segment);
+    await send(commands);
+    offset += commands.length;
+    onBytes?.(segment.length);
+  }
+  await send(encodeCommand(['REPLCONF', 'GETACK', '*']));
+  await waitForAck(link, offset);
+}
+
+async function waitForAck({ commands }: Link, offset: number): Promise<void> {
+  for (;;) {
+    const next = await commands.next().catch(() => null);
+    if (next === null || next.done === true) throw new ScratchError(STOPPED);
+    const [option, value] = next.value.args.map(String);
+    if (option === 'ACK' && Number(value) >= offset) return;
+  }
+}
+
+/** A replica only logs a command that fails, and continues. */
+async function checkForErrors(server: ScratchServer, { timeline }: History): Promise<void> {
+  const count = parseInfo(await server.call('INFO', 'stats')).get('unexpected_error_replies');
+  if (count === '0') return;
+  throw new ScratchError(
+    `rejected ${count} of the commands that lead to timeline ${timeline.name}. Use a server with the cluster's version and modules`,
+  );
+}
