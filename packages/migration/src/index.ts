@@ -35,3 +35,4 @@ export { MARK_CHANNEL_PREFIX } from './source-tail.ts';
 export { NOOP_WRITE } from './stream-effect.ts';
 export { sweepSlots } from './sweep-slots.ts';
 export type { SlotSweep, SweepErrorCode, SweepOptions } from './sweep-slots.ts';
+export { TAGGED_COMMANDS } from './tagged-commands.ts';

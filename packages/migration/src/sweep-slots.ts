@@ -4,6 +4,7 @@ import { ScannedKeys } from './scanned-keys.ts';
 import type { KeyFrames } from './key-frames.ts';
 import { DEFAULT_TRANSFER_LIMITS } from './transfer-types.ts';
 import { ServerLink, type TransferEndpoint } from './server-link.ts';
+import { TAGGED_COMMANDS } from './tagged-commands.ts';
 import { validateEndpoint } from './validate-endpoint.ts';
 
 /** Why a sweep ended early: the server is unreachable, it rejected a command, or `stop` was called. */
@@ -118,7 +119,7 @@ class Sweep implements SlotSweep {
   }
 
   async #delete({ count, bytes, end }: KeyFrames): Promise<void> {
-    const head = Buffer.from(`*${count + 1}\r\n$6\r\nUNLINK\r\n`);
+    const head = Buffer.from(`*${count + 1}\r\n$6\r\n${TAGGED_COMMANDS.sweepKeys}\r\n`);
     const reply = await this.#link.request(Buffer.concat([head, bytes.subarray(0, end)]));
     this.#keysDeleted += Number(reply.slice(1));
   }

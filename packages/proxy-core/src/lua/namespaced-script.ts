@@ -13,6 +13,7 @@ import {
   LAST_KEY,
   NEWER_KEY_COMMANDS,
 } from '@undermoon/commands';
+import { TAGGED_COMMANDS } from '@undermoon/migration';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { prependCode, buildSandbox, skipCode } from './script-sandbox.ts';
 
@@ -95,7 +96,7 @@ local function runOnKeyspace(run, name, ...)
   until page[1] == '0'
   if name == 'dbsize' then return #found end
   if name == 'randomkey' then return #found > 0 and string.sub(found[math.random(#found)], #prefix + 1) end
-  for i = 1, #found do base.call('UNLINK', found[i]) end
+  for i = 1, #found do base.call('${TAGGED_COMMANDS.flushKeys}', found[i]) end
   return { ok = 'OK' }
 end`;
 

@@ -6,6 +6,7 @@ import {
   getUnsupportedError,
   singleKeyIndex,
 } from '@undermoon/commands';
+import { TAGGED_COMMANDS } from '@undermoon/migration';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { DEFAULT_DATABASE_FUNCTION } from '../protocol/default-database.ts';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
@@ -118,7 +119,7 @@ local function runInDatabase(run, cmd, ...)
   if not name or not string.find('${commands}', ' ' .. name .. ' ', 1, true) then return run(cmd, ...) end
   local function isDenied(...) return base.acl_check_cmd and select(2, pcall(base.acl_check_cmd, ...)) == false end
   if isDenied(cmd, ...) then return run(cmd, ...) end
-  if name == 'flushall' then return run('flushdb', ...) end
+  if name == 'flushall' then return run('${TAGGED_COMMANDS.flushAll}', ...) end
   if name == 'dbsize' and (select('#', ...) > 0 or isDenied('keys', '*') or isDenied('scan', '0')) then
     return run(cmd, ...)
   end

@@ -2,6 +2,7 @@
 // script that leaves out their keys. A script is atomic and can be queued in a transaction. Outside transactions it
 // gives up rather than block a server for long, and the proxy scans instead.
 import type { Buffer } from 'node:buffer';
+import { TAGGED_COMMANDS } from '@undermoon/migration';
 import { NAMESPACE_PREFIX } from './key-namespace.ts';
 import { errorReply } from './replies.ts';
 import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
@@ -99,7 +100,7 @@ local function db0(run, name, isBounded, ...)
   if isBounded and total > ${DELETED_MAX} then return { err = '${NEEDS_SCAN}' } end
   repeat
     cursor, keys = scan(cursor, '*')
-    for _, key in ipairs(keys) do if not isKept(key) then run('UNLINK', key) end end
+    for _, key in ipairs(keys) do if not isKept(key) then run('${TAGGED_COMMANDS.flushKeys}', key) end end
   until cursor == '0'
   return { ok = 'OK' }
 end`);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
+import { TAGGED_COMMANDS } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { groupBy, sleep } from '@undermoon/runtime';
@@ -165,7 +166,7 @@ async function unlink(client: Client, keys: readonly Buffer[]): Promise<Buffer |
   // Other proxies accept only one slot per command.
   const groups = [...groupBy(keys, (key) => keySlot(key, 0, key.length)).values()];
   const firstKeys = groups.flatMap((group) => group.slice(0, 1));
-  const commands = groups.map((group) => encodeCommand(['UNLINK', ...group]));
+  const commands = groups.map((group) => encodeCommand([TAGGED_COMMANDS.flushKeys, ...group]));
   for (;;) {
     const replies = await sendEachByKey(client, firstKeys, commands);
     if (replies !== 'blocked') return replies.find((reply) => isError(reply)) ?? null;

@@ -1,6 +1,7 @@
 // The form in which a command for all servers is sent to each of them.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, commandName } from '@undermoon/commands';
+import { TAGGED_COMMANDS } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
 import { PEER_USER } from '../../auth/principal.ts';
 import type { BackendOptions } from '../../backend/backend-connection.ts';
@@ -55,7 +56,8 @@ export function encodeForServer(
 ): Buffer {
   const { context } = client;
   if (kind.speaksUmctl) return encodeCommand(args);
-  if (id === COMMAND_ID.FLUSHALL) return encodeCommand(['FLUSHDB', ...args.slice(1)]);
+  if (id === COMMAND_ID.FLUSHALL)
+    return encodeCommand([TAGGED_COMMANDS.flushAll, ...args.slice(1)]);
   // Only database 0 gets here. A transaction may be resent after its client has selected another one.
   if (!isForOneDatabase(client, id) || context.options.upstream !== null)
     return encodeCommand(args);

@@ -1,0 +1,13 @@
+/**
+ * Spellings that tell a reader of the replication stream, such as `undermoon backup log`, why a proxy deleted keys.
+ * Servers ignore the case of a command name but replicate it unchanged, so a tag costs no extra write. Backups contain
+ * these spellings, so they must not change.
+ */
+export const TAGGED_COMMANDS = {
+  /** A client's FLUSHALL, which runs as FLUSHDB. */
+  flushAll: 'fLUSHDB',
+  /** A part of a flush that runs key by key, because other databases or tenants share the server. */
+  flushKeys: 'uNLINK',
+  /** Deletes keys in slots that the server does not own. */
+  sweepKeys: 'unLINK',
+} as const;
