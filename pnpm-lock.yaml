@@ -428,6 +428,9 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../cluster-meta
+      '@undermoon/commands':
+        specifier: workspace:*
+        version: link:../commands
       '@undermoon/migration':
         specifier: workspace:*
         version: link:../migration

@@ -20,3 +20,8 @@ export type { ExtractOptions, ExtractReport } from './restore/extract.ts';
 export { restoreBackup } from './restore/restore-backup.ts';
 export type { RestoreOptions, RestoreReport } from './restore/restore-backup.ts';
 export type { ScratchOptions } from './restore/scratch-server.ts';
+export { searchLog } from './search/search-log.ts';
+export type { LogEntry, SearchOptions } from './search/search-log.ts';
+export type { LogFilter, LoggedCommand } from './search/command-decoder.ts';
+export { verifyBackup } from './verify/verify-backup.ts';
+export type { VerifyOptions, VerifyProblem, VerifyReport } from './verify/verify-backup.ts';

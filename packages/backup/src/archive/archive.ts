@@ -10,6 +10,7 @@ import { decrypt, encrypt, loadKeys } from './encryption.ts';
 import {
   FORMAT,
   formatPartName,
+  formatSegmentPattern,
   MANIFEST_NAME,
   parseIndexName,
   parseNameTime,
@@ -125,6 +126,16 @@ export class Archive {
     throw new BackupError(result, `${name} in ${this.store.location} ${reason}`);
   }
 
+  /** Reads a listed object with `read`. Returns `null` if retention has deleted it since it was listed. */
+  async readListed<T>(name: string, read: () => Promise<T>): Promise<T | null> {
+    try {
+      return await read();
+    } catch (error) {
+      if (isDamage(error) && (await this.store.get(name, this.signal)) === null) return null;
+      throw error;
+    }
+  }
+
   createMissingError(name: string): BackupError {
     return new BackupError('DAMAGED', `${name} is missing from ${this.store.location}`);
   }
@@ -182,7 +193,7 @@ export class Archive {
       if (reached > segment.from) own.push({ ...segment, to: reached });
     }
     if (reached !== offset) {
-      throw this.createMissingError(`logs/${name}/${`${reached}`.padStart(16, '0')}-*`);
+      throw this.createMissingError(formatSegmentPattern(name, reached));
     }
     if (timeline.parent !== null) {
       const { root, segments } = await this.findHistory(timeline.parent, timeline.start);
@@ -215,6 +226,14 @@ export class Archive {
 /** Checks whether an error concerns one missing or altered object, rather than the key or the store. */
 export function isDamage(error: unknown): error is BackupError {
   return error instanceof BackupError && error.code === 'DAMAGED';
+}
+
+/** Returns the uncompressed size of the snapshots and logs. */
+export function countHistoryBytes(histories: Iterable<History>): number {
+  let bytes = 0;
+  for (const { root, segments } of histories)
+    bytes += segments.reduce((sum, { from, to }) => sum + to - from, root.snapshot.bytes);
+  return bytes;
 }
 
 /** Returns the names of the parts of a timeline's snapshot. */

@@ -109,6 +109,11 @@ export function formatSegmentName(timeline: string, segment: Omit<Segment, 'name
   return `logs/${timeline}/${joinNumbers(segment.from, segment.to, segment.time)}`;
 }
 
+/** Names a missing segment, of which only the start is known. */
+export function formatSegmentPattern(timeline: string, from: number): string {
+  return `logs/${timeline}/${joinNumbers(from)}-*`;
+}
+
 export function parseSegmentName(name: string): Segment | null {
   const found = /\/(\d{16})-(\d{16})-(\d{16})$/.exec(name);
   return found && { name, from: Number(found[1]), to: Number(found[2]), time: Number(found[3]) };

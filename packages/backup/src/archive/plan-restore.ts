@@ -72,7 +72,10 @@ export function toTime(value: Date | number, label: string): number {
 }
 
 /** Gives each slot to its newest mark at or before `at`. */
-function selectMarks(all: readonly Mark[], at: number): { marks: Mark[]; missing: SlotRanges } {
+export function selectMarks(
+  all: readonly Mark[],
+  at: number,
+): { marks: Mark[]; missing: SlotRanges } {
   const marks: Mark[] = [];
   let missing = ALL_SLOTS;
   for (const mark of all.filter(({ time }) => time <= at).toSorted((a, b) => b.time - a.time)) {

@@ -13,7 +13,12 @@ import {
 import { FILE_MODE } from '@undermoon/runtime/node';
 import { hasSlot, keySlot } from '@undermoon/slots';
 
-import type { Archive, ArchiveOptions, History } from '../archive/archive.ts';
+import {
+  countHistoryBytes,
+  type Archive,
+  type ArchiveOptions,
+  type History,
+} from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
 import type { PointOptions, RestorePlan } from '../archive/plan-restore.ts';
 import { BackupError } from '../errors.ts';
@@ -80,9 +85,8 @@ export async function extractKeys(
   const histories = new Map<Mark, History>();
   for (const mark of marks)
     histories.set(mark, await archive.findHistory(mark.timeline, mark.offset));
-  let [doneBytes, totalBytes] = [0, 0];
-  for (const { root, segments } of histories.values())
-    totalBytes += segments.reduce((sum, { from, to }) => sum + to - from, root.snapshot.bytes);
+  const totalBytes = countHistoryBytes(histories.values());
+  let doneBytes = 0;
   const onBytes = (count: number): void => {
     doneBytes += count;
     options.onProgress?.({ phase: 'replay', doneBytes, totalBytes });

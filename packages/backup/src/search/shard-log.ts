@@ -1,0 +1,128 @@
+// Timelines overlap after a snapshot, or with two archivers. A replication ID and an offset identify a byte in any of
+// them, so one cursor per ID visits each command once.
+import type { Buffer } from 'node:buffer';
+
+import { groupBy } from '@undermoon/runtime';
+import type { SlotRanges } from '@undermoon/slots';
+
+import { readAhead, type Archive } from '../archive/archive.ts';
+import { formatSegmentPattern, type Segment, type Timeline } from '../archive/layout.ts';
+
+type ListedTimeline = Timeline & { readonly segments: readonly Segment[] };
+type LoadedSegment = Segment & { readonly bytes: Buffer };
+
+/** What a search knows about a shard at its cursor. It carries over a failover. */
+export interface Shard {
+  /** The slots in which writes come from clients, and not from a slot migration. */
+  clientSlots: SlotRanges;
+}
+
+/** Returns the log of each timeline by its name, without what was archived before the time `since`. */
+export async function openShardLogs(
+  archive: Archive,
+  since: number,
+): Promise<Map<string, ShardLog>> {
+  const timelines: ListedTimeline[] = [];
+  for (const name of await archive.listTimelines()) {
+    const header = await archive.readListed(`timelines/${name}`, () => archive.readTimeline(name));
+    if (header !== null) timelines.push({ ...header, segments: await archive.listSegments(name) });
+  }
+  const logs = new Map<string, ShardLog>();
+  for (const group of groupBy(timelines, ({ replicationId }) => replicationId).values()) {
+    const log = new ShardLog(archive, group, since);
+    for (const { name } of group) logs.set(name, log);
+  }
+  for (const { name, parent, start } of timelines)
+    logs.get(name)?.branchFrom(logs.get(parent ?? ''), start);
+  return logs;
+}
+
+/** A cursor in the archived bytes of one replication ID. */
+export class ShardLog {
+  readonly #archive: Archive;
+  readonly #timelines: readonly Timeline[];
+  readonly #shard: Shard = { clientSlots: [] };
+  readonly #segments: Segment[] = [];
+  #branch: { readonly parent: ShardLog; readonly offset: number } | null = null;
+  #offset: number;
+  #reader: AsyncIterator<LoadedSegment, undefined> | undefined;
+  #current: LoadedSegment | undefined;
+
+  constructor(archive: Archive, timelines: readonly ListedTimeline[], since: number) {
+    this.#archive = archive;
+    this.#timelines = timelines;
+    this.#offset = Math.min(...timelines.map(({ start }) => start));
+    const all = timelines.flatMap(({ segments }) => segments).toSorted((a, b) => a.from - b.from);
+    for (const segment of all) {
+      if (segment.time < since) this.#offset = Math.max(this.#offset, segment.to);
+      else if (segment.to > (this.#segments.at(-1)?.to ?? 0)) this.#segments.push(segment);
+    }
+  }
+
+  get shard(): Shard {
+    return this.#branch?.parent.shard ?? this.#shard;
+  }
+
+  /** Records a failover: the bytes up to `offset` are those of `parent`. */
+  branchFrom(parent: ShardLog | undefined, offset: number): void {
+    if (parent === undefined || parent === this || offset < (this.#branch?.offset ?? 0)) return;
+    this.#branch = { parent, offset };
+    this.#offset = Math.max(this.#offset, offset);
+  }
+
+  /** Estimates the number of bytes from the cursor to a time. */
+  countBytes(until: number): number {
+    const ahead = this.#segments.filter(({ to, time }) => to > this.#offset && time <= until);
+    return ahead.reduce(
+      (sum, { from, to }, i) => sum + to - Math.max(from, ahead[i - 1]?.to ?? this.#offset),
+      0,
+    );
+  }
+
+  /** Returns an offset that includes everything that was archived up to a time. */
+  findOffsetAfter(time: number): number {
+    return (
+      (this.#segments.find((segment) => segment.time >= time) ?? this.#segments.at(-1))?.to ?? 0
+    );
+  }
+
+  skipTo(offset: number): void {
+    this.#branch?.parent.skipTo(Math.min(offset, this.#branch.offset));
+    this.#offset = Math.max(this.#offset, offset);
+  }
+
+  /** Moves the cursor, and yields the commands that it passes. */
+  async *readTo(offset: number): AsyncGenerator<Buffer> {
+    if (this.#branch !== null)
+      yield* this.#branch.parent.readTo(Math.min(offset, this.#branch.offset));
+    while (this.#offset < offset) {
+      const start = this.#offset;
+      const segment = await this.#loadSegment();
+      if (segment === undefined || segment.from > start) {
+        this.#skipGap(Math.min(offset, segment?.from ?? offset));
+      } else {
+        this.#offset = Math.min(offset, segment.to);
+        yield segment.bytes.subarray(start - segment.from, this.#offset - segment.from);
+      }
+    }
+  }
+
+  /** Returns the first segment that ends after the cursor. */
+  async #loadSegment(): Promise<LoadedSegment | undefined> {
+    this.#reader ??= readAhead(
+      this.#segments.filter(({ to }) => to > this.#offset),
+      async (segment) => ({ ...segment, bytes: await this.#archive.read(segment.name) }),
+    );
+    if ((this.#current?.to ?? 0) <= this.#offset) this.#current = (await this.#reader.next()).value;
+    return this.#current;
+  }
+
+  /** Bytes may be absent only before a snapshot, which the archiver takes when it cannot resume. */
+  #skipGap(end: number): void {
+    if (!this.#timelines.some(({ parent, start }) => parent === null && start === end)) {
+      const name = this.#timelines.findLast(({ start }) => start <= this.#offset)?.name ?? '*';
+      throw this.#archive.createMissingError(formatSegmentPattern(name, this.#offset));
+    }
+    this.#offset = end;
+  }
+}

@@ -1,0 +1,145 @@
+import { groupBy } from '@undermoon/runtime';
+
+import { listParts, parseContents, readAhead, type Archive } from '../archive/archive.ts';
+import {
+  formatSegmentPattern,
+  parseIndexName,
+  parseSegmentName,
+  type Index,
+  type Timeline,
+} from '../archive/layout.ts';
+import { BackupError } from '../errors.ts';
+import type { Progress } from '../progress.ts';
+
+/** The result of reading every object of an archive. */
+export interface Inspection {
+  readonly counts: { objects: number; bytes: number; marks: number };
+  /** Messages by object name. */
+  readonly problems: Map<string, string>;
+  /** The timelines that marks depend on, with the offset up to which their logs are stored. */
+  readonly timelines: (Timeline & { readonly end: number })[];
+}
+
+/** Why an object must exist. */
+interface Reference {
+  /** For a timeline, the highest offset that is needed. */
+  readonly offset: number;
+  /** The `first` of the newest index that needs it. Retention deletes indexes in that order, and before their data. */
+  readonly time: number;
+}
+
+/** Authenticates every object, and checks that everything that an index refers to exists. */
+export async function inspectArchive(
+  archive: Archive,
+  onProgress?: (progress: Progress) => void,
+): Promise<Inspection> {
+  const inspector = new Inspector(archive);
+  await inspector.readObjects(onProgress);
+  await inspector.findMissingObjects();
+  return inspector;
+}
+
+class Inspector implements Inspection {
+  readonly counts = { objects: 0, bytes: 0, marks: 0 };
+  readonly problems = new Map<string, string>();
+  readonly timelines: Inspection['timelines'] = [];
+  readonly #archive: Archive;
+  readonly #headers = new Map<string, Timeline>();
+  readonly #references = new Map<string, Reference>();
+
+  constructor(archive: Archive) {
+    this.#archive = archive;
+  }
+
+  async readObjects(onProgress?: (progress: Progress) => void): Promise<void> {
+    const { counts } = this;
+    // A running archiver stores indexes last, so the later listings have everything that these refer to.
+    const indexes = (await this.#archive.listIndexes()).map(({ name }) => name);
+    await this.#readAll([...(await this.#archive.list('timelines/')), ...indexes]);
+    await this.#readAll(await this.#archive.list('config/'));
+    const data = [
+      ...(await this.#archive.list('snapshots/')),
+      ...(await this.#archive.list('logs/')),
+    ];
+    let estimate = counts.bytes;
+    for (const { snapshot } of this.#headers.values()) estimate += snapshot.bytes;
+    for (const { from, to } of data.flatMap((name) => parseSegmentName(name) ?? []))
+      estimate += to - from;
+    await this.#readAll(data, () =>
+      onProgress?.({
+        phase: 'verify',
+        doneBytes: counts.bytes,
+        totalBytes: Math.max(estimate, counts.bytes),
+      }),
+    );
+  }
+
+  async findMissingObjects(): Promise<void> {
+    const stored = new Set(await this.#archive.list(''));
+    // Listed last, so that nothing that has expired in the meantime counts as missing.
+    const oldest = (await this.#archive.listIndexes())[0]?.first ?? 0;
+    const segments = [...stored].flatMap((name) => parseSegmentName(name) ?? []);
+    const logs = groupBy(segments, ({ name }) => name.split('/')[1]);
+    const expectObject = (name: string): void => {
+      if (!stored.has(name))
+        this.problems.set(name, this.#archive.createMissingError(name).message);
+    };
+    for (const [name, { offset, time }] of this.#references) {
+      if (time < oldest) continue;
+      expectObject(name);
+      const timeline = this.#headers.get(name);
+      if (timeline === undefined) continue;
+      listParts(timeline).forEach(expectObject);
+      let end = timeline.start;
+      for (const { from, to } of logs.get(timeline.name) ?? []) {
+        if (from > end && end >= offset) break;
+        if (from > end) expectObject(formatSegmentPattern(timeline.name, end));
+        end = to;
+      }
+      if (end < offset) expectObject(formatSegmentPattern(timeline.name, end));
+      this.timelines.push({ ...timeline, end });
+    }
+  }
+
+  async #readAll(names: readonly string[], onObject?: () => void): Promise<void> {
+    const objects = readAhead(names, async (name) => ({ name, bytes: await this.#read(name) }));
+    for await (const { name, bytes } of objects) {
+      if (bytes === null) continue;
+      this.counts.objects++;
+      this.counts.bytes += bytes.length;
+      const entry = parseIndexName(name);
+      if (entry !== null) this.#addIndex(parseContents(bytes), entry.first);
+      if (name.startsWith('timelines/')) this.#headers.set(name, parseContents(bytes));
+      onObject?.();
+    }
+  }
+
+  async #read(name: string): Promise<Buffer | null> {
+    try {
+      return await this.#archive.readListed(name, () => this.#archive.read(name));
+    } catch (error) {
+      if (!(error instanceof BackupError && ['DAMAGED', 'WRONG_KEY'].includes(error.code)))
+        throw error;
+      this.problems.set(name, error.message);
+      return null;
+    }
+  }
+
+  #addIndex({ previous, marks }: Index, time: number): void {
+    const entry = parseIndexName(previous ?? '');
+    if (entry !== null) this.#addReference(entry.name, 0, entry.first);
+    this.counts.marks += marks.length;
+    for (const { config, timeline, offset } of marks) {
+      this.#addReference(config, 0, time);
+      this.#addReference(`timelines/${timeline}`, offset, time);
+    }
+  }
+
+  #addReference(name: string, offset: number, time: number): void {
+    const known = this.#references.get(name);
+    this.#references.set(name, { offset: Math.max(offset, known?.offset ?? 0), time });
+    const header = this.#headers.get(name);
+    if (header?.parent && known?.time !== time)
+      this.#addReference(`timelines/${header.parent}`, header.start, time);
+  }
+}

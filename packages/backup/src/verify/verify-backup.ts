@@ -1,0 +1,146 @@
+import {
+  countHistoryBytes,
+  isDamage,
+  openArchive,
+  type Archive,
+  type ArchiveOptions,
+  type History,
+} from '../archive/archive.ts';
+import { planRestore } from '../archive/plan-restore.ts';
+import { BackupError } from '../errors.ts';
+import type { Progress } from '../progress.ts';
+import { withReplay } from '../restore/replay.ts';
+import { SCRATCH_OPTIONS, type ScratchOptions } from '../restore/scratch-server.ts';
+import { inspectArchive, type Inspection } from './inspect-archive.ts';
+
+/** Options of {@link verifyBackup}. */
+export interface VerifyOptions extends ArchiveOptions, ScratchOptions {
+  /**
+   * If all objects are intact, also replays the newest point on a scratch server, and checks that each snapshot has the
+   * same `DEBUG DIGEST` as a replay of the log that leads to it. Default: false.
+   */
+  readonly replay?: boolean | undefined;
+  /** Called as objects are read and replayed. */
+  readonly onProgress?: ((progress: Progress) => void) | undefined;
+}
+
+/** An object that is missing, altered, encrypted with an unknown key, or inconsistent with the log. */
+export interface VerifyProblem {
+  /** Its name in the store. The name of a missing part of the log ends with `*`. */
+  readonly object: string;
+  /** What is wrong, including the name. */
+  readonly message: string;
+}
+
+/** What {@link verifyBackup} checked and found. */
+export interface VerifyReport {
+  /** The number of intact objects. */
+  readonly objects: number;
+  /** Their uncompressed size. */
+  readonly bytes: number;
+  /** The number of marks whose history was checked. */
+  readonly marks: number;
+  /** The number of times that a shard was loaded into the scratch server. */
+  readonly replays: number;
+  /** The number of snapshots that were compared with a replay. */
+  readonly comparisons: number;
+  /** Empty if the archive is intact. */
+  readonly problems: readonly VerifyProblem[];
+}
+
+/**
+ * Authenticates every object and checks that each mark has a complete history. It can run next to an archiver. Damage
+ * is returned in `problems`, not thrown. The loss of the oldest index looks like retention, and that of an archiver's
+ * last index like an earlier stop, so neither is reported.
+ * @throws BackupError STORE, NO_ARCHIVE, WRONG_KEY, REPLAY or INTERRUPTED if the check cannot finish, or NOT_COVERED if
+ * the archive has nothing to restore
+ */
+export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport> {
+  const archive = await openArchive(options, ['replay', 'onProgress', ...SCRATCH_OPTIONS]);
+  if (!options.replay && (options.engine ?? options.scratch) !== undefined) {
+    throw new BackupError(
+      'INVALID_ARGUMENT',
+      'options.engine and options.scratch require options.replay',
+    );
+  }
+  await archive.checkKey();
+  const inspection = await inspectArchive(archive, options.onProgress);
+  let replayed = { replays: 0, comparisons: 0 };
+  if (inspection.problems.size === 0) {
+    const { marks } = await planRestore(archive, {});
+    if (options.replay) {
+      const newest = await Promise.all(
+        marks.map((mark) => archive.findHistory(mark.timeline, mark.offset)),
+      );
+      replayed = await replayAll(archive, newest, inspection, options);
+    }
+  }
+  const problems = Array.from(inspection.problems, ([object, message]) => ({ object, message }));
+  return { ...inspection.counts, ...replayed, problems };
+}
+
+async function replayAll(
+  archive: Archive,
+  newest: readonly History[],
+  { timelines, problems }: Inspection,
+  options: VerifyOptions,
+): Promise<Pick<VerifyReport, 'replays' | 'comparisons'>> {
+  const pairs = await findPairs(archive, timelines);
+  const histories = [...newest, ...pairs.flat()];
+  const totalBytes = countHistoryBytes(histories);
+  let doneBytes = 0;
+  const onBytes = (count: number): void => {
+    doneBytes += count;
+    options.onProgress?.({ phase: 'replay', doneBytes, totalBytes });
+  };
+  const replayOptions = { ...options, histories, onBytes };
+  const computeDigest = (history: History): Promise<string> =>
+    withReplay(archive, history, replayOptions, (server) => server.call('DEBUG', 'DIGEST'));
+  for (const history of newest) await withReplay(archive, history, replayOptions, async () => null);
+  let comparisons = 0;
+  for (const [log, snapshot] of pairs) {
+    try {
+      const isEqual = (await computeDigest(log)) === (await computeDigest(snapshot));
+      comparisons++;
+      if (isEqual) continue;
+      const name = `snapshots/${snapshot.root.name}`;
+      problems.set(
+        name,
+        `${name} differs from a replay of logs/${log.timeline.name} up to the same offset`,
+      );
+    } catch (error) {
+      await ignoreExpiry(archive, log.timeline.name, error);
+    }
+  }
+  return { replays: newest.length + 2 * comparisons, comparisons };
+}
+
+/** Pairs each snapshot with the log that leads to it from an earlier snapshot, if that was archived. */
+async function findPairs(
+  archive: Archive,
+  timelines: Inspection['timelines'],
+): Promise<[log: History, snapshot: History][]> {
+  const pairs: [History, History][] = [];
+  for (const root of timelines.filter(({ parent }) => parent === null)) {
+    const earlier = timelines.findLast(
+      ({ name, replicationId, start, end }) =>
+        replicationId === root.replicationId &&
+        name < root.name &&
+        start <= root.start &&
+        root.start <= end,
+    );
+    if (earlier === undefined) continue;
+    await archive.findHistory(earlier.name, root.start).then(
+      (log) => pairs.push([log, { timeline: root, root, segments: [] }]),
+      (error: unknown) => ignoreExpiry(archive, earlier.name, error),
+    );
+  }
+  return pairs;
+}
+
+/** Rethrows an error, unless retention has started to delete the timeline since it was inspected. */
+async function ignoreExpiry(archive: Archive, timeline: string, error: unknown): Promise<void> {
+  if (!isDamage(error)) throw error;
+  const endTime = (await archive.listSegments(timeline)).at(-1)?.time ?? 0;
+  if (endTime >= ((await archive.listIndexes())[0]?.first ?? 0)) throw error;
+}
