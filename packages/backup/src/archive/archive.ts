@@ -218,9 +218,15 @@ export class Archive {
   }
 
   async #readJson<T>(name: string): Promise<T> {
-    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- an authenticated object has the shape in which it was written
-    return JSON.parse((await this.read(name)).toString()) as T;
+    return parseContents(await this.read(name));
   }
+}
+
+/** Parses a decrypted timeline, index or configuration. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller knows the type from the name
+export function parseContents<T>(bytes: Buffer): T {
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- authenticated, so it is as it was written
+  return JSON.parse(bytes.toString()) as T;
 }
 
 /** Checks whether an error concerns one missing or altered object, rather than the key or the store. */
