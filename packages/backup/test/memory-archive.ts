@@ -1,0 +1,73 @@
+import { Buffer } from 'node:buffer';
+
+import type { SlotRanges } from '@undermoon/slots';
+
+import { openArchive, type Archive } from '../src/archive/archive.ts';
+import { formatPartName, formatSegmentName, createName } from '../src/archive/layout.ts';
+import { IndexWriter } from '../src/archiver/index-writer.ts';
+import { Uploader } from '../src/archiver/uploader.ts';
+import type { ObjectStore } from '../src/index.ts';
+
+export const KEY: string = 'ab'.repeat(32);
+export const LOW: SlotRanges = [[0, 8191]];
+export const HIGH: SlotRanges = [[8192, 16_383]];
+export const CONFIG = { settings: {}, users: [] } as const;
+
+/** Returns an empty archive, and its objects for a test to inspect or damage. */
+export async function createMemoryArchive(
+  id = 'archive-1',
+): Promise<{ archive: Archive; objects: Map<string, Buffer> }> {
+  const manifest = JSON.stringify({ format: 1, id, cluster: 'demo' });
+  const objects = new Map<string, Buffer>([['archive.json', Buffer.from(manifest)]]);
+  const location: ObjectStore = {
+    location: 'memory',
+    put: (name, bytes) => Promise.resolve(void objects.set(name, Buffer.from(bytes))),
+    get: (name) => Promise.resolve(objects.get(name) ?? null),
+    list: (folder) =>
+      Promise.resolve([...objects.keys()].filter((name) => name.startsWith(folder)).toSorted()),
+    delete: (name) => Promise.resolve(void objects.delete(name)),
+  };
+  return { archive: await openArchive({ location, key: KEY }), objects };
+}
+
+/** Stores a timeline with one segment per text, and returns its name. */
+export async function writeTimeline(
+  archive: Archive,
+  time: number,
+  log: readonly string[],
+  { parent, start }: { parent: string | null; start: number } = { parent: null, start: 0 },
+): Promise<string> {
+  const name = createName(time);
+  const parts = parent === null ? 1 : 0;
+  if (parts > 0) await archive.write(formatPartName(name, 0), Buffer.from('R'));
+  const server = { address: '', engine: { name: 'redis', version: '7.0.0' }, encodings: {} };
+  const header = { name, replicationId: 'id', start, parent, snapshot: { parts, bytes: parts } };
+  await archive.write(`timelines/${name}`, { ...header, ...server });
+  let from = start;
+  for (const text of log) {
+    const to = from + text.length;
+    await archive.write(formatSegmentName(name, { from, to, time }), Buffer.from(text));
+    from = to;
+  }
+  return name;
+}
+
+type Round = readonly [time: number, ...marks: SlotRanges[]];
+
+/** Stores one index per list of rounds, as one archiver would. */
+export async function writeIndexes(archive: Archive, ...indexes: Round[][]): Promise<void> {
+  const writer = new IndexWriter(new Uploader(archive, false));
+  for (const rounds of indexes) {
+    for (const [time, ...all] of rounds) {
+      const fields = { startTime: time, time, replicationId: 'id', offset: 0 };
+      writer.add(
+        all.map((slots) => ({ ...fields, slots })),
+        CONFIG,
+      );
+    }
+    await writer.store(
+      [{ name: 't', replicationId: 'id', start: 0, end: 0, snapshotTime: 0 }],
+      false,
+    );
+  }
+}
