@@ -182,3 +182,18 @@ it.each([
     expect.objectContaining({ code }),
   );
 });
+
+it.for(cases.slice(0, 2))(
+  'passes on the raw bytes of $name, however they are split',
+  ({ bytes }) => {
+    for (let at = 0; at <= bytes.length; at++) {
+      const raw: (string | Buffer)[] = [];
+      const handlers: ReplicationStreamOptions = {
+        onBytes: (chunk) => void raw.push(Buffer.from(chunk)),
+        onSnapshotEnd: () => void raw.push('|'),
+      };
+      recordTranscript([bytes.subarray(0, at), bytes.subarray(at)], handlers, memory);
+      expect(text(...raw)).toEqual(text(snapshot, '|', COMMANDS));
+    }
+  },
+);
