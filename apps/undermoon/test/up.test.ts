@@ -205,6 +205,7 @@ describe('a running cluster', () => {
     // Without --broker, the CLI finds the broker through the run file in this directory.
     const { stdout } = await sandbox.run(['status']);
     expect(stdout).toContain('cluster  demo: healthy\n');
+    expect(stdout).toContain('\nbackup   none\n');
     expect(stdout).toMatch(new RegExp(`\n1 +0-8191 +${at(1000)} +${at(1003)} `));
     expect(stdout).toMatch(
       new RegExp(`\n${at(0)} +:${PORT + 1000} :${PORT + 1001} +host-1 +demo +\\d+ +\\d+ +ok\n`),

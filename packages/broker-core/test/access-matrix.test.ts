@@ -11,7 +11,13 @@ import {
 import { findEtcd, startEtcd } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import type { BrokerOptions } from '../src/index.ts';
-import { addProxies, bearer, startBroker, type RunningBroker } from './http-fixture.ts';
+import {
+  addProxies,
+  BACKUP_REPORT,
+  bearer,
+  startBroker,
+  type RunningBroker,
+} from './http-fixture.ts';
 import { clusterName, DEMO } from './store-fixture.ts';
 
 type Routes = readonly BrokerRouteName[];
@@ -277,6 +283,8 @@ test.skipIf(findEtcd() === null)(
     const leader = await startBroker({ ...OPTIONS, storage });
     const callers = await createCallers(leader, []);
     const follower = await startBroker({ ...OPTIONS, storage });
+    await follower.client.reportBackup(DEMO, BACKUP_REPORT);
+    expect(await follower.client.backups()).toMatchObject([{ report: BACKUP_REPORT }]);
     expect(await findViolations(follower, callers)).toEqual([]);
 
     const audit = await leader.ask('GET', '/api/v3/audit?command=drain', undefined, bearer(TOKEN));

@@ -1,4 +1,8 @@
-import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
+import {
+  createBrokerClient,
+  type BackupReport,
+  type BrokerClient,
+} from '@undermoon/broker-api/client';
 import type { CancelTimer, Millis } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { onTestFinished } from 'vitest';
@@ -18,6 +22,17 @@ export class TestClock {
     this.#now = (this.#now + seconds * 1000) as Millis;
   }
 }
+
+/** The report of an archiver that has just started. */
+export const BACKUP_REPORT: BackupReport = {
+  archiveId: 'a1',
+  location: '/backup',
+  mode: 'continuous',
+  newestTime: null,
+  maxAgeMs: 60_000,
+  periods: [],
+  error: null,
+};
 
 export interface TestResponse {
   readonly status: number;

@@ -229,6 +229,17 @@ export interface ClusterView {
   readonly shards: readonly ShardView[];
   /** Running ones first, at most 100. */
   readonly migrations: readonly MigrationView[];
+  /** `null` if the cluster has no archive. */
+  readonly backup: Backup | null;
+}
+
+/** What the archivers of a cluster have reported. */
+export interface Backup {
+  readonly location: string | null;
+  /** The age of the newest restorable point. */
+  readonly ageMs: number | null;
+  /** The newest 100 restorable periods, oldest first. */
+  readonly periods: readonly { readonly from: number; readonly to: number }[];
 }
 
 /** How far back a history goes. Default: `5m`. */

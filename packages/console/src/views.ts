@@ -123,7 +123,15 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
       };
     }),
     migrations: cluster.migration?.migrations.slice(0, LIST_LENGTH_MAX) ?? [],
+    backup: findBackup(frame, name),
   };
+}
+
+function findBackup({ snapshot }: Frame, name: string): Api.Backup | null {
+  const backup = snapshot.backups?.find(({ cluster }) => cluster === name);
+  if (backup === undefined) return null;
+  const { ageMs, report } = backup;
+  return { location: report?.location ?? null, ageMs, periods: report?.periods ?? [] };
 }
 
 /** Builds the heat map of a cluster. */

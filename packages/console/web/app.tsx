@@ -17,6 +17,7 @@ import { Loaded } from './components/shared.tsx';
 import { formatTime, pluralize } from './lib/format.ts';
 import { linkTo, route } from './route.ts';
 import { theme, toggleTheme } from './theme.ts';
+import { BackupView } from './views/backup.tsx';
 import { ClusterPage } from './views/cluster-page.tsx';
 import { KeysView, SlowLogView } from './views/keys.tsx';
 import { LoginView } from './views/login.tsx';
@@ -37,6 +38,7 @@ const TITLES = {
   keys: 'Keys',
   slowlog: 'Slow log',
   migrations: 'Migrations',
+  backup: 'Backup',
   settings: 'Settings',
   timeline: 'Timeline',
 };
@@ -45,6 +47,7 @@ const CLUSTER_VIEWS = {
   keys: KeysView,
   slowlog: SlowLogView,
   migrations: MigrationsView,
+  backup: BackupView,
   settings: SettingsView,
 };
 

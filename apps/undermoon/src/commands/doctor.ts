@@ -24,8 +24,8 @@ export const DOCTOR_COMMAND: Command = {
   args: [],
   summary: 'Check an installation for risks, and suggest fixes.',
   details:
-    'Checks health, versions, persistence, file and client limits, memory headroom, spare capacity,\n' +
-    'placement, configuration drift and security. It changes nothing.\n' +
+    'Checks health, versions, persistence, backups, file and client limits, memory headroom,\n' +
+    'spare capacity, placement, configuration drift and security. It changes nothing.\n' +
     'Exits with code 3 if there is a warning or a critical problem.',
   flags: BROKER_FLAGS,
   examples: ['undermoon doctor', 'undermoon doctor --broker http://10.0.0.5:7799 --json'],

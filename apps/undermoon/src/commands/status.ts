@@ -7,6 +7,7 @@ import {
   type Status,
 } from '@undermoon/admin';
 import { BrokerClientError, isBrokerUnavailable } from '@undermoon/broker-api/client';
+import { formatDuration } from '@undermoon/runtime';
 
 import type { Command } from '../command-line.ts';
 import {
@@ -125,7 +126,10 @@ function formatStatus(url: string, status: Status, style: TextStyle): string {
       ...(isComplete && snapshot.proxies.length === 0 ? [NO_PROXIES] : []),
     ],
     ...status.clusters.flatMap((cluster) => [
-      formatCluster(cluster, status, style),
+      [
+        ...formatCluster(cluster, status, style),
+        ...wrap('backup   ', formatBackup(cluster), style.columns),
+      ],
       formatShardTable(cluster.shards, COLUMNS, style),
     ]),
     snapshot.proxies.length === 0 ? [] : formatProxyTable(snapshot.proxies, style),
@@ -149,6 +153,13 @@ function formatCertificates({ certificates }: Status): string[] {
   if (first === undefined) return [];
   const date = new Date(first.expiresAt * 1000).toISOString().slice(0, 10);
   return [`tls      the first certificate expires on ${date} (${first.kind} ${first.address})`];
+}
+
+function formatBackup({ backup }: ClusterStatus): string {
+  if (backup === null) return 'none';
+  const { isStale, ageMs, report } = backup;
+  if (ageMs === null || report === null) return 'no restorable point yet';
+  return `${isStale ? 'stale' : report.mode}, newest point ${formatDuration(ageMs)} ago, in ${report.location}`;
 }
 
 function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle): string[] {

@@ -4,9 +4,10 @@ import {
   getAddressHost,
   type ClusterName,
   type ProxyReport,
+  type Role,
   type ServerUsage,
 } from '@undermoon/cluster-meta';
-import { groupBy } from '@undermoon/runtime';
+import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import { sum } from '../status/rates.ts';
 import { createProblem, nameFirst, type Problem, type Severity } from '../status/problem.ts';
@@ -18,6 +19,7 @@ export type CheckName =
   | 'health'
   | 'versions'
   | 'persistence'
+  | 'backup'
   | 'limits'
   | 'memory'
   | 'capacity'
@@ -31,7 +33,7 @@ interface Located {
 }
 
 type Proxy = Located & ProxyReport;
-type Server = Located & ServerUsage & { readonly peer: string | null };
+type Server = Located & ServerUsage & { readonly peer: string | null; readonly role: Role };
 
 interface Evidence {
   readonly snapshot: Snapshot;
@@ -40,6 +42,8 @@ interface Evidence {
   readonly proxies: readonly Proxy[];
   /** The Redis servers of clusters that their proxies have reported on. */
   readonly servers: readonly Server[];
+  /** The same servers a few seconds later. Empty unless a cluster has a continuous backup. */
+  readonly laterServers: readonly Server[];
 }
 
 interface Outcome {
@@ -58,12 +62,15 @@ interface Check {
 /** The default of 10,000 clients needs somewhat fewer file descriptors than this. */
 const OPEN_FILES_MIN = 16_384;
 const HIGH_CLIENT_SHARE = 0.8;
+/** An archiver that is away for longer than the backlog lasts needs a new snapshot. */
+const BACKLOG_MS_MIN = 60_000;
 
 /** The checks, in the order of the output. */
 export const CHECKS: readonly Check[] = [
   { name: 'health', codes: [], run: summarizeHealth },
   { name: 'versions', codes: ['NO_LEASES'], run: checkVersions },
   { name: 'persistence', codes: ['DISK_WRITE_ERROR'], run: checkPersistence },
+  { name: 'backup', codes: ['BACKUP_STALE'], run: checkBackup },
   { name: 'limits', codes: [], run: checkLimits },
   { name: 'memory', codes: ['MEMORY_FULL', 'MEMORY_HIGH'], run: checkMemory },
   { name: 'capacity', codes: ['SPARE_UNREACHABLE'], run: checkCapacity },
@@ -85,16 +92,21 @@ export const CHECKS: readonly Check[] = [
 ];
 
 /** Extracts what the checks need from a snapshot. */
-export function collectEvidence(snapshot: Snapshot, resources: ResourceCheck): Evidence {
+export function collectEvidence(
+  snapshot: Snapshot,
+  resources: ResourceCheck,
+  later?: Snapshot,
+): Evidence {
   const proxies = snapshot.proxies.flatMap(({ address, cluster, report, isFailed }) =>
     report === undefined || isFailed ? [] : [{ ...report, address, cluster }],
   );
   const servers = proxies.flatMap(({ cluster, servers: own }) =>
-    own.flatMap(({ address, peer, usage }) =>
-      cluster === null || usage === null ? [] : [{ ...usage, address, peer, cluster }],
+    own.flatMap(({ address, peer, role, usage }) =>
+      cluster === null || usage === null ? [] : [{ ...usage, address, peer, role, cluster }],
     ),
   );
-  return { snapshot, resources, proxies, servers };
+  const laterServers = later === undefined ? [] : collectEvidence(later, resources).servers;
+  return { snapshot, resources, proxies, servers, laterServers };
 }
 
 /** Creates one finding per cluster that has affected servers or proxies. */
@@ -179,6 +191,52 @@ function checkPersistence({ servers }: Evidence): Outcome {
   ]);
   const isUnknown = modes.every((mode) => mode === 'unknown');
   return { summary: isUnknown ? null : modes.join(', '), findings };
+}
+
+function checkBackup(evidence: Evidence): Outcome {
+  const { clusters, backups = [] } = evidence.snapshot;
+  const missing = clusters
+    .filter((name) => backups.every(({ cluster }) => cluster !== name))
+    .map((cluster) => {
+      const own = evidence.servers.filter((server) => server.cluster === cluster);
+      const isCache = own.some(({ evictionPolicy }) => evictionPolicy.startsWith('allkeys-'));
+      return createProblem('NO_BACKUP', isCache ? 'info' : 'warning', cluster, {
+        cluster,
+        message: `cluster ${cluster} has no backup, so deleted or lost data cannot be restored`,
+        fix: `Run "undermoon backup init ${cluster} <location> --key-file <file>", then keep "undermoon backup run ${cluster} <location> --key-file <file>" running`,
+      });
+    });
+  const current = backups.filter(({ isStale }) => !isStale).length;
+  const summary = `up to date for ${current} of ${count(clusters.length, 'cluster')}`;
+  return { summary, findings: [...missing, ...findSmallBacklogs(evidence)] };
+}
+
+/** Lists the clusters whose archiver follows the replication stream. */
+export function listFollowedClusters({ backups = [] }: Snapshot): ClusterName[] {
+  return backups.flatMap(({ cluster, report }) => (report?.mode === 'continuous' ? cluster : []));
+}
+
+function findSmallBacklogs({ snapshot, servers, laterServers }: Evidence): Problem[] {
+  const followed = new Set<ClusterName | null>(listFollowedClusters(snapshot));
+  const later = new Map(laterServers.map(({ address, backlog }) => [address, backlog]));
+  // A replica's offset jumps when it syncs.
+  const masters = servers.filter(({ role, cluster }) => role === 'master' && followed.has(cluster));
+  const affected = masters.flatMap(({ address, cluster, backlog: first }) => {
+    const last = later.get(address);
+    if (first === undefined || last === undefined || last.time <= first.time) return [];
+    const bytesPerMs = (last.offset - first.offset) / (last.time - first.time);
+    const neededBytes = bytesPerMs * BACKLOG_MS_MIN;
+    if (neededBytes <= last.sizeBytes) return [];
+    return [{ address, cluster, neededBytes, heldMs: last.sizeBytes / bytesPerMs }];
+  });
+  affected.sort((a, b) => b.neededBytes - a.neededBytes);
+  return reportPerCluster('BACKLOG_SMALL', 'warning', affected, (names, busiest) => {
+    const size = `${Math.ceil((2 * busiest.neededBytes) / 2 ** 20)}mb`;
+    return [
+      `repl-backlog-size holds only ${formatDuration(busiest.heldMs)} of writes on Redis server ${names}, so a longer interruption of the backup needs a new snapshot`,
+      `Run "undermoon cluster config set ${busiest.cluster} repl-backlog-size ${size}"`,
+    ];
+  });
 }
 
 function checkLimits({ proxies }: Evidence): Outcome {

@@ -1,22 +1,36 @@
-import type { ResourceCheck } from '@undermoon/broker-api/client';
+import type { BackupReport, BackupStatus, ResourceCheck } from '@undermoon/broker-api/client';
 import type { ReportChange } from '@undermoon/testkit/reports';
 import { expect, it } from 'vitest';
 
 import { createLayout, observeLayout } from '../../test/reports.ts';
 import { DEMO, healthyCluster } from '../../test/snapshots.ts';
+import { findClusterProblems, findProblems, needsAttention } from '../status/problems.ts';
 import type { Snapshot } from '../status/snapshot.ts';
 import { runChecks } from './diagnose.ts';
 
 const NO_RISKS: ResourceCheck = { hostsCannotFail: [], clusters: [] };
+const REPORT: BackupReport = {
+  archiveId: 'a1',
+  location: 's3://bucket/demo',
+  mode: 'continuous',
+  newestTime: 0,
+  maxAgeMs: 60_000,
+  periods: [],
+  error: null,
+};
+const BACKUP: BackupStatus = { cluster: DEMO, isStale: false, ageMs: 0, report: REPORT };
 
 function listFindings(snapshot: Snapshot, resources = NO_RISKS): string[] {
-  return runChecks(snapshot, resources).checks.flatMap(({ name, problems }) =>
+  return runChecks(
+    { ...snapshot, backups: snapshot.backups ?? [BACKUP] },
+    resources,
+  ).checks.flatMap(({ name, problems }) =>
     problems.map(({ severity, code }) => `${name} ${severity} ${code}`),
   );
 }
 
 it('passes every check of a sound installation', () => {
-  const { checks } = runChecks(observeLayout(createLayout(2)), NO_RISKS);
+  const { checks } = runChecks({ ...observeLayout(createLayout(2)), backups: [BACKUP] }, NO_RISKS);
   expect(new Set(checks.map(({ status }) => status))).toEqual(new Set(['ok']));
 });
 
@@ -67,4 +81,41 @@ it('skips the checks for which no proxy has reported', () => {
   const { checks } = runChecks(healthyCluster(), NO_RISKS);
   const skipped = checks.filter(({ status }) => status === 'skipped').map(({ name }) => name);
   expect(skipped).toEqual(['persistence', 'limits', 'memory', 'configuration', 'security']);
+});
+
+it.each([
+  ['noeviction', 'warning'],
+  ['allkeys-lru', 'info'],
+])('reports a missing backup with %s as %s', (evictionPolicy, severity) => {
+  const snapshot = observeLayout(createLayout(2), { usage: { evictionPolicy } });
+  expect(listFindings({ ...snapshot, backups: [] })).toContain(`backup ${severity} NO_BACKUP`);
+});
+
+it.each<[Partial<BackupReport>, string]>([
+  [{}, 'backup run demo s3://bucket/demo '],
+  [{ mode: 'snapshot' }, 'backup snapshot demo s3://bucket/demo '],
+  [{ location: '/a; reboot' }, 'backup run demo <location> '],
+])('reports a stale backup with %j, and the cluster stays healthy', (change, command) => {
+  const report = { ...REPORT, error: 'disk full', ...change };
+  const backups = [{ ...BACKUP, isStale: true, ageMs: 120_000, report }];
+  const snapshot = { ...observeLayout(createLayout(2)), backups };
+  expect(listFindings(snapshot)).toEqual(['backup warning BACKUP_STALE']);
+  const [problem] = findProblems(snapshot);
+  expect(problem?.message).toMatch(/2 min old.*disk full/);
+  expect(problem?.fix).toContain(command);
+  expect(findClusterProblems(snapshot, DEMO)).toEqual([]);
+  expect(needsAttention(snapshot)).toBe(false);
+});
+
+it.each([
+  [61_000, []],
+  [3000, ['Run "undermoon cluster config set demo repl-backlog-size 40mb"']],
+])('judges a backlog that fills in %d ms', (elapsedMs, fixes) => {
+  const sizeBytes = 2 ** 20;
+  const observe = (offset: number, time: number): Snapshot => ({
+    ...observeLayout(createLayout(2), { usage: { backlog: { sizeBytes, offset, time } } }),
+    backups: [BACKUP],
+  });
+  const { checks } = runChecks(observe(0, 0), NO_RISKS, observe(sizeBytes, elapsedMs));
+  expect(checks.flatMap(({ problems }) => problems.map(({ fix }) => fix))).toEqual(fixes);
 });

@@ -1,12 +1,16 @@
 import type { ResourceCheck } from '@undermoon/broker-api/client';
 
+import { sleep, throwIfAborted } from '../abort.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
-import { takeFullSnapshot } from '../status/inspector.ts';
+import { takeFullSnapshot, takeSnapshot } from '../status/inspector.ts';
 import { sortBySeverity, type Problem, type Severity } from '../status/problem.ts';
 import { findProblems } from '../status/problems.ts';
 import { isDevelopmentSetup } from '../status/redundancy.ts';
 import type { Snapshot } from '../status/snapshot.ts';
-import { CHECKS, collectEvidence, type CheckName } from './checks.ts';
+import { CHECKS, collectEvidence, listFollowedClusters, type CheckName } from './checks.ts';
+
+/** Proxies refresh the figures of their servers about once a second. */
+const WRITE_SAMPLE_MS = 3000;
 
 /** The outcome of one check. */
 export interface CheckResult {
@@ -26,23 +30,31 @@ export interface Diagnosis {
 }
 
 /**
- * Reviews an installation: the problems of `findProblems`, plus versions, persistence, limits, spare capacity,
+ * Reviews an installation: the problems of `findProblems`, plus versions, persistence, backups, limits, spare capacity,
  * placement, configuration and security. It changes nothing, and needs only a token with the role `read`.
+ * If a cluster has a continuous backup, it measures the write rate for three seconds.
  */
 export function diagnose(options: AdminOptions): Promise<Diagnosis> {
-  return runAbortable(options, [], async ({ broker, access }) => {
+  return runAbortable(options, [], async ({ broker, access, signal }) => {
     const [snapshot, resources] = await Promise.all([
       takeFullSnapshot(broker, access),
       broker.checkResources(),
     ]);
-    return runChecks(snapshot, resources);
+    if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot, resources);
+    await sleep(WRITE_SAMPLE_MS, signal);
+    throwIfAborted(signal);
+    return runChecks(snapshot, resources, await takeSnapshot(broker, access));
   });
 }
 
-/** The pure part of `diagnose`. */
-export function runChecks(snapshot: Snapshot, resources: ResourceCheck): Diagnosis {
+/** The pure part of `diagnose`. Write rates are measured between `snapshot` and `later`. */
+export function runChecks(
+  snapshot: Snapshot,
+  resources: ResourceCheck,
+  later?: Snapshot,
+): Diagnosis {
   const isDevelopment = isDevelopmentSetup(snapshot);
-  const evidence = collectEvidence(snapshot, resources);
+  const evidence = collectEvidence(snapshot, resources, later);
   const known = findProblems(snapshot);
   const getCheckName = ({ code }: Problem): CheckName =>
     CHECKS.find(({ codes }) => codes.includes(code))?.name ?? 'health';

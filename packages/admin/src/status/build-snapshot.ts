@@ -45,6 +45,7 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
     blocked,
     massFailures,
     differences,
+    backups: failures.backups,
     dataLosses: layout.dataLosses,
   };
 }

@@ -1,4 +1,4 @@
-import type { RunningBroker } from '@undermoon/broker-api/client';
+import type { BackupStatus, RunningBroker } from '@undermoon/broker-api/client';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 
 import { sleep } from '../abort.ts';
@@ -33,6 +33,8 @@ export interface ClusterStatus extends ClusterSummary {
   /** The messages of the problems that make it unhealthy. */
   readonly problems: readonly string[];
   readonly migrations: readonly RunningMigration[];
+  /** `null` if the cluster has no archive. A stale backup does not affect `isHealthy`. */
+  readonly backup: BackupStatus | null;
 }
 
 /** The result of `getStatus`. */
@@ -70,7 +72,8 @@ export function getStatus(options: StatusOptions): Promise<Status> {
       const migrations = getRunningMigrations(snapshot, name);
       const members = snapshot.proxies.filter(({ cluster }) => cluster === name);
       const summary = summarizeCluster(name, members, (proxy) => rates?.get(proxy));
-      return { ...summary, isHealthy: problems.length === 0, problems, migrations };
+      const backup = snapshot.backups?.find(({ cluster }) => cluster === name) ?? null;
+      return { ...summary, isHealthy: problems.length === 0, problems, migrations, backup };
     });
     return {
       brokerVersion,

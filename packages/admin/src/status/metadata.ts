@@ -31,7 +31,7 @@ export interface Layout extends Pick<Snapshot, 'dataLosses'> {
 /** What the broker knows about failures. It changes without a new epoch. */
 export interface Failures extends Pick<
   Snapshot,
-  'unreadiness' | 'blocked' | 'massFailures' | 'differences'
+  'unreadiness' | 'blocked' | 'massFailures' | 'differences' | 'backups'
 > {
   readonly failed: ReadonlySet<NodeAddress>;
   readonly reported: ReadonlySet<NodeAddress>;
@@ -92,15 +92,22 @@ function toFreeNode(address: NodeAddress, proxyAddress: NodeAddress): NodeMeta {
   return { address, proxyAddress, slots: [], role: 'master', peers: [] };
 }
 
-/** Fetches the failed and reported proxies, the blocked failovers and the broker's own state. */
+/** Fetches the failed and reported proxies, the blocked failovers, the backups and the broker's own state. */
 export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
-  const [failed, reported, failovers, unreadiness] = await Promise.all([
+  const [failed, reported, failovers, unreadiness, backups] = await Promise.all([
     broker.failedProxies(),
     broker.failures(),
     orElse({ blocked: [], massFailures: [], differences: [] }, broker.failovers()),
     orElse(null, broker.unreadiness()),
+    orElse([], broker.backups()),
   ]);
-  return { failed: new Set(failed), reported: new Set(reported), unreadiness, ...failovers };
+  return {
+    failed: new Set(failed),
+    reported: new Set(reported),
+    unreadiness,
+    backups,
+    ...failovers,
+  };
 }
 
 /** Returns `null` if the broker or its storage does not track the running brokers. */

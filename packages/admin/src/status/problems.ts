@@ -3,6 +3,7 @@ import { groupBy } from '@undermoon/runtime';
 
 import { describeMigrationProblem } from '../migrations/migration-progress.ts';
 import { findAvailabilityProblems, findFailedProxyProblem } from './availability.ts';
+import { findBackupWarnings } from './backups.ts';
 import { findCertificateWarnings, listCertificates } from './certificates.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
@@ -58,6 +59,7 @@ export function findProblemsWith(
       ];
     }),
     ...findDataLossProblems(snapshot),
+    ...(snapshot.backups ?? []).flatMap(findBackupWarnings),
     ...(members.get(null) ?? []).flatMap(findSpareProblems),
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
     ...findRedundancyWarnings(snapshot, deployment?.brokers ?? null),

@@ -1,4 +1,5 @@
 import type {
+  BackupStatus,
   BlockedFailover,
   RunningBroker,
   SuspendedReporter,
@@ -138,6 +139,8 @@ export interface Snapshot {
   readonly differences: readonly string[];
   /** Possible data loss in the last hour, oldest first. */
   readonly dataLosses?: readonly DataLoss[] | undefined;
+  /** The backups of the clusters that have an archive. */
+  readonly backups?: readonly BackupStatus[] | undefined;
   /** Absent in the snapshots of an `Inspector`, because it takes longer to collect. */
   readonly deployment?: Deployment | undefined;
 }

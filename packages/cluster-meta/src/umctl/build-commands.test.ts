@@ -29,6 +29,12 @@ describe('commands for a proxy', () => {
     expect(buildSetRepl(free).entries[0]).toMatchObject({ role: 'master', peers: [] });
   });
 
+  it('omit the backup archive ID, which a 0.6.2 proxy would reject', () => {
+    const clusterConfig = { ...DEFAULT_CLUSTER_CONFIG, backupArchiveId: 'a1' };
+    const meta = { ...unwrap(parseProxyJson(MEMBER_PROXY)), clusterConfig };
+    expect(buildSetCluster(meta).config).toEqual(DEFAULT_CLUSTER_CONFIG);
+  });
+
   it('list masters before replicas', () => {
     const member = unwrap(parseProxyJson(MEMBER_PROXY));
     const { entries } = buildSetRepl({ ...member, nodes: member.nodes.toReversed() });

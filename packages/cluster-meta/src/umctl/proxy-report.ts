@@ -88,6 +88,10 @@ export interface ServerUsage {
   readonly save: string | null;
   /** The last AOF write or RDB save failed. */
   readonly hasSaveError: boolean;
+  /** `repl-backlog-size`, and the replication offset at `time` (Unix milliseconds). Absent if the server lacks one of them. */
+  readonly backlog?:
+    | { readonly sizeBytes: number; readonly offset: number; readonly time: number }
+    | undefined;
 }
 
 /** A Redis server that a proxy manages, as the proxy last observed it. */
@@ -229,6 +233,12 @@ const TRAFFIC = objectOf<BackendTraffic>({
   latency: ['latency', LATENCY],
 });
 
+const BACKLOG = objectOf<NonNullable<ServerUsage['backlog']>>({
+  sizeBytes: ['size_bytes', AMOUNT],
+  offset: ['offset', AMOUNT],
+  time: ['time', AMOUNT],
+});
+
 const USAGE = objectOf<ServerUsage>({
   engine: ['engine', TEXT],
   version: ['version', TEXT],
@@ -247,6 +257,7 @@ const USAGE = objectOf<ServerUsage>({
   hasAof: ['aof', BOOLEAN],
   save: ['save', nullable(TEXT)],
   hasSaveError: ['save_error', BOOLEAN],
+  backlog: ['backlog', omissible(BACKLOG)],
 });
 
 const SERVER = objectOf<ServerReport>({

@@ -10,6 +10,9 @@ export function parseServerUsage(
     return Number.isFinite(value) && value > 0 ? value : 0;
   };
   const engine = ['valkey', 'kvrocks'].find((name) => fields.has(`${name}_version`)) ?? 'redis';
+  const sizeBytes = read('repl_backlog_size');
+  const time = Math.floor(read('server_time_usec') / 1000);
+  const backlog = { sizeBytes, offset: read('master_repl_offset'), time };
   return {
     engine,
     version: fields.get(`${engine}_version`) ?? '',
@@ -30,6 +33,7 @@ export function parseServerUsage(
     hasSaveError: ['aof_last_write_status', 'rdb_last_bgsave_status'].some(
       (name) => fields.get(name) === 'err',
     ),
+    ...(sizeBytes > 0 && time > 0 && { backlog }),
   };
 }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { until } from '@undermoon/testkit';
+import { reportBackup } from '../report-backup.ts';
 import type { ConsolePage } from './console-page.ts';
 import { BIG_KEY, HOSTILE_KEY, HOT_KEY, type ShopTraffic } from './shop-traffic.ts';
 
@@ -16,6 +17,7 @@ const VIEWS = [
   'Keys',
   'Slow log',
   'Migrations',
+  'Backup',
   'Settings',
   'Timeline',
 ];
@@ -33,6 +35,7 @@ export const SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>> = {
   'finds the hot key and the big key, and escapes key names': findKeys,
   'lists a slow command': findSlowCommand,
   'changes and resets settings, and warns of lower durability': changeSettings,
+  'shows a missing, a stale and a current backup': showBackup,
   'shows the failover of a killed host': watchFailover,
   'scales out and follows the migration': scaleOut,
   'fails over, drains and rebalances': maintain,
@@ -104,6 +107,19 @@ async function changeSettings({ cluster, view }: Testbed): Promise<void> {
   await view.confirm('Reset');
   await view.waitForSuccess('Reset durability');
   assert.equal((await fetchConfig())?.durability, 'async');
+}
+
+async function showBackup({ cluster, view }: Testbed): Promise<void> {
+  await view.show('Backup');
+  await view.page.getByText('This cluster has no backup').waitFor();
+  await view.assertAccessible();
+  await reportBackup(cluster, 0);
+  const warning = view.page.getByText('The backup of cluster shop is');
+  await warning.waitFor();
+  await view.page.getByRole('row', { name: /Gap.*1 h/ }).waitFor();
+  await view.assertAccessible();
+  await reportBackup(cluster);
+  await warning.waitFor({ state: 'detached' });
 }
 
 async function watchFailover({ cluster, view }: Testbed): Promise<void> {

@@ -601,3 +601,25 @@ tests:
         exp_samples:
           - { labels: '{alertname="UndermoonResourceNotReady"}', value: 1 }
       - { expr: *firing, eval_time: 61m }
+
+  - name: a stale or missing backup warns, but a restart of the archiver does not
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - { series: 'undermoon_broker_backup_stale{cluster="a"}', values: 1x3 0x5 1x5 0x50 }
+      - { series: 'undermoon_broker_backup_configured{cluster="a"}', values: 1x61 }
+      - { series: 'undermoon_broker_backup_configured{cluster="b"}', values: 0x60 1 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 3m }
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="UndermoonBackupStale"}', value: 1 }
+      - { expr: *firing, eval_time: 59m }
+      - expr: *firing
+        eval_time: 60m
+        exp_samples:
+          - { labels: '{alertname="UndermoonBackupMissing"}', value: 1 }
+      - { expr: *firing, eval_time: 61m }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { until } from '@undermoon/testkit';
+import { reportBackup } from '../report-backup.ts';
 import { readDashboardQueries, readRules } from './files.ts';
 import { fetchMetrics, fetchOperatorMetrics } from './fetch-metrics.ts';
 import { type MonitoredCluster, startMonitoredCluster } from './monitored-cluster.ts';
@@ -46,6 +47,7 @@ export async function testMonitoring(programs: {
   };
   try {
     await step('a healthy cluster fills the dashboard', [], async () => {
+      await reportBackup(cluster);
       await waitForData(prometheus, (expr) => !DURING_CHANGES.test(expr));
       await lintMetrics(testbed, programs.promtool);
       await checkTotals(testbed);
@@ -54,6 +56,11 @@ export async function testMonitoring(programs: {
     await step('draining a proxy', [], () => drainProxy(testbed));
     await step('killing a replica', ['UndermoonShardWithoutReplica'], () => killReplica(testbed));
     await step('filling a master', ['UndermoonOutOfMemory'], () => fillMaster(testbed));
+    await step('stopping the backup', ['UndermoonBackupStale'], async () => {
+      await reportBackup(cluster, 0);
+      await waitForAlert(prometheus, 'UndermoonBackupStale');
+      await reportBackup(cluster);
+    });
     await step('stopping the broker', ['UndermoonBrokerDown'], () => stopBroker(testbed));
   } catch (error) {
     console.error(

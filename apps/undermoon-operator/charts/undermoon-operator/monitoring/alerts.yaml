@@ -247,6 +247,28 @@ groups:
             keeps failing.
           runbook_url: docs/operations/runbook.md#undermoonmigrationstalled
 
+      - alert: UndermoonBackupStale
+        expr: |
+          max by (namespace, installation, cluster) (undermoon_broker_backup_stale) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A backup has stopped.
+          description: >-
+            The backup of cluster {{ $labels.cluster }} has no recent restorable point.
+          runbook_url: docs/operations/runbook.md#undermoonbackupstale
+
+      - alert: UndermoonBackupMissing
+        expr: |
+          max by (namespace, installation, cluster) (undermoon_broker_backup_configured) == 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: A cluster has no backup.
+          description: >-
+            Deleted or lost data of cluster {{ $labels.cluster }} cannot be restored.
+          runbook_url: docs/operations/runbook.md#undermoonbackupmissing
+
       - alert: UndermoonCertificateExpiring
         expr: |
           min by (namespace, installation) (
