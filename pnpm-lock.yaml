@@ -175,6 +175,9 @@ importers:
 
   apps/undermoon:
     dependencies:
+      aws4fetch:
+        specifier: 'catalog:'
+        version: 1.0.20
       cac:
         specifier: 'catalog:'
         version: 7.1.0
@@ -221,12 +224,18 @@ importers:
       '@undermoon/local-cluster':
         specifier: workspace:*
         version: link:../../packages/local-cluster
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../../packages/resp
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../../packages/runtime
       '@undermoon/settings':
         specifier: workspace:*
         version: link:../../packages/settings
+      '@undermoon/slots':
+        specifier: workspace:*
+        version: link:../../packages/slots
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit

@@ -1,3 +1,5 @@
+import path from 'node:path';
+
 import { suggestion } from '@undermoon/runtime';
 import { parseCommand, type CommandSyntax } from '@undermoon/settings/cli';
 
@@ -115,6 +117,13 @@ export function readInteger(
   throw usage(
     `--${flag}: expected an integer from ${bounds.min} to ${bounds.max}${also}, got ${JSON.stringify(text)}`,
   );
+}
+
+/** Returns the prefix of suggested commands. With `npx` or `npm start`, `undermoon` is not in PATH. */
+export function getOwnCommand({ env }: Invocation): string {
+  if (env['npm_command'] === 'exec') return 'npx undermoon';
+  const file = process.argv[1] ?? '';
+  return path.basename(file) === 'undermoon' ? 'undermoon' : `node ${path.relative('.', file)}`;
 }
 
 /** Creates a usage error (exit code 2). */

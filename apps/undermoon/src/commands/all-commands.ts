@@ -16,6 +16,7 @@ const MODULES: readonly (readonly [words: readonly string[], load: Loader])[] = 
   [['cluster'], async () => (await import('./config.ts')).CONFIG_COMMANDS],
   [['user'], async () => (await import('./user.ts')).USER_COMMANDS],
   [['import'], async () => (await import('./import.ts')).IMPORT_COMMAND],
+  [['backup'], async () => (await import('./backup.ts')).BACKUP_COMMANDS],
   [['proxy'], async () => (await import('./proxy.ts')).PROXY_COMMANDS],
   [
     ['cluster', 'proxy', 'recover'],

@@ -18,10 +18,13 @@ const BROKER_FLAG: Flag = {
   doc: 'Broker URL, or several separated by commas (default: $UNDERMOON_BROKER, then the broker of "undermoon up" in ./.undermoon, then http://127.0.0.1:7799)',
 };
 
+/** The flag for machine-readable output. */
+export const JSON_FLAG: Flag = { name: 'json', doc: 'Print JSON, one object per line' };
+
 /** Flags of every command that connects to a broker. */
 export const BROKER_FLAGS: readonly Flag[] = [
   BROKER_FLAG,
-  { name: 'json', doc: 'Print JSON, one object per line' },
+  JSON_FLAG,
   ...LOGIN_FLAGS.map((flag) => ({ ...flag, isAdvanced: true })),
 ];
 

@@ -10,10 +10,11 @@ import {
   type TimelineQuery,
 } from '@undermoon/broker-api/client';
 
-import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
+import { readInteger, type Command, type Invocation } from '../command-line.ts';
 import { printJson, printText } from '../output/print.ts';
 import { formatTable } from '../output/status-table.ts';
 import { withStopSignals } from '../stop-signals.ts';
+import { readTime } from '../time-flags.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 
@@ -21,12 +22,6 @@ const DEFAULT_LIMIT = 50;
 const AUDIT_LIMIT_MAX = 1000;
 const WAIT_MS = 10_000;
 const RETRY_MS = 500;
-const UNIT_MS: Readonly<Record<string, number>> = {
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
 
 const FILTER_FLAGS = [
   {
@@ -104,26 +99,14 @@ function readQuery(
   invocation: Invocation,
   max: number,
 ): { since: number | null; cluster: string | null; limit: number } {
-  const since = invocation.text('since');
+  const since = readTime(invocation, 'since') ?? null;
   const cluster = invocation.text('cluster');
   const otherwise = since === null ? DEFAULT_LIMIT : max;
   return {
-    since: since === null ? null : parseSince(since),
+    since,
     cluster: cluster === null ? null : toClusterName(cluster, '--cluster'),
     limit: readInteger(invocation, 'limit', { min: 1, max, otherwise }),
   };
-}
-
-function parseSince(text: string): number {
-  const [, count, unit = ''] = /^(\d{1,9})([smhd])$/.exec(text) ?? [];
-  // `Date.parse` would also accept a bare number, as a year.
-  const time = /^\d{4}-\d\d-\d\d/.test(text)
-    ? Date.parse(text)
-    : Date.now() - Number(count) * (UNIT_MS[unit] ?? Number.NaN);
-  if (!Number.isNaN(time)) return Math.max(0, time);
-  throw usage(
-    '--since: expected a duration such as 30m, 12h or 7d, or a time such as 2026-01-31T22:00Z',
-  );
 }
 
 async function showEvents({ broker, invocation }: Call, query: TimelineQuery): Promise<void> {

@@ -119,7 +119,8 @@ function readDatabases(invocation: Invocation): CommonImportOptions['databases']
   return databases;
 }
 
-function readConflictPolicy(invocation: Invocation): CommonImportOptions['onConflict'] {
+/** Reads `--on-conflict`, which defaults to `fail`. */
+export function readConflictPolicy(invocation: Invocation): CommonImportOptions['onConflict'] {
   const text = invocation.text('on-conflict') ?? 'fail';
   if (text === 'fail' || text === 'skip' || text === 'replace') return text;
   throw usage(`--on-conflict: expected fail, skip or replace, got ${JSON.stringify(text)}`);
@@ -239,7 +240,8 @@ function describeEvictions(count: number | null): string {
   return count > 0 ? `, but evicted ${count} keys because it ran out of memory` : '';
 }
 
-function describeSkipped(count: number): string {
+/** Returns the end of a sentence about a cluster, or nothing if it skipped no keys. */
+export function describeSkipped(count: number): string {
   return count > 0 ? `, and skipped ${count} keys that it already had` : '';
 }
 

@@ -1,6 +1,12 @@
 import path from 'node:path';
 
-import { readInteger, type Command, type Invocation } from '../command-line.ts';
+import {
+  getOwnCommand,
+  readInteger,
+  usage,
+  type Command,
+  type Invocation,
+} from '../command-line.ts';
 import { hasColor } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
 
@@ -58,6 +64,11 @@ export const UP_COMMAND: Command = {
       doc: 'Redis or Valkey server binary (default: $UNDERMOON_ENGINE, then PATH)',
     },
     {
+      name: 'backup',
+      value: 'path',
+      doc: 'Back up continuously to a new archive in this directory',
+    },
+    {
       name: 'tour',
       doc: `Run a demo under client load: scale out, kill a host, scale in. Exits with code 0 if clients saw no errors or lost writes (--spare defaults to ${TOUR_SPARE})`,
     },
@@ -76,7 +87,7 @@ export const UP_COMMAND: Command = {
     const { createReporter } = await import('../up/reporter.ts');
     const { runUp } = await import('../up/run-up.ts');
     const { stdout, stderr } = process;
-    const self = getOwnCommand(invocation.env['npm_command'], process.argv[1] ?? '');
+    const self = getOwnCommand(invocation);
     const reporter = createReporter({
       json: invocation.has('json'),
       quiet: invocation.has('quiet'),
@@ -116,11 +127,15 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     engine: invocation.text('engine') ?? undefined,
     env: invocation.env,
   };
-  return { options, isTour, self };
+  const backupDirectory = readBackupDirectory(invocation, options.directory);
+  return { options, isTour, backupDirectory, self };
 }
 
-// With `npx` or `npm start`, `undermoon` is not in PATH, so suggested commands need another prefix.
-function getOwnCommand(npmCommand: string | undefined, file: string): string {
-  if (npmCommand === 'exec') return 'npx undermoon';
-  return path.basename(file) === 'undermoon' ? 'undermoon' : `node ${path.relative('.', file)}`;
+function readBackupDirectory(invocation: Invocation, runDirectory: string): string | null {
+  const directory = invocation.text('backup');
+  if (directory === null) return null;
+  if (/^\w+:\//.test(directory))
+    throw usage('--backup: expected a directory. For S3, use "undermoon backup init" and "run"');
+  if (path.relative(runDirectory, directory).split(path.sep)[0] === '..') return directory;
+  throw usage(`--backup: choose a directory outside ${runDirectory}, which every start empties`);
 }

@@ -19,6 +19,7 @@ interface UpEvents {
   'broker-exited': ExitFields;
   /** `left` is the number of coordinators that are still running. */
   'coordinator-exited': ExitFields & { left: number };
+  'backup-unhealthy': { message: string };
   'tour-step': { cluster: string; step: TourStep };
   'tour-ended': WorkloadReport;
   stopping: { reason: string };
@@ -58,6 +59,8 @@ export function formatEvent(event: UpEvent): string {
       return `${event.cluster} is unhealthy: ${event.problems.join('; ')}`;
     case 'cluster-healthy':
       return `${event.cluster} is healthy again after ${(event.afterMs / 1000).toFixed(1)} s`;
+    case 'backup-unhealthy':
+      return `backup: ${event.message}`;
     case 'tour-step':
       return `tour: ${TOUR_TEXTS[event.step]} while clients write and read`;
     case 'tour-ended':

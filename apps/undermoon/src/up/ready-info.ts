@@ -1,4 +1,5 @@
 import type { LocalCluster, LocalProcess } from '@undermoon/local-cluster';
+import { quoteForShell } from '@undermoon/runtime';
 
 import { formatConnectInfo, type ConnectInfo } from './connect-info.ts';
 
@@ -8,6 +9,14 @@ export interface ReadyProcess {
   readonly pid: number;
   /** Where it serves Prometheus metrics. Absent for a Redis server. */
   readonly metricsAddress?: string;
+}
+
+/** The absolute paths of `--backup`. */
+export interface BackupInfo {
+  readonly location: string;
+  /** The archive of the previous start, if there was one. */
+  readonly previous: string | null;
+  readonly keyFile: string;
 }
 
 /** The first object that `--json` prints. Its fields are a public interface. */
@@ -29,7 +38,9 @@ export interface ReadyInfo {
   })[];
   /** `null` if the cluster needs no credentials. */
   readonly connect: ConnectInfo | null;
+  readonly backup: BackupInfo | null;
   readonly engine: string;
+  readonly engineFile: string;
   readonly dir: string;
   readonly pid: number;
   readonly startedInMs: number;
@@ -39,6 +50,7 @@ export interface ReadyInfo {
 export function createReadyInfo(
   cluster: LocalCluster,
   connect: ConnectInfo | null,
+  backup: BackupInfo | null,
   startedInMs: number,
 ): ReadyInfo {
   return {
@@ -56,7 +68,9 @@ export function createReadyInfo(
       redis: proxy.redis.map(describeProcess),
     })),
     connect,
+    backup,
     engine: `${cluster.engine.version} (${cluster.engine.file})`,
+    engineFile: cluster.engine.file,
     dir: cluster.directory,
     pid: process.pid,
     startedInMs,
@@ -112,7 +126,30 @@ export function formatReadyMessage(
       : [...formatConnectInfo(info.connect), 'Try:']),
     `  kill -9 ${kill}     # kill a proxy and its Redis servers, and watch the failover`,
     '',
+    ...formatBackupHints(info, self),
     'Press Ctrl-C to stop.',
   ];
   return lines.join('\n');
+}
+
+function formatBackupHints(info: ReadyInfo, self: string): string[] {
+  if (info.backup === null) return [];
+  const { location, previous, keyFile } = info.backup;
+  const format = (command: string, archive: string): string =>
+    `  ${self} backup ${command} ${quoteForShell(archive)}`;
+  return [
+    'The cluster is being backed up. Set "greeting", delete it a few seconds later, and get it back:',
+    info.connect === null
+      ? `  export UNDERMOON_BROKER=${info.broker}`
+      : `  . ${quoteForShell(info.connect.envFile)}`,
+    `  export UNDERMOON_BACKUP_KEY_FILE=${quoteForShell(keyFile)} UNDERMOON_ENGINE=${quoteForShell(info.engineFile)}`,
+    format('list', location),
+    `${format('log', location)} --command del --key greeting     # prints the restore command`,
+    ...(previous === null
+      ? []
+      : [
+          `${format('restore', previous)} ${info.cluster} --on-conflict skip     # the previous start's data`,
+        ]),
+    '',
+  ];
 }

@@ -22,6 +22,8 @@ export interface UpRequest {
   readonly options: LocalClusterOptions;
   /** Run the tour and exit, instead of running until a signal. */
   readonly isTour: boolean;
+  /** Where to keep the backup archives and their key, if anywhere. */
+  readonly backupDirectory: string | null;
   /** The command that runs this CLI. */
   readonly self: string;
 }
@@ -39,8 +41,13 @@ const FLAGS: Readonly<Record<string, string>> = {
 };
 
 /** Runs a local cluster until a signal or the end of the tour, and returns the exit code. */
-export function runUp({ options, isTour, self }: UpRequest, reporter: Reporter): Promise<number> {
+export async function runUp(request: UpRequest, reporter: Reporter): Promise<number> {
+  const { options, isTour, backupDirectory, self } = request;
   const startedAt = Date.now();
+  const backup =
+    backupDirectory === null
+      ? null
+      : new (await import('./local-backup.ts')).LocalBackup(backupDirectory);
   return withStopSignals(async ({ signal, forceSignal }) => {
     let cluster: LocalCluster | undefined;
     try {
@@ -55,10 +62,13 @@ export function runUp({ options, isTour, self }: UpRequest, reporter: Reporter):
         onWarning: reporter.note,
         onExit: (process, exit) => cluster && reporter.event(toExitEvent(cluster, process, exit)),
       });
+      await backup?.start(cluster, reporter, signal);
+      if (signal.aborted) return 0;
       const members = (await cluster.getMembers()).map(({ address }) => address);
       const files = cluster.credentialFiles;
       const connect = files === null ? null : prepareConnectInfo(cluster, files, self);
-      reporter.ready(createReadyInfo(cluster, connect, Date.now() - startedAt), members);
+      const info = createReadyInfo(cluster, connect, backup?.info ?? null, Date.now() - startedAt);
+      reporter.ready(info, members);
       const report = await watch(cluster, isTour, reporter, signal);
       const reason = report === null ? String(signal.reason) : 'tour finished';
       reporter.event({ event: 'stopping', reason });
@@ -73,6 +83,7 @@ export function runUp({ options, isTour, self }: UpRequest, reporter: Reporter):
       const code = error.code === 'INVALID_OPTION' ? 'USAGE' : 'FAILED';
       throw new CommandError(code, message, { cause: error });
     } finally {
+      await backup?.stop();
       await cluster?.stop();
       reporter.close();
     }

@@ -105,10 +105,12 @@ export async function runBackup(options: RunBackupOptions): Promise<void> {
 /**
  * Adds one restorable point to an archive, from new snapshots of all shards. The shards' logs bring them to the same
  * instant, however long each snapshot takes.
- * @returns The time of the point, in milliseconds since the Unix epoch.
+ * @returns The time of the point and the time at which it counts as stale, in milliseconds since the Unix epoch.
  * @throws BackupError TIMEOUT if a shard stays unavailable for a minute, STORE, or as `runBackup`
  */
-export async function takeSnapshot(options: SnapshotOptions): Promise<{ readonly time: number }> {
+export async function takeSnapshot(
+  options: SnapshotOptions,
+): Promise<{ readonly time: number; readonly staleAt: number }> {
   const { maxAgeMs = 25 * HOUR_MS, logger = silentLogger } = options;
   checkDuration('maxAgeMs', maxAgeMs, Number.MAX_SAFE_INTEGER);
   return await withArchiver('snapshot', options, ['maxAgeMs'], async (archiver, stopping) => {
@@ -119,7 +121,7 @@ export async function takeSnapshot(options: SnapshotOptions): Promise<{ readonly
       const time = await archiveOnePoint(archiver, stopping, options);
       await archiver.close();
       await archiver.maintain();
-      return { time };
+      return { time, staleAt: time + maxAgeMs };
     } finally {
       await report();
     }

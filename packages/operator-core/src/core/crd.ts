@@ -200,7 +200,7 @@ const userSchema = (): Schema => ({
 
 const backupSchemas = (): Schema => ({
   backup: archiveSchema('Backs up the cluster continuously. Requires Redis 7 or Valkey.', {
-    keep: stringField('Retention period.', { pattern: '^[1-9][0-9]*[mhd]$', default: '7d' }),
+    keep: stringField('Retention period.', { pattern: '^[1-9][0-9]*[hd]$', default: '7d' }),
   }),
   restore: archiveSchema('Fills a new cluster from a backup. An existing cluster ignores it.', {
     at: stringField('Time to restore. If unset, the newest is used.', { format: 'date-time' }),

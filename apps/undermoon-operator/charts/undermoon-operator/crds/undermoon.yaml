@@ -287,7 +287,7 @@
                       "keep": {
                         "type": "string",
                         "description": "Retention period.",
-                        "pattern": "^[1-9][0-9]*[mhd]$",
+                        "pattern": "^[1-9][0-9]*[hd]$",
                         "default": "7d"
                       }
                     },

@@ -1,0 +1,275 @@
+// What the commands of commands/backup.ts do. Each function returns the exit code.
+import { toClusterName, type ClusterOptions } from '@undermoon/admin';
+import * as backup from '@undermoon/backup';
+import { escapeBytes } from '@undermoon/resp';
+import { formatBytes, formatDuration, quoteForShell } from '@undermoon/runtime';
+import { formatRanges } from '@undermoon/slots';
+
+import { getOwnCommand, usage, type Invocation } from '../command-line.ts';
+import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
+import { BROKER_FLAGS } from '../commands/broker-target.ts';
+import { requireConfirmation } from '../commands/confirm.ts';
+import { describeSkipped, readConflictPolicy } from '../commands/import.ts';
+import { CommandError } from '../errors.ts';
+import { formatTable } from '../output/status-table.ts';
+import { formatAmount } from '../output/units.ts';
+import { withStopSignals } from '../stop-signals.ts';
+import { readDuration, readTime } from '../time-flags.ts';
+import { BackupOutput, createLogger, explainBackupError, formatTime } from './output.ts';
+
+const NO_BACKUPS =
+  'nothing to restore yet. Use "undermoon backup run" or "undermoon backup snapshot"';
+
+interface Archive {
+  readonly location: string;
+  readonly key: { readonly file: string };
+  readonly signal: AbortSignal;
+}
+
+type Task<Options> = (options: Options, output: BackupOutput) => Promise<void>;
+
+/** `undermoon backup init`. */
+export function init(invocation: Invocation): Promise<number> {
+  return runWithCluster(invocation, async (options, output) => {
+    const { cluster, location, key } = options;
+    const result = await backup.initBackup({ ...options, force: invocation.has('force') });
+    output.print(
+      { cluster, ...result },
+      `cluster ${cluster} has its backup archive in ${result.location}`,
+      `${result.isKeyNew ? 'Generated the key' : 'The key is'} ${key.file}. Keep a copy on another machine, apart from the archive: nothing can be restored without it.`,
+      '\nNext, start the continuous backup (or schedule "backup snapshot"):',
+      formatCommand(invocation, ['run', cluster, location, '--keep', '7d']),
+    );
+  });
+}
+
+/** `undermoon backup run`. */
+export function run(invocation: Invocation): Promise<number> {
+  const keepMs = readKeep(invocation);
+  const snapshotIntervalMs = readDuration(invocation, 'snapshot-interval');
+  return runWithCluster(invocation, async (options, output) => {
+    const logger = createLogger((text, record) =>
+      output.print(record, `${record.time}  ${record.level.padEnd(5)}  ${text}`),
+    );
+    let newest: string | undefined;
+    const onRestorable = (time: number): void => {
+      output.clearProgress();
+      if (newest === undefined) logger.info({ from: formatTime(time) }, 'the backup is restorable');
+      newest = formatTime(time);
+    };
+    const { onProgress } = output;
+    await backup.runBackup({
+      ...options,
+      keepMs,
+      snapshotIntervalMs,
+      logger,
+      onProgress,
+      onRestorable,
+    });
+    if (newest === undefined) logger.warn({}, 'stopped without a new restorable point');
+    else logger.info({ to: newest }, 'stopped at the last restorable point');
+  });
+}
+
+/** `undermoon backup snapshot`. */
+export function snapshot(invocation: Invocation): Promise<number> {
+  const keepMs = readKeep(invocation);
+  const maxAgeMs = readDuration(invocation, 'max-age');
+  return runWithCluster(invocation, async (options, output) => {
+    const { onProgress, onWarning } = output;
+    const logger = createLogger((text, { level }) => level === 'info' || onWarning(text));
+    const result = await backup.takeSnapshot({ ...options, keepMs, maxAgeMs, logger, onProgress });
+    output.print(
+      { cluster: options.cluster, ...result },
+      `backed up cluster ${options.cluster} as of ${formatTime(result.time)}; without a newer backup, it counts as stale at ${formatTime(result.staleAt)}`,
+    );
+  });
+}
+
+/** `undermoon backup list`. */
+export function list(invocation: Invocation): Promise<number> {
+  return runWithArchive(invocation, async (archive, output) => {
+    const result = await backup.listBackups(archive);
+    const title = `backup of cluster ${result.cluster} in ${result.location}`;
+    const newest = result.periods.at(-1)?.to;
+    if (newest === undefined) return output.print(result, `${title}: ${NO_BACKUPS}`);
+    const rows = [
+      ...result.periods.map((period) => formatPeriod(period, 'restorable')),
+      ...result.gaps.map((gap) => formatPeriod(gap, `gap in slots ${formatRanges(gap.slots)}`)),
+    ].toSorted((a, b) => a.join().localeCompare(b.join()));
+    const age = formatDuration(Math.max(0, Date.now() - newest));
+    const table = formatTable(['FROM', 'TO', 'LENGTH', 'STATE'], rows);
+    output.print(result, `${title}: the newest point is ${age} old\n`, table);
+  });
+}
+
+function formatPeriod({ from, to }: backup.Period, state: string): string[] {
+  return [formatTime(from), formatTime(to), from === to ? '-' : formatDuration(to - from), state];
+}
+
+/** `undermoon backup log`. */
+export function log(invocation: Invocation): Promise<number> {
+  const query = {
+    command: invocation.text('command') ?? undefined,
+    match: invocation.text('key') ?? undefined,
+    from: readTime(invocation, 'since', { needsZone: true }),
+    to: readTime(invocation, 'until', { needsZone: true }),
+    values: invocation.has('values'),
+  };
+  return runWithArchive(invocation, async (archive, output) => {
+    const { cluster, periods } = await backup.listBackups(archive);
+    const newest = periods.at(-1)?.to;
+    if (newest === undefined) return output.explain(NO_BACKUPS);
+    const closed = new AbortController();
+    process.stdout.once('error', () => closed.abort());
+    let [first, last] = [Infinity, 0];
+    for await (const entry of backup.searchLog({
+      ...archive,
+      ...query,
+      onProgress: output.onProgress,
+    })) {
+      if (closed.signal.aborted) return;
+      if (last === 0)
+        output.explain(`${'RESTORE AT'.padEnd(26)}${'RAN BEFORE'.padEnd(26)}DB   COMMAND`);
+      [first, last] = [Math.min(first, entry.restoreAt), entry.restoreAt];
+      printEntry(output, entry);
+    }
+    if (last === 0)
+      return output.explain(`no matching writes; the archive ends at ${formatTime(newest)}`);
+    const match = query.match === undefined ? [] : ['--match', query.match];
+    const suggest = (which: string, time: number): void => {
+      const flags = ['--at', formatTime(time), ...match, '--on-conflict', 'skip'];
+      const command = formatCommand(invocation, ['restore', archive.location, cluster, ...flags]);
+      output.explain(`\nTo bring back deleted keys as they were before ${which}:`, command);
+    };
+    if (first !== last) suggest('the first of these writes', first);
+    suggest(first === last ? 'that' : 'the last one', last);
+    output.explain('\nWith --on-conflict replace, keys that still exist get their old values too.');
+  });
+}
+
+function printEntry(output: BackupOutput, entry: backup.LogEntry): void {
+  const { restoreAt, to, database, command } = entry;
+  const [keys, args] = [entry.keys.map(escapeBytes), entry.args?.map(escapeBytes)];
+  const words = [command, ...(args ?? keys).map((word) => `"${word}"`)].join(' ');
+  const line = `${formatTime(restoreAt)}  ${formatTime(to)}  ${`${database ?? 'all'}`.padEnd(3)}  ${words}`;
+  output.print({ ...entry, keys, args }, line);
+}
+
+/** `undermoon backup restore`. */
+export async function restore(invocation: Invocation): Promise<number> {
+  const options = {
+    ...readSelection(invocation),
+    cluster: toClusterName(invocation.args[1] ?? '', 'name'),
+    onConflict: readConflictPolicy(invocation),
+    settings: invocation.has('settings'),
+    users: invocation.has('users'),
+  };
+  const { cluster, match, at } = options;
+  if (options.onConflict === 'replace') {
+    const keys = match === undefined ? 'all keys' : `the keys that match ${JSON.stringify(match)}`;
+    const time = at === undefined ? 'the newest backup' : formatTime(at);
+    const question = `Overwrite ${keys} in cluster ${cluster} with their values from ${time}? Later writes to them are lost.`;
+    await requireConfirmation(invocation, question);
+  }
+  return runWithBroker(invocation, ({ admin }) =>
+    runWithArchive(invocation, async (archive, output) => {
+      const callbacks = { onProgress: output.onProgress, onWarning: output.onWarning };
+      const report = await backup.restoreBackup({ ...admin, ...archive, ...options, ...callbacks });
+      const text = `cluster ${cluster} restored ${describeKeys(report)}${describeSkipped(report.skippedKeys)}`;
+      output.print({ cluster, ...report }, text);
+      if (options.settings)
+        output.explain(`changed settings: ${report.settings.join(', ') || 'none'}`);
+      if (options.users) output.explain(`restored users: ${report.users.join(', ') || 'none'}`);
+    }),
+  );
+}
+
+/** `undermoon backup export`. */
+export function exportFile(invocation: Invocation): Promise<number> {
+  const file = invocation.args[1] ?? '';
+  const options = { ...readSelection(invocation), file, raw: invocation.has('raw') };
+  return runWithArchive(invocation, async (archive, output) => {
+    const { onProgress, onWarning } = output;
+    const report = await backup.exportBackup({ ...archive, ...options, onProgress, onWarning });
+    const text = `wrote ${file} (${formatBytes(report.bytes)}) with ${describeKeys(report)}`;
+    output.print({ file, ...report }, text);
+  });
+}
+
+function describeKeys({ keys, time, expiredKeys }: backup.ExtractReport): string {
+  const expired = ` (${expiredKeys} more had expired; see --ttl)`;
+  return `${formatAmount(keys, 'key')} as of ${formatTime(time)}${expiredKeys > 0 ? expired : ''}`;
+}
+
+/** `undermoon backup verify`. */
+export function verify(invocation: Invocation): Promise<number> {
+  const options = { ...readScratchOptions(invocation), replay: invocation.has('replay') };
+  return runWithArchive(invocation, async (archive, output) => {
+    const { onProgress } = output;
+    const report = await backup.verifyBackup({ ...archive, ...options, onProgress });
+    const { objects, bytes, replays, comparisons, problems } = report;
+    const replayed = `, with ${formatAmount(replays, 'replay')} and ${formatAmount(comparisons, 'snapshot comparison')}`;
+    const checked = `checked ${formatAmount(objects, 'object')} (${formatBytes(bytes)})${options.replay ? replayed : ''}`;
+    output.print(report, checked, ...problems.map(({ message }) => message));
+    const damage = `${archive.location} is damaged: found ${formatAmount(problems.length, 'problem')}. Take a new backup with "undermoon backup snapshot"`;
+    if (problems.length > 0) throw new CommandError('FAILED', damage);
+    output.explain(`${archive.location} is intact`);
+  });
+}
+
+/** Runs a command whose arguments are a cluster and a location. */
+function runWithCluster(
+  invocation: Invocation,
+  task: Task<Archive & ClusterOptions>,
+): Promise<number> {
+  const cluster = readClusterName(invocation);
+  const rest = { ...invocation, args: invocation.args.slice(1) };
+  return runWithBroker(invocation, ({ admin }) =>
+    runWithArchive(rest, (archive, output) => task({ ...admin, ...archive, cluster }, output)),
+  );
+}
+
+/** Runs a command whose first argument is a location. The first signal aborts it, and the second exits at once. */
+async function runWithArchive(invocation: Invocation, task: Task<Archive>): Promise<number> {
+  const file = invocation.text('key-file') ?? invocation.env['UNDERMOON_BACKUP_KEY_FILE'];
+  if (!file)
+    throw usage(
+      'backups are encrypted: pass --key-file <path>, or set UNDERMOON_BACKUP_KEY_FILE. "backup init" generates the file',
+    );
+  const output = new BackupOutput(invocation.has('json'));
+  await withStopSignals(({ signal, forceSignal }) => {
+    forceSignal.addEventListener('abort', () => process.exit(1));
+    const running = task({ location: invocation.args[0] ?? '', key: { file }, signal }, output);
+    return running.catch(explainBackupError).finally(() => output.clearProgress());
+  });
+  return 0;
+}
+
+/** The minimum rejects `6m` from someone who means months. */
+function readKeep(invocation: Invocation): number | undefined {
+  return readDuration(invocation, 'keep', '1h');
+}
+
+function readSelection(invocation: Invocation): Omit<backup.ExtractOptions, keyof Archive> {
+  const ttl = invocation.text('ttl') ?? 'absolute';
+  if (ttl !== 'absolute' && ttl !== 'remaining')
+    throw usage(`--ttl: expected absolute or remaining, got ${JSON.stringify(ttl)}`);
+  const at = readTime(invocation, 'at', { needsZone: true });
+  const match = invocation.text('match') ?? undefined;
+  const allowStale = invocation.has('allow-stale');
+  return { at, allowStale, match, ttl, ...readScratchOptions(invocation) };
+}
+
+function readScratchOptions(invocation: Invocation): backup.ScratchOptions {
+  const read = (flag: string): string | undefined => invocation.text(flag) ?? undefined;
+  return { engine: read('engine'), scratch: read('scratch'), tempDir: read('temp-dir') };
+}
+
+/** Formats another backup command to paste, with the key and connection flags of this one. */
+function formatCommand(invocation: Invocation, args: readonly string[]): string {
+  const flags = [{ name: 'key-file', value: 'path' }, ...BROKER_FLAGS]
+    .filter(({ name }) => invocation.has(name))
+    .flatMap(({ name, value }) => [`--${name}`, ...(value ? [invocation.text(name) ?? ''] : [])]);
+  return `  ${getOwnCommand(invocation)} backup ${[...args, ...flags].map(quoteForShell).join(' ')}`;
+}

@@ -1,0 +1,94 @@
+import { AdminError } from '@undermoon/admin';
+import { BackupError, type Progress } from '@undermoon/backup';
+import { formatBytes, formatDuration, type LogFields, type Logger } from '@undermoon/runtime';
+
+import { CommandError } from '../errors.ts';
+import { LiveScreen } from '../output/live-screen.ts';
+import { printJson, printText, toPrintable } from '../output/print.ts';
+
+const REDRAW_MS = 200;
+const LOG_INTERVAL_MS = 5000;
+/** A longer silence separates two of the archiver's snapshots. */
+const SILENCE_MAX_MS = 60_000;
+
+/** Prints results on stdout, and warnings and progress on stderr: live on a terminal, otherwise a line every 5 seconds. */
+export class BackupOutput {
+  readonly #isJson: boolean;
+  readonly #screen = process.stderr.isTTY ? new LiveScreen(process.stderr) : null;
+  /** The sample from which the rate is measured. */
+  #start = { phase: '', doneBytes: 0, time: 0 };
+  #last = { doneBytes: 0, time: 0 };
+  #printedAt = 0;
+
+  constructor(isJson: boolean) {
+    this.#isJson = isJson;
+  }
+
+  print(json: unknown, ...lines: string[]): void {
+    this.clearProgress();
+    if (this.#isJson) printJson(json);
+    else printText(lines.join('\n'));
+  }
+
+  /** Prints lines that the JSON output leaves out. */
+  explain(...lines: string[]): void {
+    if (!this.#isJson) this.print(null, ...lines);
+  }
+
+  readonly onWarning = (message: string): void => {
+    this.clearProgress();
+    process.stderr.write(`undermoon: ${nameFlags(message)}\n`);
+  };
+
+  readonly onProgress = ({ phase, doneBytes, totalBytes }: Progress): void => {
+    const time = performance.now();
+    const isRestart = doneBytes < this.#last.doneBytes || time - this.#last.time > SILENCE_MAX_MS;
+    if (isRestart || phase !== this.#start.phase) this.#start = { phase, doneBytes, time };
+    this.#last = { doneBytes, time };
+    if (time - this.#printedAt < (this.#screen === null ? LOG_INTERVAL_MS : REDRAW_MS)) return;
+    this.#printedAt = time;
+    const total = Math.max(doneBytes, totalBytes, 1);
+    const bytesPerMs = (doneBytes - this.#start.doneBytes) / (time - this.#start.time);
+    const leftMs = 1000 * Math.ceil((total - doneBytes) / bytesPerMs / 1000);
+    const left = bytesPerMs > 0 && leftMs > 0 ? `, about ${formatDuration(leftMs)} left` : '';
+    const line = `${phase}: ${Math.floor((100 * doneBytes) / total)} % of ${formatBytes(total)}${left}`;
+    if (this.#screen === null) process.stderr.write(`${line}\n`);
+    else this.#screen.draw([line]);
+  };
+
+  clearProgress(): void {
+    this.#screen?.draw([]);
+  }
+}
+
+/** Creates a logger that passes on each message except debug messages, as text and as a record. */
+export function createLogger(
+  write: (text: string, record: { level: string; time: string; msg: string }) => void,
+): Logger {
+  const log = (level: string) => (fields: LogFields, msg: string) => {
+    const details = Object.values(fields).map((value) => `: ${String(value)}`);
+    write(msg + details.join(''), { level, time: formatTime(Date.now()), ...fields, msg });
+  };
+  return { debug: () => undefined, info: log('info'), warn: log('warn'), error: log('error') };
+}
+
+/** Formats a time for `--at`. Without the milliseconds, it would select the previous point. */
+export function formatTime(time: Date | number): string {
+  return new Date(time).toISOString();
+}
+
+/** Rethrows an expected failure of the library as a `CommandError` that names flags instead of options. */
+export function explainBackupError(cause: unknown): never {
+  if (!(cause instanceof BackupError || cause instanceof AdminError)) throw cause;
+  const code = cause.code === 'INVALID_ARGUMENT' ? 'USAGE' : 'FAILED';
+  throw new CommandError(code, nameFlags(cause.message), { cause });
+}
+
+const RENAMED: Readonly<Record<string, string>> = { key: 'key-file', from: 'since', to: 'until' };
+
+function nameFlags(message: string): string {
+  return toPrintable(message).replaceAll(
+    /(?<![^\s(])options\.(\w+?)(?:Ms)?\b/g,
+    (_, name: string) => `--${RENAMED[name] ?? name.replaceAll(/[A-Z]/g, '-$&').toLowerCase()}`,
+  );
+}

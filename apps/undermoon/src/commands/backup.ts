@@ -1,0 +1,166 @@
+import type * as Actions from '../backup/actions.ts';
+import type { Command, Flag } from '../command-line.ts';
+import { BROKER_FLAGS, JSON_FLAG } from './broker-target.ts';
+import { YES_FLAG } from './confirm.ts';
+
+const KEY_FLAG: Flag = {
+  name: 'key-file',
+  value: 'path',
+  doc: 'File with the encryption key (default: $UNDERMOON_BACKUP_KEY_FILE)',
+};
+const KEEP_FLAG: Flag = {
+  name: 'keep',
+  value: 'duration',
+  doc: 'Delete older backups, as in 48h or 7d (default: delete nothing)',
+};
+const POINT_FLAGS: readonly Flag[] = [
+  {
+    name: 'at',
+    value: 'time',
+    doc: 'ISO 8601 time with a zone, or a duration ago (default: newest)',
+  },
+  { name: 'allow-stale', doc: 'If --at is in a gap, accept the data from before it' },
+  { name: 'match', value: 'pattern', doc: 'Only the keys that match, in any database' },
+  { name: 'ttl', value: 'mode', doc: 'Keep "absolute" expiry times (default) or "remaining" TTLs' },
+];
+const SCRATCH_FLAGS: readonly Flag[] = [
+  {
+    name: 'engine',
+    value: 'path',
+    doc: 'Server for the replay (default: $UNDERMOON_ENGINE, then PATH)',
+  },
+  { name: 'scratch', value: 'path', doc: 'Replay in the running server at <path>/scratch.sock' },
+  { name: 'temp-dir', value: 'path', doc: 'Directory for unencrypted temporary files' },
+];
+
+/** Loads the backup library only when a command runs, not for help or completion. */
+function runLazily(action: keyof typeof Actions): Command['run'] {
+  return async (invocation) => (await import('../backup/actions.ts'))[action](invocation);
+}
+
+/** `undermoon backup …`. */
+export const BACKUP_COMMANDS: readonly Command[] = [
+  {
+    name: 'backup init',
+    args: ['name', 'location'],
+    summary: 'Create an encrypted backup archive for a cluster.',
+    details:
+      'The location is an empty directory or s3://bucket/prefix. A missing key file is generated.\n' +
+      'For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.',
+    flags: [
+      KEY_FLAG,
+      { name: 'force', doc: 'Switch from another archive, which stays restorable' },
+      ...BROKER_FLAGS,
+    ],
+    examples: ['undermoon backup init demo s3://backups/demo --key-file backup.key'],
+    run: runLazily('init'),
+  },
+  {
+    name: 'backup run',
+    args: ['name', 'location'],
+    summary: 'Back up a cluster continuously until stopped.',
+    details:
+      'With logins, it needs a token with the role "backup", and UNDERMOON_BACKEND_PASSWORD.',
+    flags: [
+      KEY_FLAG,
+      KEEP_FLAG,
+      {
+        name: 'snapshot-interval',
+        value: 'duration',
+        doc: 'Time between snapshots (default: 24h)',
+      },
+      ...BROKER_FLAGS,
+    ],
+    examples: ['undermoon backup run demo s3://backups/demo --keep 7d'],
+    run: runLazily('run'),
+  },
+  {
+    name: 'backup snapshot',
+    args: ['name', 'location'],
+    summary: 'Back up one point in time and exit, as from cron.',
+    flags: [
+      KEY_FLAG,
+      KEEP_FLAG,
+      { name: 'max-age', value: 'duration', doc: 'Age at which it is stale (default: 25h)' },
+      ...BROKER_FLAGS,
+    ],
+    examples: ['undermoon backup snapshot demo s3://backups/demo --keep 30d'],
+    run: runLazily('snapshot'),
+  },
+  {
+    name: 'backup list',
+    args: ['location'],
+    summary: 'Show the restorable periods and their gaps.',
+    flags: [KEY_FLAG, JSON_FLAG],
+    examples: ['undermoon backup list s3://backups/demo'],
+    run: runLazily('list'),
+  },
+  {
+    name: 'backup log',
+    args: ['location'],
+    summary: 'Find a write, and print the command that undoes it.',
+    details:
+      'Lists writes as they were replicated, oldest first. Expiry and eviction appear as DEL or UNLINK.',
+    flags: [
+      { name: 'command', value: 'name', doc: 'Only this command, such as flushall or del' },
+      { name: 'key', value: 'pattern', doc: 'Only writes to the keys that match' },
+      { name: 'since', value: 'time', doc: 'Start at a duration ago (30m) or an ISO 8601 time' },
+      { name: 'until', value: 'time', doc: 'End at this time' },
+      { name: 'values', doc: 'Print all arguments, not only the keys' },
+      KEY_FLAG,
+      JSON_FLAG,
+    ],
+    examples: ["undermoon backup log s3://backups/demo --command del --key 'cart:*' --since 2h"],
+    run: runLazily('log'),
+  },
+  {
+    name: 'backup restore',
+    args: ['location', 'name'],
+    summary: 'Restore a point in time into a cluster of any size.',
+    details:
+      'The cluster must be empty unless you pass --on-conflict. A restore never deletes keys.',
+    flags: [
+      ...POINT_FLAGS,
+      { name: 'on-conflict', value: 'policy', doc: '"skip" or "replace" the keys that exist' },
+      { name: 'settings', doc: 'Also restore the cluster settings' },
+      { name: 'users', doc: 'Also restore the ACL users' },
+      ...SCRATCH_FLAGS,
+      KEY_FLAG,
+      YES_FLAG,
+      ...BROKER_FLAGS,
+    ],
+    examples: [
+      'undermoon backup restore s3://backups/demo new --at 2027-01-05T09:41:07Z',
+      "undermoon backup restore s3://backups/demo demo --at 10m --match 'cart:*' --on-conflict skip",
+    ],
+    run: runLazily('restore'),
+  },
+  {
+    name: 'backup export',
+    args: ['location', 'file'],
+    summary: 'Write a point in time to one RDB file.',
+    flags: [
+      ...POINT_FLAGS,
+      { name: 'raw', doc: 'Accept values that the proxies have compressed' },
+      ...SCRATCH_FLAGS,
+      KEY_FLAG,
+      JSON_FLAG,
+    ],
+    examples: ['undermoon backup export s3://backups/demo dump.rdb --at 1h'],
+    run: runLazily('exportFile'),
+  },
+  {
+    name: 'backup verify',
+    args: ['location'],
+    summary: 'Check an archive for missing or altered objects.',
+    details: 'Exits with code 1 if the archive is damaged or has nothing to restore.',
+    flags: [
+      { name: 'replay', doc: 'Also replay the logs, and compare them with later snapshots' },
+      ...SCRATCH_FLAGS,
+      KEY_FLAG,
+      JSON_FLAG,
+    ],
+    examples: ['undermoon backup verify s3://backups/demo --replay'],
+    run: runLazily('verify'),
+  },
+];
