@@ -60,6 +60,7 @@ const LONG_TESTS = [
   'packages/proxy-core/test/security/script-gate.test.ts',
   'tools/bench/test/smoke.test.ts',
   'tools/cluster-sim/test/model-check.test.ts',
+  'tools/e2e/test/backup-restore.test.ts',
   'tools/e2e/test/broker-faults.test.ts',
   'tools/e2e/test/backup-archiver.test.ts',
   'tools/e2e/test/chaos.test.ts',
