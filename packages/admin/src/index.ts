@@ -48,6 +48,7 @@ export type { ImportEvent, ImportOptions, ImportReport } from './import/import-d
 export type { CommonImportOptions, ConflictPolicy, DatabaseMap } from './import/import-options.ts';
 export { checkImportTarget, importRdbFile } from './import/import-rdb-file.ts';
 export type { RdbImportOptions } from './import/import-rdb-file.ts';
+export type { RdbSummary } from './import/rdb-files.ts';
 export type { RdbImportReport } from './import/rdb-loader.ts';
 export type { ImportProgress } from './import/import-session.ts';
 export { verifyImport } from './import/verify-import.ts';

@@ -25,7 +25,7 @@ export type { KeyDecision, KeyWrite } from './key-owners.ts';
 export { formatRecord, parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 export type { MigrationRecord, RecordEntry } from './migration-record.ts';
 export { NAMESPACE_PREFIX, parseNamespacedKey } from './namespaced-key.ts';
-export { buildRestorePayload, parseStoredKey, readRdbFile } from './rdb-file.ts';
+export { buildRestorePayload, isPortableValue, parseStoredKey, readRdbFile } from './rdb-file.ts';
 export type { RdbFileItem } from './rdb-file.ts';
 export type { TransferEndpoint } from './server-link.ts';
 export { SharedSource } from './shared-source.ts';

@@ -37,6 +37,8 @@ const BOOKKEEPING_KEYS = [
   /^undermoon:(?:commit|reset)$/,
 ];
 
+/** The RDB version of Redis 7.0, and the lowest possible `proto-max-bulk-len`. */
+const PORTABLE = { rdbVersion: 10, bytes: 1024 * 1024 };
 const CHUNK_BYTES = 256 * 1024;
 
 const MODULE_DATA =
@@ -102,4 +104,11 @@ function listLeftovers(text: Buffer | null): RdbFileItem[] {
   return record
     .filter(({ state }) => state !== 'taken')
     .map(({ ranges }) => ({ type: 'leftovers', slots: ranges }));
+}
+
+/** Checks whether every server from Redis 7.0 on accepts a value, provided that it is well-formed. */
+export function isPortableValue({ kind, typeSince, dumpBytes, isLast }: RdbEntry): boolean {
+  return (
+    isLast && kind !== 'module' && typeSince <= PORTABLE.rdbVersion && dumpBytes < PORTABLE.bytes
+  );
 }

@@ -8,7 +8,7 @@ import {
   type CommonImportOptions,
 } from './import-options.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
-import { checkFiles } from './rdb-files.ts';
+import { checkFiles, trustFile, type RdbSummary } from './rdb-files.ts';
 import { RdbLoader, type RdbImportReport } from './rdb-loader.ts';
 import { fetchKeyPrefixes } from './target-databases.ts';
 
@@ -24,13 +24,13 @@ export interface RdbImportOptions extends CommonImportOptions {
   /** Called while keys are written, with the size of the values. */
   readonly onProgress?: ((progress: { doneBytes: number; totalBytes: number }) => void) | undefined;
   /**
-   * Declares that no key occurs twice and all values are well-formed. The dry run then covers only the values that
-   * some server from Redis 7.0 on could reject. Default: false.
+   * Describes a single file that the caller has just written from a server's data, with no key twice. The file is then
+   * not checked in advance, and the dry run covers only values that are not portable. Default: none.
    */
-  readonly isTrusted?: boolean | undefined;
+  readonly summary?: RdbSummary | undefined;
 }
 
-const OPTIONS = [...COMMON_IMPORT_OPTIONS, 'path', 'onWarning', 'onProgress', 'isTrusted'] as const;
+const OPTIONS = [...COMMON_IMPORT_OPTIONS, 'path', 'onWarning', 'onProgress', 'summary'] as const;
 const NOTHING_WRITTEN = 'Nothing was written.';
 
 /**
@@ -42,10 +42,13 @@ const NOTHING_WRITTEN = 'Nothing was written.';
 export function importRdbFile(options: RdbImportOptions): Promise<RdbImportReport> {
   return runOperation(options, OPTIONS, async (context) => {
     const { signal, access } = context;
-    const { onConflict = 'fail', isTrusted = false, onProgress } = options;
+    const { onConflict = 'fail', summary, onProgress } = options;
     const paths = checkImportOptions(options, 'path', options.path);
     const target = await resolveWritableTarget(context, options);
-    const files = await addOutcome(checkFiles(paths, { ...options, signal }), NOTHING_WRITTEN);
+    const isTrusted = summary !== undefined;
+    const files = isTrusted
+      ? [trustFile(paths, summary, options.databases)]
+      : await addOutcome(checkFiles(paths, { ...options, signal }), NOTHING_WRITTEN);
     const databases = [...new Set(files.flatMap((file) => [...file.databases]))];
     const prefixes = await fetchKeyPrefixes(target, access.proxies, databases, options.databases);
     const restore = async (isDryRun: boolean): Promise<RdbImportReport> => {

@@ -12,19 +12,23 @@ import { LibraryVersions } from './preflight.ts';
 
 export type RdbKey = Extract<RdbFileItem, { type: 'key' }>;
 
-/** An RDB file that is intact. */
-export interface CheckedFile {
-  readonly path: string;
-  /** The selected databases that have keys. */
+/** What an import must know about an RDB file before it writes. */
+export interface RdbSummary {
+  /** The databases that have keys, as clients see them. */
   readonly databases: ReadonlySet<number>;
+  /** The encoded size of the values. */
+  readonly valueBytes: number;
+  /** True if `isPortableValue` of `@undermoon/migration` holds for all keys, so that no dry run is needed. */
+  readonly isPortable: boolean;
+}
+
+/** An RDB file that is intact. Its `databases` are only the selected ones. */
+export interface CheckedFile extends RdbSummary {
+  readonly path: string;
   /** The slots of each migration that left copies of keys in this file. */
   readonly leftovers: readonly SlotRanges[];
   /** The slots that have keys. */
   readonly slots: ReadonlySet<number>;
-  /** The size of the values, as RESTORE payloads. */
-  readonly valueBytes: number;
-  /** True if `isPortable` holds for all keys. */
-  readonly isPortable: boolean;
   /** Checks whether a key is imported, unless it has expired. */
   includes(key: RdbKey): boolean;
 }
@@ -38,8 +42,6 @@ interface CheckOptions {
 /** `redis-cli --cluster backup` writes this list of nodes after the last RDB file. */
 const MANIFEST = 'nodes.json';
 const BACKUP_FILE = /^redis-node-.*\.rdb$/;
-/** The RDB version of Redis 7.0, and the lowest possible `proto-max-bulk-len`. */
-const PORTABLE = { rdbVersion: 10, bytes: 1024 * 1024 };
 const OTHER_WAY = 'If a Redis server can load the file, import from that server instead.';
 
 /**
@@ -77,6 +79,20 @@ export async function checkFiles(
   return files;
 }
 
+/**
+ * Accepts the caller's summary in place of `checkFiles`.
+ * @throws AdminError INVALID_ARGUMENT
+ */
+export function trustFile(
+  [path, ...others]: readonly string[],
+  summary: RdbSummary,
+  selected: DatabaseMap | undefined,
+): CheckedFile {
+  if (path === undefined || others.length > 0 || selected !== undefined)
+    throw new AdminError('INVALID_ARGUMENT', 'summary: expected one path and no databases');
+  return { ...summary, path, leftovers: [], slots: new Set(), includes: () => true };
+}
+
 async function listFiles(path: string): Promise<readonly string[]> {
   if (!(await stat(path)).isDirectory()) return [path];
   const names = await readdir(path);
@@ -109,7 +125,7 @@ async function checkFile(
   const isLeftover = new Uint8Array(SLOT_COUNT);
   const includes = ({ database, slot }: RdbKey): boolean =>
     isLeftover[slot] === 0 && (selected === undefined || database in selected);
-  const totals = { valueBytes: 0, isPortable: true };
+  let valueBytes = 0;
   await visitItems(path, signal, (item) => {
     if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
     if (item.type === 'leftovers') leftovers.push(item.slots);
@@ -118,9 +134,8 @@ async function checkFile(
       libraries.add(path, /name=(\S+)/i.exec(code)?.[1] ?? code, code);
     }
     if (item.type !== 'key') return;
-    totals.valueBytes += item.entry.dumpBytes;
+    valueBytes += item.entry.valueEnd - item.entry.valueStart;
     if (hasExpired(item)) return;
-    totals.isPortable &&= isPortable(item);
     slots.add(item.slot);
     if (includes(item)) databases.add(item.database);
     if (!isInternalKey(item.key)) return;
@@ -130,7 +145,7 @@ async function checkFile(
     );
   });
   for (const slot of leftovers.flatMap(listSlots)) isLeftover[slot] = 1;
-  return { path, databases, leftovers, slots, includes, ...totals };
+  return { path, databases, leftovers, slots, includes, valueBytes, isPortable: false };
 }
 
 /** Calls `onItem` for each item of a file, and waits for `afterBatch` after every few hundred kilobytes. */
@@ -151,15 +166,6 @@ export async function visitItems(
     const isFileError = error instanceof Error && 'syscall' in error;
     throw wrapError(`Cannot read ${path}`, error, isFileError ? '' : `. ${OTHER_WAY}`);
   }
-}
-
-/** Checks whether every server from Redis 7.0 on accepts a value, provided that it is well-formed. */
-export function isPortable({ entry }: RdbKey): boolean {
-  return (
-    entry.kind !== 'module' &&
-    entry.typeSince <= PORTABLE.rdbVersion &&
-    entry.dumpBytes < PORTABLE.bytes
-  );
 }
 
 export function hasExpired({ entry: { expiresAt } }: RdbKey): boolean {

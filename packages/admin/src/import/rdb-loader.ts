@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import {
   describeError,
   isJournalKey,
+  isPortableValue,
   KeyOwner,
   KeyOwners,
   quoteKey,
@@ -17,14 +18,7 @@ import type { ConflictPolicy } from './import-options.ts';
 import type { ImportTarget } from './import-session.ts';
 import { getSlotRanges } from './import-source.ts';
 import { addDumpedEntries } from './move-journals.ts';
-import {
-  hasExpired,
-  isPortable,
-  visitItems,
-  wrapError,
-  type CheckedFile,
-  type RdbKey,
-} from './rdb-files.ts';
+import { hasExpired, visitItems, wrapError, type CheckedFile, type RdbKey } from './rdb-files.ts';
 import { fetchDumpFormat, RestorePipeline } from './restore-pipeline.ts';
 
 /** The result of `importRdbFile`. */
@@ -71,7 +65,7 @@ export class RdbLoader {
 
   /** @throws AdminError IMPORT or INTERRUPTED */
   async load(files: readonly CheckedFile[], target: ImportTarget): Promise<RdbImportReport> {
-    const { isDryRun, isTrusted } = this.#options;
+    const { isDryRun } = this.#options;
     const totalBytes = files.reduce((sum, file) => sum + file.valueBytes, 0);
     const clients = new Map(
       target.nodes.map((node) => [node, new ImportClient(node.address, target.access)]),
@@ -83,7 +77,7 @@ export class RdbLoader {
         for (const slot of listSlots(getSlotRanges(node))) this.#bySlot[slot] = pipeline;
       }
       for (const file of files)
-        if (!(isDryRun && isTrusted && file.isPortable)) await this.#loadFile(file, totalBytes);
+        if (!(isDryRun && file.isPortable)) await this.#loadFile(file, totalBytes);
       await Promise.all(this.#journals.map((send) => send()));
       await Promise.all(this.#pipelines.map((pipeline) => pipeline.waitForReplica()));
       return this.#counts;
@@ -99,7 +93,7 @@ export class RdbLoader {
     const onItem = (item: RdbFileItem): void => {
       if (item.type === 'function' && !isDryRun) libraries.push(item.library);
       if (item.type !== 'key') return;
-      this.#doneBytes += item.entry.dumpBytes;
+      this.#doneBytes += item.entry.valueEnd - item.entry.valueStart;
       if (!file.includes(item)) return;
       const owner = (owners[item.database] ??= new KeyOwner(
         this.#owners,
@@ -125,13 +119,15 @@ export class RdbLoader {
     const prefix = prefixes.get(item.database);
     assert(prefix !== undefined);
     const name = prefix + item.key;
-    const pipeline = this.#bySlot[latin1KeySlot(name)];
+    const isRenamed = prefix !== '' || item.database !== item.entry.database;
+    const pipeline = this.#bySlot[isRenamed ? latin1KeySlot(name) : item.slot];
     assert(pipeline !== undefined);
     if (isDryRun) {
       if (!isTrusted) owner.admit(name, 'value');
       if (owner.conflict !== null)
         throw new AdminError('IMPORT', `${owner.conflict}. ${ONE_BY_ONE}`);
-      if (!isTrusted || !isPortable(item)) pipeline.add(item, this.#scratchKey, 1, false);
+      if (!isTrusted || !isPortableValue(item.entry))
+        pipeline.addRestore(item, this.#scratchKey, 1, false);
     } else if (isJournalKey(name)) {
       const payload = pipeline.buildPayload(item);
       this.#journals.push(() => addDumpedEntries(pipeline.client, name, payload));
@@ -142,10 +138,15 @@ export class RdbLoader {
   }
 
   async #flush(pipeline: RestorePipeline, path: string): Promise<void> {
+    const { isDryRun } = this.#options;
     const written = await pipeline.flush((key, error) => {
       this.#counts.skippedKeys += 1;
       if (this.#isSkipped(error)) return;
-      const reason = describeError('RESTORE', pipeline.client.address, error);
+      const reason = describeError(
+        isDryRun ? 'RESTORE' : 'the write',
+        pipeline.client.address,
+        error,
+      );
       throw new AdminError('IMPORT', `Cannot import ${quoteKey(key)} of ${path}: ${reason}`);
     });
     this.#counts.keys += written;

@@ -17,6 +17,10 @@ const BUFFER_BYTES = 512 * 1024;
 /** The replica may catch up after this many bytes. If it fell too far behind, it would need a full sync. */
 const UNREPLICATED_BYTES_MAX = 16 * 1024 * 1024;
 const REPLICA_WAIT_MS = 1000;
+/** Room for all of a command but its key and its value. */
+const FRAMING_BYTES_MAX = 256;
+/** What RESTORE replies where SET NX replies null. */
+const KEY_EXISTS = 'BUSYKEY Target key name already exists.';
 
 /** Finds out which RESTORE payloads a server accepts. */
 export async function fetchDumpFormat(client: ImportClient): Promise<DumpFormat> {
@@ -29,14 +33,15 @@ export async function fetchDumpFormat(client: ImportClient): Promise<DumpFormat>
   throw new AdminError('IMPORT', `${client.address} sent an unexpected reply to DUMP`);
 }
 
-/** Collects the RESTORE commands for one master in a buffer, and sends them with one write. */
+/** Collects the writes for one master in a buffer, and sends them with one write. */
 export class RestorePipeline {
   readonly client: ImportClient;
   readonly #format: DumpFormat;
   readonly #hasReplica: boolean;
   #bytes = Buffer.allocUnsafe(BUFFER_BYTES);
-  /** The unsent commands start here. */
+  /** The unsent commands are between these offsets. */
   #start = 0;
+  #end = 0;
   /** The key of each unsent command, and its end relative to `#start`. */
   #keys: string[] = [];
   #ends: number[] = [];
@@ -57,17 +62,23 @@ export class RestorePipeline {
 
   /** Adds a command that stores the item's value under a latin1 name. `expiresAt` is Unix milliseconds, or 0. */
   add(item: RdbKey, name: string, expiresAt: number, isReplacing: boolean): void {
-    // Strings are the same in all formats, so they need no intermediate copy.
-    const payload = item.entry.kind === 'string' ? null : this.buildPayload(item);
-    const size = payload?.length ?? item.entry.dumpBytes;
-    const head = `*${isReplacing ? 6 : 5}\r\n$7\r\nRESTORE\r\n${toBulk(name)}${toBulk(`${expiresAt}`)}$${size}\r\n`;
-    const tail = isReplacing ? REPLACING_TAIL : TAIL;
-    let at = this.#reserve(head.length + size + tail.length);
-    at += this.#bytes.write(head, at, 'latin1');
-    if (payload === null) item.entry.writeDump(this.#bytes, at);
-    else this.#bytes.set(payload, at);
-    this.#bytes.set(tail, at + size);
-    this.#keys.push(item.key);
+    const { valueBytes, plainStringStart: start, valueEnd } = item.entry;
+    if (start === -1) return this.addRestore(item, name, expiresAt, isReplacing);
+    // SET saves a checksum and a copy here, on the master and on its replica.
+    this.#begin('SET', 3 + (expiresAt > 0 ? 2 : 0) + (isReplacing ? 0 : 1), name, valueEnd - start);
+    this.#writeBytes(valueBytes, start, valueEnd);
+    if (expiresAt > 0) this.#writeBulk('PXAT').#writeBulk(`${expiresAt}`);
+    if (!isReplacing) this.#writeBulk('NX');
+    this.#finish(item.key);
+  }
+
+  /** Like `add`, but always with RESTORE. */
+  addRestore(item: RdbKey, name: string, expiresAt: number, isReplacing: boolean): void {
+    const payload = this.buildPayload(item);
+    this.#begin('RESTORE', isReplacing ? 6 : 5, name, payload.length);
+    this.#writeBulk(`${expiresAt}`).#writeBytes(payload, 0, payload.length).#writeBulk('ABSTTL');
+    if (isReplacing) this.#writeBulk('REPLACE');
+    this.#finish(item.key);
   }
 
   /**
@@ -77,11 +88,12 @@ export class RestorePipeline {
   async flush(onError: (key: string, error: string) => void): Promise<number> {
     const [keys, ends] = [this.#keys, this.#ends];
     [this.#keys, this.#ends] = [[], []];
-    const bytes = this.#bytes.subarray(this.#start, (this.#start += ends.at(-1) ?? 0));
+    const bytes = this.#bytes.subarray(this.#start, this.#end);
+    this.#start = this.#end;
     let count = 0;
     (await this.client.tryCallAll(bytes, ends)).forEach((result, i) => {
-      if (result.ok) count += 1;
-      else onError(keys[i] ?? '', result.message);
+      if (result.ok && result.value.type !== 'null') count += 1;
+      else onError(keys[i] ?? '', result.ok ? KEY_EXISTS : result.message);
     });
     this.#unreplicatedBytes += bytes.length;
     if (this.#unreplicatedBytes > UNREPLICATED_BYTES_MAX) await this.waitForReplica();
@@ -94,22 +106,44 @@ export class RestorePipeline {
     if (this.#hasReplica) await this.client.tryCall('WAIT', '1', `${REPLICA_WAIT_MS}`);
   }
 
-  /** Returns the offset for the next command. */
-  #reserve(size: number): number {
-    const unsent = this.#ends.at(-1) ?? 0;
-    if (this.#start + unsent + size > this.#bytes.length) {
-      const bytes = Buffer.allocUnsafe(unsent + size + BUFFER_BYTES);
-      this.#bytes.copy(bytes, 0, this.#start, this.#start + unsent);
+  #begin(command: string, argc: number, name: string, valueBytes: number): void {
+    const size = FRAMING_BYTES_MAX + name.length + valueBytes;
+    if (this.#end + size > this.#bytes.length) {
+      const bytes = Buffer.allocUnsafe(this.#end - this.#start + size + BUFFER_BYTES);
+      this.#end = this.#bytes.copy(bytes, 0, this.#start, this.#end);
       [this.#bytes, this.#start] = [bytes, 0];
     }
-    this.#ends.push(unsent + size);
-    return this.#start + unsent;
+    this.#writeHeader('*', argc).#writeBulk(command).#writeBulk(name);
   }
-}
 
-const TAIL = Buffer.from(`\r\n${toBulk('ABSTTL')}`);
-const REPLACING_TAIL = Buffer.from(`\r\n${toBulk('ABSTTL')}${toBulk('REPLACE')}`);
+  #finish(key: string): void {
+    this.#keys.push(key);
+    this.#ends.push(this.#end - this.#start);
+  }
 
-function toBulk(text: string): string {
-  return `$${text.length}\r\n${text}\r\n`;
+  #writeBytes(source: Buffer, start: number, end: number): this {
+    this.#writeHeader('$', end - start);
+    this.#end += source.copy(this.#bytes, this.#end, start, end);
+    return this.#writeLine('');
+  }
+
+  #writeBulk(text: string): this {
+    return this.#writeHeader('$', text.length).#writeLine(text);
+  }
+
+  #writeHeader(type: string, length: number): this {
+    this.#bytes[this.#end++] = type.charCodeAt(0);
+    return this.#writeLine(`${length}`);
+  }
+
+  /** For short strings, a loop is several times faster than `Buffer.write`, which `RespWriter` uses. */
+  #writeLine(text: string): this {
+    const bytes = this.#bytes;
+    let at = this.#end;
+    for (let i = 0; i < text.length; i++) bytes[at++] = text.charCodeAt(i);
+    bytes[at++] = 13;
+    bytes[at++] = 10;
+    this.#end = at;
+    return this;
+  }
 }

@@ -17,6 +17,9 @@ import type { ArchivedConfig } from '../archive/layout.ts';
 type Settings = Record<string, string | null>;
 type Warn = (message: string) => void;
 
+/** The rule `reset` would also add `sanitize-payload`. Stored rules always set the state and the commands. */
+const CLEARING_RULES = ['resetpass', 'resetkeys', 'resetchannels', 'clearselectors'];
+
 export function getCompression({ settings }: ArchivedConfig): string {
   return settings['compression_strategy'] ?? DEFAULT_CLUSTER_CONFIG.compressionStrategy;
 }
@@ -61,7 +64,7 @@ export async function restoreUsers(
   for (const { name: user, rules, maxConnections, maxCommandsPerSecond } of users) {
     const update = {
       user,
-      rules: ['reset', ...rules.split(' ')],
+      rules: [...CLEARING_RULES, ...rules.split(' ')],
       maxConnections,
       maxCommandsPerSecond,
     };

@@ -56,7 +56,7 @@ export async function exportBackup(options: ExportOptions): Promise<ExportReport
   }
   return withPrivateDirectory(path.dirname(file), async (directory) => {
     const output = { file: path.join(directory, path.basename(file)), isForImport: false };
-    const report = await extractKeys(archive, plan, output, options);
+    const { report } = await extractKeys(archive, plan, output, options);
     try {
       await rename(output.file, file);
       await syncDirectory(path.dirname(file));

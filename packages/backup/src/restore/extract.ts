@@ -3,7 +3,8 @@ import { createWriteStream, type WriteStream } from 'node:fs';
 import { finished } from 'node:stream/promises';
 
 import { matchesGlob } from '@undermoon/acl';
-import { isInternalKey, parseStoredKey, quoteKey } from '@undermoon/migration';
+import type { RdbSummary } from '@undermoon/admin';
+import { isInternalKey, isPortableValue, parseStoredKey, quoteKey } from '@undermoon/migration';
 import {
   openReplicationStream,
   RdbWriter,
@@ -80,7 +81,7 @@ export async function extractKeys(
   { time, marks }: RestorePlan,
   output: Output,
   options: ExtractOptions,
-): Promise<ExtractReport> {
+): Promise<{ report: ExtractReport; summary: RdbSummary }> {
   checkOptions(options);
   const histories = new Map<Mark, History>();
   for (const mark of marks)
@@ -101,7 +102,7 @@ export async function extractKeys(
         { ...options, onBytes, histories: [...histories.values()] },
         (server) => copier.copy(server, mark),
       );
-    return { time, marks, ...(await copier.finish()) };
+    return { report: { time, marks, ...(await copier.finish()) }, summary: copier.summary };
   } finally {
     await copier.close();
   }
@@ -122,6 +123,7 @@ function checkOptions({ ttl = 'absolute', match = '*' }: ExtractOptions): void {
 
 /** Copies keys from scratch servers to a file. It reads them as a replica, so the servers write nothing to disk. */
 class KeyCopier {
+  readonly summary = { databases: new Set<number>(), valueBytes: 0, isPortable: true };
   readonly #output: Output;
   readonly #options: ExtractOptions;
   readonly #pattern: Buffer | null;
@@ -165,6 +167,7 @@ class KeyCopier {
       if (!isSelected) return;
       valueBytes += entry.valueEnd - entry.valueStart;
       if (valueBytes > RESTORE_BYTES_MAX && this.#output.isForImport) throw createSizeError(entry);
+      this.summary.valueBytes += entry.valueEnd - entry.valueStart;
       writer.writeValue(entry);
     };
     const stream = (this.#stream = openReplicationStream({
@@ -225,6 +228,8 @@ class KeyCopier {
       return false;
     }
     this.#counts.keys += 1;
+    this.summary.databases.add(database);
+    this.summary.isPortable &&= isPortableValue(entry);
     // An import translates stored names itself, and would take database 1 for that of the proxies.
     if (this.#output.isForImport) writer.writeKey(entry, 0, stored, expiresAt);
     else writer.writeKey(entry, database, key, expiresAt);

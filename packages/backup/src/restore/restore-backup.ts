@@ -80,13 +80,13 @@ export function restoreBackup(options: RestoreOptions): Promise<RestoreReport> {
 
     return withPrivateDirectory(getTempDir(options), async (directory) => {
       const output = { file: path.join(directory, 'restore.rdb'), isForImport: true };
-      const extracted = await extractKeys(archive, plan, output, options);
+      const { report: extracted, summary } = await extractKeys(archive, plan, output, options);
       await restoreSettings(target, settings, warn);
       const imported = await importRdbFile({
         ...target,
         path: output.file,
         onConflict,
-        isTrusted: true,
+        summary,
         onProgress: (progress) => options.onProgress?.({ phase: 'import', ...progress }),
       }).catch((cause: unknown) => {
         if (!(cause instanceof AdminError)) throw cause;

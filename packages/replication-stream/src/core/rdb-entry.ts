@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { Crc64 } from './crc64.ts';
 import type { RdbType, ValueKind } from './rdb-format.ts';
+import { lengthBytes, SPECIAL } from './rdb-length.ts';
 import { RdbString } from './rdb-string.ts';
 
 /** A DUMP payload ends with a 2-byte RDB version and an 8-byte checksum. */
@@ -56,6 +57,13 @@ export class RdbEntry {
     if (this.type !== 0 || !this.isFirst || !this.isLast) return null;
     const text = new RdbString();
     return text.read(this.valueBytes, this.valueStart, this.valueEnd) ? text.copy() : null;
+  }
+
+  /** The offset in `valueBytes` of a whole string that is stored as it is, up to `valueEnd`. Otherwise -1. */
+  get plainStringStart(): number {
+    const first = this.valueBytes[this.valueStart]!;
+    const isPlain = this.type === 0 && this.isFirst && this.isLast && first < SPECIAL;
+    return isPlain ? this.valueStart + lengthBytes(first) : -1;
   }
 
   /**

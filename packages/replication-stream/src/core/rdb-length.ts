@@ -5,7 +5,7 @@ export const INVALID = -2;
 /** Result code: a length exceeds its limit. */
 export const TOO_LONG = -3;
 
-const SPECIAL = 0xc0;
+export const SPECIAL = 0xc0;
 export const LENGTH_32 = 0x80;
 const LENGTH_64 = 0x81;
 export const LZF = 0xc3;

@@ -47,7 +47,8 @@ export class RdbWriter {
       this.#end = this.#bytes.writeInt32LE(high, this.#end + 5);
     }
     this.#writeItem(entry.type, key.length);
-    this.#end += this.#bytes.write(key, this.#end, 'latin1');
+    // For short strings, a loop is faster than `write`.
+    for (let i = 0; i < key.length; i++) this.#bytes[this.#end++] = key.charCodeAt(i);
   }
 
   /** Adds the value of the last key, or its next part. */
