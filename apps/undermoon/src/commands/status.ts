@@ -159,7 +159,9 @@ function formatBackup({ backup }: ClusterStatus): string {
   if (backup === null) return 'none';
   const { isStale, ageMs, report } = backup;
   if (ageMs === null || report === null) return 'no restorable point yet';
-  return `${isStale ? 'stale' : report.mode}, newest point ${formatDuration(ageMs)} ago, in ${report.location}`;
+  // BACKUP_STALE has the error of a stale backup.
+  const error = isStale || report.error === null ? '' : `; an archiver reports: ${report.error}`;
+  return `${isStale ? 'stale' : report.mode}, newest point ${formatDuration(ageMs)} ago, in ${report.location}${error}`;
 }
 
 function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle): string[] {
