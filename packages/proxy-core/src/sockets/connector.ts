@@ -75,6 +75,7 @@ export class Connector {
     const { credentials, logins } = { ...this.#options, ...options };
     return new RedisControlClient({
       ...this.#resolve(address),
+      socketPath: undefined,
       connectTimeoutMs,
       commandTimeoutMs,
       slow,
