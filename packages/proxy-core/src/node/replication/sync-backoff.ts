@@ -14,6 +14,8 @@ interface Attempts {
   readonly replica: NodeAddress;
   /** The master's `sync_full` counter at the last sample. */
   total: number;
+  /** The number of other replication clients that were past their snapshot at the last sample. */
+  streamingCount: number;
   count: number;
   failedCount: number;
   pausedUntil: number;
@@ -66,13 +68,25 @@ export class SyncBackoff {
     const replica = peer.nodeAddress;
     // The counter starts over when the master restarts.
     if (this.#attempts?.replica !== replica || total < this.#attempts.total)
-      this.#attempts = { replica, total, count: 0, failedCount: 0, pausedUntil: now };
+      this.#attempts = {
+        replica,
+        total,
+        streamingCount: 0,
+        count: 0,
+        failedCount: 0,
+        pausedUntil: now,
+      };
     const attempts = this.#attempts;
     const ports = Array.from(info.matchAll(/^slave\d+:.*?port=(\d+)/gm), ([, port]) =>
       Number(port),
     );
-    // A slot transfer also begins with a full sync. It reports no listening port.
-    const begun = ports.includes(0) ? 0 : total - attempts.total;
+    // Slot transfers and archivers report no listening port, and also begin with a full sync. An archiver then stays
+    // connected, so only a client that is new or still in its snapshot can account for one.
+    const streamingCount = info.match(/^slave\d+:.*,port=0,state=online/gm)?.length ?? 0;
+    const otherCount = ports.filter((port) => port === 0).length;
+    const isOtherSyncing = otherCount > Math.min(streamingCount, attempts.streamingCount);
+    const begun = isOtherSyncing ? 0 : total - attempts.total;
+    attempts.streamingCount = streamingCount;
     const isConnected = ports.includes(getAddressPort(replica));
     attempts.total = total;
     attempts.count += begun;
