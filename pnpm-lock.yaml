@@ -877,6 +877,9 @@ importers:
       tsx:
         specifier: 'catalog:'
         version: 4.23.15
+      undermoon:
+        specifier: workspace:*
+        version: link:../../apps/undermoon
       undermoon-broker:
         specifier: workspace:*
         version: link:../../apps/undermoon-broker
@@ -965,6 +968,9 @@ importers:
       '@undermoon/proxy-core':
         specifier: workspace:*
         version: link:../../packages/proxy-core
+      '@undermoon/replication-stream':
+        specifier: workspace:*
+        version: link:../../packages/replication-stream
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../../packages/resp

@@ -1,5 +1,6 @@
 import { isInLab } from '@undermoon/e2e/chaos/enter-lab';
 import { runAllocation } from './allocation/run-allocation.ts';
+import { runBackup } from './backup/run-backup.ts';
 import { parseCommandLine, USAGE } from './command-line.ts';
 import { runDurability } from './durability/run-durability.ts';
 import { runFailover } from './failover/run-failover.ts';
@@ -33,6 +34,8 @@ async function main(argv: readonly string[]): Promise<number> {
         return await runMigration(command);
       case 'scaling':
         return await runScaling(command);
+      case 'backup':
+        return await runBackup(command);
       case 'allocation':
         return await runAllocation(command);
       case 'help':

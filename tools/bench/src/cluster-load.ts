@@ -6,6 +6,8 @@ const READ_BYTES = 64 * 1024;
 const COMMANDS = 16_384;
 const MINUS = 0x2d;
 const ERROR_SAMPLES_MAX = 5;
+/** After a stall, paced clients make up for at most this much time. */
+const CATCH_UP_MS = 500;
 const ASKING = encodeCommand(['ASKING']);
 const OK_BYTES = '+OK\r\n'.length;
 
@@ -45,6 +47,8 @@ export class ClusterLoad {
   #extraRedirections = 0;
   /** Minimum time between two requests of a client, or 0 for no rate limit. */
   #intervalMs = 0;
+  /** The schedule that all clients share after `paceAt`. */
+  readonly #pace = { stepMs: 0, nextMs: 0 };
   readonly #resting = new Set<LoadClient>();
   readonly #timer = setInterval(() => this.#wake(), 1);
 
@@ -53,6 +57,8 @@ export class ClusterLoad {
     /** Returns a random key and its slot. */
     readonly randomKey: () => { readonly slot: number; readonly key: string };
     readonly valueBytes: number;
+    /** Replaces the mix of GET and SET. */
+    readonly buildCommand?: (key: string) => readonly string[];
     /** Proxy address for each slot. */
     readonly owners: readonly string[];
   }) {
@@ -61,10 +67,8 @@ export class ClusterLoad {
     this.#owners = [...options.owners];
     this.#requests = Array.from({ length: COMMANDS }, (_, index) => {
       const { slot, key } = options.randomKey();
-      return {
-        slot,
-        bytes: encodeCommand(index % 5 === 0 ? ['SET', key, value] : ['GET', key]),
-      };
+      const mixed = index % 5 === 0 ? ['SET', key, value] : ['GET', key];
+      return { slot, bytes: encodeCommand(options.buildCommand?.(key) ?? mixed) };
     });
     this.#clients = Array.from({ length: options.clients }, () => new LoadClient(this));
     for (const client of this.#clients) client.next();
@@ -94,6 +98,11 @@ export class ClusterLoad {
     this.#intervalMs = (1000 * this.#clients.length) / requestsPerSecond;
   }
 
+  /** Holds the combined request rate. Unlike with `limitTo`, late timers and slow replies do not lower it. */
+  paceAt(requestsPerSecond: number): void {
+    this.#pace.stepMs = 1000 / requestsPerSecond;
+  }
+
   stop(): void {
     clearInterval(this.#timer);
     for (const client of this.#clients) client.stop();
@@ -101,7 +110,12 @@ export class ClusterLoad {
 
   /** Returns `true` if the client may send now. Otherwise schedules it to try again. */
   isDue(client: LoadClient, lastMs: number): boolean {
-    if (performance.now() - lastMs >= this.#intervalMs) return true;
+    const now = performance.now();
+    const pace = this.#pace;
+    if (now - lastMs >= this.#intervalMs && now >= pace.nextMs) {
+      pace.nextMs = Math.max(pace.nextMs, now - CATCH_UP_MS) + pace.stepMs;
+      return true;
+    }
     this.#resting.add(client);
     return false;
   }

@@ -52,6 +52,14 @@ export type BenchCommand =
       readonly only: readonly string[];
     }
   | {
+      readonly kind: 'backup';
+      readonly isJson: boolean;
+      readonly isBuilt: boolean;
+      readonly rounds: number;
+      readonly only: readonly string[];
+      readonly megabytes: number;
+    }
+  | {
       readonly kind: 'allocation';
       readonly isJson: boolean;
       readonly isQuick: boolean;
@@ -94,6 +102,12 @@ pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
   Exits with 1 if a goal is missed.
   --only NAME  strings, half (half the load) or hash (a 1 GB hash)
 
+pnpm bench backup [--json] [--quick] [--rounds N] [--megabytes N] [--only NAME]... [--no-build]
+  Measures continuous backup and restore. Exits with 1 if a goal is missed.
+  --megabytes N  size of the data (default: 1000)
+  --only NAME    archiver (its CPU and memory, and the clients' p99), loss (writes lost when every process is killed)
+                 or restore (compared with loading an RDB file); repeatable
+
 pnpm bench compare --base REF [--json] [--quick] [--only NAME]... [--no-build]
   Compares the proxy in the working tree with a commit.
   Exits with 0 for no regression, 1 for a regression, and 3 if the result is inconclusive.
@@ -116,6 +130,7 @@ const OPTIONS = {
   'no-build': { type: 'boolean', default: false },
   base: { type: 'string' },
   clusters: { type: 'string' },
+  megabytes: { type: 'string' },
   overload: { type: 'string' },
   'control-plane-down': { type: 'string' },
   where: { type: 'boolean', default: false },
@@ -125,6 +140,7 @@ const OPTIONS = {
 const QUICK_ROUNDS = 3;
 const ROUNDS = 5;
 const FAILOVER_ROUNDS = 30;
+const BACKUP_MEGABYTES = 1000;
 const ROUNDS_MAX = 1000;
 
 /** Parses the command line. Throws if it is invalid. */
@@ -182,9 +198,14 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
     const rounds = parseRounds(values.rounds, isQuick);
     return { kind, isJson, isBuilt, only, rounds };
   }
+  if (kind === 'backup') {
+    const { isJson, isQuick, isBuilt, only } = shared;
+    const megabytes = parsePositive('megabytes', values.megabytes) ?? BACKUP_MEGABYTES;
+    return { kind, isJson, isBuilt, only, megabytes, rounds: parseRounds(values.rounds, isQuick) };
+  }
   if (kind === 'allocation') return { kind, ...shared, hasSites: values.where };
   throw new Error(
-    `expected a subcommand: proxy, compare, guard, allocation, failover, durability, migration or scaling\n\n${USAGE}`,
+    `expected a subcommand: proxy, compare, guard, allocation, failover, durability, migration, scaling or backup\n\n${USAGE}`,
   );
 }
 

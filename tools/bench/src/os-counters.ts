@@ -34,6 +34,13 @@ export function residentBytes(pid: number): number {
   return bytes;
 }
 
+/** The most resident memory that a process has had, in bytes. */
+export function peakResidentBytes(pid: number): number {
+  const bytes = parseKilobytes(readFileSync(`/proc/${pid}/status`, 'utf8'), 'VmHWM');
+  if (bytes === null) throw new Error(`cannot read the peak memory of process ${pid}`);
+  return bytes;
+}
+
 /**
  * Sums the CPU time of all live threads, or returns `null` if the kernel has no schedstat. Exited threads are not
  * counted.

@@ -25,7 +25,7 @@ export function proxyFile(checkout: string): string {
 }
 
 /** Returns the path of an app's build. Throws if it has not been built. */
-function appFile(checkout: string, name: string): string {
+export function appFile(checkout: string, name: string): string {
   const file = path.join(checkout, 'apps', name, 'dist', 'cli.js');
   if (!existsSync(file)) throw new Error(`${file} does not exist: run \`pnpm build\` first`);
   return file;

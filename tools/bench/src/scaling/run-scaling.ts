@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { requestBroker, clusterDocument } from '@undermoon/e2e/broker-http';
 import { untilHealthy } from '@undermoon/e2e/cluster-state';
@@ -9,8 +8,7 @@ import { ClusterLoad, type LoadStats } from '../cluster-load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { parsePauseDurations } from '../migration/proxy-pair.ts';
 import { CLIENT_GOALS } from '../migration/subject.ts';
-import { residentBytes } from '../os-counters.ts';
-import { parseKilobytes } from '../proc-text.ts';
+import { peakResidentBytes, residentBytes } from '../os-counters.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
 import { renderMarkdown } from '../render.ts';
 import type { Section } from '../report.ts';
@@ -189,7 +187,9 @@ async function grow(cluster: LocalCluster, load: ClusterLoad, loadShare: number)
   const seconds = (performance.now() - since) / 1000;
   const copying = await copied;
   const spreading = load.take();
-  const extra = cluster.proxies.map(({ pid }, index) => peakBytes(pid) - (memory[index] ?? 0));
+  const extra = cluster.proxies.map(
+    ({ pid }, index) => peakResidentBytes(pid) - (memory[index] ?? 0),
+  );
   await until(
     'migrated keys are deleted from the source',
     async () => (await keyCount(cluster)) <= keys,
@@ -279,10 +279,6 @@ end`;
 const FIELDS = `
 local value = string.rep('v', ${FIELD_BYTES})
 for i = 1, ${FIELDS_PER_CALL} do redis.call('HSET', ARGV[1], 'field' .. (ARGV[2] + i), value) end`;
-
-function peakBytes(pid: number): number {
-  return parseKilobytes(readFileSync(`/proc/${pid}/status`, 'utf8'), 'VmHWM') ?? 0;
-}
 
 interface Summary extends Record<
   'seconds' | 'heldMs' | 'longestMs' | 'extraMiB' | 'errors',
