@@ -33,5 +33,6 @@ describe.skipIf(skipReason !== null)('failover on simulated hosts', { timeout: 3
     );
     expect(code, stdout + stderr).toBe(0);
     expect(stdout).toMatch(/^0 of [1-9]\d* acknowledged writes lost$/m);
+    expect(stdout).toMatch(/^([1-9]\d*) of \1 restores matched the cluster$/m);
   });
 });

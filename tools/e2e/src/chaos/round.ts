@@ -1,8 +1,9 @@
-import { copyFileSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, existsSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { getErrorMessage } from '@undermoon/runtime';
 import { requestBroker } from '../broker-http.ts';
+import { BACKUP_DIR, type ChaosBackup } from './chaos-backup.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { Clients } from './clients.ts';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
@@ -46,6 +47,8 @@ export interface RoundResult {
   readonly interventions: readonly string[];
   /** Time from healing all faults until the cluster was healthy, or `null` if it did not recover. */
   readonly recoveryMs: number | null;
+  /** Whether a restore of the newest point matched the cluster. `null` without a backup or a recovery. */
+  readonly isRestored: boolean | null;
   readonly failures: readonly Failure[];
   /** The directory with the logs and the history, or `null` if the round passed. */
   readonly evidenceDir: string | null;
@@ -58,24 +61,18 @@ export interface RoundOptions {
   readonly maxLossMs: number;
   /** Keys that must all be intact afterwards. */
   readonly preloaded: PreloadedKeys;
+  /** A running backup, whose newest point must equal the cluster afterwards. */
+  readonly backup?: ChaosBackup;
   /** Injects faults while clients run. It need not heal them. An exception fails the round. */
   readonly inject: (clients: Clients) => Promise<void>;
 }
 
 /** Injects faults under load, heals them, waits for the cluster to recover, and checks what the clients observed. */
 export async function runRound(options: RoundOptions): Promise<RoundResult> {
-  const { cluster, preloaded, inject } = options;
+  const { cluster, preloaded, backup, inject } = options;
   const maxLossMs = cluster.options.durability === 'async' ? options.maxLossMs : null;
   const failures: Failure[] = [];
-  const attempt = async (kind: string, step: () => Promise<void>): Promise<boolean> => {
-    try {
-      await step();
-      return true;
-    } catch (error) {
-      failures.push({ kind, message: getErrorMessage(error) });
-      return false;
-    }
-  };
+  const attempt = attemptStep.bind(null, failures);
   const clients = new Clients({ nodes: cluster.proxyAddresses });
   const queue = new JobQueue(cluster.dataHosts.map(({ standaloneAddress }) => standaloneAddress));
   const backgroundClients = cluster.startBackgroundClients();
@@ -128,10 +125,29 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
     // With `async`, a failover may lose the push of a move whose pop survives.
     if (maxLossMs === null) await attempt('lost-job', () => queue.verify(SETTLE_MS));
   }
+  const isRestored =
+    isRecovered && backup ? await attempt('bad-restore', () => backup.verify()) : null;
+  // The archive is part of the evidence, and must not change while it is copied.
+  if (failures.length > 0) await backup?.stop();
   const evidenceDir =
     failures.length === 0 ? null : await saveEvidence(cluster, clients, lists, failures);
-  const measured = { ...totals, ...forced, moves: queue.moves, outageMs, recoveryMs };
+  const measured = { ...totals, ...forced, moves: queue.moves, outageMs, recoveryMs, isRestored };
   return { ...measured, interventions: [...interventions.commands], failures, evidenceDir };
+}
+
+/** Returns whether the step succeeded, and otherwise adds its error to `failures`. */
+async function attemptStep(
+  failures: Failure[],
+  kind: string,
+  step: () => Promise<void>,
+): Promise<boolean> {
+  try {
+    await step();
+    return true;
+  } catch (error) {
+    failures.push({ kind, message: getErrorMessage(error) });
+    return false;
+  }
 }
 
 /** Looks for the writes that a forced failover gave up on the servers that had survived. */
@@ -212,6 +228,7 @@ async function saveEvidence(
   for (const file of readdirSync(LAB_DIR).filter((name) => name.endsWith('.log'))) {
     copyFileSync(path.join(LAB_DIR, file), path.join(dir, file));
   }
+  if (existsSync(BACKUP_DIR)) cpSync(BACKUP_DIR, path.join(dir, 'backup'), { recursive: true });
   return dir;
 }
 

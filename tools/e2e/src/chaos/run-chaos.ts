@@ -1,6 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { removeFreeNodes } from '@undermoon/admin';
 import { seededRandom } from '@undermoon/testkit';
+import { ChaosBackup } from './chaos-backup.ts';
 import { ChaosCluster } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
 import { DEGRADATIONS, degradeHost, planDegradation } from './degrade.ts';
@@ -46,6 +47,7 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
     failoverMaxLoss,
   });
   const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, { count: PRELOADED_KEYS });
+  const backup = new ChaosBackup(cluster);
   const applied: FaultType[] = [];
   const results: RoundResult[] = [];
   // A full disk can leave an AOF corrupt, and the crashes of a later round could then take both copies of a shard.
@@ -59,9 +61,12 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
       cluster.hasLosses ||
       hadFullDisk
     ) {
+      await backup.stop();
       await cluster.start();
       await preloaded.fill(FILL_MS);
+      await backup.start();
     } else await resetCluster(cluster);
+    await backup.writeExpiringKeys();
     logEvent(`ROUND with seed ${seed}`);
     const plan = planFaults(
       seededRandom(seed),
@@ -70,13 +75,18 @@ export async function runChaos(faults: number, options: ChaosOptions): Promise<b
     hadFullDisk = plan.some(({ type }) => type === 'fill-disk');
     const countBefore = applied.length;
     const inject = (): Promise<void> => injectFaults(cluster, plan, (type) => applied.push(type));
-    const result = await runRound({ cluster, maxLossMs, preloaded, inject });
+    const result = await runRound({ cluster, maxLossMs, preloaded, backup, inject });
     results.push(result);
     console.info(`seed ${seed}, ${applied.length} of ${faults} faults: ${describeRound(result)}`);
     // Without this, a round that cannot inject anything would repeat forever.
     if (applied.length === countBefore && result.failures.length > 0) break;
   }
+  await backup.stop();
   console.info(`\n${summarize(options, applied, results)}`);
+  const restores = results.flatMap(({ isRestored }) => isRestored ?? []);
+  console.info(
+    `${restores.filter(Boolean).length} of ${restores.length} restores matched the cluster`,
+  );
   return results.every(({ failures }) => failures.length === 0);
 }
 
