@@ -61,6 +61,7 @@ const LONG_TESTS = [
   'tools/bench/test/smoke.test.ts',
   'tools/cluster-sim/test/model-check.test.ts',
   'tools/e2e/test/backup-restore.test.ts',
+  'tools/e2e/test/backup-history.test.ts',
   'tools/e2e/test/broker-faults.test.ts',
   'tools/e2e/test/backup-archiver.test.ts',
   'tools/e2e/test/chaos.test.ts',

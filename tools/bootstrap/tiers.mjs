@@ -39,12 +39,18 @@ export const FULL_STEPS = [
 /** The packages whose behavior depends on the server's version. */
 const SERVER_PACKAGES = ['proxy-core', 'migration', 'replication-stream'];
 
-/** Runs the integration and differential tests on a newer server. @param {'redis8' | 'valkey'} server @returns {Step[]} */
+/** Runs the integration, backup and differential tests on a newer server. @param {'redis8' | 'valkey'} server @returns {Step[]} */
 const listServerSteps = (server) => [
   {
     title: `integration tests on ${server}`,
     args: ['exec', 'vitest', 'run', ...SERVER_PACKAGES.map((name) => `packages/${name}/test/`)],
     tier: 'smoke,full',
+    server,
+  },
+  {
+    title: `point-in-time restores on ${server}`,
+    args: ['exec', 'vitest', 'run', 'tools/e2e/test/backup-history.test.ts'],
+    tier: 'long',
     server,
   },
   ...[[], ['--standalone']].map((flags) => ({

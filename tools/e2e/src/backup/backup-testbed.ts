@@ -1,0 +1,110 @@
+import { initBackup, runBackup } from '@undermoon/backup';
+import type { LocalCluster } from '@undermoon/local-cluster';
+import { type SeededRandom, until } from '@undermoon/testkit';
+import { withClient } from '../chaos/contents.ts';
+import { writeFixedData } from './fixed-data.ts';
+import { MemoryArchive } from './memory-archive.ts';
+import { RecordedWrites } from './recorded-writes.ts';
+
+export const WAIT: { readonly timeoutMs: number } = { timeoutMs: 120_000 };
+/** Much shorter than the defaults, so that there are marks in the short steps of a migration. */
+const INTERVALS = { markIntervalMs: 100, uploadIntervalMs: 300 };
+
+/** The archivers of one cluster, which share an archive. */
+export class Archivers {
+  readonly archive: MemoryArchive = new MemoryArchive();
+  readonly log: string[] = [];
+  isStoreDown = false;
+  readonly #cluster: LocalCluster;
+  readonly #running: AbortController[] = [];
+  readonly #ends: Promise<unknown>[] = [];
+  #newestTime = 0;
+  #failure: unknown = null;
+
+  constructor(cluster: LocalCluster) {
+    this.#cluster = cluster;
+  }
+
+  /** Starts one more archiver. */
+  start(options: { readonly snapshotIntervalMs?: number } = {}): void {
+    const crashing = new AbortController();
+    const { signal } = crashing;
+    const number = this.#ends.length;
+    const log = (fields: object, message: string): void =>
+      void this.log.push(`${Date.now()} archiver ${number}: ${message} ${JSON.stringify(fields)}`);
+    const end = runBackup({
+      ...this.#cluster.adminOptions,
+      cluster: this.#cluster.name,
+      ...this.archive.connect(() => signal.aborted || this.isStoreDown),
+      ...INTERVALS,
+      ...options,
+      signal,
+      logger: { debug: log, info: log, warn: log, error: log },
+      onRestorable: (time) => (this.#newestTime = Math.max(this.#newestTime, time)),
+    }).catch((error: unknown) => {
+      if (!signal.aborted) this.#failure = error;
+    });
+    this.#running.push(crashing);
+    this.#ends.push(end);
+  }
+
+  /** Stops the oldest running archiver. As in a crash, it cannot store what it has buffered. */
+  crash(): void {
+    this.#running.shift()?.abort();
+  }
+
+  /** Waits for a restorable point that is later than this call, and returns its time. */
+  async waitForNewPoint(): Promise<number> {
+    const since = Date.now();
+    await until('a new point is stored', () => this.#failure ?? this.#newestTime > since, WAIT);
+    if (this.#failure !== null) throw new Error('an archiver has failed', { cause: this.#failure });
+    return this.#newestTime;
+  }
+
+  countSnapshots(): number {
+    return this.archive.listTimelines().filter(({ parent }) => parent === null).length;
+  }
+
+  async stop(): Promise<void> {
+    while (this.#running.length > 0) this.crash();
+    await Promise.all(this.#ends);
+  }
+}
+
+/** A cluster that is archived while clients write. */
+export interface BackupTestbed {
+  readonly cluster: LocalCluster;
+  readonly archivers: Archivers;
+  readonly writes: RecordedWrites;
+}
+
+/** Fills an empty cluster, and starts an archiver and the writers. */
+export async function startTestbed(
+  cluster: LocalCluster,
+  random: SeededRandom,
+): Promise<BackupTestbed> {
+  const archivers = new Archivers(cluster);
+  await initBackup({
+    ...cluster.adminOptions,
+    cluster: cluster.name,
+    ...archivers.archive.connect(),
+  });
+  const takeSnapshots = (): Promise<number> => {
+    archivers.start();
+    return archivers.waitForNewPoint();
+  };
+  try {
+    await withClient(cluster.url, (client) => writeFixedData(client, takeSnapshots));
+  } catch (error) {
+    await archivers.stop();
+    throw error;
+  }
+  const seeds = cluster.proxies.map(({ address }) => address);
+  return { cluster, archivers, writes: new RecordedWrites(seeds, random) };
+}
+
+/** Waits until every group has a new write and that is archived. Returns the time of the point. */
+export async function archiveNewWrites({ archivers, writes }: BackupTestbed): Promise<number> {
+  await writes.waitForAllGroups();
+  return archivers.waitForNewPoint();
+}

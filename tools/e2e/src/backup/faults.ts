@@ -1,0 +1,81 @@
+import { until } from '@undermoon/testkit';
+import { clusterDocument, type NodeDocument } from '../broker-http.ts';
+import { withClient } from '../chaos/contents.ts';
+import { queryText } from '../query-node.ts';
+import { crashHost, getProxy } from '../test-cluster.ts';
+import { archiveNewWrites, type BackupTestbed, WAIT } from './backup-testbed.ts';
+
+/** Fetches the masters that have slots. */
+export async function fetchMasters({
+  cluster,
+}: BackupTestbed): Promise<[NodeDocument, ...NodeDocument[]]> {
+  const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
+  const [first, ...rest] = nodes.filter(({ slots }) => slots.length > 0);
+  if (first === undefined) throw new Error('no master has slots');
+  return [first, ...rest];
+}
+
+/** Kills a host whose last writes are archived but not replicated. Returns a point that has those writes. */
+export async function loseArchivedWrites(
+  testbed: BackupTestbed,
+  master: NodeDocument,
+): Promise<number> {
+  const replica = master.repl.peers[0]?.node_address ?? '';
+  // The replica still responds, but applies nothing, so the archivers have to move to the master.
+  await queryText(replica, 'CLIENT', 'PAUSE', `${WAIT.timeoutMs}`, 'WRITE');
+  const time = await archiveNewWrites(testbed);
+  await testbed.writes.recordCrash(() =>
+    crashHost(getProxy(testbed.cluster, master.proxy_address)),
+  );
+  await queryText(replica, 'CLIENT', 'KILL', 'TYPE', 'master');
+  await queryText(replica, 'CLIENT', 'UNPAUSE');
+  return time;
+}
+
+/** Restarts a Redis server without its data. */
+export async function restartEmpty(
+  { cluster, writes }: BackupTestbed,
+  address: string,
+): Promise<void> {
+  const server = cluster.processes.find((candidate) => candidate.address === address);
+  if (server === undefined) throw new Error(`there is no server at ${address}`);
+  await writes.recordCrash(() => server.restart());
+}
+
+/** Scales the cluster slowly, and calls `during` as soon as a destination has begun to receive keys. */
+export async function scale<T>(
+  testbed: BackupTestbed,
+  nodes: number,
+  during: (destination: string) => Promise<T>,
+): Promise<T> {
+  const { cluster } = testbed;
+  await cluster.brokerClient.changeClusterConfig(cluster.name, [
+    ['migration_bytes_per_second', '200000'],
+  ]);
+  const findDestination = async (): Promise<string | null> => {
+    for (const { address } of await fetchMasters(testbed))
+      if (await hasRecord(address, 'staged')) return address;
+    return null;
+  };
+  const started = until('a migration starts', findDestination, WAIT);
+  return (await Promise.all([started.then(during), cluster.scale(nodes, WAIT)]))[0];
+}
+
+/** Archives a point at which a destination serves its slots, while the metadata still gives them to the source. */
+export async function delayCommit(testbed: BackupTestbed, destination: string): Promise<number> {
+  const { coordinators } = testbed.cluster;
+  for (const coordinator of coordinators) coordinator.pause();
+  try {
+    await until('the slots are handed over', () => hasRecord(destination, 'taken'), WAIT);
+    return await archiveNewWrites(testbed);
+  } finally {
+    for (const coordinator of coordinators) coordinator.resume();
+  }
+}
+
+function hasRecord(address: string, state: 'staged' | 'taken'): Promise<boolean> {
+  return withClient(`redis://${address}/1`, async (client) => {
+    const record = await client.get('undermoon:migrations');
+    return record?.includes(state) === true;
+  });
+}

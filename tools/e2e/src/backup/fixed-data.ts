@@ -1,0 +1,62 @@
+import { createHash } from 'node:crypto';
+import type { Redis } from 'ioredis';
+import { getGroupKeys, GROUPS, REFERENCE_EXPIRY } from './recorded-writes.ts';
+
+const FIELD_TTL_MS = 30_000;
+const OTHER_DATABASE = 3;
+const LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
+
+/** 2 MB of incompressible values. */
+const STATIC_VALUES = Array.from({ length: 500 }, (_, index) =>
+  createHash('shake128', { outputLength: 3000 }).update(`${index}`).digest('base64'),
+);
+
+/** The number of keys that `writeFixedData` creates in database 0. */
+export const FIXED_KEY_COUNT: number = STATIC_VALUES.length + GROUPS.length;
+
+/** Writes the keys `static:0` to `static:499`, always with the same values. */
+export async function writeStaticKeys(client: Redis): Promise<void> {
+  await Promise.all(STATIC_VALUES.map((value, index) => client.set(`static:${index}`, value)));
+}
+
+/**
+ * Writes the data that every restore must have. It includes two hash fields whose TTL is removed before it passes: one
+ * gets it in the first snapshot, and one in the log. A replay after their deadline must not lose them.
+ */
+export async function writeFixedData(
+  client: Redis,
+  takeSnapshots: () => Promise<unknown>,
+): Promise<void> {
+  // Redis 7.0 has no TTLs on fields.
+  const callIfKnown = (name: string, ...args: (string | number)[]): Promise<unknown> =>
+    client.call(name, 'fields', ...args).catch((error: unknown) => {
+      if (!/unknown command/i.test(String(error))) throw error;
+    });
+  await writeStaticKeys(client);
+  await Promise.all(
+    GROUPS.map((group) => client.set(getGroupKeys(group)[2], '', 'PXAT', REFERENCE_EXPIRY)),
+  );
+  await client.function('LOAD', LIBRARY);
+  await client.select(OTHER_DATABASE);
+  await client.hset('fields', 'a', 1, 'b', 1);
+  await callIfKnown('HPEXPIRE', FIELD_TTL_MS, 'FIELDS', 1, 'a');
+  await takeSnapshots();
+  await callIfKnown('HPEXPIRE', FIELD_TTL_MS, 'FIELDS', 1, 'b');
+  for (const field of ['a', 'b']) await client.hincrby('fields', field, 1);
+  await callIfKnown('HPERSIST', 'FIELDS', 2, 'a', 'b');
+}
+
+/** Returns the differences from what `writeFixedData` wrote. */
+export async function checkFixedData(client: Redis): Promise<string[]> {
+  const values = await client.mget(STATIC_VALUES.map((_, index) => `static:${index}`));
+  const wrong = values.filter((value, index) => value !== STATIC_VALUES[index]).length;
+  const answer = await client.fcall('answer', 0).catch(String);
+  await client.select(OTHER_DATABASE);
+  const fields = (await client.hmget('fields', 'a', 'b')).join();
+  await client.select(0);
+  return [
+    ...(wrong === 0 ? [] : [`${wrong} static keys are wrong`]),
+    ...(answer === 42 ? [] : [`the function returns ${String(answer)}`]),
+    ...(fields === '2,2' ? [] : [`the hash fields are "${fields}"`]),
+  ];
+}

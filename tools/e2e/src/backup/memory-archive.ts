@@ -1,0 +1,112 @@
+import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import type { Mark, ObjectStore } from '@undermoon/backup';
+
+const KEY = Buffer.alloc(32, 7);
+/** An object is: key ID, nonce, authentication tag, encrypted gzip stream. */
+const [NONCE_AT, TAG_AT, BODY_AT] = [8, 20, 36];
+
+/** The fields of a timeline that the tests use. */
+export interface StoredTimeline {
+  readonly name: string;
+  readonly parent: string | null;
+  readonly start: number;
+}
+
+/** An archive in memory. It implements the storage format independently, so that tests can inspect and forge objects. */
+export class MemoryArchive {
+  readonly objects: Map<string, Buffer>;
+
+  /** Starts empty, or as a copy. */
+  constructor(original?: MemoryArchive) {
+    this.objects = new Map(original?.objects);
+  }
+
+  /** Returns the options for `@undermoon/backup`. Requests fail while `isDown` returns true. */
+  connect(isDown: () => boolean = () => false): { location: ObjectStore; key: string } {
+    const request = <T>(run: () => T): Promise<T> =>
+      isDown() ? Promise.reject(new Error('the store is down')) : Promise.resolve(run());
+    const location: ObjectStore = {
+      location: 'memory',
+      put: (name, bytes) => request(() => void this.objects.set(name, Buffer.from(bytes))),
+      get: (name) => request(() => this.objects.get(name) ?? null),
+      list: (folder) => request(() => this.list(folder)),
+      delete: (name) => request(() => void this.objects.delete(name)),
+    };
+    return { location, key: KEY.toString('hex') };
+  }
+
+  list(folder: string): string[] {
+    return [...this.objects.keys()].filter((name) => name.startsWith(folder)).toSorted();
+  }
+
+  /** Returns an object as it is stored. */
+  get(name: string): Buffer {
+    const bytes = this.objects.get(name);
+    if (bytes === undefined) throw new Error(`the archive has no object ${name}`);
+    return bytes;
+  }
+
+  listTimelines(): StoredTimeline[] {
+    return this.list('timelines/').map((name) => this.#readJson(name) as StoredTimeline);
+  }
+
+  listMarks(): Mark[] {
+    return this.list('index/').flatMap((name) => (this.#readJson(name) as { marks: Mark[] }).marks);
+  }
+
+  /** Returns the RDB file and the log that lead to an offset. */
+  readHistory(timeline: string, offset: number): { snapshot: Buffer; log: Buffer } {
+    const readAll = (folder: string): Buffer =>
+      Buffer.concat(this.list(`${folder}/${timeline}/`).map((name) => this.#read(name)));
+    const { parent, start } = this.#readJson(`timelines/${timeline}`) as StoredTimeline;
+    const log = readAll('logs').subarray(0, offset - start);
+    if (parent === null) return { snapshot: readAll('snapshots'), log };
+    const earlier = this.readHistory(parent, start);
+    return { ...earlier, log: Buffer.concat([earlier.log, log]) };
+  }
+
+  /** Replaces all indexes with one that has these marks. */
+  replaceMarks(marks: readonly Mark[]): void {
+    for (const name of this.list('index/')) this.objects.delete(name);
+    const times = marks.map(({ time }) => time);
+    const name = `index/${pad(Math.min(...times))}-${pad(Math.max(...times))}-full-0`;
+    this.#write(name, JSON.stringify({ previous: null, marks }));
+  }
+
+  /** Makes the mark's timeline start at the mark, with this RDB file. */
+  replaceHistory({ timeline, offset }: Mark, file: Buffer): void {
+    const name = `timelines/${timeline}`;
+    const changes = { parent: null, start: offset, snapshot: { parts: 1, bytes: file.length } };
+    this.#write(name, JSON.stringify({ ...this.#readJson(name), ...changes }));
+    this.#write(`snapshots/${timeline}/${pad(0)}`, file);
+  }
+
+  #readJson(name: string): object {
+    return JSON.parse(this.#read(name).toString()) as object;
+  }
+
+  #read(name: string): Buffer {
+    const bytes = this.get(name);
+    const cipher = createDecipheriv('aes-256-gcm', KEY, bytes.subarray(NONCE_AT, TAG_AT));
+    cipher.setAAD(this.#getLabel(name)).setAuthTag(bytes.subarray(TAG_AT, BODY_AT));
+    return gunzipSync(Buffer.concat([cipher.update(bytes.subarray(BODY_AT)), cipher.final()]));
+  }
+
+  #write(name: string, contents: Buffer | string): void {
+    const keyId = createHash('sha256').update(KEY).digest().subarray(0, NONCE_AT);
+    const nonce = randomBytes(TAG_AT - NONCE_AT);
+    const cipher = createCipheriv('aes-256-gcm', KEY, nonce).setAAD(this.#getLabel(name));
+    const body = [cipher.update(gzipSync(contents)), cipher.final()];
+    this.objects.set(name, Buffer.concat([keyId, nonce, cipher.getAuthTag(), ...body]));
+  }
+
+  #getLabel(name: string): Buffer {
+    const { id } = JSON.parse(this.get('archive.json').toString()) as { id: string };
+    return Buffer.from(`${id}/${name}`);
+  }
+}
+
+function pad(number: number): string {
+  return `${number}`.padStart(16, '0');
+}

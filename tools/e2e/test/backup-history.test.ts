@@ -1,0 +1,289 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { drainProxy, undrainProxy } from '@undermoon/admin';
+import { type Mark, restoreBackup, verifyBackup } from '@undermoon/backup';
+import { findEngine, RawClient, seededRandom, startRedis, until } from '@undermoon/testkit';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import {
+  archiveNewWrites,
+  type BackupTestbed,
+  startTestbed,
+  WAIT,
+} from '../src/backup/backup-testbed.ts';
+import { compareData, compareExport, findMark } from '../src/backup/compare-restore.ts';
+import {
+  delayCommit,
+  fetchMasters,
+  loseArchivedWrites,
+  restartEmpty,
+  scale,
+} from '../src/backup/faults.ts';
+import { writeStaticKeys } from '../src/backup/fixed-data.ts';
+import { MemoryArchive } from '../src/backup/memory-archive.ts';
+import { GROUPS, type Span, TTL_MS_MAX } from '../src/backup/recorded-writes.ts';
+import { withClient } from '../src/chaos/contents.ts';
+import { queryText } from '../src/query-node.ts';
+import { startIdleCluster } from '../src/test-cluster.ts';
+import { printedSeed } from './use-cluster.ts';
+
+const random = seededRandom(printedSeed('backup history'));
+const engine = findEngine().path;
+let testbed: BackupTestbed;
+const spans = new Map<string, Span & { readonly newSnapshots: number }>();
+/** Points in time that are too short-lived to leave to chance. */
+const points = { inOutage: 0, withLostWrites: 0, beforeCommit: 0 };
+
+const PHASES = {
+  'steady writes': ({ writes }) => writes.waitForAllGroups(),
+  'archiver crash': async ({ archivers, writes }) => {
+    archivers.crash();
+    await writes.waitForAllGroups();
+    archivers.start();
+  },
+  'new snapshots': async ({ archivers }) => {
+    const count = archivers.countSnapshots();
+    archivers.crash();
+    archivers.start({ snapshotIntervalMs: 2000 });
+    await until('both shards have two', () => archivers.countSnapshots() >= count + 4, WAIT);
+  },
+  'backlog overflow': async ({ archivers, cluster }) => {
+    archivers.crash();
+    for (let pass = 0; pass < 2; pass++) await withClient(cluster.url, writeStaticKeys);
+    archivers.start();
+  },
+  'store outage': async ({ archivers, writes }) => {
+    archivers.isStoreDown = true;
+    for (let pass = 0; pass < 4; pass++) await writes.waitForAllGroups();
+    points.inOutage = Date.now();
+    archivers.isStoreDown = false;
+  },
+  'two archivers': ({ archivers }) => archivers.start(),
+  'failover that loses writes': async () => {
+    points.withLostWrites = await loseArchivedWrites(testbed, (await fetchMasters(testbed))[0]);
+  },
+  'return of the host': async ({ archivers, cluster }) => {
+    await cluster.restartHost(
+      cluster.proxies.findIndex(({ isRunning }) => !isRunning),
+      WAIT,
+    );
+    archivers.crash();
+  },
+  'empty restart of a master': async ({ cluster, writes }) => {
+    await restartEmpty(testbed, (await fetchMasters(testbed))[0].address);
+    await writes.waitForAllGroups();
+    await cluster.waitUntilHealthy(WAIT);
+  },
+  'drain and undrain': async ({ cluster, writes }) => {
+    const [{ proxy_address: address }] = await fetchMasters(testbed);
+    await drainProxy({ ...cluster.adminOptions, address });
+    await writes.waitForAllGroups();
+    await undrainProxy({ ...cluster.adminOptions, address });
+    await cluster.waitUntilHealthy(WAIT);
+  },
+  'scale-out': async () => {
+    points.beforeCommit = await scale(testbed, 8, (destination) =>
+      delayCommit(testbed, destination),
+    );
+  },
+  'scale-in with a restart': () =>
+    scale(testbed, 4, (destination) => restartEmpty(testbed, destination)),
+} satisfies Record<string, (testbed: BackupTestbed) => unknown>;
+type Phase = keyof typeof PHASES;
+
+const cleanups: (() => Promise<void>)[] = [];
+afterAll(() => Promise.all(cleanups.map((cleanup) => cleanup())));
+
+beforeAll(async () => {
+  const settings = { redis: { 'repl-backlog-size': '1mb' } };
+  const cluster = await startIdleCluster({
+    preset: 'test',
+    spareProxies: 0,
+    standalonePorts: true,
+    settings,
+  });
+  cleanups.push(() => cluster.stop());
+  await cluster.brokerClient.changeClusterConfig(cluster.name, [['durability', 'async']]);
+  testbed = await startTestbed(cluster, random);
+  const { archivers, writes } = testbed;
+  cleanups.push(
+    () => archivers.stop(),
+    () => writes.stop(),
+  );
+  let from = await archiveNewWrites(testbed);
+  for (const [name, run] of Object.entries(PHASES)) {
+    const count = archivers.countSnapshots();
+    try {
+      await run(testbed);
+      const to = await archiveNewWrites(testbed);
+      spans.set(name, { from, to, newSnapshots: archivers.countSnapshots() - count });
+      from = to;
+    } catch (cause) {
+      const logs = [...archivers.log.slice(-30), cluster.formatLogTails()].join('\n');
+      throw new Error(`phase "${name}" failed\n${logs}`, { cause });
+    }
+  }
+  // A state is known only up to the next write.
+  await writes.waitForAllGroups();
+  archivers.crash();
+  await writes.stop();
+}, 900_000);
+
+function getSpan(phase: Phase): Span & { readonly newSnapshots: number } {
+  const span = spans.get(phase);
+  if (span === undefined) throw new Error(`phase "${phase}" has not run`);
+  return span;
+}
+
+/** Expects the export of a point in time to equal the history, and returns its marks. */
+async function expectCorrect(
+  at: number,
+  archive = testbed.archivers.archive,
+): Promise<readonly Mark[]> {
+  const { marks, differences, exactGroups } = await compareExport(archive, testbed.writes, at);
+  expect(differences, JSON.stringify({ at, marks })).toEqual([]);
+  expect(exactGroups).toBeGreaterThan(GROUPS.length / 3);
+  const times = archive
+    .listMarks()
+    .map(({ time }) => time)
+    .filter((time) => time <= at);
+  expect(Math.max(...marks.map(({ time }) => time))).toBe(Math.max(...times));
+  return marks;
+}
+
+describe("a restore equals the clients' history", { timeout: 300_000 }, () => {
+  it.for(Object.keys(PHASES) as Phase[])('at random instants: %s', async (phase) => {
+    const { from, to } = getSpan(phase);
+    const instants = random.fork(phase);
+    const count = /scale|failover|restart/.test(phase) ? 6 : 2;
+    const stepMs = Math.floor((to - from) / count);
+    for (let step = 0; step < count; step++)
+      await expectCorrect(from + step * stepMs + instants.int(stepMs));
+    for (const { time } of await expectCorrect(to)) expect(time).toBe(to);
+  });
+
+  it('while the store was down', async () => {
+    const { from } = getSpan('store outage');
+    for (const { time } of await expectCorrect(points.inOutage))
+      expect(time).toBeGreaterThan((from + points.inOutage) / 2);
+  });
+
+  it('with writes that a failover has lost', async () => {
+    const { archive } = testbed.archivers;
+    const lost = findMark(await expectCorrect(points.withLostWrites), 0);
+    const later = findMark(await expectCorrect(getSpan('failover that loses writes').to), 0);
+    const branch = archive.listTimelines().find(({ name }) => name === later.timeline);
+    expect(branch?.start).toBeLessThan(lost.offset);
+  });
+
+  it('in a smaller cluster after FLUSHALL, by pattern and then in full', async () => {
+    const { cluster, archivers, writes } = testbed;
+    const at = getSpan('scale-out').to;
+    await until('the short TTLs have passed', () => Date.now() > at + TTL_MS_MAX, WAIT);
+    const options = {
+      ...cluster.adminOptions,
+      cluster: cluster.name,
+      ...archivers.archive.connect(),
+      at,
+      engine,
+    };
+    await withClient(cluster.url, async (client) => {
+      await client.flushall();
+      await client.function('FLUSH');
+      await restoreBackup({ ...options, match: 'static:1??' });
+      const names = Array.from({ length: 100 }, (_, index) => `static:${100 + index}`);
+      expect((await client.keys('*')).toSorted()).toEqual(names);
+      const { marks } = await restoreBackup({ ...options, onConflict: 'skip' });
+      expect(marks).toHaveLength(4);
+      expect((await compareData(client, writes, marks, Date.now())).differences).toEqual([]);
+    });
+  });
+});
+
+describe('the archive', { timeout: 300_000 }, () => {
+  it('has new snapshots only where the log could not be continued', () => {
+    for (const phase of ['archiver crash', 'store outage', 'two archivers'] as const)
+      expect(getSpan(phase).newSnapshots, phase).toBe(0);
+    expect(getSpan('backlog overflow').newSnapshots).toBeGreaterThanOrEqual(2);
+  });
+
+  it('has logs that lead from each snapshot to the next', async () => {
+    const report = await verifyBackup({
+      ...testbed.archivers.archive.connect(),
+      replay: true,
+      engine,
+    });
+    expect(report.problems).toEqual([]);
+    expect(report.comparisons).toBeGreaterThan(0);
+  });
+});
+
+/** Sends the log to a master as a client would, and returns the resulting RDB file. */
+async function replayOnMaster({ timeline, offset }: Mark): Promise<Buffer> {
+  const { snapshot, log } = testbed.archivers.archive.readHistory(timeline, offset);
+  await using server = await startRedis();
+  const file = path.join(server.dataDir, 'dump.rdb');
+  writeFileSync(file, snapshot);
+  await server.restart();
+  await using client = await RawClient.connect(server.address);
+  await client.send(Buffer.concat([log, Buffer.from('QUIT\r\n')]));
+  await client.closed;
+  await queryText(server.address, 'SAVE');
+  return readFileSync(file);
+}
+
+async function findWrongGroups(archive: MemoryArchive, at: number): Promise<string[]> {
+  const { differences } = await compareExport(archive, testbed.writes, at);
+  return differences.filter((text) => text.startsWith('group'));
+}
+
+describe('a broken backup is detected', { timeout: 300_000 }, () => {
+  it('if it takes the owners of migrating slots from the metadata', async () => {
+    const archive = new MemoryArchive(testbed.archivers.archive);
+    const sources = await expectCorrect(getSpan('scale-out').from);
+    const marks = await expectCorrect(points.beforeCommit);
+    // A source keeps the first of its slots.
+    archive.replaceMarks(
+      sources.map(({ slots }) => ({ ...findMark(marks, slots[0]?.[0] ?? -1), slots })),
+    );
+    expect(await findWrongGroups(archive, points.beforeCommit)).not.toEqual([]);
+  });
+
+  it('if its offsets lag behind its times', async () => {
+    const archive = new MemoryArchive(testbed.archivers.archive);
+    const { from, to } = getSpan('steady writes');
+    const marks = await expectCorrect(from);
+    archive.replaceMarks(marks);
+    // Forging an index does no harm by itself.
+    await expectCorrect(to, archive);
+    archive.replaceMarks(marks.map((mark) => ({ ...mark, startTime: to, time: to })));
+    expect(await findWrongGroups(archive, to)).not.toEqual([]);
+  });
+
+  it('if it replays the log on a master, which expires keys', async () => {
+    const archive = new MemoryArchive(testbed.archivers.archive);
+    const { to } = getSpan('archiver crash');
+    for (const mark of await expectCorrect(to))
+      archive.replaceHistory(mark, await replayOnMaster(mark));
+    const wrong = await findWrongGroups(archive, to);
+    expect(wrong).not.toEqual([]);
+    // Only a sixth of the groups use TTLs.
+    expect(wrong.length).toBeLessThanOrEqual(GROUPS.length / 6);
+  });
+
+  it.for(['altered', 'swapped', 'missing'])('if a part of its log is %s', async (damage) => {
+    const archive = new MemoryArchive(testbed.archivers.archive);
+    const { to } = getSpan('steady writes');
+    const { timeline, offset } = findMark(await expectCorrect(to), 0);
+    const [name = '', other = ''] = archive.list(`logs/${timeline}/`).filter((segment) => {
+      const [start = 0, end = 0] = path.basename(segment).split('-').map(Number);
+      return start < end && start < offset;
+    });
+    const altered = Buffer.from(archive.get(name).map((byte, at) => (at === 40 ? byte ^ 1 : byte)));
+    if (damage === 'missing') archive.objects.delete(name);
+    else archive.objects.set(name, damage === 'altered' ? altered : archive.get(other));
+    await expect(findWrongGroups(archive, to)).rejects.toMatchObject({
+      code: 'DAMAGED',
+      message: expect.stringContaining(`logs/${timeline}/`) as unknown,
+    });
+  });
+});
