@@ -33,8 +33,13 @@ export function findFailoverProblems(
   if (victim !== undefined && !victim.isFailed && !victim.isReported) {
     problems.push(`no coordinator has reported proxy ${killed}`);
   }
+  const nodes = proxies.flatMap((proxy) => proxy.nodes);
+  // The master of a lagging replica gets its lease from the broker instead.
+  const canRenewLease = (replica: string): boolean =>
+    isRunning(replica) ||
+    nodes.some(({ address, lagging }) => address === replica && lagging !== undefined);
   for (const proxy of proxies.filter(({ cluster }) => cluster !== null)) {
-    if (isRunning(proxy.address)) problems.push(...findSurvivorProblems(proxy, isRunning));
+    if (isRunning(proxy.address)) problems.push(...findSurvivorProblems(proxy, canRenewLease));
     else if (proxy.nodes.some(({ slotCount }) => slotCount > 0)) {
       problems.push(`proxy ${proxy.address} is down and still has masters`);
     }
@@ -44,7 +49,7 @@ export function findFailoverProblems(
 
 function findSurvivorProblems(
   proxy: ProxyStatus,
-  isRunning: (address: string) => boolean,
+  canRenewLease: (replica: string) => boolean,
 ): string[] {
   if ((proxy.epoch ?? -1) < proxy.desiredEpoch || proxy.coveredSlots !== SLOT_COUNT) {
     return [`proxy ${proxy.address} does not have the current metadata`];
@@ -52,7 +57,7 @@ function findSurvivorProblems(
   return proxy.nodes
     .filter(({ slotCount, replication, mode, peer }) => {
       // A lease from a dead host is about to expire, which blocks the master until it is solo.
-      const isLeaseExpiring = mode === 'lease' && !isRunning(peer ?? '');
+      const isLeaseExpiring = mode === 'lease' && !canRenewLease(peer ?? '');
       const isServing = replication?.role === 'master' && mode !== null && mode !== 'waiting';
       return slotCount > 0 && (!isServing || isLeaseExpiring);
     })

@@ -1,0 +1,34 @@
+import type { Snapshot } from '@undermoon/admin';
+import { expect, it } from 'vitest';
+import { findFailoverProblems } from './host-failure.ts';
+
+/** Host `b` is dead, and had the replica of a master on host `a`. */
+function findProblems(mode: string, replica: object = {}): string[] {
+  const master = {
+    address: 'a:2',
+    peer: 'b:2',
+    slotCount: 16_384,
+    mode,
+    replication: { role: 'master' },
+  };
+  const member = { cluster: 'demo', epoch: 1, desiredEpoch: 1, coveredSlots: 16_384 };
+  const proxies = [
+    { ...member, address: 'a:1', nodes: [master] },
+    {
+      ...member,
+      address: 'b:1',
+      isFailed: true,
+      nodes: [{ address: 'b:2', slotCount: 0, ...replica }],
+    },
+  ];
+  const snapshot = { proxies, blocked: [] } as unknown as Snapshot;
+  return findFailoverProblems(snapshot, 'b:1', (address) => address.startsWith('a'));
+}
+
+it('waits until a surviving master is solo or has a lease from the broker', () => {
+  const lagging = { maxLossSeconds: 30 };
+  expect(findProblems('lease')).toEqual(['master a:2 is not serving yet']);
+  expect(findProblems('waiting', { lagging })).toEqual(['master a:2 is not serving yet']);
+  expect(findProblems('lease', { lagging })).toEqual([]);
+  expect(findProblems('solo')).toEqual([]);
+});
