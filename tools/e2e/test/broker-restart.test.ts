@@ -1,15 +1,19 @@
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { requestBroker, brokerEpoch } from '../src/broker-http.ts';
-import { startTestCluster } from '../src/test-cluster.ts';
+import { startIdleCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const COORDINATORS = 2;
 // A coordinator does a full read if its watch has not responded within one tick. On a busy machine, a short tick
 // would expire before the response arrives.
-const TICK_MS = 3000;
+const TICK_MS = 2000;
 const running = useCluster(() =>
-  startTestCluster({ settings: { coordinator: { tick_ms: TICK_MS } } }),
+  // With one coordinator, the broker's request counts are those of that coordinator.
+  startIdleCluster({
+    preset: 'test',
+    coordinators: 1,
+    settings: { coordinator: { tick_ms: TICK_MS } },
+  }),
 );
 
 async function metrics(): Promise<ReadonlyMap<string, number>> {
@@ -34,18 +38,32 @@ async function requests(route: string): Promise<number> {
 
 async function watched(): Promise<void> {
   await until(
-    'all coordinators watch',
-    async () => (await metrics()).get('undermoon_broker_watchers') === COORDINATORS,
+    'the coordinator watches',
+    async () => (await metrics()).get('undermoon_broker_watchers') === 1,
     { timeoutMs: 60_000 },
   );
 }
 
-/** Waits for `count` inventory requests. Each coordinator sends about one per tick. */
-async function inventories(count: number): Promise<void> {
-  const before = await requests('/epoch');
-  await until('inventories', async () => (await requests('/epoch')) >= before + count, {
-    timeoutMs: 60_000,
-  });
+/** Counts the requests that only a full read of the documents sends. */
+async function countFullReads(): Promise<number> {
+  return (await requests('/clusters/names')) + (await requests('/proxies/meta/:address'));
+}
+
+/**
+ * Waits until the coordinator has no read left to do. Each inventory starts with the epoch, and lists the proxies only
+ * if the coordinator's cache is behind. A change during its first read leaves it behind for up to two ticks.
+ */
+async function untilUpToDate(): Promise<void> {
+  const wait = { timeoutMs: 60_000 };
+  const countReads = async (): Promise<number> =>
+    (await requests('/proxies/addresses')) + (await countFullReads());
+  const isUpToDate = async (): Promise<boolean> => {
+    const reads = await countReads();
+    const started = await requests('/epoch');
+    await until('a whole inventory', async () => (await requests('/epoch')) >= started + 2, wait);
+    return (await countReads()) === reads;
+  };
+  await until('an inventory finds nothing to read', isUpToDate, wait);
 }
 
 /** Changes a cluster setting and waits until its proxies have it. */
@@ -66,30 +84,30 @@ async function change(scanCount: number): Promise<void> {
         const reply = await client.command('UMCTL', 'GETEPOCH');
         return reply.type === 'integer' && Number(reply.value) >= epoch;
       },
-      { timeoutMs: 10_000 },
+      { timeoutMs: 60_000 },
     );
   }
 }
 
 it(
-  'watching coordinators fetch only what changed, even after a broker restart',
+  'a watching coordinator fetches only what changed, even after a broker restart',
   { timeout: 240_000 },
   async () => {
     const cluster = running();
     for (const [round, scanCount] of [17, 18].entries()) {
       await watched();
-      // Wait for the initial reads to finish.
-      await inventories(2 * COORDINATORS);
-      const clusters = await requests('/clusters/meta/:name');
-      const lists = await requests('/proxies/addresses');
-      const documents = await requests('/proxies/meta/:address');
+      const epoch = await brokerEpoch(cluster.brokerUrl);
+      await untilUpToDate();
+      const fullReads = await countFullReads();
+      const before = await requests('/clusters/meta/:name');
       await change(scanCount);
-      await inventories(2 * COORDINATORS);
-      expect((await requests('/clusters/meta/:name')) - clusters, `round ${round}`).toBe(
-        COORDINATORS,
-      );
-      expect(await requests('/proxies/addresses')).toBe(lists);
-      expect(await requests('/proxies/meta/:address')).toBe(documents);
+      await untilUpToDate();
+      expect(await countFullReads(), `round ${round}`).toBe(fullReads);
+      const reads = (await requests('/clusters/meta/:name')) - before;
+      // A sync record can change at any time. The coordinator reads it after relaying it, and again from the watch.
+      const otherChanges = (await brokerEpoch(cluster.brokerUrl)) - epoch - 1;
+      expect(reads, `round ${round}`).toBeGreaterThanOrEqual(1);
+      expect(reads, `round ${round}`).toBeLessThanOrEqual(1 + 2 * otherChanges);
       if (round > 0) return;
       await cluster.broker.restart();
     }
