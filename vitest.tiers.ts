@@ -50,7 +50,10 @@ const SMOKE_TESTS = [
 ];
 
 /** Tests that assert a latency, which other tests on the same cores would distort. */
-const TIMED_TESTS = ['tools/e2e/test/takeover.test.ts'];
+const TIMED_TESTS = [
+  'packages/broker-core/test/etcd-faults.test.ts',
+  'tools/e2e/test/takeover.test.ts',
+];
 
 /** Benchmarks, model checking, randomized fault injection and other Redis-compatible servers. */
 const LONG_TESTS = [

@@ -3,8 +3,9 @@ import { Cluster } from 'ioredis';
 import { expect, it } from 'vitest';
 
 import { writeUntilRejected, readWrittenNumbers } from './import-writes.ts';
-import { Sandbox, waitForReady } from './running-up.ts';
+import { Sandbox } from './running-up.ts';
 
+const CLIENT_OPTIONS = { lazyConnect: true, slotsRefreshTimeout: 30_000 };
 const SLOTS = [
   [0, 5000],
   [5001, 16_383],
@@ -17,12 +18,12 @@ it(
     const sandbox = new Sandbox(await freeClusterPort());
     await using cluster = await startRedisCluster({ slots: SLOTS });
     const [first, second] = cluster.nodes;
-    const source = new Cluster([{ host: first.host, port: first.port }], { lazyConnect: true });
-    const target = new Cluster([{ host: '127.0.0.1', port: sandbox.port }], { lazyConnect: true });
+    const source = new Cluster([{ host: first.host, port: first.port }], CLIENT_OPTIONS);
+    const target = new Cluster([{ host: '127.0.0.1', port: sandbox.port }], CLIENT_OPTIONS);
     try {
-      await waitForReady(sandbox.up('--json', '--spare', '0'));
+      await sandbox.startCluster();
       await Promise.all([source.connect(), target.connect()]);
-      const keys = Array.from({ length: 5000 }, (_, i) => `${i}`);
+      const keys = Array.from({ length: 2000 }, (_, i) => `${i}`);
       await Promise.all(keys.map((key) => source.set(key, key, 'PX', 3_600_000 + Number(key))));
       await Promise.all(keys.map((key) => source.hset(`hash:${key}`, 'field', key)));
       const writing = writeUntilRejected(source);

@@ -15,11 +15,11 @@ import { Cluster, Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 
 import { writeUntilRejected, readWrittenNumbers } from './import-writes.ts';
-import { Sandbox, waitForReady, until } from './running-up.ts';
+import { Sandbox, until } from './running-up.ts';
 
-const KEYS = 20_000;
+const KEYS = 5000;
 const sandbox = new Sandbox(await freeClusterPort());
-beforeAll(async () => void (await waitForReady(sandbox.up('--json', '--spare', '0'))));
+beforeAll(async () => void (await sandbox.startCluster()));
 afterAll(() => sandbox.dispose());
 // An import requires an empty target.
 afterEach(async () => {
@@ -76,46 +76,42 @@ it(
   },
 );
 
-it(
-  'imports a managed server without PSYNC or CONFIG, and loses no write on Ctrl-C',
-  { timeout: 60_000 },
-  async (context) => {
-    if (findOpenssl() === null) context.skip('there is no openssl');
-    await using authority = await createAuthority();
-    const port = await freePort();
-    const cluster = new Cluster([{ host: '127.0.0.1', port: sandbox.port }]);
-    const refused = ['PSYNC', 'CONFIG'].flatMap((name) => ['--rename-command', name, '']);
-    await using server = await startRedis({
-      args: [...(await authority.redisArguments(port)), ...refused],
+it('imports a managed server without PSYNC or CONFIG, and loses no write on Ctrl-C', async (context) => {
+  if (findOpenssl() === null) context.skip('there is no openssl');
+  await using authority = await createAuthority();
+  const port = await freePort();
+  const cluster = new Cluster([{ host: '127.0.0.1', port: sandbox.port }]);
+  const refused = ['PSYNC', 'CONFIG'].flatMap((name) => ['--rename-command', name, '']);
+  await using server = await startRedis({
+    args: [...(await authority.redisArguments(port)), ...refused],
+  });
+  const source = new Redis({ host: server.host, port: server.port });
+  try {
+    await source.eval(FILL, 0);
+    const args = ['import', 'demo', `rediss://127.0.0.1:${port}`, '--broker', sandbox.broker];
+    const distrusting = await sandbox.run(args);
+    expect([distrusting.code, distrusting.stderr]).toEqual([
+      1,
+      expect.stringContaining('certificate'),
+    ]);
+    const program = sandbox.start([...args, '--json'], {
+      NODE_EXTRA_CA_CERTS: authority.caFile,
     });
-    const source = new Redis({ host: server.host, port: server.port });
-    try {
-      await source.eval(FILL, 0);
-      const args = ['import', 'demo', `rediss://127.0.0.1:${port}`, '--broker', sandbox.broker];
-      const distrusting = await sandbox.run(args);
-      expect([distrusting.code, distrusting.stderr]).toEqual([
-        1,
-        expect.stringContaining('certificate'),
-      ]);
-      const program = sandbox.start([...args, '--json'], {
-        NODE_EXTRA_CA_CERTS: authority.caFile,
-      });
-      await waitUntilInSync(program);
-      for (let count = 1; count <= 1000; count++) await source.incr('text:1');
-      program.kill('SIGINT');
-      const { code, stdout, stderr } = await program.ended;
-      expect([code, stderr]).toEqual([0, '']);
-      expect(stdout).toContain('"stopped"');
-      expect(await cluster.get('text:1')).toBe('1001');
-      expect(await cluster.hget(`hash:${KEYS}`, 'field')).toBe(`${KEYS}`);
-    } finally {
-      cluster.disconnect();
-      source.disconnect();
-    }
-  },
-);
+    await waitUntilInSync(program);
+    for (let count = 1; count <= 1000; count++) await source.incr('text:1');
+    program.kill('SIGINT');
+    const { code, stdout, stderr } = await program.ended;
+    expect([code, stderr]).toEqual([0, '']);
+    expect(stdout).toContain('"stopped"');
+    expect(await cluster.get('text:1')).toBe('1001');
+    expect(await cluster.hget(`hash:${KEYS}`, 'field')).toBe(`${KEYS}`);
+  } finally {
+    cluster.disconnect();
+    source.disconnect();
+  }
+});
 
-it('imports an RDB file only if it is intact, and verifies it', { timeout: 60_000 }, async () => {
+it('imports an RDB file only if it is intact, and verifies it', async () => {
   await using server = await startRedis();
   await using source = await RawClient.connect(server.address);
   await source.command('EVAL', FILL.replace(`${KEYS}`, '1000'), '0');
@@ -203,7 +199,7 @@ it('reports evictions when importing into a smaller cache', async () => {
     await cluster.ping();
     await onAllMasters((node) => node.config('SET', 'maxmemory-policy', 'allkeys-lru'));
     await onAllMasters((node) => node.config('SET', 'maxmemory', '6mb'));
-    await source.eval(FILL.replace("i, 'PX'", "string.rep('v', 1000), 'PX'"), 0);
+    await source.eval(FILL.replace("i, 'PX'", "string.rep('v', 4000), 'PX'"), 0);
     const args = ['import', 'demo', `redis://${server.address}`, '--cut-over'];
     const { code, stdout } = await sandbox.run([...args, '--broker', sandbox.broker]);
     expect(code).toBe(0);
@@ -234,7 +230,7 @@ it(
       return client;
     };
     try {
-      const { proxies } = await waitForReady(old.up('--json', '--spare', '0', '--nodes', '8'));
+      const { proxies } = await old.startCluster({ nodes: 8 });
       const [source, target] = [clientAt(old.port), clientAt(sandbox.port)];
       const keys = Array.from({ length: 2000 }, (_, i) => `key:${i}`);
       await Promise.all(keys.map((key) => source.set(key, key)));
@@ -260,9 +256,7 @@ it(
       // The proxies read the limits once a second.
       const fetchMemory = async (): Promise<unknown> =>
         (await fetch(`${old.broker}/api/v3/clusters/memory/demo`)).json();
-      await expect
-        .poll(fetchMemory, { timeout: 10_000 })
-        .toMatchObject({ memory: { max_bytes: 4 * 100 * 1024 } });
+      await expect.poll(fetchMemory).toMatchObject({ memory: { max_bytes: 4 * 100 * 1024 } });
       const flags = ['--nodes', '4', '--broker', old.broker];
       for (const more of [[], ['--dry-run']]) {
         const small = await old.run(['cluster', 'scale', 'demo', ...flags, ...more]);

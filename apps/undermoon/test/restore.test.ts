@@ -15,7 +15,7 @@ import { findProgram, freeClusterPort, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 
-import { Sandbox, waitForReady } from './running-up.ts';
+import { Sandbox } from './running-up.ts';
 
 const redisCli = findProgram('redis-cli');
 const sandbox = new Sandbox(await freeClusterPort());
@@ -23,12 +23,12 @@ const sandbox = new Sandbox(await freeClusterPort());
 let [db0, db1]: Redis[] = [];
 
 beforeAll(async () => {
-  const { proxies } = await waitForReady(sandbox.up('--json', '--spare', '2'));
+  const { proxies } = await sandbox.startCluster({ spareProxies: 2 });
   const { standaloneAddress } = proxies.find(({ address }) =>
     address.endsWith(`:${sandbox.port}`),
   )!;
   [db0, db1] = [0, 1].map((db) => new Redis(`redis://${standaloneAddress}/${db}`));
-}, 60_000);
+});
 afterAll(() => {
   for (const client of [db0, db1]) client?.disconnect();
   return sandbox.dispose();
@@ -73,7 +73,7 @@ it('merges files into a cluster that has data, unless two have the same key', as
   expect(await db1!.get('c')).toBe('3');
   await load(['b.rdb'], { onConflict: 'replace' });
   expect(await db0!.mget('a', 'b', 'both', 'other')).toEqual(['cluster', 'file', 'b', 'cluster']);
-}, 60_000);
+});
 
 it('merges and verifies running servers, with their databases swapped', async () => {
   const urls = [
@@ -92,7 +92,7 @@ it('merges and verifies running servers, with their databases swapped', async ()
   ]);
   const { differences } = await verifyImport({ ...admin, source: urls, databases: { 0: 1, 1: 0 } });
   expect(differences).toEqual([{ database: 0, key: 'other', reason: 'extra' }]);
-}, 60_000);
+});
 
 it('refuses to skip keys until each source of an interrupted import is complete', async () => {
   const urls = [await createSource('a', ['set', 'a', '1']), await createSource('b')];
@@ -108,7 +108,7 @@ it('refuses to skip keys until each source of an interrupted import is complete'
     await importData({ ...options, source, onConflict: 'replace' });
   }
   expect(await load(['a.rdb'], { onConflict: 'skip' })).toMatchObject({ skippedKeys: 1 });
-}, 60_000);
+});
 
 it('rolls back the unfinished moves of files that have the same journal', async () => {
   for (const name of ['a', 'b']) {
@@ -120,7 +120,7 @@ it('rolls back the unfinished moves of files that have the same journal', async 
   }
   await load(['a.rdb', 'b.rdb']);
   await expect.poll(() => db0!.exists('a', 'b'), { timeout: 40_000 }).toBe(2);
-}, 60_000);
+});
 
 const createRecord = (state: string): string[][] => [
   ['select', '1'],
@@ -144,7 +144,7 @@ it('skips the leftovers of a migration, and keeps the data of an unfinished move
   expect(report).toMatchObject({ keys: 3 });
   expect(warnings.join()).toMatch(/"undermoon:moving:1:\{b\}".*imported unchanged/);
   expect([await db0!.mget('a', 'b'), await db1!.dbsize()]).toEqual([['new', '1'], 0]);
-}, 60_000);
+});
 
 it.skipIf(redisCli === null)(
   'restores the backup of a scaled cluster with two databases into a smaller one',

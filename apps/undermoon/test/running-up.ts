@@ -4,7 +4,13 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
-import { getProcessStartTime, readRunFile } from '@undermoon/local-cluster';
+import {
+  getProcessStartTime,
+  type LocalCluster,
+  type LocalClusterOptions,
+  readRunFile,
+  startCluster,
+} from '@undermoon/local-cluster';
 import {
   findEngine,
   killProcessGroup,
@@ -28,6 +34,7 @@ export class Sandbox {
   readonly brokerPort: number;
   readonly port: number;
   readonly #programs: RunningProgram[] = [];
+  #cluster: LocalCluster | undefined;
 
   /** `port` must come from `freeClusterPort`. */
   constructor(port: number) {
@@ -46,6 +53,18 @@ export class Sandbox {
     const program = startProgram(CLI, ['up', ...ports, ...argv], { cwd: this.directory, env: ENV });
     this.#programs.push(program);
     return program;
+  }
+
+  /** Starts a cluster on the same ports as `up`, for tests of other commands. It starts faster and tolerates a busy machine. */
+  async startCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
+    const { port, brokerPort } = this;
+    this.#cluster = await startCluster({
+      port,
+      brokerPort,
+      engine: ENV.UNDERMOON_ENGINE,
+      ...options,
+    });
+    return this.#cluster;
   }
 
   /** Runs a CLI command and waits for it to exit. */
@@ -67,6 +86,7 @@ export class Sandbox {
 
   /** Kills any remaining processes and removes the directory. */
   async dispose(): Promise<void> {
+    await this.#cluster?.stop();
     for (const program of this.#programs) {
       const pids = [...this.recorded().values()];
       program.kill('SIGTERM');

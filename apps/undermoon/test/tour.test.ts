@@ -2,7 +2,7 @@ import { freeClusterPort, RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 
-import { Sandbox, waitForReady } from './running-up.ts';
+import { Sandbox } from './running-up.ts';
 
 const PORT = await freeClusterPort();
 let sandbox: Sandbox;
@@ -35,14 +35,14 @@ it(
 
 /** Starts an 8-node cluster with keys. `emptyCount` counts the original masters that have no keys. */
 async function startWithKeys() {
-  const { proxies } = await waitForReady(sandbox.up('--json', '--spare', '0', '--nodes', '8'));
+  const { proxies } = await sandbox.startCluster({ nodes: 8 });
   const cluster = new Cluster([{ host: '127.0.0.1', port: sandbox.port }]);
   await Promise.all(Array.from({ length: 1000 }, (_, i) => cluster.set(`key:${i}`, i)));
   cluster.disconnect();
   const emptyCount = async (): Promise<number> => {
     const sizes = await Promise.all(
       proxies.map(async ({ redis: [master] }) => {
-        await using client = await RawClient.connect(master?.address ?? '');
+        await using client = await RawClient.connect(master.address);
         const size = await client.command('DBSIZE');
         return size.type === 'integer' ? size.value : null;
       }),
@@ -76,7 +76,7 @@ it('finishes an interrupted scale-in when the command is repeated', async () => 
   // The repeated command resumes, and waits for a stalled server.
   const second = sandbox.start([...scale, '--json']);
   await second.firstLine;
-  await using leaving = await RawClient.connect(proxies[3]?.redis[0]?.address ?? '');
+  await using leaving = await RawClient.connect(proxies[3]?.redis[0].address ?? '');
   await leaving.command('CLIENT', 'PAUSE', '2000', 'ALL');
   const end = await second.ended;
   expect(end).toMatchObject({ code: 0, stderr: '' });

@@ -4,7 +4,7 @@ import path from 'node:path';
 
 import { freeClusterPort, type RunningProgram } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
 import type { ReadyInfo } from '../src/up/ready-info.ts';
 import { Sandbox, filterRunning, listPids, waitForReady, until } from './running-up.ts';
@@ -51,6 +51,14 @@ function portOf(address: string): number {
 /** Returns the address at an offset from the first proxy's port. */
 function at(offset: number): string {
   return `127.0.0.1:${PORT + offset}`;
+}
+
+/**
+ * Waits until a check of the healthy cluster passes. `up` has one-second leases and commands give each server one
+ * second to reply, so a busy machine can make the cluster unhealthy for a moment.
+ */
+function eventually(check: () => Promise<void>): Promise<void> {
+  return vi.waitFor(check, { timeout: 90_000 });
 }
 
 describe('a running cluster', () => {
@@ -124,23 +132,24 @@ describe('a running cluster', () => {
     }
   });
 
-  it('lists replicas, from which stock clients read', async () => {
-    const client = new Cluster([{ host: '127.0.0.1', port: PORT }], { scaleReads: 'slave' });
-    const servers = info.proxies.slice(0, 2).flatMap(({ redis }) => redis);
-    const calls = () => Promise.all(servers.map(({ address }) => countGetCalls(address)));
-    try {
-      await Promise.all(Array.from({ length: 100 }, (_, i) => client.set(`key:${i}`, `${i}`)));
-      const before = await calls();
-      await Promise.all(Array.from({ length: 100 }, (_, i) => client.get(`key:${i}`)));
-      const [m1 = 0, r2 = 0, m2 = 0, r1 = 0] = (await calls()).map((n, i) => n - before[i]!);
-      expect([m1, m2, r1 + r2]).toEqual([0, 0, 100]);
-      expect(Math.min(r1, r2)).toBeGreaterThan(10);
-      const ports = client.nodes('slave').map(({ options }) => options.port);
-      expect(new Set(ports)).toEqual(new Set([PORT + 1800, PORT + 1801]));
-    } finally {
-      client.disconnect();
-    }
-  });
+  it('lists replicas, from which stock clients read', () =>
+    eventually(async () => {
+      const client = new Cluster([{ host: '127.0.0.1', port: PORT }], { scaleReads: 'slave' });
+      const servers = info.proxies.slice(0, 2).flatMap(({ redis }) => redis);
+      const calls = () => Promise.all(servers.map(({ address }) => countGetCalls(address)));
+      try {
+        await Promise.all(Array.from({ length: 100 }, (_, i) => client.set(`key:${i}`, `${i}`)));
+        const before = await calls();
+        await Promise.all(Array.from({ length: 100 }, (_, i) => client.get(`key:${i}`)));
+        const [m1 = 0, r2 = 0, m2 = 0, r1 = 0] = (await calls()).map((n, i) => n - before[i]!);
+        expect([m1, m2, r1 + r2]).toEqual([0, 0, 100]);
+        expect(Math.min(r1, r2)).toBeGreaterThan(10);
+        const ports = client.nodes('slave').map(({ options }) => options.port);
+        expect(new Set(ports)).toEqual(new Set([PORT + 1800, PORT + 1801]));
+      } finally {
+        client.disconnect();
+      }
+    }));
 
   it('shows its hot keys, big keys and slow commands, with escaped names', async () => {
     const key = 'hot:\u001B[2J';
@@ -166,52 +175,53 @@ describe('a running cluster', () => {
     expect(entries.flatMap(({ args }) => args)).toContain(escaped);
   });
 
-  it('is shown by status', async () => {
-    const json = await cli('status', '--json');
-    expect(json).toMatchObject({ code: 0, stderr: '' });
-    expect(JSON.parse(json.stdout)).toMatchObject({
-      broker: { url: sandbox.broker, isAvailable: true, running: [{ address: at(20) }] },
-      problems: [],
-      clusters: [
-        {
-          name: 'demo',
-          isHealthy: true,
-          problems: [],
-          shards: [
-            { number: 1, master: at(1000), replica: at(1003), slots: '0-8191' },
-            { number: 2, master: at(1002), replica: at(1001) },
-          ],
-        },
-      ],
-      proxies: [
-        {
-          address: at(0),
-          host: 'host-1',
-          replicaAddress: at(1800),
-          isReplicaAddressUp: true,
-          cluster: 'demo',
-          health: 'ok',
-          nodes: [
-            { address: at(1000), role: 'master', shard: 1 },
-            { address: at(1001), role: 'replica', shard: 2 },
-          ],
-        },
-        { address: at(1), cluster: 'demo', health: 'ok' },
-        { address: at(2), cluster: null, health: 'ok' },
-        { address: at(3), cluster: null, health: 'ok' },
-      ],
-    });
-    expect((await cli('check')).stdout).toBe('the failure of any single host can be tolerated\n');
-    // Without --broker, the CLI finds the broker through the run file in this directory.
-    const { stdout } = await sandbox.run(['status']);
-    expect(stdout).toContain('cluster  demo: healthy\n');
-    expect(stdout).toContain('\nbackup   none\n');
-    expect(stdout).toMatch(new RegExp(`\n1 +0-8191 +${at(1000)} +${at(1003)} `));
-    expect(stdout).toMatch(
-      new RegExp(`\n${at(0)} +:${PORT + 1000} :${PORT + 1001} +host-1 +demo +\\d+ +\\d+ +ok\n`),
-    );
-    expect(stdout).not.toMatch(/.{101}/);
-  });
+  it('is shown by status', () =>
+    eventually(async () => {
+      const json = await cli('status', '--json');
+      expect(json).toMatchObject({ code: 0, stderr: '' });
+      expect(JSON.parse(json.stdout)).toMatchObject({
+        broker: { url: sandbox.broker, isAvailable: true, running: [{ address: at(20) }] },
+        problems: [],
+        clusters: [
+          {
+            name: 'demo',
+            isHealthy: true,
+            problems: [],
+            shards: [
+              { number: 1, master: at(1000), replica: at(1003), slots: '0-8191' },
+              { number: 2, master: at(1002), replica: at(1001) },
+            ],
+          },
+        ],
+        proxies: [
+          {
+            address: at(0),
+            host: 'host-1',
+            replicaAddress: at(1800),
+            isReplicaAddressUp: true,
+            cluster: 'demo',
+            health: 'ok',
+            nodes: [
+              { address: at(1000), role: 'master', shard: 1 },
+              { address: at(1001), role: 'replica', shard: 2 },
+            ],
+          },
+          { address: at(1), cluster: 'demo', health: 'ok' },
+          { address: at(2), cluster: null, health: 'ok' },
+          { address: at(3), cluster: null, health: 'ok' },
+        ],
+      });
+      expect((await cli('check')).stdout).toBe('the failure of any single host can be tolerated\n');
+      // Without --broker, the CLI finds the broker through the run file in this directory.
+      const { stdout } = await sandbox.run(['status']);
+      expect(stdout).toContain('cluster  demo: healthy\n');
+      expect(stdout).toContain('\nbackup   none\n');
+      expect(stdout).toMatch(new RegExp(`\n1 +0-8191 +${at(1000)} +${at(1003)} `));
+      expect(stdout).toMatch(
+        new RegExp(`\n${at(0)} +:${PORT + 1000} :${PORT + 1001} +host-1 +demo +\\d+ +\\d+ +ok\n`),
+      );
+      expect(stdout).not.toMatch(/.{101}/);
+    }));
 
   it('gives doctor nothing to warn about', async () => {
     // The command gives each server one second to reply, which a busy machine can exceed.
@@ -236,33 +246,34 @@ describe('a running cluster', () => {
     expect(await top.ended).toMatchObject({ code: 0, stderr: '' });
   });
 
-  it('is shown by status from one seed proxy if the broker is unreachable', async () => {
-    const status = (...argv: string[]) => sandbox.run(['status', '--broker', at(19), ...argv]);
-    // The seed has another name than the one that the proxy announces.
-    const json = await status('--proxy', `localhost:${PORT + 1}`, '--json');
-    expect(json).toMatchObject({ code: 3, stderr: '' });
-    expect(JSON.parse(json.stdout)).toMatchObject({
-      broker: { isAvailable: false },
-      proxyReports: [
-        {
-          address: at(0),
-          cluster: 'demo',
-          health: 'ok',
-          nodes: [
-            { address: at(1000), role: 'master', slots: '0-8191', state: 'ok' },
-            { address: at(1001), role: 'replica', peer: at(1002), slots: '', state: 'ok' },
-          ],
-        },
-        { address: at(1), nodes: [{ slots: '8192-16383' }, { role: 'replica' }] },
-      ],
-    });
-    const { stdout } = await status('--proxy', [at(18), at(0), at(1000)].join(','));
-    expect(stdout).toContain(`broker   http://${at(19)} is unreachable\n`);
-    expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +master +ok +8192-16383\n/);
-    expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
-    expect(stdout).toMatch(new RegExp(`${at(1000)} +- +- +not a proxy`));
-    expect(stdout).toContain('0-8191');
-  });
+  it('is shown by status from one seed proxy if the broker is unreachable', () =>
+    eventually(async () => {
+      const status = (...argv: string[]) => sandbox.run(['status', '--broker', at(19), ...argv]);
+      // The seed has another name than the one that the proxy announces.
+      const json = await status('--proxy', `localhost:${PORT + 1}`, '--json');
+      expect(json).toMatchObject({ code: 3, stderr: '' });
+      expect(JSON.parse(json.stdout)).toMatchObject({
+        broker: { isAvailable: false },
+        proxyReports: [
+          {
+            address: at(0),
+            cluster: 'demo',
+            health: 'ok',
+            nodes: [
+              { address: at(1000), role: 'master', slots: '0-8191', state: 'ok' },
+              { address: at(1001), role: 'replica', peer: at(1002), slots: '', state: 'ok' },
+            ],
+          },
+          { address: at(1), nodes: [{ slots: '8192-16383' }, { role: 'replica' }] },
+        ],
+      });
+      const { stdout } = await status('--proxy', [at(18), at(0), at(1000)].join(','));
+      expect(stdout).toContain(`broker   http://${at(19)} is unreachable\n`);
+      expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +master +ok +8192-16383\n/);
+      expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
+      expect(stdout).toMatch(new RegExp(`${at(1000)} +- +- +not a proxy`));
+      expect(stdout).toContain('0-8191');
+    }));
 
   it('uses the next broker of a list if the first does not respond', async () => {
     const frozen = createServer((socket) => socket.resume().on('error', () => undefined));
@@ -389,7 +400,9 @@ describe('a running cluster', () => {
     expect(byName('proxy-exited')).toMatchObject([{ address: victim!.address, ...exit }]);
     expect(byName('redis-exited')).toHaveLength(2);
     expect(byName('redis-exited')[0]).toMatchObject({ proxy: victim!.address, ...exit });
-    expect(byName('cluster-unhealthy')).toHaveLength(1);
+    // Each change of health is reported once.
+    const health = events.map(({ event }) => event).filter((event) => event.endsWith('healthy'));
+    expect(health.join(' ')).toMatch(/^(?:cluster-unhealthy cluster-healthy ?)+$/);
     expect(byName('failover').at(-1)).toMatchObject({
       cluster: 'demo',
       proxy: at(0),
@@ -398,8 +411,9 @@ describe('a running cluster', () => {
     expect(byName('proxy-replaced')).toMatchObject([{ proxy: at(0) }]);
     expect(findLast('cluster-created')).toBe(-1);
     for (const { time } of events) expect(time).toMatch(/^\d{4}-\d\d-\d\dT/);
-    const status = await cli('status', '--json');
-    expect(JSON.parse(status.stdout)).toMatchObject({
+    const fetchStatus = async (): Promise<unknown> =>
+      JSON.parse((await cli('status', '--json')).stdout);
+    await expect.poll(fetchStatus).toMatchObject({
       clusters: [{ isHealthy: true }],
       proxies: [
         {

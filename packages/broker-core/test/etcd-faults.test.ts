@@ -61,7 +61,10 @@ describe.skipIf(!HAS_ETCD)('etcd failures (skipped without etcd)', LIMITS, () =>
     assert(kept !== undefined && lost !== undefined);
     await lost.kill();
     await lost.wipe();
-    await add(second.client, 2);
+    // If that member was etcd's leader, requests time out until the others have elected a new one.
+    await expect
+      .poll(() => add(second.client, 2).then(() => 'made', errorCode))
+      .toMatch(/made|ALREADY_EXISTED/);
     const { members } = (await callMemberApi(kept.endpoint, 'list', {})) as {
       members: { ID: string; peerURLs: string[] }[];
     };

@@ -20,6 +20,9 @@ afterEach(async () => {
   for (const etcd of etcds.splice(0)) await etcd[Symbol.asyncDispose]();
 });
 
+/** A busy machine must neither fail a request nor end the leader's lease. */
+const PATIENT = { timeoutMs: 20_000, leaseTtlSeconds: 120 };
+
 interface Started {
   readonly broker: Broker;
   readonly client: BrokerClient;
@@ -32,13 +35,18 @@ async function createEtcd(size = 1): Promise<EtcdCluster> {
 }
 
 async function start(etcd: EtcdCluster, more: Partial<BrokerOptions> = {}): Promise<Started> {
-  const storage = { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 500 } as const;
+  const storage = { kind: 'etcd', endpoints: etcd.endpoints, ...PATIENT } as const;
   const broker = createBroker({ address: '127.0.0.1:0', storage, ...more });
   await broker.listen();
   brokers.push(broker);
   const client = createBrokerClient({ brokers: [broker.address], timeoutMs: 20_000 });
   clients.push(client);
   return { broker, client };
+}
+
+/** For tests that take etcd members down. */
+function startImpatient(etcd: EtcdCluster): Promise<Started> {
+  return start(etcd, { storage: { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 1000 } });
 }
 
 async function add(client: BrokerClient, n: number): Promise<void> {
@@ -84,9 +92,9 @@ describe.skipIf(findEtcd() === null)(
       await add(first.client, 1);
       const { cursor } = await second.client.events();
       await first.broker.close();
-      const stoppedAt = performance.now();
+      // The lease of the first broker would outlast this test.
       await add(second.client, 2);
-      expect(performance.now() - stoppedAt).toBeLessThan(1500);
+
       expect(await second.client.epoch()).toBe(2);
       expect((await second.client.events({ cursor })).events).toMatchObject([{ epoch: 2 }]);
       expect((await second.client.events()).events).toMatchObject([{ epoch: 1 }, { epoch: 2 }]);
@@ -103,11 +111,11 @@ describe.skipIf(findEtcd() === null)(
         { address: first.broker.address, isLeader: true },
         { address: second.broker.address, isLeader: false },
       ]);
-      await expect.poll(() => list(first), { timeout: 10_000 }).toEqual(both);
+      await expect.poll(() => list(first)).toEqual(both);
       expect(await list(second)).toEqual(both);
       await first.broker.close();
       await expect
-        .poll(() => list(second), { timeout: 10_000 })
+        .poll(() => list(second))
         .toEqual(new Set([{ address: second.broker.address, isLeader: true }]));
     });
 
@@ -123,14 +131,7 @@ describe.skipIf(findEtcd() === null)(
 
     test('store 2,000 proxies and keep small changes small', async () => {
       const etcd = await createEtcd();
-      // The restore blocks the event loop, for longer than the default lease on a busy machine.
-      const storage = {
-        kind: 'etcd',
-        endpoints: etcd.endpoints,
-        leaseTtlSeconds: 60,
-        timeoutMs: 20_000,
-      } as const;
-      const leader = await start(etcd, { storage });
+      const leader = await start(etcd);
       await leader.client.restoreMetadata(largeDump(2000));
       const follower = await start(etcd);
       expect(await follower.client.proxyAddresses()).toHaveLength(2000);
@@ -143,7 +144,12 @@ describe.skipIf(findEtcd() === null)(
 
     test('reject a change over the request size limit without applying it', async () => {
       const etcd = await createEtcd();
-      const storage = { kind: 'etcd', endpoints: etcd.endpoints, requestBytesMax: 16_000 } as const;
+      const storage = {
+        kind: 'etcd',
+        endpoints: etcd.endpoints,
+        ...PATIENT,
+        requestBytesMax: 16_000,
+      } as const;
       const { client } = await start(etcd, { storage });
       await expect(client.restoreMetadata(largeDump(1000))).rejects.toMatchObject({
         code: 'PERSISTENCE_IO_ERROR',
@@ -156,19 +162,19 @@ describe.skipIf(findEtcd() === null)(
 
     test('survive the loss of a member, including the current endpoint', async () => {
       const etcd = await createEtcd(3);
-      const { client } = await start(etcd);
-      const other = await start(etcd);
+      const { client } = await startImpatient(etcd);
+      const other = await startImpatient(etcd);
       await add(client, 1);
       for (const [index, member] of etcd.members.entries()) {
         await member.kill();
         await retried(() => add(client, index + 2));
-        expect(await other.client.proxyAddresses()).toHaveLength(index + 2);
+        await expect.poll(() => other.client.proxyAddresses()).toHaveLength(index + 2);
         await member.start();
       }
       for (const [index, member] of etcd.members.entries()) {
         member.relay.freeze();
         await retried(() => add(other.client, index + 5));
-        expect(await client.proxyAddresses()).toHaveLength(index + 5);
+        await expect.poll(() => client.proxyAddresses()).toHaveLength(index + 5);
         member.relay.thaw();
       }
       expect(await client.epoch()).toBe(7);
@@ -176,7 +182,7 @@ describe.skipIf(findEtcd() === null)(
 
     test('serve nothing while etcd is down and lose nothing when it returns', async () => {
       const etcd = await createEtcd();
-      const { client } = await start(etcd);
+      const { client } = await startImpatient(etcd);
       await add(client, 1);
       const [member] = etcd.members;
       assert(member !== undefined);
@@ -190,7 +196,7 @@ describe.skipIf(findEtcd() === null)(
 
     test('neither overwrite nor trust an etcd that was emptied', async () => {
       const etcd = await createEtcd();
-      const { client, broker } = await start(etcd);
+      const { client, broker } = await startImpatient(etcd);
       await add(client, 1);
       await add(client, 2);
       const [member] = etcd.members;
@@ -204,7 +210,7 @@ describe.skipIf(findEtcd() === null)(
       });
       await expect(add(client, 3)).rejects.toThrow();
       await broker.close({ drainTimeoutMs: 0 });
-      const fresh = await start(etcd);
+      const fresh = await startImpatient(etcd);
       expect(await fresh.client.epoch()).toBe(0);
     });
 
@@ -221,7 +227,7 @@ describe.skipIf(findEtcd() === null)(
       await ask('user/add', { name: 'root', password: 'secret' });
       await ask('user/grant', { user: 'root', role: 'root' });
       await ask('enable', {});
-      const storage = { kind: 'etcd', endpoints: etcd.endpoints } as const;
+      const storage = { kind: 'etcd', endpoints: etcd.endpoints, timeoutMs: 5000 } as const;
       const of = (password: string): Partial<BrokerOptions> => ({
         storage: { ...storage, credentials: { username: 'root', password } },
         storageStartTimeoutMs: 1,

@@ -78,7 +78,7 @@ test('a pending replacement waits until a spare is known to fit', async () => {
   expect(listMembers(running)).toEqual([[proxyAt(1), proxyAt(2)]]);
   releases[3] = 'redis 8.8.0';
   await expect
-    .poll(() => listMembers(running), { timeout: 10_000 })
+    .poll(() => listMembers(running), { timeout: 50_000 })
     .toEqual([[proxyAt(2), proxyAt(4)]]);
 });
 

@@ -385,7 +385,7 @@ describe('lifetime', () => {
     await peer!.until(() => isCurrent(parts));
     expect(subject.status().proxies).toBe(4);
     // The proxy applies its metadata before the coordinator gets the reply and emits the notice.
-    await expect.poll(() => lines, { timeout: 10_000 }).toContain('onEvent failed');
+    await expect.poll(() => lines, { timeout: 50_000 }).toContain('onEvent failed');
     expect(lines).toContain('coordinator listening');
   });
 });

@@ -58,5 +58,5 @@ it.each(['SIGKILL', 'SIGTERM'] as const)('leaves no fork running after %s', asyn
   await expect.poll(readForkPid).toBeGreaterThan(0);
   child.kill(signal);
   await child.exited;
-  await expect.poll(() => getProcessStartTime(readForkPid()), { timeout: 10_000 }).toBeNull();
+  await expect.poll(() => getProcessStartTime(readForkPid()), { timeout: 50_000 }).toBeNull();
 });

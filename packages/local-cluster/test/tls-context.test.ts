@@ -110,12 +110,12 @@ describe('TlsContext', () => {
       Math.round(((context.expiresAt ?? 0) - Date.now()) / 86_400_000);
     await writeFile(files.keyFile, 'truncated');
     await expect
-      .poll(() => [getDaysLeft(), error.mock.calls.length], { timeout: 10_000 })
+      .poll(() => [getDaysLeft(), error.mock.calls.length], { timeout: 50_000 })
       .toEqual([30, 1]);
     expect(await request(port, { caFile: files.caFile })).toBe('tls');
     await replaceFiles(files, '127.0.0.1', 60);
-    await expect.poll(getDaysLeft, { timeout: 10_000 }).toBe(60);
-    await expect.poll(() => request(port, files), { timeout: 10_000 }).toBe('tls');
+    await expect.poll(getDaysLeft, { timeout: 50_000 }).toBe(60);
+    await expect.poll(() => request(port, files), { timeout: 50_000 }).toBe('tls');
   });
 
   it('names the setting that is wrong', async () => {

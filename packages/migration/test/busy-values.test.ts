@@ -139,7 +139,7 @@ async function transferOnce(fixture: TransferFixture, next: () => string[]): Pro
   });
   const ready = await transfer.ready;
   const enough = writer.writes + 300;
-  await vi.waitUntil(() => writer.writes > enough, { interval: 5, timeout: 10_000 });
+  await vi.waitUntil(() => writer.writes > enough, { interval: 5, timeout: 50_000 });
   await writer.stop();
   expect(ready).toEqual({ ok: true, value: undefined });
   expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual({ ok: true, value: undefined });

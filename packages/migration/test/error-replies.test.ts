@@ -101,7 +101,7 @@ describe('a slow script', () => {
     transfer.pause();
     await vi.waitUntil(() => transfer.progress.phase === 'copying', {
       interval: 5,
-      timeout: 10_000,
+      timeout: 50_000,
     });
     const endScript = await startSlowScript(fixture[`${side}Server`], fixture[side]);
     transfer.resume();

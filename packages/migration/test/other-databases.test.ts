@@ -38,7 +38,7 @@ describe.each([
     const transfer = fixture.startTransfer({ limits: { restartDelayMs: 0 } });
     expect(await transfer.ready).toEqual(DONE);
     await other.command('SWAPDB', '1', '0');
-    await vi.waitUntil(async () => (await transfer.finish(FINISH_OPTIONS)).ok, { timeout: 10_000 });
+    await vi.waitUntil(async () => (await transfer.finish(FINISH_OPTIONS)).ok, { timeout: 50_000 });
     expect(await fixture.findMismatches()).toEqual([]);
     expect(transfer.progress.restarts).toBe(1);
   });

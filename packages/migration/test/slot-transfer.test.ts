@@ -148,8 +148,8 @@ describe('a transfer that falls back to client tracking', () => {
     await transfer.ready;
     await source.command('FLUSHALL');
     await source.command('SET', transferredKey, 'new');
-    await vi.waitUntil(() => transfer.progress.restarts > 0, { timeout: 10_000 });
-    await vi.waitUntil(() => transfer.progress.phase === 'following', { timeout: 10_000 });
+    await vi.waitUntil(() => transfer.progress.restarts > 0, { timeout: 50_000 });
+    await vi.waitUntil(() => transfer.progress.phase === 'following', { timeout: 50_000 });
     expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual({ ok: true, value: undefined });
     expect(await fixture.findMismatches()).toEqual([]);
   }, 30_000);
@@ -213,7 +213,7 @@ describe.skipIf(valkey === null)('a transfer between Valkey servers', () => {
     await fill(source, 28_000, (index) => ['SET', `old:${index}`, `${index}`]);
     const transfer = fixture.startTransfer();
     transfer.setSpeed({ limit: 1000 });
-    await vi.waitUntil(() => transfer.progress.keysCopied > 0, { interval: 1, timeout: 10_000 });
+    await vi.waitUntil(() => transfer.progress.keysCopied > 0, { interval: 1, timeout: 50_000 });
     await fill(source, 30_000, (index) => ['SET', `new:{a}${index}`, 'of a slot that stays']);
     expect(transfer.progress.keysListed).toBeLessThan(28_000);
     transfer.setSpeed({});

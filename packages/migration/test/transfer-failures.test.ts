@@ -86,7 +86,7 @@ describe('the destination', () => {
     clock.jumpMs = 10_000;
     const { address } = fixture.destinationServer;
     await vi.waitUntil(() => transfer.progress.unresponsive?.address === address, {
-      timeout: 10_000,
+      timeout: 50_000,
     });
     await fixture.destinationServer.kill('SIGCONT');
     await finish(transfer);
@@ -308,7 +308,7 @@ it.each([
   await source.command('EVAL', fillAll, '0', command, ...field, 'v'.repeat(500_000));
   const transfer = fixture.startTransfer();
   transfer.pause();
-  await vi.waitUntil(() => transfer.progress.phase === 'copying', { timeout: 10_000 });
+  await vi.waitUntil(() => transfer.progress.phase === 'copying', { timeout: 50_000 });
   await destination.command('CLIENT', 'PAUSE', '500', 'WRITE');
   transfer.resume();
   let lagBytes = 0;
@@ -354,7 +354,7 @@ it('reads a source at maxmemory during CLIENT PAUSE WRITE', async () => {
   await fixture.source.command('CONFIG', 'SET', 'maxmemory', '1');
   const transfer = fixture.startTransfer();
   transfer.pause();
-  await vi.waitUntil(() => transfer.progress.phase === 'copying', { timeout: 10_000 });
+  await vi.waitUntil(() => transfer.progress.phase === 'copying', { timeout: 50_000 });
   await fixture.source.command('CLIENT', 'PAUSE', '100000', 'WRITE');
   transfer.resume();
   await finish(transfer);

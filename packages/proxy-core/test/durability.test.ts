@@ -24,7 +24,7 @@ function freeze(server: RedisServer): () => void {
 async function awaitRetry({ direct }: Shard): Promise<void> {
   await direct.command('CONFIG', 'RESETSTAT');
   const twice = /cmdstat_wait:.*calls=(?:[2-9]|\d\d)/;
-  await expect.poll(() => query(direct, 'INFO commandstats'), { timeout: 5000 }).toMatch(twice);
+  await expect.poll(() => query(direct, 'INFO commandstats'), { timeout: 50_000 }).toMatch(twice);
 }
 
 async function countSoloWrites({ client }: Shard): Promise<number> {

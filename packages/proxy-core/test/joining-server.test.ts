@@ -8,7 +8,7 @@ import { RecordingLogger } from './control/control-fixture.ts';
 import { ManagedShard, type Side } from './lease/managed-shard.ts';
 import { query, useReplicated } from './use-replicated.ts';
 
-const POLL = { timeout: 10_000, interval: 10 };
+const POLL = { timeout: 50_000, interval: 10 };
 const logger = new RecordingLogger();
 const { servers, startProxy } = useReplicated({ replicationCheckIntervalMs: 50, logger });
 let epoch = 0;

@@ -3,7 +3,7 @@ import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { query, next, type Proxies, startProxies } from './pubsub/pubsub-fixture.ts';
 
-const SOON = { timeout: 10_000, interval: 10 };
+const SOON = { timeout: 50_000, interval: 10 };
 
 let redis: RedisServer;
 const clients: RawClient[] = [];

@@ -6,7 +6,7 @@ import { replyToString } from './standalone-fixture.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { keysIn, Shards } from './shards.ts';
 
-const SOON = { timeout: 10_000, interval: 10 };
+const SOON = { timeout: 50_000, interval: 10 };
 const RANGES = ['0-8191', '8192-12000', '12001-16383'] as const;
 const [local = '', stays = '', moves = ''] = RANGES.flatMap((range) => keysIn(range, 1));
 

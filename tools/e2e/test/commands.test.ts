@@ -40,7 +40,7 @@ interface StatusObject {
 
 function undermoon(...argv: readonly string[]): Promise<ToolRun> {
   const args = [programFile('undermoon'), ...argv, '--broker', up.ready.broker];
-  return runTool(process.execPath, args, { timeoutMs: 20_000, cwd: up.cwd });
+  return runTool(process.execPath, args, { timeoutMs: 60_000, cwd: up.cwd });
 }
 
 async function json(...argv: readonly string[]): Promise<unknown> {
@@ -50,6 +50,18 @@ async function json(...argv: readonly string[]): Promise<unknown> {
 }
 
 const status = async (): Promise<StatusObject> => (await json('status')) as StatusObject;
+
+/** On a busy machine, a late reply or lease makes the cluster unhealthy for a moment. */
+function waitForHealthyStatus(): Promise<StatusObject> {
+  const check = async (): Promise<StatusObject> => {
+    const current = await status();
+    expect(current.clusters).toMatchObject([
+      { name: 'demo', isHealthy: true, migrations: [], problems: [] },
+    ]);
+    return current;
+  };
+  return until('status reports a healthy cluster', check, { timeoutMs: 60_000 });
+}
 
 /** Starts a monitor whose interval never ends, so that only metadata changes cause updates. */
 async function startIdleMonitor(): Promise<(names: string) => Promise<unknown>> {
@@ -76,11 +88,8 @@ async function startIdleMonitor(): Promise<(names: string) => Promise<unknown>> 
 describe('undermoon commands against a running cluster', { timeout: 90_000 }, () => {
   it('status reports the state of the broker and the proxies', async () => {
     const epochBefore = await brokerEpoch(up.ready.broker);
-    const { epoch, clusters, proxies } = await status();
+    const { epoch, proxies } = await waitForHealthyStatus();
     expect(epoch).toBeGreaterThanOrEqual(epochBefore);
-    expect(clusters).toMatchObject([
-      { name: 'demo', isHealthy: true, migrations: [], problems: [] },
-    ]);
     expect(proxies.map(({ address }) => address)).toEqual(
       up.ready.proxies.map(({ address }) => address),
     );
@@ -164,10 +173,7 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
     expect(await up.event('proxy-replaced')).toMatchObject({ proxy: leaving });
     up.skipEvents('proxy-replaced');
     await up.event('cluster-healthy');
-    const { clusters, proxies } = await status();
-    expect(clusters).toMatchObject([
-      { name: 'demo', isHealthy: true, migrations: [], problems: [] },
-    ]);
+    const { proxies } = await waitForHealthyStatus();
     const lost = proxies.find(({ address }) => address === leaving);
     expect(lost).toMatchObject({ cluster: null, epoch: null });
     expect(lost?.health).not.toBe('ok');

@@ -1,13 +1,13 @@
 import type { LocalProxy } from '@undermoon/local-cluster';
 import { expect, it } from 'vitest';
 import { brokerEpoch, brokerMetadata, clusterDocument } from '../src/broker-http.ts';
-import { servingAddresses } from '../src/cluster-state.ts';
+import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { getProxy, crashHost, startTestCluster } from '../src/test-cluster.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
 
-const running = useCluster(startTestCluster);
+const running = useCluster(() => startTestCluster({ preset: 'test', coordinators: 2 }));
 
 async function servingProxy(): Promise<LocalProxy> {
   const [address] = servingAddresses(await clusterDocument(running().brokerUrl, 'demo'));
@@ -40,14 +40,21 @@ it(
       await losing('with one of two coordinators');
       await drill.calm(1000);
 
+      // A coordinator may relay a sync record at any time, so it is paused while the metadata is read.
+      const coordinator = cluster.coordinators[1]!;
+      await untilHealthy(cluster, 60_000);
+      coordinator.pause();
       const epoch = await brokerEpoch(brokerUrl);
       const metadata = await brokerMetadata(brokerUrl);
       await cluster.broker.kill();
+      coordinator.resume();
       // No command may fail.
       await drill.calm(4000);
+      coordinator.pause();
       await cluster.broker.start();
       expect(await brokerEpoch(brokerUrl)).toBe(epoch);
       expect(await brokerMetadata(brokerUrl)).toEqual(metadata);
+      coordinator.resume();
       await drill.calm(1000);
       await losing('after a restart of the broker');
       expect(await brokerEpoch(brokerUrl)).toBeGreaterThan(epoch);

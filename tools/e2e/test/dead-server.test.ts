@@ -19,7 +19,10 @@ const KEYS = 50;
 const running = useCluster(() =>
   startTestCluster({
     spareProxies: 0,
-    settings: { broker: { failure_quorum: 2 }, coordinator: { redis_down_ms: DOWN_MS } },
+    settings: {
+      broker: { failure_quorum: 2 },
+      coordinator: { redis_down_ms: DOWN_MS, proxy_down_ms: 4000 },
+    },
   }),
 );
 
@@ -100,7 +103,10 @@ it('fails over only the shard of a dead server, and keeps its proxy in service',
   // Move both masters to one proxy.
   const [drained] = servingAddresses(await clusterDocument(brokerUrl, 'demo'));
   for (const method of ['PUT', 'DELETE']) {
-    expect((await requestBroker(brokerUrl, method, `/proxies/drain/${drained}`)).status).toBe(200);
+    // The broker rejects a drain while a replica is behind.
+    await expect
+      .poll(() => requestBroker(brokerUrl, method, `/proxies/drain/${drained}`))
+      .toMatchObject({ status: 200 });
     expect(servingAddresses(await untilHealthy(running(), HEALTHY_MS))).toHaveLength(1);
   }
   const victim = await prepareVictim();

@@ -5,12 +5,15 @@ import { servingAddresses } from '../src/cluster-state.ts';
 import { getProxy, startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const REPLY_MS = 20_000;
+const REPLY_MS = 60_000;
 
-// Commands that cannot be forwarded wait until the proxy is back.
-const settings = { proxy: { backend_wait_timeout_ms: 10_000 } };
+// Commands that cannot be forwarded wait until the proxy is back, and no failover races with its restart.
+const settings = {
+  proxy: { backend_wait_timeout_ms: 30_000 },
+  coordinator: { proxy_down_ms: 120_000 },
+};
 const running = useCluster(() =>
-  startTestCluster({ spareProxies: 0, standalonePorts: true, settings }),
+  startTestCluster({ preset: 'test', spareProxies: 0, standalonePorts: true, settings }),
 );
 
 it(

@@ -11,7 +11,7 @@ import { useCluster } from './use-cluster.ts';
 const HEALTHY_MS = 30_000;
 const KEY_COUNT = 64;
 
-const running = useCluster(startTestCluster);
+const running = useCluster(() => startTestCluster({ preset: 'test', spareProxies: 1 }));
 
 /** A client that reads from replicas. */
 interface Reader {
@@ -155,7 +155,10 @@ describe('clients that read from replicas', { timeout: 120_000 }, () => {
 
   it('find the replicas again after the masters are rebalanced', async () => {
     const path = '/clusters/balance/demo';
-    expect((await requestBroker(running().brokerUrl, 'PUT', path)).status).toBe(200);
+    // The broker rejects this while a replica is behind.
+    await expect
+      .poll(() => requestBroker(running().brokerUrl, 'PUT', path))
+      .toMatchObject({ status: 200 });
     await untilHealthy(running(), HEALTHY_MS);
     for (const reader of readers) expect(await untilFromReplicas(reader)).toBeGreaterThan(0);
   });

@@ -95,7 +95,7 @@ it(
     );
     expect([...states]).toEqual(['{"addresses":[]}']);
     expect(servingAddresses(await untilHealthy(cluster, HEALTHY_MS))).toEqual([other]);
-    expect(await post('/clusters/balance/demo', 'PUT')).toBe('200');
+    await expect.poll(() => post('/clusters/balance/demo', 'PUT')).toBe('200');
     await untilHealthy(cluster, HEALTHY_MS);
   },
 );

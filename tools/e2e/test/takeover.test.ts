@@ -21,7 +21,10 @@ import { startNodes, useCluster } from './use-cluster.ts';
 const HEALTHY_MS = 60_000;
 const ROLE_CHANGES = 20;
 const WRITERS = 12;
-/** Writes must succeed again within this time after a proxy fails. */
+/**
+ * Writes must succeed again within this time after a proxy fails. node-redis needs 5 to 6.6 s however fast the failover
+ * is, because it reloads its slot map only at the first reconnection attempt after 5 s.
+ */
 const RECOVERY_MS_MAX = 10_000;
 const STABLE_MS = 500;
 

@@ -56,7 +56,7 @@ describe('undermoon up', { timeout: 90_000 }, () => {
     const pids = await startedTree();
     const killedPid = cluster.ready.pid;
     await cluster.end('SIGKILL');
-    await until('nothing is left', () => !pids.some(isAlive), { timeoutMs: 10_000 });
+    await until('nothing is left', () => !pids.some(isAlive), { timeoutMs: 30_000 });
     expect(await ownProcesses()).toEqual([]);
     const next = cluster.launch();
     await within('the next one is ready', next.firstLine, READY_MS_MAX);

@@ -8,7 +8,7 @@ import { MigrationFixture, getReplyValue } from './migration-fixture.ts';
 
 /** Hashes to slot 3300. */
 const KEY = 'b';
-const SOON = { timeout: 10_000, interval: 10 };
+const SOON = { timeout: 50_000, interval: 10 };
 const DOWN = 'CLUSTERDOWN Hash slot not served';
 
 let fixture: MigrationFixture;
