@@ -10,6 +10,8 @@ const conditions = ['@undermoon/source', 'module', 'node', 'development|producti
 
 const NO_OPTIMIZER = path.join(import.meta.dirname, 'tools/testkit/src/no-optimizer.cjs');
 
+const SEED_PROPERTIES = path.join(import.meta.dirname, 'tools/testkit/src/seed-properties.ts');
+
 /** The environment of tests that start whole clusters. The timed and long tiers run the programs as users do. */
 export const CLUSTER_TEST_ENV: Record<string, string> = /timed|long/.test(
   process.env['UNDERMOON_TEST_TIERS'] ?? 'long',
@@ -22,11 +24,13 @@ export const CLUSTER_TEST_ENV: Record<string, string> = /timed|long/.test(
  * @param projectDir Absolute path of the package.
  */
 export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {}): ViteUserConfig {
+  const hasProperties = existsSync(path.join(projectDir, 'node_modules/fast-check'));
   return defineConfig({
     plugins: [bundleProxyEntries()],
     ssr: { resolve: { conditions } },
     test: {
       ...selectTestFiles(projectDir),
+      setupFiles: process.env['UNDERMOON_TEST_TIERS'] && hasProperties ? [SEED_PROPERTIES] : [],
       pool: 'forks',
       // The files of a package share processes, so modules are loaded and optimized once instead of once per file.
       isolate: false,

@@ -86,7 +86,7 @@ const RANDOMIZED_TESTS = [
   'packages/acl/test/fuzz.test.ts',
   'packages/broker-core/test/http-fuzz.test.ts',
   'packages/broker-core/test/store-properties.test.ts',
-  'packages/migration/src/write-sequencer.test.ts',
+  'packages/cluster-meta/test/corrupted-commands.test.ts',
   'packages/migration/test/busy-values.test.ts',
   'packages/migration/test/newer-writes.test.ts',
   'packages/migration/test/shared-source.test.ts',
@@ -100,6 +100,7 @@ const RANDOMIZED_TESTS = [
   'packages/proxy-core/test/upstream/redis-cluster-load.test.ts',
   'packages/replication-stream/test/fuzz.test.ts',
   'packages/replication-stream/test/live-stream.test.ts',
+  'packages/resp/test/fuzz.test.ts',
   'tools/e2e/test/live-scaling-faults.test.ts',
 ];
 
@@ -121,7 +122,9 @@ for (const tier of selectedTiers) {
 export function selectTestFiles(projectDir: string): { include: string[]; exclude: string[] } {
   const include: string[] = [];
   const exclude: string[] = [];
-  if (selectedTiers.includes('unit')) include.push('{src,web}/**/*.test.ts');
+  // The long tier repeats the unit tests, because many of them check properties with random inputs.
+  if (selectedTiers.includes('unit') || selectedTiers.includes('long'))
+    include.push('{src,web}/**/*.test.ts');
   if (selectedTiers.includes('full')) include.push('test/**/*.test.ts');
   const listed = { smoke: SMOKE_TESTS, timed: TIMED_TESTS, long: LONG_TESTS };
   for (const [tier, files] of Object.entries(listed)) {

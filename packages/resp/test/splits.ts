@@ -9,9 +9,10 @@ export function createRandom(seed: number): () => number {
   };
 }
 
-/** Returns RESP_SEED if it is set, otherwise a random seed. */
+/** Returns RESP_SEED if it is set, otherwise 1 in the smoke and full tiers and a random seed elsewhere. */
 export function runSeed(): number {
-  const given = process.env['RESP_SEED'];
+  const isGate = /smoke|full/.test(process.env['UNDERMOON_TEST_TIERS'] ?? '');
+  const given = process.env['RESP_SEED'] ?? (isGate ? 1 : undefined);
   return given === undefined ? Math.trunc(Math.random() * 2 ** 31) : Number(given);
 }
 
