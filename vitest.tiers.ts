@@ -55,10 +55,14 @@ const TIMED_TESTS = [
   'tools/e2e/test/takeover.test.ts',
 ];
 
-/** Benchmarks, model checking, randomized fault injection and other Redis-compatible servers. */
+/** Benchmarks, model checking, randomized fault injection, other Redis-compatible servers and slow variants of other tests. */
 const LONG_TESTS = [
   'packages/backup/test/s3-store.test.ts',
   'packages/backup/test/export-engines.test.ts',
+  // The full tier starts a cluster from the tarballs of these three commands.
+  'apps/undermoon-broker/test/packed.test.ts',
+  'apps/undermoon-coordinator/test/packed.test.ts',
+  'apps/undermoon-proxy/test/packed.test.ts',
   'packages/migration/test/documented-writes.test.ts',
   'packages/proxy-core/test/security/script-gate.test.ts',
   'tools/bench/test/smoke.test.ts',
@@ -73,6 +77,11 @@ const LONG_TESTS = [
   'tools/e2e/test/former-replica.test.ts',
   'tools/e2e/test/hardening.test.ts',
   'tools/e2e/test/kvrocks.test.ts',
+  // The full tier kills processes during a migration in migration-schedules.test.ts.
+  'tools/e2e/test/live-scaling-faults.test.ts',
+  'tools/e2e/test/machines.test.ts',
+  // Other tiers kill and freeze a proxy in server-restarts.test.ts and takeover.test.ts.
+  'tools/e2e/test/proxy-only-faults.test.ts',
   'tools/e2e/test/rebalance.test.ts',
   'tools/e2e/test/reliable-queue.test.ts',
 ];
@@ -84,6 +93,7 @@ const LONG_TESTS = [
 const RANDOMIZED_TESTS = [
   'packages/acl/test/differential.test.ts',
   'packages/acl/test/fuzz.test.ts',
+  'packages/broker-core/test/crash.test.ts',
   'packages/broker-core/test/http-fuzz.test.ts',
   'packages/broker-core/test/store-properties.test.ts',
   'packages/cluster-meta/test/corrupted-commands.test.ts',
@@ -101,7 +111,8 @@ const RANDOMIZED_TESTS = [
   'packages/replication-stream/test/fuzz.test.ts',
   'packages/replication-stream/test/live-stream.test.ts',
   'packages/resp/test/fuzz.test.ts',
-  'tools/e2e/test/live-scaling-faults.test.ts',
+  'tools/bench/test/allocation.test.ts',
+  'tools/e2e/test/proxy-faults.test.ts',
 ];
 
 const TIERS = ['unit', 'smoke', 'full', 'timed', 'long'];

@@ -23,9 +23,13 @@ export const QUICK_STEPS = [vitestStep('unit'), vitestStep('smoke')];
  */
 export const STATIC_CHECKS = [
   { title: 'lint, import rules and repository checks', args: ['run', 'lint'] },
-  { title: 'package contents', args: ['run', 'check:packages', '--excludeTaskDependencies'] },
   { title: 'type check', args: ['run', 'typecheck'] },
   { title: 'documentation site', args: ['run', 'docs:build'] },
+  // packed-libraries.test.ts compiles examples with the packed types. The long tier and a release also run attw.
+  {
+    title: 'package contents',
+    args: ['run', 'check:packages', '--excludeTaskDependencies', '--skip-types'],
+  },
   { title: 'unused files, exports and dependencies', args: ['run', 'check:unused'] },
   { title: 'format check', args: ['run', 'check:format'] },
 ];
@@ -63,6 +67,7 @@ const listServerSteps = (server) => [
 /** `npm run test:long [-- NAME...]`: hours. @type {Record<string, Step | Step[]>} */
 export const LONG_STEPS = {
   tests: vitestStep('long'),
+  packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
   guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
   simulation: { title: 'cluster simulation', args: ['run', 'sim', '--incidents', '2000'] },
   chaos: { title: 'host and network faults', args: ['run', 'e2e', 'chaos'] },

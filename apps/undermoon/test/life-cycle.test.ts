@@ -37,7 +37,7 @@ describe('undermoon up', () => {
     expect(end.stdout).toMatch(/\n\d\d:\d\d:\d\d {2}stopping \(SIGINT\)\n$/);
   });
 
-  it('cleans up after a run that was killed together with its watchdog', async () => {
+  it('cleans up after a run that was killed together with its watchdog, and outlives its broker', async () => {
     const program = sandbox.up(...SMALL, '--json', '--quiet');
     const info = await waitForReady(program);
     // Paused programs cannot notice that their parent exited, so only the watchdog would kill them.
@@ -55,6 +55,15 @@ describe('undermoon up', () => {
     }
     expect(filterRunning(listPids(info))).toEqual([]);
     expect(filterRunning(listPids(nextInfo))).toHaveLength(9);
+
+    process.kill(nextInfo.brokerPid, 'SIGKILL');
+    for (const event of ['broker-exited', 'broker-unreachable']) {
+      await until(event, () => next.stdout.includes(`"event":"${event}"`));
+    }
+    expect(filterRunning(listPids(nextInfo))).toHaveLength(8);
+    next.kill('SIGHUP');
+    expect((await next.ended).code).toBe(0);
+    expect(filterRunning(listPids(nextInfo))).toEqual([]);
   });
 
   it('stops everything and shows the log when a process fails to start', async () => {
@@ -78,18 +87,5 @@ describe('undermoon up', () => {
     expect(line).toBe(`ready: cluster demo at ${PROXIES}, broker ${sandbox.broker}`);
     next.kill('SIGTERM');
     expect(await next.ended).toMatchObject({ code: 0, stdout: `${line}\n`, stderr: '' });
-  });
-
-  it('keeps running and reports it when the broker dies', async () => {
-    const program = sandbox.up(...SMALL, '--json');
-    const info = await waitForReady(program);
-    process.kill(info.brokerPid, 'SIGKILL');
-    for (const event of ['broker-exited', 'broker-unreachable']) {
-      await until(event, () => program.stdout.includes(`"event":"${event}"`));
-    }
-    expect(filterRunning(listPids(info))).toHaveLength(8);
-    program.kill('SIGHUP');
-    expect((await program.ended).code).toBe(0);
-    expect(filterRunning(listPids(info))).toEqual([]);
   });
 });

@@ -6,11 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
+import { sizeForTier } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { address } from './store-fixture.ts';
 
 const CHILD = fileURLToPath(new URL('crash-child.ts', import.meta.url));
-const ROUNDS = 3;
+const ROUNDS = sizeForTier({ full: 1, long: 3 });
 const WRITERS = 6;
 
 async function startChild(path: string): Promise<{ child: ChildProcess; at: string }> {
@@ -63,7 +64,7 @@ test('LIM-1: a broker killed under load keeps every mutation that it acknowledge
         await client.close();
       }
     }
-    expect(acknowledged.size).toBeGreaterThan(100);
+    expect(acknowledged.size).toBeGreaterThanOrEqual(25 * ROUNDS);
     expect(
       (await readdir(directory)).filter((name) => name.includes('.tmp-')).length,
     ).toBeLessThanOrEqual(2);

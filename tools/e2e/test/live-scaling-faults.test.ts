@@ -1,4 +1,4 @@
-import { isLongTier, RawClient } from '@undermoon/testkit';
+import { RawClient } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { clusterDocument } from '../src/broker-http.ts';
 import { untilHealthy } from '../src/cluster-state.ts';
@@ -37,14 +37,7 @@ async function fill(): Promise<void> {
   }
 }
 
-/** migration-schedules.test.ts also kills these, so only the long tier repeats them with a complete cluster. */
-const COVERED_BY_SCHEDULES = new Set([
-  "the source's proxy",
-  "the source's Redis server",
-  "the destination's Redis server",
-]);
-
-it.each(VICTIMS.filter(([name]) => isLongTier() || !COVERED_BY_SCHEDULES.has(name)))(
+it.each(VICTIMS)(
   'a migration finishes when %s is killed, losing at most unreplicated writes',
   { timeout: 240_000 },
   async (name, pidsOf) => {

@@ -1,9 +1,10 @@
+import { sizeForTier } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { PROXY_VARIANTS, runProxyFaults } from '../src/proxy-faults/proxy-faults.ts';
 import { printedSeed } from './use-cluster.ts';
 
 // A short version of `pnpm e2e faults proxy`.
-it.each(PROXY_VARIANTS)(
+it.each(PROXY_VARIANTS.slice(0, sizeForTier({ full: 2, long: Infinity })))(
   'under random faults, replies match their commands and no write is lost or duplicated ($name)',
   { timeout: 60_000 },
   async (variant) => {

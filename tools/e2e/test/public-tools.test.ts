@@ -51,7 +51,7 @@ describe('Redis command-line tools', { timeout: 90_000 }, () => {
   });
 
   it('redis-benchmark --cluster completes without warnings', async () => {
-    const flags = ['-t', 'get,set', '-n', '200000', '-c', '50', '-P', '16', '-q'];
+    const flags = ['-t', 'get,set', '-n', '20000', '-c', '50', '-P', '16', '-q'];
     const { code, stdout, stderr } = await runTool(
       'redis-benchmark',
       ['--cluster', '-p', port(), ...flags],

@@ -3,4 +3,4 @@ import { register } from 'tsx/esm/api';
 
 register();
 const { checkPackage } = await import('./check-package.ts');
-process.exitCode = checkPackage(process.cwd());
+process.exitCode = checkPackage(process.cwd(), process.argv.includes('--skip-types'));

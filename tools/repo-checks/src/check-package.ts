@@ -13,8 +13,9 @@ import { renderProblem, type Problem } from './problem.ts';
 /**
  * Packs the package in `packageDir` as it would be published, and checks the tarball: its file list, its
  * manifest (publint), the types of a library (attw) and the imports of the built files. Returns the exit code.
+ * @param skipTypes Leaves out attw, which takes most of the time.
  */
-export function checkPackage(packageDir: string): number {
+export function checkPackage(packageDir: string, skipTypes: boolean): number {
   const scratch = mkdtempSync(path.join(tmpdir(), 'undermoon-pack-'));
   try {
     run(packageDir, 'pnpm', ['--silent', 'pack', '--pack-destination', scratch]);
@@ -26,7 +27,7 @@ export function checkPackage(packageDir: string): number {
     const problems = checkUnpacked(path.join(scratch, 'package'));
     for (const found of problems) console.error(renderProblem(found));
     run(packageDir, 'publint', ['run', tarball, '--strict']);
-    if (isLibrary(packageDir)) {
+    if (!skipTypes && isLibrary(packageDir)) {
       run(packageDir, 'attw', [
         tarball,
         '--no-emoji',
