@@ -68,7 +68,7 @@ async function coordinator(
   const subject = createCoordinator({
     address: '127.0.0.1:0',
     brokers: [broker.address],
-    proxyTimeoutMs: 500,
+
     tickMs: 200,
     onEvent: notices.take,
     ...options,
@@ -166,7 +166,8 @@ describe('on real sockets', () => {
     const parts = await fleet();
     const left = await coordinator(parts.broker, { reporterId: 'left' });
     const right = await coordinator(parts.broker, { reporterId: 'right', enableCompression: true });
-    await left.notices.until(() => isCurrent(parts));
+    // Either coordinator may send the last push.
+    await expect.poll(() => isCurrent(parts)).toBe(true);
     await parts.peers[1]!.close();
     await Promise.race([
       left.notices.until((all) => all.some(({ kind }) => kind === 'failover-done')),
