@@ -57,6 +57,7 @@ const TIMED_TESTS = [
 
 /** Benchmarks, model checking, randomized fault injection, other Redis-compatible servers and slow variants of other tests. */
 const LONG_TESTS = [
+  'apps/undermoon/test/backup-guide.test.ts',
   'packages/backup/test/s3-store.test.ts',
   'packages/backup/test/export-engines.test.ts',
   // The full tier starts a cluster from the tarballs of these three commands.

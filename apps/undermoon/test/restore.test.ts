@@ -1,4 +1,4 @@
-// The backup and restore procedure of docs/operations/backup.md, and imports of several sources.
+// "Use RDB files from redis-cli" in docs/operations/backup.md, and imports of several sources.
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, rmSync, truncateSync } from 'node:fs';
 import path from 'node:path';

@@ -212,7 +212,7 @@ export function verify(invocation: Invocation): Promise<number> {
     const replayed = `, with ${formatAmount(replays, 'replay')} and ${formatAmount(comparisons, 'snapshot comparison')}`;
     const checked = `checked ${formatAmount(objects, 'object')} (${formatBytes(bytes)})${options.replay ? replayed : ''}`;
     output.print(report, checked, ...problems.map(({ message }) => message));
-    const damage = `${archive.location} is damaged: found ${formatAmount(problems.length, 'problem')}. Take a new backup with "undermoon backup snapshot"`;
+    const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. If objects or keys are lost, take a new backup with "undermoon backup snapshot"`;
     if (problems.length > 0) throw new CommandError('FAILED', damage);
     output.explain(`${archive.location} is intact`);
   });

@@ -48,9 +48,12 @@ export class BackupOutput {
     if (time - this.#printedAt < (this.#screen === null ? LOG_INTERVAL_MS : REDRAW_MS)) return;
     this.#printedAt = time;
     const total = Math.max(doneBytes, totalBytes, 1);
-    const bytesPerMs = (doneBytes - this.#start.doneBytes) / (time - this.#start.time);
+    const measured = doneBytes - this.#start.doneBytes;
+    const bytesPerMs = measured / (time - this.#start.time);
     const leftMs = 1000 * Math.ceil((total - doneBytes) / bytesPerMs / 1000);
-    const left = bytesPerMs > 0 && leftMs > 0 ? `, about ${formatDuration(leftMs)} left` : '';
+    // Less than a percent says little about the rate.
+    const left =
+      measured >= total / 100 && leftMs > 0 ? `, about ${formatDuration(leftMs)} left` : '';
     const line = `${phase}: ${Math.floor((100 * doneBytes) / total)} % of ${formatBytes(total)}${left}`;
     if (this.#screen === null) process.stderr.write(`${line}\n`);
     else this.#screen.draw([line]);
