@@ -27,7 +27,7 @@ import {
   type RunningProgram,
 } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { prepareConnectInfo } from '../src/up/connect-info.ts';
 import { Sandbox, until } from './running-up.ts';
@@ -86,7 +86,7 @@ class Reader {
       const list = await this.run(`undermoon backup list ${location} --json`);
       return (JSON.parse(list) as BackupList).periods.some(({ to }) => to > time);
     };
-    await expect.poll(isArchived, { interval: 2000, timeout: 120_000 }).toBe(true);
+    await vi.waitUntil(isArchived, { interval: 2000, timeout: 120_000 });
   }
 }
 
