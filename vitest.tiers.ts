@@ -70,6 +70,7 @@ const LONG_TESTS = [
   'tools/cluster-sim/test/model-check.test.ts',
   'tools/e2e/test/backup-restore.test.ts',
   'tools/e2e/test/backup-history.test.ts',
+  'tools/e2e/test/backup-log.test.ts',
   'tools/e2e/test/broker-faults.test.ts',
   'tools/e2e/test/backup-archiver.test.ts',
   'tools/e2e/test/chaos.test.ts',

@@ -1,0 +1,105 @@
+import { Buffer } from 'node:buffer';
+
+import { encodeCommand } from '@undermoon/resp';
+import type { SlotRanges } from '@undermoon/slots';
+
+import { Archive } from '../src/archive/archive.ts';
+import { loadKeys } from '../src/archive/encryption.ts';
+import {
+  createIndexName,
+  createName,
+  FORMAT,
+  formatPartName,
+  formatSegmentName,
+  MANIFEST_NAME,
+  type Timeline,
+} from '../src/archive/layout.ts';
+import { ALL_SLOTS } from '../src/archive/periods.ts';
+import type { ObjectStore } from '../src/index.ts';
+
+const MANIFEST = { format: FORMAT, id: 'id', cluster: 'demo' };
+
+export interface ScriptedTimeline {
+  readonly name: string;
+  readonly replicationId: string;
+  end: number;
+  slots: SlotRanges;
+}
+
+/** An archive in memory, for orders of events that real servers cannot be made to produce reliably. */
+export class ScriptedArchive {
+  readonly objects: Map<string, Buffer> = new Map([
+    [MANIFEST_NAME, Buffer.from(JSON.stringify(MANIFEST))],
+  ]);
+  readonly options: { readonly location: ObjectStore; readonly key: string } = {
+    key: '7'.repeat(64),
+    location: {
+      location: 'memory',
+      put: async (name, bytes) => void this.objects.set(name, Buffer.from(bytes)),
+      get: async (name) => this.objects.get(name) ?? null,
+      list: async (folder) => this.list(folder),
+      delete: async (name) => void this.objects.delete(name),
+    },
+  };
+  readonly archive: Archive = new Archive(
+    this.options.location,
+    MANIFEST,
+    loadKeys(this.options.key),
+  );
+  /** The time of the next marks. */
+  time = 1000;
+  #previous: string | null = null;
+
+  list(folder: string): string[] {
+    return [...this.objects.keys()].filter((name) => name.startsWith(folder)).toSorted();
+  }
+
+  async addTimeline(
+    fields: Partial<Timeline> = {},
+    slots: SlotRanges = ALL_SLOTS,
+  ): Promise<ScriptedTimeline> {
+    const name = createName(this.time);
+    const { replicationId = name, start = 0, parent = null } = fields;
+    const snapshot = { parts: parent === null ? 1 : 0, bytes: 0 };
+    const server = { address: 'a:1', engine: { name: 'redis', version: '7.0.0' }, encodings: {} };
+    if (parent === null) await this.archive.write(formatPartName(name, 0), Buffer.alloc(0));
+    await this.archive.write(`timelines/${name}`, {
+      name,
+      replicationId,
+      start,
+      parent,
+      snapshot,
+      ...server,
+    });
+    return { name, replicationId, end: start, slots };
+  }
+
+  /** Stores one segment. A command is a list of arguments, or arguments separated by spaces. */
+  async append(timeline: ScriptedTimeline, ...commands: (string | string[])[]): Promise<void> {
+    const bytes = Buffer.concat(
+      commands.map((args) => encodeCommand(Array.isArray(args) ? args : args.split(' '))),
+    );
+    const range = { from: timeline.end, to: timeline.end + bytes.length, time: this.time };
+    timeline.end = range.to;
+    await this.archive.write(formatSegmentName(timeline.name, range), bytes);
+  }
+
+  /** Stores an index with one round of marks, and advances the time by a second. */
+  async mark(...timelines: ScriptedTimeline[]): Promise<void> {
+    const { time } = this;
+    const config = `config/${createName(time)}`;
+    const marks = timelines.map(({ name, end, slots }) => ({
+      startTime: time - 5,
+      time,
+      timeline: name,
+      offset: end,
+      slots,
+      config,
+    }));
+    const name = createIndexName({ first: time, last: time, isFull: false });
+    await this.archive.write(config, { settings: {}, users: [] });
+    await this.archive.write(name, { previous: this.#previous, marks });
+    this.#previous = name;
+    this.time += 1000;
+  }
+}

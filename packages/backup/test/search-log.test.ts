@@ -1,0 +1,114 @@
+// See tools/e2e/test/backup-log.test.ts for searches in the archive of a real cluster.
+import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration';
+import { beforeEach, expect, it } from 'vitest';
+
+import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { searchLog, type SearchOptions } from '../src/index.ts';
+import { ScriptedArchive, type ScriptedTimeline } from './scripted-archive.ts';
+
+const { flushAll, flushKeys, sweepKeys } = TAGGED_COMMANDS;
+let archive: ScriptedArchive;
+/** The shards of the hash tags `a` and `b`. */
+let a: ScriptedTimeline;
+let b: ScriptedTimeline;
+
+beforeEach(async () => {
+  archive = new ScriptedArchive();
+  a = await archive.addTimeline({}, [[8192, 16383]]);
+  b = await archive.addTimeline({}, [[0, 8191]]);
+  await archive.mark(a, b);
+});
+
+async function search(options: Partial<SearchOptions> = {}): Promise<string[]> {
+  const lines = [];
+  for await (const entry of searchLog({ ...archive.options, ...options })) {
+    const { restoreAt, to, database, command, keys, args = keys } = entry;
+    lines.push([`${restoreAt}-${to}`, `db:${database}`, command, ...args].join(' '));
+  }
+  return lines;
+}
+
+async function runAndMark(
+  shard: ScriptedTimeline,
+  ...commands: (string | string[])[]
+): Promise<void> {
+  await archive.append(shard, ...commands);
+  await archive.mark(a, b);
+}
+
+it('shows only client writes, and values only on request', async () => {
+  await archive.append(a, 'PING', 'SELECT 1', 'XADD undermoon:commit 1-1 f v', 'SELECT 0', 'MULTI');
+  await archive.append(a, 'set undermoon:db:3:{a} secret', 'DEL undermoon:moving:{a}', 'EXEC');
+  await runAndMark(a, 'SWAPDB 0 0', 'PUBLISH a b', 'SPUBLISH a b', 'REPLCONF a *');
+  expect(await search()).toEqual(['1000-2000 db:3 SET {a}']);
+  expect(await search({ values: true })).toEqual(['1000-2000 db:3 SET {a} secret']);
+});
+
+it('filters by command, key and time', async () => {
+  await runAndMark(a, 'UNLINK {a}1 {a}2');
+  await runAndMark(b, 'JSON.SET b $ 1');
+  await runAndMark(a, flushAll);
+  expect(await search({ command: 'del' })).toEqual(['1000-2000 db:0 UNLINK {a}1 {a}2']);
+  expect(await search({ match: '*2' })).toEqual([
+    '1000-2000 db:0 UNLINK {a}2',
+    '3000-4000 db:null FLUSHALL',
+  ]);
+  expect(await search({ from: 2400, to: new Date(2600) })).toEqual(['2000-3000 db:0 JSON.SET b']);
+});
+
+it('dates each FLUSHALL by the first shard that it reached', async () => {
+  for (const shard of [a, b, b, a]) await runAndMark(shard, flushAll);
+  expect(await search({ command: 'flushdb' })).toEqual([
+    '1000-2000 db:null FLUSHALL',
+    '3000-4000 db:null FLUSHALL',
+  ]);
+});
+
+it('dates a long flush by its start, even if that is before the searched period', async () => {
+  for (let i = 0; i < 10; i++) await runAndMark(a, `${flushKeys} {a}${i}`);
+  await runAndMark(b, 'flushdb');
+  expect(await search({ from: 9000 })).toEqual(['1000-2000 db:0 FLUSHDB {a}0']);
+});
+
+it("dates a command in a gap by its own shard's last mark", async () => {
+  archive.time = 200_000;
+  await archive.mark(b);
+  a = await archive.addTimeline({ replicationId: a.replicationId, parent: a.name }, a.slots);
+  archive.time = 300_000;
+  await runAndMark(a, 'DEL a');
+  expect(await search({ from: 290_000 })).toEqual(['1000-300000 db:0 DEL a']);
+});
+
+it('reads overlapping timelines once, and skips what was never archived', async () => {
+  const { replicationId, slots } = a;
+  await archive.append(a, 'DEL {a}1');
+  const second = await archive.addTimeline({ replicationId, start: a.end }, slots);
+  await archive.append(a, 'DEL {a}2');
+  await archive.append(second, 'DEL {a}2', 'DEL {a}3');
+  await archive.mark(second, a, b);
+  a = await archive.addTimeline({ replicationId, start: 5000 }, slots);
+  await runAndMark(a, 'DEL {a}4');
+  expect((await search()).map((line) => line.at(-1))).toEqual(['1', '2', '3', '4']);
+});
+
+it('shows both branches of a failover that lost writes', async () => {
+  await runAndMark(a, 'DEL {a}lost');
+  a = await archive.addTimeline({ parent: a.name }, a.slots);
+  await runAndMark(a, 'DEL a');
+  expect(await search()).toEqual(['1000-2000 db:0 DEL {a}lost', '2000-3000 db:0 DEL a']);
+});
+
+it('separates client writes from a slot migration between two marks', async () => {
+  await archive.append(a, 'INCR a', `${sweepKeys} a`, 'FLUSHALL ASYNC');
+  await archive.append(b, ['SET', RECORD_KEY, 'staged - - 8192-16383'], 'RESTORE a 0 x', 'INCR a');
+  await archive.append(b, ['SET', RECORD_KEY, 'taken - - 8192-16383'], 'DEL a');
+  await archive.mark({ ...b, slots: ALL_SLOTS });
+  expect(await search()).toEqual(['1000-2000 db:0 INCR a', '1000-2000 db:0 DEL a']);
+});
+
+it.each([0, 1])('fails if segment %i is missing', async (i) => {
+  await archive.append(a, 'DEL a');
+  await runAndMark(a, 'DEL a');
+  archive.objects.delete(archive.list('logs/')[i]!);
+  await expect(search()).rejects.toThrow(`logs/${a.name}/`);
+});
