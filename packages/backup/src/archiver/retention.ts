@@ -27,7 +27,8 @@ export async function deleteExpired(archive: Archive, keepMs: number): Promise<n
     const { store, signal } = archive;
     for await (const _ of readAhead(names, (name) => store.delete(name, signal))) count++;
   };
-  await deleteAll(indexes.filter(({ first }) => first < oldestMark).map(({ name }) => name));
+  // Strictly in order, because verification reports an index that is missing between two others.
+  for (const { name, first } of indexes) if (first < oldestMark) await deleteAll([name]);
   for (const name of await findUnusedTimelines(archive, unusedBefore)) {
     await deleteAll(await archive.list(`logs/${name}/`));
     await deleteAll(await archive.list(`snapshots/${name}/`));
