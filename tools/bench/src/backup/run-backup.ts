@@ -116,7 +116,7 @@ async function measureSnapshot({ cli, cluster }: Testbed): Promise<Figure[]> {
   await using archiver = await cli.startArchiver(cluster);
   const value = peakResidentBytes(archiver.pid) / 1e6;
   return [
-    { name: 'first snapshots (s)', value: (performance.now() - startedAt) / 1000 },
+    { name: 'time until the first full index (s)', value: (performance.now() - startedAt) / 1000 },
     { name: 'archiver peak RSS during snapshots (MB)', value, max: GOALS.megabytes },
   ];
 }
