@@ -216,7 +216,7 @@ export async function resolveWritableTarget(
   const reason =
     keys === null
       ? 'cannot verify this because a Redis server is unreachable'
-      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. To delete them, run FLUSHALL on each of its proxies. To overwrite those that the source has too, pass --on-conflict replace. Pass --on-conflict skip only if none came from an earlier import of this source, because skipped keys are never updated`;
+      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. To add only the missing keys, pass --on-conflict skip; it never updates a key, even one from an earlier import. To also overwrite existing keys, pass --on-conflict replace. If none of its data is needed, run FLUSHALL on each of its proxies`;
   throw new AdminError('IMPORT', `cluster ${name} must be empty: ${reason}`);
 }
 

@@ -72,7 +72,8 @@ export class RdbLoader {
     );
     try {
       for (const [node, client] of clients) {
-        const pipeline = new RestorePipeline(node, client, await fetchDumpFormat(client));
+        const format = await fetchDumpFormat(client, this.#scratchKey);
+        const pipeline = new RestorePipeline(node, client, format);
         this.#pipelines.push(pipeline);
         for (const slot of listSlots(getSlotRanges(node))) this.#bySlot[slot] = pipeline;
       }

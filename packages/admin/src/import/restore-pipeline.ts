@@ -1,5 +1,4 @@
 import { Buffer } from 'node:buffer';
-import { randomUUID } from 'node:crypto';
 
 import type { NodeMeta } from '@undermoon/cluster-meta';
 import {
@@ -22,10 +21,13 @@ const FRAMING_BYTES_MAX = 256;
 /** What RESTORE replies where SET NX replies null. */
 const KEY_EXISTS = 'BUSYKEY Target key name already exists.';
 
-/** Finds out which RESTORE payloads a server accepts. */
-export async function fetchDumpFormat(client: ImportClient): Promise<DumpFormat> {
+/** Finds out which RESTORE payloads a server accepts. The probe is replicated, so use an internal key. */
+export async function fetchDumpFormat(
+  client: ImportClient,
+  scratchKey: string,
+): Promise<DumpFormat> {
   let sample;
-  for (const command of buildFormatProbe(randomUUID())) {
+  for (const command of buildFormatProbe(scratchKey)) {
     const reply = await client.call(...command);
     if (reply.type === 'array') sample = reply.items[1];
   }
