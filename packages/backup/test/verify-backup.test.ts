@@ -51,6 +51,24 @@ it('collects all truncated and altered objects', async () => {
   expect(await findDamage(archive)).toEqual(names);
 });
 
+it.for([
+  ['index/', -1, 2000],
+  ['index/', 1, 3000],
+  ['config/', -1, 2000],
+  ['logs/', -1, 2000],
+  ['logs/', -2, 1000],
+  ['logs/', 0, null],
+  ['snapshots/', 0, null],
+  ['timelines/', 0, null],
+] as const)('finds the newest point that does not need %s%i', async ([folder, at, time]) => {
+  const { objects, options } = await addHistory();
+  const name = [...objects.keys()].filter((key) => key.startsWith(folder)).at(at)!;
+  objects.set(name, objects.get(name)!.subarray(0, -1));
+  expect((await verifyBackup(options)).newestIntactTime).toBe(time);
+  objects.delete(name);
+  expect((await verifyBackup(options)).newestIntactTime).toBe(time);
+});
+
 it('rejects a wrong key and an empty archive', async () => {
   const { options } = await addHistory();
   await expect(verifyBackup({ ...options, key: '8'.repeat(64) })).rejects.toMatchObject({

@@ -97,10 +97,13 @@ export function list(invocation: Invocation): Promise<number> {
       ...result.periods.map((period) => formatPeriod(period, 'restorable')),
       ...result.gaps.map((gap) => formatPeriod(gap, `gap in slots ${formatRanges(gap.slots)}`)),
     ].toSorted((a, b) => a.join().localeCompare(b.join()));
-    const age = formatDuration(Math.max(0, Date.now() - newest));
     const table = formatTable(['FROM', 'TO', 'LENGTH', 'STATE'], rows);
-    output.print(result, `${title}: the newest point is ${age} old\n`, table);
+    output.print(result, `${title}: the newest point is ${formatAge(newest)} old\n`, table);
   });
+}
+
+function formatAge(time: number): string {
+  return formatDuration(Math.max(0, Date.now() - time));
 }
 
 function formatPeriod({ from, to }: backup.Period, state: string): string[] {
@@ -178,6 +181,10 @@ export async function restore(invocation: Invocation): Promise<number> {
       const report = await backup.restoreBackup({ ...admin, ...archive, ...options, ...callbacks });
       const text = `cluster ${cluster} restored ${describeKeys(report)}${describeSkipped(report.skippedKeys)}`;
       output.print({ cluster, ...report }, text);
+      if (report.keys === 0 && at === undefined)
+        output.explain(
+          'That is the newest point. To bring back deleted keys, pass an earlier --at; "undermoon backup log" finds it.',
+        );
       if (options.settings)
         output.explain(`changed settings: ${report.settings.join(', ') || 'none'}`);
       if (options.users) output.explain(`restored users: ${report.users.join(', ') || 'none'}`);
@@ -208,11 +215,17 @@ export function verify(invocation: Invocation): Promise<number> {
   return runWithArchive(invocation, async (archive, output) => {
     const { onProgress } = output;
     const report = await backup.verifyBackup({ ...archive, ...options, onProgress });
-    const { objects, bytes, replays, comparisons, problems } = report;
+    const { objects, bytes, replays, comparisons, newestIntactTime: time, problems } = report;
     const replayed = `, with ${formatAmount(replays, 'replay')} and ${formatAmount(comparisons, 'snapshot comparison')}`;
     const checked = `checked ${formatAmount(objects, 'object')} (${formatBytes(bytes)})${options.replay ? replayed : ''}`;
     output.print(report, checked, ...problems.map(({ message }) => message));
-    const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. If objects or keys are lost, take a new backup with "undermoon backup snapshot"`;
+    output.explain(
+      time === null
+        ? 'no point can be restored'
+        : `the newest point that can be restored is ${formatAge(time)} old: --at ${formatTime(time)}`,
+    );
+    // A snapshot would not help: an archiver keeps adding newer points that need the altered objects.
+    const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. If objects or keys are lost, start a new archive with "undermoon backup init <name> <new location> --force", and back up to that`;
     if (problems.length > 0) throw new CommandError('FAILED', damage);
     output.explain(`${archive.location} is intact`);
   });

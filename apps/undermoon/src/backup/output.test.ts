@@ -28,3 +28,8 @@ it('names flags instead of options, and leaves paths alone', () => {
   const error = new BackupError('STALE', 'options.allowStale, options.maxAgeMs, /options.key');
   expect(() => explainBackupError(error)).toThrow('--allow-stale, --max-age, /options.key');
 });
+
+it('says how to get past a damaged object', () => {
+  const error = new BackupError('DAMAGED', 'logs/1 is missing');
+  expect(() => explainBackupError(error)).toThrow('backup verify');
+});

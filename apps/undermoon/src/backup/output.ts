@@ -84,7 +84,12 @@ export function formatTime(time: Date | number): string {
 export function explainBackupError(cause: unknown): never {
   if (!(cause instanceof BackupError || cause instanceof AdminError)) throw cause;
   const code = cause.code === 'INVALID_ARGUMENT' ? 'USAGE' : 'FAILED';
-  throw new CommandError(code, nameFlags(cause.message), { cause });
+  // Without the manifest, verification fails in the same way.
+  const canVerify = cause.code === 'DAMAGED' && !cause.message.startsWith('archive.json');
+  const advice = canVerify
+    ? '. "undermoon backup verify" finds the newest point that can be restored'
+    : '';
+  throw new CommandError(code, nameFlags(cause.message) + advice, { cause });
 }
 
 const RENAMED: Readonly<Record<string, string>> = { key: 'key-file', from: 'since', to: 'until' };

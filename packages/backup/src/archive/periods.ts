@@ -98,6 +98,10 @@ export class Rounds {
     return this;
   }
 
+  isComplete(time: number): boolean {
+    return this.#missingByTime.get(time)?.length === 0;
+  }
+
   forgetBefore(cutoff: number): void {
     for (const time of this.#missingByTime.keys()) {
       if (time < cutoff) this.#missingByTime.delete(time);

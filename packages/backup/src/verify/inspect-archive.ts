@@ -9,6 +9,7 @@ import {
   type Timeline,
 } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
+import { Rounds } from '../archive/periods.ts';
 import type { Progress } from '../progress.ts';
 
 /** The result of reading every object of an archive. */
@@ -18,6 +19,8 @@ export interface Inspection {
   readonly problems: Map<string, string>;
   /** The timelines that marks depend on, with the offset up to which their logs are stored. */
   readonly timelines: (Timeline & { readonly end: number })[];
+  /** Returns the newest point that needs none of the missing or unreadable objects. */
+  findNewestIntactTime(): Promise<number | null>;
 }
 
 /** Why an object must exist. */
@@ -46,6 +49,9 @@ class Inspector implements Inspection {
   readonly #archive: Archive;
   readonly #headers = new Map<string, Timeline>();
   readonly #references = new Map<string, Reference>();
+  /** By timeline, the offset up to which its own objects are intact. */
+  readonly #intactEnds = new Map<string, number>();
+  #indexes: readonly string[] = [];
 
   constructor(archive: Archive) {
     this.#archive = archive;
@@ -54,8 +60,8 @@ class Inspector implements Inspection {
   async readObjects(onProgress?: (progress: Progress) => void): Promise<void> {
     const { counts } = this;
     // A running archiver stores indexes last, so the later listings have everything that these refer to.
-    const indexes = (await this.#archive.listIndexes()).map(({ name }) => name);
-    await this.#readAll([...(await this.#archive.list('timelines/')), ...indexes]);
+    this.#indexes = (await this.#archive.listIndexes()).map(({ name }) => name);
+    await this.#readAll([...(await this.#archive.list('timelines/')), ...this.#indexes]);
     await this.#readAll(await this.#archive.list('config/'));
     const data = [
       ...(await this.#archive.list('snapshots/')),
@@ -91,14 +97,35 @@ class Inspector implements Inspection {
       if (timeline === undefined) continue;
       listParts(timeline).forEach(expectObject);
       let end = timeline.start;
-      for (const { from, to } of logs.get(timeline.name) ?? []) {
+      let intactEnd = listParts(timeline).some((part) => this.problems.has(part)) ? -1 : end;
+      for (const { name: segment, from, to } of logs.get(timeline.name) ?? []) {
+        if (from === intactEnd && !this.problems.has(segment)) intactEnd = to;
         if (from > end && end >= offset) break;
         if (from > end) expectObject(formatSegmentPattern(timeline.name, end));
         end = to;
       }
       if (end < offset) expectObject(formatSegmentPattern(timeline.name, end));
       this.timelines.push({ ...timeline, end });
+      this.#intactEnds.set(timeline.name, intactEnd);
     }
+  }
+
+  async findNewestIntactTime(): Promise<number | null> {
+    const rounds = new Rounds();
+    for (const name of this.#indexes.toReversed()) {
+      const bytes = await this.#read(name);
+      for (const mark of bytes === null ? [] : parseContents<Index>(bytes).marks.toReversed()) {
+        if (this.problems.has(mark.config) || !this.#isIntact(mark.timeline, mark.offset)) continue;
+        if (rounds.add([mark]).isComplete(mark.time)) return mark.time;
+      }
+    }
+    return null;
+  }
+
+  #isIntact(timeline: string, offset: number): boolean {
+    if (offset > (this.#intactEnds.get(timeline) ?? -1)) return false;
+    const header = this.#headers.get(`timelines/${timeline}`);
+    return !header?.parent || this.#isIntact(header.parent, header.start);
   }
 
   async #readAll(names: readonly string[], onObject?: () => void): Promise<void> {

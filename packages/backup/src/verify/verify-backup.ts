@@ -44,6 +44,8 @@ export interface VerifyReport {
   readonly replays: number;
   /** The number of snapshots that were compared with a replay. */
   readonly comparisons: number;
+  /** The newest `at` that needs no missing or unreadable object, in milliseconds since the Unix epoch, or `null`. */
+  readonly newestIntactTime: number | null;
   /** Empty if the archive is intact. */
   readonly problems: readonly VerifyProblem[];
 }
@@ -75,8 +77,9 @@ export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport
       replayed = await replayAll(archive, newest, inspection, options);
     }
   }
+  const newestIntactTime = await inspection.findNewestIntactTime();
   const problems = Array.from(inspection.problems, ([object, message]) => ({ object, message }));
-  return { ...inspection.counts, ...replayed, problems };
+  return { ...inspection.counts, ...replayed, newestIntactTime, problems };
 }
 
 async function replayAll(
