@@ -90,7 +90,7 @@ it.each(['index/', 'timelines/', 'logs/', ''])(
       const names = archive.list(folder);
       if (folder === trigger && deleted === 0) {
         await addHistory(archive);
-        deleted = await deleteExpired(archive.archive, 60_000);
+        deleted = await deleteExpired(archive.archive, 5000);
       }
       return names;
     };

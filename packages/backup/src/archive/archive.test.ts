@@ -135,6 +135,14 @@ describe('points in time', () => {
     await expect(planRestore(archive, { at: NaN })).rejects.toThrow('expected a valid Date');
   });
 
+  it('in the future are never the default', async () => {
+    const { archive } = await createArchiveWithGaps();
+    const at = Date.now() + 86_400_000;
+    await writeIndexes(archive, [[at, ALL_SLOTS]]);
+    await expect(planRestore(archive, {})).rejects.toThrow('is in the future');
+    expect((await planRestore(archive, { at })).time).toBe(at);
+  });
+
   it('name a lost index instead of using older marks', async () => {
     const { archive, objects } = await createArchiveWithGaps();
     const { name } = (await archive.listIndexes())[1]!;

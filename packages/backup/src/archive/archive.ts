@@ -11,6 +11,7 @@ import {
   FORMAT,
   formatPartName,
   formatSegmentPattern,
+  isObjectName,
   MANIFEST_NAME,
   parseIndexName,
   parseNameTime,
@@ -140,8 +141,9 @@ export class Archive {
     return new BackupError('DAMAGED', `${name} is missing from ${this.store.location}`);
   }
 
-  list(folder: string): Promise<string[]> {
-    return this.store.list(folder, this.signal);
+  /** Names are not authenticated. One with `..`, or behind a symbolic link, could lead retention out of the archive. */
+  async list(folder: string): Promise<string[]> {
+    return (await this.store.list(folder, this.signal)).filter(isObjectName);
   }
 
   /** Returns the names of the timelines, oldest first. */
@@ -232,6 +234,11 @@ export function parseContents<T>(bytes: Buffer): T {
 /** Checks whether an error concerns one missing or altered object, rather than the key or the store. */
 export function isDamage(error: unknown): error is BackupError {
   return error instanceof BackupError && error.code === 'DAMAGED';
+}
+
+/** Like `isDamage`, but also true for an object whose key was not given. */
+export function isUnreadable(error: unknown): error is BackupError {
+  return error instanceof BackupError && ['DAMAGED', 'WRONG_KEY'].includes(error.code);
 }
 
 /** Returns the uncompressed size of the snapshots and logs. */

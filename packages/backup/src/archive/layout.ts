@@ -83,13 +83,18 @@ export interface Segment {
   readonly name: string;
   readonly from: number;
   readonly to: number;
-  /** No mark of a timeline is newer than its last segment. */
+  /** No mark of a timeline is newer than its newest segment. */
   readonly time: number;
 }
 
 const joinNumbers = (...numbers: number[]): string =>
   numbers.map((number) => `${number}`.padStart(16, '0')).join('-');
 const createSuffix = (): string => randomBytes(6).toString('hex');
+
+/** Checks whether a name has the form of an encrypted object of an archive. */
+export function isObjectName(name: string): boolean {
+  return /^[a-z]+(?:\/\d{16}[\w-]*){1,2}$/.test(name);
+}
 
 /** Creates a name for a timeline or a configuration. */
 export function createName(time: number): string {

@@ -12,6 +12,8 @@ import type { Archive } from './archive.ts';
 import { parseIndexName, type IndexEntry, type Mark } from './layout.ts';
 import { ALL_SLOTS, findNewestTime, MARK_AGE_MAX_MS } from './periods.ts';
 
+const CLOCK_SKEW_MAX_MS = 60_000;
+
 /** Selects the point in time to restore. */
 export interface PointOptions {
   /**
@@ -31,7 +33,7 @@ export interface RestorePlan {
   readonly marks: readonly Mark[];
 }
 
-/** @throws BackupError INVALID_ARGUMENT, NOT_COVERED, STALE, or an error of `Archive.read` */
+/** @throws BackupError INVALID_ARGUMENT, NOT_COVERED, REFUSED, STALE, or an error of `Archive.read` */
 export async function planRestore(archive: Archive, options: PointOptions): Promise<RestorePlan> {
   const entries = await archive.listIndexes();
   const newestFirst = entries.toSorted((a, b) => b.last - a.last);
@@ -41,6 +43,13 @@ export async function planRestore(archive: Archive, options: PointOptions): Prom
     throw new BackupError(
       'NOT_COVERED',
       `${archive.store.location} has no complete backup yet. Create one with "undermoon backup run" or "undermoon backup snapshot"`,
+    );
+  }
+  // Points from a clock that was once ahead would hide all that were taken since.
+  if (options.at === undefined && at > Date.now() + CLOCK_SKEW_MAX_MS) {
+    throw new BackupError(
+      'REFUSED',
+      `the newest point, ${formatTime(at)}, is in the future, so it may not have the newest data. Check the clocks of this host and the archiver, or choose a point with options.at`,
     );
   }
   let plan = selectMarks([], at);

@@ -7,7 +7,7 @@ import {
   writeIndexes,
   writeTimeline,
 } from '../../test/memory-archive.ts';
-import { createName, formatPartName } from '../archive/layout.ts';
+import { createName, formatPartName, formatSegmentName } from '../archive/layout.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';
 import { findResumePoint, isSnapshotContended } from './decisions.ts';
 import { IndexWriter } from './index-writer.ts';
@@ -88,12 +88,34 @@ describe('retention', () => {
     for (const day of [1, 2, 9, 10]) await writeIndexes(archive, [[day * DAY, ALL_SLOTS]]);
 
     expect(await deleteExpired(archive, Infinity)).toBe(0);
-    await deleteExpired(archive, 2 * DAY);
+    await deleteExpired(archive, DAY);
     expect((await archive.listIndexes()).map(({ last }) => last / DAY)).toEqual([9, 10]);
     expect(await archive.listTimelines()).toEqual([parent, child]);
     expect(await archive.list('snapshots/')).toEqual([formatPartName(parent, 0), running]);
     expect((await archive.list('config/'))[0]).toBe(config);
     expect((await archive.findHistory(child, 3)).segments).toHaveLength(2);
+  });
+
+  it('keeps the last point before a long gap', async () => {
+    const { archive } = await createMemoryArchive();
+    const name = await writeTimeline(archive, DAY, []);
+    // The clock is set back before the last segment.
+    for (const [from, time] of [2 * DAY, 0].entries())
+      await archive.write(formatSegmentName(name, { from, to: from + 1, time }), Buffer.alloc(1));
+    for (const day of [1, 2, 30]) await writeIndexes(archive, [[day * DAY, ALL_SLOTS]]);
+    await deleteExpired(archive, 7 * DAY);
+    expect((await archive.listIndexes()).map(({ last }) => last / DAY)).toEqual([2, 30]);
+    expect(await archive.listTimelines()).toEqual([name]);
+  });
+
+  it('deletes only objects of the archive', async () => {
+    const { archive, objects } = await createMemoryArchive();
+    const name = await writeTimeline(archive, DAY, ['expired']);
+    const planted = [`logs/${name}/../../../other/archive.json`, `snapshots/${name}/notes`];
+    for (const object of planted) objects.set(object, Buffer.alloc(0));
+    await writeIndexes(archive, [[9 * DAY, ALL_SLOTS]]);
+    await deleteExpired(archive, DAY);
+    expect([...objects.keys()].filter((object) => object.includes(name))).toEqual(planted);
   });
 
   it('does not count back from the future, or from a round that lacks slots', async () => {

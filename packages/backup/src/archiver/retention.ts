@@ -1,4 +1,4 @@
-import { readAhead, type Archive } from '../archive/archive.ts';
+import { isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
 import { parseNameTime } from '../archive/layout.ts';
 import { findNewestTime } from '../archive/periods.ts';
 import { CONFIG_AGE_MAX_MS } from './index-writer.ts';
@@ -10,16 +10,25 @@ const SNAPSHOT_DURATION_MAX_MS = 24 * 3_600_000;
 
 /**
  * Deletes what is not needed to restore the last `keepMs`. That counts back from the newest restorable point, so a
- * stalled backup never expires. Indexes go first, so that an interruption leaves no mark without its data.
+ * stalled backup never expires. The last point before that period stays too, so that the first backup after a long
+ * gap, or a clock that jumps ahead, does not expire all others. Indexes go first, so that an interruption leaves no mark
+ * without its data.
  * @returns The number of deleted objects.
  */
 export async function deleteExpired(archive: Archive, keepMs: number): Promise<number> {
   if (keepMs === Infinity) return 0;
   const indexes = await archive.listIndexes();
+  const findPointBefore = (time: number): Promise<number | null> => {
+    const earlier = indexes.filter(({ last }) => last <= time);
+    return findNewestTime(archive, earlier);
+  };
   // An index from a clock that was once far ahead must not expire all the others.
-  const past = indexes.filter(({ last }) => last <= Date.now() + 1);
-  const cutoff = ((await findNewestTime(archive, past)) ?? 0) - keepMs;
-  const oldestMark = indexes.find(({ last }) => last >= cutoff)?.first;
+  const start = ((await findPointBefore(Date.now() + 1)) ?? 0) - keepMs;
+  const cutoff = await findPointBefore(start).catch((error: unknown) => {
+    if (!isUnreadable(error)) throw error;
+    return null;
+  });
+  const oldestMark = indexes.find(({ last }) => last >= (cutoff ?? start))?.first;
   if (oldestMark === undefined) return 0;
   const unusedBefore = oldestMark - MARGIN_MS;
   let count = 0;
@@ -47,9 +56,10 @@ async function findUnusedTimelines(archive: Archive, before: number): Promise<st
   const used = new Set<string>();
   for (const name of names) {
     const createdAt = parseNameTime(name);
-    const lastSegment = createdAt < before ? (await archive.listSegments(name)).at(-1) : undefined;
-    const hasEnded = (lastSegment?.time ?? createdAt + SNAPSHOT_DURATION_MAX_MS) < before;
-    if (!hasEnded) used.add(name);
+    const segments = createdAt < before ? await archive.listSegments(name) : [];
+    const mayBeStarting = segments.length === 0 && createdAt + SNAPSHOT_DURATION_MAX_MS >= before;
+    // The last segment is not the newest if the clock was set back.
+    if (mayBeStarting || segments.some(({ time }) => time >= before)) used.add(name);
   }
   // The loop also visits the ancestors that it adds.
   for (const name of used) {

@@ -22,7 +22,10 @@ const SNAPSHOT_WAIT_MS = 60_000;
 
 /** Options of the operations that write backups. They need a token with the role `backup`, and `credentials.servers`. */
 export interface BackupOptions extends ClusterOptions, ArchiveOptions {
-  /** Deletes what is this many milliseconds older than the newest restorable point. Default: nothing is deleted. */
+  /**
+   * Deletes what is this many milliseconds older than the newest restorable point, except for the last such point.
+   * Default: nothing is deleted.
+   */
   readonly keepMs?: number | undefined;
   /** Default: no logging. */
   readonly logger?: Logger | undefined;

@@ -1,6 +1,12 @@
 import { groupBy } from '@undermoon/runtime';
 
-import { listParts, parseContents, readAhead, type Archive } from '../archive/archive.ts';
+import {
+  isUnreadable,
+  listParts,
+  parseContents,
+  readAhead,
+  type Archive,
+} from '../archive/archive.ts';
 import {
   formatSegmentPattern,
   parseIndexName,
@@ -8,7 +14,6 @@ import {
   type Index,
   type Timeline,
 } from '../archive/layout.ts';
-import { BackupError } from '../errors.ts';
 import { Rounds } from '../archive/periods.ts';
 import type { Progress } from '../progress.ts';
 
@@ -145,8 +150,7 @@ class Inspector implements Inspection {
     try {
       return await this.#archive.readListed(name, () => this.#archive.read(name));
     } catch (error) {
-      if (!(error instanceof BackupError && ['DAMAGED', 'WRONG_KEY'].includes(error.code)))
-        throw error;
+      if (!isUnreadable(error)) throw error;
       this.problems.set(name, error.message);
       return null;
     }

@@ -6,6 +6,7 @@ import {
   type ArchiveOptions,
   type History,
 } from '../archive/archive.ts';
+import { findNewestTime } from '../archive/periods.ts';
 import { planRestore } from '../archive/plan-restore.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
@@ -69,7 +70,8 @@ export async function verifyBackup(options: VerifyOptions): Promise<VerifyReport
   const inspection = await inspectArchive(archive, options.onProgress);
   let replayed = { replays: 0, comparisons: 0 };
   if (inspection.problems.size === 0) {
-    const { marks } = await planRestore(archive, {});
+    const at = (await findNewestTime(archive, await archive.listIndexes())) ?? undefined;
+    const { marks } = await planRestore(archive, { at });
     if (options.replay) {
       const newest = await Promise.all(
         marks.map((mark) => archive.findHistory(mark.timeline, mark.offset)),
