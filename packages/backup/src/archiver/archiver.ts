@@ -107,13 +107,14 @@ export class Archiver {
   /** Looks for lost objects, and applies the retention. A failure shows in `error`. */
   async maintain(): Promise<void> {
     const { archive, keepMs, logger } = this.#options;
-    try {
-      // First, because it may free a full disk.
-      const objects = await deleteExpired(archive, keepMs);
+    // First, because it may free a full disk. A store that forbids deletions must still be checked.
+    this.#maintenanceError = await deleteExpired(archive, keepMs).then((objects) => {
       if (objects > 0) logger.info({ objects }, 'deleted expired objects');
+      return null;
+    }, getErrorMessage);
+    try {
       await this.follower.checkHistories();
       this.#storedPeriods = (await readPeriods(archive)).periods;
-      this.#maintenanceError = null;
     } catch (error) {
       this.#maintenanceError = getErrorMessage(error);
     }

@@ -1,8 +1,8 @@
 import type { NodeMeta } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 
+import { isUnreadable } from '../archive/archive.ts';
 import { parseNameTime } from '../archive/layout.ts';
-import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { findResumePoint, isSnapshotContended, type Sample } from './decisions.ts';
 import type { Servers, Survey } from './servers.ts';
@@ -17,6 +17,8 @@ const BACKOFF_MAX_MS = 300_000;
 const SILENCE_MAX_MS = 3000;
 /** Older timelines are unlikely to be within any backlog. */
 const PARENTS_MAX = 1024;
+/** The `snapshotTime` of a history that has lost an object. Its children inherit it. */
+const DAMAGED = -Infinity;
 
 interface FollowerOptions {
   readonly servers: Servers;
@@ -33,8 +35,10 @@ export class Follower {
   #parents: Parent[] = [];
   /** Writers that have closed since the last `flush`. They may still cover some marks. */
   #retired: TimelineWriter[] = [];
-  /** By address. Each failed attempt may have forked the server. */
-  readonly #failures = new Map<string, { count: number; retryAt: number; message: string }>();
+  /** By address. */
+  readonly #failures = new Map<string, string>();
+  /** By run ID. Each snapshot forks the server. */
+  readonly #backoffs = new Map<string | undefined, { count: number; retryAt: number }>();
   readonly #sampledAt = new Map<string, number>();
 
   constructor(options: FollowerOptions) {
@@ -43,7 +47,7 @@ export class Follower {
 
   /** Why a stream could not be opened, or `null`. */
   get error(): string | null {
-    return this.#failures.values().next().value?.message ?? null;
+    return this.#failures.values().next().value ?? null;
   }
 
   /** `null` unless a snapshot is running. Its size is estimated from the server's memory. */
@@ -86,7 +90,7 @@ export class Follower {
       const { name, end, uploads } = writer;
       await uploads;
       const history = this.#options.uploader.archive.findHistory(name, end);
-      if ((await this.#unlessDamaged(history)) === null) writer.snapshotTime = 0;
+      if ((await this.#unlessDamaged(history)) === null) writer.snapshotTime = DAMAGED;
     }
   }
 
@@ -111,7 +115,9 @@ export class Follower {
   /** Starts to upload everything that has arrived. Returns the timelines that marks may refer to. */
   flush(): TimelineWriter[] {
     for (const writer of this.#writers) writer.flush();
-    return [...this.#retired.splice(0), ...this.#writers].filter((w) => w.isEstablished);
+    return [...this.#retired.splice(0), ...this.#writers].filter(
+      ({ isEstablished, snapshotTime }) => isEstablished && snapshotTime !== DAMAGED,
+    );
   }
 
   /** Disconnects, and waits for the remaining uploads to finish or be aborted. */
@@ -143,7 +149,8 @@ export class Follower {
       return await this.#open(sample, 'resume');
     }
     if (next !== undefined || !current.isEstablished) return;
-    const isDue = Date.now() - current.snapshotTime >= this.#options.snapshotIntervalMs;
+    // The clock may have been set back.
+    const isDue = Math.abs(Date.now() - current.snapshotTime) >= this.#options.snapshotIntervalMs;
     if (isDue) return await this.#open(sample, 'refresh');
     for (const address of [master.address, replica]) this.#failures.delete(address);
   }
@@ -159,11 +166,12 @@ export class Follower {
 
   async #open(sample: Sample, purpose: 'resume' | 'refresh'): Promise<void> {
     const { servers, uploader, logger } = this.#options;
-    const { address } = sample;
+    const { address, info } = sample;
     const from = purpose === 'resume' ? findResumePoint(this.#parents, sample) : null;
     if (uploader.isFull) return;
     if (from === null) {
-      const isBackingOff = performance.now() < (this.#failures.get(address)?.retryAt ?? 0);
+      const isBackingOff =
+        performance.now() < (this.#backoffs.get(info.get('run_id'))?.retryAt ?? 0);
       if (isBackingOff || uploader.error !== null || isSnapshotContended(sample)) return;
       if (this.#countSnapshots() >= (purpose === 'resume' ? SNAPSHOTS_MAX : 1)) return;
     }
@@ -183,14 +191,23 @@ export class Follower {
         this.#retired.push(writer);
         this.#parents.push({ name, replicationId, start, end, snapshotTime, uploads });
       } else if (error !== null) {
-        const count = (this.#failures.get(address)?.count ?? 0) + 1;
-        const retryAt = performance.now() + Math.min(BACKOFF_MS * 2 ** count, BACKOFF_MAX_MS);
-        const message = `cannot archive Redis server ${address}: ${error}`;
-        this.#failures.set(address, { count, retryAt, message });
+        this.#failures.set(address, `cannot archive Redis server ${address}: ${error}`);
       }
+      if (writer.isRoot) this.#updateBackoff(writer);
     }
     this.#writers = this.#writers.filter(({ isClosed }) => !isClosed);
     this.#parents = this.#parents.slice(-PARENTS_MAX);
+  }
+
+  /** A snapshot also counts as failed if its stream ends soon after, as when the store is slower than the writes. */
+  #updateBackoff({ source, establishedAt, error }: TimelineWriter): void {
+    const [runId, now] = [source.info.get('run_id'), performance.now()];
+    if (now - (establishedAt ?? now) > BACKOFF_MAX_MS) this.#backoffs.delete(runId);
+    else if (error !== null) {
+      const count = (this.#backoffs.get(runId)?.count ?? 0) + 1;
+      const retryAt = now + Math.min(BACKOFF_MS * 2 ** count, BACKOFF_MAX_MS);
+      this.#backoffs.set(runId, { count, retryAt });
+    }
   }
 
   #isResponsive(address: string): boolean {
@@ -205,8 +222,7 @@ export class Follower {
     try {
       return await reading;
     } catch (error) {
-      if (!(error instanceof BackupError && ['DAMAGED', 'WRONG_KEY'].includes(error.code)))
-        throw error;
+      if (!isUnreadable(error)) throw error;
       this.#options.logger.error({ error: error.message }, 'cannot continue a damaged timeline');
       return null;
     }

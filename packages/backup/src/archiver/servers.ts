@@ -103,9 +103,12 @@ export class Servers {
   }
 
   #getClient(address: string): RedisControlClient {
+    const { credentials } = this.access;
+    // With `logins`, a rejected connection is closed, so that the next round logs in again.
+    const logins = credentials && (() => [credentials]);
     const client =
       this.#clients.get(address) ??
-      new RedisControlClient({ ...getConnectOptions(address, this.access), ...TIMEOUTS });
+      new RedisControlClient({ ...getConnectOptions(address, this.access), ...TIMEOUTS, logins });
     this.#clients.set(address, client);
     if (this.#isClosed) client.destroy();
     return client;

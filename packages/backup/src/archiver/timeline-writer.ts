@@ -42,8 +42,8 @@ export class TimelineWriter implements Parent {
   /** The offset up to which the log has been handed to `uploads`. */
   end = 0;
   uploads: Promise<void>;
-  /** True once the snapshot is stored, or the server has agreed to resume. Until then, it may be abandoned. */
-  isEstablished = false;
+  /** On the monotonic clock. */
+  establishedAt: number | null = null;
   isClosed = false;
   /** Why it has ended, unless that was intended. */
   error: string | null = null;
@@ -81,6 +81,11 @@ export class TimelineWriter implements Parent {
       onSnapshotEnd: () => this.#storePart(() => this.#establish({ parent, encodings })),
     });
     void this.#stream.ended.then(({ message }) => this.close(message));
+  }
+
+  /** True once the snapshot is stored, or the server has agreed to resume. Until then, it may be abandoned. */
+  get isEstablished(): boolean {
+    return this.establishedAt !== null;
   }
 
   /** Starts to upload the log that has arrived. Even an empty segment tells retention that the timeline is in use. */
@@ -146,7 +151,7 @@ export class TimelineWriter implements Parent {
     const product = info.has('valkey_version') ? 'valkey' : 'redis';
     const engine = { name: product, version: info.get(`${product}_version`) ?? '' };
     const header = { name, replicationId, start, snapshot, address, engine, ...fields };
-    this.isEstablished = true;
+    this.establishedAt = performance.now();
     this.#enqueue(() => this.#uploader.write(`timelines/${name}`, header));
   }
 
