@@ -8,6 +8,7 @@ import {
 } from '@undermoon/admin';
 import { readRunFile } from '@undermoon/local-cluster';
 import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
+import type { SecretSource } from '@undermoon/runtime/node';
 
 import type { Flag, Invocation } from '../command-line.ts';
 import { LOGIN_FLAGS, readAccessOptions, readToken } from './cluster-login.ts';
@@ -35,7 +36,7 @@ export interface BrokerTarget {
   /** The URLs of all of them, separated by commas. */
   readonly url: string;
   readonly chosenBy: string;
-  readonly token: string | null;
+  readonly token: SecretSource | null;
   /** The logins and certificates for the brokers, proxies and Redis servers. */
   readonly access: AccessOptions;
 }

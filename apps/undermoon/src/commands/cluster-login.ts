@@ -1,7 +1,9 @@
 // Secrets come from the environment or from files, never from flags, because other users can read command lines.
+import { statSync } from 'node:fs';
+
 import type { AccessOptions } from '@undermoon/admin';
 import type { TlsOptions } from '@undermoon/runtime';
-import { Secret } from '@undermoon/runtime/node';
+import { Secret, type SecretSource } from '@undermoon/runtime/node';
 import { TLS_SETTINGS } from '@undermoon/settings';
 
 import { usage, type Flag, type Invocation } from '../command-line.ts';
@@ -33,21 +35,28 @@ export const LOGIN_FLAGS: readonly Flag[] = [
   { name: 'backend-tls', doc: 'Connect to the Redis servers with TLS' },
 ];
 
-/** Reads the broker token. */
-export function readToken(invocation: Invocation): string | null {
-  return readSecret(invocation, 'broker-token');
+/** Reads the broker token. A file is checked and returned as such, so that the token can be rotated. */
+export function readToken(invocation: Invocation): SecretSource | null {
+  return findSecret(invocation, 'broker-token');
 }
 
 /** Reads the variables that the servers use, so that one environment works for all of them. */
 export function readAccessOptions(invocation: Invocation): AccessOptions {
   const control = readSecret(invocation, 'control-password');
-  const backend = readSecret(invocation, 'backend-password');
+  const source = findSecret(invocation, 'backend-password');
+  const backend = source === null ? null : new Secret(source);
   const username = readSetting(invocation, 'backend-username') ?? null;
   const backendTls = readSetting(invocation, 'backend-tls');
   return {
     credentials: {
       proxies: control === null ? null : { username: 'undermoon', password: control },
-      servers: backend === null ? null : { username, password: backend },
+      servers: backend && {
+        username,
+        // "backup run" outlives a rotation of the password.
+        get password() {
+          return backend.current;
+        },
+      },
     },
     tls: readTlsOptions(invocation),
     backendTls: invocation.has('backend-tls') || /^(?:true|yes|on|1)$/i.test(backendTls ?? ''),
@@ -59,10 +68,18 @@ export function readAccessOptions(invocation: Invocation): AccessOptions {
  * @throws CommandError USAGE if the file is unreadable or empty
  */
 export function readSecret(invocation: Invocation, name: string): string | null {
+  const source = findSecret(invocation, name);
+  return source && new Secret(source).current;
+}
+
+function findSecret(invocation: Invocation, name: string): SecretSource | null {
   const file = readSetting(invocation, `${name}-file`);
-  if (file === undefined) return readSetting(invocation, name) ?? null;
+  const source = file === undefined ? readSetting(invocation, name) : { file };
+  if (source === undefined) return null;
   try {
-    return new Secret({ file }).current;
+    const { current } = new Secret(source);
+    // A pipe can be read only once.
+    return file !== undefined && statSync(file).isFile() ? source : current;
   } catch (error) {
     if (!(error instanceof Error)) throw error;
     throw usage(`cannot read the ${name.replaceAll('-', ' ')}: ${error.message}`);
