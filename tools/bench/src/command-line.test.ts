@@ -38,7 +38,7 @@ it('parses each subcommand', () => {
 
 it('rejects invalid arguments', () => {
   expect(() => parseCommandLine([])).toThrow(
-    'proxy, compare, guard, allocation, failover, durability, migration or scaling',
+    'proxy, compare, guard, allocation, failover, durability, migration, scaling or backup',
   );
   expect(() => parseCommandLine(['compare'])).toThrow('--base');
   expect(() => parseCommandLine(['proxy', 'twice'])).toThrow('unexpected arguments: twice');
