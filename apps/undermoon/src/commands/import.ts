@@ -17,6 +17,7 @@ import { CommandError } from '../errors.ts';
 import { LiveScreen } from '../output/live-screen.ts';
 import { printJson, printText } from '../output/print.ts';
 import { formatTable } from '../output/status-table.ts';
+import { formatAmount } from '../output/units.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
@@ -242,7 +243,7 @@ function describeEvictions(count: number | null): string {
 
 /** Returns the end of a sentence about a cluster, or nothing if it skipped no keys. */
 export function describeSkipped(count: number): string {
-  return count > 0 ? `, and skipped ${count} keys that it already had` : '';
+  return count > 0 ? `, and skipped ${formatAmount(count, 'key')} that it already had` : '';
 }
 
 function formatRow({
