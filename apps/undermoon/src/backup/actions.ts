@@ -224,6 +224,7 @@ export function verify(invocation: Invocation): Promise<number> {
         ? 'no point can be restored'
         : `the newest point that can be restored is ${formatAge(time)} old: --at ${formatTime(time)}`,
     );
+    if (objects === 0) output.explain('no object is readable, so archive.json may be altered');
     // A snapshot would not help: an archiver keeps adding newer points that need the altered objects.
     const damage = `${archive.location} has ${formatAmount(problems.length, 'problem')}. If objects or keys are lost, start a new archive with "undermoon backup init <name> <new location> --force", and back up to that`;
     if (problems.length > 0) throw new CommandError('FAILED', damage);

@@ -48,6 +48,10 @@ describe('objects', () => {
     await expect(own.archive.read('b')).rejects.toMatchObject({ code: 'DAMAGED' });
     await expect(other.archive.read('a')).rejects.toMatchObject({ code: 'DAMAGED' });
     await expect(wrongKey.read('a')).rejects.toMatchObject({ code: 'WRONG_KEY' });
+    const manifest = JSON.stringify({ ...own.archive.manifest, cluster: 'other' });
+    own.objects.set('archive.json', Buffer.from(manifest));
+    const renamed = await openArchive({ location: own.archive.store, key: KEY });
+    await expect(renamed.read('a')).rejects.toMatchObject({ code: 'DAMAGED' });
   });
 
   it.for([

@@ -110,7 +110,7 @@ export class Archive {
 
   async write(name: string, contents: Buffer | Timeline | Index | ArchivedConfig): Promise<void> {
     const bytes = Buffer.isBuffer(contents) ? contents : Buffer.from(JSON.stringify(contents));
-    const encrypted = await encrypt(this.#keys, `${this.manifest.id}/${name}`, bytes);
+    const encrypted = await encrypt(this.#keys, this.#getLabel(name), bytes);
     await this.store.put(name, encrypted, this.signal);
   }
 
@@ -118,7 +118,7 @@ export class Archive {
   async read(name: string): Promise<Buffer> {
     const bytes = await this.store.get(name, this.signal);
     if (bytes === null) throw this.createMissingError(name);
-    const result = await decrypt(this.#keys, `${this.manifest.id}/${name}`, bytes);
+    const result = await decrypt(this.#keys, this.#getLabel(name), bytes);
     if (typeof result !== 'string') return result;
     const reason = {
       DAMAGED: 'is truncated, altered or from another archive',
@@ -217,6 +217,11 @@ export class Archive {
     return readAhead(segments, async ({ name, from, to }) =>
       (await this.read(name)).subarray(0, to - from),
     );
+  }
+
+  /** Authenticates the manifest too, whose cluster is suggested as the target of a restore. */
+  #getLabel(name: string): string {
+    return `${this.manifest.id}/${this.manifest.cluster}/${name}`;
   }
 
   async #readJson<T>(name: string): Promise<T> {

@@ -1,5 +1,5 @@
 // An object is: key ID (8 bytes), nonce (12), authentication tag (16), and its gzipped contents encrypted with
-// AES-256-GCM. The archive ID and the object's name are associated data, so objects cannot be swapped or renamed.
+// AES-256-GCM. The archive ID, its cluster and the object's name are associated data, so objects cannot be swapped or renamed.
 import { Buffer } from 'node:buffer';
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';

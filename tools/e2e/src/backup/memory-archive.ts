@@ -102,8 +102,11 @@ export class MemoryArchive {
   }
 
   #getLabel(name: string): Buffer {
-    const { id } = JSON.parse(this.get('archive.json').toString()) as { id: string };
-    return Buffer.from(`${id}/${name}`);
+    const { id, cluster } = JSON.parse(this.get('archive.json').toString()) as Record<
+      string,
+      string
+    >;
+    return Buffer.from(`${id}/${cluster}/${name}`);
   }
 }
 
