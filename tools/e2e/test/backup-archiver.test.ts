@@ -149,3 +149,20 @@ it('a store that hangs does not keep a server forked', async () => {
   for (const resolve of waiting) resolve();
   await archiver.reach();
 });
+
+it('a server that shuts down does not wait for the archiver', async () => {
+  await running().waitUntilHealthy();
+  const archiver = startArchiver(await createArchive());
+  await archiver.reach();
+  const { nodes } = (await running().brokerClient.cluster(running().name))!;
+  const { address } = nodes.find(({ role }) => role === 'replica')!;
+  const replica = new Redis(address, { retryStrategy: () => null });
+  await until(
+    'it is followed',
+    async () => (await replica.info()).includes('undermoon-backup'),
+    WAIT,
+  );
+  await replica.config('SET', 'shutdown-timeout', '3600');
+  await expect(replica.shutdown('NOSAVE')).rejects.toThrow('Connection is closed');
+  await archiver.reach();
+});

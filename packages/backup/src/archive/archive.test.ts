@@ -17,7 +17,7 @@ import { planRestore } from './plan-restore.ts';
 
 describe('objects', () => {
   it.for([
-    ['empty', Buffer.alloc(0), 100],
+    ['empty', Buffer.alloc(0), 200],
     ['compressible', Buffer.alloc(500_000, 'secret'), 10_000],
     ['random', randomBytes(500_000), 501_000],
   ] as const)('%s contents survive a round trip', async ([, contents, bytesMax]) => {
@@ -52,6 +52,17 @@ describe('objects', () => {
     own.objects.set('archive.json', Buffer.from(manifest));
     const renamed = await openArchive({ location: own.archive.store, key: KEY });
     await expect(renamed.read('a')).rejects.toMatchObject({ code: 'DAMAGED' });
+  });
+
+  it('can each replace a lost manifest', async () => {
+    const { archive, objects } = await createMemoryArchive();
+    await writeIndexes(archive, [[1000, ALL_SLOTS]]);
+    objects.delete('archive.json');
+    const options = { location: archive.store, key: KEY };
+    await expect(openArchive(options)).rejects.toThrow('the first line of any other object');
+    const [object] = objects.values();
+    objects.set('archive.json', object!.subarray(0, object!.indexOf('\n')));
+    expect((await planRestore(await openArchive(options), {})).time).toBe(1000);
   });
 
   it.for([

@@ -9,6 +9,7 @@ import { openStore } from '../store/open-store.ts';
 import { decrypt, encrypt, loadKeys } from './encryption.ts';
 import {
   FORMAT,
+  formatManifest,
   formatPartName,
   formatSegmentPattern,
   isObjectName,
@@ -48,6 +49,7 @@ export interface History {
 
 /** Hides the latency of a remote store. */
 const READ_AHEAD = 4;
+const MANIFEST_FIX = 'Replace it with the first line of any other object of the archive';
 
 /**
  * Validates the options and reads the manifest.
@@ -63,6 +65,10 @@ export async function openArchive<Options extends ArchiveOptions>(
   const store = openStore(options.location);
   const manifest = await readManifest(store, options.signal);
   if (manifest !== null) return new Archive(store, manifest, loadKeys(options.key), options.signal);
+  if ((await store.list('config/', options.signal)).some(isObjectName)) {
+    const message = `${MANIFEST_NAME} is missing from ${store.location}. ${MANIFEST_FIX}`;
+    throw new BackupError('DAMAGED', message);
+  }
   throw new BackupError(
     'NO_ARCHIVE',
     `${store.location} is not a backup archive: it has no ${MANIFEST_NAME}. Check the location, or create an archive with "undermoon backup init"`,
@@ -81,7 +87,9 @@ export async function readManifest(
     if (/^[\w@-]+$/.test(id + cluster)) return { format, id, cluster };
   }
   const isNewer = typeof format === 'number' && format > FORMAT;
-  const reason = isNewer ? `has format ${format}. Upgrade undermoon` : 'is truncated or altered';
+  const reason = isNewer
+    ? `has format ${format}. Upgrade undermoon`
+    : `is truncated or altered. ${MANIFEST_FIX}`;
   throw new BackupError('DAMAGED', `${MANIFEST_NAME} in ${store.location} ${reason}`);
 }
 
@@ -110,7 +118,7 @@ export class Archive {
 
   async write(name: string, contents: Buffer | Timeline | Index | ArchivedConfig): Promise<void> {
     const bytes = Buffer.isBuffer(contents) ? contents : Buffer.from(JSON.stringify(contents));
-    const encrypted = await encrypt(this.#keys, this.#getLabel(name), bytes);
+    const encrypted = await encrypt(this.#keys, formatManifest(this.manifest), name, bytes);
     await this.store.put(name, encrypted, this.signal);
   }
 
@@ -118,7 +126,7 @@ export class Archive {
   async read(name: string): Promise<Buffer> {
     const bytes = await this.store.get(name, this.signal);
     if (bytes === null) throw this.createMissingError(name);
-    const result = await decrypt(this.#keys, this.#getLabel(name), bytes);
+    const result = await decrypt(this.#keys, formatManifest(this.manifest), name, bytes);
     if (typeof result !== 'string') return result;
     const reason = {
       DAMAGED: 'is truncated, altered or from another archive',
@@ -217,11 +225,6 @@ export class Archive {
     return readAhead(segments, async ({ name, from, to }) =>
       (await this.read(name)).subarray(0, to - from),
     );
-  }
-
-  /** Authenticates the manifest too, whose cluster is suggested as the target of a restore. */
-  #getLabel(name: string): string {
-    return `${this.manifest.id}/${this.manifest.cluster}/${name}`;
   }
 
   async #readJson<T>(name: string): Promise<T> {

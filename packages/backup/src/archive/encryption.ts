@@ -1,5 +1,5 @@
-// An object is: key ID (8 bytes), nonce (12), authentication tag (16), and its gzipped contents encrypted with
-// AES-256-GCM. The archive ID, its cluster and the object's name are associated data, so objects cannot be swapped or renamed.
+// An object is: a plain-text header, key ID (8 bytes), nonce (12), authentication tag (16), and its gzipped contents
+// encrypted with AES-256-GCM. The header and the object's name are associated data, so objects cannot be swapped or renamed.
 import { Buffer } from 'node:buffer';
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -31,29 +31,37 @@ export function loadKeys(source: SecretSource): Secret {
 }
 
 /** Compresses and encrypts with the first key. */
-export async function encrypt(keys: Secret, label: string, bytes: Uint8Array): Promise<Buffer> {
+export async function encrypt(
+  keys: Secret,
+  header: Buffer,
+  name: string,
+  bytes: Uint8Array,
+): Promise<Buffer> {
   const level = (await isCompressible(bytes)) ? 1 : 0;
   const compressed = await gzip(bytes, { level, chunkSize: getChunkSize(bytes.length) });
   const key = Buffer.from(keys.current, 'hex');
   const nonce = randomBytes(TAG_AT - NONCE_AT);
-  const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(label));
+  const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(header).setAAD(Buffer.from(name));
   const body = [cipher.update(compressed), cipher.final()];
-  return Buffer.concat([getKeyId(key), nonce, cipher.getAuthTag(), ...body]);
+  return Buffer.concat([header, getKeyId(key), nonce, cipher.getAuthTag(), ...body]);
 }
 
 /** Authenticates an object and returns its contents, or the reason why that failed. */
 export async function decrypt(
   keys: Secret,
-  label: string,
-  bytes: Buffer,
+  header: Buffer,
+  name: string,
+  object: Buffer,
 ): Promise<Buffer | 'WRONG_KEY' | 'DAMAGED'> {
-  if (bytes.length <= BODY_AT) return 'DAMAGED';
+  const bytes = object.subarray(header.length);
+  if (bytes.length <= BODY_AT || !header.equals(object.subarray(0, header.length)))
+    return 'DAMAGED';
   const key = keys.all
     .map((text) => Buffer.from(text, 'hex'))
     .find((candidate) => getKeyId(candidate).equals(bytes.subarray(0, NONCE_AT)));
   if (key === undefined) return 'WRONG_KEY';
   const cipher = createDecipheriv('aes-256-gcm', key, bytes.subarray(NONCE_AT, TAG_AT));
-  cipher.setAAD(Buffer.from(label)).setAuthTag(bytes.subarray(TAG_AT, BODY_AT));
+  cipher.setAAD(header).setAAD(Buffer.from(name)).setAuthTag(bytes.subarray(TAG_AT, BODY_AT));
   const compressed = cipher.update(bytes.subarray(BODY_AT));
   try {
     cipher.final();

@@ -1,6 +1,6 @@
 // The objects of an archive. See docs/decisions/0037-continuous-backup.md.
 //
-//   archive.json                                   Manifest, in plain text
+//   archive.json                                   Manifest, in plain text; also the first line of every other object
 //   timelines/<timeline>                           Timeline, stored after its snapshot and before its log
 //   snapshots/<timeline>/<n>                       a part of the RDB file
 //   logs/<timeline>/<from>-<to>-<time>             whole commands of the replication stream; may be empty
@@ -9,6 +9,7 @@
 //
 // Objects never change, and each name has one writer, so two archivers need no lock. Times are milliseconds since the
 // Unix epoch on the archiver's clock. Numbers are padded, so that names sort by them.
+import { Buffer } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 
 import type { UserList } from '@undermoon/broker-api/client';
@@ -94,6 +95,10 @@ const createSuffix = (): string => randomBytes(6).toString('hex');
 /** Checks whether a name has the form of an encrypted object of an archive. */
 export function isObjectName(name: string): boolean {
   return /^[a-z]+(?:\/\d{16}[\w-]*){1,2}$/.test(name);
+}
+
+export function formatManifest({ format, id, cluster }: Manifest): Buffer {
+  return Buffer.from(`${JSON.stringify({ format, id, cluster })}\n`);
 }
 
 /** Creates a name for a timeline or a configuration. */

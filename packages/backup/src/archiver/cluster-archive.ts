@@ -1,5 +1,4 @@
 // Which archive belongs to which cluster. Both store the same random ID, so that two clusters never share one.
-import { Buffer } from 'node:buffer';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 
@@ -15,7 +14,7 @@ import { getErrorCode, getErrorMessage } from '@undermoon/runtime';
 
 import { Archive, readManifest, type ArchiveOptions } from '../archive/archive.ts';
 import { loadKeys } from '../archive/encryption.ts';
-import { createName, FORMAT, MANIFEST_NAME } from '../archive/layout.ts';
+import { createName, FORMAT, formatManifest, MANIFEST_NAME } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
 import { openStore } from '../store/open-store.ts';
 import { Servers } from './servers.ts';
@@ -96,7 +95,7 @@ async function createArchive({ store, manifest, signal }: Archive): Promise<void
       `${store.location} is not empty: it contains ${JSON.stringify(found)}. Choose an empty location, and keep the key outside it`,
     );
   }
-  await store.put(MANIFEST_NAME, Buffer.from(`${JSON.stringify(manifest)}\n`), signal);
+  await store.put(MANIFEST_NAME, formatManifest(manifest), signal);
 }
 
 /** Returns false if the key exists. */

@@ -75,3 +75,8 @@ export function isSnapshotContended({ info }: Pick<Sample, 'info'>): boolean {
       !value.startsWith(`ip=${ANNOUNCED_HOST},`),
   );
 }
+
+/** A server that is shutting down pauses writes until its replicas acknowledge, which the archiver never does. */
+export function isShuttingDown({ info }: Pick<Sample, 'info'>): boolean {
+  return info.has('shutdown_in_milliseconds');
+}

@@ -4,7 +4,7 @@ import type { Logger } from '@undermoon/runtime';
 import { isUnreadable } from '../archive/archive.ts';
 import { parseNameTime } from '../archive/layout.ts';
 import type { Progress } from '../progress.ts';
-import { findResumePoint, isSnapshotContended, type Sample } from './decisions.ts';
+import { findResumePoint, isShuttingDown, isSnapshotContended, type Sample } from './decisions.ts';
 import type { Servers, Survey } from './servers.ts';
 import { TimelineWriter, type Parent } from './timeline-writer.ts';
 import type { Uploader } from './uploader.ts';
@@ -103,7 +103,9 @@ export class Follower {
     }
     for (const writer of this.#writers) {
       const sample = samples.get(writer.source.address);
-      const isInTheWay = isTakingSnapshot(writer) && sample && isSnapshotContended(sample);
+      const isInTheWay =
+        sample &&
+        (isShuttingDown(sample) || (isTakingSnapshot(writer) && isSnapshotContended(sample)));
       if (isInTheWay || !addresses.has(writer.source.address)) writer.close();
     }
     this.#retire();
@@ -140,7 +142,7 @@ export class Follower {
         current?.close();
       }
     }
-    if (sample === undefined) return;
+    if (sample === undefined || isShuttingDown(sample)) return;
     if (current === undefined) return await this.#open(sample, 'resume');
     if (current.source.address !== sample.address && this.#shouldSwitch(current, sample, master)) {
       current.close();

@@ -3,7 +3,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import type { Mark, ObjectStore } from '@undermoon/backup';
 
 const KEY = Buffer.alloc(32, 7);
-/** An object is: key ID, nonce, authentication tag, encrypted gzip stream. */
+/** An object is: the manifest, then key ID, nonce, authentication tag, encrypted gzip stream. */
 const [NONCE_AT, TAG_AT, BODY_AT] = [8, 20, 36];
 
 /** The fields of a timeline that the tests use. */
@@ -87,7 +87,7 @@ export class MemoryArchive {
   }
 
   #read(name: string): Buffer {
-    const bytes = this.get(name);
+    const bytes = this.get(name).subarray(this.get('archive.json').length);
     const cipher = createDecipheriv('aes-256-gcm', KEY, bytes.subarray(NONCE_AT, TAG_AT));
     cipher.setAAD(this.#getLabel(name)).setAuthTag(bytes.subarray(TAG_AT, BODY_AT));
     return gunzipSync(Buffer.concat([cipher.update(bytes.subarray(BODY_AT)), cipher.final()]));
@@ -98,15 +98,14 @@ export class MemoryArchive {
     const nonce = randomBytes(TAG_AT - NONCE_AT);
     const cipher = createCipheriv('aes-256-gcm', KEY, nonce).setAAD(this.#getLabel(name));
     const body = [cipher.update(gzipSync(contents)), cipher.final()];
-    this.objects.set(name, Buffer.concat([keyId, nonce, cipher.getAuthTag(), ...body]));
+    this.objects.set(
+      name,
+      Buffer.concat([this.get('archive.json'), keyId, nonce, cipher.getAuthTag(), ...body]),
+    );
   }
 
   #getLabel(name: string): Buffer {
-    const { id, cluster } = JSON.parse(this.get('archive.json').toString()) as Record<
-      string,
-      string
-    >;
-    return Buffer.from(`${id}/${cluster}/${name}`);
+    return Buffer.concat([this.get('archive.json'), Buffer.from(name)]);
   }
 }
 
