@@ -13,7 +13,9 @@ parseToolArguments(
 
 const tool = findComposeTool();
 if (tool === null) {
-  console.info('skipped: neither `docker compose` nor podman with `podman-compose` is available');
+  console.info(
+    'skipped: neither `docker compose` nor podman with a recent `podman-compose` is available',
+  );
   process.exitCode = SKIPPED_EXIT_CODE;
 } else {
   const image = process.env['UNDERMOON_IMAGE'] ?? buildImage(tool.engine);

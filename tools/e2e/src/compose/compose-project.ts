@@ -9,7 +9,7 @@ export interface ComposeTool {
   readonly args: readonly string[];
 }
 
-/** Finds a working Docker Compose or podman-compose. Returns `null` if there is none. */
+/** Finds a working Docker Compose or podman-compose that supports profiles. Returns `null` if there is none. */
 export function findComposeTool(): ComposeTool | null {
   const tools: readonly ComposeTool[] = [
     { engine: 'docker', args: ['docker', 'compose'] },
@@ -19,7 +19,8 @@ export function findComposeTool(): ComposeTool | null {
     spawnSync(args[0] ?? '', args.slice(1)).status === 0;
   return (
     tools.find(
-      ({ engine, args }) => succeeds([engine, 'info']) && succeeds([...args, 'version']),
+      ({ engine, args }) =>
+        succeeds([engine, 'info']) && succeeds([...args, ...ALL_PROFILES, 'version']),
     ) ?? null
   );
 }
