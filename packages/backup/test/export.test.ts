@@ -66,7 +66,10 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       const name = (await archive.list(folder)).at(-1)!;
       const file = path.join(options.location, name);
       const bytes = readFileSync(file);
-      for (const damaged of [bytes.subarray(0, -1), bytes.with(-1, bytes.at(-1)! ^ 1)]) {
+      for (const damaged of [
+        bytes.subarray(0, -1),
+        bytes.with(bytes.length - 1, bytes.at(-1)! ^ 1),
+      ]) {
         writeFileSync(file, damaged);
         await expect(exportBackup(options)).rejects.toMatchObject(failure('DAMAGED', name));
       }

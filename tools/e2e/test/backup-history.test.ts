@@ -278,7 +278,8 @@ describe('a broken backup is detected', { timeout: 300_000 }, () => {
       const [start = 0, end = 0] = path.basename(segment).split('-').map(Number);
       return start < end && start < offset;
     });
-    const altered = Buffer.from(archive.get(name).with(-1, archive.get(name).at(-1)! ^ 1));
+    const bytes = archive.get(name);
+    const altered = Buffer.from(bytes.with(bytes.length - 1, bytes.at(-1)! ^ 1));
     if (damage === 'missing') archive.objects.delete(name);
     else archive.objects.set(name, damage === 'altered' ? altered : archive.get(other));
     await expect(findWrongGroups(archive, to)).rejects.toMatchObject({
