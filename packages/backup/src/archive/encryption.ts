@@ -1,4 +1,4 @@
-// An object is: a plain-text header, key ID (8 bytes), nonce (12), authentication tag (16), and its gzipped contents
+// An object is: a plain-text header, key ID (8 bytes), nonce (12), authentication tag (16), and its Brotli-compressed contents
 // encrypted with AES-256-GCM. The header and the object's name are associated data, so objects cannot be swapped or renamed.
 import { Buffer } from 'node:buffer';
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
@@ -13,9 +13,11 @@ import { BackupError } from '../errors.ts';
 const NONCE_AT = 8;
 const TAG_AT = 20;
 const BODY_AT = 36;
-const SAMPLE_BYTES = 64 * 1024;
-const gzip = promisify(zlib.gzip);
-const gunzip = promisify(zlib.gunzip);
+/** This quality compresses as well as `gzip -1` in half the time or less, and passes over random data quickly. */
+const BROTLI_PARAMS = { [zlib.constants.BROTLI_PARAM_QUALITY]: 1 };
+const CHUNK_BYTES_MAX = 5 * 1024 * 1024;
+const compress = promisify(zlib.brotliCompress);
+const decompress = promisify(zlib.brotliDecompress);
 
 /** @throws BackupError INVALID_ARGUMENT if the file is unreadable or a key is malformed */
 export function loadKeys(source: SecretSource): Secret {
@@ -37,8 +39,10 @@ export async function encrypt(
   name: string,
   bytes: Uint8Array,
 ): Promise<Buffer> {
-  const level = (await isCompressible(bytes)) ? 1 : 0;
-  const compressed = await gzip(bytes, { level, chunkSize: getChunkSize(bytes.length) });
+  const compressed = await compress(bytes, {
+    params: BROTLI_PARAMS,
+    chunkSize: getChunkSize(bytes.length),
+  });
   const key = Buffer.from(keys.current, 'hex');
   const nonce = randomBytes(TAG_AT - NONCE_AT);
   const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(header).setAAD(Buffer.from(name));
@@ -68,9 +72,7 @@ export async function decrypt(
   } catch {
     return 'DAMAGED';
   }
-  // A gzip stream ends with its uncompressed size.
-  const size = compressed.readUInt32LE(compressed.length - 4);
-  return await gunzip(compressed, { chunkSize: getChunkSize(size) });
+  return await decompress(compressed, { chunkSize: getChunkSize(8 * compressed.length) });
 }
 
 function getKeyId(key: Buffer): Buffer {
@@ -78,13 +80,6 @@ function getKeyId(key: Buffer): Buffer {
 }
 
 /** With room for the whole output, zlib needs one call to the thread pool and no copy. */
-function getChunkSize(plainBytes: number): number {
-  return plainBytes + 4096;
-}
-
-/** Values that are already compressed would cost most of the archiver's CPU time and save nothing. */
-async function isCompressible(bytes: Uint8Array): Promise<boolean> {
-  if (bytes.length < 4 * SAMPLE_BYTES) return true;
-  const sample = bytes.subarray(bytes.length >>> 1).subarray(0, SAMPLE_BYTES);
-  return (await gzip(sample, { level: 1 })).length < 0.9 * SAMPLE_BYTES;
+function getChunkSize(expectedBytes: number): number {
+  return Math.min(expectedBytes + 4096, CHUNK_BYTES_MAX);
 }

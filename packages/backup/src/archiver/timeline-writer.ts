@@ -13,6 +13,8 @@ import type { Uploader } from './uploader.ts';
 const OBJECT_BYTES = 4 * 1024 * 1024;
 /** While a snapshot is paused, the server keeps a forked process and buffers its new writes. */
 const PAUSE_MAX_MS = 30_000;
+/** After reading less than this, the log collects in the socket's buffer for a moment. A backlog is read at full speed. */
+const BATCH = { bytes: 16 * 1024, ms: 20 };
 
 /** A timeline that another can continue. `uploads` resolves once it is stored up to `end`. */
 export interface Parent extends Extent {
@@ -29,7 +31,7 @@ interface TimelineSource {
 
 /**
  * Archives one PSYNC session. Its objects are stored in order: snapshot, header, log. It never acknowledges an offset,
- * so WAIT does not count it, and only a snapshot pauses the socket.
+ * so WAIT does not count it, and only a snapshot waits for the store.
  */
 export class TimelineWriter implements Parent {
   readonly name: string = createName(Date.now());
@@ -52,6 +54,8 @@ export class TimelineWriter implements Parent {
   readonly #stream: ReplicationStream;
   #chunks: Buffer[] = [];
   #chunkBytes = 0;
+  /** Log that was read in this turn of the event loop. */
+  #batchBytes = 0;
 
   constructor(uploader: Uploader, { sample, access, encodings, from }: TimelineSource) {
     this.#uploader = uploader;
@@ -119,10 +123,25 @@ export class TimelineWriter implements Parent {
   #append(bytes: Buffer): void {
     this.#chunks.push(Buffer.from(bytes));
     this.#chunkBytes += bytes.length;
+    if (this.isEstablished) this.#batchReads(bytes.length);
     if (this.#chunkBytes < OBJECT_BYTES) return;
     if (!this.isEstablished) this.#storePart();
     else if (this.#uploader.isFull) this.close('the store does not keep up with the writes');
     else this.flush();
+  }
+
+  /** Waking up for every small write of a server would cost more CPU time than everything else. */
+  #batchReads(byteCount: number): void {
+    if (this.#batchBytes === 0) {
+      setImmediate(() => {
+        if (this.#batchBytes < BATCH.bytes) {
+          this.#stream.pause();
+          setTimeout(() => this.#stream.resume(), BATCH.ms);
+        }
+        this.#batchBytes = 0;
+      });
+    }
+    this.#batchBytes += byteCount;
   }
 
   /** Pauses the stream while a part is uploaded. A failure abandons the snapshot, so that the server does not wait. */

@@ -11,14 +11,13 @@ export const WRITES_PER_SECOND = 20_000;
 const CLIENTS = 50;
 const SLOTS_PER_CALL = 64;
 const HEARTBEAT_MS = 50;
-/** Much larger than the window of gzip, so that the values compress only as hexadecimal text does: by half. */
-const NOISE_BYTES = 1_000_000;
 
 const FILL = `
+local from = 1
 for tag = 3, #ARGV do
   for i = 1, tonumber(ARGV[2]) do
-    local from = math.random(#ARGV[1] - ${VALUE_BYTES})
     redis.call('SET', '{' .. ARGV[tag] .. '}:' .. i, string.sub(ARGV[1], from, from + ${VALUE_BYTES - 1}))
+    from = from + ${VALUE_BYTES}
   end
 end`;
 
@@ -33,7 +32,6 @@ export interface DataSet {
 export async function fill(cluster: LocalCluster, bytes: number): Promise<DataSet> {
   const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
   const keysPerSlot = Math.ceil(bytes / VALUE_BYTES / SLOT_COUNT);
-  const noise = createText(NOISE_BYTES);
   const owners = Array.from({ length: SLOT_COUNT }, () => '');
   for (const { address, proxy_address: proxy, slots } of nodes) {
     const client = new ClusterClient({ seeds: [address] });
@@ -41,6 +39,8 @@ export async function fill(cluster: LocalCluster, bytes: number): Promise<DataSe
       owners.fill(proxy, start, end + 1);
       for (let from = start; from <= end; from += SLOTS_PER_CALL) {
         const tags = slotTags().slice(from, Math.min(from + SLOTS_PER_CALL, end + 1));
+        // No two values overlap, so they compress only as hexadecimal text does: by half.
+        const noise = createText(tags.length * keysPerSlot * VALUE_BYTES);
         await client.send('', ['EVAL', FILL, '0', noise, `${keysPerSlot}`, ...tags]);
         // Keeps the replica in sync.
         await client.send('', ['WAIT', '1', '10000']);

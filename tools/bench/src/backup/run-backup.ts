@@ -98,7 +98,7 @@ async function* measure({ only, rounds, megabytes }: BackupCommand): AsyncGenera
   if (!parts.includes('restore')) return;
   const exportSeconds = await cli.export(snapshotTime);
   yield { name: 'export without replay (s)', value: exportSeconds };
-  yield* await measureRestore(testbed, snapshotTime);
+  yield* await measureRestore(testbed, snapshotTime, rounds);
   if (withLogSeconds === null) return;
   const logMs = cli.getNewestTime().getTime() - snapshotTime.getTime();
   yield { name: 'length of the log (s)', value: logMs / 1000 };
@@ -202,19 +202,23 @@ async function measureLoss(cli: BackupCli, killedAt: number): Promise<Figure> {
 }
 
 /** Compares a restore into a new cluster with loading the last export, which must be of the same time. */
-async function measureRestore({ cli, data }: Testbed, at: Date): Promise<Figure[]> {
-  const startedAt = performance.now();
-  await using server = await loadExport(cli);
-  const loadSeconds = (performance.now() - startedAt) / 1000;
-  await assertComplete(server.address, data);
-  await server.stop();
-  await using target = await startCluster();
-  const seconds = await cli.restore(target, at);
-  await assertComplete(new URL(target.url).host, data);
+async function measureRestore({ cli, data }: Testbed, at: Date, rounds: number): Promise<Figure[]> {
+  const loads: number[] = [];
+  const restores: number[] = [];
+  while (restores.length < rounds) {
+    const startedAt = performance.now();
+    await using server = await loadExport(cli);
+    loads.push((performance.now() - startedAt) / 1000);
+    await assertComplete(server.address, data);
+    await server.stop();
+    await using target = await startCluster();
+    restores.push(await cli.restore(target, at));
+    await assertComplete(new URL(target.url).host, data);
+  }
   return [
-    { name: 'one Redis loads the RDB file (s)', value: loadSeconds },
-    { name: 'restore without replay (s)', value: seconds },
-    { name: 'restore ÷ load', value: seconds / loadSeconds, max: GOALS.restoreRatio },
+    { name: 'one Redis loads the RDB file (s)', value: median(loads), samples: loads },
+    { name: 'restore without replay (s)', value: median(restores), samples: restores },
+    { name: 'restore ÷ load', value: median(restores) / median(loads), max: GOALS.restoreRatio },
   ];
 }
 

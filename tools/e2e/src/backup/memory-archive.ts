@@ -1,9 +1,10 @@
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
-import { gunzipSync, gzipSync } from 'node:zlib';
+import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib';
 import type { Mark, ObjectStore } from '@undermoon/backup';
 
+const FAST = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 const KEY = Buffer.alloc(32, 7);
-/** An object is: the manifest, then key ID, nonce, authentication tag, encrypted gzip stream. */
+/** An object is: the manifest, then key ID, nonce, authentication tag, encrypted Brotli stream. */
 const [NONCE_AT, TAG_AT, BODY_AT] = [8, 20, 36];
 
 /** The fields of a timeline that the tests use. */
@@ -90,14 +91,16 @@ export class MemoryArchive {
     const bytes = this.get(name).subarray(this.get('archive.json').length);
     const cipher = createDecipheriv('aes-256-gcm', KEY, bytes.subarray(NONCE_AT, TAG_AT));
     cipher.setAAD(this.#getLabel(name)).setAuthTag(bytes.subarray(TAG_AT, BODY_AT));
-    return gunzipSync(Buffer.concat([cipher.update(bytes.subarray(BODY_AT)), cipher.final()]));
+    return brotliDecompressSync(
+      Buffer.concat([cipher.update(bytes.subarray(BODY_AT)), cipher.final()]),
+    );
   }
 
   #write(name: string, contents: Buffer | string): void {
     const keyId = createHash('sha256').update(KEY).digest().subarray(0, NONCE_AT);
     const nonce = randomBytes(TAG_AT - NONCE_AT);
     const cipher = createCipheriv('aes-256-gcm', KEY, nonce).setAAD(this.#getLabel(name));
-    const body = [cipher.update(gzipSync(contents)), cipher.final()];
+    const body = [cipher.update(brotliCompressSync(contents, FAST)), cipher.final()];
     this.objects.set(
       name,
       Buffer.concat([this.get('archive.json'), keyId, nonce, cipher.getAuthTag(), ...body]),
