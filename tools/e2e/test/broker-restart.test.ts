@@ -6,7 +6,7 @@ import { useCluster } from './use-cluster.ts';
 
 // A coordinator does a full read if its watch has not responded within one tick. On a busy machine, a short tick
 // would expire before the response arrives.
-const TICK_MS = 2000;
+const TICK_MS = 3000;
 const running = useCluster(() =>
   // With one coordinator, the broker's request counts are those of that coordinator.
   startIdleCluster({
