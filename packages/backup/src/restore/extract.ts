@@ -40,6 +40,7 @@ export interface ExtractOptions extends ArchiveOptions, PointOptions, ScratchOpt
    * it had, counted from when its shard has been replayed. Hash fields always keep their times. Default: `absolute`.
    */
   readonly ttl?: 'absolute' | 'remaining' | undefined;
+  /** Called as the snapshots are loaded, the logs replayed and the keys written. */
   readonly onProgress?: ((progress: Progress) => void) | undefined;
   /** Called for data or settings that need attention, such as an unfinished move between shards. */
   readonly onWarning?: ((message: string) => void) | undefined;

@@ -13,6 +13,8 @@ const TIME_MAX = 8.64e15;
 const timeSchema = z.number().min(0).max(TIME_MAX);
 const textSchema = z.string().max(TEXT_LENGTH_MAX);
 
+const periodSchema = wireObject({ from: timeSchema, to: timeSchema });
+
 const backupReportSchema = wireObject({
   /** It must equal the cluster's `backup_archive_id`. */
   archiveId: textSchema,
@@ -25,7 +27,9 @@ const backupReportSchema = wireObject({
   /** The age of that point above which the backup is stale. */
   maxAgeMs: countSchema,
   /** The newest 100 restorable periods, oldest first. */
-  periods: z.array(wireObject({ from: timeSchema, to: timeSchema })).max(PERIODS_MAX),
+  periods: z
+    .array(typed<{ readonly from: number; readonly to: number }>(periodSchema))
+    .max(PERIODS_MAX),
   /** Why the archiver is failing, or `null`. */
   error: textSchema.nullable(),
 });
