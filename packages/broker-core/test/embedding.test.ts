@@ -150,8 +150,8 @@ test.each<[object, string]>([
   [{ tls: { certfile: 'x' } }, 'did you mean "tls.certFile"?'],
   [{ storage: { kind: 'file', pat: 'x' } }, 'did you mean "storage.path"?'],
   [
-    { storage: { kind: 'etcd', endpoints: ['https://a:1'], tls: { crt: 'x' } } },
-    'did you mean "storage.tls.cert"?',
+    { storage: { kind: 'etcd', endpoints: ['https://a:1'], tls: { crtFile: 'x' } } },
+    'did you mean "storage.tls.certFile"?',
   ],
   [{ storage: { kind: 'sqlite' } }, 'storage: expected'],
   [{ storage: { path: 'x' } }, 'storage: expected'],

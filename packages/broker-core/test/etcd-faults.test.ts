@@ -145,7 +145,7 @@ describe.skipIf(!HAS_ETCD || findOpenssl() === null)(
       const authority = await createTestAuthority();
       const own = await authority.issue('etcd');
       const ours = await authority.issue('broker');
-      const { caFile, ca } = authority;
+      const { caFile } = authority;
       const etcd = await createEtcd(1, { caFile, ...own, asksClients: true });
       const of = (tls: object | undefined): BrokerOptions => ({
         storage: {
@@ -155,10 +155,10 @@ describe.skipIf(!HAS_ETCD || findOpenssl() === null)(
         },
         storageStartTimeoutMs: 1,
       });
-      const { cert, key } = ours;
+      const { certFile, keyFile } = ours;
       const [first, second] = [
-        await start(of({ ca, cert, key })),
-        await start(of({ ca, cert, key })),
+        await start(of({ caFile, certFile, keyFile })),
+        await start(of({ caFile, certFile, keyFile })),
       ];
       await add(first.client, 1);
       await add(second.client, 2);
@@ -167,9 +167,9 @@ describe.skipIf(!HAS_ETCD || findOpenssl() === null)(
       const foreign = await stranger.issue('broker');
       for (const [tls, reason] of [
         [undefined, /certificate/],
-        [{ ca: stranger.ca, cert, key }, /certificate/],
-        [{ ca }, /client certificate/],
-        [{ ca, cert: foreign.cert, key: foreign.key }, /client certificate/],
+        [{ caFile: stranger.caFile, certFile, keyFile }, /certificate/],
+        [{ caFile }, /client certificate/],
+        [{ caFile, certFile: foreign.certFile, keyFile: foreign.keyFile }, /client certificate/],
       ] as const) {
         await expect(start(of(tls))).rejects.toMatchObject({
           code: 'STORE_UNREADABLE',
@@ -179,12 +179,12 @@ describe.skipIf(!HAS_ETCD || findOpenssl() === null)(
     });
 
     test('rejects conflicting options by name', async () => {
-      const { cert, key } = await (await createTestAuthority()).issue('x');
+      const { certFile, keyFile } = await (await createTestAuthority()).issue('x');
       const endpoints = ['https://127.0.0.1:1'];
       for (const [tls, at, reason] of [
-        [{ cert }, endpoints, 'cert and key must be set together'],
-        [{ ca: 'x', cert, key: 'no key' }, endpoints, 'invalid certificate or key'],
-        [{ cert, key }, ['http://127.0.0.1:1'], 'does not use TLS'],
+        [{ certFile }, endpoints, 'etcd_key_file must be set together'],
+        [{ certFile, keyFile: certFile }, endpoints, 'etcd_key_file must contain'],
+        [{ certFile, keyFile }, ['http://127.0.0.1:1'], 'does not use TLS'],
       ] as const) {
         expect(() => createBroker({ storage: { kind: 'etcd', endpoints: at, tls } })).toThrow(
           expect.objectContaining({

@@ -1,16 +1,22 @@
 import { parsePayload } from '@undermoon/broker-api';
-import { type Clock, getErrorCode, sleep } from '@undermoon/runtime';
+import { createConnector } from '@undermoon/broker-api/client';
+import { type Clock, getErrorCode, sleep, type TlsOptions } from '@undermoon/runtime';
+import { systemClock, TlsContext } from '@undermoon/runtime/node';
 import { Agent, request } from 'undici';
 import { z } from 'zod';
-import { BrokerError } from '../../errors.ts';
+import { BrokerError, checkOptionNames } from '../../errors.ts';
 import {
   base64,
   endOfPrefix,
   keepAliveSchema,
   leaseSchema,
+  membersSchema,
+  statusSchema,
   tokenSchema,
   transactionSchema,
+  type EtcdMember,
   type EtcdResponse,
+  type EtcdStatus,
   type EtcdTransaction,
 } from './etcd-wire.ts';
 
@@ -20,25 +26,20 @@ export interface EtcdCredentials {
   readonly password: string;
 }
 
-/** TLS certificates and key in PEM format. */
-export interface EtcdTls {
-  readonly ca?: string;
-  readonly cert?: string;
-  readonly key?: string;
-}
-
 /** Options for `EtcdClient`. */
 export interface EtcdClientOptions {
   /** `http://host:port` or `https://host:port`, at least one. */
   readonly endpoints: readonly string[];
-  /** `null` disables authentication. */
-  readonly credentials: EtcdCredentials | null;
-  /** `null` uses the Node.js trust store and no client certificate. */
-  readonly tls: EtcdTls | null;
-  /** Timeout for one request to one endpoint. */
-  readonly timeoutMs: number;
-  readonly responseBytesMax: number;
-  readonly clock: Clock;
+  /** By default, requests are not authenticated. */
+  readonly credentials?: EtcdCredentials | null | undefined;
+  /** The CA and the client certificate, which are reloaded for new connections. Default: the public CAs. */
+  readonly tls?: TlsOptions | TlsContext | undefined;
+  /** Timeout for one request to one endpoint. Default: 5,000. */
+  readonly timeoutMs?: number | undefined;
+  /** Maximum size of a response. Default: 16 MiB. */
+  readonly responseBytesMax?: number | undefined;
+  /** Times the pauses between retries. Default: the system clock. */
+  readonly clock?: Clock | undefined;
 }
 
 const ROUND_PAUSE_MS = 50;
@@ -49,20 +50,34 @@ const ROUNDS_MAX = 3;
  * may be retried, so a transaction must compare something that it changes.
  *
  * Requests reject with EXTERNAL_TIMEOUT if no endpoint responds in time, and with EXTERNAL if etcd returns an
- * error.
+ * error. A transient error that outlasts the retries is also EXTERNAL_TIMEOUT. The message includes etcd's own.
  */
 export class EtcdClient {
   readonly #options: EtcdClientOptions;
+  readonly #timeoutMs: number;
+  readonly #tls: TlsContext;
   readonly #agent: Agent;
   #current = 0;
   #isClosed = false;
   #token: string | null = null;
 
+  /** Throws if an option is unknown or a TLS file is invalid. Connects on the first request. */
   constructor(options: EtcdClientOptions) {
+    checkOptionNames(options, {
+      endpoints: 0,
+      credentials: 0,
+      tls: 0,
+      timeoutMs: 0,
+      responseBytesMax: 0,
+      clock: 0,
+    });
+    const { endpoints, timeoutMs = 5000, responseBytesMax = 16 * 1024 * 1024, tls } = options;
+    if (endpoints.length === 0) throw new BrokerError('INVALID_OPTION', 'endpoints is empty');
     this.#options = options;
-    const { timeoutMs, responseBytesMax, tls } = options;
+    this.#timeoutMs = timeoutMs;
+    this.#tls = tls instanceof TlsContext ? tls : new TlsContext(tls);
     this.#agent = new Agent({
-      connect: { timeout: timeoutMs, ...tls },
+      connect: createConnector(this.#tls, timeoutMs),
       headersTimeout: timeoutMs,
       bodyTimeout: timeoutMs,
       maxResponseSize: responseBytesMax,
@@ -74,10 +89,83 @@ export class EtcdClient {
     return this.#options.endpoints[this.#current] ?? '';
   }
 
+  /** Runs a transaction. Its keys and values are in base64. */
   transaction(transaction: EtcdTransaction): Promise<EtcdResponse> {
     return this.#call('/v3/kv/txn', transaction, transactionSchema);
   }
 
+  /** Returns the values under a non-empty ASCII prefix, by their full keys. The read is linearizable. */
+  async getPrefix(prefix: string): Promise<Map<string, string>> {
+    const range = { key: base64(prefix), range_end: base64(endOfPrefix(prefix)) };
+    const success = [{ request_range: range }];
+    const { reads } = await this.transaction({ compare: [], success, failure: [] });
+    return new Map(reads.flat().map(({ key, value }) => [key, value.toString()]));
+  }
+
+  /** Sets a key, without a lease. */
+  async put(key: string, value: string): Promise<void> {
+    await this.#call('/v3/kv/put', { key: base64(key), value: base64(value) }, z.unknown());
+  }
+
+  /** Deletes a key if it exists. */
+  async delete(key: string): Promise<void> {
+    await this.#call('/v3/kv/deleterange', { key: base64(key) }, z.unknown());
+  }
+
+  /**
+   * Sets a key with a lease if it is absent or already has `value`, so that a restarted owner gets its lock back.
+   * @returns The value that the key has afterwards.
+   */
+  async claim(key: string, value: string, lease: string): Promise<string> {
+    // An absent key has revision 0.
+    for (let revision = '0'; ;) {
+      const { succeeded, reads } = await this.transaction({
+        compare: [{ key: base64(key), result: 'EQUAL', target: 'MOD', mod_revision: revision }],
+        success: [{ request_put: { key: base64(key), value: base64(value), lease } }],
+        failure: [{ request_range: { key: base64(key) } }],
+      });
+      const [entry] = reads.flat();
+      const current = entry?.value.toString() ?? value;
+      if (succeeded || current !== value) return current;
+      revision = entry?.modRevision ?? '0';
+    }
+  }
+
+  /** Lists the members as one endpoint knows them. It needs no quorum, so the list may be stale. */
+  listMembers(): Promise<EtcdMember[]> {
+    return this.#call('/v3/cluster/member/list', {}, membersSchema);
+  }
+
+  /**
+   * Adds a non-voting member and returns all members. Like the other membership changes, it may have been applied
+   * even if it rejects, so check `listMembers` before trying again.
+   */
+  addLearner(peerUrl: string): Promise<EtcdMember[]> {
+    const member = { peerURLs: [peerUrl], isLearner: true };
+    return this.#call('/v3/cluster/member/add', member, membersSchema);
+  }
+
+  /** Makes a learner a voting member. Rejects until it has caught up with the leader. */
+  async promoteMember(id: string): Promise<void> {
+    await this.#call('/v3/cluster/member/promote', { ID: id }, z.unknown());
+  }
+
+  /** Removes a member. Rejects if it is unknown, or if the others would have no quorum. */
+  async removeMember(id: string): Promise<void> {
+    await this.#call('/v3/cluster/member/remove', { ID: id }, z.unknown());
+  }
+
+  /** Returns the status of the first endpoint that responds. It needs no quorum. */
+  getStatus(): Promise<EtcdStatus> {
+    return this.#call('/v3/maintenance/status', {}, statusSchema);
+  }
+
+  /** Transfers leadership to a voting member. The current leader must be among the endpoints. */
+  async moveLeader(id: string): Promise<void> {
+    await this.#call('/v3/maintenance/transfer-leadership', { targetID: id }, z.unknown());
+  }
+
+  /** Creates a lease and returns its ID. */
   grantLease(ttlSeconds: number): Promise<string> {
     return this.#call('/v3/lease/grant', { TTL: String(ttlSeconds) }, leaseSchema);
   }
@@ -87,6 +175,7 @@ export class EtcdClient {
     return this.#call('/v3/lease/keepalive', { ID: lease }, keepAliveSchema);
   }
 
+  /** Ends a lease and deletes its keys. */
   async revokeLease(lease: string): Promise<void> {
     await this.#call('/v3/lease/revoke', { ID: lease }, z.unknown());
   }
@@ -99,8 +188,8 @@ export class EtcdClient {
     const range = { key: base64(prefix), range_end: base64(endOfPrefix(prefix)) };
     // Use a separate dispatcher, because the shared one limits idle time and response size.
     const agent = new Agent({
-      connect: { timeout: this.#options.timeoutMs, ...this.#options.tls },
-      headersTimeout: this.#options.timeoutMs,
+      connect: createConnector(this.#tls, this.#timeoutMs),
+      headersTimeout: this.#timeoutMs,
       bodyTimeout: 0,
     });
     try {
@@ -120,13 +209,14 @@ export class EtcdClient {
     }
   }
 
+  /** Closes the connections. Watches end only through their signals. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#agent.destroy();
   }
 
   async #call<T>(path: string, body: unknown, schema: z.ZodType<T>): Promise<T> {
-    const { endpoints, clock } = this.#options;
+    const { endpoints, clock = systemClock } = this.#options;
     const text = JSON.stringify(body);
     let failure: unknown;
     for (let attempt = 0; attempt < ROUNDS_MAX * endpoints.length; attempt++) {
@@ -140,7 +230,8 @@ export class EtcdClient {
         return await this.#sendAuthenticated(endpoint, path, text, schema);
       } catch (error) {
         if (error instanceof BrokerError && error.code === 'EXTERNAL') throw error;
-        failure = error;
+        // etcd's own explanation says more than another endpoint's refused connection.
+        if (!(failure instanceof TransientError)) failure = error;
         if (this.endpoint === endpoint) this.#current = (this.#current + 1) % endpoints.length;
       }
     }
@@ -156,7 +247,7 @@ export class EtcdClient {
     text: string,
     schema: z.ZodType<T>,
   ): Promise<T> {
-    const { credentials } = this.#options;
+    const { credentials = null } = this.#options;
     if (credentials === null) return this.#send(endpoint, path, text, schema);
     this.#token ??= await this.#authenticate(endpoint, credentials);
     try {
@@ -183,7 +274,7 @@ export class EtcdClient {
     const response = await request(`${endpoint}${path}`, {
       method: 'POST',
       dispatcher: this.#agent,
-      signal: AbortSignal.timeout(this.#options.timeoutMs),
+      signal: AbortSignal.timeout(this.#timeoutMs),
       headers: this.#headers(),
       body: text,
     });
@@ -197,6 +288,7 @@ export class EtcdClient {
 
 // Transient errors (no leader, overload, timeout) that another endpoint or a later attempt may not have.
 const RETRIED_STATUS: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
+const WRONG_MEMBER = /etcdserver: (?:not leader|rpc not supported for learner)/;
 
 function describeFailure(failure: unknown, endpoint: string): string {
   if (!(failure instanceof Error)) return 'the client is closed';
@@ -209,6 +301,8 @@ function describeFailure(failure: unknown, endpoint: string): string {
 /** etcd has reached its quota. It may still have applied the write that exceeded it. */
 export class EtcdFullError extends BrokerError {}
 
+class TransientError extends Error {}
+
 class InvalidTokenError extends BrokerError {}
 
 function toResponseError(status: number, responseText: string): Error {
@@ -219,5 +313,6 @@ function toResponseError(status: number, responseText: string): Error {
     return new EtcdFullError('EXTERNAL', text);
   }
   if (status === 401) return new InvalidTokenError('EXTERNAL', message);
-  return RETRIED_STATUS.has(status) ? new Error(message) : new BrokerError('EXTERNAL', message);
+  const isTransient = RETRIED_STATUS.has(status) || WRONG_MEMBER.test(responseText);
+  return isTransient ? new TransientError(message) : new BrokerError('EXTERNAL', message);
 }

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { MetaStore } from '@undermoon/broker-api';
 import { type Clock, getErrorMessage, type Logger, sleep } from '@undermoon/runtime';
+import type { TlsContext } from '@undermoon/runtime/node';
 import { BrokerError } from '../../errors.ts';
 import {
   BUCKET_PREFIX,
@@ -15,7 +16,7 @@ import {
   splitState,
   type Bucket,
 } from './etcd-buckets.ts';
-import { EtcdClient, EtcdFullError, type EtcdCredentials, type EtcdTls } from './etcd-client.ts';
+import { EtcdClient, EtcdFullError, type EtcdCredentials } from './etcd-client.ts';
 import { EtcdLeadership } from './etcd-leadership.ts';
 import {
   base64,
@@ -38,7 +39,7 @@ export interface EtcdStorageOptions {
   readonly leaseTtlSeconds: number;
   /** Timeout for one request to one endpoint. */
   readonly timeoutMs: number;
-  readonly tls: EtcdTls | null;
+  readonly tls: TlsContext | undefined;
   /** Maximum size of one change. By default, etcd rejects requests over 1.5 MiB. */
   readonly requestBytesMax: number;
   /** Maximum uncompressed size of the state. */
@@ -80,8 +81,9 @@ class EtcdStorage implements SharedStorage {
 
   constructor(options: EtcdStorageOptions) {
     this.#options = options;
-    const { clock } = options;
-    this.#client = new EtcdClient({ ...options, responseBytesMax: options.stateBytesMax });
+    const { endpoints, credentials, tls, timeoutMs, clock } = options;
+    const connection = { endpoints, credentials, tls, timeoutMs, clock };
+    this.#client = new EtcdClient({ ...connection, responseBytesMax: options.stateBytesMax });
     this.#leadership = new EtcdLeadership({
       client: this.#client,
       id: this.#id,

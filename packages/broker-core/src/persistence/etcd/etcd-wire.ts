@@ -52,6 +52,43 @@ export interface EtcdResponse {
   readonly reads: readonly (readonly EtcdEntry[])[];
 }
 
+/** A member of an etcd cluster. */
+export interface EtcdMember {
+  /** A 64-bit integer in decimal. `etcdctl` shows it in hexadecimal. */
+  readonly id: string;
+  /** Empty until the member has started. */
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  /** A learner does not vote and does not count towards the quorum. */
+  readonly isLearner: boolean;
+}
+
+/** What one member reports about itself. */
+export interface EtcdStatus {
+  readonly memberId: string;
+  /** `null` if the member knows of no leader. */
+  readonly leaderId: string | null;
+}
+
+const memberSchema = z
+  .object({
+    ID: z.string(),
+    name: z.string().default(''),
+    peerURLs: z.array(z.string()),
+    isLearner: z.boolean().default(false),
+  })
+  .transform(({ ID, peerURLs, ...member }) => ({ id: ID, peerUrls: peerURLs, ...member }));
+
+/** Extracts the members from a membership response. */
+export const membersSchema: z.ZodType<EtcdMember[]> = z
+  .object({ members: z.array(memberSchema) })
+  .transform(({ members }) => members);
+
+/** Parses a status response. */
+export const statusSchema: z.ZodType<EtcdStatus> = z
+  .object({ header: z.object({ member_id: z.string() }), leader: z.string().optional() })
+  .transform(({ header, leader }) => ({ memberId: header.member_id, leaderId: leader ?? null }));
+
 const revision = z.string().regex(/^\d{1,19}$/);
 
 const entrySchema: z.ZodType<EtcdEntry> = z
