@@ -6,7 +6,7 @@ export interface BrokerCaller {
   /** 1 to 200 characters. The audit log and events show it as `user:<name>`. */
   readonly name: string;
   /** The same roles as for tokens. Coordinators need `admin`. */
-  readonly role: TokenRole;
+  readonly role: Exclude<TokenRole, 'join'>;
   /** The clusters that the caller is limited to. By default there is no limit. */
   readonly clusters?: readonly string[] | null | undefined;
 }

@@ -15,6 +15,8 @@ import {
   addProxies,
   BACKUP_REPORT,
   bearer,
+  JOIN_SECRET,
+  JOIN_TOKEN,
   startBroker,
   type RunningBroker,
 } from './http-fixture.ts';
@@ -95,6 +97,7 @@ const LEGACY: Routes = [
 const ROUTES = (Object.keys(BROKER_ROUTES) as BrokerRouteName[]).toSorted(
   (a, b) => Number(a === 'deleteCluster') - Number(b === 'deleteCluster'),
 );
+const ADMIN_ALL: Routes = ROUTES.filter((route) => route !== 'joinPayload');
 const OTHER = clusterName('elsewhere');
 const TOKEN = 'bootstrap secret';
 const PASSWORD_HASH = createHash('sha256').update('app secret').digest('hex');
@@ -109,7 +112,7 @@ const GRANTS: Readonly<Record<string, readonly [TokenGrant, Routes]>> = {
     { role: 'operate', clusters: null },
     [...READ_FILTERED, ...READ_ONE, ...READ_ALL, ...OPERATE_ONE],
   ],
-  admin: [{ role: 'admin', clusters: null }, ROUTES],
+  admin: [{ role: 'admin', clusters: null }, ADMIN_ALL],
   'read-demo': [{ role: 'read', clusters: [DEMO] }, [...READ_FILTERED, ...READ_ONE]],
   'operate-demo': [
     { role: 'operate', clusters: [DEMO] },
@@ -146,7 +149,10 @@ const OPTIONS: BrokerOptions = {
     fetchMemory: silentProxy,
     fetchUsersInfo: silentProxy,
   },
-  routes: [{ method: 'GET', path: '/custom', handle: () => ({}) }],
+  routes: [
+    { method: 'GET', path: '/custom', handle: () => ({}) },
+    { method: 'GET', path: '/custom-read', role: 'read', handle: () => ({}) },
+  ],
 };
 
 async function createCallers(
@@ -164,6 +170,7 @@ async function createCallers(
   const describe = (name: typeof DEMO): string[] => [name, ...listMembers(broker.state(), name)];
   const revoked = await client.createToken('revoked', { role: 'admin', clusters: null });
   await client.revokeToken('revoked');
+  await client.createToken('join', JOIN_TOKEN);
   const callers: Caller[] = [
     { name: 'anonymous', headers: {}, allowed: anonymous, rejection: 401, hidden: [PASSWORD_HASH] },
     {
@@ -173,13 +180,27 @@ async function createCallers(
       rejection: 401,
       hidden: describe(DEMO),
     },
-    { name: 'bootstrap', headers: bearer(TOKEN), allowed: ROUTES, rejection: 403, hidden: [TOKEN] },
+    {
+      name: 'bootstrap',
+      headers: bearer(TOKEN),
+      allowed: ADMIN_ALL,
+      rejection: 403,
+      hidden: [TOKEN],
+    },
+    {
+      name: 'join',
+      headers: bearer(JOIN_SECRET),
+      allowed: ['joinPayload'],
+      rejection: 403,
+      hidden: describe(DEMO),
+    },
   ];
   for (const [name, [grant, allowed]] of Object.entries(GRANTS)) {
     const secret = await client.createToken(name, grant);
     const others = [DEMO, OTHER].filter((each) => grant.clusters?.includes(each) === false);
     const hidden = [
       secret,
+      ...(allowed.includes('metadata') ? [] : [JOIN_TOKEN.payload]),
       ...others.flatMap(describe),
       ...(allowed.includes('users') ? [] : [PASSWORD_HASH]),
       ...(allowed.includes('tokens') ? [] : [createHash('sha256').update(secret).digest('hex')]),
@@ -240,13 +261,14 @@ async function findViolations(
       else await checked;
     }
   };
-  await send('GET', '/custom', ({ allowed }) => allowed === ROUTES);
-  await send('HEAD', routePath('metadata'), ({ allowed }) => allowed === ROUTES);
-  await send('GET', `${routePath('metadata')}/ignored`, ({ allowed }) => allowed === ROUTES);
+  await send('GET', '/custom', ({ allowed }) => allowed === ADMIN_ALL);
+  await send('HEAD', routePath('metadata'), ({ allowed }) => allowed === ADMIN_ALL);
+  await send('GET', `${routePath('metadata')}/ignored`, ({ allowed }) => allowed === ADMIN_ALL);
   const forced = routePath('failover', { address }, { force: 'true', node: '10.9.9.9:1' });
   await send('POST', forced, ({ allowed }) => allowed.includes('drainProxy'));
   await send('GET', '/api/v3/docs', () => true);
-  await send('GET', '/api/v3/unknown', ({ rejection }) => rejection === 403);
+  await send('GET', '/api/v3/unknown', ({ allowed }) => allowed.includes('version'));
+  await send('GET', '/custom-read', ({ allowed }) => allowed.includes('metrics'));
   for (const route of ROUTES) {
     const isAllowed = ({ allowed }: Caller): boolean =>
       PUBLIC.includes(route) || allowed.includes(route);

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import {
   createBrokerClient,
   type BackupReport,
@@ -122,3 +123,14 @@ export async function addProxies(client: BrokerClient, count: number): Promise<v
 export function bearer(token: string): Record<string, string> {
   return { authorization: `Bearer ${token}` };
 }
+
+/** The secret of `JOIN_TOKEN`. */
+export const JOIN_SECRET = `umt_${'j'.repeat(43)}`;
+
+/** A join token that expires a day after a `TestClock` starts. */
+export const JOIN_TOKEN = {
+  role: 'join',
+  expiresAt: 1_700_086_400,
+  hash: createHash('sha256').update(JOIN_SECRET).digest('hex'),
+  payload: 'sealed bundle',
+} as const;

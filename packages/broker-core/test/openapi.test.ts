@@ -14,6 +14,8 @@ import { describe, expect, test } from 'vitest';
 import {
   addProxies,
   bearer,
+  JOIN_SECRET,
+  JOIN_TOKEN,
   startBroker,
   type TestResponse,
   type RunningBroker,
@@ -123,10 +125,18 @@ const CALLS: readonly Call[] = [
   ['createToken', 200, { tokenName: 'a' }, { role: 'read', clusters: ['demo'] }],
   ['createToken', 409, { tokenName: 'a' }, { role: 'read' }],
   ['createToken', 400, { tokenName: 'b' }, { role: 'read', cluster: ['demo'] }],
+  [
+    'createToken',
+    200,
+    { tokenName: 'j' },
+    { ...JOIN_TOKEN, expiresAt: undefined, expires_at: JOIN_TOKEN.expiresAt },
+  ],
+  ['joinPayload', 200],
   ['tokens', 200],
   ['topology', 200],
   ['metadata', 200],
   ['revokeToken', 200, { tokenName: 'a' }],
+  ['revokeToken', 200, { tokenName: 'j' }],
   ['revokeToken', 404, { tokenName: 'a' }],
   ['metrics', 200],
   ['version', 200],
@@ -284,7 +294,7 @@ async function call(
   [route, , params, body, query]: Call,
 ): Promise<TestResponse> {
   return ask(BROKER_ROUTES[route].method, routePath(route, params, query), body, {
-    authorization: 'Bearer secret',
+    authorization: `Bearer ${route === 'joinPayload' ? JOIN_SECRET : 'secret'}`,
   });
 }
 

@@ -7,10 +7,18 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { metaStoreToJson, REPORTER_HEADER } from '@undermoon/broker-api';
+import { createBrokerClient } from '@undermoon/broker-api/client';
 import { silentLogger } from '@undermoon/runtime';
 import { expect, onTestFinished, test } from 'vitest';
 import { createBroker } from '../src/index.ts';
-import { addProxies, bearer, startBroker, TestClock } from './http-fixture.ts';
+import {
+  addProxies,
+  bearer,
+  JOIN_SECRET,
+  JOIN_TOKEN,
+  startBroker,
+  TestClock,
+} from './http-fixture.ts';
 import { DEMO } from './store-fixture.ts';
 
 const TOKEN = 'a long secret';
@@ -111,6 +119,62 @@ test('revoking a token ends its watches', async () => {
   await client.revokeToken('watcher');
   expect((await poll).status).toBe(401);
   expect(await stream.text()).not.toContain('event:');
+});
+
+test('an expired token is refused, gets no more changes, and is pruned by the next creation', async () => {
+  const { broker, client, clock, ask } = await startBroker({ token: TOKEN });
+  const expiresAt = clock.now() / 1000 + 60;
+  const headers = bearer(await client.createToken('short', { ...READ, expiresAt }));
+  clock.pass(59);
+  const watch = '/api/v3/watch?since=0&wait_ms=60000';
+  const stream = await fetch(`http://${broker.address}${watch}`, {
+    headers: { ...headers, accept: 'text/event-stream' },
+  });
+  const poll = ask('GET', watch, undefined, headers);
+  await expect
+    .poll(async () => (await ask('GET', '/metrics', undefined, headers)).text, POLL)
+    .toContain('undermoon_broker_watchers 2');
+  clock.pass(1);
+  expect((await ask('GET', EPOCH, undefined, headers)).status).toBe(401);
+  await addProxies(client, 1);
+  expect((await poll).status).toBe(401);
+  expect(await stream.text()).not.toContain('event:');
+  expect(await client.tokens()).toMatchObject([{ name: 'short', expiresAt }]);
+  await client.createToken('next', READ);
+  expect(await client.tokens()).toMatchObject([{ name: 'next' }]);
+});
+
+test('a join token fetches its payload until it expires, and each use is audited', async () => {
+  const { broker, client, clock, ask } = await startBroker({ token: TOKEN });
+  await client.createToken('other', {
+    ...JOIN_TOKEN,
+    hash: '0'.repeat(64),
+    payload: 'x'.repeat(16_384),
+  });
+  await client.createToken('invite', JOIN_TOKEN);
+  const joiner = createBrokerClient({ brokers: [broker.address], token: JOIN_SECRET });
+  onTestFinished(() => joiner.close());
+  expect(await joiner.joinPayload()).toEqual({ payload: JOIN_TOKEN.payload, time: clock.now() });
+  const read = (route: string) => ask('GET', `/api/v3/${route}`, undefined, bearer(TOKEN));
+  expect((await read('audit?command=fetch-join-payload')).text).toContain('token:invite');
+  expect((await read('tokens')).text).not.toMatch(/payload|hash/);
+  await expect(broker.client.joinPayload()).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  clock.pass(86_400);
+  await expect(joiner.joinPayload()).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+});
+
+test('inconsistent or misspelled fields of a new token are rejected', async () => {
+  const { client } = await startBroker({ token: TOKEN });
+  for (const grant of [
+    { ...JOIN_TOKEN, expiresAt: undefined },
+    { ...JOIN_TOKEN, hash: undefined },
+    { ...JOIN_TOKEN, payload: 'é'.repeat(8193) },
+    { ...READ, hash: JOIN_TOKEN.hash },
+    { ...READ, expiresAt: Date.now() },
+    { ...READ, expires: 1 },
+  ]) {
+    await expect(client.createToken('a', grant)).rejects.toMatchObject({ code: 'INVALID_BODY' });
+  }
 });
 
 test('a token that is revoked while its request is being received changes nothing', async () => {

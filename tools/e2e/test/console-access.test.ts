@@ -1,4 +1,5 @@
 // The console of an embedded broker whose proxies are all down. console.test.ts has a running cluster.
+import { createHash } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { get } from 'node:http';
 import { createServer } from 'node:net';
@@ -111,7 +112,8 @@ async function run(
 }
 
 describe('with tokens', () => {
-  const tokens = { none: 'wrong', read: '', operate: '', admin: ADMIN, own: '', other: '' };
+  const join = `umt_${'j'.repeat(43)}`;
+  const tokens = { join, none: 'wrong', read: '', operate: '', admin: ADMIN, own: '', other: '' };
   let broker: Broker;
   let member = '';
 
@@ -122,6 +124,8 @@ describe('with tokens', () => {
     await client.createCluster('red', 4);
     await client.createCluster('blue', 4);
     member = (await client.cluster('red'))!.nodes[0]!.proxyAddress;
+    const hash = createHash('sha256').update(join).digest('hex');
+    await client.createToken('join', { role: 'join', expiresAt: 2 ** 32, hash, payload: '' });
     tokens.read = await client.createToken('read', { role: 'read' });
     tokens.operate = await client.createToken('operate', { role: 'operate' });
     tokens.own = await client.createToken('own', { role: 'admin', clusters: ['red'] });
@@ -291,6 +295,11 @@ describe('with tokens', () => {
     expect((await call(broker, headers, 'api/session')).status).toBe(304);
     await broker.client.revokeToken('brief');
     expect((await call(broker, headers, 'api/session')).status).toBe(401);
+  });
+
+  it('rejects an expired token', async () => {
+    const token = await broker.client.createToken('expired', { role: 'read', expiresAt: 1 });
+    expect((await call(broker, token, 'api/session')).status).toBe(401);
   });
 
   it('serves the files of the page without a token, and no others', async () => {

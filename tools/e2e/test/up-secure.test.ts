@@ -132,7 +132,8 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
   });
 
   it('reports status with only a read token, until that is revoked', async () => {
-    const token = (await undermoon('token create viewer --role read')).trim();
+    const token = (await undermoon('token create viewer --role read --ttl 7d')).trim();
+    expect(await undermoon('token list')).toMatch(/viewer +read +\(all\) +\S+Z +\S+Z/);
     const viewer = `UNDERMOON_BROKER_TOKEN_FILE= UNDERMOON_CONTROL_PASSWORD_FILE= UNDERMOON_BACKEND_PASSWORD_FILE= UNDERMOON_BROKER_TOKEN=${token}`;
     // Both commands give each server one second to reply, which a busy machine can exceed.
     const poll = { timeout: STEP_MS };
@@ -144,7 +145,7 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     await expect.poll(() => undermoon('check --json', viewer), poll).toContain('hostsCannotFail');
     await expect(undermoon('cluster balance demo', viewer)).rejects.toThrow('--role operate');
     await undermoon('token revoke viewer');
-    await expect(undermoon('status', viewer)).rejects.toThrow('invalid or has been revoked');
+    await expect(undermoon('status', viewer)).rejects.toThrow('invalid, expired or revoked');
     await expect(undermoon('status', 'UNDERMOON_TLS_CA_FILE=')).rejects.toThrow('--tls-ca-file');
   });
 

@@ -3,12 +3,13 @@ import {
   parseTokenName,
   TOKEN_NAME_RULE,
   TOKEN_ROLES,
-  type TokenGrant,
+  type NewToken,
 } from '@undermoon/broker-api/client';
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
 import { printJson, printText } from '../output/print.ts';
 import { formatTable } from '../output/status-table.ts';
+import { readDuration } from '../time-flags.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 
@@ -30,6 +31,11 @@ export const TOKEN_COMMANDS: readonly Command[] = [
         name: 'clusters',
         value: 'name,…',
         doc: 'Limit the token to these clusters (default: all)',
+      },
+      {
+        name: 'ttl',
+        value: 'duration',
+        doc: 'Expire after this long, such as 7d (default: never)',
       },
       ...BROKER_FLAGS,
     ],
@@ -71,13 +77,18 @@ async function listTokens({ broker, invocation }: Call): Promise<void> {
   const tokens = await broker.tokens();
   if (invocation.has('json')) return printJson({ tokens });
   if (tokens.length === 0) return printText('no tokens. Create one with "undermoon token create"');
-  const rows = tokens.map(({ name, role, clusters, createdAt }) => [
+  const rows = tokens.map(({ name, role, clusters, createdAt, expiresAt }) => [
     name,
     role,
     clusters?.join(',') ?? '(all)',
-    new Date(createdAt * 1000).toISOString().replace('.000', ''),
+    formatTime(createdAt),
+    expiresAt === undefined ? 'never' : formatTime(expiresAt),
   ]);
-  printText(formatTable(['NAME', 'ROLE', 'CLUSTERS', 'CREATED'], rows));
+  printText(formatTable(['NAME', 'ROLE', 'CLUSTERS', 'CREATED', 'EXPIRES'], rows));
+}
+
+function formatTime(seconds: number): string {
+  return new Date(seconds * 1000).toISOString().replace('.000', '');
 }
 
 async function revokeToken({ broker, invocation }: Call): Promise<void> {
@@ -94,9 +105,12 @@ function readTokenName({ args }: Invocation): string {
   throw usage(`name: ${TOKEN_NAME_RULE}`);
 }
 
-function readGrant(invocation: Invocation): TokenGrant {
+function readGrant(invocation: Invocation): NewToken {
   const role = TOKEN_ROLES.find((each) => each === invocation.text('role'));
   if (role === undefined) throw usage(`token create requires --role <${TOKEN_ROLES.join('|')}>`);
   const names = invocation.text('clusters')?.split(',');
-  return { role, clusters: names?.map((name) => toClusterName(name, '--clusters')) ?? null };
+  const clusters = names?.map((name) => toClusterName(name, '--clusters')) ?? null;
+  const ttlMs = readDuration(invocation, 'ttl');
+  const expiresAt = ttlMs === undefined ? undefined : Math.ceil((Date.now() + ttlMs) / 1000);
+  return { role, clusters, expiresAt };
 }

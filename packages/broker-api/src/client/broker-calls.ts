@@ -105,12 +105,20 @@ export interface BrokerCalls {
   events(options?: EventsOptions): Promise<TimelinePage>;
 }
 
-/** Requests that manage tokens. They need an `admin` token that is not limited to clusters. */
+/** Requests that manage tokens. All but `joinPayload` need an `admin` token that is not limited to clusters. */
 export interface TokenCalls {
   /** Lists the tokens, sorted by name. The configured bootstrap token is not among them. */
   tokens(): Promise<readonly TokenInfo[]>;
-  /** Creates a token and returns its secret, which cannot be retrieved later. Rejects with TOKEN_EXISTS. */
+  /**
+   * Creates a token and returns its secret, which cannot be retrieved later. Also deletes the expired tokens. The role
+   * `join` requires `expiresAt`, `hash` and `payload`, and returns an empty string. Rejects with TOKEN_EXISTS.
+   */
   createToken(name: string, grant: NewToken): Promise<string>;
+  /**
+   * Returns the payload of this client's `join` token, and the broker's clock in Unix milliseconds. Rejects with
+   * UNAUTHORIZED if the token is unknown, revoked or expired, and with FORBIDDEN if it has another role.
+   */
+  joinPayload(): Promise<{ readonly payload: string; readonly time: number }>;
   /** Rejects with TOKEN_NOT_FOUND. */
   revokeToken(name: string): Promise<void>;
 }

@@ -128,6 +128,7 @@ async function fetchTopology(api: RouteCalls): Promise<MetaStore> {
 function tokenCalls({ call }: RouteCalls): TokenCalls {
   return {
     tokens: async () => (await call('tokens')).tokens,
+    joinPayload: () => call('joinPayload'),
     createToken: async (tokenName, body) =>
       (await call('createToken', { params: { tokenName }, body })).token,
     revokeToken: (tokenName) => call('revokeToken', { params: { tokenName } }),

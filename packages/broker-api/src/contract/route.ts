@@ -3,20 +3,22 @@ import type { BrokerErrorCode } from '../codes.ts';
 import { flagSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';
 
-/** The roles of tokens. */
+/** The roles for people and programs, which is all but `join`. */
 export const TOKEN_ROLES = ['read', 'backup', 'operate', 'admin'] as const;
 
 /**
  * - `read`: status, metrics and the audit log, without secrets.
  * - `backup`: `read`, plus the users of a cluster with their password hashes, and backup reports.
  * - `operate`: `read`, plus scaling, migrations, drain, failover and cluster configuration.
- * - `admin`: everything.
+ * - `admin`: everything above, and all other administration.
+ * - `join`: only fetching the payload that is stored with the token.
  */
-export type TokenRole = (typeof TOKEN_ROLES)[number];
+export type TokenRole = (typeof TOKEN_ROLES)[number] | 'join';
 
 /** Checks whether a role has the rights of another. `backup` and `operate` do not include each other. */
 export function includesRole(role: TokenRole, needed: TokenRole | 'public'): boolean {
-  return role === needed || role === 'admin' || needed === 'read' || needed === 'public';
+  if (role === needed || needed === 'public') return true;
+  return role !== 'join' && needed !== 'join' && (role === 'admin' || needed === 'read');
 }
 
 /** HTTP methods used by the API. */

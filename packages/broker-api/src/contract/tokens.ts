@@ -17,6 +17,9 @@ export const TOKEN_NAME_RULE =
 export const TOKEN_NAME = /^(?!umt_)[A-Za-z0-9][\w.@-]{0,63}$/;
 
 const CLUSTERS_MAX = 100;
+const PAYLOAD_BYTES_MAX = 16 * 1024;
+/** The end of the year 9999, which also rejects a time in milliseconds. */
+const EXPIRES_AT_MAX = 253_402_300_799;
 
 const grantFields = {
   role: typed<TokenRole>(z.enum(TOKEN_ROLES)),
@@ -33,12 +36,36 @@ export const tokenGrantSchema = wireObject(grantFields, {}, z.strictObject);
 /** The rights of a token. */
 export interface TokenGrant extends z.output<typeof tokenGrantSchema> {}
 
-/** The rights of a token to create. By default it is not limited to clusters. */
-export interface NewToken extends RequestValue<typeof tokenGrantSchema> {}
+const tokenFields = {
+  ...grantFields,
+  role: typed<TokenRole>(z.enum([...TOKEN_ROLES, 'join'])),
+  /** The token is refused from this time on, in Unix seconds by the broker's clock. Absent if it never expires. */
+  expiresAt: z.int().min(0).max(EXPIRES_AT_MAX).optional(),
+};
+
+const hashSchema = z.string().regex(/^[0-9a-f]{64}$/);
+const payloadSchema = z
+  .string()
+  .refine((text) => Buffer.byteLength(text) <= PAYLOAD_BYTES_MAX, 'expected at most 16 KiB');
+
+const newTokenSchema = wireObject(
+  {
+    ...tokenFields,
+    /** For the role `join`: the hexadecimal SHA-256 hash of the secret, which is `umt_` and 32 random bytes in base64url. */
+    hash: hashSchema.optional(),
+    /** For the role `join`: what `joinPayload` returns, at most 16 KiB. It is stored as given, so encrypt any secrets. */
+    payload: payloadSchema.optional(),
+  },
+  {},
+  z.strictObject,
+);
+
+/** A token to create. By default it is not limited to clusters and never expires. */
+export interface NewToken extends RequestValue<typeof newTokenSchema> {}
 
 const tokenInfoSchema = wireObject({
   name: z.string().regex(TOKEN_NAME, TOKEN_NAME_RULE),
-  ...grantFields,
+  ...tokenFields,
   /** Unix seconds. */
   createdAt: countSchema,
 });
@@ -49,7 +76,9 @@ export interface TokenInfo extends z.output<typeof tokenInfoSchema> {}
 export const storedTokenSchema = wireObject({
   ...tokenInfoSchema.fields,
   /** The SHA-256 hash of the secret, in hexadecimal. The secret is random, so it needs no salt. */
-  hash: z.string().regex(/^[0-9a-f]{64}$/),
+  hash: hashSchema,
+  /** Present only for the role `join`. */
+  payload: payloadSchema.optional(),
 });
 
 /** The stored form of a token. */
@@ -69,9 +98,17 @@ export const TOKEN_ROUTES = defineRoutes('broker', {
     path: '/api/v3/tokens/:tokenName',
     role: 'admin',
     summary: 'Creates a token and returns its secret, which cannot be retrieved later.',
-    body: tokenGrantSchema,
+    body: newTokenSchema,
     response: wireObject({ token: z.string() }),
     codes: ['TOKEN_EXISTS'],
+  },
+  // A POST is forwarded to the leader, whose audit log has the other token operations.
+  joinPayload: {
+    method: 'POST',
+    path: '/api/v3/join',
+    role: 'join',
+    summary: "Returns the payload of the caller's join token, and the time in Unix milliseconds.",
+    response: wireObject({ payload: z.string(), time: countSchema }),
   },
   revokeToken: {
     method: 'DELETE',

@@ -44,8 +44,7 @@ export type RequestValue<S> = S extends { readonly fields: infer F extends Field
 /**
  * Creates the schema of an object whose keys are snake_case in JSON: `nodeNumber` is sent as `node_number`.
  * @param jsonNames The keys that do not follow that rule.
- * @param createObject Pass `z.strictObject` to reject unknown keys instead of ignoring them. The client sends
- * those only if no key of the object is renamed.
+ * @param createObject Pass `z.strictObject` to reject unknown keys instead of ignoring them.
  */
 export function wireObject<F extends Fields>(
   fields: F,
@@ -59,6 +58,10 @@ export function wireObject<F extends Fields>(
   const rename =
     (from: 'name' | 'jsonName', to: typeof from) => (source: Record<string, unknown>) => {
       const target: Record<string, unknown> = {};
+      // A strict object keeps its unknown keys, so that the receiver can reject them.
+      if (createObject !== z.object && from === 'name') {
+        for (const key in source) if (!Object.hasOwn(fields, key)) target[key] = source[key];
+      }
       for (const member of members) {
         const value = source[member[from]];
         if (value !== undefined) target[member[to]] = value;

@@ -10,8 +10,10 @@ import {
   type TokenGrant,
 } from '@undermoon/broker-api';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import type { Clock } from '@undermoon/runtime';
 import { isLoopbackHost, type Secret } from '@undermoon/runtime/node';
 import type { Authorize } from '../authorize.ts';
+import { isExpired } from '../core/operations/token-ops.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { BrokerError } from '../errors.ts';
 
@@ -19,12 +21,15 @@ import { BrokerError } from '../errors.ts';
 export interface Caller extends TokenGrant {
   /** The name in the audit log. */
   readonly actor: string;
+  /** The payload of its token, if that has the role `join`. */
+  readonly payload?: string;
 }
 
 export interface AccessOptions {
   readonly token: Secret | null;
   readonly authorize: Authorize | null;
   readonly allowUnauthenticatedControl: boolean;
+  readonly clock: Clock;
 }
 
 export interface AccessRequest {
@@ -169,31 +174,34 @@ function authenticate(options: AccessOptions, state: StoreState, request: Access
       'this broker requires a token; send the header "Authorization: Bearer <token>"',
     );
   }
-  return findTokenCaller(options.token, state, readBearerToken(headers));
+  return findTokenCaller(options, state, readBearerToken(headers));
 }
 
 function isBootstrap(bootstrap: Secret | null, secret: string): boolean {
   return bootstrap !== null && secret !== '' && bootstrap.matches(secret);
 }
 
-function findTokenCaller(bootstrap: Secret | null, { tokens }: StoreState, secret: string): Caller {
-  if (isBootstrap(bootstrap, secret)) return BOOTSTRAP;
+function findTokenCaller(options: AccessOptions, { tokens }: StoreState, secret: string): Caller {
+  if (isBootstrap(options.token, secret)) return BOOTSTRAP;
   // The time that this comparison takes can reveal only a prefix of a hash, which is of no use.
   const hash = hashToken(secret);
-  for (const { name, role, clusters, hash: stored } of tokens.values()) {
-    if (stored === hash) return { actor: `token:${name}`, role, clusters };
+  for (const token of tokens.values()) {
+    if (token.hash !== hash || isExpired(token, options.clock.now() / 1000)) continue;
+    const { name, role, clusters, payload } = token;
+    return { actor: `token:${name}`, role, clusters, ...(payload !== undefined && { payload }) };
   }
   throw new BrokerError(
     'UNAUTHORIZED',
-    'the token is invalid or has been revoked; create a new one with "undermoon token create"',
+    'the token is invalid, expired or revoked; create a new one with "undermoon token create"',
   );
 }
 
 function checkRole(caller: Caller, { role = 'admin' }: RouteAccess): void {
   if (includesRole(caller.role, role)) return;
+  const command = role === 'join' ? 'machine invite' : `token create <name> --role ${role}`;
   throw new BrokerError(
     'FORBIDDEN',
-    `this request needs the role ${role}, but ${caller.actor} has the role ${caller.role}; use a token from "undermoon token create <name> --role ${role}"`,
+    `this request needs the role ${role}, but ${caller.actor} has the role ${caller.role}; use a token from "undermoon ${command}"`,
   );
 }
 

@@ -12,6 +12,7 @@ import { compareText } from '../core/state/model.ts';
 import { parseDump } from '../core/state/restore.ts';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
+import type { AuditedCommand } from '../store/mutation.ts';
 import { generateToken, getVisibleState, isAuthenticating } from './access-policy.ts';
 import {
   EMPTY,
@@ -49,14 +50,7 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
 
   setConfig(context, { body: { replicaAddresses } }) {
     context.replicator.replicas = replicaAddresses;
-    const epoch = context.runner.state.globalEpoch;
-    context.onMutation({
-      command: { kind: 'set-config', replicaAddresses },
-      origin: context.origin,
-      epochBefore: epoch,
-      epochAfter: epoch,
-      outcome: 'ok',
-    });
+    recordInAuditLog(context, { kind: 'set-config', replicaAddresses });
     return EMPTY;
   },
 
@@ -86,7 +80,7 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
     return outcome.ok ? ok({ failedAddresses: unreachable.toSorted() }) : outcome;
   },
 
-  // The response schema has no hashes, so they are not sent.
+  // The response schema has no hashes or payloads, so they are not sent.
   tokens: ({ runner }) =>
     ok({
       tokens: [...runner.state.tokens.values()].toSorted((a, b) => compareText(a.name, b.name)),
@@ -98,14 +92,35 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
         'this broker does not authenticate requests, so a token would restrict nothing; set token_file on the broker first';
       throw new BrokerError('INVALID_REQUEST', message);
     }
-    const { secret, hash } = generateToken();
+    const isJoin = grant.role === 'join';
+    const isMismatch = [grant.hash, grant.payload].some((each) => (each !== undefined) !== isJoin);
+    if (isMismatch || (isJoin && (grant.expiresAt === undefined || grant.clusters !== null))) {
+      const message =
+        'the role join requires expires_at, hash and payload, and takes no clusters; other roles take no hash or payload';
+      throw new BrokerError('INVALID_BODY', message, { field: 'role' });
+    }
+    const { secret, hash } = grant.hash ? { secret: '', hash: grant.hash } : generateToken();
     const token = { name, ...grant, createdAt: context.applyContext().nowSeconds, hash };
     const reply = await mutate(context, { kind: 'create-token', token });
     return reply.ok ? ok({ token: secret }) : reply;
   },
 
+  joinPayload(context) {
+    const { payload } = context.caller;
+    // In-process callers, and those of a broker without authentication, have no token.
+    if (payload === undefined) throw new BrokerError('FORBIDDEN', 'a join token is required');
+    recordInAuditLog(context, { kind: 'fetch-join-payload' });
+    return ok({ payload, time: context.options.clock.now() });
+  },
+
   revokeToken: (context, { params }) => mutate(context, { kind: 'revoke-token', ...params }),
 };
+
+function recordInAuditLog(context: RouteContext, command: AuditedCommand): void {
+  const { runner, origin } = context;
+  const epoch = runner.state.globalEpoch;
+  context.onMutation({ command, origin, epochBefore: epoch, epochAfter: epoch, outcome: 'ok' });
+}
 
 // A load balancer sends no traffic to an unready broker, so this handler retries a failed storage itself. Otherwise
 // nothing would notice that it has recovered.

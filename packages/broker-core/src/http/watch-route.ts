@@ -122,7 +122,11 @@ function streamEvents(
     'cache-control': 'no-store',
     connection: 'close',
   });
-  emit = (changes) => write(response, formatEvent(changes), options.bufferBytesMax);
+  emit = (changes) => {
+    // The token may have expired since the last heartbeat.
+    endIfRevoked();
+    write(response, formatEvent(changes), options.bufferBytesMax);
+  };
   write(response, ': undermoon\n\n', options.bufferBytesMax);
   for (const changes of waiting) emit(changes);
   scheduleHeartbeat();
@@ -130,7 +134,7 @@ function streamEvents(
 
   function scheduleHeartbeat(): void {
     cancelHeartbeat = options.clock.after(options.heartbeatMs, () => {
-      // A session can end, or a token can be removed from the token file. Neither causes an event.
+      // A session can end, and a token can expire or be removed from the token file. None of these causes an event.
       endIfRevoked();
       options.identify(request).then(endIfRevoked, () => response.end());
       write(response, ':\n\n', options.bufferBytesMax);

@@ -211,8 +211,9 @@ function formatDetail(command: AuditedCommand): string | null {
     case 'set-epoch':
       return `epoch=${command.epoch}`;
     case 'create-token': {
-      const { name, role, clusters } = command.token;
-      return `token=${name} role=${role}${clusters === null ? '' : ` clusters=${clusters.join(',')}`}`;
+      const { name, role, clusters, expiresAt } = command.token;
+      const expiry = expiresAt === undefined ? '' : ` expires_at=${expiresAt}`;
+      return `token=${name} role=${role}${expiry}${clusters === null ? '' : ` clusters=${clusters.join(',')}`}`;
     }
     case 'revoke-token':
       return `token=${command.tokenName}`;

@@ -14,9 +14,10 @@ export interface Origin {
   readonly userAgent: string | null;
 }
 
-/** An audited operation: a store command, or a change to one broker's runtime configuration. */
+/** An audited operation: a store command, the use of a join token, or a change to one broker's runtime configuration. */
 export type AuditedCommand =
   | StoreCommand
+  | { readonly kind: 'fetch-join-payload' }
   | { readonly kind: 'set-config'; readonly replicaAddresses: readonly string[] };
 
 /** A mutation that was applied or rejected. */

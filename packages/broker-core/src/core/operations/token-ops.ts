@@ -5,17 +5,23 @@ import { withKey, type StoreState } from '../state/model.ts';
 
 const TOKENS_MAX = 1000;
 
+export function isExpired({ expiresAt }: StoredToken, nowSeconds: number): boolean {
+  return expiresAt !== undefined && nowSeconds >= expiresAt;
+}
+
+/** Adds a token and drops the expired ones, which frees their names. */
 export function createToken(state: StoreState, token: StoredToken): StoreStep {
   const { name: tokenName } = token;
-  if (state.tokens.has(tokenName)) {
+  const tokens = new Map([...state.tokens].filter(([, each]) => !isExpired(each, token.createdAt)));
+  if (tokens.has(tokenName)) {
     const message = `token ${tokenName} already exists; revoke it or choose another name`;
     return rejected(state, 'TOKEN_EXISTS', message);
   }
-  if (state.tokens.size >= TOKENS_MAX) {
+  if (tokens.size >= TOKENS_MAX) {
     const message = `the limit of ${TOKENS_MAX} tokens has been reached; revoke unused ones`;
     return rejected(state, 'INVALID_REQUEST', message);
   }
-  const tokens = withKey(state.tokens, tokenName, token);
+  tokens.set(tokenName, token);
   return done({ ...state, tokens }, [{ kind: 'token-created', tokenName }]);
 }
 
