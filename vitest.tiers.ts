@@ -60,6 +60,7 @@ const LONG_TESTS = [
   'apps/undermoon/test/backup-guide.test.ts',
   'packages/backup/test/s3-store.test.ts',
   'packages/backup/test/export-engines.test.ts',
+  'packages/broker-core/test/etcd-client.test.ts',
   // The full tier starts a cluster from the tarballs of these three commands.
   'apps/undermoon-broker/test/packed.test.ts',
   'apps/undermoon-coordinator/test/packed.test.ts',
@@ -86,6 +87,7 @@ const LONG_TESTS = [
   'tools/e2e/test/proxy-only-faults.test.ts',
   'tools/e2e/test/rebalance.test.ts',
   'tools/e2e/test/reliable-queue.test.ts',
+  'tools/e2e/test/upgrade-resume.test.ts',
 ];
 
 /**

@@ -89,7 +89,7 @@ it('a rolling restart of all proxies and servers under load loses no key', async
   const members = memberAddresses(await clusterDocument(cluster.brokerUrl, 'demo'));
   const end = await undermoon('upgrade', 'demo', '--run', `${process.execPath} -e "${script}"`);
   expect(end).toMatchObject({ code: 0, stderr: '' });
-  expect(end.stdout).toContain('cluster demo: 2 proxies restarted\n');
+  expect(end.stdout).toContain('cluster demo: 3 proxies restarted\nThis command does not cover');
   host.close();
   await probe.stop();
   console.info(`longest write: ${Math.round(probe.getMaxLatencyMs(from))} ms`);

@@ -30,7 +30,8 @@ export const UPGRADE_COMMAND: Command = {
   details:
     'One at a time, each proxy is drained, restarted (by you or by --run), and undrained once its replicas are\n' +
     'in sync. Clients are paused for a few milliseconds and see no errors. The upgrade stops at the first failure.\n' +
-    'To resume it, list the finished proxies in --done.',
+    'To resume it, run it again and list the finished proxies in --done. Spares are restarted last.\n' +
+    'Brokers and coordinators are not covered.',
   flags: [
     {
       name: 'run',
@@ -56,6 +57,7 @@ const STEP_MESSAGES: Partial<Record<UpgradeEvent['step'], string>> = {
   drain: 'is being drained',
   restart: 'is ready to be restarted',
   sync: 'restarted; waiting for replicas to sync',
+  unreachable: 'is a spare that is down, and was not restarted; upgrade it before it returns',
 };
 
 async function upgrade({ admin, invocation }: Call): Promise<void> {
@@ -72,7 +74,7 @@ async function upgrade({ admin, invocation }: Call): Promise<void> {
     if (message !== undefined)
       print(step, address, `${position} of ${total}: ${address} ${message}`);
     if (step === 'drained') {
-      hint = `\n${address} is still drained. Once it is healthy, run "undermoon proxy undrain ${address}"`;
+      hint = `\n${address} is still drained. Run the upgrade again or, once it is healthy, run "undermoon proxy undrain ${address}"`;
     } else if (step === 'undrain') hint = '';
   };
   // Exits at once, because neither the prompt nor the shell command can be cancelled.
@@ -91,7 +93,8 @@ async function upgrade({ admin, invocation }: Call): Promise<void> {
       timeoutMs,
       onProgress,
     });
-    print('done', null, `cluster ${cluster}: ${length} proxies restarted`);
+    const note = 'This command does not cover brokers and coordinators. Restart them one by one.';
+    print('done', null, `cluster ${cluster}: ${length} proxies restarted\n${note}`);
   } catch (error) {
     if (!(error instanceof AdminError || error instanceof CommandError)) throw error;
     throw new CommandError('FAILED', `${error.message}${hint}`, { cause: error });

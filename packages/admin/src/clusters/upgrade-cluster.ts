@@ -1,5 +1,6 @@
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+import { SLOT_COUNT } from '@undermoon/slots';
 
 import { sleep, throwIfAborted, unlessAborted } from '../abort.ts';
 import {
@@ -14,10 +15,12 @@ import { AdminError } from '../errors.ts';
 import { withProbe } from '../node-probe.ts';
 import { Inspector } from '../status/inspector.ts';
 import { findAvailabilityProblems } from '../status/availability.ts';
+import { isUnresponsive, type ProxyStatus, type Snapshot } from '../status/snapshot.ts';
 
 /** Progress of `upgradeCluster`. A proxy stays drained from its `drained` until its `undrain` step. */
 export interface UpgradeEvent {
-  readonly step: 'drain' | 'drained' | 'restart' | 'sync' | 'undrain';
+  /** `unreachable` is the only step of a spare that is left out because it or one of its Redis servers is down. */
+  readonly step: 'drain' | 'drained' | 'restart' | 'sync' | 'undrain' | 'unreachable';
   readonly address: string;
   /** The position of this proxy, from 1 to `total`. */
   readonly position: number;
@@ -26,10 +29,12 @@ export interface UpgradeEvent {
 
 /** Options of `upgradeCluster`. */
 export interface UpgradeOptions extends ClusterOptions {
-  /** Restarts the proxy at `address`, its Redis servers, or both. */
+  /** Restarts the proxy at `address`, its Redis servers, or both. It must also start those that are stopped. */
   readonly restart: (address: string) => Promise<void>;
   /** Addresses of proxies that are already upgraded. */
   readonly skip?: readonly string[] | undefined;
+  /** Restarts only these members or spares, even a spare that is down. Default: all members and spares. */
+  readonly only?: readonly string[] | undefined;
   /** Time limit for each wait. Default: 600,000. */
   readonly timeoutMs?: number | undefined;
   /** Called for each step of the upgrade. */
@@ -37,99 +42,157 @@ export interface UpgradeOptions extends ClusterOptions {
 }
 
 interface Upgrade extends Context {
-  readonly cluster: ClusterName;
   readonly inspector: Inspector;
   readonly timeoutMs: number;
 }
 
 const POLL_INTERVAL_MS = 500;
-/** A replica is not in sync yet, the partner was just reported, or the broker's leader is changing. */
+/** Outlasts a leader change, but reports a wrong broker address soon. */
+const FIRST_CONTACT_MS = 30_000;
+/** A replica is not in sync yet, the partner was just reported, or the broker is restarting or changing its leader. */
 const RETRYABLE_CODES: ReadonlySet<string> = new Set([
   'PROXY_NOT_SYNC',
   'NO_AVAILABLE_RESOURCE',
   'RETRY',
+  'BROKER_UNREACHABLE',
+  'BROKER_TIMEOUT',
+  'EXTERNAL_TIMEOUT',
 ]);
 
 /**
  * Performs a rolling restart: drains each proxy in turn, calls `restart`, waits until its replicas
- * are in sync, and gives it masters again. It stops at the first failure, which may leave that
- * proxy drained.
+ * are in sync, and gives it masters again. Spares come last. It stops at the first failure, which
+ * may leave that proxy drained. The next run restarts a drained proxy even if it is down.
  * @returns The addresses of the restarted proxies.
- * @throws AdminError TIMEOUT or INTERRUPTED, or the error of `restart`
+ * @throws AdminError REFUSED if the cluster or a proxy is unknown, TIMEOUT or INTERRUPTED, or the error of `restart`
  */
 export function upgradeCluster(options: UpgradeOptions): Promise<readonly string[]> {
-  const own = ['cluster', 'restart', 'skip', 'timeoutMs', 'onProgress'] as const;
+  const own = ['cluster', 'restart', 'skip', 'only', 'timeoutMs', 'onProgress'] as const;
   return runOperation(options, own, async (context) => {
-    const { restart, skip = [], timeoutMs = 600_000, onProgress } = options;
+    const { restart, only, timeoutMs = 600_000, onProgress } = options;
     const cluster = toClusterName(options.cluster);
     checkPositiveInteger('timeoutMs', timeoutMs);
     if (typeof restart !== 'function') throw invalidArgument('restart', 'a function', restart);
     const inspector = new Inspector(context.broker, context.access);
-    const upgrade = { ...context, cluster, inspector, timeoutMs };
+    const upgrade = { ...context, inspector, timeoutMs };
     try {
-      await waitUntilAvailable(upgrade, null);
-      const addresses = (await inspector.snapshot()).proxies
-        .filter((proxy) => proxy.cluster === cluster && !skip.includes(proxy.address))
-        .map(({ address }) => address);
-      for (const [index, address] of addresses.entries()) {
-        await upgradeProxy(upgrade, address, restart, (step) =>
-          onProgress?.({ step, address, position: index + 1, total: addresses.length }),
-        );
+      const first = { ...upgrade, timeoutMs: Math.min(timeoutMs, FIRST_CONTACT_MS) };
+      const snapshot = await poll(first, null, () => inspector.snapshot());
+      const proxies = selectProxies(snapshot, cluster, options);
+      const restarted: string[] = [];
+      for (const [index, { address }] of proxies.entries()) {
+        const report = (step: UpgradeEvent['step']): void =>
+          onProgress?.({ step, address, position: index + 1, total: proxies.length });
+        const proxy = await waitUntilAvailable(upgrade, address, { mayBeDown: true });
+        if (proxy.cluster === null && isDown(proxy) && !proxy.isDrained && only === undefined) {
+          report('unreachable');
+          continue;
+        }
+        await upgradeProxy(upgrade, proxy, restart, report);
+        restarted.push(address);
       }
-      return addresses;
+      return restarted;
     } finally {
       inspector.close();
     }
   });
 }
 
+/** Drained members come first, because the cluster may not be healthy until they have been restarted. */
+function selectProxies(
+  snapshot: Snapshot,
+  cluster: ClusterName,
+  { only, skip = [] }: UpgradeOptions,
+): ProxyStatus[] {
+  if (only === undefined && !snapshot.clusters.includes(cluster)) {
+    throw new AdminError('REFUSED', `cluster ${cluster} not found`);
+  }
+  const all = snapshot.proxies.filter((proxy) => (proxy.cluster ?? cluster) === cluster);
+  const rank = (proxy: ProxyStatus): number =>
+    proxy.cluster === null ? 2 : Number(!proxy.isDrained);
+  return (only?.map((address) => requireProxy(all, address)) ?? all)
+    .filter(({ address }) => !skip.includes(address))
+    .toSorted((a, b) => rank(a) - rank(b));
+}
+
+function requireProxy(proxies: readonly ProxyStatus[], address: string): ProxyStatus {
+  const proxy = proxies.find((each) => each.address === address);
+  if (proxy !== undefined) return proxy;
+  throw new AdminError('REFUSED', `${address} is neither a member of the cluster nor a spare`);
+}
+
 async function upgradeProxy(
   upgrade: Upgrade,
-  address: NodeAddress,
+  proxy: ProxyStatus,
   restart: UpgradeOptions['restart'],
   report: (step: UpgradeEvent['step']) => void,
 ): Promise<void> {
-  const { broker, cluster, signal } = upgrade;
+  const { broker, signal } = upgrade;
+  const { address } = proxy;
+  // Fetched first, so that nothing slow comes between the last check and the restart.
+  const before = await fetchRunIds(upgrade, proxy);
   report('drain');
-  await poll(upgrade, address, () => tryRoleChange(() => broker.drainProxy(address)));
+  await poll(upgrade, address, () => broker.drainProxy(address));
   report('drained');
-  await waitUntilAvailable(upgrade, address);
-  const before = await fetchRunIds(upgrade, address);
+  const mayBeDown = proxy.isDrained || proxy.cluster === null;
+  const drained = await waitUntilAvailable(upgrade, address, { mayBeDown });
+  if (!drained.isDrained || hasMasters(drained)) {
+    throw new AdminError('REFUSED', `${address} was undrained or has masters again; try again`);
+  }
   report('restart');
   await unlessAborted(signal, `aborted while restarting ${address}`, () => restart(address));
   await poll(upgrade, address, async () => {
-    const now = await fetchRunIds(upgrade, address);
+    const now = await fetchRunIds(upgrade, proxy);
     if (now.length < before.length) return 'some of its servers are unreachable';
     const isUnchanged = now.every((id) => before.includes(id));
     return isUnchanged ? 'neither the proxy nor its Redis servers were restarted' : null;
   });
   report('sync');
-  await waitUntilAvailable(upgrade, address);
+  const { cluster } = await waitUntilAvailable(upgrade, address);
   report('undrain');
-  await broker.undrainProxy(address);
-  await poll(upgrade, address, () => tryRoleChange(() => broker.balanceCluster(cluster)));
+  await poll(upgrade, address, () => broker.undrainProxy(address));
+  if (cluster === null) return;
+  await poll(upgrade, address, () => broker.balanceCluster(cluster).catch(ignoreMixedVersions));
   await waitUntilAvailable(upgrade, address);
 }
 
-/** Returns `null` on success, or the reason for a rejection that is worth retrying. */
-async function tryRoleChange(change: () => Promise<void>): Promise<string | null> {
-  try {
-    await change();
-    return null;
-  } catch (error) {
-    if (!(error instanceof BrokerClientError)) throw error;
-    // The chunk is balanced once the partner has been upgraded too.
-    if (error.code === 'VERSIONS_DIFFER') return null;
-    if (RETRYABLE_CODES.has(error.code)) return error.message;
-    throw error;
-  }
+// The chunk is balanced once the partner has been upgraded too.
+function ignoreMixedVersions(error: unknown): void {
+  if (!(error instanceof BrokerClientError && error.code === 'VERSIONS_DIFFER')) throw error;
 }
 
-function waitUntilAvailable(upgrade: Upgrade, address: NodeAddress | null): Promise<void> {
-  // A master that is out of memory is tolerated: the restart may be what gives it more.
+function isDown({ epoch, requiresAuth, nodes }: ProxyStatus): boolean {
+  return (epoch === null && !requiresAuth) || nodes.some(isUnresponsive);
+}
+
+// A proxy that still follows old metadata may serve the masters that it had before.
+function hasMasters({ cluster, nodes, epoch, desiredEpoch, coveredSlots }: ProxyStatus): boolean {
+  const isBehind = coveredSlots === SLOT_COUNT && (epoch ?? 0) < desiredEpoch;
+  return cluster !== null && (isBehind || nodes.some(({ role }) => role === 'master'));
+}
+
+/**
+ * Waits until a proxy and its current cluster are healthy. With `mayBeDown`, the proxy's own problems do not count if
+ * it is a spare, or drained and without masters.
+ */
+function waitUntilAvailable(
+  upgrade: Upgrade,
+  address: NodeAddress,
+  { mayBeDown = false } = {},
+): Promise<ProxyStatus> {
   return poll(upgrade, address, async () => {
-    const [problem] = findAvailabilityProblems(await upgrade.inspector.snapshot(), upgrade.cluster);
-    if (problem === undefined) return null;
+    const snapshot = await upgrade.inspector.snapshot();
+    const proxy = requireProxy(snapshot.proxies, address);
+    if (proxy.cluster === null) {
+      return mayBeDown || !isDown(proxy) ? proxy : 'some of its servers are unreachable';
+    }
+    const exempt =
+      mayBeDown && proxy.isDrained && !hasMasters(proxy) ? [proxy, ...proxy.nodes] : [];
+    // A master that is out of memory is tolerated: the restart may be what gives it more.
+    const problem = findAvailabilityProblems(snapshot, proxy.cluster).find(({ subject }) =>
+      exempt.every((server) => server.address !== subject),
+    );
+    if (problem === undefined) return proxy;
     // The other fixes are for an outage, not for a planned restart.
     return problem.code === 'AUTH_REQUIRED'
       ? `${problem.message}. ${problem.fix}`
@@ -137,31 +200,34 @@ function waitUntilAvailable(upgrade: Upgrade, address: NodeAddress | null): Prom
   });
 }
 
-/** Polls until `findProblem` returns `null`. */
-async function poll(
+/** Repeats `attempt` while it returns a string, which says what is wrong, or fails with a transient broker error. */
+async function poll<T>(
   { timeoutMs, signal }: Upgrade,
   address: NodeAddress | null,
-  findProblem: () => Promise<string | null>,
-): Promise<void> {
+  attempt: () => Promise<T | string>,
+): Promise<T> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
     throwIfAborted(signal);
-    const problem = await findProblem();
-    if (problem === null) return;
+    const result = await attempt().catch((error: unknown) => {
+      if (!(error instanceof BrokerClientError)) throw error;
+      if (error.status === 503 || RETRYABLE_CODES.has(error.code)) return error.message;
+      throw error;
+    });
+    if (typeof result !== 'string') return result;
     if (performance.now() >= deadline) {
       const prefix = address === null ? '' : `${address}: `;
-      throw new AdminError('TIMEOUT', `${prefix}timed out after ${timeoutMs / 1000} s: ${problem}`);
+      throw new AdminError('TIMEOUT', `${prefix}timed out after ${timeoutMs / 1000} s: ${result}`);
     }
     await sleep(POLL_INTERVAL_MS, signal);
   }
 }
 
 /** Returns the `run_id` of the proxy and of its Redis servers, omitting those that do not reply. */
-async function fetchRunIds({ broker, access }: Upgrade, proxy: NodeAddress): Promise<string[]> {
-  const nodes = (await broker.proxy(proxy))?.nodes ?? [];
+async function fetchRunIds({ access }: Upgrade, proxy: ProxyStatus): Promise<string[]> {
   const servers = [
-    { address: proxy, login: access.proxies },
-    ...nodes.map(({ address }) => ({ address, login: access.servers })),
+    { address: proxy.address, login: access.proxies },
+    ...proxy.nodes.map(({ address }) => ({ address, login: access.servers })),
   ];
   const infos = await Promise.all(
     servers.map(({ address, login }) =>
