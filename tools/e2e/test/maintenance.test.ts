@@ -87,9 +87,18 @@ it('a rolling restart of all proxies and servers under load loses no key', async
   const { port } = host.address() as AddressInfo;
   const script = `fetch('http://127.0.0.1:${port}/{address}').then((r) => process.exit(r.ok ? 0 : 1))`;
   const members = memberAddresses(await clusterDocument(cluster.brokerUrl, 'demo'));
-  const end = await undermoon('upgrade', 'demo', '--run', `${process.execPath} -e "${script}"`);
+  // The next test needs the spare at once. upgrade-resume.test.ts restarts one.
+  const spare = cluster.proxies.find(({ address }) => !members.includes(address))!;
+  const end = await undermoon(
+    'upgrade',
+    'demo',
+    '--done',
+    spare.address,
+    '--run',
+    `${process.execPath} -e "${script}"`,
+  );
   expect(end).toMatchObject({ code: 0, stderr: '' });
-  expect(end.stdout).toContain('cluster demo: 3 proxies restarted\nThis command does not cover');
+  expect(end.stdout).toContain('cluster demo: 2 proxies restarted\nThis command does not cover');
   host.close();
   await probe.stop();
   console.info(`longest write: ${Math.round(probe.getMaxLatencyMs(from))} ms`);
