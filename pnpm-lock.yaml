@@ -224,6 +224,9 @@ importers:
       '@undermoon/local-cluster':
         specifier: workspace:*
         version: link:../../packages/local-cluster
+      '@undermoon/machine':
+        specifier: workspace:*
+        version: link:../../packages/machine
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../../packages/resp
@@ -655,9 +658,6 @@ importers:
 
   packages/local-cluster:
     dependencies:
-      '@peculiar/x509':
-        specifier: 'catalog:'
-        version: 3.1.0(@peculiar/asn1-schema@3.1.1(asn1js@4.1.0))(asn1js@4.1.0)
       '@undermoon/admin':
         specifier: workspace:*
         version: link:../admin
@@ -667,6 +667,9 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../cluster-meta
+      '@undermoon/machine':
+        specifier: workspace:*
+        version: link:../machine
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime
@@ -676,9 +679,6 @@ importers:
       ioredis:
         specifier: 'catalog:'
         version: 6.0.0(supports-color@7.2.0)
-      reflect-metadata:
-        specifier: 'catalog:'
-        version: 0.2.2
       undermoon-broker:
         specifier: workspace:*
         version: link:../../apps/undermoon-broker
@@ -695,6 +695,33 @@ importers:
       fast-check:
         specifier: 'catalog:'
         version: 4.10.2
+
+  packages/machine:
+    dependencies:
+      '@peculiar/x509':
+        specifier: 'catalog:'
+        version: 3.1.0(@peculiar/asn1-schema@3.1.1(asn1js@4.1.0))(asn1js@4.1.0)
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../admin
+      '@undermoon/broker-api':
+        specifier: workspace:*
+        version: link:../broker-api
+      '@undermoon/broker-core':
+        specifier: workspace:*
+        version: link:../broker-core
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../resp
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../runtime
+      reflect-metadata:
+        specifier: 'catalog:'
+        version: 0.2.2
+      undici:
+        specifier: 'catalog:'
+        version: 7.30.2
 
   packages/migration:
     dependencies:
@@ -962,6 +989,9 @@ importers:
       '@undermoon/local-cluster':
         specifier: workspace:*
         version: link:../../packages/local-cluster
+      '@undermoon/machine':
+        specifier: workspace:*
+        version: link:../../packages/machine
       '@undermoon/operator-core':
         specifier: workspace:*
         version: link:../../packages/operator-core

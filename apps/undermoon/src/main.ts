@@ -5,6 +5,7 @@ import { parseCommandLine } from './command-line.ts';
 import { loadCommands } from './commands/all-commands.ts';
 import { CommandError } from './errors.ts';
 import { buildHelp } from './help.ts';
+import { readMachineDefaults } from './machine/defaults.ts';
 
 /** Runs a command line and returns the exit code. */
 export async function main(argv: readonly string[], version: string): Promise<number> {
@@ -19,6 +20,9 @@ export async function main(argv: readonly string[], version: string): Promise<nu
         process.stdout.write(`undermoon/${version}\n`);
         return EXIT_CODES.ok;
       case 'run':
+        if (request.command.flags.some(({ name }) => name === 'broker' || name === 'key-file')) {
+          Object.assign(process.env, readMachineDefaults(request.invocation));
+        }
         return await request.command.run(request.invocation);
     }
   } catch (error) {

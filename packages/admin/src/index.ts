@@ -123,6 +123,8 @@ export { watchCluster } from './status/watch-cluster.ts';
 export type { WatchClusterOptions } from './status/watch-cluster.ts';
 export type { ClusterEvents } from './status/cluster-events.ts';
 export type { NodeProbe } from './node-probe.ts';
+export { findAvailabilityProblems } from './status/availability.ts';
+export type { FailoverConditions } from './status/availability.ts';
 export { findClusterProblems, findProblems } from './status/problems.ts';
 export type { Problem, Severity } from './status/problem.ts';
 export { diagnose } from './doctor/diagnose.ts';

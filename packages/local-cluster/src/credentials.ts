@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
-import { createCertificateAuthority } from './certificate-authority.ts';
+import { createAuthority, issueCertificate } from '@undermoon/machine/certificates';
 import type { ProgramSettings } from './local-process.ts';
 import type { ClusterSettings } from './options.ts';
 
@@ -37,11 +37,11 @@ export async function generateCredentials(
     return file;
   };
   const writeCertificates = async (): Promise<CredentialFiles['tls']> => {
-    const authority = await createCertificateAuthority();
+    const authority = await createAuthority('undermoon local CA');
     const hosts = [host, 'localhost'];
-    const { cert, key } = await authority.issue({ commonName: 'undermoon', hosts });
+    const { cert, key } = await issueCertificate(authority, { commonName: 'undermoon', hosts });
     return {
-      caFile: write('ca.crt', authority.ca),
+      caFile: write('ca.crt', authority.cert),
       certFile: write('tls.crt', cert),
       keyFile: write('tls.key', key),
     };

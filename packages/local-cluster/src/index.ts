@@ -19,5 +19,3 @@ export { startCluster } from './start-cluster.ts';
 export type { WorkloadReport } from './tour-workload.ts';
 export { runTour } from './tour.ts';
 export type { TourOptions, TourStep } from './tour.ts';
-export { createCertificateAuthority } from './certificate-authority.ts';
-export type { CertificateAuthority, CertificateRequest } from './certificate-authority.ts';

@@ -9,7 +9,7 @@ import tls from 'node:tls';
 import { silentLogger, type TlsOptions } from '@undermoon/runtime';
 import { TlsContext } from '@undermoon/runtime/node';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { createCertificateAuthority } from '../src/certificate-authority.ts';
+import { createAuthority, issueCertificate } from '@undermoon/machine/certificates';
 
 interface Files {
   readonly certFile: string;
@@ -27,11 +27,15 @@ async function createFiles(host = '127.0.0.1'): Promise<Files> {
 }
 
 async function replaceFiles(files: Files, host: string, days: number): Promise<void> {
-  const authority = await createCertificateAuthority();
-  const { cert, key } = await authority.issue({ commonName: 'test', hosts: [host], days });
+  const authority = await createAuthority('undermoon local CA');
+  const { cert, key } = await issueCertificate(authority, {
+    commonName: 'test',
+    hosts: [host],
+    days,
+  });
   await writeFile(files.certFile, cert);
   await writeFile(files.keyFile, key);
-  await writeFile(files.caFile, authority.ca);
+  await writeFile(files.caFile, authority.cert);
 }
 
 /** Serves HTTP. The body of a response is the kind of its connection. */

@@ -8,7 +8,7 @@ const KEY_FLAG: Flag = {
   value: 'path',
   doc: 'File with the encryption key (default: $UNDERMOON_BACKUP_KEY_FILE)',
 };
-const KEEP_FLAG: Flag = {
+export const KEEP_FLAG: Flag = {
   name: 'keep',
   value: 'duration',
   doc: 'Delete older backups, as in 48h or 7d (default: delete nothing)',

@@ -15,12 +15,12 @@ import {
 import { findSyncFailures } from './sync-failures.ts';
 
 /** What the system can do by itself. It affects only the advice, not which problems are found. */
-interface Conditions {
+export interface FailoverConditions {
   readonly canFailOver: boolean;
   readonly hasSpare: boolean;
 }
 
-interface ClusterConditions extends Conditions {
+interface ClusterConditions extends FailoverConditions {
   /** The cluster's Redis servers that do not reply, or that get no traffic after a restart. */
   readonly down: ReadonlySet<string | null>;
   /** The cluster's Redis servers that cannot write to disk. */
@@ -37,7 +37,7 @@ const OLD_METADATA_CODES = new Set(['PROXY_NOT_SERVING', 'WRONG_ROLE', 'REPLICA_
 export function findAvailabilityProblems(
   snapshot: Snapshot,
   cluster: ClusterName,
-  conditions: Conditions = { canFailOver: true, hasSpare: true },
+  conditions: FailoverConditions = { canFailOver: true, hasSpare: true },
 ): Problem[] {
   const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
   const blocked = snapshot.blocked.filter((failover) => failover.cluster === cluster);
@@ -167,7 +167,7 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
   ];
 }
 
-function awaitMetadata(message: string, { canFailOver }: Conditions): ProblemDetails {
+function awaitMetadata(message: string, { canFailOver }: FailoverConditions): ProblemDetails {
   const remediation = canFailOver ? 'Coordinators are sending it the current metadata' : null;
   return { message, remediation, fix: CHECK_COORDINATOR };
 }

@@ -26,6 +26,8 @@ export interface CommandSyntax {
   readonly name: string;
   /** The names of the required positional arguments. */
   readonly args: readonly string[];
+  /** The name of one further argument that may be omitted. */
+  readonly optional?: string;
   /** The name of any number of further arguments. After a required one, they may start with a dash, as in `-@admin`. */
   readonly rest?: string;
   readonly flags: readonly Flag[];
@@ -57,8 +59,9 @@ export const COMMON_FLAGS: readonly Flag[] = [
 const ESCAPE = '\0';
 
 /** Formats a command and its arguments in the syntax of cac: `user set <cluster> <user> [...rules]`. */
-export function formatUsage({ name, args, rest }: CommandSyntax): string {
-  return [name, ...args.map((arg) => `<${arg}>`), ...(rest ? [`[...${rest}]`] : [])].join(' ');
+export function formatUsage({ name, args, optional, rest }: CommandSyntax): string {
+  const last = rest ? `...${rest}` : optional;
+  return [name, ...args.map((arg) => `<${arg}>`), ...(last ? [`[${last}]`] : [])].join(' ');
 }
 
 /** Formats a flag in the syntax of cac: `-n, --count <number>`. */
@@ -107,7 +110,7 @@ export function parseCommand(
     const missing = syntax.args[args.length];
     const text = missing
       ? `${syntax.name} requires <${missing}>. Usage: ${program} ${command.rawName}`
-      : `unexpected argument ${JSON.stringify(args[syntax.args.length])}`;
+      : `unexpected argument ${JSON.stringify(args[command.args.length])}`;
     throw errors.invalid(text, 'UNEXPECTED_ARGUMENT');
   }
   return { args, flags };

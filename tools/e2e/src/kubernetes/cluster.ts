@@ -1,6 +1,6 @@
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import { KINDS, type KubernetesObject } from '@undermoon/kubernetes-client';
-import { createCertificateAuthority } from '@undermoon/local-cluster';
+import { createAuthority, issueCertificate } from '@undermoon/machine/certificates';
 import { UNDERMOON, type UndermoonStatus } from '@undermoon/operator-core';
 import { RawClient, until, within } from '@undermoon/testkit';
 import { z } from 'zod';
@@ -225,10 +225,14 @@ export class TestedCluster {
     const { name, namespace } = this;
     const services = [name, `*.${name}-storage`, `${name}-broker`, `*.${name}-broker`];
     const hosts = services.map((service) => `${service}.${namespace}.svc.cluster.local`);
-    const authority = await createCertificateAuthority();
-    const { cert, key } = await authority.issue({ commonName: name, hosts });
-    await this.applySecret(secretName, { 'tls.crt': cert, 'tls.key': key, 'ca.crt': authority.ca });
-    return authority.ca;
+    const authority = await createAuthority('undermoon local CA');
+    const { cert, key } = await issueCertificate(authority, { commonName: name, hosts });
+    await this.applySecret(secretName, {
+      'tls.crt': cert,
+      'tls.key': key,
+      'ca.crt': authority.cert,
+    });
+    return authority.cert;
   }
 
   /** Returns a value of the generated Secret. */

@@ -1,0 +1,144 @@
+import type { Command, Flag } from '../command-line.ts';
+import type * as Actions from '../machine/actions.ts';
+import { KEEP_FLAG } from './backup.ts';
+import { JSON_FLAG } from './broker-target.ts';
+import { YES_FLAG } from './confirm.ts';
+
+const DRY_RUN_FLAG: Flag = {
+  name: 'dry-run',
+  doc: 'Print every action and file, and change nothing',
+};
+const ADDRESS_FLAG: Flag = {
+  name: 'address',
+  value: 'ip',
+  doc: 'IPv4 address at which other machines and clients reach this one',
+};
+const PROGRAM_FLAGS: readonly Flag[] = [
+  { name: 'engine', value: 'path', doc: 'Redis or Valkey server (default: as before, or PATH)' },
+  { name: 'etcd', value: 'path', doc: 'etcd binary (default: as before, or PATH)' },
+  DRY_RUN_FLAG,
+];
+
+function runLazily(action: Exclude<keyof typeof Actions, 'runAction'>): Command['run'] {
+  return async (invocation) => {
+    const actions = await import('../machine/actions.ts');
+    return actions.runAction(actions[action], invocation);
+  };
+}
+
+/** `undermoon init`, `join` and `machine …`. */
+export const MACHINE_COMMANDS: readonly Command[] = [
+  {
+    name: 'init',
+    args: ['name'],
+    summary: 'Set up the first machine of a production cluster.',
+    details:
+      'Needs root, systemd, etcd, and Redis or Valkey. Prints the command for the other machines.',
+    flags: [
+      ADDRESS_FLAG,
+      {
+        name: 'maxmemory',
+        value: 'size',
+        doc: 'For each of the two Redis servers, as in 4gb (default: a third of the memory)',
+      },
+      ...PROGRAM_FLAGS,
+    ],
+    examples: ['undermoon init demo --address 10.0.0.1'],
+    run: runLazily('init'),
+  },
+  {
+    name: 'join',
+    args: [],
+    optional: 'token',
+    summary: 'Add this machine to a cluster.',
+    details:
+      'Pass - to read the token from stdin. Without a token, it finishes an interrupted join, or makes this machine a control machine if there are fewer than three.',
+    flags: [ADDRESS_FLAG, ...PROGRAM_FLAGS],
+    examples: ['undermoon join umj1.…', 'undermoon join - < join.token'],
+    run: runLazily('join'),
+  },
+  {
+    name: 'machine invite',
+    args: [],
+    summary: 'Print a join command for more machines.',
+    details: 'Its token gives full control of the cluster. "undermoon token revoke" ends it early.',
+    flags: [
+      { name: 'ttl', value: 'duration', doc: 'How long it is valid (default: 1h)' },
+      JSON_FLAG,
+    ],
+    examples: ['undermoon machine invite --ttl 10m'],
+    run: runLazily('invite'),
+  },
+  {
+    name: 'machine list',
+    args: [],
+    summary: 'Show the role, version and health of each machine.',
+    flags: [JSON_FLAG],
+    examples: ['undermoon machine list'],
+    run: runLazily('list'),
+  },
+  {
+    name: 'machine upgrade',
+    args: [],
+    summary: 'Restart the services here with the installed versions.',
+    details:
+      'Run it on every machine, at once if you like: they take turns. It also rolls back, and applies changes to *.local.conf.',
+    flags: PROGRAM_FLAGS,
+    examples: ['undermoon machine upgrade'],
+    run: runLazily('upgrade'),
+  },
+  {
+    name: 'machine backup',
+    args: ['location'],
+    summary: 'Run a continuous backup as a service on this machine.',
+    details:
+      'The location is a directory or s3://bucket/prefix. The AWS_* variables are stored for the service.',
+    flags: [KEEP_FLAG, DRY_RUN_FLAG],
+    examples: ['undermoon machine backup s3://backups/demo --keep 7d'],
+    run: runLazily('backup'),
+  },
+  {
+    name: 'machine remove',
+    args: ['address'],
+    summary: 'Take a running or lost machine out of the cluster.',
+    details: 'To replace a lost machine, remove it first: etcd admits no member while one is down.',
+    flags: [YES_FLAG, DRY_RUN_FLAG],
+    examples: ['undermoon machine remove 10.0.0.2'],
+    run: runLazily('remove'),
+  },
+  {
+    name: 'machine reset',
+    args: [],
+    summary: "Stop and delete this machine's services and data.",
+    flags: [{ name: 'force', doc: 'Even if it may still be a member' }, YES_FLAG, DRY_RUN_FLAG],
+    examples: ['undermoon machine reset'],
+    run: runLazily('reset'),
+  },
+  {
+    name: 'machine rotate',
+    args: [],
+    optional: 'token',
+    summary: 'Replace the internal passwords, tokens and CAs.',
+    details:
+      'Run it without a token on one machine. It prints the command for the others. Pass - to read the token from stdin.',
+    flags: [DRY_RUN_FLAG, { name: 'service', doc: 'Used by the unit undermoon-rotate' }],
+    examples: ['undermoon machine rotate'],
+    run: runLazily('rotate'),
+  },
+  {
+    name: 'machine recover',
+    args: [],
+    summary: 'Continue after two control machines were lost for good.',
+    flags: [YES_FLAG, DRY_RUN_FLAG],
+    examples: ['undermoon machine recover'],
+    run: runLazily('recover'),
+  },
+  {
+    name: 'machine sync',
+    args: [],
+    summary: 'Renew certificates that are due. A timer runs this.',
+    flags: [DRY_RUN_FLAG],
+    examples: ['undermoon machine sync'],
+    run: runLazily('sync'),
+  },
+];

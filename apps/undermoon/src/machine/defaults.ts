@@ -1,0 +1,35 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { parseEnv } from 'node:util';
+
+import type { Invocation } from '../command-line.ts';
+
+/** `PATHS.cli` of `@undermoon/machine`, which other commands should not have to load. Only root can read it. */
+const FILE = '/etc/undermoon/cli.conf';
+
+/** Returns the variables that connect a command to the cluster that this machine has joined. */
+export function readMachineDefaults(invocation: Invocation): Invocation['env'] {
+  if (process.getuid?.() !== 0 || !existsSync(FILE)) return {};
+  const broker = invocation.text('broker') ?? invocation.env['UNDERMOON_BROKER'] ?? '';
+  // A command that is meant for the cluster of "undermoon up" must not reach production.
+  if (broker === '' && existsSync('.undermoon/run.json')) return {};
+  return selectDefaults({ ...parseEnv(readFileSync(FILE, 'utf8')) }, invocation.env, broker);
+}
+
+/** Leaves out what the user has set in any form, and everything if `broker` names another cluster's. */
+export function selectDefaults(
+  defaults: Invocation['env'],
+  env: Invocation['env'],
+  broker: string,
+): Invocation['env'] {
+  const own = new Set(['', ...(defaults['UNDERMOON_BROKER']?.split(',') ?? [])]);
+  if (!broker.split(',').every((url) => own.has(url.replaceAll(/^https:\/\/|\/$/g, '')))) return {};
+  const given = new Set(Object.keys(env).map(toSetting));
+  return Object.fromEntries(
+    Object.entries(defaults).filter(([name]) => !given.has(toSetting(name))),
+  );
+}
+
+/** A secret and its file are one setting, and so are all AWS variables. */
+function toSetting(name: string): string {
+  return name.startsWith('AWS_') ? 'AWS' : name.replace(/_FILE$/, '');
+}

@@ -1,0 +1,117 @@
+// etcd's membership changes only on an operator's command, one member at a time, and new members start as learners.
+// etcd admits one learner at a time, which serializes concurrent joins.
+import { existsSync } from 'node:fs';
+import { recoverMetadata } from '@undermoon/admin';
+
+import { getPeerUrl } from './config-files.ts';
+import { refuse } from './errors.ts';
+import { succeeds, type MachineOptions } from './host.ts';
+import { CONTROL_MACHINES, PATHS } from './layout.ts';
+import { openMachine, runOnHost, type Machine } from './machine.ts';
+
+/** Starts etcd, the broker and the coordinator, unless there are enough control machines without this one. */
+export async function startControlPlane(machine: Machine): Promise<void> {
+  const { host } = machine;
+  if (machine.state.bootstrapsEtcd === true) {
+    await machine.startService('etcd', 'enable', '--now');
+    await machine.configure({ bootstrapsEtcd: undefined });
+  } else {
+    // The others may need this member for their quorum.
+    if (existsSync(PATHS.etcdData)) await host.systemctl('start', 'undermoon-etcd');
+    await host.retry('check whether etcd needs another member', () => addLearner(machine));
+    const { address, controlMachines } = machine.state;
+    const etcdPeers = [...new Set([...controlMachines, address])];
+    if (etcdPeers.length > CONTROL_MACHINES) return;
+    await machine.configure({ etcdPeers });
+    await host.systemctl('enable', '--now', 'undermoon-etcd');
+    await host.retry('promote the etcd member', () => promoteLearner(machine));
+  }
+  await machine.startService('broker', 'enable', '--now');
+  await machine.startService('coordinator', 'enable', '--now');
+}
+
+/** Afterwards the machine is a member exactly if there is room for it among the voters. */
+async function addLearner(machine: Machine): Promise<string | null> {
+  const members = await machine.listMembers();
+  const { address, controlMachines } = machine.state;
+  const own = members.find((member) => member.address === address);
+  const hasData = existsSync(PATHS.etcdData);
+  if (own === undefined && hasData) {
+    refuse(
+      'this machine was removed from the cluster. Run "undermoon machine reset", then join with a new token',
+    );
+  }
+  // Raft is unsafe if a member forgets its log.
+  if (own !== undefined && own.name !== '' && !hasData) {
+    refuse(
+      `etcd still has a member at this address. Run "undermoon machine remove ${address}" on another machine, then repeat this command`,
+    );
+  }
+  if (controlMachines.length >= CONTROL_MACHINES) {
+    // Another machine was promoted just before this one became a learner.
+    if (own?.isLearner === true) await machine.withEtcd((etcd) => etcd.removeMember(own.id));
+    return null;
+  }
+  if (own !== undefined) return null;
+  const learner = members.find(({ isLearner }) => isLearner)?.address;
+  if (learner !== undefined)
+    return `${learner} is joining. If it has given up, run "undermoon machine remove ${learner}"`;
+  await machine.withEtcd((etcd) => etcd.addLearner(getPeerUrl(address)));
+  return addLearner(machine);
+}
+
+async function promoteLearner(machine: Machine): Promise<string | null> {
+  const own = (await machine.listMembers()).find(
+    ({ address }) => address === machine.state.address,
+  );
+  if (own === undefined)
+    refuse('this machine was removed while it was joining. Run "undermoon machine reset"');
+  if (!own.isLearner) return null;
+  // The name arrives through Raft, which proves that the member runs and can reach the leader.
+  if (own.name === '')
+    return 'it has not started. See "journalctl -u undermoon-etcd", and check that the firewalls allow port 2380';
+  await machine.withEtcd((etcd) => etcd.promoteMember(own.id));
+  return promoteLearner(machine);
+}
+
+/** Options of the operations that ask before they delete something. */
+export interface ConfirmOptions extends MachineOptions {
+  /** Called once the checks have passed, except in a dry run. Reject to cancel. */
+  readonly confirm?: (() => Promise<void>) | undefined;
+}
+
+/**
+ * Makes this machine the only control machine after the others were lost for good, and brings the metadata up to date
+ * from the proxies. The lost machines must be reset before they return, or they would form a second control plane.
+ * @returns The addresses of the proxies that did not reply.
+ * @throws MachineError REFUSED while another etcd member responds
+ */
+export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly string[]> {
+  return runOnHost(options, ['confirm'], async (host) => {
+    const machine = await openMachine(host, { lock: true });
+    if (!existsSync(PATHS.etcdData))
+      refuse('this machine has no etcd data. Run the command on the surviving control machine');
+    const hasQuorum = await succeeds(machine.listMembers());
+    const { address, controlMachines } = machine.state;
+    for (const other of controlMachines.filter((each) => each !== address)) {
+      if (!hasQuorum && !(await succeeds(machine.withEtcd((etcd) => etcd.getStatus(), [other]))))
+        continue;
+      refuse(
+        'another etcd member is running, so a recovery would split the control plane. See "undermoon machine list", and use "undermoon machine remove" for one lost machine',
+      );
+    }
+    if (!host.isDryRun) await options.confirm?.();
+    // The surviving member may lack the last changes, so no coordinator may act on its metadata yet.
+    await host.systemctl('stop', 'undermoon-coordinator', 'undermoon-broker');
+    if (!hasQuorum) await host.systemctl('start', 'undermoon-etcd-recovery');
+    await machine.startService('etcd', 'start');
+    await machine.save({ controlMachines: [address] });
+    await machine.startService('broker', 'start');
+    let unreachable: readonly string[] = [];
+    await host.step('run undermoon recover', async () => {
+      ({ unreachable } = await recoverMetadata(machine.admin));
+    });
+    await machine.startService('coordinator', 'start');
+    return unreachable;
+  });
+}

@@ -1,0 +1,13 @@
+export { recoverMachine, type ConfirmOptions } from './control-plane.ts';
+export { MachineError, type MachineErrorCode } from './errors.ts';
+export type { MachineEvent, MachineOptions } from './host.ts';
+export { initMachine, inviteMachine, joinMachine } from './join.ts';
+export type { InitOptions, Invitation, InviteOptions, JoinOptions } from './join.ts';
+export { PATHS, PORTS } from './layout.ts';
+export { listMachines, type MachineInfo, type MachineList } from './list.ts';
+export { removeMachine, resetMachine, type RemoveOptions, type ResetOptions } from './remove.ts';
+export type { ProgramOptions } from './requirements.ts';
+export { rotateMachine, runRotation, type RotateOptions, type RotationResult } from './rotate.ts';
+export { installBackupService, syncMachine, type BackupServiceOptions } from './services.ts';
+export type { BackupService } from './state.ts';
+export { upgradeMachine } from './upgrade.ts';

@@ -1,0 +1,122 @@
+// A join token is `umj1.` and the base64url of: the SHA-256 hash of the CA's public key, a random secret, and the
+// brokers' addresses. The hash covers only the key (RFC 7469), because a rotated CA is presented cross-signed.
+import { Buffer } from 'node:buffer';
+import { createHash, randomBytes, X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { connect } from 'node:tls';
+import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
+import { getErrorMessage } from '@undermoon/runtime';
+import { Agent } from 'undici';
+
+import { MachineError } from './errors.ts';
+import { derive, unseal } from './seal.ts';
+import type { Bundle } from './state.ts';
+
+const PREFIX = 'umj1.';
+const HASH_BYTES = 32;
+const SECRET_BYTES = 32;
+const HANDSHAKE_TIMEOUT_MS = 5000;
+const INVITE = 'Run "undermoon machine invite" on a machine of the cluster for a new one';
+
+/** What the broker stores, sealed, for the holder of a join token. */
+export interface JoinPayload {
+  readonly bundle: Bundle;
+  readonly controlMachines: readonly string[];
+  readonly engineVersion: string;
+  readonly createsCluster: boolean;
+}
+
+export interface FetchedPayload extends JoinPayload {
+  /** The local end of the route to the broker. */
+  readonly localAddress: string | undefined;
+  readonly clockOffsetMs: number;
+}
+
+export function createJoinToken(ca: string, brokers: readonly string[]): string {
+  const parts = [hashKey(ca), randomBytes(SECRET_BYTES), Buffer.from(brokers.join())];
+  return PREFIX + Buffer.concat(parts).toString('base64url');
+}
+
+/** The broker token with which the payload is fetched. The encryption key cannot be derived from it. */
+export function getBearer(token: string): string {
+  return `umt_${derive(token, 'bearer').toString('base64url')}`;
+}
+
+export function namesAuthority(token: string, ca: string | Buffer): boolean {
+  return parseToken(token).hash.equals(hashKey(ca));
+}
+
+/** Tries each broker in turn. Nothing is sent to one that cannot prove that the token's CA has certified it. */
+export async function fetchPayload(token: string): Promise<FetchedPayload> {
+  const failures: string[] = [];
+  for (const broker of parseToken(token).brokers) {
+    try {
+      return await fetchFrom(new URL(`https://${broker}`), token);
+    } catch (error) {
+      if (error instanceof BrokerClientError && error.status === 401) {
+        throw new MachineError(
+          'TOKEN',
+          `the token has expired, was revoked or was altered. ${INVITE}`,
+        );
+      }
+      failures.push(`${broker}: ${getErrorMessage(error)}`);
+    }
+  }
+  const fix =
+    'Check the firewall and this machine\'s clock. If the token is outdated, get a new one with "undermoon machine invite"';
+  throw new MachineError(
+    'TOKEN',
+    `cannot use any broker in the token (${failures.join('; ')}). ${fix}`,
+  );
+}
+
+async function fetchFrom(url: URL, token: string): Promise<FetchedPayload> {
+  const { issuer, localAddress } = await readIssuer(url);
+  if (issuer === undefined || !namesAuthority(token, issuer)) {
+    throw new Error("its certificate is not from the token's CA");
+  }
+  // Anyone can present the CA's certificate. Only this second handshake verifies the broker.
+  const ca = new X509Certificate(issuer).toString();
+  const tls = { ca, allowPartialTrustChain: true, rejectUnauthorized: true };
+  const dispatcher = new Agent({ connect: tls });
+  const broker = createBrokerClient({ brokers: [url.origin], token: getBearer(token), dispatcher });
+  try {
+    const { payload, time } = await broker.joinPayload();
+    const opened = unseal<JoinPayload>(token, payload);
+    if (opened === null) throw new Error('it sent a payload that was not sealed with the token');
+    return { ...opened, localAddress, clockOffsetMs: Date.now() - time };
+  } finally {
+    await dispatcher.destroy();
+  }
+}
+
+async function readIssuer(
+  url: URL,
+): Promise<{ issuer: Buffer | undefined; localAddress: string | undefined }> {
+  const socket = connect({ host: url.hostname, port: Number(url.port), rejectUnauthorized: false });
+  socket.setTimeout(HANDSHAKE_TIMEOUT_MS, () => socket.destroy(new Error('connection timed out')));
+  try {
+    await once(socket, 'secureConnect');
+    const leaf: { issuerCertificate?: { raw: Buffer } } = socket.getPeerCertificate(true);
+    return { issuer: leaf.issuerCertificate?.raw, localAddress: socket.localAddress };
+  } finally {
+    socket.destroy();
+  }
+}
+
+function parseToken(token: string): { hash: Buffer; brokers: string[] } {
+  const bytes = Buffer.from(token.slice(PREFIX.length), 'base64url');
+  const brokers = bytes.toString('latin1', HASH_BYTES + SECRET_BYTES).split(',');
+  if (!token.startsWith(PREFIX) || !brokers.every((broker) => /^[\d.]+:\d+$/.test(broker))) {
+    throw new MachineError(
+      'TOKEN',
+      `the token is incomplete or does not start with "${PREFIX}". ${INVITE}`,
+    );
+  }
+  return { hash: bytes.subarray(0, HASH_BYTES), brokers };
+}
+
+function hashKey(certificate: string | Buffer): Buffer {
+  const key = new X509Certificate(certificate).publicKey.export({ type: 'spki', format: 'der' });
+  return createHash('sha256').update(key).digest();
+}

@@ -1,0 +1,62 @@
+import { getProxyHealth, getStatus } from '@undermoon/admin';
+
+import { CONTROL_MACHINES, PORTS } from './layout.ts';
+import { openMachine, runOnHost } from './machine.ts';
+
+/** A machine of the cluster. What its proxy reports is `null` if that does not reply. */
+export interface MachineInfo {
+  readonly address: string;
+  /** It is a voting member of etcd, and runs a broker and a coordinator. */
+  readonly isControl: boolean;
+  /** `null` for a spare. */
+  readonly cluster: string | null;
+  readonly version: string | null;
+  /** Unix seconds. */
+  readonly certificateExpiresAt: number | null;
+  /** `null` if it is healthy. */
+  readonly problem: string | null;
+}
+
+/** The result of `listMachines`. */
+export interface MachineList {
+  /** The address of this machine. */
+  readonly self: string;
+  readonly machines: readonly MachineInfo[];
+  /** Why the loss of one machine could cause an outage, or `null` if any one may fail. */
+  readonly risk: string | null;
+}
+
+/**
+ * Lists the machines, and checks each of their services.
+ * @throws MachineError FAILED if etcd has no quorum or no broker responds
+ */
+export function listMachines(): Promise<MachineList> {
+  return runOnHost({}, [], async (host) => {
+    const machine = await openMachine(host);
+    const addresses = await machine.listAddresses();
+    const { controlMachines, address: self } = machine.state;
+    const [{ snapshot, clusters }, ...controlProblems] = await Promise.all([
+      getStatus(machine.admin),
+      ...controlMachines.map((address) => machine.checkControl([address])),
+    ]);
+    const machines = addresses.map((address) => {
+      const proxy = snapshot.proxies.find((each) => each.address === `${address}:${PORTS.proxy}`);
+      const { cluster = null, version = null, certificateExpiresAt = null } = proxy ?? {};
+      const health = proxy === undefined ? 'not registered' : getProxyHealth(proxy);
+      const index = controlMachines.indexOf(address);
+      const problem = health === 'ok' ? (controlProblems[index] ?? null) : `proxy ${health}`;
+      return { address, isControl: index !== -1, cluster, version, certificateExpiresAt, problem };
+    });
+    const risks = [...controlProblems, ...clusters.flatMap(({ problems }) => problems)];
+    if (controlMachines.length < CONTROL_MACHINES) {
+      const candidate = machines.find(({ isControl, problem }) => !isControl && problem === null);
+      const fix = candidate
+        ? `Run "undermoon join" on ${candidate.address}`
+        : 'Join another machine';
+      risks.unshift(
+        `there are ${controlMachines.length} of ${CONTROL_MACHINES} control machines. ${fix}`,
+      );
+    }
+    return { self, machines, risk: risks.find((risk) => risk !== null) ?? null };
+  });
+}

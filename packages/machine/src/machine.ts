@@ -1,0 +1,247 @@
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import {
+  createClusterAccess,
+  listProxies,
+  runOperation,
+  type AdminOptions,
+} from '@undermoon/admin';
+import type { BrokerClient } from '@undermoon/broker-api/client';
+import { EtcdClient, type EtcdMember } from '@undermoon/broker-core/etcd';
+import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
+import { findUnknownOption, getErrorMessage } from '@undermoon/runtime';
+
+import { issueCertificate, type Certificate } from './certificates.ts';
+import { listBrokers, renderConfigs, renderCredentials } from './config-files.ts';
+import { MachineError, refuse } from './errors.ts';
+import { Host, succeeds, type MachineOptions } from './host.ts';
+import { CONTROL_SERVICES, PATHS, PORTS, REDIS_PORTS, type ControlService } from './layout.ts';
+import { isRoot } from './requirements.ts';
+import { listAccepted, readState, type MachineState } from './state.ts';
+import { renderUnits } from './unit-files.ts';
+
+const CERTIFICATE_DAYS = 90;
+/** A day before `undermoon status` would warn. */
+const RENEWAL_MS = 31 * 86_400_000;
+const ETCD_TLS = {
+  caFile: PATHS.etcdCa,
+  certFile: PATHS.etcdCertificate,
+  keyFile: PATHS.etcdCertificate,
+};
+const ETCD_TIMEOUT_MS = 2000;
+const REDIS_TIMEOUTS = { connectTimeoutMs: 5000, commandTimeoutMs: 10_000 };
+
+/** The etcd keys of this package. The brokers' keys have another prefix. */
+export const ETCD_PREFIX = '/undermoon-machines/';
+
+export interface Member extends EtcdMember {
+  readonly address: string;
+}
+
+/** The entry point of every operation. It rejects only with a `MachineError`, and releases the machine's lock. */
+export async function runOnHost<Options extends MachineOptions, Result>(
+  options: Options,
+  ownOptions: readonly (keyof Options & string)[],
+  operation: (host: Host) => Promise<Result>,
+): Promise<Result> {
+  const unknown = findUnknownOption(options, ['dryRun', 'onProgress', ...ownOptions]);
+  if (unknown !== null) throw new MachineError('INVALID_OPTION', unknown);
+  const host = new Host(options);
+  try {
+    return await operation(host);
+  } catch (cause) {
+    if (cause instanceof MachineError) throw cause;
+    throw new MachineError('FAILED', getErrorMessage(cause), { cause });
+  } finally {
+    await host.unlock();
+  }
+}
+
+/** Loads the state. To change it, an operation must hold the lock. */
+export async function openMachine(
+  host: Host,
+  { lock = false }: { lock?: boolean } = {},
+): Promise<Machine> {
+  if (!isRoot()) refuse('the command must run as root. Repeat it with sudo');
+  if (lock) await host.lock();
+  const state = await readState();
+  if (state === null)
+    refuse(
+      'this machine belongs to no cluster. Run "undermoon init <name>" or "undermoon join <token>"',
+    );
+  return new Machine(host, state);
+}
+
+/** This machine: its state, the files that follow from it, and its access to the cluster. */
+export class Machine {
+  readonly host: Host;
+  state: MachineState;
+
+  constructor(host: Host, state: MachineState) {
+    this.host = host;
+    this.state = state;
+  }
+
+  get proxyAddress(): string {
+    return `${this.state.address}:${PORTS.proxy}`;
+  }
+
+  get admin(): AdminOptions {
+    const [secrets] = listAccepted(this.state, 'secrets');
+    return {
+      broker: listBrokers(this.state).join(),
+      token: secrets.brokerToken,
+      credentials: {
+        proxies: { username: 'undermoon', password: secrets.controlPassword },
+        servers: { username: null, password: secrets.redisPassword },
+      },
+      tls: {
+        ca: listAccepted(this.state, 'authorities')
+          .map(({ ca }) => ca.cert)
+          .join(''),
+      },
+      backendTls: true,
+    };
+  }
+
+  /** Stores the state first, so that a repeated command derives the same credentials. Renews certificates as needed. */
+  async save(changes: Partial<MachineState> = {}): Promise<void> {
+    this.state = { ...this.state, ...changes };
+    const [{ ca, crossCertificates, etcdCa }] = listAccepted(this.state, 'authorities');
+    const certificate = await this.#renew(PATHS.certificate, ca, crossCertificates || ca.cert);
+    const etcdCertificate = await this.#renew(PATHS.etcdCertificate, etcdCa, '');
+    await this.host.write(`the state and credentials in ${PATHS.config}`, [
+      { path: PATHS.state, text: `${JSON.stringify(this.state, null, 2)}\n`, group: 'root' },
+      ...renderCredentials(this.state),
+      { path: PATHS.certificate, text: certificate, group: 'undermoon' },
+      { path: PATHS.etcdCertificate, text: etcdCertificate, group: 'undermoon-control' },
+    ]);
+  }
+
+  /** Like `save`, but also writes the units and their configuration. It restarts nothing. */
+  async configure(changes: Partial<MachineState> = {}): Promise<void> {
+    await this.save(changes);
+    const files = [...renderConfigs(this.state), ...renderUnits(this.state)];
+    await this.host.write('the units and their configuration', files);
+    await this.host.systemctl('daemon-reload');
+  }
+
+  /** Unlike the other services, Redis does not notice changed files. Its socket works even after a certificate expired. */
+  reloadRedis(): Promise<void> {
+    const passwords = listAccepted(this.state, 'secrets').map((each) => `>${each.redisPassword}`);
+    const commands = [
+      ['CONFIG', 'SET', 'tls-cert-file', PATHS.certificate],
+      ['ACL', 'SETUSER', 'default', 'resetpass', ...passwords],
+    ];
+    const reload = async (port: number): Promise<void> => {
+      const address = `${this.state.address}:${port}`;
+      const socketPath = `/run/undermoon-redis-${port}/redis.sock`;
+      // A stopped server reads the files when it starts.
+      if (!existsSync(socketPath)) return;
+      const credentials = this.admin.credentials?.servers;
+      for (const args of commands) await send({ address, socketPath, credentials }, args);
+    };
+    return this.host.step('reload the credentials in Redis', () =>
+      Promise.all(REDIS_PORTS.map(reload)),
+    );
+  }
+
+  withBroker<T>(request: (broker: BrokerClient) => Promise<T>, address?: string): Promise<T> {
+    const only = address === undefined ? {} : { broker: `${address}:${PORTS.broker}` };
+    return runOperation({ ...this.admin, ...only }, [], ({ broker }) => request(broker));
+  }
+
+  withEtcd<T>(
+    request: (etcd: EtcdClient) => Promise<T>,
+    addresses: readonly string[] = this.state.controlMachines,
+  ): Promise<T> {
+    const endpoints = addresses.map((address) => `https://${address}:${PORTS.etcd}`);
+    const etcd = new EtcdClient({ endpoints, tls: ETCD_TLS, timeoutMs: ETCD_TIMEOUT_MS });
+    return request(etcd).finally(() => etcd.close());
+  }
+
+  /** Lists etcd's members, and uses its voters for later requests. */
+  async listMembers(): Promise<Member[]> {
+    const listed = await this.withEtcd(async (etcd) => {
+      // The list is local to a member. A linearizable read selects one that has a quorum, and brings it up to date.
+      await etcd.getPrefix(ETCD_PREFIX);
+      return etcd.listMembers();
+    });
+    const members = listed.map((each) => ({
+      ...each,
+      address: new URL(each.peerUrls.join()).hostname,
+    }));
+    const voters = members.flatMap(({ isLearner, address }) => (isLearner ? [] : address));
+    this.state = { ...this.state, controlMachines: voters.toSorted() };
+    return members;
+  }
+
+  /** The addresses of all machines: those of the broker's proxies and of etcd's members. */
+  async listAddresses(): Promise<string[]> {
+    const all = [...(await this.listMembers()), ...(await listProxies(this.admin))];
+    const addresses = new Set(all.map(({ address }) => address.replace(/:\d+$/, '')));
+    return [...addresses].toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  }
+
+  /** Returns why a service of a control machine does not work, or `null`. */
+  async checkService(
+    service: ControlService,
+    address: string = this.state.address,
+  ): Promise<string | null> {
+    const { credentials, tls } = createClusterAccess(this.admin).proxies;
+    const probes = {
+      etcd: () => this.withEtcd((etcd) => etcd.getPrefix(ETCD_PREFIX), [address]),
+      broker: () => this.withBroker((broker) => broker.epoch(), address),
+      coordinator: () =>
+        send({ address: `${address}:${PORTS.coordinator}`, credentials, tls }, ['PING']),
+    };
+    if (await succeeds(probes[service]())) return null;
+    return `undermoon-${service} on ${address} does not respond. See "journalctl -u undermoon-${service}" there`;
+  }
+
+  /** Returns the first problem in the control plane of these machines, or `null`. */
+  async checkControl(addresses: readonly string[]): Promise<string | null> {
+    const checks = CONTROL_SERVICES.flatMap((service) =>
+      addresses.map((address) => this.checkService(service, address)),
+    );
+    return (await Promise.all(checks)).find((problem) => problem !== null) ?? null;
+  }
+
+  /** Runs `systemctl` on a service of the control plane, and waits until it works. */
+  async startService(service: ControlService, ...verb: readonly string[]): Promise<void> {
+    await this.host.systemctl(...verb, `undermoon-${service}`);
+    await this.host.retry(`wait for undermoon-${service}`, () => this.checkService(service));
+  }
+
+  async #renew(path: string, authority: Certificate, chain: string): Promise<string> {
+    const current = (await this.host.read(path)) ?? '';
+    if (!needsRenewal(current, authority, Date.now())) return current;
+    const { address } = this.state;
+    const request = { commonName: address, hosts: [address], days: CERTIFICATE_DAYS };
+    const { cert, key } = await issueCertificate(authority, request);
+    // One file, so that the certificate and its key change together.
+    return cert + chain + key;
+  }
+}
+
+async function send(
+  target: Omit<RedisControlClientOptions, keyof typeof REDIS_TIMEOUTS>,
+  args: readonly string[],
+): Promise<void> {
+  const client = new RedisControlClient({ ...REDIS_TIMEOUTS, ...target });
+  const reply = await client.call(args);
+  client.destroy();
+  if (!reply.ok) throw new Error(`${target.address}: ${reply.message}`);
+}
+
+export function needsRenewal(pem: string, authority: Certificate, now: number): boolean {
+  try {
+    const certificate = new X509Certificate(pem);
+    if (!certificate.verify(new X509Certificate(authority.cert).publicKey)) return true;
+    return (
+      now < Date.parse(certificate.validFrom) || now > Date.parse(certificate.validTo) - RENEWAL_MS
+    );
+  } catch {
+    return true;
+  }
+}

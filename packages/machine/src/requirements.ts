@@ -1,0 +1,178 @@
+import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readdirSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { networkInterfaces, totalmem } from 'node:os';
+import path from 'node:path';
+import { formatBytes } from '@undermoon/runtime';
+import { listEngines, probeEngine, type Engine } from '@undermoon/runtime/node';
+
+import { MachineError } from './errors.ts';
+import { succeeds, type MachineOptions } from './host.ts';
+import { DATA_DIRECTORIES, PATHS, PORTS } from './layout.ts';
+import { findRelease, type Release } from './release.ts';
+import type { Programs } from './state.ts';
+
+const CLOCK_OFFSET_MS_MAX = 30_000;
+const PROBE_TIMEOUT_MS = 30_000;
+const NOBODY = 65_534;
+
+/** Options of the operations that choose the programs which a machine runs. */
+export interface ProgramOptions extends MachineOptions {
+  /** Path of the Redis or Valkey server. Default: the one in use, or else the first in `PATH`. */
+  readonly engine?: string | undefined;
+  /** Path of etcd. Default: the one in use, or else the first in `PATH`. */
+  readonly etcd?: string | undefined;
+}
+
+export const isRoot = (): boolean => process.getuid?.() === 0;
+
+/** The memory of the machine, or of its container. */
+export function getMemoryBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Infinity);
+}
+
+/**
+ * Finds the programs, and throws REQUIREMENTS if one is unusable or there are other problems.
+ * @param otherProblems Reported in the same error, so that everything can be fixed in one go.
+ */
+export async function requirePrograms(
+  options: Pick<ProgramOptions, 'engine' | 'etcd'>,
+  otherProblems: readonly string[] = [],
+  clusterEngine?: string,
+): Promise<{ programs: Programs; release: Release }> {
+  const problems: string[] = [];
+  if (!isRoot()) problems.push('the command must run as root. Repeat it with sudo');
+  if (!existsSync('/run/systemd/system')) {
+    problems.push(
+      'systemd is not running. Set the services up manually, or try a cluster with "undermoon up"',
+    );
+  }
+  const release = findRelease();
+  if (release === null)
+    problems.push('the package "undermoon" is missing. Install it next to @undermoon/machine');
+  const engine = await findEngine(options.engine);
+  const candidates =
+    options.etcd === undefined
+      ? (process.env['PATH'] ?? '').split(':').map((each) => `${each}/etcd`)
+      : [options.etcd];
+  const etcd = path.resolve(
+    candidates.find((file) => existsSync(file)) ?? options.etcd ?? '/usr/bin/etcd',
+  );
+  problems.push(...checkEngine(engine, clusterEngine), ...checkEtcd(etcd), ...otherProblems);
+  if (problems.length > 0 || release === null || engine === null) {
+    const list = problems.map((problem) => `\n  * ${problem}`).join('');
+    throw new MachineError(
+      'REQUIREMENTS',
+      `this machine is not ready, so nothing was changed:${list}`,
+    );
+  }
+  return { programs: { release: release.directory, engine, etcd }, release };
+}
+
+async function findEngine(file: string | undefined): Promise<Engine | null> {
+  if (file !== undefined) return probeEngine(path.resolve(file));
+  for await (const engine of listEngines(process.env['PATH'])) return engine;
+  return null;
+}
+
+function checkEngine(engine: Engine | null, clusterEngine: string | undefined): string[] {
+  const fix = 'Run "apt install redis-tools" or "dnf install valkey", or pass --engine <path>';
+  if (engine === null) return [`no Redis or Valkey server was found. ${fix}`];
+  const { file, version, argv0 } = engine;
+  // It exits before it listens, for lack of a certificate.
+  const output = runAsService(file, ['--port', '0', '--tls-port', '1'], argv0);
+  if (output === null) return [describeInaccessible(file)];
+  if (/ [0-6]\./.test(version))
+    return [`${file} is ${version}, but version 7 or later is required. ${fix}`];
+  if (!output.includes('tls-cert-file')) return [`${file} was built without TLS. ${fix}`];
+  const release = clusterEngine?.replace(/\.\d+$/, '');
+  if (release === undefined || version.startsWith(`${release}.`)) return [];
+  return [
+    `${file} is ${version}, but the cluster runs ${release}. Install that release, or pass --engine <path>`,
+  ];
+}
+
+function checkEtcd(file: string): string[] {
+  const output = existsSync(file) ? runAsService(file, ['--version']) : '';
+  if (output === null) return [describeInaccessible(file)];
+  if (/^etcd Version: (?!2\.|3\.[0-3]\.)/m.test(output)) return [];
+  return [
+    'etcd 3.4 or later was not found. Run "apt install etcd-server && systemctl disable --now etcd" or "dnf install etcd", or pass --etcd <path>',
+  ];
+}
+
+/** Returns `null` if a service, which is unprivileged and has its own /tmp, could not start the program. */
+function runAsService(file: string, args: readonly string[], argv0 = file): string | null {
+  if (/^(?:\/var)?\/tmp\//.test(file)) return null;
+  const user = isRoot() ? { uid: NOBODY, gid: NOBODY } : {};
+  const options = {
+    ...user,
+    argv0,
+    cwd: '/',
+    timeout: PROBE_TIMEOUT_MS,
+    encoding: 'utf8',
+  } as const;
+  const { error, stdout } = spawnSync(file, args, options);
+  return error === undefined ? stdout : null;
+}
+
+function describeInaccessible(file: string): string {
+  return `an unprivileged service cannot run ${file}. Install it under /usr/local or /opt, readable by everyone`;
+}
+
+/** Checks a machine that has no state yet. Without `wanted`, it must have exactly one address. */
+export async function checkNewMachine(
+  wanted: string | undefined,
+  {
+    maxMemoryBytes = 0,
+    clockOffsetMs = 0,
+  }: { maxMemoryBytes?: number | undefined; clockOffsetMs?: number | undefined },
+): Promise<{ address: string; problems: string[] }> {
+  const own = Object.values(networkInterfaces())
+    .flatMap((entries = []) =>
+      entries.filter(({ family, internal }) => family === 'IPv4' && !internal),
+    )
+    .map(({ address }) => address);
+  const address = wanted ?? own.join();
+  const problems: string[] = [];
+  if (own.includes(address)) problems.push(...(await findBusyPorts(address)));
+  else
+    problems.push(
+      `--address must be the IPv4 address at which other machines reach this one. It has: ${own.join(', ') || 'none'}`,
+    );
+  const leftovers = [
+    ...[PATHS.password, PATHS.backupKey, `${PATHS.units}/undermoon-broker.service`].filter((file) =>
+      existsSync(file),
+    ),
+    ...DATA_DIRECTORIES.filter(
+      (each) => isRoot() && existsSync(each) && readdirSync(each).length > 0,
+    ),
+  ];
+  if (leftovers.length > 0)
+    problems.push(`another installation has left files. Move them away: ${leftovers.join(' ')}`);
+  if (2 * maxMemoryBytes > getMemoryBytes()) {
+    problems.push(
+      `two Redis servers of ${formatBytes(maxMemoryBytes)} do not fit into ${formatBytes(getMemoryBytes())} of memory. Add memory, or lower maxmemory`,
+    );
+  }
+  if (Math.abs(clockOffsetMs) > CLOCK_OFFSET_MS_MAX) {
+    problems.push(
+      `the clock differs from the broker's by ${Math.round(clockOffsetMs / 1000)} s. Run "timedatectl set-ntp true" on both machines`,
+    );
+  }
+  return { address, problems };
+}
+
+async function findBusyPorts(address: string): Promise<string[]> {
+  const problems: string[] = [];
+  for (const port of Object.values(PORTS)) {
+    const server = createServer().listen(port, address);
+    if (await succeeds(once(server, 'listening'))) server.close();
+    else
+      problems.push(
+        `port ${port} is in use. Stop the program that "ss -ltnp sport = :${port}" shows`,
+      );
+  }
+  return problems;
+}

@@ -1,0 +1,205 @@
+// Replaces the credentials that a removed machine still has. That machine can read everything in the broker and etcd,
+// so the new ones are sealed with a token that only the operator carries from machine to machine.
+//
+// Invariant: a machine enters a phase only when every machine has recorded the previous one in etcd, and machines in
+// adjacent phases accept each other. The CAs go first: while the old one is trusted, its holder could pose as a
+// server and be sent the new passwords.
+import { setTimeout as delay } from 'node:timers/promises';
+
+import { MachineError, refuse } from './errors.ts';
+import type { Host, MachineOptions } from './host.ts';
+import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
+import { derive, seal, unseal } from './seal.ts';
+import { generateCredentials, generateSecret, type Credentials, type Rotation } from './state.ts';
+import { restartMachine } from './upgrade.ts';
+
+/** `listAccepted` has the credentials of each phase. etcd reads its CA only when it starts. */
+const PHASES: readonly { readonly goal: string; readonly restart?: 'control' | 'all' }[] = [
+  { goal: 'receive the new credentials' },
+  { goal: 'trust the new CAs', restart: 'control' },
+  { goal: 'use new certificates' },
+  { goal: 'drop the old CAs', restart: 'control' },
+  { goal: 'accept the new passwords' },
+  { goal: 'use the new passwords' },
+  { goal: 'drop the old passwords' },
+  { goal: 'close connections that logged in with them', restart: 'all' },
+  { goal: 'finish' },
+];
+const LAST_PHASE = PHASES.length - 1;
+const PAYLOAD_KEY = `${ETCD_PREFIX}rotation`;
+/** The services check their files once a second. */
+const RELOAD_MS = 1500;
+
+/** Options of `rotateMachine`. */
+export interface RotateOptions extends MachineOptions {
+  /** The token that the first machine returned. Omit it there. */
+  readonly token?: string | undefined;
+}
+
+/** The result of `rotateMachine`. */
+export interface RotationResult {
+  readonly token: string;
+  /** The machines that still need the token. If there are none, the rotation has finished. */
+  readonly pending: readonly string[];
+}
+
+interface Progress {
+  readonly address: string;
+  readonly id: string;
+  /** The last phase that the machine has completed. */
+  readonly phase: number;
+}
+
+/**
+ * Enrolls this machine in a rotation of both CAs, the internal passwords and the bootstrap token, and revokes all join
+ * tokens. Nothing else changes until every machine has enrolled. On the last one, this waits until the end, which
+ * includes a rolling restart. The work is done by a service, which continues after an interruption or a reboot.
+ * @throws MachineError TOKEN, or REFUSED if another rotation is in progress
+ */
+export function rotateMachine(options: RotateOptions = {}): Promise<RotationResult> {
+  return runOnHost(options, ['token'], async (host) => {
+    let machine = await openMachine(host);
+    const token = options.token ?? machine.state.rotation?.token ?? `umr1.${generateSecret(32)}`;
+    const { address, rotation } = machine.state;
+    if ((await listBehind(machine, token, 0)).includes(address)) {
+      machine = await openMachine(host, { lock: true });
+      await enroll(machine, token, options.token === undefined);
+      await host.unlock();
+    } else if (rotation !== undefined) await host.systemctl('enable', '--now', 'undermoon-rotate');
+    const pending = await listBehind(machine, token, 0);
+    for (let phase = 1; phase <= LAST_PHASE && (pending.length === 0 || host.isDryRun); phase++) {
+      await waitForPhase(host, token, phase);
+    }
+    return { token, pending };
+  });
+}
+
+async function enroll(machine: Machine, token: string, isFirst: boolean): Promise<void> {
+  const { host, state } = machine;
+  if (state.joining !== undefined)
+    refuse('this machine has not finished joining. Run "undermoon join"');
+  let { rotation } = state;
+  if (rotation?.token !== token) {
+    // In phase 0 a machine may switch tokens, which resolves two rotations that were started at the same moment.
+    if (isFirst || (rotation?.phase ?? 0) > 0) await refuseDuringRotation(machine);
+    const next = isFirst
+      ? await publishCredentials(machine, token)
+      : await fetchCredentials(machine, token);
+    rotation = { token, next, phase: 0 };
+  }
+  await machine.save({ rotation });
+  await host.systemctl('enable', 'undermoon-rotate');
+  await host.systemctl('restart', 'undermoon-rotate');
+  await completePhase(machine, rotation);
+}
+
+async function publishCredentials(machine: Machine, token: string): Promise<Credentials> {
+  const next = await generateCredentials(machine.state.bundle.credentials);
+  await machine.host.step('store the sealed credentials in etcd', () =>
+    machine.withEtcd((etcd) => etcd.put(PAYLOAD_KEY, seal(token, next))),
+  );
+  return next;
+}
+
+async function fetchCredentials(machine: Machine, token: string): Promise<Credentials> {
+  const stored = await machine.withEtcd((etcd) => etcd.getPrefix(PAYLOAD_KEY));
+  const next = unseal<Credentials>(token, stored.get(PAYLOAD_KEY) ?? '');
+  if (next !== null && next.ca.cert !== machine.state.bundle.credentials.ca.cert) return next;
+  throw new MachineError(
+    'TOKEN',
+    'the token does not belong to a rotation in progress. "undermoon machine rotate" on the first machine prints it again',
+  );
+}
+
+/** Takes this machine through the remaining phases of its rotation. The service `undermoon-rotate` calls this. */
+export function runRotation(options: Pick<MachineOptions, 'onProgress'> = {}): Promise<void> {
+  return runOnHost(options, [], async (host) => {
+    for (let reached = 0; reached <= LAST_PHASE;) {
+      // The lock is free while it waits, so that certificates are renewed however long that takes.
+      const machine = await openMachine(host, { lock: true });
+      const { rotation, address, bundle } = machine.state;
+      if (rotation === undefined) break;
+      const phase = Math.max(reached, rotation.phase);
+      if ((await listBehind(machine, rotation.token, phase)).includes(address)) {
+        await completePhase(machine, { ...rotation, phase });
+      }
+      if (phase === LAST_PHASE) {
+        await machine.save({
+          bundle: { ...bundle, credentials: rotation.next },
+          rotation: undefined,
+        });
+        break;
+      }
+      await host.unlock();
+      await waitForPhase(host, rotation.token, phase);
+      reached = phase + 1;
+    }
+    await host.systemctl('disable', 'undermoon-rotate');
+  });
+}
+
+async function completePhase(machine: Machine, rotation: Rotation): Promise<void> {
+  const { host } = machine;
+  const { token, phase } = rotation;
+  const restart = PHASES[phase]?.restart;
+  await machine.save({ rotation });
+  if (phase === 0) await host.step('revoke the join tokens', () => revokeJoinTokens(machine));
+  else await Promise.all([machine.reloadRedis(), delay(RELOAD_MS)]);
+  if (restart !== undefined) await restartMachine(machine, restart);
+  await host.retry(`record phase ${phase} in etcd`, async () => {
+    const key = `${PAYLOAD_KEY}/${machine.state.address}`;
+    await machine.withEtcd((etcd) => etcd.put(key, `${getId(token)} ${phase}`));
+    return null;
+  });
+}
+
+function revokeJoinTokens(machine: Machine): Promise<void> {
+  return machine.withBroker(async (broker) => {
+    for (const { name, role } of await broker.tokens()) {
+      if (role === 'join') await broker.revokeToken(name);
+    }
+  });
+}
+
+function waitForPhase(host: Host, token: string, phase: number): Promise<void> {
+  const findProblem = async (): Promise<string | null> => {
+    // The credentials change meanwhile.
+    const behind = await listBehind(await openMachine(host), token, phase);
+    return behind.length === 0
+      ? null
+      : `${behind.join(', ')} (see "journalctl -u undermoon-rotate" there)`;
+  };
+  return host.retry(`wait for all machines to ${PHASES[phase]?.goal}`, findProblem, Infinity);
+}
+
+async function listBehind(machine: Machine, token: string, phase: number): Promise<string[]> {
+  const all = await readProgress(machine);
+  return all.flatMap((each) =>
+    each.id === getId(token) && each.phase >= phase ? [] : each.address,
+  );
+}
+
+/** Covers the current machines, so that removing a lost one lets the rotation continue. */
+async function readProgress(machine: Machine): Promise<Progress[]> {
+  const addresses = await machine.listAddresses();
+  if (!addresses.includes(machine.state.address))
+    refuse('this machine is not a member of the cluster. See "undermoon machine list"');
+  const stored = await machine.withEtcd((etcd) => etcd.getPrefix(`${PAYLOAD_KEY}/`));
+  return addresses.map((address) => {
+    const [id = '', phase = LAST_PHASE] = stored.get(`${PAYLOAD_KEY}/${address}`)?.split(' ') ?? [];
+    return { address, id, phase: Number(phase) };
+  });
+}
+
+export async function refuseDuringRotation(machine: Machine): Promise<void> {
+  const other = (await readProgress(machine)).find(({ phase }) => phase < LAST_PHASE);
+  const address = machine.state.rotation === undefined ? other?.address : machine.state.address;
+  if (address === undefined) return;
+  refuse(
+    `a rotation is in progress. Run "undermoon machine rotate" on ${address} to see what it needs`,
+  );
+}
+
+function getId(token: string): string {
+  return derive(token, 'id').toString('hex');
+}

@@ -1,0 +1,73 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { getStatus } from '@undermoon/admin';
+
+import { MachineError } from './errors.ts';
+import { LONG_WAIT_MS, run, succeeds, type MachineOptions } from './host.ts';
+import { openMachine, runOnHost } from './machine.ts';
+import { getCommand } from './release.ts';
+import { isRoot } from './requirements.ts';
+import type { BackupService } from './state.ts';
+
+/** Options of `installBackupService`. */
+export interface BackupServiceOptions extends MachineOptions, BackupService {}
+
+/**
+ * Renews the certificates that expire within 31 days, and refreshes the CLI's list of brokers. It restarts nothing and
+ * needs no other machine. systemd runs it at boot and every ten minutes.
+ */
+export function syncMachine(options: MachineOptions = {}): Promise<void> {
+  return runOnHost(options, [], async (host) => {
+    // Services start after this one, so waiting for a command that starts them would deadlock. It renews them too.
+    if (isRoot() && !(await host.tryLock())) return;
+    const machine = await openMachine(host);
+    await machine.save();
+    await machine.reloadRedis();
+    // At boot, etcd is waiting for this command.
+    if (!(await succeeds(run('systemctl', 'is-active', 'undermoon-proxy')))) return;
+    if (await succeeds(machine.listMembers())) await machine.save();
+  });
+}
+
+/**
+ * Creates an archive unless it exists, runs `undermoon backup run` as a service, and waits for a restorable point.
+ * @throws MachineError FAILED if the location is unusable, or the cluster has another archive
+ */
+export function installBackupService(options: BackupServiceOptions): Promise<void> {
+  return runOnHost(options, ['location', 'keep', 'env'], async (host) => {
+    const { location, keep, env = {} } = options;
+    const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
+    if (
+      !/^(?:\/|s3:\/\/)/.test(location) ||
+      !variables.every((each) => /^AWS_\w+=[^'\n]*$/.test(each))
+    ) {
+      throw new MachineError(
+        'INVALID_OPTION',
+        'expected an absolute directory or s3://bucket/prefix, and AWS_* variables without quotes',
+      );
+    }
+    const machine = await openMachine(host, { lock: true });
+    const { release, bundle, backup } = machine.state;
+    const [node, script] = getCommand(release, 'undermoon');
+    const kept = variables.length > 0 ? env : (backup?.env ?? {});
+    // In the service's environment, so that what succeeds here also works there.
+    await host.step(`create the archive ${location}`, () =>
+      promisify(execFile)(node, [script, 'backup', 'init', bundle.cluster, location], {
+        env: kept,
+        cwd: '/',
+      }),
+    );
+    await machine.configure({ backup: { location, keep, env: kept } });
+    await host.systemctl('enable', 'undermoon-backup');
+    await host.systemctl('restart', 'undermoon-backup');
+    await host.unlock();
+    const startedAt = Date.now();
+    const findProblem = async (): Promise<string | null> => {
+      const { clusters } = await getStatus(machine.admin);
+      const report = clusters.find(({ name }) => name === bundle.cluster)?.backup?.report;
+      if ((report?.newestTime ?? 0) > startedAt) return null;
+      return report?.error ?? '"journalctl -u undermoon-backup" shows the progress';
+    };
+    await host.retry('wait for a restorable point', findProblem, LONG_WAIT_MS);
+  });
+}

@@ -1,0 +1,108 @@
+import { randomBytes } from 'node:crypto';
+import { readIfExists, type Engine } from '@undermoon/runtime/node';
+
+import { createAuthority, crossSign, type Certificate } from './certificates.ts';
+import { PATHS } from './layout.ts';
+
+/** What a rotation replaces. */
+export interface Credentials {
+  readonly ca: Certificate;
+  /** Links `ca` to each of its predecessors, so that applications that trust an older CA keep working. */
+  readonly crossCertificates: string;
+  readonly etcdCa: Certificate;
+  readonly controlPassword: string;
+  readonly redisPassword: string;
+  readonly brokerToken: string;
+}
+
+/** What all machines of a cluster share. */
+export interface Bundle {
+  readonly cluster: string;
+  readonly maxMemoryBytes: number;
+  /** People keep copies of these two, so a rotation leaves them alone. */
+  readonly password: string;
+  readonly backupKey: string;
+  readonly credentials: Credentials;
+}
+
+/** The arguments of the backup service. */
+export interface BackupService {
+  /** An absolute directory or `s3://bucket/prefix`. */
+  readonly location: string;
+  /** The retention period, such as `7d`. Default: nothing is deleted. */
+  readonly keep?: string | undefined;
+  /** The `AWS_*` variables for S3. */
+  readonly env?: Readonly<Record<string, string>> | undefined;
+}
+
+export interface Programs {
+  /** The directory in /opt/undermoon that the units run. */
+  readonly release: string;
+  readonly engine: Engine;
+  readonly etcd: string;
+}
+
+/**
+ * The content of machine.json, from which every other file is derived. Adjacent versions read each other's state, so
+ * new fields must be optional.
+ */
+export interface MachineState extends Programs {
+  readonly address: string;
+  readonly bundle: Bundle;
+  /** The addresses of etcd's voting members, as last seen. */
+  readonly controlMachines: readonly string[];
+  /** The members with which this machine's etcd member first started. Absent if it has none. */
+  readonly etcdPeers?: readonly string[] | undefined;
+  /** etcd may bootstrap a cluster. Cleared after its first start, so that a lost disk cannot lead to a second one. */
+  readonly bootstrapsEtcd?: boolean | undefined;
+  /** Present until `init` or `join` has finished. */
+  readonly joining?: { readonly createsCluster: boolean } | undefined;
+  /** A rolling restart has begun here and not finished, so this machine may be why the cluster is unhealthy. */
+  readonly isRestarting?: boolean | undefined;
+  readonly backup?: BackupService | undefined;
+  readonly rotation?: Rotation | undefined;
+}
+
+export interface Rotation {
+  readonly token: string;
+  readonly next: Credentials;
+  /** An index into the phases in rotate.ts. */
+  readonly phase: number;
+}
+
+/** Returns `null` if the machine has not been set up. */
+export async function readState(): Promise<MachineState | null> {
+  const bytes = await readIfExists(PATHS.state);
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- only this package writes the file
+  return bytes && (JSON.parse(bytes.toString()) as MachineState);
+}
+
+export function generateSecret(bytes = 24): string {
+  return randomBytes(bytes).toString('hex');
+}
+
+export async function generateCredentials(previous?: Credentials): Promise<Credentials> {
+  const ca = await createAuthority('undermoon CA');
+  return {
+    ca,
+    crossCertificates: previous
+      ? (await crossSign(previous.ca, ca)) + previous.crossCertificates
+      : '',
+    etcdCa: await createAuthority('undermoon etcd CA'),
+    controlPassword: generateSecret(),
+    redisPassword: generateSecret(),
+    brokerToken: generateSecret(),
+  };
+}
+
+/** Lists the credentials whose CAs or secrets a machine accepts. It uses those of the first entry itself. */
+export function listAccepted(
+  { bundle, rotation }: MachineState,
+  kind: 'authorities' | 'secrets',
+): readonly [Credentials, ...Credentials[]] {
+  // Each kind takes three phases: accept the new, use the new, drop the old.
+  const step = (rotation?.phase ?? 0) - (kind === 'secrets' ? 3 : 0);
+  if (rotation === undefined || step < 1) return [bundle.credentials];
+  if (step === 1) return [bundle.credentials, rotation.next];
+  return step === 2 ? [rotation.next, bundle.credentials] : [rotation.next];
+}
