@@ -37,6 +37,7 @@ x-undermoon: &undermoon
 x-broker: &broker
   <<: *undermoon
   networks: [default, metadata]
+  volumes: [credentials:/credentials:ro, etcd-credentials:/etcd-credentials:ro]
   environment:
     <<: *environment
     UNDERMOON_TOKEN_FILE: /credentials/broker-token
@@ -44,22 +45,42 @@ x-broker: &broker
     UNDERMOON_STORAGE_TYPE: etcd
     UNDERMOON_ETCD_ENDPOINTS: etcd-a:2379,etcd-b:2379,etcd-c:2379
     UNDERMOON_ETCD_LEASE_TTL_SECONDS: '1'
+    UNDERMOON_ETCD_TLS: 'true'
+    UNDERMOON_ETCD_CA_FILE: &etcd-cert /etcd-credentials/etcd.crt
+    UNDERMOON_ETCD_CERT_FILE: *etcd-cert
+    UNDERMOON_ETCD_KEY_FILE: &etcd-key /etcd-credentials/etcd.key
 
-# Stores the metadata, and stays available while two of its three members are running. It has no password, so
-# only the brokers share its network.
+# Stores the metadata, and stays available while two of its three members are running. Both ports require a
+# certificate that only etcd and the brokers have.
 x-etcd: &etcd
   networks: [metadata]
   image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.5.21}
   restart: unless-stopped
+  depends_on: *credentials
   environment:
     ETCD_DATA_DIR: /data
-    ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
-    ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
-    ETCD_INITIAL_CLUSTER: a=http://etcd-a:2380,b=http://etcd-b:2380,c=http://etcd-c:2380
+    ETCD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
+    # The scheme differs only during the one-time upgrade in docs/guides/docker.md.
+    ETCD_LISTEN_PEER_URLS: ${ETCD_PEER_SCHEME:-https}://0.0.0.0:2380
+    ETCD_INITIAL_CLUSTER: a=https://etcd-a:2380,b=https://etcd-b:2380,c=https://etcd-c:2380
     ETCD_AUTO_COMPACTION_RETENTION: 1h
     # A failover may have to wait for an election in etcd, and then for the lease of the leading broker to expire.
     ETCD_HEARTBEAT_INTERVAL: '50'
     ETCD_ELECTION_TIMEOUT: '400'
+    ETCD_CLIENT_CERT_AUTH: 'true'
+    ETCD_TRUSTED_CA_FILE: *etcd-cert
+    ETCD_CERT_FILE: *etcd-cert
+    ETCD_KEY_FILE: *etcd-key
+    ETCD_PEER_CLIENT_CERT_AUTH: 'true'
+    ETCD_PEER_TRUSTED_CA_FILE: *etcd-cert
+    ETCD_PEER_CERT_FILE: *etcd-cert
+    ETCD_PEER_KEY_FILE: *etcd-key
+    # This check would look up every name in the shared certificate, including those of stopped members.
+    ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION: 'true'
+    ETCDCTL_ENDPOINTS: https://127.0.0.1:2379
+    ETCDCTL_CACERT: *etcd-cert
+    ETCDCTL_CERT: *etcd-cert
+    ETCDCTL_KEY: *etcd-key
 
 # Coordinators detect failures and push metadata to the proxies. Each prefers the broker on its own host.
 x-coordinator: &coordinator
@@ -70,8 +91,10 @@ x-coordinator: &coordinator
 
 x-proxy: &proxy
   <<: *undermoon
+  volumes: [proxy-credentials:/credentials:ro]
   environment:
     <<: *environment
+    UNDERMOON_BROKER_TOKEN_FILE: ''
     UNDERMOON_PASSWORD_FILE: /credentials/password
     UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9299
     # Clients on this machine reach all proxies through published ports. For clients inside the Compose network, set
@@ -82,6 +105,8 @@ x-proxy: &proxy
 x-redis: &redis
   image: ${REDIS_IMAGE:-valkey/valkey:8}
   command: valkey-server /credentials/redis.conf --appendonly yes
+  # With raw sockets, a container could intercept the broker token on the network.
+  cap_drop: [NET_RAW]
   environment:
     # A replica serves nobody while it looks up the name of a lost master.
     RES_OPTIONS: timeout:1 attempts:1
@@ -101,20 +126,42 @@ x-backup-environment: &backup-environment
   AWS_ENDPOINT_URL:
 
 services:
-  # Generates the passwords and the broker token, unless they exist. The Redis servers get only their own password.
+  # Generates the passwords, the broker token and etcd's certificate, unless they exist. The proxies get only the
+  # passwords, and the Redis servers only their own.
   credentials:
     image: ${UNDERMOON_IMAGE:-localhost/undermoon:0.1}
     user: root
     read_only: true
     cap_drop: [ALL]
-    volumes: [credentials:/credentials, redis-credentials:/redis-credentials]
+    environment:
+      ETCD_PEER_SCHEME: ${ETCD_PEER_SCHEME:-https}
+    volumes:
+      - credentials:/credentials
+      - etcd-credentials:/etcd-credentials
+      - proxy-credentials:/proxy-credentials
+      - redis-credentials:/redis-credentials
     command:
       - sh
       - -euc
       - |
+        cd /etcd-credentials
+        if [ ! -s etcd.crt ]; then
+          if [ -s /credentials/broker-token ] && [ ! -e etcd.key ] && [ $$ETCD_PEER_SCHEME = https ]; then
+            echo 'etcd was set up without TLS. Follow "Upgrade from etcd without TLS" in docs/guides/docker.md.' >&2
+            exit 1
+          fi
+          openssl ecparam -name prime256v1 -genkey -noout > etcd.key
+          openssl req -new -x509 -key etcd.key -days 3650 -subj /CN=etcd -addext extendedKeyUsage=serverAuth,clientAuth \
+            -addext subjectAltName=DNS:etcd-a,DNS:etcd-b,DNS:etcd-c,IP:127.0.0.1 > etcd.crt.new
+          mv etcd.crt.new etcd.crt
+        fi
         cd /credentials
         for name in password control-password redis-password broker-token; do
           [ -s $$name ] || node -p "crypto.randomBytes(24).toString('hex')" > $$name
+        done
+        for name in password control-password redis-password; do
+          cp $$name /proxy-credentials/$$name.new
+          mv /proxy-credentials/$$name.new /proxy-credentials/$$name
         done
         sed 's/.*/requirepass &\nmasterauth &/;q' redis-password > /redis-credentials/redis.conf.new
         mv /redis-credentials/redis.conf.new /redis-credentials/redis.conf
@@ -153,8 +200,8 @@ services:
     command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id a --broker-address broker-a:7799,broker-b:7799,broker-c:7799
   etcd-a:
     <<: *etcd
-    command: etcd --name a --advertise-client-urls http://etcd-a:2379 --initial-advertise-peer-urls http://etcd-a:2380
-    volumes: [etcd-a:/data]
+    command: etcd --name a --advertise-client-urls https://etcd-a:2379 --initial-advertise-peer-urls https://etcd-a:2380
+    volumes: [etcd-a:/data, etcd-credentials:/etcd-credentials:ro]
 
   proxy-b:
     <<: *proxy
@@ -174,8 +221,8 @@ services:
     command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id b --broker-address broker-b:7799,broker-c:7799,broker-a:7799
   etcd-b:
     <<: *etcd
-    command: etcd --name b --advertise-client-urls http://etcd-b:2379 --initial-advertise-peer-urls http://etcd-b:2380
-    volumes: [etcd-b:/data]
+    command: etcd --name b --advertise-client-urls https://etcd-b:2379 --initial-advertise-peer-urls https://etcd-b:2380
+    volumes: [etcd-b:/data, etcd-credentials:/etcd-credentials:ro]
 
   proxy-c:
     <<: *proxy
@@ -196,8 +243,8 @@ services:
     command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id c --broker-address broker-c:7799,broker-a:7799,broker-b:7799
   etcd-c:
     <<: *etcd
-    command: etcd --name c --advertise-client-urls http://etcd-c:2379 --initial-advertise-peer-urls http://etcd-c:2380
-    volumes: [etcd-c:/data]
+    command: etcd --name c --advertise-client-urls https://etcd-c:2379 --initial-advertise-peer-urls https://etcd-c:2380
+    volumes: [etcd-c:/data, etcd-credentials:/etcd-credentials:ro]
 
   # Prepares the key and the location, and gives the archiver only the credentials that it needs.
   backup-init:
@@ -258,6 +305,8 @@ networks:
 
 volumes:
   credentials:
+  etcd-credentials:
+  proxy-credentials:
   redis-credentials:
   etcd-a:
   etcd-b:

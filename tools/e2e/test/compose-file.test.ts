@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { startProgram } from '@undermoon/testkit';
+import { findOpenssl, startProgram } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
 import { programFile } from '../src/programs.ts';
@@ -29,57 +29,119 @@ const TEXT = readFileSync(FILE, 'utf8')
   .replaceAll('$$', '$');
 const { services, volumes } = parse(TEXT, { merge: true }) as ComposeFile;
 
-/** Runs the `credentials` service with its volumes in `root`, and returns the contents of the files by name. */
-async function generateCredentials(root: string): Promise<Record<string, string>> {
+const CREDENTIAL_VOLUMES = ['', 'etcd-', 'proxy-', 'redis-'].map((kind) => `${kind}credentials`);
+const hasOpenssl = findOpenssl() !== null;
+
+/** Returns a temporary directory with a subdirectory for each volume of the `credentials` service. */
+function createVolumes(): string {
+  const root = mkdtempSync(path.join(tmpdir(), 'undermoon-compose-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  for (const volume of CREDENTIAL_VOLUMES) mkdirSync(path.join(root, volume));
+  return root;
+}
+
+/** Replaces the mount points of a service in `text` with the directories of its volumes. */
+function relocate(text: string, service: string, root: string): string {
+  const mounts = services[service]?.volumes?.map((volume) => volume.split(':')) ?? [];
+  return text.replaceAll(/(?<=^| )\/[\w-]+/g, (target) => {
+    const source = mounts.find((mount) => mount[1] === target)?.[0];
+    return source === undefined ? target : path.join(root, source);
+  });
+}
+
+/** Runs the `credentials` service, and returns the contents of its files by `volume/name`. */
+async function generateCredentials(root: string, variables = {}): Promise<Record<string, string>> {
   const [shell = '', ...args] = services['credentials']?.command ?? [];
-  const volumePaths = ['credentials', 'redis-credentials'].map((name) => path.join(root, name));
-  for (const volume of volumePaths) mkdirSync(volume, { recursive: true });
-  const argv = args.map((arg) => arg.replaceAll(/ \/(?=(redis-)?credentials)/g, ` ${root}/`));
-  expect(await runTool(shell, argv, { timeoutMs: 60_000 })).toMatchObject({ code: 0, stderr: '' });
+  const argv = args.map((arg) => relocate(arg, 'credentials', root));
+  const env = { ...process.env, ...services['credentials']?.environment, ...variables };
+  const { code, stderr } = await runTool(shell, argv, { timeoutMs: 60_000, env });
+  if (code !== 0) throw new Error(stderr);
+  const files = CREDENTIAL_VOLUMES.flatMap((volume) =>
+    readdirSync(path.join(root, volume)).map((name) => `${volume}/${name}`),
+  );
   return Object.fromEntries(
-    volumePaths.flatMap((volume) =>
-      readdirSync(volume).map((name) => [name, readFileSync(path.join(volume, name), 'utf8')]),
-    ),
+    files.map((file) => [file, readFileSync(path.join(root, file), 'utf8')]),
   );
 }
 
-it('generates the credentials once, and every program starts with them beyond loopback', async () => {
-  const root = mkdtempSync(path.join(tmpdir(), 'undermoon-compose-'));
-  onTestFinished(() => rmSync(root, { recursive: true }));
-  const files = await generateCredentials(root);
-  const password = files['redis-password'];
-  expect(password).toMatch(/^[0-9a-f]{48}\n$/);
-  expect(files['redis.conf']).toBe(`requirepass ${password}masterauth ${password}`);
-  expect(new Set(Object.values(files)).size).toBe(5);
-  expect(await generateCredentials(root)).toEqual(files);
+/** Returns the services that mount a volume with a copy of a file, without their host suffixes. */
+function listReaders(files: Record<string, string>, original: string): string[] {
+  const copies = Object.keys(files).filter((file) => files[file]?.includes(files[original] ?? ''));
+  const hasCopy = (volume: string): boolean =>
+    copies.some((file) => volume.startsWith(`${path.dirname(file)}:`));
+  const names = Object.keys(services).filter((name) => services[name]?.volumes?.some(hasCopy));
+  return [...new Set(names.map((name) => name.replace(/-[abc]\d?$/, '')))].toSorted();
+}
 
-  // The other services of each kind differ only in their names.
-  for (const kind of ['broker', 'coordinator', 'proxy'] as const) {
-    const { command, environment = {} } = services[`${kind}-a`] ?? {};
-    const [name, ...flags] = String(command)
-      .replace(/0\.0\.0\.0:\d+/, '0.0.0.0:0')
-      .split(' ');
-    expect(name).toBe(`undermoon-${kind}`);
-    const env = Object.fromEntries(
-      Object.entries(environment).map(([key, value]) => [
-        key,
-        value.replace(/^\//, `${root}/`).replace(/^0\.0\.0\.0:\d+$/, '0.0.0.0:0'),
-      ]),
+it.skipIf(!hasOpenssl)(
+  'keeps existing secrets, and gives the token and etcd key only to the control plane',
+  async () => {
+    const root = createVolumes();
+    const names = ['password', 'control-password', 'redis-password', 'broker-token'];
+    const old = Object.fromEntries(names.map((name) => [`credentials/${name}`, `old-${name}\n`]));
+    for (const [file, text] of Object.entries(old)) writeFileSync(path.join(root, file), text);
+    await expect(generateCredentials(root)).rejects.toThrow('etcd was set up without TLS');
+    const files = await generateCredentials(root, { ETCD_PEER_SCHEME: 'http' });
+    expect(files).toMatchObject({ ...old, 'proxy-credentials/password': 'old-password\n' });
+    expect(await generateCredentials(root)).toEqual(files);
+
+    expect(listReaders(files, 'etcd-credentials/etcd.key')).toEqual([
+      'broker',
+      'credentials',
+      'etcd',
+    ]);
+    expect(listReaders(files, 'credentials/broker-token')).toEqual([
+      'backup-init',
+      'broker',
+      'coordinator',
+      'credentials',
+      'restore',
+      'setup',
+    ]);
+  },
+);
+
+it.skipIf(!hasOpenssl)(
+  'generates credentials with which every program starts',
+  { timeout: 120_000 },
+  async () => {
+    const root = createVolumes();
+    const files = await generateCredentials(root);
+    const password = files['credentials/redis-password'];
+    expect(password).toMatch(/^[0-9a-f]{48}\n$/);
+    expect(files['redis-credentials/redis.conf']).toBe(
+      `requirepass ${password}masterauth ${password}`,
     );
-    const file = programFile(`undermoon-${kind}`);
-    const options = { timeoutMs: 60_000, env };
-    const check = await runTool(process.execPath, [file, ...flags, '--print-config'], options);
-    expect(check).toMatchObject({ code: 0, stderr: '' });
-    // There is no etcd here.
-    const storage =
-      kind === 'broker' ? { UNDERMOON_STORAGE_TYPE: 'memory', UNDERMOON_ETCD_ENDPOINTS: '' } : {};
-    await using program = startProgram(file, [...flags, '--json'], {
-      cwd: root,
-      env: { ...env, ...storage },
-    });
-    expect(JSON.parse(await program.firstLine)).toMatchObject({ event: 'ready' });
-  }
-}, 120_000);
+    expect(new Set(Object.values(files)).size).toBe(7);
+
+    // The other services of each kind differ only in their names.
+    for (const kind of ['broker', 'coordinator', 'proxy'] as const) {
+      const { command, environment = {} } = services[`${kind}-a`] ?? {};
+      const [name, ...flags] = String(command)
+        .replace(/0\.0\.0\.0:\d+/, '0.0.0.0:0')
+        .split(' ');
+      expect(name).toBe(`undermoon-${kind}`);
+      const env = Object.fromEntries(
+        Object.entries(environment).map(([key, value]) => [
+          key,
+          relocate(value, `${kind}-a`, root).replace(/^0\.0\.0\.0:\d+$/, '0.0.0.0:0'),
+        ]),
+      );
+      const file = programFile(`undermoon-${kind}`);
+      const options = { timeoutMs: 60_000, env };
+      const check = await runTool(process.execPath, [file, ...flags, '--print-config'], options);
+      expect(check).toMatchObject({ code: 0, stderr: '' });
+      // There is no etcd here.
+      const storage =
+        kind === 'broker' ? { UNDERMOON_STORAGE_TYPE: 'memory', UNDERMOON_ETCD_ENDPOINTS: '' } : {};
+      await using program = startProgram(file, [...flags, '--json'], {
+        cwd: root,
+        env: { ...env, ...storage },
+      });
+      expect(JSON.parse(await program.firstLine)).toMatchObject({ event: 'ready' });
+    }
+  },
+);
 
 it('each proxy publishes the port it announces and is registered with its servers', () => {
   const proxies = Object.entries(services).filter(([name]) => name.startsWith('proxy-'));
@@ -102,7 +164,7 @@ it('every host has a broker and an etcd member that all their clients know', () 
   for (const host of ['a', 'b', 'c']) {
     const [broker, etcd] = [`broker-${host}`, `etcd-${host}`];
     expect(services[broker]?.command).toContain(`--advertise-address ${broker}:7799`);
-    expect(services[etcd]?.command).toContain(`--initial-advertise-peer-urls http://${etcd}:2380`);
+    expect(services[etcd]?.command).toContain(`--initial-advertise-peer-urls https://${etcd}:2380`);
     expect(getVariable('setup', 'UNDERMOON_BROKER')).toContain(`http://${broker}:7799`);
     const known = /--broker-address (\S+)/.exec(String(services[`coordinator-${host}`]?.command));
     expect(known?.[1]?.split(',').toSorted()).toEqual(
@@ -110,7 +172,7 @@ it('every host has a broker and an etcd member that all their clients know', () 
     );
     expect(known?.[1]?.split(',')[0]).toBe(`${broker}:7799`);
     expect(getVariable('broker-a', 'UNDERMOON_ETCD_ENDPOINTS')).toContain(`${etcd}:2379`);
-    expect(getVariable('etcd-a', 'ETCD_INITIAL_CLUSTER')).toContain(`${host}=http://${etcd}:2380`);
+    expect(getVariable('etcd-a', 'ETCD_INITIAL_CLUSTER')).toContain(`${host}=https://${etcd}:2380`);
   }
 });
 

@@ -72,6 +72,7 @@ async function runSteps(project: ComposeProject): Promise<void> {
       }
     },
   );
+  await runAccessSteps(project);
   const password = project.run('broker-c', 'cat', '/credentials/password').trim();
   // The cluster can be healthy before the spare, which starts last, has heard from a coordinator.
   await runStep('every proxy knows the cluster', async () => {
@@ -112,6 +113,27 @@ async function runSteps(project: ComposeProject): Promise<void> {
     await writers.verify(READ_MS);
     await preloaded.verify(READ_MS);
     console.info(`        ${writers.acknowledged} writes acknowledged`);
+  });
+}
+
+async function runAccessSteps(project: ComposeProject): Promise<void> {
+  await runStep("proxies and Redis servers have neither the admin token nor etcd's key", () => {
+    for (const file of ['/credentials/broker-token', '/etcd-credentials/etcd.key']) {
+      project.run('broker-a', 'cat', file);
+      for (const service of ['proxy-a', 'redis-a1'])
+        assert.throws(() => project.run(service, 'cat', file), /No such file/);
+    }
+  });
+  // A broker shares etcd's network, so the refusals do not depend on how the engine isolates networks.
+  await runStep('both ports of etcd refuse a client without the certificate', () => {
+    const node = ['env', 'NODE_EXTRA_CA_CERTS=/etcd-credentials/etcd.crt', 'node', '-e'];
+    for (const port of [2379, 2380]) {
+      const script = `https.get('https://etcd-a:${port}/version', () => process.exit())`;
+      assert.throws(
+        () => project.run('broker-a', ...node, script),
+        /alert (bad certificate|certificate required)/,
+      );
+    }
   });
 }
 

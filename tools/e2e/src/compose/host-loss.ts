@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { cpSync, mkdtempSync } from 'node:fs';
+import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import type { Readable } from 'node:stream';
+import { json } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
 import { getStatus } from '@undermoon/admin';
 import { until } from '@undermoon/testkit';
@@ -31,7 +35,7 @@ export async function measureHostLoss(rounds: number, isOffline: boolean): Promi
   for (let round = 0; round < rounds; round++) {
     const leaders: readonly string[] = CASES[round % CASES.length] ?? [];
     await project.up();
-    await moveEtcdLeader(leaders.includes('etcd') ? 'a' : 'b');
+    await moveEtcdLeader(project, leaders.includes('etcd') ? 'a' : 'b');
     await moveBrokerLeader(project, leaders.includes('broker'));
     const outageMs = await loseHost(project);
     outages.push(outageMs);
@@ -111,10 +115,15 @@ async function moveBrokerLeader(project: LabProject, isWanted: boolean): Promise
   await until('the right broker leads', isDone, WAIT);
 }
 
-async function moveEtcdLeader(host: string): Promise<void> {
+async function moveEtcdLeader(project: LabProject, host: string): Promise<void> {
+  const cert = project.readCredential('etcd.crt', 'etcd-credentials');
+  const key = project.readCredential('etcd.key', 'etcd-credentials');
+  const options = { method: 'POST', agent: false, ca: cert, cert, key };
   const post = async (to: string, route: string, body = {}): Promise<unknown> => {
-    const url = `http://etcd-${to}:2379/v3/maintenance/${route}`;
-    return (await fetch(url, { method: 'POST', body: JSON.stringify(body) })).json();
+    const url = `https://etcd-${to}:2379/v3/maintenance/${route}`;
+    const sent = request(url, options).end(JSON.stringify(body));
+    const [response] = (await once(sent, 'response')) as [Readable];
+    return json(response);
   };
   const isDone = async (): Promise<boolean> => {
     const { header, leader } = (await post(host, 'status')) as {

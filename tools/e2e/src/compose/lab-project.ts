@@ -45,7 +45,8 @@ export class LabProject {
     for (const name of COMMANDS) install(name, `'${process.execPath}' '${programFile(name)}'`);
     install('valkey-server', serverFile());
     install('etcd', `'${findEtcd()}'`);
-    const text = readFileSync(FILE, 'utf8');
+    // Substitute the default value of each variable.
+    const text = readFileSync(FILE, 'utf8').replaceAll(/\$\{\w+:?-([^}]*)\}/g, '$1');
     const { services } = parse(text.replaceAll('$$', '$'), { merge: true }) as {
       readonly services: Readonly<Record<string, Service>>;
     };
@@ -79,8 +80,8 @@ export class LabProject {
     this.#get(name).start();
   }
 
-  readCredential(name: string): string {
-    return readFileSync(path.join(VOLUMES, 'credentials', name), 'utf8').trim();
+  readCredential(name: string, volume = 'credentials'): string {
+    return readFileSync(path.join(VOLUMES, volume, name), 'utf8').trim();
   }
 
   async #complete(name: string): Promise<void> {

@@ -16,6 +16,8 @@ RUN cd node_modules/.bin \
   && ln -s undermoon-coordinator coordinator
 
 FROM ${NODE_IMAGE}
+# compose.yaml generates etcd's certificate with OpenSSL.
+RUN apt-get update && apt-get install --yes --no-install-recommends openssl && rm -rf /var/lib/apt/lists/*
 ARG VERSION=0.0.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="undermoon" \
