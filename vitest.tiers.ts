@@ -86,6 +86,7 @@ const LONG_TESTS = [
   // Other tiers kill and freeze a proxy in server-restarts.test.ts and takeover.test.ts.
   'tools/e2e/test/proxy-only-faults.test.ts',
   'tools/e2e/test/rebalance.test.ts',
+  'tools/e2e/test/manual-setup.test.ts',
   'tools/e2e/test/reliable-queue.test.ts',
   'tools/e2e/test/upgrade-resume.test.ts',
 ];

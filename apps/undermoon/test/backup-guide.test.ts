@@ -1,5 +1,5 @@
 // Runs the commands of docs/operations/backup.md in order, with the built CLI. Paths, addresses, secrets and times are
-// substituted, and the test stands in for systemd and cron. restore.test.ts covers the RDB files of redis-cli.
+// substituted, and the test stands in for the supervisor and cron. restore.test.ts covers the RDB files of redis-cli.
 import { execFile } from 'node:child_process';
 import {
   cpSync,
@@ -49,9 +49,10 @@ class Reader {
 
   constructor({ directory }: Sandbox, from: string, to: string, env: NodeJS.ProcessEnv = {}) {
     this.directory = directory;
-    const text = GUIDE.slice(GUIDE.indexOf(`\n## ${from}`), GUIDE.indexOf(`\n## ${to}`))
-      .replaceAll('/etc/undermoon', directory)
-      .replaceAll('chgrp undermoon', `chgrp ${process.getgid!()}`);
+    const text = GUIDE.slice(GUIDE.indexOf(`\n## ${from}`), GUIDE.indexOf(`\n## ${to}`)).replaceAll(
+      '/etc/undermoon',
+      directory,
+    );
     this.blocks = [...text.matchAll(/^```\w+\n(.*?)\n```$/gms)].map(([, block]) => block!);
     symlinkSync(CLI, path.join(directory, 'undermoon'));
     this.#env = { ...env, PATH: `${directory}:${process.env['PATH']}` };
@@ -171,7 +172,7 @@ async function readAll(client: Redis): Promise<Record<string, unknown>> {
   return Object.fromEntries(keys.map((key, i) => [key, values[i]]));
 }
 
-/** Starts the unit's command with nothing but its environment file. */
+/** Starts the archiver with nothing but its environment file. */
 async function setUpArchiver(
   reader: Reader,
   cluster: LocalCluster,
@@ -184,18 +185,17 @@ async function setUpArchiver(
   await reader.run();
   expect(await reader.run(`undermoon backup list ${LOCATION}`)).toContain('nothing to restore yet');
   const env = { ...parseIni(reader.next()), ...s3Env, UNDERMOON_BROKER: cluster.broker.address };
-  const unit = parseIni(reader.next());
   writeFileSync(
-    unit['EnvironmentFile']!,
+    path.join(reader.directory, 'backup.env'),
     Object.entries(env)
       .map((entry) => entry.join('='))
       .join('\n'),
   );
-  const archiver = startProgram(CLI, unit['ExecStart']!.split(' ').slice(1), { env });
+  const archiver = startProgram(CLI, reader.next().split(' ').slice(1), { env });
   onTestFinished(() => archiver[Symbol.asyncDispose]());
   await archiver.firstLine;
   await until('the first restorable point', () => archiver.stdout.includes('is restorable'));
-  expect(await reader.run(reader.next().replace(/^systemctl .*/, ''))).toContain('restorable');
+  expect(await reader.run(`undermoon backup list ${LOCATION}`)).toContain('restorable');
   return archiver;
 }
 
