@@ -78,11 +78,9 @@ const LONG_TESTS = [
   // The smoke tier runs the same scenario with ioredis.
   'tools/e2e/test/failover-node-redis.test.ts',
   'tools/e2e/test/former-replica.test.ts',
-  'tools/e2e/test/hardening.test.ts',
   'tools/e2e/test/kvrocks.test.ts',
   // The full tier kills processes during a migration in migration-schedules.test.ts.
   'tools/e2e/test/live-scaling-faults.test.ts',
-  'tools/e2e/test/machines.test.ts',
   // Other tiers kill and freeze a proxy in server-restarts.test.ts and takeover.test.ts.
   'tools/e2e/test/proxy-only-faults.test.ts',
   'tools/e2e/test/rebalance.test.ts',

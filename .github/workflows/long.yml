@@ -35,6 +35,7 @@ jobs:
             monitoring,
             kubernetes,
             compose,
+            machines,
           ]
     steps:
       - uses: actions/checkout@v4

@@ -1,7 +1,10 @@
 // Runs `pnpm e2e <name>` and `pnpm conformance <name>`: installs what the suite needs, then loads it into this process.
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { installNetworkTools } from './apt.mjs';
+import { fetchFromConda } from './conda.mjs';
 import { installMissingPackages } from './debian-packages.mjs';
+import { fetchDebianRoot } from './debian-root.mjs';
 import { fetchDebianServer } from './debian-servers.mjs';
 
 /**
@@ -35,6 +38,14 @@ const SUITES = {
       install: (setting) => fetchDebianServer('prometheus', setting),
     },
     compose: { summary: 'compose.yaml with Docker or podman' },
+    machines: {
+      summary: 'init, join and the machine commands on systemd',
+      install: (setting) => {
+        installNetworkTools(setting);
+        fetchDebianRoot(setting);
+        fetchFromConda('redis8', setting);
+      },
+    },
     kubernetes: { summary: 'the Kubernetes operator' },
   },
   conformance: {

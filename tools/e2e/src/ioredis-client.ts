@@ -18,15 +18,16 @@ function dropTimedOutCommands(node: Redis): void {
 
 /** Connects an ioredis Cluster client with default options, apart from the slot refresh. */
 export async function openIoredis(options: StockClientOptions): Promise<StockClient> {
-  const { nodes, protocol, password, commandTimeoutMs, slotsTimeoutMs } = options;
+  const { nodes, protocol, password, ca, commandTimeoutMs, slotsTimeoutMs } = options;
   const cluster = new Cluster(
     nodes.map((node) => `redis://${node}`),
     {
-      slotsRefreshInterval: SLOTS_REFRESH_MS,
+      slotsRefreshInterval: options.slotsRefreshMs ?? SLOTS_REFRESH_MS,
       ...(slotsTimeoutMs === undefined ? {} : { slotsRefreshTimeout: slotsTimeoutMs }),
       redisOptions: {
         protocol,
         password,
+        ...(ca === undefined ? {} : { tls: { ca } }),
         ...(commandTimeoutMs === undefined ? {} : { commandTimeout: commandTimeoutMs }),
       },
     },

@@ -5,36 +5,43 @@ import { onProcessExit, until } from '@undermoon/testkit';
 const TIMEOUT_MS = 30_000;
 /** Large enough for all traffic of a test, so that nothing is dropped while tcpdump waits for the CPU. */
 const BUFFER_KILOBYTES = 131_072;
-const FLAGS = ['--interface', 'lo', '--relinquish-privileges', 'root', '-n'];
+const FLAGS = ['--relinquish-privileges', 'root', '-n'];
 
 /** Returns the reason why packets cannot be captured on this machine, or `null` if they can. */
 export function findCaptureBlocker(): string | null {
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return 'requires root on Linux';
   // Opens the interface, prints the compiled filter and exits.
-  const { error, status, stderr } = spawnSync('tcpdump', [...FLAGS, '-d', 'tcp']);
+  const { error, status, stderr } = spawnSync('tcpdump', [...FLAGS, '-i', 'lo', '-d', 'tcp']);
   if (error !== undefined) return 'tcpdump is not installed';
   return status === 0 ? null : `tcpdump cannot capture: ${stderr.toString().trim()}`;
 }
 
-/** Records the TCP packets to and from some ports of the loopback interface. */
+/** Records the TCP packets to and from some ports. */
 export class PacketCapture {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #closed: Promise<unknown>;
   readonly #chunks: Buffer[] = [];
   #log = '';
 
-  /** Resolves once packets are being recorded. Each range has a first and a last port. */
-  static async start(ranges: readonly (readonly [number, number])[]): Promise<PacketCapture> {
-    const capture = new PacketCapture(ranges);
+  /**
+   * Resolves once packets are being recorded. Each range has a first and a last port.
+   * @param onHost The result of `Network.on`, to record all interfaces of that host instead of the local loopback.
+   */
+  static async start(
+    ranges: readonly (readonly [number, number])[],
+    onHost?: readonly string[],
+  ): Promise<PacketCapture> {
+    const capture = new PacketCapture(ranges, onHost);
     const isListening = (): boolean => capture.#log.includes('listening on');
     await until('tcpdump is listening', isListening, { timeoutMs: TIMEOUT_MS });
     return capture;
   }
 
-  private constructor(ranges: readonly (readonly [number, number])[]) {
+  private constructor(ranges: readonly (readonly [number, number])[], onHost?: readonly string[]) {
     const filter = ranges.map(([first, last]) => `tcp portrange ${first}-${last}`).join(' or ');
     const output = ['--buffer-size', `${BUFFER_KILOBYTES}`, '--packet-buffered', '-w', '-'];
-    const child = spawn('tcpdump', [...FLAGS, ...output, filter]);
+    const tcpdump = [...(onHost ?? []), 'tcpdump', '-i', onHost === undefined ? 'lo' : 'any'];
+    const child = spawn('env', [...tcpdump, ...FLAGS, ...output, filter]);
     this.#child = child;
     this.#closed = once(child, 'close').finally(onProcessExit(() => void child.kill('SIGKILL')));
     child.stdout.on('data', (chunk: Buffer) => this.#chunks.push(chunk));

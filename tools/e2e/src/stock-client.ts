@@ -16,6 +16,10 @@ export interface StockClientOptions {
   readonly protocol: 2 | 3;
   /** Password of the default user. Only the ioredis client supports it. */
   readonly password?: string;
+  /** Turns on TLS with this CA. Only the ioredis client supports it. */
+  readonly ca?: string;
+  /** Interval of ioredis's slot refresh. Default: 2000. */
+  readonly slotsRefreshMs?: number;
   /** Command timeout, for tests that freeze a node. Without it, clients wait for the TCP timeout. */
   readonly commandTimeoutMs?: number;
   /**

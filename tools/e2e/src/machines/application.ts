@@ -7,27 +7,21 @@ const CLIENT_LIFETIME_MS = 500;
 /** Long enough never to expire on a busy machine. */
 const TIMEOUT_MS = 30_000;
 
-/** How an application connects. Without `ca`, it uses plaintext. */
+/** How an application connects. */
 export interface Login {
-  readonly username: string;
   readonly password: string;
-  readonly ca?: string;
+  readonly ca: string;
 }
 
 /** An application that keeps replacing its ioredis client, so that it notices at once if its login stops working. */
 export class Application implements WriterClient {
   /** Failures to connect to any node. */
   readonly errors: string[] = [];
-  /** Failures of single connections, which ioredis hides by trying another node. */
-  readonly nodeErrors: string[] = [];
-  /** The number of clients that have connected. */
-  clientCount = 0;
   readonly #seeds: readonly string[];
   readonly #running: Promise<void>;
-  #login: Login;
+  readonly #login: Login;
   #client: Cluster;
   #inFlight = new Set<Promise<unknown>>();
-  #replaced = Promise.resolve();
   #isStopped = false;
 
   constructor(seeds: readonly string[], login: Login) {
@@ -44,24 +38,16 @@ export class Application implements WriterClient {
     return reply;
   }
 
-  /** Resolves once no connection uses the previous login. */
-  deploy(login: Login): Promise<void> {
-    this.#login = login;
-    return this.#replaceClient();
-  }
-
   #createClient(): Cluster {
-    const { ca, ...user } = this.#login;
+    const { ca, password } = this.#login;
     const client = new Cluster(
       this.#seeds.map((seed) => `redis://${seed}`),
       {
         slotsRefreshTimeout: TIMEOUT_MS,
-        redisOptions: { ...user, connectTimeout: TIMEOUT_MS, ...(ca && { tls: { ca } }) },
+        redisOptions: { password, connectTimeout: TIMEOUT_MS, tls: { ca } },
       },
     );
-    return client
-      .on('error', ({ message }: Error) => this.errors.push(message))
-      .on('node error', ({ message }: Error) => this.nodeErrors.push(message));
+    return client.on('error', ({ message }: Error) => this.errors.push(message));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -77,21 +63,17 @@ export class Application implements WriterClient {
     }
   }
 
-  #replaceClient(): Promise<void> {
-    this.#replaced = this.#replaced.then(async () => {
-      const fresh = this.#createClient();
-      try {
-        await once(fresh, 'ready');
-      } catch {
-        // The error has been recorded.
-        return fresh.disconnect();
-      }
-      const [previous, inFlight] = [this.#client, this.#inFlight];
-      [this.#client, this.#inFlight] = [fresh, new Set()];
-      this.clientCount += 1;
-      await Promise.allSettled(inFlight);
-      return previous.disconnect();
-    });
-    return this.#replaced;
+  async #replaceClient(): Promise<void> {
+    const fresh = this.#createClient();
+    try {
+      await once(fresh, 'ready');
+    } catch {
+      // The error has been recorded.
+      return fresh.disconnect();
+    }
+    const [previous, inFlight] = [this.#client, this.#inFlight];
+    [this.#client, this.#inFlight] = [fresh, new Set()];
+    await Promise.allSettled(inFlight);
+    return previous.disconnect();
   }
 }

@@ -1,26 +1,38 @@
-// Executes a guide on simulated machines. Usage: cli.ts [machines | hardening | rotation]
-import { findEtcd } from '@undermoon/testkit';
-import { continueInLab, isInLab, findLabBlocker, initLab } from '../chaos/enter-lab.ts';
-import { followGuide } from './follow-guide.ts';
-import { followHardeningGuide } from './follow-hardening-guide.ts';
+// `pnpm e2e machines` runs `undermoon init`, `join` and the `machine` commands in containers with systemd.
+import { parseArgs } from 'node:util';
+import { exitWithUsage, parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
+import { continueInLab, findLabBlocker, initLab, isInLab } from '../chaos/enter-lab.ts';
+import { findCaptureBlocker } from '../packet-capture.ts';
+import { runScenarios, SCENARIO_NAMES } from './suite.ts';
+import { createWorkspace, findWorkspaceBlocker, type Workspace } from './workspace.ts';
 
-const SCENARIOS = new Map([
-  ['machines', followGuide],
-  ['hardening', () => followHardeningGuide({ startsWithTls: false })],
-  ['rotation', () => followHardeningGuide({ startsWithTls: true })],
-]);
-const scenario = SCENARIOS.get(process.argv[2] ?? 'machines');
-if (scenario === undefined) throw new Error(`expected one of ${[...SCENARIOS.keys()].join(', ')}`);
+const WORKSPACE_VARIABLE = 'UNDERMOON_MACHINES_WORKSPACE';
+const USAGE = `usage: pnpm e2e machines [--only NAME,...] [--etcd BINARY] [--tarballs DIRECTORY]
+scenarios: ${SCENARIO_NAMES.join(', ')}`;
+
+const { values } = parseToolArguments(USAGE, (args) =>
+  parseArgs({
+    args,
+    options: { only: { type: 'string' }, etcd: { type: 'string' }, tarballs: { type: 'string' } },
+  }),
+);
+const names = values.only?.split(',') ?? SCENARIO_NAMES;
+const unknown = names.find((name) => !SCENARIO_NAMES.includes(name));
+if (unknown !== undefined) exitWithUsage(USAGE, `Unknown scenario '${unknown}'`);
 
 if (isInLab()) {
   initLab();
-  await scenario().catch((error: unknown) => {
-    console.error(error);
-    process.exitCode = 1;
-  });
+  const workspace = JSON.parse(process.env[WORKSPACE_VARIABLE] ?? '') as Workspace;
+  const failures = await runScenarios(workspace, names);
+  for (const failure of failures) console.error(`FAILED: ${failure}`);
   // Exiting also destroys the lab and all its processes.
-  process.exit();
+  process.exit(failures.length === 0 ? 0 : 1);
 }
-const skipReason = findEtcd() === null ? 'etcd is not installed' : findLabBlocker();
-if (skipReason === null) continueInLab();
-else console.info(`skipped: ${skipReason}`);
+const blocker = findCaptureBlocker() ?? findLabBlocker() ?? findWorkspaceBlocker();
+if (blocker === null) {
+  process.env[WORKSPACE_VARIABLE] = JSON.stringify(createWorkspace(values));
+  continueInLab();
+} else {
+  console.info(`skipped: ${blocker}`);
+  process.exitCode = SKIPPED_EXIT_CODE;
+}

@@ -1,94 +1,179 @@
-import { execFileSync, spawn } from 'node:child_process';
+import assert from 'node:assert/strict';
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
-import { LAB_DIR } from '../chaos/enter-lab.ts';
-import { HostProcess } from '../chaos/host-process.ts';
-import type { Host, Network } from '../chaos/network.ts';
-import { parseService } from './service-unit.ts';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+import { until } from '@undermoon/testkit';
+import type { Heal, Host, Network } from '../chaos/network.ts';
+import type { ToolRun } from '../run-tool.ts';
+import type { Workspace } from './workspace.ts';
 
-/** Directories that are private to each machine. */
-const OWN_FOLDERS = ['/etc', '/var/lib'];
+const CONTAINER = path.join(import.meta.dirname, 'container.sh');
+const BOOT_MS = 60_000;
+const COMMAND_MS = 300_000;
 
-/** A lab host with its own /etc and /var/lib, on which commands run as root. */
+/** A container that runs systemd, with its own disk and address. */
 export class Machine {
   readonly host: Host;
-  /** By unit name. */
-  readonly services: Map<string, HostProcess> = new Map();
-  /** The command prefix that runs a program on this machine. */
-  readonly enter: readonly string[];
-  readonly #pid: number;
-  readonly #variables = new Map<string, string>();
+  readonly address: string;
+  /** The scripts that have succeeded on it. */
+  readonly history: string[] = [];
+  readonly #network: Network;
+  readonly #directory: string;
+  readonly #cgroup: string;
+  #container: ChildProcess | null = null;
+  #systemdPid = '';
+  #plugIn: Heal | null = null;
 
-  private constructor(host: Host, pid: number) {
-    this.host = host;
-    this.#pid = pid;
-    this.enter = ['nsenter', `--target=${pid}`, '--mount', '--net', '--'];
-  }
-
-  /** Boots a machine in the lab network. */
-  static async boot(network: Network, name: string): Promise<Machine> {
-    const host = network.host(name);
-    const mounts = OWN_FOLDERS.map((folder) => {
-      const own = path.join(LAB_DIR, name, folder);
-      for (const part of ['upper', 'work']) mkdirSync(path.join(own, part), { recursive: true });
-      const layers = `lowerdir=${folder},upperdir=${own}/upper,workdir=${own}/work`;
-      return `mount -t overlay overlay -o ${layers} ${folder}`;
+  /** Creates a machine that has the packages installed and is powered off. */
+  constructor(network: Network, workspace: Workspace, name: string) {
+    this.host = network.host(name);
+    this.address = this.host.ip;
+    this.#network = network;
+    this.#directory = path.join(workspace.directory, name);
+    this.#cgroup = path.join(workspace.cgroup, name);
+    for (const part of ['upper', 'work', 'root']) {
+      mkdirSync(path.join(this.#directory, part), { recursive: true });
+    }
+    const layers = `lowerdir=${workspace.layers.join(':')},upperdir=upper,workdir=work`;
+    execFileSync('mount', ['-t', 'overlay', '-o', layers, 'overlay', 'root'], {
+      cwd: this.#directory,
     });
-    const script = [...mounts, 'echo ready', 'exec sleep infinity'].join(' && ');
-    const args = [...network.on(host), 'unshare', '--mount', 'sh', '-c', script];
-    const child = spawn('env', args, { stdio: ['ignore', 'pipe', 'inherit'] });
-    await Promise.race([
-      once(child.stdout, 'data'),
-      once(child, 'exit').then(() => Promise.reject(new Error(`${name} did not boot`))),
-    ]);
-    return new Machine(host, child.pid ?? 0);
   }
 
-  writeFile(file: string, text: string): void {
-    this.#call(['sh', '-c', 'mkdir -p "$(dirname "$0")" && cat > "$0"', file], text);
+  get isRunning(): boolean {
+    return this.#container !== null;
+  }
+
+  /** Resolves once systemd accepts commands. Its services may still be starting. */
+  async boot(): Promise<void> {
+    this.#plugIn?.();
+    const boot = [CONTAINER, 'boot', this.resolve('/'), this.#cgroup, this.host.name];
+    const container = spawn('env', [...this.#network.on(this.host), ...boot], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
+    this.#container = container;
+    const isUp = (): boolean => {
+      this.#systemdPid = findChildPid(container);
+      return existsSync(`/proc/${this.#systemdPid}/root/run/dbus/system_bus_socket`);
+    };
+    await until(`${this.address} has booted`, isUp, { timeoutMs: BOOT_MS });
+  }
+
+  /** Kills all processes, without telling their peers. Unlike a power failure, this keeps unsynced writes to files. */
+  async powerOff(): Promise<void> {
+    const container = this.#container;
+    if (container === null) return;
+    this.#container = null;
+    this.#plugIn = this.#network.unplug(this.host);
+    process.kill(Number(this.#systemdPid), 'SIGKILL');
+    await once(container, 'exit');
+  }
+
+  /** Lets systemd stop the services, and boots again. */
+  async reboot(): Promise<void> {
+    const exited = once(this.#container ?? assert.fail('the machine is off'), 'exit');
+    await this.attempt('systemctl poweroff');
+    await exited;
+    await this.boot();
+  }
+
+  /** Powers off and deletes the disk. */
+  async destroy(): Promise<void> {
+    await this.powerOff();
+    if (!existsSync(this.#directory)) return;
+    execFileSync('umount', ['--lazy', this.resolve('/')]);
+    rmSync(this.#directory, { recursive: true });
+  }
+
+  /** Returns the path under which the test can access one of the machine's files. */
+  resolve(file: string): string {
+    return path.join(this.#directory, 'root', file);
   }
 
   readFile(file: string): string {
-    return readFileSync(`/proc/${this.#pid}/root${file}`, 'utf8');
+    return readFileSync(this.resolve(file), 'utf8');
   }
 
-  /** Runs one shell command and returns its output. `systemctl` commands are emulated, because there is no systemd. */
-  run(line: string): string {
-    if (line === 'systemctl daemon-reload') return '';
-    const [, variable, value] = /^export (\w+)=(\S+)$/.exec(line) ?? [];
-    if (variable !== undefined && value !== undefined) {
-      this.#variables.set(variable, value);
-      return '';
+  /** Runs a Bash script as root and returns its stdout. Rejects if it fails. */
+  async run(script: string): Promise<string> {
+    const { code, stdout, stderr } = await this.attempt(script);
+    if (code === 0) return stdout;
+    throw new Error(`${this.address}: exit code ${code}: ${script}\n${stderr}${stdout}`);
+  }
+
+  /** Runs a script that must fail for the given reason. */
+  async expectFailure(script: string, reason: RegExp): Promise<void> {
+    const { code, stderr } = await this.attempt(script);
+    assert.ok(code > 0, `${script} did not fail:\n${stderr}`);
+    assert.match(stderr, reason);
+  }
+
+  /**
+   * Kills a command at the first step that it has not been killed at yet, and reruns it until it completes.
+   * @returns The stdout of the last run.
+   */
+  async runKilledAtEveryStep(command: string): Promise<string> {
+    const steps = new Set<string>();
+    for (;;) {
+      const { size } = steps;
+      // A run can announce the same action more than once.
+      const counts = new Map<string, number>();
+      const isNewStep = (line: string): boolean => {
+        counts.set(line, (counts.get(line) ?? 0) + 1);
+        return line.startsWith('- ') && steps.add(`${line} (${counts.get(line)})`).size > size;
+      };
+      const { code, stdout, stderr } = await this.attempt(command, isNewStep);
+      if (steps.size > size) continue;
+      assert.equal(code, 0, `${command} failed after a kill at "${[...steps].at(-1)}":\n${stderr}`);
+      assert.ok(size > 0, `${command} announced no steps`);
+      console.info(`  ${this.address}: killed at ${size} steps`);
+      return stdout;
     }
-    const [, units] = /^systemctl enable --now (.+)$/.exec(line) ?? [];
-    if (units === undefined) return this.#call(['sh', '-ec', line]);
-    for (const unit of units.split(' ')) this.#start(unit);
-    return '';
   }
 
-  /** Emulates `systemctl restart`, with the current contents of the unit's files. */
-  async restart(unit: string): Promise<void> {
-    const service = this.services.get(unit);
-    if (service === undefined) throw new Error(`${unit} is not running on ${this.host.name}`);
-    await service.kill('SIGTERM');
-    this.#start(unit);
+  /** Runs a script, and kills it when it times out or `shouldKill` accepts a line of stderr. The code is then -1. */
+  async attempt(script: string, shouldKill?: (line: string) => boolean): Promise<ToolRun> {
+    // Its own process group lets us kill the script but not nsenter, which must reap it before the container can end.
+    const bash = ['setsid', 'bash', '-eo', 'pipefail', '-c', script];
+    const child = spawn(CONTAINER, ['exec', this.#systemdPid, ...bash], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    let stderr = '';
+    let isKilled = false;
+    const kill = (): void => {
+      isKilled = true;
+      const pid = findChildPid(child);
+      if (pid !== '') spawnSync('kill', ['-KILL', '--', `-${pid}`]);
+    };
+    createInterface(child.stderr).on('line', (line) => {
+      stderr += `${line}\n`;
+      if (!isKilled && shouldKill?.(line) === true) kill();
+    });
+    const timer = setTimeout(kill, COMMAND_MS);
+    const [stdout] = await Promise.all([text(child.stdout), once(child, 'close')]);
+    clearTimeout(timer);
+    if (child.exitCode === 0) this.history.push(script);
+    return { code: child.exitCode ?? -1, stdout, stderr };
   }
 
-  #start(unit: string): void {
-    const service = parseService(unit, (file) => this.readFile(file));
-    const state = service.stateDirectory;
-    if (state !== null) this.#call(['mkdir', '-p', `/var/lib/${state}`]);
-    const variables = [...service.variables].map(([key, value]) => `${key}=${value}`);
-    const args = [...this.enter, 'env', ...variables, ...service.args];
-    const process_ = new HostProcess({ name: `${this.host.name}-${unit}`, args, cwd: '/' });
-    process_.start();
-    this.services.set(unit, process_);
+  /** Returns the process ID, inside the machine, of a service such as `proxy`. */
+  async findServicePid(service: string): Promise<number> {
+    return Number(await this.run(`systemctl show -P MainPID undermoon-${service}`));
   }
 
-  #call(args: readonly string[], input = ''): string {
-    const [command = '', ...rest] = [...this.enter, ...args];
-    const env = { ...process.env, ...Object.fromEntries(this.#variables) };
-    return execFileSync(command, rest, { env, input, encoding: 'utf8', stdio: 'pipe' });
+  /** Lists the running services of undermoon, with an ID that changes at every restart. */
+  listInvocations(): Promise<string> {
+    return this.run(
+      `systemctl show --state running -p Id,InvocationID 'undermoon-*.service' | sort`,
+    );
   }
+}
+
+/** Returns the ID of a process's only child, or an empty string. */
+function findChildPid({ pid }: ChildProcess): string {
+  const file = `/proc/${pid}/task/${pid}/children`;
+  return existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
 }

@@ -1,163 +1,171 @@
-import { once } from 'node:events';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import assert from 'node:assert/strict';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { type AdminOptions, getStatus } from '@undermoon/admin';
-import { findEngine, findEtcd, until } from '@undermoon/testkit';
-import { LAB_DIR } from '../chaos/enter-lab.ts';
+import type { ClusterStatus, ProxyStatus } from '@undermoon/admin';
+import { until } from '@undermoon/testkit';
 import { Network } from '../chaos/network.ts';
-import { lastLines } from '../last-lines.ts';
-import { programFile, type ProgramName } from '../programs.ts';
-import { readGuide, type Guide } from './guide.ts';
+import type { Login } from './application.ts';
 import { Machine } from './machine.ts';
+import type { Workspace } from './workspace.ts';
 
-export const CREDENTIALS = '/etc/undermoon/credentials';
-/** Where docs/guides/hardening.md keeps the secrets that no service needs. */
-export const ADMIN_DIR = '/etc/undermoon/admin';
+/** How to poll for anything that the machines do by themselves. */
+export const PATIENTLY = { timeoutMs: 120_000, intervalMs: 500 };
 
-const GUIDES = new URL('../../../../docs/guides/', import.meta.url);
-const BIN_DIR = path.join(LAB_DIR, 'bin');
-const SYSTEMD_SOCKET = path.join(LAB_DIR, 'systemd.sock');
-const PROGRAMS: readonly ProgramName[] = [
-  'undermoon',
-  'undermoon-proxy',
-  'undermoon-coordinator',
-  'undermoon-broker',
-];
-const START_MS = 120_000;
-/** Passes its arguments to `Site`, and exits with code 1 unless that succeeds. */
-const SYSTEMCTL = `require("http").get({ socketPath: "${SYSTEMD_SOCKET}", path: "/" + process.argv.slice(1).join("/") },
-  (response) => process.exit(response.statusCode === 200 ? 0 : 1))`;
+type Three = readonly [Machine, Machine, Machine];
 
-/** The three machines of docs/guides/machines.md. */
+/** Part of the output of `undermoon status --json`. */
+interface Status {
+  readonly epoch: number;
+  readonly broker: { readonly running: readonly { address: string; isLeader: boolean }[] };
+  readonly problems: readonly { readonly message: string }[];
+  readonly clusters: readonly Pick<ClusterStatus, 'isHealthy' | 'migrations' | 'backup'>[];
+  readonly proxies: readonly (ProxyStatus & { readonly health: string })[];
+}
+
+/** The machines of the cluster `demo`, and their network. */
 export class Site {
-  readonly network: Network;
-  readonly machines: readonly [Machine, Machine, Machine];
-  readonly #guide: Guide;
+  readonly network: Network = new Network();
+  readonly missedTargets: string[] = [];
+  /** The machines that have joined and have not been removed, oldest first. */
+  machines: Machine[] = [];
+  readonly #workspace: Workspace;
+  readonly #created: Machine[] = [];
 
-  private constructor(network: Network, machines: Site['machines']) {
-    this.network = network;
-    this.machines = machines;
-    this.#guide = readGuide(this.readPage('machines.md'));
+  constructor(workspace: Workspace) {
+    this.#workspace = workspace;
   }
 
-  static async boot(): Promise<Site> {
-    const network = new Network();
-    const boot = (name: string): Promise<Machine> => Machine.boot(network, name);
-    const site = new Site(network, [await boot('one'), await boot('two'), await boot('three')]);
-    site.#installPrograms();
-    await site.#serveSystemctl();
-    return site;
+  /** The oldest running machine, on which commands for the whole cluster run. */
+  get first(): Machine {
+    return this.machines.find(({ isRunning }) => isRunning) ?? assert.fail('no machine is running');
   }
 
-  /** Reads a guide and replaces its example addresses with those of the lab. */
-  readPage(name: string): string {
-    return readFileSync(new URL(name, GUIDES), 'utf8').replaceAll(
-      /\b10\.0\.0\.([123])\b/g,
-      (_, number: string) => this.machines[Number(number) - 1]?.host.ip ?? '',
+  /** The scripts that have succeeded on any machine. */
+  get history(): string[] {
+    return this.#created.flatMap(({ history }) => history);
+  }
+
+  /** Boots a new machine, and stops the servers that Debian's packages start. */
+  async boot(): Promise<Machine> {
+    const machine = new Machine(
+      this.network,
+      this.#workspace,
+      `machine${this.#created.length + 1}`,
     );
+    this.#created.push(machine);
+    await machine.boot();
+    await machine.run('systemctl disable --now etcd redis-server');
+    return machine;
   }
 
-  /** Reads the first line of a credentials file on the last machine. */
-  readSecret(name: string): string {
-    return this.machines[2].readFile(`${CREDENTIALS}/${name}`).split('\n')[0] ?? '';
+  bootThree(): Promise<Three> {
+    return Promise.all([this.boot(), this.boot(), this.boot()]);
   }
 
-  /** Follows the guide up to the point where it starts the services. */
-  install(): void {
-    const { files, commands } = this.#guide;
-    for (const line of commands.get('Generate the credentials') ?? []) this.machines[0].run(line);
-    for (const machine of this.machines) {
-      for (const [file, text] of files) {
-        machine.writeFile(file, text.replace(/^ADDRESS=.*$/m, `ADDRESS=${machine.host.ip}`));
-      }
-      for (const line of commands.get('On every machine') ?? []) {
-        if (!line.startsWith('systemctl ')) machine.run(line);
-      }
-    }
+  /** Runs the three commands, and returns the join command. */
+  async setUp([first, ...others]: Three): Promise<string> {
+    const command = findJoinCommand(await this.add(first, getInitCommand(first)));
+    for (const machine of others) await this.add(machine, command);
+    await this.waitUntilHealthy();
+    return command;
   }
 
-  /** Starts the services and creates the cluster. Returns the guide's last command, which runs a client. */
-  start(): string {
-    const { commands } = this.#guide;
-    for (const machine of this.machines) {
-      for (const line of commands.get('On every machine') ?? []) {
-        if (line.startsWith('systemctl ')) machine.run(line);
-      }
-    }
-    const onFirst = commands.get('On the first machine') ?? [];
-    for (const line of onFirst.slice(0, -1)) {
-      console.info(`# ${line}\n${this.machines[0].run(line)}`);
-    }
-    return onFirst.at(-1) ?? '';
+  /** Runs `init` or `join` on a machine and returns the output. By default, it joins with a new token. */
+  async add(machine: Machine, command?: string): Promise<string> {
+    const output = await machine.run(command ?? (await this.invite()));
+    this.machines.push(machine);
+    return output;
   }
 
-  /** Options for the admin library, with the credentials that are in use now. */
-  #getAdminOptions(): AdminOptions {
+  /** Returns a new join command. */
+  async invite(): Promise<string> {
+    return findJoinCommand(await this.first.run('undermoon machine invite --ttl 1h'));
+  }
+
+  /** Runs `machine remove` on another machine and returns the output. */
+  remove(machine: Machine): Promise<string> {
+    this.machines = this.machines.filter((other) => other !== machine);
+    return this.first.run(`undermoon machine remove ${machine.address} --yes`);
+  }
+
+  readLogin(): Login {
     return {
-      broker: `${this.machines[2].host.ip}:7799`,
-      token: this.readSecret('broker-token'),
-      credentials: {
-        proxies: { username: 'undermoon', password: this.readSecret('control-password') },
-        servers: { username: null, password: this.readSecret('redis-password') },
-      },
+      password: this.first.readFile('/etc/undermoon/credentials/password').trim(),
+      ca: this.first.readFile('/etc/undermoon/ca.crt'),
     };
   }
 
+  async getStatus(): Promise<Status> {
+    return JSON.parse(await this.first.run('undermoon status --json')) as Status;
+  }
+
+  /** Lists the machines whose proxies serve the cluster, as opposed to the spares. */
+  async listMembers(): Promise<[Machine, ...Machine[]]> {
+    const { proxies } = await this.getStatus();
+    const [member, ...others] = this.machines.filter((machine) =>
+      proxies.some(
+        ({ address, cluster }) => cluster !== null && address === getProxyAddress(machine),
+      ),
+    );
+    return [member ?? assert.fail('the cluster has no proxies'), ...others];
+  }
+
+  /** Waits until the cluster is healthy and uses every running machine, as a member or a spare, and no other. */
   async waitUntilHealthy(): Promise<void> {
+    const running = this.machines.filter(({ isRunning }) => isRunning);
     const isHealthy = async (): Promise<boolean> => {
-      const [cluster] = (await getStatus(this.#getAdminOptions())).clusters;
-      if (cluster?.isHealthy === true) return true;
-      throw new Error(cluster?.problems.join('; ') ?? 'no cluster');
-    };
-    await until('the cluster is healthy', isHealthy, { timeoutMs: START_MS, intervalMs: 100 });
-  }
-
-  printLogs(): void {
-    for (const machine of this.machines) {
-      for (const { name, log } of machine.services.values()) {
-        console.error(`--- ${name}\n${lastLines(log)}`);
-      }
-    }
-  }
-
-  /** Adds wrappers for this repository's programs, Redis and etcd to PATH, and an `ssh` that enters a machine. */
-  #installPrograms(): void {
-    const logins = this.machines.map(({ host, enter }) => `${host.ip}) on='${enter.join(' ')}';;`);
-    const login = 'exec $on env -i "PATH=$PATH" "HOST=$host" bash -c "$*"';
-    const wrappers = new Map([
-      ['redis-server', `exec -a redis-server '${findEngine().path}' "$@"`],
-      ['etcd', `exec '${findEtcd()}' "$@"`],
-      ['ssh', `host=$1; shift; case $host in ${logins.join(' ')} *) exit 255;; esac; ${login}`],
-      ['systemctl', `exec '${process.execPath}' -e '${SYSTEMCTL}' "$HOST" "$@"`],
-    ]);
-    for (const program of PROGRAMS) {
-      wrappers.set(program, `exec '${process.execPath}' '${programFile(program)}' "$@"`);
-    }
-    mkdirSync(BIN_DIR);
-    for (const [name, command] of wrappers) {
-      writeFileSync(path.join(BIN_DIR, name), `#!/bin/bash\n${command}\n`, { mode: 0o755 });
-    }
-    process.env['PATH'] = `${BIN_DIR}:${process.env['PATH']}`;
-  }
-
-  /** Handles `ssh <host> systemctl restart <units>`. */
-  async #serveSystemctl(): Promise<void> {
-    const run = async ([ip, verb, ...units]: readonly string[]): Promise<void> => {
-      if (verb === 'daemon-reload') return;
-      const machine = this.machines.find(({ host }) => host.ip === ip);
-      if (verb !== 'restart' || machine === undefined) throw new Error(`cannot ${verb} on ${ip}`);
-      await Promise.all(units.map((unit) => machine.restart(unit)));
-    };
-    const server = createServer(({ url = '' }, response) => {
-      run(url.slice(1).split('/')).then(
-        () => response.end(),
-        (error: unknown) => {
-          console.error(error);
-          response.writeHead(500).end();
-        },
+      const { broker, clusters, problems, proxies } = await this.getStatus();
+      assert.ok(clusters[0]?.isHealthy, problems.map(({ message }) => message).join('; '));
+      assert.deepEqual(clusters[0].migrations, []);
+      const usable = proxies.filter(({ health, isDrained }) => health === 'ok' && !isDrained);
+      assert.deepEqual(
+        new Set(usable.map(({ address }) => address)),
+        new Set(running.map(getProxyAddress)),
       );
-    });
-    await once(server.listen(SYSTEMD_SOCKET), 'listening');
+      assert.equal(proxies.length, this.machines.length, 'wrong number of registered proxies');
+      assert.equal(broker.running.length, Math.min(3, running.length), 'wrong number of brokers');
+      return true;
+    };
+    await until('the cluster is healthy', isHealthy, PATIENTLY);
   }
+
+  /** Prints a measured time. If it misses its target, the run continues and fails at the end. */
+  reportTime(what: string, measuredMs: number, targetMs: number): void {
+    const line = `${what}: ${(measuredMs / 1000).toFixed(1)} s (target: ${targetMs / 1000} s)`;
+    console.info(`  ${line}`);
+    if (measuredMs > targetMs) this.missedTargets.push(line);
+  }
+
+  /** Writes the status and journal of each running machine to a new directory, and returns its path. */
+  async saveLogs(scenario: string): Promise<string> {
+    const directory = mkdtempSync(path.join(tmpdir(), `undermoon-logs-${scenario}-`));
+    for (const machine of this.#created.filter(({ isRunning }) => isRunning)) {
+      const { stdout } = await machine.attempt(
+        'journalctl -o short-precise; undermoon status 2>&1',
+      );
+      writeFileSync(path.join(directory, `${machine.address}.log`), stdout);
+    }
+    return directory;
+  }
+
+  /** Destroys all machines. */
+  async clear(): Promise<void> {
+    this.machines = [];
+    await Promise.all(this.#created.map((machine) => machine.destroy()));
+  }
+}
+
+export function getInitCommand({ address }: Machine): string {
+  return `undermoon init demo --address ${address}`;
+}
+
+export function getProxyAddress({ address }: Machine): string {
+  return `${address}:6001`;
+}
+
+export function findJoinCommand(output: string): string {
+  return (
+    /undermoon join umj1\.\S+/.exec(output)?.[0] ?? assert.fail(`no join command in:\n${output}`)
+  );
 }

@@ -1,0 +1,42 @@
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { isInPath } from './apt.mjs';
+import { installMissingPackages } from './debian-packages.mjs';
+
+const PACKAGES = 'systemd,dbus,redis-server,etcd-server,etcd-client,openssl,procps,iproute2';
+
+/**
+ * Installs a minimal Debian with systemd, Redis and etcd into .tools/debian, for tests that boot it in containers.
+ * They are skipped without root or debootstrap.
+ *
+ * @param {import('./apt.mjs').Setting} setting
+ * @throws If debootstrap fails.
+ */
+export function fetchDebianRoot(setting) {
+  const { root, env, note, isRoot } = setting;
+  const directory = path.join(root, '.tools', 'debian');
+  if (existsSync(directory) || !isRoot) return;
+  installMissingPackages(setting, ['debootstrap', 'debian-archive-keyring']);
+  if (!isInPath('debootstrap', env)) return;
+  note('installing Debian into .tools/debian');
+  const partial = `${directory}.partial-${process.pid}`;
+  mkdirSync(partial, { recursive: true });
+  try {
+    const args = ['--variant=minbase', `--include=${PACKAGES}`, 'bookworm', partial];
+    // The namespace keeps debootstrap's mounts off the host, even if it is interrupted.
+    const result = spawnSync('unshare', ['--mount', 'debootstrap', ...args], {
+      env,
+      encoding: 'utf8',
+    });
+    if (result.status !== 0)
+      throw new Error(`debootstrap failed:\n${result.stdout}${result.stderr}`);
+    // Each machine generates its own ID when it boots.
+    writeFileSync(path.join(partial, 'etc/machine-id'), '');
+    rmSync(path.join(partial, 'var/lib/dbus/machine-id'), { force: true });
+    // Rename last, so that an interrupted installation is never mistaken for a complete one.
+    renameSync(partial, directory);
+  } finally {
+    rmSync(partial, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,84 @@
+import { findUntestedCommands } from './guide.ts';
+import {
+  checkPermissions,
+  refuseTokens,
+  renewCertificates,
+  rotateCredentials,
+} from './scenarios/credentials.ts';
+import {
+  bootWithExpiredCertificates,
+  loseEachMachine,
+  rebootAll,
+  recoverQuorum,
+} from './scenarios/failures.ts';
+import {
+  addFourthMachine,
+  backUpAndRestore,
+  checkDryRuns,
+  inspectCluster,
+} from './scenarios/operations.ts';
+import { joinConcurrently, killJoins, runThreeCommands } from './scenarios/setup.ts';
+import { killUpgrade, upgradeAndRollBack, upgradeRedis } from './scenarios/upgrades.ts';
+import { Site } from './site.ts';
+import type { Workspace } from './workspace.ts';
+
+/** A scenario gets three machines with a healthy cluster, and leaves three such machines to the next one. */
+interface Scenario {
+  readonly run: (site: Site) => Promise<void>;
+  /** It gets no machines, and sets up the cluster itself. */
+  readonly startsEmpty?: boolean;
+}
+
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  setup: { run: runThreeCommands, startsEmpty: true },
+  inspect: { run: inspectCluster },
+  permissions: { run: checkPermissions },
+  tokens: { run: refuseTokens },
+  'dry-run': { run: checkDryRuns },
+  renewal: { run: renewCertificates },
+  loss: { run: loseEachMachine },
+  backup: { run: backUpAndRestore },
+  upgrade: { run: upgradeAndRollBack },
+  rotation: { run: rotateCredentials },
+  reboot: { run: rebootAll },
+  'concurrent-joins': { run: joinConcurrently, startsEmpty: true },
+  expired: { run: bootWithExpiredCertificates },
+  recover: { run: recoverQuorum },
+  'killed-joins': { run: killJoins, startsEmpty: true },
+  scale: { run: addFourthMachine },
+  'killed-upgrade': { run: killUpgrade },
+  // Last, because machines with Debian's Redis cannot join afterwards.
+  'redis-upgrade': { run: upgradeRedis },
+};
+
+export const SCENARIO_NAMES: readonly string[] = Object.keys(SCENARIOS);
+
+/** Runs the named scenarios, with new machines after a failure. Returns the failures and the missed targets. */
+export async function runScenarios(
+  workspace: Workspace,
+  names: readonly string[],
+): Promise<string[]> {
+  const site = new Site(workspace);
+  const failures: string[] = [];
+  for (const [name, { run, startsEmpty = false }] of Object.entries(SCENARIOS)) {
+    if (!names.includes(name)) continue;
+    console.info(name);
+    const startedAt = performance.now();
+    try {
+      if (startsEmpty) await site.clear();
+      else if (site.machines.length === 0) await site.setUp(await site.bootThree());
+      await run(site);
+      await site.waitUntilHealthy();
+      console.info(`  ok in ${Math.round((performance.now() - startedAt) / 1000)} s`);
+    } catch (error) {
+      console.error(error);
+      failures.push(`${name}; see the logs in ${await site.saveLogs(name)}`);
+      await site.clear();
+    }
+  }
+  const isComplete = failures.length === 0 && SCENARIO_NAMES.every((name) => names.includes(name));
+  for (const command of isComplete ? findUntestedCommands(site.history) : []) {
+    failures.push(`no scenario runs the guide's command "undermoon ${command}"`);
+  }
+  return [...failures, ...site.missedTargets];
+}
