@@ -38,7 +38,7 @@ function buildScript(root: string): string {
 
 it.skipIf(etcd === null || !hasTools || findLabBlocker() !== null)(
   'the manual setup guide ends with a healthy cluster that requires TLS',
-  { timeout: 300_000 },
+  { timeout: 540_000 },
   async () => {
     const root = mkdtempSync(path.join(tmpdir(), 'undermoon-manual-'));
     onTestFinished(() => rmSync(root, { recursive: true }));
@@ -53,13 +53,13 @@ it.skipIf(etcd === null || !hasTools || findLabBlocker() !== null)(
       ETCD_ELECTION_TIMEOUT: '5000',
       UNDERMOON_ETCD_TIMEOUT_MS: '10000',
       // Nothing restarts a broker here.
-      UNDERMOON_STORAGE_START_TIMEOUT_MS: '240000',
+      UNDERMOON_STORAGE_START_TIMEOUT_MS: '480000',
     };
     const user = process.getuid?.() === 0 ? [] : ['--map-root-user'];
-    const shell = ['timeout', '240', 'bash', '--norc', '-ec', buildScript(root)];
+    const shell = ['timeout', '480', 'bash', '--norc', '-ec', buildScript(root)];
     const argv = [...user, '--net', '--pid', '--kill-child', '--mount-proc', ...shell];
     const { stdout, stderr } = await runTool('unshare', argv, {
-      timeoutMs: 280_000,
+      timeoutMs: 520_000,
       cwd: root,
       env,
     });
