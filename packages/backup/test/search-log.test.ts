@@ -106,6 +106,15 @@ it('separates client writes from a slot migration between two marks', async () =
   expect(await search()).toEqual(['1000-2000 db:0 INCR a', '1000-2000 db:0 DEL a']);
 });
 
+it('omits a migration that began before the snapshot of its new shard', async () => {
+  const added = await archive.addTimeline({}, [[12_288, 16_383]]);
+  a = { ...a, slots: [[8192, 12_287]] };
+  await archive.mark(a, b);
+  await archive.append(added, 'MSET a 1', ['SET', RECORD_KEY, 'taken - - 12288-16383'], 'DEL a');
+  await archive.mark(a, b, added);
+  expect(await search()).toEqual(['1000-3000 db:0 DEL a']);
+});
+
 it.each([0, 1])('fails if segment %i is missing', async (i) => {
   await archive.append(a, 'DEL a');
   await runAndMark(a, 'DEL a');

@@ -142,6 +142,9 @@ async function* scanArchive(
       const log = getLog(mark);
       const before =
         owners.findLast(({ slots }) => intersectRanges(slots, mark.slots).length > 0) ?? mark;
+      // The same shard under a new replication ID, as after a restart. The source of a migration would still exist.
+      const isSuccessor = retired.includes(before) && equalRanges(before.slots, mark.slots);
+      if (isSuccessor && log.shard.clientSlots.length === 0) log.shard.clientSlots = mark.slots;
       const isRetired = retired.includes(mark);
       yield* scanInterval({ log, before, mark: { ...mark, time }, isRetired }, decoder, onBytes);
     }
@@ -156,9 +159,6 @@ async function* scanInterval(
 ): AsyncGenerator<[LogEntry, Shard]> {
   const { shard } = log;
   const times = { from: before.startTime, to: mark.time, restoreAt: before.time };
-  // The same shard under a new replication ID, as after a restart.
-  if (shard.clientSlots.length === 0 && equalRanges(before.slots, mark.slots))
-    shard.clientSlots = mark.slots;
   for await (const bytes of log.readTo(isRetired ? log.findOffsetAfter(mark.time) : mark.offset)) {
     for (const command of decoder.decode(bytes, shard)) {
       // Proxies flush a server that joins or leaves the cluster.
