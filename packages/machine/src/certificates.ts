@@ -24,7 +24,7 @@ export interface CertificateRequest {
 export async function createAuthority(name: string): Promise<Certificate> {
   const x509 = await loadLibrary();
   const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']);
-  const usages = x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign;
+  const { KeyUsageFlags } = x509;
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     ...getValidity(3650),
     name: [{ CN: [`${name} ${webcrypto.randomUUID().slice(0, 8)}`] }],
@@ -33,7 +33,7 @@ export async function createAuthority(name: string): Promise<Certificate> {
     extensions: [
       // The path length is not limited, so that it can cross-sign its successor.
       new x509.BasicConstraintsExtension(true, undefined, true),
-      new x509.KeyUsagesExtension(usages, true),
+      new x509.KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });

@@ -2,6 +2,7 @@
 // etcd admits one learner at a time, which serializes concurrent joins.
 import { existsSync } from 'node:fs';
 import { recoverMetadata } from '@undermoon/admin';
+import { getErrorMessage } from '@undermoon/runtime';
 
 import { getPeerUrl } from './config-files.ts';
 import { refuse } from './errors.ts';
@@ -56,7 +57,12 @@ async function addLearner(machine: Machine): Promise<string | null> {
   const learner = members.find(({ isLearner }) => isLearner)?.address;
   if (learner !== undefined)
     return `${learner} is joining. If it has given up, run "undermoon machine remove ${learner}"`;
-  await machine.withEtcd((etcd) => etcd.addLearner(getPeerUrl(address)));
+  try {
+    await machine.withEtcd((etcd) => etcd.addLearner(getPeerUrl(address)));
+  } catch (error) {
+    if (!getErrorMessage(error).includes('unhealthy cluster')) throw error;
+    return 'etcd admits a member once all others have been up for 5 s. See "undermoon machine list"';
+  }
   return addLearner(machine);
 }
 

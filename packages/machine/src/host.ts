@@ -139,9 +139,13 @@ export class Host {
 
 /** Runs a program and returns its output. Rejects, with its stderr in the message, unless it exits with 0. */
 export async function run(file: string, ...args: readonly string[]): Promise<string> {
-  // `su` and cron leave the sbin directories out of PATH.
-  const env = { ...process.env, PATH: `${process.env['PATH']}:/usr/sbin:/sbin` };
-  return (await promisify(execFile)(file, args, { env })).stdout;
+  return (await promisify(execFile)(file, args, { env: { PATH: getSearchPath() } })).stdout;
+}
+
+/** `su` and cron leave the sbin directories out of `PATH`. */
+export function getSearchPath(): string {
+  // oxlint-disable-next-line node/no-process-env -- programs are found as the operator's shell would find them
+  return `${process.env['PATH'] ?? '/usr/bin:/bin'}:/usr/sbin:/sbin`;
 }
 
 export async function succeeds(attempt: Promise<unknown>): Promise<boolean> {

@@ -54,7 +54,7 @@ export function listMachines(): Promise<MachineList> {
         ? `Run "undermoon join" on ${candidate.address}`
         : 'Join another machine';
       risks.unshift(
-        `there are ${controlMachines.length} of ${CONTROL_MACHINES} control machines. ${fix}`,
+        `the control plane has ${controlMachines.length} of ${CONTROL_MACHINES} machines. ${fix}`,
       );
     }
     return { self, machines, risk: risks.find((risk) => risk !== null) ?? null };

@@ -151,13 +151,17 @@ export class Machine {
     return runOperation({ ...this.admin, ...only }, [], ({ broker }) => request(broker));
   }
 
-  withEtcd<T>(
+  async withEtcd<T>(
     request: (etcd: EtcdClient) => Promise<T>,
     addresses: readonly string[] = this.state.controlMachines,
   ): Promise<T> {
     const endpoints = addresses.map((address) => `https://${address}:${PORTS.etcd}`);
     const etcd = new EtcdClient({ endpoints, tls: ETCD_TLS, timeoutMs: ETCD_TIMEOUT_MS });
-    return request(etcd).finally(() => etcd.close());
+    try {
+      return await request(etcd);
+    } finally {
+      await etcd.close();
+    }
   }
 
   /** Lists etcd's members, and uses its voters for later requests. */

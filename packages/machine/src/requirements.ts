@@ -8,7 +8,7 @@ import { formatBytes } from '@undermoon/runtime';
 import { listEngines, probeEngine, type Engine } from '@undermoon/runtime/node';
 
 import { MachineError } from './errors.ts';
-import { succeeds, type MachineOptions } from './host.ts';
+import { getSearchPath, succeeds, type MachineOptions } from './host.ts';
 import { DATA_DIRECTORIES, PATHS, PORTS } from './layout.ts';
 import { findRelease, type Release } from './release.ts';
 import type { Programs } from './state.ts';
@@ -54,7 +54,9 @@ export async function requirePrograms(
   const engine = await findEngine(options.engine);
   const candidates =
     options.etcd === undefined
-      ? (process.env['PATH'] ?? '').split(':').map((each) => `${each}/etcd`)
+      ? getSearchPath()
+          .split(':')
+          .map((each) => `${each}/etcd`)
       : [options.etcd];
   const etcd = path.resolve(
     candidates.find((file) => existsSync(file)) ?? options.etcd ?? '/usr/bin/etcd',
@@ -72,7 +74,7 @@ export async function requirePrograms(
 
 async function findEngine(file: string | undefined): Promise<Engine | null> {
   if (file !== undefined) return probeEngine(path.resolve(file));
-  for await (const engine of listEngines(process.env['PATH'])) return engine;
+  for await (const engine of listEngines(getSearchPath())) return engine;
   return null;
 }
 
