@@ -23,7 +23,6 @@ export function renderCredentials(state: MachineState): ManagedFile[] {
     { path: PATHS.redisPassword, text: list('redisPassword'), group: 'undermoon' },
     { path: PATHS.redisLogin, text: login, group: 'undermoon' },
     { path: PATHS.brokerToken, text: list('brokerToken'), group: 'undermoon-control' },
-    { path: PATHS.backupKey, text: `${state.bundle.backupKey}\n`, group: 'root' },
     { path: PATHS.cli, text: renderCliDefaults(state), group: 'root' },
   ];
 }

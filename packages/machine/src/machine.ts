@@ -110,9 +110,13 @@ export class Machine {
     const [{ ca, crossCertificates, etcdCa }] = listAccepted(this.state, 'authorities');
     const certificate = await this.#renew(PATHS.certificate, ca, crossCertificates || ca.cert);
     const etcdCertificate = await this.#renew(PATHS.etcdCertificate, etcdCa, '');
+    // The operator may have added keys, without which a part of the archive would be lost.
+    const backupKeys =
+      (await this.host.read(PATHS.backupKey)) ?? `${this.state.bundle.backupKey}\n`;
     await this.host.write(`the state and credentials in ${PATHS.config}`, [
       { path: PATHS.state, text: `${JSON.stringify(this.state, null, 2)}\n`, group: 'root' },
       ...renderCredentials(this.state),
+      { path: PATHS.backupKey, text: backupKeys, group: 'root' },
       { path: PATHS.certificate, text: certificate, group: 'undermoon' },
       { path: PATHS.etcdCertificate, text: etcdCertificate, group: 'undermoon-control' },
     ]);

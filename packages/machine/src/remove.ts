@@ -153,6 +153,7 @@ export function resetMachine(options: ResetOptions = {}): Promise<void> {
     const paths = [
       ...DATA_DIRECTORIES,
       ...files,
+      PATHS.backupKey,
       PATHS.certificate,
       PATHS.etcdCertificate,
       PATHS.state,

@@ -10,7 +10,10 @@ import { isRoot } from './requirements.ts';
 import type { BackupService } from './state.ts';
 
 /** Options of `installBackupService`. */
-export interface BackupServiceOptions extends MachineOptions, BackupService {}
+export interface BackupServiceOptions extends MachineOptions, BackupService {
+  /** Switches from another archive, which stays restorable. Default: false. */
+  readonly force?: boolean | undefined;
+}
 
 /**
  * Renews the certificates that expire within 31 days, and refreshes the CLI's list of brokers. It restarts nothing and
@@ -34,7 +37,7 @@ export function syncMachine(options: MachineOptions = {}): Promise<void> {
  * @throws MachineError FAILED if the location is unusable, or the cluster has another archive
  */
 export function installBackupService(options: BackupServiceOptions): Promise<void> {
-  return runOnHost(options, ['location', 'keep', 'env'], async (host) => {
+  return runOnHost(options, ['location', 'keep', 'env', 'force'], async (host) => {
     const { location, keep, env = {} } = options;
     const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
     if (
@@ -49,10 +52,11 @@ export function installBackupService(options: BackupServiceOptions): Promise<voi
     const machine = await openMachine(host, { lock: true });
     const { release, bundle, backup } = machine.state;
     const [node, script] = getCommand(release, 'undermoon');
+    const flags = options.force === true ? ['--force'] : [];
     const kept = variables.length > 0 ? env : (backup?.env ?? {});
     // In the service's environment, so that what succeeds here also works there.
     await host.step(`create the archive ${location}`, () =>
-      promisify(execFile)(node, [script, 'backup', 'init', bundle.cluster, location], {
+      promisify(execFile)(node, [script, 'backup', 'init', bundle.cluster, location, ...flags], {
         env: kept,
         cwd: '/',
       }),

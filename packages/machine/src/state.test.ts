@@ -52,8 +52,7 @@ it('gives each secret only to those who need it', () => {
   ];
   expect(listReaders('PRIVATE KEY')).toEqual([]);
   expect(listReaders(old.brokerToken)).toEqual(['undermoon-control']);
-  for (const secret of ['s3-s3cret', state.bundle.backupKey])
-    expect(listReaders(secret)).toEqual(['root']);
+  expect(listReaders('s3-s3cret')).toEqual(['root']);
   for (const secret of [state.bundle.password, old.redisPassword, old.controlPassword]) {
     expect(listReaders(secret)).toEqual(['undermoon']);
   }

@@ -13,6 +13,10 @@ export const KEEP_FLAG: Flag = {
   value: 'duration',
   doc: 'Delete older backups, as in 48h or 7d (default: delete nothing)',
 };
+export const SWITCH_FLAG: Flag = {
+  name: 'force',
+  doc: 'Switch from another archive, which stays restorable',
+};
 const POINT_FLAGS: readonly Flag[] = [
   {
     name: 'at',
@@ -47,11 +51,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     details:
       'The location is an empty directory or s3://bucket/prefix. A missing key file is generated.\n' +
       'For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.',
-    flags: [
-      KEY_FLAG,
-      { name: 'force', doc: 'Switch from another archive, which stays restorable' },
-      ...BROKER_FLAGS,
-    ],
+    flags: [KEY_FLAG, SWITCH_FLAG, ...BROKER_FLAGS],
     examples: ['undermoon backup init demo s3://backups/demo --key-file backup.key'],
     run: runLazily('init'),
   },

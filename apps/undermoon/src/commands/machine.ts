@@ -1,6 +1,6 @@
 import type { Command, Flag } from '../command-line.ts';
 import type * as Actions from '../machine/actions.ts';
-import { KEEP_FLAG } from './backup.ts';
+import { KEEP_FLAG, SWITCH_FLAG } from './backup.ts';
 import { JSON_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
 
@@ -31,7 +31,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
   {
     name: 'init',
     args: ['name'],
-    summary: 'Set up the first machine of a production cluster.',
+    summary: 'Set up the first machine of a cluster, with systemd.',
     details:
       'Needs root, systemd, etcd, and Redis or Valkey. Prints the command for the other machines.',
     flags: [
@@ -93,7 +93,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     summary: 'Run a continuous backup as a service on this machine.',
     details:
       'The location is a directory or s3://bucket/prefix. The AWS_* variables are stored for the service.',
-    flags: [KEEP_FLAG, DRY_RUN_FLAG],
+    flags: [KEEP_FLAG, SWITCH_FLAG, DRY_RUN_FLAG],
     examples: ['undermoon machine backup s3://backups/demo --keep 7d'],
     run: runLazily('backup'),
   },

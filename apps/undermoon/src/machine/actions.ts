@@ -16,6 +16,8 @@ import { readDuration } from '../time-flags.ts';
 type Action = (invocation: Invocation, options: MachineOptions) => Promise<string>;
 
 export async function runAction(action: Action, invocation: Invocation): Promise<number> {
+  // Other users can read command lines, and this one may contain a token.
+  process.title = 'undermoon';
   const dryRun = invocation.has('dry-run');
   // The plan is the result of a dry run.
   const stream = dryRun ? process.stdout : process.stderr;
@@ -84,7 +86,13 @@ export const backup: Action = async (invocation, options) => {
   const variables = Object.entries(invocation.env).filter(([name]) => name.startsWith('AWS_'));
   const env = Object.fromEntries(variables.map(([name, value = '']) => [name, value]));
   const keep = invocation.text('keep') ?? undefined;
-  await machine.installBackupService({ ...options, location, keep, env });
+  await machine.installBackupService({
+    ...options,
+    location,
+    keep,
+    env,
+    force: invocation.has('force'),
+  });
   return `The service undermoon-backup is backing up to ${location}.
 Copy ${PATHS.backupKey} to a safe place outside the cluster. Nothing can be restored without it.`;
 };
