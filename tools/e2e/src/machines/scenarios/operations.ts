@@ -103,7 +103,7 @@ export async function backUpAndRestore(site: Site): Promise<void> {
   const [machine] = await site.listMembers();
   const send = (command: string): Promise<string> =>
     machine.run(`REDISCLI_AUTH=$(cat /etc/undermoon/credentials/password) \\
-      redis-cli --tls --cacert /etc/undermoon/ca.crt -h ${machine.address} -p 6002 ${command}`);
+      redis-cli -c --tls --cacert /etc/undermoon/ca.crt -h ${machine.address} -p 6001 ${command}`);
   await runWithoutErrors(site, async () => {
     assert.equal(await send('set greeting hello'), 'OK\n');
     await machine.run(`undermoon machine backup ${ARCHIVE} --keep 7d`);
