@@ -1,8 +1,16 @@
 // The units run a private copy of Node.js and the packages, so that `npm install` changes nothing that is running and
 // a crash never causes an upgrade.
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
-import { copyFile, cp, mkdir, rename, rm, symlink } from 'node:fs/promises';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+} from 'node:fs';
+import { copyFile, mkdir, rename, rm, symlink } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 
@@ -61,8 +69,7 @@ export async function installRelease(host: Host, { directory, packages }: Releas
     for (const [source, { dependencies }] of packages) {
       const target = locate(source);
       if (existsSync(target)) continue;
-      const filter = (file: string): boolean => file !== path.join(source, 'node_modules');
-      await cp(source, target, { recursive: true, dereference: true, filter });
+      copyPackageFiles(source, target);
       for (const [name, dependency] of dependencies) {
         const link = path.join(target, 'node_modules', name);
         await mkdir(path.dirname(link), { recursive: true });
@@ -77,6 +84,16 @@ export async function installRelease(host: Host, { directory, packages }: Releas
     await run('sync', '--file-system', temporary);
     await rename(temporary, directory);
   });
+}
+
+/** Leaves out dependencies, types and source maps. For thousands of small files, `fs.cp` is much slower. */
+function copyPackageFiles(source: string, target: string): void {
+  mkdirSync(target, { recursive: true });
+  for (const name of readdirSync(source)) {
+    if (/^node_modules$|\.(?:[cm]?ts|map)$/.test(name)) continue;
+    const copy = statSync(`${source}/${name}`).isDirectory() ? copyPackageFiles : copyFileSync;
+    copy(`${source}/${name}`, `${target}/${name}`);
+  }
 }
 
 /** Renames before it deletes, so that a partly deleted release is never taken for an installed one. */
