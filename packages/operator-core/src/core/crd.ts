@@ -30,6 +30,16 @@ const opaqueField = (description: string): Schema => ({
   'x-kubernetes-preserve-unknown-fields': true,
 });
 
+const nameField = (description: string): Schema => stringField(description, { minLength: 1 });
+
+function objectField(description: string, properties: Schema): Schema {
+  return { type: 'object', description, properties };
+}
+
+function arrayField(description: string, items: Schema): Schema {
+  return { type: 'array', description, items };
+}
+
 const immutableRule = (field: string): Schema => ({
   rule: 'self == oldSelf',
   message: `${field} cannot be changed: create a new cluster and import the data`,
@@ -141,22 +151,19 @@ const clusterSchemas = (): Schema => ({
 });
 
 const securitySchemas = (): Schema => ({
-  passwordSecret: stringField(
+  passwordSecret: nameField(
     'Name of a Secret whose "password" key holds the client password. If unset, a password is generated.',
-    { minLength: 1 },
   ),
-  credentialsSecret: stringField(
+  credentialsSecret: nameField(
     'Name of a Secret with the keys password, control-password, redis-password and broker-token. If unset, the operator generates the Secret <name>-passwords.',
-    { minLength: 1 },
   ),
   tls: {
     type: 'object',
     description: 'Requires TLS on every connection. Cannot be added or removed later.',
     required: ['secretName'],
     properties: {
-      secretName: stringField(
+      secretName: nameField(
         'Name of a Secret with the keys tls.crt, tls.key and ca.crt, such as that of a cert-manager Certificate.',
-        { minLength: 1 },
       ),
     },
   },
@@ -174,7 +181,7 @@ const userSchema = (): Schema => ({
   type: 'object',
   required: ['name', 'rules', 'passwordSecret'],
   properties: {
-    name: stringField('User name.', { minLength: 1 }),
+    name: nameField('User name.'),
     rules: stringField(
       'ACL SETUSER rules without passwords, such as "~app:* +@read +@write". The user is enabled unless they contain "off".',
     ),
@@ -183,7 +190,7 @@ const userSchema = (): Schema => ({
       description: 'The Secret that holds the passwords of the user, one per line.',
       required: ['name'],
       properties: {
-        name: stringField('Name of the Secret.', { minLength: 1 }),
+        name: nameField('Name of the Secret.'),
         key: stringField('Key in the Secret.', { default: 'password' }),
       },
     },
@@ -217,9 +224,7 @@ const archiveSchema = (description: string, properties: Schema): Schema => ({
     location: stringField('s3://bucket/prefix, or a directory on the volume of claimName.', {
       pattern: String.raw`^(s3://.+|\w[-.\w]*(/\w[-.\w]*)*)$`,
     }),
-    keySecret: stringField('Name of a Secret whose "key" holds the encryption key.', {
-      minLength: 1,
-    }),
+    keySecret: nameField('Name of a Secret whose "key" holds the encryption key.'),
     claimName: stringField('Name of a PersistentVolumeClaim to use instead of S3.'),
     credentialsSecret: stringField('Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.'),
     serviceAccountName: stringField('Service account with an IAM role for the bucket.'),
@@ -236,16 +241,14 @@ const archiveSchema = (description: string, properties: Schema): Schema => ({
 });
 
 const programSchemas = (): Schema => ({
-  settings: {
-    type: 'object',
-    description:
-      'Additional settings for each component, by the keys in docs/reference/configuration.md.',
-    properties: {
+  settings: objectField(
+    'Additional settings for each component, by the keys in docs/reference/configuration.md.',
+    {
       proxy: stringMapField('Settings for undermoon-proxy.'),
       broker: stringMapField('Settings for undermoon-broker.'),
       coordinator: stringMapField('Settings for undermoon-coordinator.'),
     },
-  },
+  ),
   redisArgs: {
     type: 'array',
     description: 'Additional command-line arguments for the Redis servers, such as --io-threads 2.',
@@ -269,11 +272,8 @@ const programSchemas = (): Schema => ({
 });
 
 const imageSchemas = (): Schema => ({
-  image: stringField(
+  image: nameField(
     "Container image for proxies, brokers and coordinators. If unset, the cluster uses the operator's image and is upgraded with the operator.",
-    {
-      minLength: 1,
-    },
   ),
   redisImage: stringField('Container image for Redis (6.2 or later) or Valkey.', {
     minLength: 1,
@@ -310,43 +310,32 @@ const placementSchemas = (): Schema => ({
     'With Required, the two pods of a chunk never share a node, and no node gets all brokers or all coordinators. Use Preferred on a single node; losing a shared node loses the data on it.',
     { enum: ['Required', 'Preferred'], default: 'Required' },
   ),
-  resources: {
-    type: 'object',
-    description:
-      'Resource requests and limits for each container type. The default is a CPU request of 50m and no memory request.',
-    properties: {
+  resources: objectField(
+    'Resource requests and limits for each container type. The default is a CPU request of 50m and no memory request.',
+    {
       proxy: opaqueField('Resources of each proxy.'),
       redis: opaqueField('Resources of each Redis server.'),
       broker: opaqueField('Resources of each broker.'),
       coordinator: opaqueField('Resources of each coordinator.'),
       backup: opaqueField('Resources of the archiver and of the restore command.'),
     },
-  },
+  ),
   nodeSelector: stringMapField('Node selector for all pods.'),
-  tolerations: {
-    type: 'array',
-    description: 'Tolerations for all pods.',
-    items: opaqueField('A toleration.'),
-  },
+  tolerations: arrayField('Tolerations for all pods.', opaqueField('A toleration.')),
 });
 
 const podSchemas = (): Schema => ({
-  affinity: {
-    type: 'object',
-    description: "Affinity of all pods, in addition to the operator's own anti-affinity.",
-    properties: {
-      nodeAffinity: opaqueField('Node affinity.'),
-      podAffinity: opaqueField('Pod affinity.'),
-      podAntiAffinity: opaqueField('Pod anti-affinity.'),
-    },
-  },
-  priorityClassName: stringField('Priority class of all pods.', { minLength: 1 }),
+  affinity: objectField("Affinity of all pods, in addition to the operator's own anti-affinity.", {
+    nodeAffinity: opaqueField('Node affinity.'),
+    podAffinity: opaqueField('Pod affinity.'),
+    podAntiAffinity: opaqueField('Pod anti-affinity.'),
+  }),
+  priorityClassName: nameField('Priority class of all pods.'),
   podAnnotations: stringMapField('Annotations of all pods.'),
-  sidecars: {
-    type: 'array',
-    description: 'Additional containers in each storage pod, such as a Redis exporter.',
-    items: opaqueField('A container.'),
-  },
+  sidecars: arrayField(
+    'Additional containers in each storage pod, such as a Redis exporter.',
+    opaqueField('A container.'),
+  ),
 });
 
 const externalAccessSchema = (): Schema => ({
@@ -357,27 +346,20 @@ const externalAccessSchema = (): Schema => ({
   properties: {
     type: stringField('Type of the Service.', { enum: ['LoadBalancer', 'NodePort'] }),
     annotations: stringMapField('Annotations of the Service.'),
-    loadBalancerSourceRanges: {
-      type: 'array',
-      description:
-        'Client networks, in CIDR notation, that the load balancer accepts. If unset, it accepts all.',
-      items: { type: 'string' },
-    },
+    loadBalancerSourceRanges: arrayField(
+      'Client networks, in CIDR notation, that the load balancer accepts. If unset, it accepts all.',
+      { type: 'string' },
+    ),
   },
 });
 
-const metricsSchema = (): Schema => ({
-  type: 'object',
-  description: 'Proxies, brokers and coordinators serve Prometheus metrics on port 7005.',
-  properties: {
-    allowFrom: {
-      type: 'array',
-      description:
-        'NetworkPolicy peers that may connect to the metrics port. If unset, pods with the label app.kubernetes.io/name=prometheus in any namespace may. An empty list admits none.',
-      items: opaqueField('A NetworkPolicy peer.'),
-    },
-  },
-});
+const metricsSchema = (): Schema =>
+  objectField('Proxies, brokers and coordinators serve Prometheus metrics on port 7005.', {
+    allowFrom: arrayField(
+      'NetworkPolicy peers that may connect to the metrics port. If unset, pods with the label app.kubernetes.io/name=prometheus in any namespace may. An empty list admits none.',
+      opaqueField('A NetworkPolicy peer.'),
+    ),
+  });
 
 const STATUS: Schema = {
   type: 'object',
