@@ -1,3 +1,5 @@
+import { CodedError } from '@undermoon/runtime';
+
 /** The stable `code` of an `AdminError`. */
 export type AdminErrorCode =
   /** An option is unknown. The message suggests the nearest name. */
@@ -29,12 +31,6 @@ export type AdminErrorCode =
  * An expected failure of an operation. Branch on `code`; the message may change. Other failed
  * broker requests throw the `BrokerClientError` of `@undermoon/broker-api/client`.
  */
-export class AdminError extends Error {
-  readonly code: AdminErrorCode;
-
-  constructor(code: AdminErrorCode, message: string, options?: ErrorOptions) {
-    super(message, options);
-    this.name = 'AdminError';
-    this.code = code;
-  }
+export class AdminError extends CodedError<AdminErrorCode> {
+  override readonly name = 'AdminError';
 }

@@ -1,3 +1,5 @@
+import { CodedError } from '@undermoon/runtime';
+
 /** The stable `code` of a `BackupError`. */
 export type BackupErrorCode =
   /** An option is unknown. The message suggests the nearest name. */
@@ -33,12 +35,6 @@ export type BackupErrorCode =
  * An expected failure of a backup operation. Branch on `code`; the message may change. Operations on a cluster can
  * also throw the errors of `@undermoon/admin`.
  */
-export class BackupError extends Error {
-  readonly code: BackupErrorCode;
-
-  constructor(code: BackupErrorCode, message: string, options?: ErrorOptions) {
-    super(message, options);
-    this.name = 'BackupError';
-    this.code = code;
-  }
+export class BackupError extends CodedError<BackupErrorCode> {
+  override readonly name = 'BackupError';
 }

@@ -1,5 +1,6 @@
 import { AdminError } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
+import { CodedError } from '@undermoon/runtime';
 
 const STATUS = {
   INVALID_OPTION: 500,
@@ -15,14 +16,8 @@ const STATUS = {
 } as const;
 
 /** An expected failure of the console. */
-export class ConsoleError extends Error {
-  readonly code: keyof typeof STATUS;
-
-  constructor(code: keyof typeof STATUS, message: string) {
-    super(message);
-    this.name = 'ConsoleError';
-    this.code = code;
-  }
+export class ConsoleError extends CodedError<keyof typeof STATUS> {
+  override readonly name = 'ConsoleError';
 }
 
 interface Failure {

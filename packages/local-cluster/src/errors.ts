@@ -1,3 +1,5 @@
+import { CodedError } from '@undermoon/runtime';
+
 /** The stable `code` of a `LocalClusterError`. */
 export type LocalClusterErrorCode =
   /** An option is unknown or malformed. */
@@ -28,12 +30,6 @@ export type LocalClusterErrorCode =
   | 'INTERRUPTED';
 
 /** An expected failure. Branch on `code`; the message is for people and may change. */
-export class LocalClusterError extends Error {
-  readonly code: LocalClusterErrorCode;
-
-  constructor(code: LocalClusterErrorCode, message: string, options?: ErrorOptions) {
-    super(message, options);
-    this.name = 'LocalClusterError';
-    this.code = code;
-  }
+export class LocalClusterError extends CodedError<LocalClusterErrorCode> {
+  override readonly name = 'LocalClusterError';
 }

@@ -1,3 +1,5 @@
+import { CodedError } from '@undermoon/runtime';
+
 /** The `code` of a `ProxyError`. */
 export type ProxyErrorCode =
   /** An option has an invalid value. The message names the option. */
@@ -16,12 +18,6 @@ export type ProxyErrorCode =
   | 'CLOSED';
 
 /** An error from the proxy's API. Failures of individual commands are RESP error replies instead. */
-export class ProxyError extends Error {
-  readonly code: ProxyErrorCode;
-
-  constructor(code: ProxyErrorCode, message: string, options?: { cause?: unknown }) {
-    super(message, options);
-    this.name = 'ProxyError';
-    this.code = code;
-  }
+export class ProxyError extends CodedError<ProxyErrorCode> {
+  override readonly name = 'ProxyError';
 }

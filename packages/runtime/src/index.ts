@@ -1,5 +1,6 @@
 export type { CancelTimer, Clock, Millis } from './clock.ts';
 export { sleep } from './clock.ts';
+export { CodedError } from './coded-error.ts';
 export { groupBy } from './group-by.ts';
 export { getErrorCode, getErrorMessage } from './error-details.ts';
 export { silentLogger } from './logger.ts';

@@ -1,3 +1,5 @@
+import { CodedError } from '@undermoon/runtime';
+
 /**
  * The reason a stream ended or its input was rejected.
  *
@@ -43,14 +45,8 @@ export type ReplicationErrorCode =
   | 'CLOSED';
 
 /** The error class of this library. Match on `code`; the message may change. */
-export class ReplicationError extends Error {
+export class ReplicationError extends CodedError<ReplicationErrorCode> {
   override readonly name = 'ReplicationError';
-  readonly code: ReplicationErrorCode;
-
-  constructor(code: ReplicationErrorCode, message: string, options?: ErrorOptions) {
-    super(message, options);
-    this.code = code;
-  }
 }
 
 export function corruptSnapshot(reason: string): ReplicationError {
