@@ -1,4 +1,4 @@
-import { getErrorMessage, rejectUnknownOptions } from '@undermoon/runtime';
+import { getErrorMessage, rejectUnknownOptions, tryParseJson } from '@undermoon/runtime';
 import { Agent, request } from 'undici';
 import type { KubernetesConnection } from './connection.ts';
 import { KubernetesError } from './errors.ts';
@@ -312,14 +312,6 @@ function parseErrorResponse(status: number, text: string): KubernetesError {
     reason ?? `Status${status}`,
     message ?? `the API server responded with status ${status}`,
   );
-}
-
-function tryParseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
 }
 
 function toError(error: unknown): KubernetesError {

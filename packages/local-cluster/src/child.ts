@@ -1,8 +1,8 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { getErrorCode } from '@undermoon/runtime';
+import { isJsonObject, type NodeAddress } from '@undermoon/cluster-meta';
+import { getErrorCode, tryParseJson } from '@undermoon/runtime';
 
 import { LocalClusterError } from './errors.ts';
 
@@ -136,15 +136,8 @@ function spawnChild(spec: ChildSpec): ChildProcess {
 function isReadyLine(text: string): boolean {
   const end = text.indexOf('\n');
   if (end === -1) return false;
-  try {
-    const value: unknown = JSON.parse(text.slice(0, end));
-    return (
-      typeof value === 'object' && value !== null && 'event' in value && value.event === 'ready'
-    );
-  } catch (error) {
-    if (error instanceof SyntaxError) return false;
-    throw error;
-  }
+  const value = tryParseJson(text.slice(0, end));
+  return isJsonObject(value) && value['event'] === 'ready';
 }
 
 function describeExit(end: ProcessExit | null): string {

@@ -10,7 +10,8 @@ import {
   type Stats,
 } from 'node:fs';
 import path from 'node:path';
-import { getErrorCode } from '@undermoon/runtime';
+import { getErrorCode, tryParseJson } from '@undermoon/runtime';
+import { isJsonObject } from '@undermoon/cluster-meta';
 
 /** A process in the run file. `start` distinguishes it from a later process with the same ID. */
 export interface RecordedProcess {
@@ -92,14 +93,8 @@ export function isOwnedByOtherUser({ uid }: Stats): boolean {
 }
 
 function parseRunRecord(text: string): RunRecord | null {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch (error) {
-    if (error instanceof SyntaxError) return null;
-    throw error;
-  }
-  if (!isObject(value) || value['format'] !== FORMAT) return null;
+  const value = tryParseJson(text);
+  if (!isJsonObject(value) || value['format'] !== FORMAT) return null;
   const { self, broker, cluster, processes } = value;
   if (typeof broker !== 'string' || typeof cluster !== 'string') return null;
   if (!isRecordedProcess(self) || !Array.isArray(processes)) return null;
@@ -108,7 +103,7 @@ function parseRunRecord(text: string): RunRecord | null {
 }
 
 function isRecordedProcess(value: unknown): value is RecordedProcess {
-  if (!isObject(value)) return false;
+  if (!isJsonObject(value)) return false;
   const { name, pid, start } = value;
   return (
     typeof name === 'string' &&
@@ -116,8 +111,4 @@ function isRecordedProcess(value: unknown): value is RecordedProcess {
     Number(pid) > 1 &&
     typeof start === 'string'
   );
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null;
 }

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 
-import { findUnknownOption } from '@undermoon/runtime';
+import { findUnknownOption, tryParseJson } from '@undermoon/runtime';
 import type { Secret, SecretSource } from '@undermoon/runtime/node';
 
 import { BackupError } from '../errors.ts';
@@ -94,12 +94,8 @@ export async function readManifest(
 }
 
 function parseObject(text: string): Record<string, unknown> {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' ? { ...value } : {};
-  } catch {
-    return {};
-  }
+  const value = tryParseJson(text);
+  return typeof value === 'object' ? { ...value } : {};
 }
 
 /** The decrypted view of a store. Reading an object that is missing or altered throws an error that names it. */

@@ -1,4 +1,5 @@
 import type { z } from 'zod';
+import { tryParseJson } from '@undermoon/runtime';
 
 /** A validation error. `field` is the path of the first invalid field (`nodes[1]`), or empty for the body itself. */
 export interface PayloadError {
@@ -23,14 +24,9 @@ export function parsePayload<T>(schema: z.ZodType<T>, value: unknown): PayloadOu
 
 /** Like `parsePayload`, but parses the JSON text first. */
 export function parsePayloadText<T>(schema: z.ZodType<T>, text: string): PayloadOutcome<T> {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-    return { ok: false, code: 'INVALID_BODY', message: 'body: not JSON', field: '' };
-  }
-  return parsePayload(schema, value);
+  const value = tryParseJson(text);
+  if (value !== undefined) return parsePayload(schema, value);
+  return { ok: false, code: 'INVALID_BODY', message: 'body: not JSON', field: '' };
 }
 
 function fieldPath(path: readonly PropertyKey[]): string {

@@ -1,4 +1,4 @@
-import { err, ok, type Outcome } from '@undermoon/runtime';
+import { err, ok, tryParseJson, type Outcome } from '@undermoon/runtime';
 import { parseClusterName, type ClusterName } from '../cluster-name.ts';
 import { parseEpoch, type Epoch } from '../epoch.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
@@ -264,11 +264,6 @@ export function oneOf<const T extends string>(values: readonly T[]): JsonCodec<T
 
 /** Parses JSON text and then its value. */
 export function readJsonText<T>(codec: JsonCodec<T>, text: string): JsonOutcome<T> {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return err('INVALID_JSON_FIELD', 'not JSON');
-  }
-  return readJson(codec, value);
+  const value = tryParseJson(text);
+  return value === undefined ? err('INVALID_JSON_FIELD', 'not JSON') : readJson(codec, value);
 }

@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { link, mkdir, readFile, rm, rmdir, stat, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { getErrorCode } from '@undermoon/runtime';
+import { getErrorCode, tryParseJson } from '@undermoon/runtime';
+import { readIfExists } from '@undermoon/runtime/node';
 import { BrokerError } from '../../errors.ts';
 
 interface LockOwner {
@@ -82,22 +83,12 @@ async function readOwner(path: string): Promise<LockOwner | null> {
 }
 
 async function readLockFile(path: string): Promise<string | null> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
-    if (getErrorCode(error) === 'ENOENT') return null;
-    throw error;
-  }
+  return (await readIfExists(path))?.toString() ?? null;
 }
 
 function parseOwner(text: string): LockOwner | null {
-  try {
-    const value = JSON.parse(text) as unknown;
-    return isOwner(value) ? value : null;
-  } catch (error) {
-    if (error instanceof SyntaxError) return null;
-    throw error;
-  }
+  const value = tryParseJson(text);
+  return isOwner(value) ? value : null;
 }
 
 function isOwner(value: unknown): value is LockOwner {
