@@ -1,5 +1,6 @@
 import type { JsonSchema } from '@undermoon/cluster-meta';
 import { z } from 'zod';
+import { groupBy } from '@undermoon/runtime';
 import { BROKER_STATUS, type BrokerErrorCode } from './codes.ts';
 import { dryRunResponseSchema } from './contract/migrations.ts';
 import { listParameters } from './contract/parameters.ts';
@@ -133,11 +134,7 @@ function buildErrorResponses(route: RouteContract, hasParameters: boolean): Json
     ...(route.body === undefined ? [] : (['INVALID_BODY', 'UNSUPPORTED_MEDIA_TYPE'] as const)),
     ...(route.isMutation === true ? MUTATION_CODES : []),
   ]);
-  const byStatus = new Map<number, BrokerErrorCode[]>();
-  for (const code of codes) {
-    const status = BROKER_STATUS[code];
-    byStatus.set(status, [...(byStatus.get(status) ?? []), code]);
-  }
+  const byStatus = groupBy(codes, (code) => BROKER_STATUS[code]);
   return Object.fromEntries([...byStatus].map(([status, of]) => [status, buildErrorResponse(of)]));
 }
 

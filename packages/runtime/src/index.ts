@@ -2,6 +2,7 @@ export type { CancelTimer, Clock, Millis } from './clock.ts';
 export { sleep } from './clock.ts';
 export { CodedError } from './coded-error.ts';
 export { tryParseJson } from './parse-json.ts';
+export { getOrCreate } from './get-or-create.ts';
 export { groupBy } from './group-by.ts';
 export { getErrorCode, getErrorMessage } from './error-details.ts';
 export { silentLogger } from './logger.ts';

@@ -1,3 +1,4 @@
+import { groupBy } from '@undermoon/runtime';
 import { describeType } from './coerce.ts';
 import { getAllSettings } from './common-settings.ts';
 import type { Program, SettingDefinition } from './definition.ts';
@@ -6,13 +7,9 @@ import { formatDefault } from './help.ts';
 
 /** Renders a program's settings as Markdown, with one table per group. */
 export function settingsTable(program: Program): string {
-  const groups = new Map<string, string[][]>();
-  for (const [key, definition] of getAllSettings(program)) {
-    const rows = groups.get(definition.group) ?? [];
-    rows.push(formatRow(key, definition));
-    groups.set(definition.group, rows);
-  }
-  const parts = [...groups].map(([group, rows]) => {
+  const groups = groupBy(getAllSettings(program), ([, { group }]) => group);
+  const parts = [...groups].map(([group, settings]) => {
+    const rows = settings.map(([key, definition]) => formatRow(key, definition));
     return `### ${program.name}: ${group}\n\n${formatMarkdownTable([HEADER, ...rows])}`;
   });
   return parts.join('\n\n');

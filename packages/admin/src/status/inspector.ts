@@ -1,5 +1,6 @@
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getOrCreate } from '@undermoon/runtime';
 
 import { createClusterAccess, type ClusterAccess } from '../cluster-access.ts';
 import { NodeProbe, type NodeAccess } from '../node-probe.ts';
@@ -90,11 +91,7 @@ export class Inspector {
   }
 
   #getProbe(address: NodeAddress, access: NodeAccess): NodeProbe {
-    const cached = this.#probes.get(address);
-    if (cached !== undefined) return cached;
-    const probe = new NodeProbe(address, access);
-    this.#probes.set(address, probe);
-    return probe;
+    return getOrCreate(this.#probes, address, () => new NodeProbe(address, access));
   }
 }
 

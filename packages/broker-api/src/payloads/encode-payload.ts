@@ -1,5 +1,6 @@
 import { isJsonObject } from '@undermoon/cluster-meta';
 import { z } from 'zod';
+import { getOrCreate } from '@undermoon/runtime';
 
 type Encoder = (value: unknown) => unknown;
 
@@ -15,12 +16,7 @@ export function encodePayload<T>(schema: z.ZodType<T>, value: NoInfer<T>): unkno
 }
 
 function getEncoder(schema: z.core.$ZodType): Encoder {
-  let encode = encoders.get(schema);
-  if (encode === undefined) {
-    encode = createEncoder(schema);
-    encoders.set(schema, encode);
-  }
-  return encode;
+  return getOrCreate(encoders, schema, () => createEncoder(schema));
 }
 
 function createEncoder(schema: z.core.$ZodType): Encoder {

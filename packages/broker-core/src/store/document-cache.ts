@@ -1,5 +1,6 @@
 import { BROKER_ROUTES, encodePayload, type StoredCluster } from '@undermoon/broker-api';
 import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
+import { getOrCreate } from '@undermoon/runtime';
 import type { StoreState } from '../core/state/model.ts';
 import {
   clusterView,
@@ -58,17 +59,11 @@ export class DocumentCache {
   #getRendered(state: StoreState, cluster: StoredCluster, withUsers: boolean): RenderedCluster {
     const isRedacted = !withUsers && cluster.users !== undefined;
     const cache = isRedacted ? this.#redacted : this.#rendered;
-    let rendered = cache.get(cluster);
-    if (rendered === undefined) {
-      const view = clusterView(
-        state,
-        isRedacted ? redactUsers(cluster) : cluster,
-        this.#migrationLimit,
-      );
-      rendered = { view, documents: new Map(), bytes: 0 };
-      cache.set(cluster, rendered);
-    }
-    return rendered;
+    return getOrCreate(cache, cluster, () => ({
+      view: clusterView(state, isRedacted ? redactUsers(cluster) : cluster, this.#migrationLimit),
+      documents: new Map(),
+      bytes: 0,
+    }));
   }
 
   #document(rendered: RenderedCluster, key: string, render: () => unknown): JsonDocument {

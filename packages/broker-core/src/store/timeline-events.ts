@@ -9,6 +9,7 @@ import type {
   TimelineSeverity,
 } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { groupBy } from '@undermoon/runtime';
 import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
 import { describeLaggingLoss } from '../core/placement/promotion.ts';
 import type { ShardEvent, StoreCommand, StoreEvent, StoreStep } from '../core/state/command.ts';
@@ -341,16 +342,12 @@ function indexBlockedFailovers(state: StoreState): ReadonlyMap<NodeAddress, Bloc
 
 // All replicas of a large cluster can change in one mutation.
 function summarize(drafts: readonly Draft[]): Draft[] {
-  const groups = new Map<unknown, Draft[]>();
-  for (const draft of drafts) {
-    const key = draft.kind.startsWith('replica-') ? `${draft.kind} ${draft.cluster}` : draft;
-    const group = groups.get(key) ?? [];
-    groups.set(key, group);
-    group.push(draft);
-  }
+  const groups = groupBy(drafts, (draft) =>
+    draft.kind.startsWith('replica-') ? `${draft.kind} ${draft.cluster}` : draft,
+  );
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
-    if (first === undefined || group.length <= REPEATS_MAX) return group;
+    if (group.length <= REPEATS_MAX) return group;
     const { proxy: _, ...shared } = first;
     const state = first.kind.slice('replica-'.length).replaceAll('-', ' ');
     return {

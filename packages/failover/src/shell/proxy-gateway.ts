@@ -14,7 +14,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
-import { type Clock, err, type Outcome } from '@undermoon/runtime';
+import { err, getOrCreate, type Clock, type Outcome } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
 import type { PushLease, PushParts, SeedTarget } from '../core/effect.ts';
 import type { PushReply } from '../core/event.ts';
@@ -35,6 +35,8 @@ export interface Inspection {
   /** The error code if a reply was unusable. */
   readonly code: string | null;
 }
+
+type Channels = Readonly<Record<'probe' | 'work', ProxyChannel>>;
 
 /** The result of a push. A `code` means that the last command failed; `repl` is set if SETREPL succeeded. */
 export interface PushResult {
@@ -64,10 +66,7 @@ export interface ProxyGatewayOptions {
  */
 export class ProxyGateway {
   readonly #options: ProxyGatewayOptions;
-  readonly #channels = new Map<
-    NodeAddress,
-    { readonly probe: ProxyChannel; readonly work: ProxyChannel }
-  >();
+  readonly #channels = new Map<NodeAddress, Channels>();
   #isDestroyed = false;
 
   constructor(options: ProxyGatewayOptions) {
@@ -185,20 +184,14 @@ export class ProxyGateway {
     return this.#getChannels(address).work.call(['UMCTL', ...args]);
   }
 
-  #getChannels(address: NodeAddress): {
-    readonly probe: ProxyChannel;
-    readonly work: ProxyChannel;
-  } {
+  #getChannels(address: NodeAddress): Channels {
     if (this.#isDestroyed) throw new FailoverError('CLOSED', 'the coordinator is closed');
-    const existing = this.#channels.get(address);
-    if (existing !== undefined) return existing;
+
     const { clock, timeoutMs, probeTimeoutMs, controlPassword = null, tls = null } = this.#options;
     const common = { address, clock, controlPassword, tls };
-    const channels = {
+    return getOrCreate(this.#channels, address, () => ({
       probe: new ProxyChannel({ ...common, timeoutMs: probeTimeoutMs }),
       work: new ProxyChannel({ ...common, timeoutMs }),
-    };
-    this.#channels.set(address, channels);
-    return channels;
+    }));
   }
 }

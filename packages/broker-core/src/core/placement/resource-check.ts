@@ -8,6 +8,7 @@
 
 import type { HostRisk, ResourceCheck } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
+import { getOrCreate } from '@undermoon/runtime';
 import { isAllocatable } from './allocate.ts';
 import type { ApplyContext } from '../state/command.ts';
 import { isDown } from '../state/failure-reports.ts';
@@ -54,8 +55,11 @@ function halvesByHost(
           risks.add(name, host, 'LAST_COPY');
           continue;
         }
-        const bySurvivor = getOrAdd(halves, host, () => new Map<string, HalfGroup>());
-        const group = getOrAdd(bySurvivor, survivorHost, () => ({ count: 0, clusters: new Set() }));
+        const bySurvivor = getOrCreate(halves, host, () => new Map<string, HalfGroup>());
+        const group = getOrCreate(bySurvivor, survivorHost, () => ({
+          count: 0,
+          clusters: new Set(),
+        }));
         group.count++;
         group.clusters.add(name);
       }
@@ -77,7 +81,7 @@ class RiskList {
 
   // Data loss takes precedence over a missing replacement.
   add(name: ClusterName, host: string, reason: HostRisk['reason']): void {
-    const hosts = getOrAdd(this.#byCluster, name, () => new Map<string, HostRisk['reason']>());
+    const hosts = getOrCreate(this.#byCluster, name, () => new Map<string, HostRisk['reason']>());
     if (reason === 'LAST_COPY' || !hosts.has(host)) hosts.set(host, reason);
   }
 
@@ -93,12 +97,4 @@ class RiskList {
     const hosts = new Set(clusters.flatMap((cluster) => cluster.hosts.map(({ host }) => host)));
     return { hostsCannotFail: [...hosts].toSorted(), clusters };
   }
-}
-
-function getOrAdd<K, V>(map: Map<K, V>, key: K, create: () => V): V {
-  const existing = map.get(key);
-  if (existing !== undefined) return existing;
-  const created = create();
-  map.set(key, created);
-  return created;
 }
