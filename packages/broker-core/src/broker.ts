@@ -4,7 +4,7 @@ import { openApiDocument, type BrokerConsole, type MetaSnapshot } from '@undermo
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
 import type { FastifyInstance } from 'fastify';
-import { getErrorCode } from '@undermoon/runtime';
+import { getErrorCode, sleep } from '@undermoon/runtime';
 import type { ApplyContext } from './core/state/command.ts';
 import { emptyStore, type StoreState } from './core/state/model.ts';
 import { storeViolations } from './core/state/invariants.ts';
@@ -99,8 +99,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   #isStarted = false;
   #running: Components | null = null;
   #stopping: Promise<void> | null = null;
-  #isDestroyed = false;
-  #endDelay: () => void = () => undefined;
+  readonly #destroyed = new AbortController();
   #port: number;
 
   constructor(options: ResolvedBrokerOptions) {
@@ -237,8 +236,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   }
 
   async destroy(reason: Error = new Error('the broker was destroyed')): Promise<void> {
-    this.#isDestroyed = true;
-    this.#endDelay();
+    this.#destroyed.abort();
     this.#destroyConnections();
     await this.#running?.runner.abort(reason);
     // Nothing is in flight any more, so a close() that is already running finishes immediately.
@@ -257,7 +255,9 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const cancelForceClose = this.#options.clock.after(drainTimeoutMs, () =>
       this.#destroyConnections(),
     );
-    await this.#awaitShutdownDelay(Math.min(this.#options.shutdownDelayMs, drainTimeoutMs));
+    // Keep serving while `/readyz` fails, so that load balancers have time to remove this broker.
+    const delayMs = Math.min(this.#options.shutdownDelayMs, drainTimeoutMs);
+    if (delayMs !== 0) await sleep(this.#options.clock, delayMs, this.#destroyed.signal);
     await this.#stop(running);
     cancelForceClose();
   }
@@ -278,18 +278,6 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     await forwarding?.close();
     await audit.close();
     await this.#options.storage.close();
-  }
-
-  // Keep serving while `/readyz` fails, so that load balancers have time to remove this broker.
-  async #awaitShutdownDelay(delayMs: number): Promise<void> {
-    if (delayMs === 0 || this.#isDestroyed) return;
-    await new Promise<void>((resolve) => {
-      const cancel = this.#options.clock.after(delayMs, resolve);
-      this.#endDelay = () => {
-        cancel();
-        resolve();
-      };
-    });
   }
 
   async #load(): Promise<StoreState> {

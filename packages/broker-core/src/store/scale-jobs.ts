@@ -1,5 +1,6 @@
+import { setMaxListeners } from 'node:events';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
-import type { CancelTimer, Clock } from '@undermoon/runtime';
+import { sleep, type Clock } from '@undermoon/runtime';
 import { listProxies } from '../core/placement/allocate.ts';
 import type { StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
@@ -33,11 +34,12 @@ const ROUND_INTERVAL_MS_MAX = 1000;
 export class ScaleJobs {
   readonly #options: ScaleJobsOptions;
   readonly #busy = new Set<ClusterName>();
-  readonly #wakeUps = new Set<() => void>();
-  #isStopped = false;
+  readonly #stopping = new AbortController();
 
   constructor(options: ScaleJobsOptions) {
     this.#options = options;
+    // Every waiting job listens to it.
+    setMaxListeners(0, this.#stopping.signal);
   }
 
   /** Returns NODE_NUMBER_CHANGING if the cluster has a running job, otherwise `null`. */
@@ -64,8 +66,7 @@ export class ScaleJobs {
 
   /** Interrupts all waiting jobs. Idempotent. */
   stop(): void {
-    this.#isStopped = true;
-    for (const wakeUp of this.#wakeUps) wakeUp();
+    this.#stopping.abort();
   }
 
   async #scale(
@@ -111,26 +112,13 @@ export class ScaleJobs {
       }
       const lagging = batch.filter((address) => !upToDate.has(address));
       if (lagging.length === 0) continue;
-      if (this.#isStopped) {
+      if (this.#stopping.signal.aborted) {
         return { ok: false, code: 'SHUTTING_DOWN', message: 'the broker is shutting down' };
       }
       if (clock.monotonicMs() >= deadlineMs) return notInSync(lagging);
-      await this.#sleep(intervalMs);
+      await sleep(clock, intervalMs, this.#stopping.signal);
       intervalMs = Math.min(1.5 * intervalMs, ROUND_INTERVAL_MS_MAX);
     }
-  }
-
-  #sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      let cancel: CancelTimer | null = null;
-      const wakeUp = (): void => {
-        cancel?.();
-        this.#wakeUps.delete(wakeUp);
-        resolve();
-      };
-      this.#wakeUps.add(wakeUp);
-      cancel = this.#options.clock.after(delayMs, wakeUp);
-    });
   }
 }
 
