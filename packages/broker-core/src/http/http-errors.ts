@@ -40,7 +40,7 @@ export function handleClientError(error: { readonly code?: string }, socket: Soc
     socket.destroy();
     return;
   }
-  const { code, message } = describeClientError(error.code);
+  const [code, message] = CLIENT_ERRORS[error.code ?? ''] ?? NOT_HTTP;
   endWithError(socket, code, message);
 }
 
@@ -57,26 +57,18 @@ export function endWithError(socket: Socket, code: BrokerErrorCode, message: str
   socket.end(`${head.join('\r\n')}\r\n\r\n${body}`);
 }
 
-function describeClientError(code: string | undefined): {
-  readonly code: BrokerErrorCode;
-  readonly message: string;
-} {
-  switch (code) {
-    case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return { code: 'REQUEST_TIMEOUT', message: 'timed out waiting for the request' };
-    case 'HPE_HEADER_OVERFLOW':
-      return { code: 'HEADERS_TOO_LARGE', message: 'the request headers are too large' };
-    default:
-      return { code: 'INVALID_REQUEST', message: 'not an HTTP request' };
-  }
-}
-
 const FASTIFY_ERROR_CODES: Readonly<Record<string, BrokerErrorCode>> = {
   FST_ERR_CTP_BODY_TOO_LARGE: 'BODY_TOO_LARGE',
   FST_ERR_CTP_INVALID_MEDIA_TYPE: 'UNSUPPORTED_MEDIA_TYPE',
   FST_ERR_CTP_INVALID_CONTENT_LENGTH: 'INVALID_REQUEST',
   FST_ERR_BAD_URL: 'INVALID_REQUEST',
   FST_ERR_MAX_PARAM_LENGTH: 'INVALID_REQUEST',
+};
+
+const NOT_HTTP = ['INVALID_REQUEST', 'not an HTTP request'] as const;
+const CLIENT_ERRORS: Readonly<Record<string, [BrokerErrorCode, message: string]>> = {
+  ERR_HTTP_REQUEST_TIMEOUT: ['REQUEST_TIMEOUT', 'timed out waiting for the request'],
+  HPE_HEADER_OVERFLOW: ['HEADERS_TOO_LARGE', 'the request headers are too large'],
 };
 
 function apiError(code: BrokerErrorCode, message: string, field?: string): StoreError {

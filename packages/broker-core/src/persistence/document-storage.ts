@@ -49,11 +49,7 @@ const SELF: Writer = { kind: 'self' };
  * write: when two writes conflict, one fails and is reapplied on top of the other. Reads refresh the state from the
  * store first.
  */
-export function documentStorage(options: DocumentStorageOptions): SharedStorage {
-  return new DocumentStorage(options);
-}
-
-class DocumentStorage implements SharedStorage {
+export class DocumentStorage implements SharedStorage {
   readonly writer: Writer = SELF;
   readonly ignoresPushes = true;
   readonly #options: DocumentStorageOptions;

@@ -70,7 +70,7 @@ export class WatchHub {
     if (backlog !== null || waitMs === 0) {
       return Promise.resolve(backlog ?? this.#log.empty());
     }
-    return new Promise((resolve, reject) => {
+    return new Promise((resolve) => {
       const settle = (changes: WatchChanges): void => {
         unsubscribe();
         cancelWait();
@@ -78,18 +78,13 @@ export class WatchHub {
         resolve(changes);
       };
       const settleEmpty = (): void => settle(this.#log.empty());
-      let unsubscribe: () => void;
-      try {
-        unsubscribe = this.#join({
-          cursor: this.#log.empty(),
-          isInternal,
-          onChanges: settle,
-          onClose: settleEmpty,
-        });
-      } catch (error) {
-        reject(error instanceof Error ? error : new Error(String(error)));
-        return;
-      }
+      const unsubscribe = this.#join({
+        cursor: this.#log.empty(),
+        isInternal,
+        onChanges: settle,
+        onClose: settleEmpty,
+      });
+
       const cancelWait = this.#options.clock.after(waitMs, settleEmpty);
       signal.addEventListener('abort', settleEmpty);
     });
