@@ -50,45 +50,31 @@ export async function explainBrokerErrors<T>(
     return await run();
   } catch (error) {
     if (!(error instanceof BrokerClientError)) throw error;
-    throw explainBrokerError(target, error);
+    throw new CommandError('FAILED', explainBrokerError(target, error), { cause: error });
   }
 }
 
 /** Describes a failed broker request and what to do about it. */
-export function explainBrokerError(target: BrokerTarget, error: BrokerClientError): CommandError {
+export function explainBrokerError(target: BrokerTarget, error: BrokerClientError): string {
   const { url, chosenBy } = target;
   switch (error.code) {
     case 'BROKER_UNREACHABLE':
-      return new CommandError(
-        'FAILED',
-        `cannot reach the broker at ${url} (from ${chosenBy}). Check that it is running, pass another URL with --broker, or start a local cluster with "undermoon up"`,
-        { cause: error },
-      );
+      return `cannot reach the broker at ${url} (from ${chosenBy}). Check that it is running, pass another URL with --broker, or start a local cluster with "undermoon up"`;
     case 'BROKER_TIMEOUT':
-      return new CommandError(
-        'FAILED',
-        `the broker at ${url} (from ${chosenBy}) did not respond in time`,
-        {
-          cause: error,
-        },
-      );
+      return `the broker at ${url} (from ${chosenBy}) did not respond in time`;
     case 'BROKER_TLS_FAILED': {
       const reason = toFlagNames(error.explanation ?? error.message);
-      const message = `cannot connect to the broker at ${url} (from ${chosenBy}): ${reason}`;
-      return new CommandError('FAILED', message, { cause: error });
+      return `cannot connect to the broker at ${url} (from ${chosenBy}): ${reason}`;
     }
     case 'UNAUTHORIZED':
     case 'FORBIDDEN':
     case 'TOKEN_EXISTS': {
       const isMissing = error.code === 'UNAUTHORIZED' && target.token === null;
       const reason = isMissing ? NO_TOKEN : (error.explanation ?? error.message);
-      const message = `the broker rejected the request: ${error.code}: ${reason}`;
-      return new CommandError('FAILED', message, { cause: error });
+      return `the broker rejected the request: ${error.code}: ${reason}`;
     }
     case 'BAD_RESPONSE':
-      return new CommandError('FAILED', `the server at ${url} is not a broker: ${error.message}`, {
-        cause: error,
-      });
+      return `the server at ${url} is not a broker: ${error.message}`;
     case 'MIGRATION_UNSUPPORTED':
     case 'INVALID_MIGRATION_TASK':
     case 'STATS_UNAVAILABLE':
@@ -96,16 +82,10 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
     case 'USER_NOT_FOUND':
     case 'USER_LIMIT_EXCEEDED':
     case 'DEFAULT_PASSWORD_UNKNOWN':
-      return new CommandError('FAILED', error.explanation ?? error.message, { cause: error });
+      return error.explanation ?? error.message;
     default: {
       const explanation = EXPLANATIONS[error.code] ?? error.message;
-      return new CommandError(
-        'FAILED',
-        `the broker rejected the request: ${error.code}: ${explanation}`,
-        {
-          cause: error,
-        },
-      );
+      return `the broker rejected the request: ${error.code}: ${explanation}`;
     }
   }
 }

@@ -36,7 +36,7 @@ export async function printStatusWithoutBroker(
   error: BrokerClientError,
 ): Promise<void> {
   const fail = (hint: string): never => {
-    const { message } = explainBrokerError(resolveBrokerTarget(invocation), error);
+    const message = explainBrokerError(resolveBrokerTarget(invocation), error);
     throw new CommandError('FAILED', `${message}\n${hint}`, { cause: error });
   };
   if (seeds.length === 0) {
