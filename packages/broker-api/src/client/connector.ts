@@ -1,5 +1,6 @@
 import type { TlsContext } from '@undermoon/runtime/node';
 import { buildConnector } from 'undici';
+import { getErrorCode } from '@undermoon/runtime';
 
 /** Creates the `connect` option of an undici `Agent`. Each `https` connection uses the certificates that are current. */
 export function createConnector(tls: TlsContext, timeoutMs: number): buildConnector.connector {
@@ -24,12 +25,7 @@ const CONNECT_FAILURES: ReadonlySet<unknown> = new Set([
 
 /** Checks whether an error of undici means that no connection was established, so that the request was not sent. */
 export function isConnectFailure(error: unknown): boolean {
-  return (
-    typeof error === 'object' &&
-    error !== null &&
-    'code' in error &&
-    CONNECT_FAILURES.has(error.code)
-  );
+  return CONNECT_FAILURES.has(getErrorCode(error));
 }
 
 /** Returns the base URL of a broker. An address without a scheme uses TLS in the modes `prefer` and `require`. */

@@ -20,11 +20,11 @@ export type BrokerClientErrorCode =
 export interface BrokerClientErrorDetail {
   readonly broker?: string;
   readonly status?: number;
-  readonly field?: string;
-  readonly reason?: string;
-  readonly command?: string;
-  readonly explanation?: string;
-  readonly differences?: readonly string[];
+  readonly field?: string | undefined;
+  readonly reason?: string | undefined;
+  readonly command?: string | undefined;
+  readonly explanation?: string | undefined;
+  readonly differences?: readonly string[] | undefined;
   readonly cause?: unknown;
 }
 

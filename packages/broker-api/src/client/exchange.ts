@@ -147,26 +147,15 @@ export class BrokerExchange {
   async #decode(broker: string, encoding: string, bytes: Buffer): Promise<string> {
     if (encoding === 'identity') return bytes.toString();
     if (encoding !== 'gzip') {
-      throw new BrokerClientError(
-        'BAD_RESPONSE',
-        `${broker} used unsupported encoding ${encoding}`,
-        {
-          broker,
-        },
-      );
+      const message = `${broker} used unsupported encoding ${encoding}`;
+      throw new BrokerClientError('BAD_RESPONSE', message, { broker });
     }
     try {
       const options = { maxOutputLength: this.#options.responseBytesMax };
       return (await gunzipAsync(bytes, options)).toString();
     } catch (cause) {
-      throw new BrokerClientError(
-        'BAD_RESPONSE',
-        `${broker} sent a corrupt or oversized gzip body`,
-        {
-          broker,
-          cause,
-        },
-      );
+      const message = `${broker} sent a corrupt or oversized gzip body`;
+      throw new BrokerClientError('BAD_RESPONSE', message, { broker, cause });
     }
   }
 }
@@ -216,13 +205,8 @@ function responseError(
     return fallbackError(broker, context, status);
   }
   const { error: code, message, field, key, reason, command, differences } = body.value;
-  const extra = {
-    ...(reason === undefined ? {} : { reason }),
-    ...(command === undefined ? {} : { command }),
-    ...(differences === undefined ? {} : { differences }),
-    ...(message ? { explanation: message } : {}),
-  };
-  const detail = { broker, status, ...fieldDetail(field ?? key), ...extra };
+  const extra = { reason, command, differences, explanation: message || undefined };
+  const detail = { broker, status, field: field ?? key, ...extra };
   return new BrokerClientError(code, `${context} ${code}${message ? `: ${message}` : ''}`, detail);
 }
 
@@ -242,8 +226,4 @@ const CODE_BY_STATUS: Readonly<Record<number, BrokerClientErrorCode>> = {
 function fallbackError(broker: string, context: string, status: number): BrokerClientError {
   const code = CODE_BY_STATUS[status] ?? (status === 400 ? 'INVALID_REQUEST' : 'BAD_RESPONSE');
   return new BrokerClientError(code, `${context} without an error code`, { broker, status });
-}
-
-function fieldDetail(field: string | undefined): { readonly field?: string } {
-  return field === undefined ? {} : { field };
 }
