@@ -36,6 +36,9 @@ export interface ErrorDetail {
 /** An input to the reducer. `id` identifies the effect that produced it; results with an unknown `id` are dropped. */
 export type CoordinatorInput = Variants<Inputs>;
 
+/** What the shell must fetch for an input, which is all but the fields that identify the request. */
+export type Fetched<Kind extends keyof Inputs> = Readonly<Omit<Inputs[Kind], 'id' | 'address'>>;
+
 interface Inputs {
   tick: object;
   'brokers-changed': object;

@@ -11,33 +11,7 @@ import type {
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { BrokerCursor } from '../core/broker-cursor.ts';
-
-/** Documents of all clusters. */
-export interface DocumentListing {
-  readonly names: readonly ClusterName[];
-  readonly clusters: readonly ClusterMeta[];
-  readonly unread: readonly ClusterName[];
-}
-
-/** The broker's epoch and proxy lists. A field is `null` if it was not requested. */
-export interface InventoryListing {
-  readonly epoch: Epoch;
-  readonly addresses: readonly NodeAddress[] | null;
-  readonly failed: readonly NodeAddress[];
-  readonly failures: readonly NodeAddress[] | null;
-  readonly isLegacy: boolean | null;
-}
-
-/** A set of changes, with the current documents of the changed clusters and proxies. */
-export interface ChangeListing {
-  readonly cursor: BrokerCursor;
-  readonly isResync: boolean;
-  readonly isComplete: boolean;
-  readonly clusters: readonly ClusterMeta[];
-  readonly removedClusters: readonly ClusterName[];
-  readonly freeProxies: readonly ProxyMeta[];
-  readonly removedProxies: readonly NodeAddress[];
-}
+import type { Fetched } from '../core/event.ts';
 
 /** The long-poll duration of one watch request. */
 export const WATCH_WAIT_MS = 10_000;
@@ -65,7 +39,7 @@ export class BrokerGateway {
     readonly knownEpoch: Epoch | null;
     readonly withFailures: boolean;
     readonly withVersion: boolean;
-  }): Promise<InventoryListing> {
+  }): Promise<Fetched<'inventory'>> {
     const epoch = await this.#client.epoch();
     const [addresses, failed, failures, isLegacy] = await Promise.all([
       epoch === known.knownEpoch ? null : this.#client.proxyAddresses(),
@@ -89,7 +63,7 @@ export class BrokerGateway {
   }
 
   /** Reads all clusters. Unreadable ones are listed in `unread`; an unreachable broker fails the entire call. */
-  async documents(): Promise<DocumentListing> {
+  async documents(): Promise<Fetched<'documents'>> {
     const listed = await this.#client.clusterNames();
     const { found, unread } = await readEach(listed, (name) => this.#client.cluster(name));
     const clusters = found.filter((cluster) => cluster !== null);
@@ -99,10 +73,7 @@ export class BrokerGateway {
   }
 
   /** The documents of proxies that are in no known cluster. */
-  async freeDocuments(addresses: readonly NodeAddress[]): Promise<{
-    readonly documents: readonly ProxyMeta[];
-    readonly unread: readonly NodeAddress[];
-  }> {
+  async freeDocuments(addresses: readonly NodeAddress[]): Promise<Fetched<'free-documents'>> {
     const { found, unread } = await readEach(addresses, (address) => this.#client.proxy(address));
     return { documents: found.filter((document) => document !== null), unread };
   }
@@ -116,7 +87,7 @@ export class BrokerGateway {
   }
 
   /** Waits for changes, then reads the changed documents. */
-  async watch(since: BrokerCursor | null): Promise<ChangeListing> {
+  async watch(since: BrokerCursor | null): Promise<Fetched<'watched'>> {
     const { signal } = this.#watching;
     const changes = await this.#client.watch(since, { waitMs: WATCH_WAIT_MS, signal });
     const { stream, epoch, isResync, removedClusters, removedProxies } = changes;

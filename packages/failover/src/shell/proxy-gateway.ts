@@ -1,11 +1,5 @@
 import type { ConnectionOptions } from 'node:tls';
-import type {
-  Heartbeat,
-  MigrationTask,
-  NodeAddress,
-  ProxyMeta,
-  Epoch,
-} from '@undermoon/cluster-meta';
+import type { Heartbeat, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import {
   encodeSetCluster,
   encodeSetRepl,
@@ -17,7 +11,7 @@ import type { ControlResult } from '@undermoon/resp/node';
 import { err, getOrCreate, type Clock, type Outcome } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
 import type { PushLease, PushParts, SeedTarget } from '../core/effect.ts';
-import type { PushReply } from '../core/event.ts';
+import type { Fetched, PushReply } from '../core/event.ts';
 import {
   parseEpochReply,
   parseFinishedTasks,
@@ -27,14 +21,6 @@ import {
 } from '../core/proxy-replies.ts';
 import { FailoverError } from '../errors.ts';
 import { ProxyChannel } from './proxy-channel.ts';
-
-/** The state that a proxy reports about itself. */
-export interface Inspection {
-  readonly epoch: Epoch | null;
-  readonly tasks: readonly MigrationTask[];
-  /** The error code if a reply was unusable. */
-  readonly code: string | null;
-}
 
 type Channels = Readonly<Record<'probe' | 'work', ProxyChannel>>;
 
@@ -104,7 +90,7 @@ export class ProxyGateway {
   }
 
   /** Fetches the proxy's epoch and its finished migrations. */
-  async inspect(address: NodeAddress): Promise<Inspection> {
+  async inspect(address: NodeAddress): Promise<Fetched<'inspected'>> {
     const requests = [
       this.#umctl(address, ['GETEPOCH']),
       this.#umctl(address, ['INFOMGR']),
