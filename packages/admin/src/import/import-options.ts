@@ -1,5 +1,4 @@
-import type { ClusterOptions } from '../context.ts';
-import { AdminError } from '../errors.ts';
+import { invalidArgument, type ClusterOptions } from '../context.ts';
 
 /** What an import does with a key that the cluster already has. With `fail`, the cluster must be empty. */
 export type ConflictPolicy = 'fail' | 'skip' | 'replace';
@@ -32,15 +31,10 @@ export function checkImportOptions(
 ): readonly string[] {
   const list = [sources].flat();
   const numbers = Object.entries(databases).flat();
-  if (list.length === 0) throw createError(name, 'at least one', sources);
+  if (list.length === 0) throw invalidArgument(name, 'at least one', sources);
   if (numbers.length === 0 || !numbers.every((number) => /^\d{1,9}$/.test(`${number}`)))
-    throw createError('databases', 'database numbers such as { 0: 0, 3: 1 }', databases);
+    throw invalidArgument('databases', 'database numbers such as { 0: 0, 3: 1 }', databases);
   if (!POLICIES.includes(onConflict))
-    throw createError('onConflict', 'fail, skip or replace', onConflict);
+    throw invalidArgument('onConflict', 'fail, skip or replace', onConflict);
   return list;
-}
-
-function createError(name: string, expected: string, value: unknown): AdminError {
-  const message = `${name}: expected ${expected}, got ${JSON.stringify(value)}`;
-  return new AdminError('INVALID_ARGUMENT', message);
 }

@@ -17,8 +17,8 @@ import {
   runAbortable,
   type ClusterOptions,
 } from '../context.ts';
-import { getOwnedSlots } from '../slot-ranges.ts';
 import { OTHER_CLUSTER, queryProxies, type ProxyFailure } from './query-proxies.ts';
+import { findSlotOwner } from '../migrations/slot-ownership.ts';
 
 /** Options of `getKeyStats`. */
 export interface KeyStatsOptions extends ClusterOptions {
@@ -92,10 +92,5 @@ export function getKeyStats(options: KeyStatsOptions): Promise<KeyStats> {
 }
 
 function findMaster({ nodes }: ClusterMeta, slot: number): NodeAddress | null {
-  const owner = nodes.find(({ slots }) =>
-    getOwnedSlots(slots).some(({ ranges }) =>
-      ranges.some(([start, end]) => start <= slot && slot <= end),
-    ),
-  );
-  return owner?.address ?? null;
+  return findSlotOwner(nodes, slot)?.address ?? null;
 }
