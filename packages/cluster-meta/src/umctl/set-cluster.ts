@@ -105,12 +105,12 @@ function readUncompressed(cursor: ArgCursor, nodesMax: number): SetClusterPayloa
   };
   // A section that is repeated replaces the earlier one.
   for (let part = cursor.next(); part !== undefined; part = cursor.next()) {
-    if (isPeerKeyword(part)) {
+    if (/^peer$/i.test(part)) {
       payload = { ...payload, peers: readAddressSlots(cursor, { ...section, name: 'peer' }) };
-    } else if (isReplicaKeyword(part)) {
+    } else if (/^replica$/i.test(part)) {
       const replicas = readListedReplicas(cursor, { ...section, name: 'replica' });
       payload = { ...payload, replicas };
-    } else if (isUsersKeyword(part)) {
+    } else if (/^users$/i.test(part)) {
       const users = parseUserSet(cursor.required('users'));
       if (!users.ok) throw new ArgsError(`users: ${users.message}`);
       payload = { ...payload, users: users.value };
@@ -143,20 +143,6 @@ function readListedReplicas(
   return replicas;
 }
 
-function isPeerKeyword(arg: string): boolean {
-  return /^peer$/i.test(arg);
-}
-
-function isReplicaKeyword(arg: string): boolean {
-  return /^replica$/i.test(arg);
-}
-
-function isUsersKeyword(arg: string): boolean {
-  return /^users$/i.test(arg);
-}
-
 function isSectionKeyword(arg: string): boolean {
-  return (
-    isPeerKeyword(arg) || isReplicaKeyword(arg) || isUsersKeyword(arg) || /^config$/i.test(arg)
-  );
+  return /^(?:peer|replica|users|config)$/i.test(arg);
 }
