@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { openApiDocument, type BrokerConsole, type MetaSnapshot } from '@undermoon/broker-api';
-import type { ClusterName } from '@undermoon/cluster-meta';
+import { joinHostPort, type ClusterName } from '@undermoon/cluster-meta';
 import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
 import type { FastifyInstance } from 'fastify';
 import { getErrorCode, sleep } from '@undermoon/runtime';
@@ -110,8 +110,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   }
 
   get address(): string {
-    const { host } = this.#options;
-    return `${host.includes(':') ? `[${host}]` : host}:${this.#port}`;
+    return joinHostPort(this.#options.host, this.#port);
   }
 
   get url(): string {
@@ -312,7 +311,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
 
   #wire(initial: StoreState, audit: AuditLog): Components {
     const options = this.#options;
-    const { storage, logger, clock, queueLengthMax } = options;
+    const { storage, logger, clock } = options;
     const reporters = new ReporterRegistry(clock);
     const spares = new SpareSurvey(options, () => runner.run({ kind: 'purge-failures' }));
     const applyContext = (): ApplyContext => createApplyContext(options, reporters, spares);
@@ -328,10 +327,8 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       emitEvents(this, mutation, logger);
     };
     const runner: StoreRunner = new StoreRunner({
+      ...options,
       initial,
-      storage,
-      logger,
-      queueLengthMax,
       context: applyContext,
       now: () => clock.now(),
       findBlocker: (command) => recovery.findBlocker(command),
@@ -344,12 +341,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const recovery: RoleRecovery = new RoleRecovery({ ...options, runner });
     const replicator = createReplicator(options, runner);
     const cache = new DocumentCache(options.migrationLimit, options.cacheBytesMax);
-    const scaleJobs = new ScaleJobs({
-      runner,
-      clock,
-      proxyGateway: options.proxyGateway,
-      syncTimeoutMs: options.scaleSyncTimeoutMs,
-    });
+    const scaleJobs = new ScaleJobs({ ...options, runner });
     const servers = [{ url: options.basePath || '/' }];
     const context = {
       options,
@@ -419,13 +411,10 @@ function getStats(
 
 function createReplicator(options: ResolvedBrokerOptions, runner: StoreRunner): Replicator {
   return new Replicator(options.replicaAddresses, {
+    ...options,
     // Brokers that share a storage do not need to replicate to each other.
     intervalSeconds: isShared(options.storage) ? 0 : options.syncMetaInterval,
     timeoutMs: options.syncMetaTimeoutMs,
-    token: options.token,
-    tls: options.tls,
-    clock: options.clock,
-    logger: options.logger,
     state: () => runner.state,
   });
 }

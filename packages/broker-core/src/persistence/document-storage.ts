@@ -29,7 +29,7 @@ export interface DocumentStore {
   close(): Promise<void>;
 }
 
-/** Options for `documentStorage`. */
+/** Options for `DocumentStorage`. */
 export interface DocumentStorageOptions {
   readonly store: DocumentStore;
   readonly enableOrderedProxy: boolean;

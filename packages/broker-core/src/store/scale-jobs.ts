@@ -16,7 +16,7 @@ export interface ScaleJobsOptions {
   readonly proxyGateway: ProxyGateway;
   readonly clock: Clock;
   /** Maximum time for all proxies to receive the metadata with the new nodes. */
-  readonly syncTimeoutMs: number;
+  readonly scaleSyncTimeoutMs: number;
 }
 
 /** The result of a scaling job. */
@@ -89,10 +89,10 @@ export class ScaleJobs {
 
   /** Waits until every proxy of the cluster, except failed ones, has reached the cluster's current epoch. */
   async #waitForProxies(name: ClusterName): Promise<ScaleOutcome> {
-    const { runner, clock, syncTimeoutMs, proxyGateway } = this.#options;
+    const { runner, clock, scaleSyncTimeoutMs, proxyGateway } = this.#options;
     const epoch = runner.state.clusters.get(name)?.epoch ?? 0;
     const upToDate = new Set<NodeAddress>();
-    const deadlineMs = clock.monotonicMs() + syncTimeoutMs;
+    const deadlineMs = clock.monotonicMs() + scaleSyncTimeoutMs;
     let intervalMs = ROUND_INTERVAL_MS_MIN;
     for (;;) {
       const { clusters, failedProxies } = runner.state;
