@@ -20,7 +20,7 @@ interface Column<Row> {
 /** Longer lists of slot ranges are summarized. */
 const SLOTS_WIDTH_MAX = 13;
 
-const SHARD_COLUMNS: Readonly<Record<ShardColumn, Column<ShardView>>> = {
+const SHARD_COLUMNS = {
   SHARD: { format: ({ number }) => `${number}` },
   SLOTS: { format: ({ master }) => formatSlotRanges(master) },
   MASTER: { format: ({ master }, style) => formatServer(master, style) },
@@ -32,7 +32,7 @@ const SHARD_COLUMNS: Readonly<Record<ShardColumn, Column<ShardView>>> = {
   'ERR/S': { isNumeric: true, format: ({ traffic }) => formatCount(traffic?.errorsPerSecond) },
   P50: { isNumeric: true, format: ({ traffic }) => formatDuration(traffic?.p50Ms) },
   P99: { isNumeric: true, format: ({ traffic }) => formatDuration(traffic?.p99Ms) },
-};
+} satisfies Record<string, Column<ShardView>>;
 
 const PROXY_COLUMNS = {
   PROXY: { format: ({ address }) => address },
@@ -46,18 +46,7 @@ const PROXY_COLUMNS = {
 } satisfies Record<string, Column<ProxyStatus>>;
 
 /** The heading of a column of `formatShardTable`. */
-export type ShardColumn =
-  | 'SHARD'
-  | 'SLOTS'
-  | 'MASTER'
-  | 'REPLICA'
-  | 'LAG'
-  | 'KEYS'
-  | 'MEMORY'
-  | 'OPS/S'
-  | 'ERR/S'
-  | 'P50'
-  | 'P99';
+export type ShardColumn = keyof typeof SHARD_COLUMNS;
 
 /** Formats the totals of a cluster in one line. */
 export function formatTotals(cluster: ClusterSummary): string {
