@@ -16,6 +16,16 @@ export interface Column<Row> {
   readonly sortBy?: (row: Row) => number | null;
 }
 
+/** A sortable column that shows one numeric field. */
+export function createNumberColumn<Field extends string>(
+  header: string,
+  field: Field,
+  format: (value: number | null) => string,
+): Column<Readonly<Record<Field, number | null>>> {
+  const read = (row: Readonly<Record<Field, number | null>>) => row[field];
+  return { header, isNumeric: true, sortBy: read, render: (row) => format(read(row)) };
+}
+
 /** Returns the current page of a list, and the controls for paging if it has several. */
 export function usePage<Item>(label: string, items: readonly Item[], pageSize: number) {
   const requested = useSignal(0);

@@ -13,7 +13,7 @@ import { SessionContext, usePoll } from '../api.ts';
 import { Bar, Card, Empty } from '../components/basics.tsx';
 import { describeBucket, HeatMap } from '../components/heat-map.tsx';
 import { Loaded, Search, Notices } from '../components/shared.tsx';
-import { type Column, Table } from '../components/table.tsx';
+import { createNumberColumn, Table, type Column } from '../components/table.tsx';
 import { formatCount, formatPercent, formatTime, UNKNOWN } from '../lib/format.ts';
 import { matchesSearch } from '../lib/text.ts';
 import type { ClusterProps } from './cluster-page.tsx';
@@ -46,12 +46,7 @@ const BIG_KEY_COLUMNS: Column<Keys['bigKeys'][number]>[] = [
 
 const SLOW_LOG_COLUMNS: Column<SlowLog['entries'][number]>[] = [
   { header: 'Time', render: ({ time }) => formatTime(time) },
-  {
-    header: 'Duration',
-    isNumeric: true,
-    sortBy: ({ durationMs }) => durationMs,
-    render: ({ durationMs }) => formatDuration(durationMs),
-  },
+  createNumberColumn('Duration', 'durationMs', formatDuration),
   { header: 'Command', render: ({ args }) => <Name text={args.join(' ')} /> },
   { header: 'Proxy', render: ({ proxy }) => <span class="address">{proxy}</span> },
   { header: 'Client', render: ({ client }) => <span class="address">{client ?? UNKNOWN}</span> },
@@ -181,12 +176,7 @@ function Usage({
         <Bar fraction={opsPerSecond / busiest}>{formatCount(opsPerSecond)}</Bar>
       ),
     },
-    {
-      header: 'Memory',
-      isNumeric: true,
-      sortBy: ({ memoryBytes }) => memoryBytes,
-      render: ({ memoryBytes }) => formatBytes(memoryBytes),
-    },
+    createNumberColumn('Memory', 'memoryBytes', formatBytes),
   ];
   return (
     <Card title={title}>

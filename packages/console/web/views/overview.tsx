@@ -13,7 +13,7 @@ import {
   Notices,
   TimeLeft,
 } from '../components/shared.tsx';
-import { type Column, Table, usePage } from '../components/table.tsx';
+import { createNumberColumn, Table, usePage, type Column } from '../components/table.tsx';
 import { capitalize, formatCount, formatInteger, formatTime, pluralize } from '../lib/format.ts';
 import { toSparklinePath } from '../lib/scales.ts';
 import { linkTo } from '../route.ts';
@@ -45,18 +45,8 @@ const CLUSTER_COLUMNS: Column<ClusterSummary>[] = [
       </span>
     ),
   },
-  {
-    header: 'p99',
-    isNumeric: true,
-    sortBy: ({ p99Ms }) => p99Ms,
-    render: ({ p99Ms }) => formatDuration(p99Ms),
-  },
-  {
-    header: 'Keys',
-    isNumeric: true,
-    sortBy: ({ keys }) => keys,
-    render: ({ keys }) => formatCount(keys),
-  },
+  createNumberColumn('p99', 'p99Ms', formatDuration),
+  createNumberColumn('Keys', 'keys', formatCount),
   {
     header: 'Memory',
     isNumeric: true,

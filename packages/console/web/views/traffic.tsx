@@ -7,7 +7,7 @@ import { usePoll } from '../api.ts';
 import { Card, Segmented, Stat } from '../components/basics.tsx';
 import { Chart } from '../components/chart.tsx';
 import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
-import { type Column, Table } from '../components/table.tsx';
+import { createNumberColumn, Table, type Column } from '../components/table.tsx';
 import { formatCount, formatInteger, pluralize } from '../lib/format.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 
@@ -70,19 +70,6 @@ const SHARD_COLUMNS: Column<ShardView>[] = [
     ),
   },
 ];
-
-function createNumberColumn(
-  header: string,
-  field: 'opsPerSecond' | 'p50Ms' | 'p99Ms' | 'keys',
-  format: typeof formatCount,
-): Column<ShardView> {
-  return {
-    header,
-    isNumeric: true,
-    sortBy: (row) => row[field],
-    render: (row) => format(row[field]),
-  };
-}
 
 export function TrafficView({ cluster }: ClusterProps) {
   const { name, shardCount } = cluster;
