@@ -128,16 +128,10 @@ export class ClusterWorker {
 
   async #updateStatus(resource: Undermoon, status: UndermoonStatus): Promise<void> {
     if (isSubset(status, resource.status)) return;
-    const { kubernetes, logger } = this.#options;
-    const { name, namespace } = resource;
-    await kubernetes.apply(
-      UNDERMOON,
-      { ...UNDERMOON_TYPE, metadata: { name, namespace }, status },
-      { fieldManager: FIELD_MANAGER, subresource: 'status' },
-    );
+    await this.#applyStatus(status);
     const { phase, message } = status;
     if (resource.status['phase'] === phase) return;
-    logger.info({ phase, reason: message }, 'cluster phase changed');
+    this.#options.logger.info({ phase, reason: message }, 'cluster phase changed');
     await this.#recordEvent(resource, status);
   }
 
@@ -171,15 +165,13 @@ export class ClusterWorker {
       message,
       formatTimestamp(this.#options.clock.now()),
     );
-    if (isSubset(status, recorded)) return;
-    const { name, namespace } = object.metadata;
+    if (!isSubset(status, recorded)) await this.#applyStatus(status);
+  }
+
+  async #applyStatus(status: object): Promise<void> {
     await this.#options.kubernetes.apply(
       UNDERMOON,
-      {
-        ...UNDERMOON_TYPE,
-        metadata: { name, ...(namespace === undefined ? {} : { namespace }) },
-        status,
-      },
+      { ...UNDERMOON_TYPE, metadata: { name: this.#name, namespace: this.#namespace }, status },
       { fieldManager: FIELD_MANAGER, subresource: 'status' },
     );
   }
