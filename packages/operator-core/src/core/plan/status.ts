@@ -38,6 +38,9 @@ interface Summary {
   readonly message: string;
 }
 
+/** A condition without its history. */
+type Finding = Summary & { readonly type: string; readonly is: boolean };
+
 /** The outcome of reconciling `spec.users`. */
 export interface UserReport {
   /** `Synced` if the broker has every user of the spec. */
@@ -50,7 +53,7 @@ export interface UserReport {
 /** The state of `spec.backup` and `spec.restore`. */
 export interface BackupProgress extends Pick<BackupPlan, 'stage' | 'isRestoring'> {
   /** `Restored` and `ArchiverRunning`, each only if its field is set. `phase` becomes the reason. */
-  readonly conditions: readonly { type: string; is: boolean; phase: string; message: string }[];
+  readonly conditions: readonly Finding[];
 }
 
 /** The outcome of the actions taken in a reconcile pass. */
@@ -83,7 +86,8 @@ export function computeStatus(
   const summary =
     isStarting && found.phase === 'Degraded' ? { ...found, phase: 'Starting' } : found;
   const isReady = summary.phase === 'Ready';
-  const conditions: readonly [string, boolean][] = [
+  const { reason, message } = actions.users;
+  const phases: readonly [string, boolean][] = [
     ['Ready', isReady],
     ['Available', isServing(state) && !isRestoring(state, actions)],
     ['Progressing', ['Starting', 'Restoring', 'Scaling', 'Upgrading'].includes(summary.phase)],
@@ -101,12 +105,13 @@ export function computeStatus(
     restore: actions.backup.stage,
     users: actions.users.managed,
     conditions: [
-      ...conditions.map(([type, is]) => buildCondition(state, { type, is, time }, summary)),
-      buildMemoryCondition(state, time),
-      buildRedundancyCondition(state, time),
-      buildUsersCondition(state, actions.users, time),
-      ...actions.backup.conditions.map((one) => buildCondition(state, { ...one, time }, one)),
-    ],
+      ...phases.map(([type, is]) => ({ type, is, ...summary })),
+      checkMemory(state),
+      checkRedundancy(state),
+      // An invalid user does not affect the phase, because the cluster and its other users work.
+      { type: 'UsersSynced', is: reason === 'Synced', phase: reason, message },
+      ...actions.backup.conditions,
+    ].map((finding) => buildCondition(resource, finding, time)),
   };
 }
 
@@ -119,43 +124,28 @@ export function computeInvalidStatus(
 ): Undermoon['status'] {
   const summary = { phase: 'Invalid', message };
   const resource = { status: recorded, generation };
-  const ready = buildCondition({ resource }, { type: 'Ready', is: false, time }, summary);
+  const ready = buildCondition(resource, { type: 'Ready', is: false, ...summary }, time);
   const others = parseConditions(recorded).filter(({ type }) => type !== 'Ready');
   return { ...recorded, ...summary, conditions: [ready, ...others] };
 }
 
 /** A killed container is often running again by the time anyone checks, so this lasts until its pod is replaced. */
-function buildMemoryCondition(state: ObservedState, time: string): Condition {
+function checkMemory(state: ObservedState): Finding {
   const [first, ...others] = state.pods.flatMap(({ name, oomKilled }) =>
     oomKilled.map((container) => `container ${container} of pod ${name}`),
   );
   const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
   const message = `${first} was OOMKilled${more}; increase its memory limit in spec.resources`;
-  return buildCondition(
-    state,
-    { type: 'MemorySufficient', is: first === undefined, time },
-    first === undefined ? { phase: 'NoOOMKills', message: '' } : { phase: 'OOMKilled', message },
-  );
-}
-
-/** An invalid user does not affect the phase, because the cluster and its other users work. */
-function buildUsersCondition(state: ObservedState, report: UserReport, time: string): Condition {
-  const { reason: phase, message } = report;
-  return buildCondition(
-    state,
-    { type: 'UsersSynced', is: phase === 'Synced', time },
-    { phase, message },
-  );
+  return first === undefined
+    ? { type: 'MemorySufficient', is: true, phase: 'NoOOMKills', message: '' }
+    : { type: 'MemorySufficient', is: false, phase: 'OOMKilled', message };
 }
 
 /** A single point of failure does not affect the phase, so that a single-node cluster becomes ready. */
-function buildRedundancyCondition(state: ObservedState, time: string): Condition {
+function checkRedundancy(state: ObservedState): Finding {
   const problem = findRedundancyProblem(state);
-  return buildCondition(
-    state,
-    { type: 'ControlPlaneRedundant', is: problem === null, time },
-    { phase: problem === null ? 'OnSeveralNodes' : 'SinglePointOfFailure', message: problem ?? '' },
-  );
+  const phase = problem === null ? 'OnSeveralNodes' : 'SinglePointOfFailure';
+  return { type: 'ControlPlaneRedundant', is: problem === null, phase, message: problem ?? '' };
 }
 
 /**
@@ -265,9 +255,9 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
 }
 
 function buildCondition(
-  { resource }: { readonly resource: Pick<Undermoon, 'status' | 'generation'> },
-  { type, is, time }: { readonly type: string; readonly is: boolean; readonly time: string },
-  { phase, message }: Summary,
+  resource: Pick<Undermoon, 'status' | 'generation'>,
+  { type, is, phase, message }: Finding,
+  time: string,
 ): Condition {
   const status = is ? 'True' : 'False';
   const before = parseConditions(resource.status).find((condition) => condition.type === type);
