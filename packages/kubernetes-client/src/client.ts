@@ -1,20 +1,29 @@
 import { getErrorMessage, rejectUnknownOptions, tryParseJson } from '@undermoon/runtime';
 import { Agent, request } from 'undici';
+import { z } from 'zod';
 import type { KubernetesConnection } from './connection.ts';
 import { KubernetesError } from './errors.ts';
 import type { Kind } from './kinds.ts';
-import {
-  type KubernetesObject,
-  listSchema,
-  objectSchema,
-  statusSchema,
-  type WatchEvent,
-  watchLineSchema,
-} from './objects.ts';
+import { type KubernetesObject, objectSchema, type WatchEvent } from './objects.ts';
 
 const PAGE_SIZE = 500;
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 const WATCH_SECONDS = 300;
+
+/** Schema of one page of a list response. */
+const listSchema = z.object({
+  metadata: z.object({ continue: z.string().optional(), resourceVersion: z.string() }),
+  items: z
+    .array(z.record(z.string(), z.unknown()))
+    .nullable()
+    .transform((items) => items ?? []),
+});
+
+/** Schema of the `Status` object in an error response. */
+const statusSchema = z.object({ reason: z.string().optional(), message: z.string().optional() });
+
+/** Schema of one line in a watch stream. */
+const watchLineSchema = z.object({ type: z.string(), object: z.unknown() });
 
 /** Filters for `list` and `watch`. */
 export interface ListOptions {

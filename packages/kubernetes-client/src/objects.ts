@@ -79,25 +79,3 @@ export const objectSchema: z.ZodType<KubernetesObject> = z.looseObject({
   kind: z.string(),
   metadata: metaSchema,
 });
-
-/** Schema of one page of a list response. */
-export const listSchema: z.ZodType<{
-  readonly metadata: { readonly continue?: string | undefined; readonly resourceVersion: string };
-  readonly items: readonly Readonly<Record<string, unknown>>[];
-}> = z.object({
-  metadata: z.object({ continue: z.string().optional(), resourceVersion: z.string() }),
-  items: z
-    .array(z.record(z.string(), z.unknown()))
-    .nullable()
-    .transform((items) => items ?? []),
-});
-
-/** Schema of the `Status` object in an error response. */
-export const statusSchema: z.ZodType<{
-  readonly reason?: string | undefined;
-  readonly message?: string | undefined;
-}> = z.object({ reason: z.string().optional(), message: z.string().optional() });
-
-/** Schema of one line in a watch stream. */
-export const watchLineSchema: z.ZodType<{ readonly type: string; readonly object: unknown }> =
-  z.object({ type: z.string(), object: z.unknown() });
