@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { LogFields } from '@undermoon/runtime';
+import type { LogFields, Variants } from '@undermoon/runtime';
 import type { SharedUser } from '../auth/user-table.ts';
 import type { SlotMarks } from '../routing/blocked-slots.ts';
 import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
@@ -45,67 +45,51 @@ export interface LoopBoot {
  * Messages from the control loop that a worker must handle before its next chunk of input. `number` is the sequence
  * number that is also written to the shared signal.
  */
-export type SignalMessage =
-  | {
-      readonly kind: 'hold';
-      readonly number: number;
-      readonly generation: number;
-      readonly slots: SlotMarks;
-    }
-  | { readonly kind: 'commit'; readonly number: number; readonly table: SharedTable }
+export type SignalMessage = Variants<{
+  hold: { number: number; generation: number; slots: SlotMarks };
+  commit: { number: number; table: SharedTable };
   /** Replaces the ACL users. It shares a port with the routing tables so that a cluster's users arrive before its slots. */
-  | {
-      readonly kind: 'users';
-      readonly number: number;
-      readonly users: readonly SharedUser[];
-      readonly realm: string | null;
-    }
+  users: { number: number; users: readonly SharedUser[]; realm: string | null };
   /** Announces a client that moves from the control loop. Its connection follows on the handle channel. */
-  | { readonly kind: 'arrival'; readonly client: IncomingClient }
+  arrival: { client: IncomingClient };
   /** The connection of an announced client was lost in transit. */
-  | { readonly kind: 'lost'; readonly id: number };
+  lost: { id: number };
+}>;
 
 /** The state of a client that moves to another event loop, without its connection. */
 export type IncomingClient = Omit<ClientHandover, 'connection'>;
 
 /** All other messages from the control loop to a worker. */
-export type MessageToWorker =
-  | ({ readonly kind: 'listening' } & PortAddresses)
+export type MessageToWorker = Variants<{
+  listening: PortAddresses;
   /** Tells the loop to close each client after its pending replies, and to accept no new ones. */
-  | { readonly kind: 'drain' }
+  drain: object;
   /** The reply to an admin command that this loop forwarded. */
-  | { readonly kind: 'admin-reply'; readonly requestId: number; readonly bytes: Uint8Array }
+  'admin-reply': { requestId: number; bytes: Uint8Array };
   /** A request broadcast to all loops. The response must carry the same number. */
-  | { readonly kind: 'broadcast'; readonly number: number; readonly request: LoopRequest }
+  broadcast: { number: number; request: LoopRequest };
   /** The merged response of all loops to a broadcast that this loop started. */
-  | {
-      readonly kind: 'broadcast-result';
-      readonly requestId: number;
-      readonly response: LoopResponse;
-    };
+  'broadcast-result': { requestId: number; response: LoopResponse };
+}>;
 
 /** Messages from a worker to the control loop. */
-export type MessageFromWorker =
-  | { readonly kind: 'ready' }
+export type MessageFromWorker = Variants<{
+  ready: object;
   /** The loop failed to start, so the proxy has to run without it. */
-  | { readonly kind: 'start-failed'; readonly reason: string }
+  'start-failed': { reason: string };
   /** Acknowledges a hold: the loop no longer routes the affected slots by the old table. */
-  | { readonly kind: 'held'; readonly generation: number }
+  held: { generation: number };
   /** An admin command that the control loop must execute. */
-  | ({ readonly kind: 'admin-request' } & AdminRequest)
+  'admin-request': AdminRequest;
   /** Asks the control loop to broadcast a request on behalf of a client of this loop. */
-  | { readonly kind: 'broadcast'; readonly requestId: number; readonly request: LoopRequest }
+  broadcast: { requestId: number; request: LoopRequest };
   /** This loop's response to a broadcast request. */
-  | { readonly kind: 'response'; readonly number: number; readonly response: LoopResponse }
-  | { readonly kind: 'client'; readonly change: ClientChange; readonly client: ClientSnapshot }
+  response: { number: number; response: LoopResponse };
+  client: { change: ClientChange; client: ClientSnapshot };
   /** Statistics about this loop's backend connections. */
-  | ({ readonly kind: 'stats' } & LoopStats)
-  | {
-      readonly kind: 'log';
-      readonly level: 'debug' | 'info' | 'warn' | 'error';
-      readonly fields: LogFields;
-      readonly message: string;
-    };
+  stats: LoopStats;
+  log: { level: 'debug' | 'info' | 'warn' | 'error'; fields: LogFields; message: string };
+}>;
 
 export interface LoopStats {
   readonly backends: readonly BackendStats[];
