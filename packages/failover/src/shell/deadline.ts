@@ -9,15 +9,6 @@ export function withDeadline<T>(
 ): Promise<T> {
   return new Promise<T>((resolve, reject) => {
     const cancel = clock.after(Math.max(limitMs, 0), () => reject(onExpiry()));
-    const settle = async (): Promise<void> => {
-      try {
-        resolve(await work);
-      } catch (error) {
-        reject(error instanceof Error ? error : new Error(String(error)));
-      } finally {
-        cancel();
-      }
-    };
-    void settle();
+    void work.then(resolve, reject).finally(cancel);
   });
 }

@@ -129,17 +129,9 @@ interface Deferred {
 }
 
 function deferred(): Deferred {
-  let resolve: ((value: string) => void) | undefined;
-  let reject: ((error: Error) => void) | undefined;
-  const promise = new Promise<string>((settle, fail) => {
-    resolve = settle;
-    reject = fail;
-  });
-  return {
-    promise,
-    resolve: (value) => resolve?.(value),
-    reject: (error) => reject?.(error),
-  };
+  let settlers!: Omit<Deferred, 'promise'>;
+  const promise = new Promise<string>((resolve, reject) => (settlers = { resolve, reject }));
+  return { promise, ...settlers };
 }
 
 function ignoreBrokenPipe(error: NodeJS.ErrnoException): void {
