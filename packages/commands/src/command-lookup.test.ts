@@ -5,7 +5,6 @@ import {
   type CommandFrame,
   commandName,
   hasFlag,
-  isHandledLocally,
   isDedicated,
   isFannedOut,
   isForwarded,
@@ -21,6 +20,8 @@ import {
   COMMAND_ID,
   COMMAND_NAMES,
   COMMAND_PARENT,
+  COMMAND_POLICY,
+  POLICY,
 } from './command-table.generated.ts';
 
 const IDS = [...COMMAND_NAMES.keys()];
@@ -142,9 +143,13 @@ describe('command policies', () => {
     for (const id of IDS) {
       const isRefused = getUnsupportedError(id) !== '';
       expect(
-        [isForwarded(id), isDedicated(id), isFannedOut(id), isHandledLocally(id), isRefused].filter(
-          Boolean,
-        ),
+        [
+          isForwarded(id),
+          isDedicated(id),
+          isFannedOut(id),
+          COMMAND_POLICY[id] === POLICY.LOCAL,
+          isRefused,
+        ].filter(Boolean),
       ).toHaveLength(1);
     }
   });
@@ -153,7 +158,7 @@ describe('command policies', () => {
     const getPolicy = (...args: string[]): string => {
       const id = resolve(...args);
       if (isForwarded(id)) return 'forward';
-      return isHandledLocally(id) ? 'local' : 'reject';
+      return COMMAND_POLICY[id] === POLICY.LOCAL ? 'local' : 'reject';
     };
     const namesWith = (policy: string, names: string): string =>
       names

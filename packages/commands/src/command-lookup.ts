@@ -123,14 +123,6 @@ export function isFannedOut(id: number): boolean {
   return COMMAND_POLICY[id] === POLICY.FANOUT;
 }
 
-/**
- * Checks whether the proxy handles the command itself. True for a container if it handles at least one subcommand
- * and forwards none.
- */
-export function isHandledLocally(id: number): boolean {
-  return COMMAND_POLICY[id] === POLICY.LOCAL;
-}
-
 /** Returns the error reply for an unsupported command, without the '-', or '' if the command is supported. */
 export function getUnsupportedError(id: number): string {
   if (COMMAND_POLICY[id] !== POLICY.REJECT) return '';
