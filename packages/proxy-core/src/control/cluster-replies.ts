@@ -16,7 +16,6 @@ import {
   type ClusterView,
   computeNodeId,
   computeShardId,
-  type Sha1Hex,
 } from './cluster-view.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 
@@ -44,18 +43,16 @@ interface ReplyCache {
 /** Renders the CLUSTER replies of a proxy and caches them per metadata version and RESP version. */
 export class ClusterReplies {
   readonly #self: NodeAddress;
-  readonly #sha1Hex: Sha1Hex;
   readonly #clientHost: string | null | undefined;
   readonly #replicaAddress: NodeAddress | null;
   /** Replication links derived from the roles of the local servers, for routing tables that list no replicas. */
   #links: readonly ListedReplica[] = [];
   #cache: ReplyCache | null = null;
 
-  constructor({ address, replicaAddress, clientHost }: OwnAddresses, sha1Hex: Sha1Hex) {
+  constructor({ address, replicaAddress, clientHost }: OwnAddresses) {
     this.#self = address;
     this.#replicaAddress = replicaAddress;
     this.#clientHost = clientHost;
-    this.#sha1Hex = sha1Hex;
   }
 
   /** Sets the roles of the local servers, which determine the proxies that are listed as replicas. */
@@ -74,15 +71,8 @@ export class ClusterReplies {
 
   getView(table: RoutingTable): ClusterView {
     const cache = this.#getCache(table);
-    const getNodeId = (address: NodeAddress): string => computeNodeId(address, this.#sha1Hex);
-    const [self, clientHost] = [this.#self, this.#clientHost];
-    cache.view ??= buildClusterView({
-      table,
-      links: cache.links,
-      self,
-      clientHost,
-      idOf: getNodeId,
-    });
+    const source = { table, links: cache.links, self: this.#self, clientHost: this.#clientHost };
+    cache.view ??= buildClusterView({ ...source, idOf: computeNodeId });
     return cache.view;
   }
 
@@ -103,12 +93,12 @@ export class ClusterReplies {
   getSelfId(table: RoutingTable, isReplicaPort = false): string {
     // Only the replica port needs a scan of the slot table.
     const self = isReplicaPort ? this.#resolveSelf(table, true).self : this.#self;
-    return computeNodeId(self, this.#sha1Hex);
+    return computeNodeId(self);
   }
 
   getShardId(table: RoutingTable, isReplicaPort = false): string {
     const { self, master } = this.#resolveSelf(table, isReplicaPort);
-    return computeShardId(master ?? self, this.#sha1Hex);
+    return computeShardId(master ?? self);
   }
 
   /** Returns the cache for this table and the current roles, discarding a stale one. */

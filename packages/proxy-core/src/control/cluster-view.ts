@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import {
   getAddressHost,
   getAddressPort,
@@ -114,7 +115,7 @@ export function buildClusterView({
   self,
   links,
   clientHost,
-  idOf: getNodeId,
+  idOf,
 }: ViewSource): ClusterView {
   const owners = findSlotOwners(table, self);
   const following = links.filter((link) => isVisibleReplica(link, owners));
@@ -126,8 +127,8 @@ export function buildClusterView({
     members.set(address, {
       host: clientHost ?? getAddressHost(address),
       port: getAddressPort(address),
-      nodeId: getNodeId(address),
-      masterId: master === undefined ? null : getNodeId(master),
+      nodeId: idOf(address),
+      masterId: master === undefined ? null : idOf(master),
       replicas: [],
       ranges: [],
     });
@@ -166,18 +167,15 @@ function assignRanges(
   return ranges;
 }
 
-/** Returns the SHA-1 of a string in lowercase hex. Injected so that this module does not import `node:crypto`. */
-export type Sha1Hex = (text: string) => string;
-
 /**
  * Returns the node ID of a proxy: 40 hex characters derived from its address, so that all proxies agree on it and
  * it survives restarts.
  */
-export function computeNodeId(address: NodeAddress, sha1Hex: Sha1Hex): string {
-  return sha1Hex(address);
+export function computeNodeId(address: NodeAddress): string {
+  return hash('sha1', address);
 }
 
 /** Returns the ID of the shard that has this proxy as its master. It never equals a node ID. */
-export function computeShardId(address: NodeAddress, sha1Hex: Sha1Hex): string {
-  return sha1Hex(`shard ${address}`);
+export function computeShardId(address: NodeAddress): string {
+  return hash('sha1', `shard ${address}`);
 }

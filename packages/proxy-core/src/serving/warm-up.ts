@@ -1,4 +1,3 @@
-import { hash } from 'node:crypto';
 import { type NodeAddress, parseNodeAddress, parseSetCluster } from '@undermoon/cluster-meta';
 import { isArityOk, lookupCommand, singleKeyIndex } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner, scanReply } from '@undermoon/resp';
@@ -95,7 +94,7 @@ export function warmUpMetadata(self: NodeAddress): void {
     if (parsed?.ok !== true) throw new Error('failed to parse the warm-up metadata');
     const table = buildRoutingTable(parsed.value, self);
     const own = { address: self, replicaAddress: null };
-    const replies = new ClusterReplies(own, (text) => hash('sha1', text));
+    const replies = new ClusterReplies(own);
     for (const kind of CLUSTER_REPLY_KINDS) replies.getReply(table, kind, 2);
   }
 }
