@@ -1,8 +1,7 @@
 import { RespProtocolError } from './errors.ts';
 import { isHttpCommand, splitInline } from './inline.ts';
 import { InputBuffer } from './input-buffer.ts';
-import { DEFAULT_RESP_LIMITS, validateLimit } from './limits.ts';
-import type { RespLimits } from './limits.ts';
+import { DEFAULT_RESP_LIMITS, validateLimit, type RespLimits } from './limits.ts';
 import { RequestScanner, UNBALANCED_QUOTES_TEXT } from './request-scanner.ts';
 import { INCOMPLETE, MALFORMED } from './scan-result.ts';
 import { rejectUnknownOptions } from './unknown-options.ts';

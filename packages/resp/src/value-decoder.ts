@@ -1,11 +1,9 @@
 import { byteAt } from './byte-at.ts';
-import { RespProtocolError } from './errors.ts';
-import type { RespErrorCode } from './errors.ts';
+import { RespProtocolError, type RespErrorCode } from './errors.ts';
 import { InputBuffer } from './input-buffer.ts';
 import { decodeLeaf, isNull } from './leaf-decoder.ts';
 import { lengthLineBytes, readLength } from './length-line.ts';
-import { DEFAULT_RESP_LIMITS, resolveLimits } from './limits.ts';
-import type { RespLimits } from './limits.ts';
+import { DEFAULT_RESP_LIMITS, resolveLimits, type RespLimits } from './limits.ts';
 import {
   ATTRIBUTE,
   isAggregate,

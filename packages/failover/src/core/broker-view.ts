@@ -12,8 +12,7 @@ import type {
 import type { Step } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
 import { listMembers } from './documents.ts';
-import type { CoordinatorEffect } from './effect.ts';
-import { notify } from './effect.ts';
+import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent, Moment } from './event.ts';
 import { jittered } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';

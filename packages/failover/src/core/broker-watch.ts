@@ -7,8 +7,7 @@
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
-import type { CoordinatorEffect } from './effect.ts';
-import { notify } from './effect.ts';
+import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent, Moment } from './event.ts';
 import { backoffMs } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';

@@ -11,8 +11,7 @@
 import type { MassFailure } from '@undermoon/broker-api';
 import type { Heartbeat, NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import type { CoordinatorEffect } from './effect.ts';
-import { notify } from './effect.ts';
+import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent, Moment } from './event.ts';
 import { jittered, retarget, drawAt, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';

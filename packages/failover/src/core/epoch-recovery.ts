@@ -5,8 +5,7 @@
 
 import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import type { CoordinatorEffect } from './effect.ts';
-import { notify } from './effect.ts';
+import { notify, type CoordinatorEffect } from './effect.ts';
 import { retarget, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 

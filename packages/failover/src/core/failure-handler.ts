@@ -6,8 +6,7 @@
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import type { CoordinatorEffect } from './effect.ts';
-import { notify } from './effect.ts';
+import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent } from './event.ts';
 import type { CoordinatorNotice } from './notice.ts';
 import { backoffMs, jittered, withEntries } from './schedule.ts';

@@ -13,10 +13,8 @@ import type {
 } from '@undermoon/cluster-meta';
 import { EPOCH_ZERO, NO_USERS } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import { isImporting, RANK_IMPORTING, RANK_OTHER } from './documents.ts';
-import type { RankedDocument } from './documents.ts';
-import type { CoordinatorEffect, PushParts } from './effect.ts';
-import { notify } from './effect.ts';
+import { isImporting, RANK_IMPORTING, RANK_OTHER, type RankedDocument } from './documents.ts';
+import { notify, type CoordinatorEffect, type PushParts } from './effect.ts';
 import type { CoordinatorEvent, PushReply } from './event.ts';
 import { backoffMs, retarget, drawAt, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';

@@ -3,8 +3,7 @@
 
 import type { MigrationMeta, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import type { CoordinatorEffect } from './effect.ts';
-import { notify } from './effect.ts';
+import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent, Moment } from './event.ts';
 import { backoffMs, drawAt, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';

@@ -1,7 +1,6 @@
 import type { Epoch, Heartbeat, MigrationTask } from '@undermoon/cluster-meta';
 import { parseEpoch, parseHeartbeat, parseMigrationTask } from '@undermoon/cluster-meta';
-import type { Outcome } from '@undermoon/runtime';
-import { ok, err } from '@undermoon/runtime';
+import { ok, err, type Outcome } from '@undermoon/runtime';
 import type { PushReply } from './event.ts';
 
 /** The reason a proxy rejected metadata. */

@@ -4,8 +4,7 @@
 
 import type { NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import type { CoordinatorEffect } from './effect.ts';
-import { notify } from './effect.ts';
+import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent } from './event.ts';
 import { backoffMs, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';

@@ -5,8 +5,7 @@
 
 import type { NodeAddress, SyncRequest, UserRequest } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import type { CoordinatorEffect } from './effect.ts';
-import { notify } from './effect.ts';
+import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent } from './event.ts';
 import { withEntries } from './schedule.ts';
 

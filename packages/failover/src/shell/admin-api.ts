@@ -1,7 +1,5 @@
-import { createServer } from 'node:net';
-import type { Server, Socket } from 'node:net';
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+import { createServer, type Server, type Socket } from 'node:net';
+import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import { RequestScanner } from '@undermoon/resp';
 import { LoginThrottle, type Clock, type Logger } from '@undermoon/runtime';
 import { ConnectionLimit, type TlsContext } from '@undermoon/runtime/node';

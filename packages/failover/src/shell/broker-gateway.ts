@@ -8,8 +8,7 @@ import type {
   SyncRequest,
   UserRequest,
 } from '@undermoon/cluster-meta';
-import type { BrokerClient } from '@undermoon/broker-api/client';
-import { BrokerClientError } from '@undermoon/broker-api/client';
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerCursor } from '../core/broker-cursor.ts';
 import type { Fetched } from '../core/event.ts';
 

@@ -3,11 +3,9 @@ import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/cli
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { formatMetrics } from '@undermoon/runtime';
 import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
-import { getStatus } from '../core/status.ts';
-import type { CoordinatorStatus } from '../core/status.ts';
+import { getStatus, type CoordinatorStatus } from '../core/status.ts';
 import { FailoverError } from '../errors.ts';
-import type { CoordinatorOptions, ResolvedOptions } from '../options.ts';
-import { resolveOptions } from '../options.ts';
+import { resolveOptions, type CoordinatorOptions, type ResolvedOptions } from '../options.ts';
 import { AdminApi } from './admin-api.ts';
 import { BrokerGateway } from './broker-gateway.ts';
 import { withDeadline } from './deadline.ts';

@@ -5,15 +5,13 @@ import type { CoordinatorInput } from '../core/event.ts';
 import { createFailureEvent, type RequestEffect } from '../core/failed-effect.ts';
 import type { CoordinatorNotice } from '../core/notice.ts';
 import type { CoordinatorSettings } from '../core/settings.ts';
-import { newCoordinatorState } from '../core/state.ts';
-import type { CoordinatorState } from '../core/state.ts';
+import { newCoordinatorState, type CoordinatorState } from '../core/state.ts';
 import { FailoverError } from '../errors.ts';
 import { withDeadline } from './deadline.ts';
 import { WATCH_WAIT_MS } from './broker-gateway.ts';
 import type { CoordinatorStats } from './metrics.ts';
 import { logNotice } from './notice-log.ts';
-import { expectedCode, getErrorDetail, perform } from './perform.ts';
-import type { Gateways } from './perform.ts';
+import { expectedCode, getErrorDetail, perform, type Gateways } from './perform.ts';
 
 export interface RunnerOptions extends Gateways {
   readonly clock: Clock;

@@ -33,8 +33,7 @@ import {
   withMembership,
   type StoreState,
 } from '../state/model.ts';
-import { endLagging } from '../state/shard.ts';
-import { listShards } from '../state/shard.ts';
+import { endLagging, listShards } from '../state/shard.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
 import {
   planMigrations,
