@@ -60,7 +60,7 @@ x-etcd: &etcd
   environment:
     ETCD_DATA_DIR: /data
     ETCD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
-    # The scheme differs only during the one-time upgrade in docs/guides/docker.md.
+    # The scheme differs only during the one-time upgrade in docs/operations/upgrades.md.
     ETCD_LISTEN_PEER_URLS: ${ETCD_PEER_SCHEME:-https}://0.0.0.0:2380
     ETCD_INITIAL_CLUSTER: a=https://etcd-a:2380,b=https://etcd-b:2380,c=https://etcd-c:2380
     ETCD_AUTO_COMPACTION_RETENTION: 1h
@@ -147,7 +147,7 @@ services:
         cd /etcd-credentials
         if [ ! -s etcd.crt ]; then
           if [ -s /credentials/broker-token ] && [ ! -e etcd.key ] && [ $$ETCD_PEER_SCHEME = https ]; then
-            echo 'etcd was set up without TLS. Follow "Upgrade from etcd without TLS" in docs/guides/docker.md.' >&2
+            echo 'etcd was set up without TLS. Follow "Upgrade from etcd without TLS" in docs/operations/upgrades.md.' >&2
             exit 1
           fi
           openssl ecparam -name prime256v1 -genkey -noout > etcd.key
