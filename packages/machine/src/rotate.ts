@@ -45,7 +45,7 @@ export interface RotationResult {
 
 interface Progress {
   readonly address: string;
-  readonly id: string;
+  readonly proof: string;
   /** The last phase that the machine has completed. */
   readonly phase: number;
 }
@@ -147,8 +147,9 @@ async function completePhase(machine: Machine, rotation: Rotation): Promise<void
   else await Promise.all([machine.reloadRedis(), delay(RELOAD_MS)]);
   if (restart !== undefined) await restartMachine(machine, restart);
   await host.retry(`record phase ${phase} in etcd`, async () => {
-    const key = `${PAYLOAD_KEY}/${machine.state.address}`;
-    await machine.withEtcd((etcd) => etcd.put(key, `${getId(token)} ${phase}`));
+    const { address } = machine.state;
+    const record = `${signProgress(token, address, phase)} ${phase}`;
+    await machine.withEtcd((etcd) => etcd.put(`${PAYLOAD_KEY}/${address}`, record));
     return null;
   });
 }
@@ -175,7 +176,9 @@ function waitForPhase(host: Host, token: string, phase: number): Promise<void> {
 async function listBehind(machine: Machine, token: string, phase: number): Promise<string[]> {
   const all = await readProgress(machine);
   return all.flatMap((each) =>
-    each.id === getId(token) && each.phase >= phase ? [] : each.address,
+    each.proof === signProgress(token, each.address, each.phase) && each.phase >= phase
+      ? []
+      : each.address,
   );
 }
 
@@ -186,8 +189,9 @@ async function readProgress(machine: Machine): Promise<Progress[]> {
     refuse('this machine is not a member of the cluster. See "undermoon machine list"');
   const stored = await machine.withEtcd((etcd) => etcd.getPrefix(`${PAYLOAD_KEY}/`));
   return addresses.map((address) => {
-    const [id = '', phase = LAST_PHASE] = stored.get(`${PAYLOAD_KEY}/${address}`)?.split(' ') ?? [];
-    return { address, id, phase: Number(phase) };
+    const [proof = '', phase = LAST_PHASE] =
+      stored.get(`${PAYLOAD_KEY}/${address}`)?.split(' ') ?? [];
+    return { address, proof, phase: Number(phase) };
   });
 }
 
@@ -200,6 +204,7 @@ export async function refuseDuringRotation(machine: Machine): Promise<void> {
   );
 }
 
-function getId(token: string): string {
-  return derive(token, 'id').toString('hex');
+/** A removed machine can write to etcd. With a forged record, a machine would skip the restart that locks it out. */
+function signProgress(token: string, address: string, phase: number): string {
+  return derive(token, `progress ${address} ${phase}`).toString('hex');
 }

@@ -6,7 +6,10 @@ const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 
 /** Derives 32 bytes with HKDF (RFC 5869). The input is the whole token, so that any change to it is noticed. */
-export function derive(token: string, purpose: 'bearer' | 'encryption' | 'id'): Buffer {
+export function derive(
+  token: string,
+  purpose: 'bearer' | 'encryption' | `progress ${string}`,
+): Buffer {
   return Buffer.from(hkdfSync('sha256', token, '', `undermoon machine ${purpose}`, 32));
 }
 
