@@ -10,7 +10,7 @@ import { Agent } from 'undici';
 
 import { MachineError } from './errors.ts';
 import { derive, unseal } from './seal.ts';
-import type { Bundle } from './state.ts';
+import type { Bundle, Rotation } from './state.ts';
 
 const PREFIX = 'umj1.';
 const HASH_BYTES = 32;
@@ -24,6 +24,8 @@ export interface JoinPayload {
   readonly controlMachines: readonly string[];
   readonly engineVersion: string;
   readonly createsCluster: boolean;
+  /** A rotation that has lost a machine may need a new one to finish. */
+  readonly rotation?: Rotation | undefined;
 }
 
 export interface FetchedPayload extends JoinPayload {

@@ -36,9 +36,15 @@ import {
   requirePrograms,
   type ProgramOptions,
 } from './requirements.ts';
-import { refuseDuringRotation } from './rotate.ts';
+import { deleteProgress, refuseDuringRotation } from './rotate.ts';
 import { seal } from './seal.ts';
-import { generateCredentials, generateSecret, readState, type MachineState } from './state.ts';
+import {
+  generateCredentials,
+  generateSecret,
+  listAccepted,
+  readState,
+  type MachineState,
+} from './state.ts';
 
 const MIB = 2 ** 20;
 const MAX_MEMORY_BYTES_MIN = 16 * MIB;
@@ -120,8 +126,8 @@ export function initMachine(options: InitOptions): Promise<void> {
 export function joinMachine(options: JoinOptions = {}): Promise<void> {
   return runOnHost(options, ['token', 'address', 'engine', 'etcd'], async (host) => {
     const { token = '' } = options;
-    const isOwn = ({ bundle }: MachineState): boolean =>
-      token === '' || namesAuthority(token, bundle.credentials.ca.cert);
+    const isOwn = (state: MachineState): boolean =>
+      token === '' || namesAuthority(token, listAccepted(state, 'authorities')[0].ca.cert);
     if (await resume(host, options, isOwn)) return;
     const payload = await fetchPayload(token).catch(async (error: unknown) => {
       await requirePrograms(options, [getErrorMessage(error)]);
@@ -137,6 +143,7 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
       address,
       bundle,
       controlMachines,
+      rotation: payload.rotation,
       joining: { createsCluster },
     });
   });
@@ -144,23 +151,25 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
 
 /**
  * Creates a join token. The broker stores the credentials sealed with it, and cannot read them.
- * @throws MachineError REFUSED during a rotation
+ * @throws MachineError REFUSED during a rotation in which this machine has not enrolled
  */
 export function inviteMachine(options: InviteOptions = {}): Promise<Invitation> {
   return runOnHost(options, ['ttlMs'], async (host) => {
     const machine = await openMachine(host);
-    await refuseDuringRotation(machine);
-    const { bundle, controlMachines, engine } = machine.state;
+    await (machine.state.rotation ? machine.listMembers() : refuseDuringRotation(machine));
+    const { bundle, controlMachines, engine, rotation } = machine.state;
+    const [{ ca }] = listAccepted(machine.state, 'authorities');
     const { proxies, clusters } = (await getStatus(machine.admin)).snapshot;
     const server = proxies.find(
       ({ cluster, epoch }) => cluster === bundle.cluster && epoch !== null,
     )?.nodes[0];
-    const token = createJoinToken(bundle.credentials.ca.cert, listBrokers(machine.state));
+    const token = createJoinToken(ca.cert, listBrokers(machine.state));
     const payload = seal(token, {
       bundle: { ...bundle, maxMemoryBytes: server?.maxMemoryBytes ?? bundle.maxMemoryBytes },
       controlMachines,
       engineVersion: engine.version,
       createsCluster: clusters.length === 0,
+      rotation,
     } satisfies JoinPayload);
     const hash = createHash('sha256').update(getBearer(token)).digest('hex');
     const name = `join-${generateSecret(4)}`;
@@ -220,9 +229,11 @@ async function setUp(host: Host, state: MachineState): Promise<void> {
     LONG_WAIT_MS,
   );
   await machine.save({ joining: undefined });
+  if (state.rotation !== undefined) await host.systemctl('enable', '--now', 'undermoon-rotate');
 }
 
-async function register({ admin, state, proxyAddress: address }: Machine): Promise<string | null> {
+async function register(machine: Machine): Promise<string | null> {
+  const { admin, state, proxyAddress: address } = machine;
   const redis = REDIS_PORTS.map((port) => `${state.address}:${port}`);
   // A proxy that is registered before it listens would be marked as failed.
   const access = createClusterAccess(admin);
@@ -231,6 +242,7 @@ async function register({ admin, state, proxyAddress: address }: Machine): Promi
     if (await withProbe(toAddress(server), login, (probe) => probe.isReachable())) continue;
     return `${server} does not respond. See "journalctl -u undermoon-proxy -u 'undermoon-redis@*'"`;
   }
+  await deleteProgress(machine);
   const { proxy } = await registerProxy({ ...admin, address, redis });
   // An earlier machine with this address may have been drained.
   if (proxy.isDrained) await undrainProxy({ ...admin, address });

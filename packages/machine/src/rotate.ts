@@ -142,9 +142,11 @@ async function completePhase(machine: Machine, rotation: Rotation): Promise<void
   const { host } = machine;
   const { token, phase } = rotation;
   const restart = PHASES[phase]?.restart;
+  // They contain the credentials of an earlier phase. A repeated phase leaves those for a replacement machine alone.
+  if (phase === 0 || phase !== machine.state.rotation?.phase)
+    await host.retry('revoke the join tokens', () => revokeJoinTokens(machine));
   await machine.save({ rotation });
-  if (phase === 0) await host.step('revoke the join tokens', () => revokeJoinTokens(machine));
-  else await Promise.all([machine.reloadRedis(), delay(RELOAD_MS)]);
+  if (phase > 0) await Promise.all([machine.reloadRedis(), delay(RELOAD_MS)]);
   if (restart !== undefined) await restartMachine(machine, restart);
   await host.retry(`record phase ${phase} in etcd`, async () => {
     const { address } = machine.state;
@@ -154,11 +156,12 @@ async function completePhase(machine: Machine, rotation: Rotation): Promise<void
   });
 }
 
-function revokeJoinTokens(machine: Machine): Promise<void> {
+function revokeJoinTokens(machine: Machine): Promise<null> {
   return machine.withBroker(async (broker) => {
     for (const { name, role } of await broker.tokens()) {
       if (role === 'join') await broker.revokeToken(name);
     }
+    return null;
   });
 }
 
@@ -193,6 +196,11 @@ async function readProgress(machine: Machine): Promise<Progress[]> {
       stored.get(`${PAYLOAD_KEY}/${address}`)?.split(' ') ?? [];
     return { address, proof, phase: Number(phase) };
   });
+}
+
+/** The record of an earlier machine with this address would look like a rotation that never ends. */
+export async function deleteProgress(machine: Machine): Promise<void> {
+  await machine.withEtcd((etcd) => etcd.delete(`${PAYLOAD_KEY}/${machine.state.address}`));
 }
 
 export async function refuseDuringRotation(machine: Machine): Promise<void> {

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { issueCertificate } from './certificates.ts';
 import { renderConfigs, renderCredentials } from './config-files.ts';
 import { needsRenewal } from './machine.ts';
+import { seal } from './seal.ts';
 import { generateCredentials, listAccepted, type MachineState } from './state.ts';
 import { renderUnits } from './unit-files.ts';
 
@@ -43,6 +44,13 @@ it.each(['authorities', 'secrets'] as const)('accepts the %s of adjacent phases'
 it('has no new password while any machine may trust the old CA', () => {
   const first = PHASES.find((phase) => listAccepted(inPhase(phase), 'secrets').includes(next))!;
   expect(listAccepted(inPhase(first - 1), 'authorities')).toEqual([next]);
+});
+
+it('fits into the payload of a join token after many rotations', async () => {
+  let credentials = next;
+  for (let count = 0; count < 8; count++) credentials = await generateCredentials(credentials);
+  const bundle = { ...state.bundle, credentials };
+  expect(seal('', { ...state, bundle, rotation: credentials }).length).toBeLessThan(16 * 1024);
 });
 
 it('gives each secret only to those who need it', () => {

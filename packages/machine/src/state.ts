@@ -4,10 +4,13 @@ import { readIfExists, type Engine } from '@undermoon/runtime/node';
 import { createAuthority, crossSign, type Certificate } from './certificates.ts';
 import { PATHS } from './layout.ts';
 
+/** Each one is part of every TLS handshake and of a join token's payload, which is limited to 16 KiB. */
+const CROSS_CERTIFICATES_MAX = 4;
+
 /** What a rotation replaces. */
 export interface Credentials {
   readonly ca: Certificate;
-  /** Links `ca` to each of its predecessors, so that applications that trust an older CA keep working. */
+  /** Links `ca` to its last predecessors, so that applications that trust an older CA keep working. */
   readonly crossCertificates: string;
   readonly etcdCa: Certificate;
   readonly controlPassword: string;
@@ -83,11 +86,10 @@ export function generateSecret(bytes = 24): string {
 
 export async function generateCredentials(previous?: Credentials): Promise<Credentials> {
   const ca = await createAuthority('undermoon CA');
+  const chain = previous ? (await crossSign(previous.ca, ca)) + previous.crossCertificates : '';
   return {
     ca,
-    crossCertificates: previous
-      ? (await crossSign(previous.ca, ca)) + previous.crossCertificates
-      : '',
+    crossCertificates: chain.split(/(?=-----BEGIN)/, CROSS_CERTIFICATES_MAX).join(''),
     etcdCa: await createAuthority('undermoon etcd CA'),
     controlPassword: generateSecret(),
     redisPassword: generateSecret(),

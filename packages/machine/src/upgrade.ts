@@ -62,7 +62,8 @@ export async function restartMachine(
     await host.retry(
       'wait until the cluster can spare this machine',
       () => lock.acquire(),
-      LONG_WAIT_MS,
+      // A rotation gives up sooner and is restarted, because a repair may need this machine's lock.
+      programs === undefined ? undefined : LONG_WAIT_MS,
     );
     await machine.configure({ ...programs, isRestarting: true });
     const { address, controlMachines, backup } = machine.state;
