@@ -107,8 +107,9 @@ export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly s
       );
     }
     if (!host.isDryRun) await options.confirm?.();
-    // The surviving member may lack the last changes, so no coordinator may act on its metadata yet.
-    await host.systemctl('stop', 'undermoon-coordinator', 'undermoon-broker');
+    // The surviving member may lack the last changes, so no coordinator may act on its metadata yet, even after a reboot.
+    await host.systemctl('disable', '--now', 'undermoon-coordinator');
+    await host.systemctl('stop', 'undermoon-broker');
     if (!hasQuorum) await host.systemctl('start', 'undermoon-etcd-recovery');
     await machine.startService('etcd', 'start');
     await machine.save({ controlMachines: [address] });
@@ -117,7 +118,7 @@ export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly s
     await host.step('run undermoon recover', async () => {
       ({ unreachable } = await recoverMetadata(machine.admin));
     });
-    await machine.startService('coordinator', 'start');
+    await machine.startService('coordinator', 'enable', '--now');
     return unreachable;
   });
 }

@@ -102,7 +102,8 @@ export const remove: Action = async (invocation, options) => {
   const confirm = (): Promise<void> =>
     requireConfirmation(invocation, `Remove machine ${address}?`);
   if (!(await machine.removeMachine({ ...options, address, confirm }))) {
-    const fix = 'Join a machine with "undermoon machine invite", then repeat this command';
+    const fix =
+      'Join a machine with "undermoon machine invite", then repeat this command unless it has the same address';
     throw new CommandError(
       'FAILED',
       `no spare can replace the proxy of ${address}, so only its etcd member, if any, is removed. ${fix}`,
@@ -111,7 +112,7 @@ export const remove: Action = async (invocation, options) => {
   return `Machine ${address} was removed. ${formatRisk(await machine.listMachines())}
 
 It still has data and every credential of the cluster. Run "undermoon machine reset" there.
-If you cannot, or if its disk may be read by others, run "undermoon machine rotate" on a remaining machine.`;
+If you cannot, or if its disk may be read by others, block it in the firewall and run "undermoon machine rotate" on a remaining machine.`;
 };
 
 export const reset: Action = async (invocation, options) => {
@@ -148,7 +149,7 @@ export const recover: Action = async (invocation, options) => {
   const unreachable = await machine.recoverMachine({ ...options, confirm });
   const lost = unreachable.map((address) => address.replace(/:\d+$/, '')).join(', ');
   return `This is now the only control machine. Follow the advice of "undermoon status", and join new machines.
-Then run "undermoon machine remove" for each lost one${lost && ` (${lost})`}. Keep those off the network until they are reset.`;
+Then run "undermoon machine remove" for each lost one${lost && ` (${lost})`}, unless a new one has its address. Keep the lost ones off the network until they are reset.`;
 };
 
 export const sync: Action = async (_invocation, options) => {
