@@ -49,9 +49,13 @@ it.skipIf(etcd === null || !hasTools || findLabBlocker() !== null)(
       PATH: `${root}:${process.env['PATH']}`,
       // All loopback connections come from 127.0.0.1, which only one of the certificates names.
       ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION: 'true',
-      // Eighteen processes start at once, which must not cause elections.
+      // Eighteen processes start at once, which must not cause elections or failovers.
       ETCD_ELECTION_TIMEOUT: '5000',
       UNDERMOON_ETCD_TIMEOUT_MS: '10000',
+      UNDERMOON_ETCD_LEASE_TTL_SECONDS: '30',
+      UNDERMOON_PROXY_DOWN_MS: '4000',
+      UNDERMOON_REDIS_DOWN_MS: '2000',
+      UNDERMOON_LEASE_MS: '2000',
       // Nothing restarts a broker here.
       UNDERMOON_STORAGE_START_TIMEOUT_MS: '480000',
     };
