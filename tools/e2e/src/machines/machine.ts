@@ -52,10 +52,13 @@ export class Machine {
     this.#plugIn?.();
     const boot = [CONTAINER, 'boot', this.resolve('/'), this.#cgroup, this.host.name];
     const container = spawn('env', [...this.#network.on(this.host), ...boot], {
-      stdio: ['ignore', 'ignore', 'inherit'],
+      stdio: ['ignore', 'ignore', 'pipe'],
     });
     this.#container = container;
+    let stderr = '';
+    container.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
     const isUp = (): boolean => {
+      assert.equal(container.exitCode, null, stderr);
       this.#systemdPid = findChildPid(container);
       return existsSync(`/proc/${this.#systemdPid}/root/run/dbus/system_bus_socket`);
     };

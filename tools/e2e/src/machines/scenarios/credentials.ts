@@ -15,7 +15,7 @@ import {
   MACHINE_PEM,
   readSecrets,
   shortenCertificates,
-} from '../secrets.ts';
+} from '../cluster-secrets.ts';
 import { PATIENTLY, type Site } from '../site.ts';
 import { describeMachine, waitForBackup } from './operations.ts';
 
@@ -98,7 +98,7 @@ async function joinImpostor(site: Site, victim: Machine, token: string): Promise
   );
   for (const [cert, reason] of [
     [pem, /not from the token's CA/],
-    [pem + ca, /signature/i],
+    [pem + ca, /not trusted/],
   ] as const) {
     let connections = 0;
     let received = '';

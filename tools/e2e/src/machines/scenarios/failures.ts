@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { until } from '@undermoon/testkit';
 import { runWithoutErrors, runWithoutLoss } from '../load.ts';
-import { ETCD_PEM, MACHINE_PEM, shortenCertificates } from '../secrets.ts';
+import { ETCD_PEM, MACHINE_PEM, shortenCertificates } from '../cluster-secrets.ts';
 import { PATIENTLY, type Site } from '../site.ts';
 import { describeMachine } from './operations.ts';
 import { expectThreeVoters } from './setup.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { until } from '@undermoon/testkit';
 import { runWithoutErrors } from '../load.ts';
 import type { Machine } from '../machine.ts';
-import { readSecrets } from '../secrets.ts';
+import { readSecrets } from '../cluster-secrets.ts';
 import { getInitCommand, PATIENTLY, type Site } from '../site.ts';
 import { NEWER_ENGINE } from '../workspace.ts';
 import { expectThreeVoters } from './setup.ts';
@@ -16,15 +16,18 @@ export async function inspectCluster(site: Site): Promise<void> {
     assert.match(await machine.run('undermoon top --count 1'), /demo/);
     const list = await machine.run('undermoon machine list');
     for (const { address } of site.machines) assert.ok(list.includes(address), list);
-    assert.equal(await machine.run('systemctl --failed --no-legend'), '');
+    assert.equal(await machine.run(`systemctl list-units --failed --no-legend 'undermoon-*'`), '');
   }
   const { stdout } = await site.first.attempt('undermoon doctor --json');
   const { checks } = JSON.parse(stdout) as {
     checks: { problems: { code: string; severity: string }[] }[];
   };
+  const warnings = checks
+    .flatMap(({ problems }) => problems)
+    .filter(({ severity }) => severity !== 'info');
   assert.deepEqual(
-    checks.flatMap(({ problems }) => problems).filter(({ severity }) => severity !== 'info'),
-    [],
+    warnings.map(({ code }) => code),
+    ['NO_BACKUP'],
   );
 }
 

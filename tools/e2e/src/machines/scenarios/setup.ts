@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { runWithoutErrors } from '../load.ts';
-import { expectNoPlaintext } from '../secrets.ts';
+import { expectNoPlaintext } from '../cluster-secrets.ts';
 import { findJoinCommand, getInitCommand, type Site } from '../site.ts';
 
 const SETUP_TARGET_MS = 90_000;

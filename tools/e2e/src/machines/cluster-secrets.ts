@@ -39,7 +39,9 @@ export async function shortenCertificates(machine: Machine, days: number): Promi
     );
     assert.ok(ca !== undefined && key !== undefined, `the bundle lacks the CA of ${file}`);
     writeFileSync(machine.resolve('/root/ca.pem'), `${ca.toString()}${key}\n`);
-    const signed = await machine.run(`openssl x509 -in ${file} -CA /root/ca.pem -days ${days}`);
+    const signed =
+      await machine.run(`openssl x509 -x509toreq -copy_extensions copy -in ${file} -key ${file} |
+      openssl x509 -req -copy_extensions copy -CA /root/ca.pem -days ${days}`);
     writeFileSync(machine.resolve(file), current.replace(CERTIFICATE, signed.trim()));
   }
 }
