@@ -70,7 +70,7 @@ export async function checkDryRuns(site: Site): Promise<void> {
 /** Returns text that changes when a configuration file is written or a service restarts. */
 export async function describeMachine(machine: Machine): Promise<string> {
   const files = await machine.run(
-    `find /etc /opt /var/backups -maxdepth 4 -printf '%p %C@\\n'; ls /var/lib`,
+    `find /etc /opt -maxdepth 4 -printf '%p %C@\\n'; find /var/lib /var/backups -maxdepth 1 -type d`,
   );
   return files + (await machine.listInvocations());
 }
