@@ -8,7 +8,9 @@ import {
   getStatus,
   isSpare,
   isUnresponsive,
+  listProxies,
   removeProxy,
+  undrainProxy,
   type ProxyStatus,
   type Snapshot,
 } from '@undermoon/admin';
@@ -110,7 +112,14 @@ async function releaseProxy(
       findAvailabilityProblems((await getStatus(admin)).snapshot, cluster)[0]?.message ?? null;
     if (epoch !== null)
       await host.step('drain the proxy', () => drainProxy({ ...options, waitMs: DRAIN_WAIT_MS }));
-    await host.step('replace the proxy with a spare', () => failOverProxy(options));
+    await host.retry('replace the proxy with a spare', async () => {
+      // A drained proxy is replaced only by force, which would skip the broker's checks for data loss.
+      await undrainProxy(options);
+      await failOverProxy(options);
+      // The broker may not have checked the spares yet, and no coordinator repeats the request for a running proxy.
+      const current = (await listProxies(admin)).find((each) => each.address === address);
+      return current?.cluster ? 'no spare is suitable. See "undermoon status"' : null;
+    });
     await host.retry('wait until the spare is in sync', findProblem, LONG_WAIT_MS);
   }
   await host.step('unregister the proxy', () => removeProxy(options));
