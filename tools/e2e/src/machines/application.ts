@@ -17,15 +17,15 @@ export interface Login {
 export class Application implements WriterClient {
   /** Failures to connect to any node. */
   readonly errors: string[] = [];
-  readonly #seeds: readonly string[];
+  readonly #listSeeds: () => readonly string[];
   readonly #running: Promise<void>;
   readonly #login: Login;
   #client: Cluster;
   #inFlight = new Set<Promise<unknown>>();
   #isStopped = false;
 
-  constructor(seeds: readonly string[], login: Login) {
-    this.#seeds = seeds;
+  constructor(listSeeds: () => readonly string[], login: Login) {
+    this.#listSeeds = listSeeds;
     this.#login = login;
     this.#client = this.#createClient();
     this.#running = this.#run();
@@ -41,7 +41,7 @@ export class Application implements WriterClient {
   #createClient(): Cluster {
     const { ca, password } = this.#login;
     const client = new Cluster(
-      this.#seeds.map((seed) => `redis://${seed}`),
+      this.#listSeeds().map((seed) => `redis://${seed}`),
       {
         slotsRefreshTimeout: TIMEOUT_MS,
         redisOptions: { password, connectTimeout: TIMEOUT_MS, tls: { ca } },

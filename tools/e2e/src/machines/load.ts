@@ -20,11 +20,11 @@ export async function runWithoutErrors(
   site: Site,
   operation: () => Promise<unknown>,
 ): Promise<void> {
-  const nodes = (await site.listMembers()).map(getProxyAddress);
+  const nodes = site.machines.map(getProxyAddress);
   const login = site.readLogin();
   const client = await openIoredis({ nodes, protocol: 2, ...login, slotsTimeoutMs: timeoutMs });
   await using _ = { [Symbol.asyncDispose]: () => client.close() };
-  await using application = new Application(nodes, login);
+  await using application = new Application(() => site.machines.map(getProxyAddress), login);
   await using writer = await startWriter({ clients: [client, application], timeoutMs });
   await operation();
   await writer.waitForWrites(performance.now(), timeoutMs);
@@ -37,7 +37,7 @@ export async function runWithoutErrors(
  * @returns The longest pause of writes to any shard, in milliseconds.
  */
 export async function runWithoutLoss(site: Site, fault: () => Promise<unknown>): Promise<number> {
-  const nodes = (await site.listMembers()).map(getProxyAddress);
+  const nodes = site.machines.map(getProxyAddress);
   const client = await openIoredis({ nodes, protocol: 2, ...site.readLogin(), ...FAST_FAILOVER });
   await using _ = { [Symbol.asyncDispose]: () => client.close() };
   await using writer = await startWriter({ clients: [client], timeoutMs, allowLateWrites: true });
