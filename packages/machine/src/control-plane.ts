@@ -3,12 +3,14 @@
 import { existsSync } from 'node:fs';
 import { recoverMetadata } from '@undermoon/admin';
 import { getErrorMessage } from '@undermoon/runtime';
+import { TlsContext } from '@undermoon/runtime/node';
+import { Agent, request } from 'undici';
 
 import { getPeerUrl } from './config-files.ts';
 import { refuse } from './errors.ts';
 import { succeeds, type MachineOptions } from './host.ts';
 import { CONTROL_MACHINES, PATHS } from './layout.ts';
-import { openMachine, runOnHost, type Machine } from './machine.ts';
+import { ETCD_TLS, openMachine, runOnHost, type Machine } from './machine.ts';
 
 /** Starts etcd, the broker and the coordinator, unless there are enough control machines without this one. */
 export async function startControlPlane(machine: Machine): Promise<void> {
@@ -99,7 +101,8 @@ export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly s
       refuse('this machine has no etcd data. Run the command on the surviving control machine');
     const hasQuorum = await succeeds(machine.listMembers());
     const { address, controlMachines } = machine.state;
-    for (const other of controlMachines.filter((each) => each !== address)) {
+    const members = hasQuorum ? controlMachines : await listKnownMembers(address);
+    for (const other of members.filter((each) => each !== address)) {
       if (!hasQuorum && !(await succeeds(machine.withEtcd((etcd) => etcd.getStatus(), [other]))))
         continue;
       refuse(
@@ -121,4 +124,21 @@ export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly s
     await machine.startService('coordinator', 'enable', '--now');
     return unreachable;
   });
+}
+
+/** The stored list may lack machines that joined minutes ago. Unlike its client port, etcd's peer port needs no quorum. */
+async function listKnownMembers(address: string): Promise<string[]> {
+  const dispatcher = new Agent({ connect: { ...new TlsContext(ETCD_TLS).connectOptions } });
+  try {
+    const { body } = await request(`${getPeerUrl(address)}/members`, { dispatcher });
+    const members = (await body.text()).match(/(?<="peerURLs":\["https:\/\/)[\d.]+/g);
+    if (members === null) throw new Error('it lists no members');
+    return members;
+  } catch (error) {
+    return refuse(
+      `cannot ask this machine's etcd for the other members: ${getErrorMessage(error)}. Run "systemctl start undermoon-etcd" first`,
+    );
+  } finally {
+    await dispatcher.destroy();
+  }
 }

@@ -9,7 +9,7 @@ import {
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { EtcdClient, type EtcdMember } from '@undermoon/broker-core/etcd';
 import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
-import { findUnknownOption, getErrorMessage } from '@undermoon/runtime';
+import { findUnknownOption, getErrorMessage, type TlsOptions } from '@undermoon/runtime';
 
 import { issueCertificate, type Certificate } from './certificates.ts';
 import { listBrokers, renderConfigs, renderCredentials } from './config-files.ts';
@@ -23,7 +23,7 @@ import { renderUnits } from './unit-files.ts';
 const CERTIFICATE_DAYS = 90;
 /** A day before `undermoon status` would warn. */
 const RENEWAL_MS = 31 * 86_400_000;
-const ETCD_TLS = {
+export const ETCD_TLS: TlsOptions = {
   caFile: PATHS.etcdCa,
   certFile: PATHS.etcdCertificate,
   keyFile: PATHS.etcdCertificate,
