@@ -3,10 +3,8 @@ import { COMMON_FLAGS, formatUsage, type HelpPage } from '@undermoon/settings/cl
 import { listSubcommands, type Command, type Topic } from './command-line.ts';
 
 const FIRST_STEPS = [
-  'undermoon up                            # Start a cluster on this machine.',
-  'undermoon status                        # Check it from another terminal.',
-  'undermoon cluster scale demo --nodes 8  # Scale it out.',
-  'undermoon help <command>                # See the options and examples of a command.',
+  'undermoon up              # Start a cluster on this machine, and see what to try next.',
+  'undermoon help <command>  # See the options and examples of a command.',
 ];
 
 /** Builds the help page of one command, of a group of commands, or of the whole program. */

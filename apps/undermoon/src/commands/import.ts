@@ -31,7 +31,7 @@ export const IMPORT_COMMAND: Command = {
   name: 'import',
   args: ['name', 'source'],
   rest: 'source',
-  summary: 'Import data from running Redis or Valkey servers or clusters, or from RDB files.',
+  summary: 'Import data from Redis or Valkey servers, clusters or RDB files.',
   details:
     'A source is a server or any node of a Redis Cluster (redis[s]://host:port), a master behind Sentinel ' +
     '(redis+sentinel://host:port/name), an undermoon cluster (http[s]://broker:port/name), an RDB file or a backup directory.\n' +
