@@ -128,7 +128,8 @@ export function recoverMachine(options: ConfirmOptions = {}): Promise<readonly s
 
 /** The stored list may lack machines that joined minutes ago. Unlike its client port, etcd's peer port needs no quorum. */
 async function listKnownMembers(address: string): Promise<string[]> {
-  const dispatcher = new Agent({ connect: { ...new TlsContext(ETCD_TLS).connectOptions } });
+  const { secureContext } = new TlsContext(ETCD_TLS).connectOptions;
+  const dispatcher = new Agent({ connect: { secureContext } });
   try {
     const { body } = await request(`${getPeerUrl(address)}/members`, { dispatcher });
     const members = (await body.text()).match(/(?<="peerURLs":\["https:\/\/)[\d.]+/g);
