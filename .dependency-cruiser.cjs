@@ -13,7 +13,7 @@ function toSourcePattern(entry) {
   if (entry === '*') return '^packages/';
   const [first, second] = entry.split('/');
   if (first === 'tools') return `^tools/${second}/`;
-  return second === undefined ? `^packages/${first}/` : `^packages/${first}/src/${second}/`;
+  return second === undefined ? `^packages/${first}/` : `^packages/${first}/src/${second}[/.]`;
 }
 
 function createRule(folder, name, imports) {

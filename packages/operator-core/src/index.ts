@@ -14,6 +14,7 @@ export type {
 export { computeStatus } from './core/plan/status.ts';
 export type {
   BackupProgress,
+  Finding,
   Condition,
   ReconcileActions,
   UndermoonStatus,

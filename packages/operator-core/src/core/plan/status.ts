@@ -39,7 +39,12 @@ interface Summary {
 }
 
 /** A condition without its history. */
-type Finding = Summary & { readonly type: string; readonly is: boolean };
+export interface Finding {
+  readonly type: string;
+  readonly is: boolean;
+  readonly reason: string;
+  readonly message: string;
+}
 
 /** The outcome of reconciling `spec.users`. */
 export interface UserReport {
