@@ -42,7 +42,7 @@ interface Summary {
 export interface Finding {
   readonly type: string;
   readonly is: boolean;
-  readonly reason: string;
+  readonly phase: string;
   readonly message: string;
 }
 
