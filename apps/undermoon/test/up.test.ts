@@ -35,10 +35,11 @@ async function countGetCalls(address: string): Promise<number> {
   }
 }
 
+/** Writes a key in slot 3300. */
 async function writeTo(address: string): Promise<void> {
   const server = new Redis({ host: '127.0.0.1', port: portOf(address) });
   try {
-    await server.set('old', 'value');
+    await server.set('b', 'value');
   } finally {
     server.disconnect();
   }
@@ -291,7 +292,8 @@ describe('a running cluster', () => {
     const proxies = [at(2), at(3)];
     const first = await cli('cluster', 'create', 'two', '--nodes', '4', '--json');
     expect(JSON.parse(first.stdout)).toEqual({ created: 'two', nodeNumber: 4, proxies, keys: 0 });
-    await writeTo(at(1004));
+    // Through the proxy, which accepts the write only after it has emptied the joining server.
+    await eventually(() => writeTo(at(2)));
     await cli('cluster', 'delete', 'two', '--yes');
     const safe = ['--durability', 'replicated'];
     expect(await cli('cluster', 'create', 'two', '--nodes', '4', ...safe)).toMatchObject({
