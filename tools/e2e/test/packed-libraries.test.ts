@@ -96,6 +96,8 @@ it('examples of all READMEs compile and run with the packed libraries', async ()
     const file = path.join('out', `${example}.js`);
     // The server of @undermoon/resp never exits. The tests of that package run it.
     if (example === 'resp-0') continue;
+    // It would install services on this machine.
+    if (example === 'machine-0') continue;
     const running = run(process.execPath, [file], { cwd: directory, env });
     // These examples print the existing keys, and then run until they are interrupted.
     if (example.startsWith('replication-stream')) {

@@ -142,7 +142,8 @@ function allowedFor(member: string, isClientOnly: boolean): Set<string> {
         .forEach((other) => allowed.add(other));
     else if (entry.startsWith('tools/')) allowed.add(entry);
     else if (!entry.includes('/')) allowed.add(`packages/${entry}`);
-    else if (isClientOnly) allowed.add(`packages/${entry.split('/')[0]}`);
+    else if (isClientOnly && entry.endsWith('/client'))
+      allowed.add(`packages/${entry.split('/')[0]}`);
   }
   return allowed;
 }
