@@ -942,6 +942,9 @@ importers:
         specifier: workspace:*
         version: link:../../packages/slots
     devDependencies:
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../testkit
       esbuild:
         specifier: 'catalog:'
         version: 0.28.2

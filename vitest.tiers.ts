@@ -61,6 +61,13 @@ const LONG_TESTS = [
   'packages/backup/test/s3-store.test.ts',
   'packages/backup/test/export-engines.test.ts',
   'packages/broker-core/test/etcd-client.test.ts',
+  'packages/broker-core/test/crash.test.ts',
+  'packages/failover/test/chaos.test.ts',
+  'packages/local-cluster/test/tour-workload.test.ts',
+  'packages/proxy-core/test/migration/random-migrations.test.ts',
+  'packages/proxy-core/test/threads/standalone-swap.test.ts',
+  'tools/bench/test/allocation.test.ts',
+  'tools/e2e/test/steady-state.test.ts',
   // The full tier starts a cluster from the tarballs of these three commands.
   'apps/undermoon-broker/test/packed.test.ts',
   'apps/undermoon-coordinator/test/packed.test.ts',
@@ -96,7 +103,6 @@ const LONG_TESTS = [
 const RANDOMIZED_TESTS = [
   'packages/acl/test/differential.test.ts',
   'packages/acl/test/fuzz.test.ts',
-  'packages/broker-core/test/crash.test.ts',
   'packages/broker-core/test/http-fuzz.test.ts',
   'packages/broker-core/test/store-properties.test.ts',
   'packages/cluster-meta/test/corrupted-commands.test.ts',
@@ -106,7 +112,6 @@ const RANDOMIZED_TESTS = [
   'packages/migration/test/slot-transfer.test.ts',
   'packages/proxy-core/test/reply-fuzz.test.ts',
   'packages/proxy-core/test/session-fuzz.test.ts',
-  'packages/proxy-core/test/threads/standalone-swap.test.ts',
   'packages/proxy-core/test/threads/table-swap.test.ts',
   'packages/proxy-core/test/tls/hostile-clients.test.ts',
   'packages/proxy-core/test/tracking-coherence.test.ts',
@@ -114,7 +119,7 @@ const RANDOMIZED_TESTS = [
   'packages/replication-stream/test/fuzz.test.ts',
   'packages/replication-stream/test/live-stream.test.ts',
   'packages/resp/test/fuzz.test.ts',
-  'tools/bench/test/allocation.test.ts',
+  'tools/cluster-sim/test/simulation.test.ts',
   'tools/e2e/test/proxy-faults.test.ts',
 ];
 

@@ -9,7 +9,6 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { isLongTier } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { ALLOCATION_LOADS } from '../src/allocation/allocation-loads.ts';
 import { judgeAllocation, type AllocationVerdict } from '../src/allocation/allocation-verdict.ts';
@@ -80,25 +79,19 @@ describe.runIf(process.platform === 'linux')('proxy allocations', { timeout: 120
     }
   });
 
-  it.runIf(isLongTier())(
-    'exceed the limit if every command allocates one small object',
-    async () => {
-      await withStatement('globalThis.wasted = { pos, isAccepting };', async (program) => {
-        const [verdict] = await measure(program, ['get-64-p16']);
-        expect(verdict?.violations).toEqual([expect.stringMatching(/^allocates/)]);
-      });
-    },
-  );
+  it('exceed the limit if every command allocates one small object', async () => {
+    await withStatement('globalThis.wasted = { pos, isAccepting };', async (program) => {
+      const [verdict] = await measure(program, ['get-64-p16']);
+      expect(verdict?.violations).toEqual([expect.stringMatching(/^allocates/)]);
+    });
+  });
 
-  it.runIf(isLongTier())(
-    'exceed the limit if one command in ten leaks one small object',
-    async () => {
-      const leak = 'if ((globalThis.calls = (globalThis.calls ?? 0) + 1) % 10 === 0) ';
-      const statement = `${leak} (globalThis.kept ??= []).push({ pos, isAccepting });`;
-      await withStatement(statement, async (program) => {
-        const [verdict] = await measure(program, ['get-64-p32']);
-        expect(verdict?.violations).toContainEqual(expect.stringMatching(/^retains/));
-      });
-    },
-  );
+  it('exceed the limit if one command in ten leaks one small object', async () => {
+    const leak = 'if ((globalThis.calls = (globalThis.calls ?? 0) + 1) % 10 === 0) ';
+    const statement = `${leak} (globalThis.kept ??= []).push({ pos, isAccepting });`;
+    await withStatement(statement, async (program) => {
+      const [verdict] = await measure(program, ['get-64-p32']);
+      expect(verdict?.violations).toContainEqual(expect.stringMatching(/^retains/));
+    });
+  });
 });

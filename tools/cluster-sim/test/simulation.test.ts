@@ -2,6 +2,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createRequire } from 'node:module';
+import { isLongTier } from '@undermoon/testkit';
 import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import type { Violation } from '../src/checks/rule.ts';
@@ -100,7 +101,8 @@ describe('the simulated cluster', () => {
     },
   );
 
-  it.each(MUTANTS.map((mutant) => [mutant.name, mutant] as const))(
+  // These test the simulator rather than the product.
+  it.runIf(isLongTier()).each(MUTANTS.map((mutant) => [mutant.name, mutant] as const))(
     'catches the mutant in which %s',
     { timeout: 60_000 },
     async (_, mutant) => {
