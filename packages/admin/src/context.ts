@@ -21,6 +21,7 @@ import type { SecretSource } from '@undermoon/runtime/node';
 import { ABORTED, throwIfAborted, unlessAborted } from './abort.ts';
 import { createClusterAccess, type AccessOptions, type ClusterAccess } from './cluster-access.ts';
 import { AdminError } from './errors.ts';
+import { withBrokerRelay } from './status/broker-relay.ts';
 
 /** Options that every operation accepts. */
 export interface AdminOptions extends AccessOptions, BrokerTransportOptions {
@@ -91,7 +92,9 @@ export async function runOperation<Options extends AdminOptions, Result>(
         })
       : options.broker;
   try {
-    return await operation({ broker, access, signal });
+    // Added here, so that no operation waits for the status of a proxy only because it lacks the control password.
+    const proxies = withBrokerRelay(access.proxies, broker);
+    return await operation({ broker, access: { ...access, proxies }, signal });
   } finally {
     if (broker !== options.broker) await broker.close();
   }

@@ -64,7 +64,7 @@ const RETRYABLE_CODES: ReadonlySet<string> = new Set([
  * are in sync, and gives it masters again. Spares come last. It stops at the first failure, which
  * may leave that proxy drained. The next run restarts a drained proxy even if it is down.
  * @returns The addresses of the restarted proxies.
- * @throws AdminError REFUSED if the cluster or a proxy is unknown, TIMEOUT or INTERRUPTED, or the error of `restart`
+ * @throws AdminError REFUSED if the cluster or a proxy is unknown or a password is missing, TIMEOUT or INTERRUPTED, or the error of `restart`
  */
 export function upgradeCluster(options: UpgradeOptions): Promise<readonly string[]> {
   const own = ['cluster', 'restart', 'skip', 'only', 'timeoutMs', 'onProgress'] as const;
@@ -73,7 +73,9 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
     const cluster = toClusterName(options.cluster);
     checkPositiveInteger('timeoutMs', timeoutMs);
     if (typeof restart !== 'function') throw invalidArgument('restart', 'a function', restart);
-    const inspector = new Inspector(context.broker, context.access);
+    // The broker does not relay the run IDs that prove a restart, so an upgrade needs its own logins.
+    const { relay: _, ...direct } = context.access.proxies;
+    const inspector = new Inspector(context.broker, { ...context.access, proxies: direct });
     const upgrade = { ...context, inspector, timeoutMs };
     try {
       const first = { ...upgrade, timeoutMs: Math.min(timeoutMs, FIRST_CONTACT_MS) };
@@ -183,6 +185,8 @@ function waitUntilAvailable(
   return poll(upgrade, address, async () => {
     const snapshot = await upgrade.inspector.snapshot();
     const proxy = requireProxy(snapshot.proxies, address);
+    const members = snapshot.proxies.filter(({ cluster }) => cluster && cluster === proxy.cluster);
+    for (const each of [proxy, ...members]) checkLogins(each);
     if (proxy.cluster === null) {
       return mayBeDown || !isDown(proxy) ? proxy : 'some of its servers are unreachable';
     }
@@ -192,12 +196,16 @@ function waitUntilAvailable(
     const problem = findAvailabilityProblems(snapshot, proxy.cluster).find(({ subject }) =>
       exempt.every((server) => server.address !== subject),
     );
-    if (problem === undefined) return proxy;
-    // The other fixes are for an outage, not for a planned restart.
-    return problem.code === 'AUTH_REQUIRED'
-      ? `${problem.message}. ${problem.fix}`
-      : problem.message;
+    return problem?.message ?? proxy;
   });
+}
+
+/** Fails at once, because waiting does not supply a password. */
+function checkLogins(proxy: ProxyStatus): void {
+  const locked = [proxy, ...proxy.nodes].find(({ requiresAuth }) => requiresAuth);
+  if (locked === undefined) return;
+  const variable = locked === proxy ? 'UNDERMOON_CONTROL_PASSWORD' : 'UNDERMOON_BACKEND_PASSWORD';
+  throw new AdminError('REFUSED', `${locked.address} requires a password. Set ${variable}`);
 }
 
 /** Repeats `attempt` while it returns a string, which says what is wrong, or fails with a transient broker error. */

@@ -6,7 +6,6 @@ import { runAbortable, toClusterName, type ClusterOptions, type Context } from '
 import { AdminError } from '../errors.ts';
 import { NodeProbe, type NodeAccess } from '../node-probe.ts';
 import { countTaggedSlots, formatSlots } from '../slot-ranges.ts';
-import { withBrokerRelay } from '../status/broker-relay.ts';
 import { findMigrationProgress, type MigrationProgress } from './migration-progress.ts';
 import { isSlotOwnedBy } from './slot-ownership.ts';
 
@@ -124,8 +123,8 @@ class ProgressReader {
   readonly #probes = new Map<NodeAddress, NodeProbe>();
   readonly #access: NodeAccess;
 
-  constructor({ access, broker }: Context) {
-    this.#access = withBrokerRelay(access.proxies, broker);
+  constructor({ access }: Context) {
+    this.#access = access.proxies;
   }
 
   read(tasks: readonly { task: MigrationTask; isRunning: boolean }[]): Promise<MigrationStatus[]> {
