@@ -168,7 +168,9 @@ test(
     );
     await fc.assert(property, RUNS);
     const audit = await running.ask('GET', '/api/v3/audit', undefined, bearer(TOKEN));
-    expect(audit.text, 'some requests must reach the store').toMatch(/"outcome":"[A-Z]/);
+    expect(audit.text, 'some requests must reach the store').toMatch(
+      /"outcome":"(?!UNAUTHORIZED|FORBIDDEN)[A-Z]/,
+    );
   },
 );
 

@@ -294,7 +294,7 @@ describe('stopping', () => {
     const listening = Promise.allSettled([broker.listen()]);
     await broker.close();
     expect(await listening).toMatchObject([{ reason: { code: 'NOT_RUNNING' } }]);
-    expect(await readdir(directory)).toEqual(['metadata.audit']);
+    expect(await readdir(directory)).toEqual(['metadata.audit', 'metadata.audit.denied']);
   });
 
   test('leaves no timer, socket or server', async () => {
@@ -335,7 +335,11 @@ describe('stopping', () => {
     await broker.close();
     await expect.poll(sockets).toEqual(before);
     expect(timers).toBe(0);
-    expect(await readdir(directory)).toEqual(['metadata', 'metadata.audit']);
+    expect(await readdir(directory)).toEqual([
+      'metadata',
+      'metadata.audit',
+      'metadata.audit.denied',
+    ]);
   });
 });
 

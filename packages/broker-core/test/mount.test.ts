@@ -216,7 +216,14 @@ describe('authorize', () => {
     await expect(connect(url, {}).epoch()).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
     const stored = await broker.client.createToken('ci', { role: 'read' });
     expect(await connect(url, { token: stored }).clusterNames()).toEqual(['demo']);
-    expect(await readActors(url)).toEqual(['application', 'bootstrap', 'user:ann', 'user:ann']);
+    expect(await readActors(url)).toEqual([
+      'application',
+      'anonymous',
+      'user:bob',
+      'bootstrap',
+      'user:ann',
+      'user:ann',
+    ]);
   });
 
   test('does not let another site use a session cookie', async () => {

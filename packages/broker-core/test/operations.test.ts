@@ -342,7 +342,7 @@ describe('the audit log', () => {
     for (let n = 0; n < 20; n++) await first.client.setEpoch(100 + n);
     await first.broker.close();
     const names = (await readdir(directory)).toSorted();
-    expect(names).toEqual(['audit.log', 'audit.log.1', 'audit.log.2']);
+    expect(names).toEqual(['audit.log', 'audit.log.1', 'audit.log.2', 'audit.log.denied']);
     for (const name of names) {
       expect((await readFile(join(directory, name))).length).toBeLessThanOrEqual(1024);
     }

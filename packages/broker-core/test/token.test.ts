@@ -310,3 +310,25 @@ test.each([
   });
   expect(statusCode).toBe(status);
 });
+
+test('audits denied requests, and ignores forwarding headers that no broker has signed', async () => {
+  const { client, ask } = await startBroker({ token: TOKEN });
+  const secret = await client.createToken('viewer', { role: 'read' });
+  const forged = {
+    'x-forwarded-for': '10.6.6.6',
+    'undermoon-forwarded': '10.6.6.6',
+    'undermoon-forwarded-signature': 'guess',
+  };
+  await ask('GET', `/${secret}`, undefined, forged);
+  for (const token of [secret, TOKEN]) {
+    await ask('DELETE', '/api/v3/tokens/viewer', undefined, { ...forged, ...bearer(token) });
+  }
+  const { entries } = await client.call('audit', { query: { limit: 3 } });
+  expect(
+    entries.map((each) => [each.actor, each.outcome, each.remoteAddress, each.detail]),
+  ).toEqual([
+    ['bootstrap', 'ok', '127.0.0.1', 'token=viewer'],
+    ['token:viewer', 'FORBIDDEN', '127.0.0.1', 'method=DELETE route=/api/v3/tokens/:tokenName'],
+    ['anonymous', 'UNAUTHORIZED', '127.0.0.1', 'method=GET route=unknown'],
+  ]);
+});

@@ -59,12 +59,16 @@ export const EVENTS_COMMAND: Command = {
 export const AUDIT_COMMAND: Command = {
   name: 'audit',
   args: [],
-  summary: "Show the broker's audit log, including rejected changes.",
+  summary: "Show the broker's audit log, including denied requests.",
   details: 'Prints the newest entries first. --json adds the address of the caller and the epochs.',
   flags: [
     ...FILTER_FLAGS,
     { name: 'proxy', value: 'address', doc: 'Show only the entries of this proxy' },
-    { name: 'command', value: 'name', doc: 'Show only this operation, such as create-cluster' },
+    {
+      name: 'command',
+      value: 'name',
+      doc: 'Show only this operation, such as create-cluster or denied',
+    },
     { name: 'outcome', value: 'code', doc: 'Show only this outcome: ok, or an error code' },
     {
       name: 'limit',

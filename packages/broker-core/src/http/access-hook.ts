@@ -3,6 +3,7 @@ import {
   MASS_FAILURE_HEADER,
   parseMassFailure,
   REPORTER_HEADER,
+  type MetaSnapshot,
   type RouteAccess,
 } from '@undermoon/broker-api';
 import { LoginThrottle, sleep } from '@undermoon/runtime';
@@ -12,6 +13,7 @@ import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
 import {
   authorize,
+  findDeniedCaller,
   hasBrokerToken,
   hasStoredToken,
   isAuthenticating,
@@ -22,7 +24,7 @@ import {
 import { identifyCaller } from './identify-caller.ts';
 import { findDelegatingSender, isInProcess } from './in-process-client.ts';
 import { isMounted } from './mount.ts';
-import { getPeerAddress, getRemoteAddress } from './request-origin.ts';
+import { getOrigin, getPeerAddress, getRemoteAddress } from './request-origin.ts';
 import type { ServerContext } from './route-definition.ts';
 
 declare module 'fastify' {
@@ -39,13 +41,15 @@ const UNKNOWN_ROUTE: RouteAccess = { role: 'read', scope: 'filtered' };
 /** The results of the application's `authorize` callback. */
 const identities = new WeakMap<FastifyRequest, Caller | null>();
 
-/** Authorizes every request to the server before its body is read. */
+/** Authorizes every request to the server before its body is read, and audits those that are denied. */
 export function addAccessHook(
   app: FastifyInstance,
   context: ServerContext,
   limit: ConnectionLimit,
 ): void {
   const throttle = new LoginThrottle(context.options.clock, context.options.logger);
+  // Handlers deny requests too, such as the actions of the console.
+  app.addHook('onError', async (request, _reply, error) => auditDenial(context, request, error));
   app.addHook('onRequest', async (request, reply) => {
     try {
       await refreshTokens(context, request);
@@ -105,7 +109,7 @@ export function getSender({ options }: ServerContext, request: FastifyRequest): 
           ? options.host
           : (raw.socket.localAddress ?? '').replace(/^::ffff:/, ''),
       identity: identities.get(request) ?? null,
-      remoteAddress: getRemoteAddress(request),
+      remoteAddress: getRemoteAddress(request, options.token),
     }
   );
 }
@@ -115,6 +119,23 @@ export async function identify({ options }: ServerContext, request: FastifyReque
   if (options.authorize === null || getAccess(request).role === 'public') return;
   if (getEntry(request) === 'in-process' || hasBrokerToken(options, request.headers)) return;
   identities.set(request, await identifyCaller(options.authorize, request.raw, options));
+}
+
+// Only the route's template and known names are recorded, because the URL can contain anything, even a token.
+function auditDenial(context: ServerContext, request: FastifyRequest, error: unknown): void {
+  if (!(error instanceof BrokerError)) return;
+  if (error.code !== 'UNAUTHORIZED' && error.code !== 'FORBIDDEN') return;
+  const { options, runner, audit } = context;
+  const { clusters, proxies, globalEpoch }: MetaSnapshot = runner.state;
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the router produces it for every request
+  const { name = '', address = '' } = request.params as AccessRequest['params'];
+  const caller = findDeniedCaller(options, runner.state, getSender(context, request));
+  audit.addDenial(getOrigin(request, caller, options.token), error.code, globalEpoch, {
+    cluster: clusters.get(name)?.name ?? null,
+    proxy: proxies.get(address)?.proxyAddress ?? null,
+    reporter: null,
+    detail: `method=${request.method} route=${request.routeOptions.url ?? 'unknown'}`,
+  });
 }
 
 function getEntry({ raw }: FastifyRequest): AccessRequest['entry'] {

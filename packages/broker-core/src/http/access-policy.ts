@@ -100,6 +100,19 @@ export function authorize(
   return caller;
 }
 
+/** Identifies the sender of a denied request. It is `anonymous` unless its credentials are valid. */
+export function findDeniedCaller(
+  options: AccessOptions,
+  state: StoreState,
+  sender: Sender,
+): Caller {
+  try {
+    return sender.identity ?? findTokenCaller(options, state, readBearerToken(sender.headers));
+  } catch {
+    return ANONYMOUS;
+  }
+}
+
 /** Checks whether the broker tells callers apart. Otherwise, every caller that it admits is an administrator. */
 export function isAuthenticating(options: AccessOptions): boolean {
   return options.token !== null || options.authorize !== null;

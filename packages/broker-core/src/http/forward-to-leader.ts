@@ -10,12 +10,12 @@ import {
 } from '@undermoon/broker-api';
 import { createConnector, isConnectFailure, toBrokerUrl } from '@undermoon/broker-api/client';
 import { explainTlsError, type Clock, type Logger } from '@undermoon/runtime';
-import type { TlsContext } from '@undermoon/runtime/node';
+import type { Secret, TlsContext } from '@undermoon/runtime/node';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { Agent, request as sendRequest } from 'undici';
 import type { Authorize } from '../authorize.ts';
 import { BrokerError } from '../errors.ts';
-import { FORWARDED_HEADER, getPeerAddress } from './request-origin.ts';
+import { FORWARDED_HEADER, getOriginHeaders } from './request-origin.ts';
 import type { SharedStorage, Writer } from '../persistence/meta-storage.ts';
 
 /** Options for `Forwarding`. */
@@ -29,6 +29,7 @@ export interface ForwardingOptions {
   readonly forwardResponseTimeoutMs: number;
   readonly responseBytesMax: number;
   readonly authorize: Authorize | null;
+  readonly token: Secret | null;
   readonly tls: TlsContext;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -197,9 +198,7 @@ export class Forwarding {
         signal: AbortSignal.any([replaced.signal, AbortSignal.timeout(forwardResponseTimeoutMs)]),
         headers: {
           ...pickHeaders(request.headers, this.#listForwardedHeaders(request)),
-          // The leader's audit log should record the original client, not this broker.
-          'x-request-id': request.id,
-          [FORWARDED_HEADER]: getPeerAddress(request),
+          ...getOriginHeaders(request, this.#options.token),
         },
         body: Buffer.isBuffer(request.body) ? request.body : null,
       });

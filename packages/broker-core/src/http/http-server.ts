@@ -144,7 +144,7 @@ function addRoute<N extends HandledRoute>(
       const perRequest = {
         ...context,
         caller,
-        origin: getOrigin(request, caller),
+        origin: getOrigin(request, caller, context.options.token),
         isAdmin: caller.role === 'admin',
         isAbandoned: () => socket.destroyed,
       };
@@ -168,7 +168,7 @@ function addCustomRoute(app: FastifyInstance, context: ServerContext, route: Cus
     url: route.path,
     config: { access: { role: route.role } },
     handler: async (request, reply) => {
-      const origin = getOrigin(request, getCaller(context, request));
+      const origin = getOrigin(request, getCaller(context, request), context.options.token);
       const { params, query, headers, id: requestId } = request;
       const body = route.hasBody === true ? decodeBody(request) : undefined;
       const response = await route.handle(

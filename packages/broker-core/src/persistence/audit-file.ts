@@ -43,6 +43,11 @@ export class AuditFile {
     this.#path = resolve(options.path);
   }
 
+  /** Returns another file with the same limits, whose path has a suffix. */
+  withSuffix(suffix: string): AuditFile {
+    return new AuditFile({ ...this.#options, path: this.#path + suffix });
+  }
+
   /** Opens the file and returns its most recent entries, oldest first. Rejects with AUDIT_UNREADABLE. */
   async open(entriesMax: number): Promise<AuditEntry[]> {
     try {

@@ -7,11 +7,12 @@ import {
 import {
   applyConfigField,
   DEFAULT_CLUSTER_CONFIG,
+  type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import type { Clock } from '@undermoon/runtime';
+import { getOrCreate, type Clock } from '@undermoon/runtime';
 import type { AuditFile } from '../persistence/audit-file.ts';
-import { type AuditedCommand, type Mutation, SHARD_CHANGES } from './mutation.ts';
+import { type AuditedCommand, type Mutation, type Origin, SHARD_CHANGES } from './mutation.ts';
 
 export interface AuditLogOptions {
   readonly clock: Clock;
@@ -27,9 +28,22 @@ export interface AuditLogOptions {
  */
 const REPEAT_MS = 60_000;
 
+/** Denied requests that are logged per `REPEAT_MS`. All callers without valid credentials are one actor. */
+const DENIALS_PER_ACTOR_MAX = 30;
+const DENIALS_PER_ADDRESS_MAX = 10;
+
 const REPEATED = 'repeated';
 
 type Subject = Pick<AuditEntry, 'cluster' | 'proxy' | 'reporter' | 'detail'>;
+
+type Attempt = Omit<Mutation, 'command'> & { readonly command: { readonly kind: string } };
+
+/** Entries with their own retention. */
+interface Partition {
+  /** Oldest first. */
+  entries: AuditEntry[];
+  readonly file: AuditFile | null;
+}
 
 interface LoggedBlock {
   readonly reason: BlockedReasonCode | undefined;
@@ -38,25 +52,56 @@ interface LoggedBlock {
   readonly count: number;
 }
 
-/** Records every mutation with its caller and outcome. The most recent entries can be queried. */
+/** Records mutations and denied requests with their callers and outcomes. The most recent entries can be queried. */
 export class AuditLog {
   readonly #options: AuditLogOptions;
-  /** Oldest first. */
-  #entries: AuditEntry[] = [];
+  readonly #mutations: Partition;
+  /** Kept apart, so that no number of denied requests can push a mutation out of memory or off the disk. */
+  readonly #denials: Partition;
+  /** The denials that each actor had logged in the current interval. */
+  readonly #recentDenials = new Map<string, { address: string; request: string }[]>();
+  #intervalStartedAt = -Infinity;
+  #suppressedCount = 0;
   #nextId = 1;
   /** The last logged blocked failover of each proxy or master. */
   readonly #blockedFailovers = new Map<NodeAddress, LoggedBlock>();
 
   constructor(options: AuditLogOptions) {
     this.#options = options;
+    this.#mutations = { entries: [], file: options.file };
+    this.#denials = { entries: [], file: options.file?.withSuffix('.denied') ?? null };
   }
 
   /** Loads the recent entries from the file and continues their IDs. Rejects with AUDIT_UNREADABLE. */
   async open(): Promise<void> {
-    const { file, entriesMax } = this.#options;
-    if (file === null) return;
-    this.#entries = await file.open(entriesMax);
-    this.#nextId = (this.#entries.at(-1)?.id ?? 0) + 1;
+    for (const partition of [this.#mutations, this.#denials]) {
+      partition.entries = (await partition.file?.open(this.#options.entriesMax)) ?? [];
+      this.#nextId = Math.max(this.#nextId, (partition.entries.at(-1)?.id ?? 0) + 1);
+    }
+  }
+
+  /** Records a denied request, unless it is a repeat or over the rate limit. The next entry counts those. */
+  addDenial(origin: Origin, outcome: Mutation['outcome'], epoch: Epoch, subject: Subject): void {
+    const now = this.#options.clock.now();
+    if (Math.abs(now - this.#intervalStartedAt) >= REPEAT_MS) {
+      this.#intervalStartedAt = now;
+      this.#recentDenials.clear();
+    }
+    const request = JSON.stringify(subject);
+    const ofActor = getOrCreate(this.#recentDenials, origin.actor, () => []);
+    const ofAddress = ofActor.filter(({ address }) => address === origin.remoteAddress);
+    const isOverLimit =
+      ofActor.length >= DENIALS_PER_ACTOR_MAX || ofAddress.length >= DENIALS_PER_ADDRESS_MAX;
+    if (isOverLimit || ofAddress.some((each) => each.request === request)) {
+      this.#suppressedCount += 1;
+      return;
+    }
+    ofActor.push({ address: origin.remoteAddress, request });
+    const suffix = this.#suppressedCount === 0 ? '' : ` suppressed=${this.#suppressedCount}`;
+    this.#suppressedCount = 0;
+    const command = { kind: 'denied' };
+    const attempt = { command, origin, outcome, epochBefore: epoch, epochAfter: epoch };
+    this.#append(attempt, { ...subject, detail: `${subject.detail}${suffix}` }, this.#denials);
   }
 
   /** Records a mutation without waiting for the file write. */
@@ -95,8 +140,9 @@ export class AuditLog {
     this.#append(mutation, { ...subject, detail: details.length === 0 ? null : details.join(' ') });
   }
 
-  #append({ command, origin, outcome, epochBefore, epochAfter }: Mutation, subject: Subject): void {
-    const { clock, entriesMax, file } = this.#options;
+  #append(attempt: Attempt, subject: Subject, partition = this.#mutations): void {
+    const { command, origin, outcome, epochBefore, epochAfter } = attempt;
+    const { clock, entriesMax } = this.#options;
     const entry: AuditEntry = {
       id: this.#nextId++,
       time: clock.now(),
@@ -111,12 +157,12 @@ export class AuditLog {
       remoteAddress: origin?.remoteAddress ?? null,
       userAgent: origin?.userAgent ?? null,
     };
-    this.#entries.push(entry);
+    partition.entries.push(entry);
     // Trim in batches, so that adding an entry does not copy the entire array.
-    if (this.#entries.length >= entriesMax * 1.25 + 1) {
-      this.#entries = this.#entries.slice(-entriesMax);
+    if (partition.entries.length >= entriesMax * 1.25 + 1) {
+      partition.entries = partition.entries.slice(-entriesMax);
     }
-    file?.append(entry);
+    partition.file?.append(entry);
   }
 
   /**
@@ -152,24 +198,22 @@ export class AuditLog {
 
   /** Returns the entries that match the query, newest first. */
   list(query: AuditQuery): AuditEntry[] {
-    const found: AuditEntry[] = [];
-    const oldest = Math.max(0, this.#entries.length - this.#options.entriesMax);
-    for (let at = this.#entries.length - 1; at >= oldest && found.length < query.limit; at--) {
-      const entry = this.#entries[at];
-      if (entry === undefined || (query.since !== null && entry.time < query.since)) break;
-      if (matches(entry, query)) found.push(entry);
-    }
-    return found;
+    return [this.#mutations, this.#denials]
+      .flatMap(({ entries }) => entries.slice(-this.#options.entriesMax))
+      .filter((entry) => matches(entry, query))
+      .toSorted((a, b) => b.id - a.id)
+      .slice(0, query.limit);
   }
 
-  /** Flushes pending entries and closes the file. */
+  /** Flushes pending entries and closes the files. */
   async close(): Promise<void> {
-    await this.#options.file?.close();
+    await Promise.all([this.#mutations.file?.close(), this.#denials.file?.close()]);
   }
 }
 
 function matches(entry: AuditEntry, query: AuditQuery): boolean {
   return (
+    (query.since === null || entry.time >= query.since) &&
     (query.before === null || entry.id < query.before) &&
     (query.cluster === null || entry.cluster === query.cluster) &&
     (query.proxy === null || entry.proxy === query.proxy) &&
