@@ -66,6 +66,7 @@ const OPERATE_ONE: Routes = [
   'pauseMigrations',
   'resumeMigrations',
   'cancelMigrations',
+  'proxyKeys',
   'drainProxy',
   'undrainProxy',
   'failover',
@@ -311,6 +312,11 @@ test.skipIf(findEtcd() === null)(
 
     const audit = await leader.ask('GET', '/api/v3/audit?command=drain', undefined, bearer(TOKEN));
     expect(audit.text).toContain('"actor":"token:operate-demo"');
+    expect(audit.text).toContain('"remote_address":"127.0.0.1 through 127.0.0.1"');
+    const denied = await follower.client.call('audit', { query: { limit: 1000 } });
+    expect(denied.entries).toContainEqual(
+      expect.objectContaining({ command: 'denied', actor: 'token:read', outcome: 'FORBIDDEN' }),
+    );
     const headers = bearer(
       await leader.client.createToken('new', { role: 'read', clusters: null }),
     );

@@ -46,7 +46,7 @@ export interface ApiRoute extends Required<Pick<BrokerRoute, 'role' | 'scope'>> 
 
 const ANY_CLUSTER = { role: 'read', scope: 'filtered' } as const;
 const ONE_CLUSTER = { role: 'read', scope: 'cluster' } as const;
-const KEY_NAMES = { role: 'operate', scope: 'cluster' } as const;
+const KEY_NAMES = { role: BROKER_ROUTES.proxyKeys.role, scope: 'cluster' } as const;
 /** Each action is also checked against the access rule of its own broker route. */
 const ACTIONS = { role: 'operate', scope: 'filtered' } as const;
 

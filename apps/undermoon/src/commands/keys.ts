@@ -15,7 +15,7 @@ const COUNT_FLAG: Flag = {
 };
 
 const ACCESS =
-  'Names are escaped as by redis-cli. If the proxies have a control password, set UNDERMOON_CONTROL_PASSWORD.\n' +
+  'Names are escaped as by redis-cli. A secured cluster needs a token with the role operate.\n' +
   'Exits with code 1 if a proxy is missing from the result.';
 
 /** `undermoon hotkeys`, `bigkeys` and `slowlog`. */

@@ -58,7 +58,7 @@ const DEFAULT_COUNT = 20;
 
 /**
  * Returns the hot keys, the slot heat and the traffic by user and by key prefix of the last 10 seconds, summed over all
- * proxies of a cluster. It needs the proxies' control password. Names are escaped as by redis-cli.
+ * proxies of a cluster. It needs an `operate` token or the control password. Names are escaped as by redis-cli.
  * @throws AdminError REFUSED if the cluster does not exist or no proxy replies, or INVALID_ARGUMENT
  */
 export function getKeyStats(options: KeyStatsOptions): Promise<KeyStats> {

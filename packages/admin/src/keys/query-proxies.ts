@@ -1,12 +1,14 @@
+import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
-import { err, explainTlsError, type Outcome } from '@undermoon/runtime';
+import { err, explainTlsError, ok, type Outcome } from '@undermoon/runtime';
 
 import { throwIfAborted } from '../abort.ts';
 import { toClusterName, type Context } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { getConnectOptions } from '../node-probe.ts';
+import { toRespValue } from '../status/broker-relay.ts';
 
 /** A proxy that is missing from a merged result. */
 export interface ProxyFailure {
@@ -39,10 +41,11 @@ export const OTHER_CLUSTER: Outcome<never, 'FAILED'> = err(
 const BATCH_SIZE = 128;
 const CONNECT_TIMEOUT_MS = 2000;
 const REPLY_TIMEOUT_MS = 5000;
+const AUTH_ERROR = /\b(?:NOAUTH|NOPERM|WRONGPASS)\b/;
 const REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Sends a command to all proxies of a cluster.
+ * Sends a command to all proxies of a cluster, directly if possible, and otherwise through the broker.
  * @throws AdminError REFUSED if the cluster does not exist, or if no proxy gives a valid reply
  */
 export async function queryProxies<T>(
@@ -69,11 +72,12 @@ export async function queryProxies<T>(
 }
 
 async function queryBatch<T>(
-  { access, signal }: Context,
+  context: Context,
   cluster: string,
   proxies: readonly NodeAddress[],
   query: Query<T>,
 ): Promise<readonly { readonly proxy: NodeAddress; readonly outcome: Outcome<T, string> }[]> {
+  const { access, signal } = context;
   throwIfAborted(signal);
   const clients: RedisControlClient[] = [];
   const close = (): void => {
@@ -91,14 +95,36 @@ async function queryBatch<T>(
         });
         clients.push(client);
         const failure = query.checksCluster === true ? await checkCluster(client, cluster) : null;
-        if (failure !== null) return { proxy, outcome: failure };
-        const reply = await client.call(query.command);
+        const direct = failure ?? (await client.call(query.command));
+        const reply = direct.ok ? direct : await retryThroughBroker(context, proxy, query, direct);
         return { proxy, outcome: reply.ok ? query.parse(reply.value, proxy) : reply };
       }),
     );
   } finally {
     signal.removeEventListener('abort', close);
     close();
+  }
+}
+
+/** Lets the broker send a command that has failed for lack of the control password or of a route to the proxy. */
+async function retryThroughBroker(
+  { access, broker, signal }: Context,
+  address: NodeAddress,
+  { command, durationMs }: Query<unknown>,
+  direct: Extract<Outcome<never, string>, { ok: false }>,
+): Promise<Outcome<RespValue, string>> {
+  const isDenied = AUTH_ERROR.test(direct.message);
+  const isShutOut = isDenied || direct.code.includes('CONNECT');
+  if (!isShutOut || access.proxies.credentials !== null) return direct;
+  const input = { params: { address }, query: { command: command.join(' ') }, signal };
+  try {
+    const waitMs = REPLY_TIMEOUT_MS + durationMs;
+    const { reply, failure } = await broker.call('proxyKeys', { ...input, waitMs });
+    return failure === null ? ok(toRespValue(reply, 'latin1')) : err('FAILED', failure);
+  } catch (error) {
+    if (!(error instanceof BrokerClientError)) throw error;
+    const needsRole = isDenied && error.code === 'FORBIDDEN';
+    return needsRole ? err('FAILED', error.explanation ?? error.message) : direct;
   }
 }
 
@@ -113,7 +139,7 @@ async function checkCluster(
 }
 
 function explainFailure(message: string): string {
-  if (/\b(?:NOAUTH|NOPERM|WRONGPASS)\b/.test(message)) {
+  if (AUTH_ERROR.test(message)) {
     return 'the control password is missing or wrong; set UNDERMOON_CONTROL_PASSWORD';
   }
   if (message === 'Invalid sub command') return 'it has no key statistics; upgrade it';

@@ -41,9 +41,10 @@ async function fetchReplies(
   }
 }
 
-function toRespValue(reply: RelayedReply): RespValue {
+/** Restores a reply that the broker has relayed. */
+export function toRespValue(reply: RelayedReply, encoding: BufferEncoding = 'utf8'): RespValue {
   if (reply === null) return { type: 'null' };
   if (typeof reply === 'number') return { type: 'integer', value: reply };
-  if (typeof reply === 'string') return { type: 'bulk', value: Buffer.from(reply) };
-  return { type: 'array', items: reply.map(toRespValue) };
+  if (typeof reply === 'string') return { type: 'bulk', value: Buffer.from(reply, encoding) };
+  return { type: 'array', items: reply.map((item) => toRespValue(item, encoding)) };
 }

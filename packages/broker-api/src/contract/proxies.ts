@@ -67,6 +67,9 @@ export const STATUS_COMMANDS: readonly string[] = [
   'UMCTL REPORT',
 ];
 
+/** The commands that `GET /proxies/keys` relays. They change nothing, but reveal key names and arguments. */
+const KEY_COMMAND = /^(?:UMCTL KEYSTATS(?: NONAMES| SCAN \d{1,5})?|SLOWLOG GET \d{1,9})$/;
+
 /** A RESP reply as JSON. Errors become `null`. */
 export type RelayedReply = string | number | null | readonly RelayedReply[];
 
@@ -77,6 +80,9 @@ export type ProxyReplies = Readonly<Record<string, RelayedReply>>;
 const scalar = z.union([z.string(), z.number(), z.null()]);
 
 const reply = z.union([scalar, z.array(z.union([scalar, z.array(scalar)]))]);
+
+// `SLOWLOG GET` has three levels.
+const keyReply = z.union([scalar, z.array(reply)]);
 
 const portSchema = convert(z.string().regex(/^\d{1,5}$/, 'expected a port'), Number, String);
 
@@ -123,6 +129,23 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
       replies: typed<ProxyReplies>(z.record(z.string(), reply)).nullable(),
     }),
     codes: ['PROXY_NOT_FOUND'],
+  },
+  proxyKeys: {
+    method: 'GET',
+    path: '/api/v3/proxies/keys/:address',
+    role: 'operate',
+    scope: 'proxy',
+    summary:
+      "Relays a proxy's key statistics or slow log, for callers without the control password.",
+    query: wireObject({ command: z.string().regex(KEY_COMMAND, 'expected KEYSTATS or SLOWLOG') }),
+    response: wireObject({
+      /** Its strings have one character for each byte (Latin-1). */
+      reply: typed<RelayedReply>(keyReply),
+      /** Why there is no reply, or `null`. */
+      failure: z.string().nullable(),
+    }),
+    codes: ['PROXY_NOT_FOUND'],
+    isLongRunning: true,
   },
   addProxy: {
     method: 'POST',

@@ -9,7 +9,7 @@ export const TOKEN_ROLES = ['read', 'backup', 'operate', 'admin'] as const;
 /**
  * - `read`: status, metrics and the audit log, without secrets.
  * - `backup`: `read`, plus the users of a cluster with their password hashes, and backup reports.
- * - `operate`: `read`, plus scaling, migrations, drain, failover and cluster configuration.
+ * - `operate`: `read`, plus scaling, migrations, drain, failover, cluster configuration, key statistics and the slow log.
  * - `admin`: everything above, and all other administration.
  * - `join`: only fetching the payload that is stored with the token.
  */

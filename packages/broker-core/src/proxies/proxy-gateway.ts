@@ -6,7 +6,7 @@ import { fetchServers } from './fetch-servers.ts';
 import { fetchStatus } from './fetch-status.ts';
 import { fetchUsersInfo } from './fetch-users.ts';
 import type { ProxyAccess } from './proxy-command.ts';
-import { relayStatus } from './relay-status.ts';
+import { relayKeys, relayStatus } from './relay-status.ts';
 import { requestCancel } from './request-cancel.ts';
 import { fetchSlotStats, type FetchSlotStats } from './sample-cluster.ts';
 
@@ -23,6 +23,11 @@ export interface ProxyGateway {
   ) => ReturnType<typeof fetchServers>;
   readonly fetchSlotStats: FetchSlotStats;
   readonly relayStatus: (proxy: NodeAddress) => ReturnType<typeof relayStatus>;
+  readonly relayKeys: (
+    proxy: NodeAddress,
+    cluster: string,
+    command: string,
+  ) => ReturnType<typeof relayKeys>;
   readonly requestCancel: (task: MigrationTask) => ReturnType<typeof requestCancel>;
 }
 
@@ -37,6 +42,7 @@ export function createProxyGateway(access: ProxyAccess): ProxyGateway {
     fetchServers: (proxy, nodes) => fetchServers(proxy, nodes, access),
     fetchSlotStats: (proxy, args) => fetchSlotStats(proxy, args, access),
     relayStatus: (proxy) => relayStatus(proxy, access),
+    relayKeys: (proxy, cluster, command) => relayKeys(proxy, cluster, command, access),
     requestCancel: (task) => requestCancel(task, access),
   };
 }

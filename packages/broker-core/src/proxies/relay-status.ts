@@ -1,7 +1,10 @@
 import { STATUS_COMMANDS, type ProxyReplies, type RelayedReply } from '@undermoon/broker-api';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { KEY_SCAN_MS_MAX, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
+import { err, type Outcome } from '@undermoon/runtime';
 import { createProxyClient, type ProxyAccess } from './proxy-command.ts';
+
+const KEY_REPLY_TIMEOUT_MS = 5000;
 
 /** Fetches a proxy's replies to `STATUS_COMMANDS`. Resolves to `null` unless it accepts the first of them. */
 export async function relayStatus(
@@ -20,7 +23,32 @@ export async function relayStatus(
   );
 }
 
-function toJson(value: RespValue): RelayedReply {
-  if (value.type === 'array') return value.items.map(toJson);
+/** Fetches a proxy's reply to a command that reveals the keys of `cluster`, or the reason why there is none. */
+export async function relayKeys(
+  proxy: NodeAddress,
+  cluster: string,
+  command: string,
+  access: ProxyAccess,
+): Promise<{ readonly reply: RelayedReply; readonly failure: string | null }> {
+  const timeoutMs = KEY_REPLY_TIMEOUT_MS + (command.includes('SCAN') ? KEY_SCAN_MS_MAX : 0);
+  const client = createProxyClient(proxy, access, undefined, timeoutMs);
+  // A proxy that has just joined may still have the keys of another cluster, and one can leave during a scan.
+  const checkCluster = async (): Promise<Outcome<RespValue, string>> => {
+    const names = await client.call(['UMCTL', 'LISTCLUSTER']);
+    if (!names.ok || String(toJson(names.value)) === cluster) return names;
+    return err('FAILED', 'it has not received the metadata of this cluster');
+  };
+  const before = await checkCluster();
+  const result = before.ok ? await client.call(command.split(' ')) : before;
+  const after = result.ok ? await checkCluster() : result;
+  client.destroy();
+  const outcome = after.ok ? result : after;
+  if (!outcome.ok) return { reply: null, failure: outcome.message };
+  return { reply: toJson(outcome.value, 'latin1'), failure: null };
+}
+
+function toJson(value: RespValue, encoding: BufferEncoding = 'utf8'): RelayedReply {
+  if (value.type === 'array') return value.items.map((item) => toJson(item, encoding));
+  if (value.type === 'bulk') return value.value.toString(encoding);
   return value.type === 'integer' ? Number(value.value) : getReplyText(value);
 }
