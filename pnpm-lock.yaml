@@ -63,6 +63,9 @@ catalogs:
     light-my-request:
       specifier: 6.6.0
       version: 6.6.0
+    nanotar:
+      specifier: 0.3.0
+      version: 0.3.0
     ora:
       specifier: 9.4.1
       version: 9.4.1
@@ -190,6 +193,9 @@ importers:
       ioredis:
         specifier: 'catalog:'
         version: 6.0.0(supports-color@7.2.0)
+      nanotar:
+        specifier: 'catalog:'
+        version: 0.3.0
       ora:
         specifier: 'catalog:'
         version: 9.4.1
@@ -4204,6 +4210,9 @@ packages:
     engines: {node: ^10 || ^12 || ^13.7 || ^14 || >=15.0.1}
     hasBin: true
 
+  nanotar@0.3.0:
+    resolution: {integrity: sha512-Kv2JYYiCzt16Kt5QwAc9BFG89xfPNBx+oQL4GQXD9nLqPkZBiNaqaCWtwnbk/q7UVsTYevvM1b0UF8zmEI4pCg==}
+
   negotiator@1.1.0:
     resolution: {integrity: sha512-NMPBRMJgiQHjbd8phG3Vebdx4kZ1H121rbl5IkMqeOsahptB9BKo/d7oJ3zTXqTgagn2bWlNSXkh0QUGM31RYg==}
     engines: {node: '>=18'}
@@ -8021,6 +8030,8 @@ snapshots:
       thenify-all: 1.6.0
 
   nanoid@3.3.20: {}
+
+  nanotar@0.3.0: {}
 
   negotiator@1.1.0:
     dependencies:

@@ -58,6 +58,7 @@ const TIMED_TESTS = [
 /** Benchmarks, model checking, randomized fault injection, other Redis-compatible servers and slow variants of other tests. */
 const LONG_TESTS = [
   'apps/undermoon/test/backup-guide.test.ts',
+  'apps/undermoon/test/on-call.test.ts',
   'packages/backup/test/s3-store.test.ts',
   'packages/backup/test/export-engines.test.ts',
   'packages/broker-core/test/etcd-client.test.ts',

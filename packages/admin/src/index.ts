@@ -127,6 +127,8 @@ export { findAvailabilityProblems } from './status/availability.ts';
 export type { FailoverConditions } from './status/availability.ts';
 export { findClusterProblems, findProblems } from './status/problems.ts';
 export type { Problem, Severity } from './status/problem.ts';
+export { collectBundle } from './doctor/bundle.ts';
+export type { Bundle, BundleOptions } from './doctor/bundle.ts';
 export { diagnose } from './doctor/diagnose.ts';
 export type { CheckResult, Diagnosis } from './doctor/diagnose.ts';
 export type { CheckName } from './doctor/checks.ts';

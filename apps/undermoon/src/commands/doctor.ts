@@ -1,6 +1,6 @@
 import { diagnose, type Diagnosis } from '@undermoon/admin';
 
-import type { Command } from '../command-line.ts';
+import { usage, type Command } from '../command-line.ts';
 import { hasColor, printJson, printText } from '../output/print.ts';
 import {
   formatProblems,
@@ -13,6 +13,8 @@ import { paint } from '../output/status-table.ts';
 import { formatAmount } from '../output/units.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
+import { writeBundle } from './bundle.ts';
+import { PROXY_FLAG } from './status-without-broker.ts';
 import { EXIT_NEEDS_ATTENTION } from './status.ts';
 
 const NAME_WIDTH = 15;
@@ -22,14 +24,28 @@ const STATUS_COLORS = { ...SEVERITY_COLORS, ok: 'good', skipped: 'faint' } as co
 export const DOCTOR_COMMAND: Command = {
   name: 'doctor',
   args: [],
+  optional: 'file',
   summary: 'Check an installation for risks, and suggest fixes.',
   details:
     'Checks health, versions, persistence, backups, file and client limits, memory headroom,\n' +
     'spare capacity, placement, configuration drift and security. It changes nothing.\n' +
     'Exits with code 3 if there is a warning or a critical problem.',
-  flags: BROKER_FLAGS,
-  examples: ['undermoon doctor', 'undermoon doctor --broker http://10.0.0.5:7799 --json'],
-  run: (invocation) => runWithBroker(invocation, runDoctor),
+  flags: [
+    { name: 'bundle', doc: 'Write a .tar.gz file for a bug report, without secrets or key names' },
+    { ...PROXY_FLAG, doc: 'With --bundle, the proxies to query if no broker is available' },
+    ...BROKER_FLAGS,
+  ],
+  examples: [
+    'undermoon doctor',
+    'undermoon doctor --broker http://10.0.0.5:7799 --json',
+    'undermoon doctor --bundle report.tar.gz',
+  ],
+  run: (invocation) => {
+    if (invocation.has('bundle')) return runWithBroker(invocation, writeBundle);
+    if (invocation.args.length > 0 || invocation.has('proxy'))
+      throw usage('doctor takes a file or --proxy only with --bundle');
+    return runWithBroker(invocation, runDoctor);
+  },
 };
 
 async function runDoctor({ admin, invocation }: Call): Promise<number> {

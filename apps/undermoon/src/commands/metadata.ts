@@ -33,13 +33,19 @@ export const METADATA_COMMANDS: readonly Command[] = [
   },
 ];
 
-async function dump({ broker, invocation }: Call): Promise<void> {
-  const [file = ''] = invocation.args;
-  const text = JSON.stringify(await broker.metadata());
-  // Never overwrite: a failed write would destroy the previous backup.
-  await writeFile(file, text, { flag: 'wx', mode: 0o600, flush: true }).catch((error: Error) => {
+/**
+ * Writes a file with the mode 0600. It never overwrites one, because a failed write would destroy the previous contents.
+ * @throws CommandError FAILED
+ */
+export async function createPrivateFile(file: string, data: string | Uint8Array): Promise<void> {
+  await writeFile(file, data, { flag: 'wx', mode: 0o600, flush: true }).catch((error: Error) => {
     throw new CommandError('FAILED', `cannot create ${file}: ${error.message}`);
   });
+}
+
+async function dump({ broker, invocation }: Call): Promise<void> {
+  const [file = ''] = invocation.args;
+  await createPrivateFile(file, JSON.stringify(await broker.metadata()));
   if (invocation.has('json')) printJson({ dumped: file });
   else printText(`metadata saved to ${file}`);
 }
