@@ -116,7 +116,7 @@ async function retryThroughBroker(
   const isDenied = AUTH_ERROR.test(direct.message);
   const isShutOut = isDenied || direct.code.includes('CONNECT');
   if (!isShutOut || access.proxies.credentials !== null) return direct;
-  const input = { params: { address }, query: { command: command.join(' ') }, signal };
+  const input = { params: { address }, body: { command }, signal };
   try {
     const waitMs = REPLY_TIMEOUT_MS + durationMs;
     const { reply, failure } = await broker.call('proxyKeys', { ...input, waitMs });

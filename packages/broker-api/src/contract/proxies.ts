@@ -67,8 +67,9 @@ export const STATUS_COMMANDS: readonly string[] = [
   'UMCTL REPORT',
 ];
 
-/** The commands that `GET /proxies/keys` relays. They change nothing, but reveal key names and arguments. */
-const KEY_COMMAND = /^(?:UMCTL KEYSTATS(?: NONAMES| SCAN \d{1,5})?|SLOWLOG GET \d{1,9})$/;
+/** The commands that `POST /proxies/keys` relays. They change nothing, but reveal key names and arguments. */
+const KEY_COMMAND =
+  /^(?:UMCTL KEYSTATS(?: NONAMES| SCAN \d{1,5})?|SLOWLOG GET \d{1,9}|UMCTL SLOWLOG (?:ENTRIES \d{1,9}|CALLERS .*))$/s;
 
 /** A RESP reply as JSON. Errors become `null`. */
 export type RelayedReply = string | number | null | readonly RelayedReply[];
@@ -131,13 +132,17 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     codes: ['PROXY_NOT_FOUND'],
   },
   proxyKeys: {
-    method: 'GET',
+    method: 'POST',
     path: '/api/v3/proxies/keys/:address',
     role: 'operate',
     scope: 'proxy',
     summary:
       "Relays a proxy's key statistics or slow log, for callers without the control password.",
-    query: wireObject({ command: z.string().regex(KEY_COMMAND, 'expected KEYSTATS or SLOWLOG') }),
+    body: wireObject({
+      command: listOf<string>(z.string())
+        .max(4)
+        .refine((args) => KEY_COMMAND.test(args.join(' ')), 'expected KEYSTATS or SLOWLOG'),
+    }),
     response: wireObject({
       /** Its strings have one character for each byte (Latin-1). */
       reply: typed<RelayedReply>(keyReply),
@@ -146,6 +151,7 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     }),
     codes: ['PROXY_NOT_FOUND'],
     isLongRunning: true,
+    isMutation: false,
   },
   addProxy: {
     method: 'POST',

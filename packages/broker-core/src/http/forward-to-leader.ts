@@ -250,6 +250,7 @@ function classifyAccess(request: FastifyRequest): Access {
   if (needsLeader !== undefined) return needsLeader ? 'write' : 'local';
   if (LOCAL_PATHS.has(path)) return 'local';
   if (!path.startsWith('/api/')) return 'local';
+  if (path === BROKER_ROUTES.proxyKeys.path) return 'read';
   if (request.method !== 'GET' && request.method !== 'HEAD') return 'write';
   return TIMED_PATHS.has(path) && request.method === 'GET' ? 'timed' : 'read';
 }

@@ -32,12 +32,12 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
     return ok({ replies: await options.proxyGateway.relayStatus(address) });
   },
 
-  async proxyKeys({ runner, options }, { params: { address }, query }) {
+  async proxyKeys({ runner, options }, { params: { address }, body }) {
     const cluster = runner.state.proxies.get(address)?.cluster ?? null;
     if (cluster === null) {
       return { ok: false, code: 'PROXY_NOT_FOUND', message: 'address: not a member of a cluster' };
     }
-    return ok(await options.proxyGateway.relayKeys(address, cluster, query.command));
+    return ok(await options.proxyGateway.relayKeys(address, cluster, body.command));
   },
 
   async addProxy(context, { body }) {

@@ -26,7 +26,7 @@ export interface ProxyGateway {
   readonly relayKeys: (
     proxy: NodeAddress,
     cluster: string,
-    command: string,
+    command: readonly string[],
   ) => ReturnType<typeof relayKeys>;
   readonly requestCancel: (task: MigrationTask) => ReturnType<typeof requestCancel>;
 }

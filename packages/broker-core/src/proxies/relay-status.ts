@@ -27,7 +27,7 @@ export async function relayStatus(
 export async function relayKeys(
   proxy: NodeAddress,
   cluster: string,
-  command: string,
+  command: readonly string[],
   access: ProxyAccess,
 ): Promise<{ readonly reply: RelayedReply; readonly failure: string | null }> {
   const timeoutMs = KEY_REPLY_TIMEOUT_MS + (command.includes('SCAN') ? KEY_SCAN_MS_MAX : 0);
@@ -39,7 +39,7 @@ export async function relayKeys(
     return err('FAILED', 'it has not received the metadata of this cluster');
   };
   const before = await checkCluster();
-  const result = before.ok ? await client.call(command.split(' ')) : before;
+  const result = before.ok ? await client.call(command) : before;
   const after = result.ok ? await checkCluster() : result;
   client.destroy();
   const outcome = after.ok ? result : after;
