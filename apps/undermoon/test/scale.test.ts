@@ -70,6 +70,9 @@ it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async
   expect(preview.stdout).toContain('would have 8 nodes\njoining: 10.0.0.3:6001 10.0.0.4:6001\n');
   expect(preview.stdout).toContain('slots to migrate: 8192\n');
   expect(preview.stdout).toMatch(/10\.0\.0\.1:7001 +10\.0\.0\.3:7001 +4096 +4096-8191\n/);
+  expect(preview.stdout).not.toContain('last spare');
+  const greedy = await run('cluster', 'scale', 'demo', '--nodes', '12', '--dry-run');
+  expect(greedy.stdout).toContain('warning  This takes the last spare.');
   const added = await run('cluster', 'add-nodes', 'demo', '--nodes', '4', '--json');
   expect(JSON.parse(added.stdout)).toEqual({
     added: 'demo',
@@ -112,10 +115,6 @@ it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async
   const refused = await run('cluster', 'remove-free', 'demo');
   expect(refused).toMatchObject({ code: 1, stdout: '' });
   expect(refused.stderr).toContain('MIGRATION_RUNNING: a slot migration is in progress. ');
-  // No Redis server is running.
-  expect((await run('check')).stdout).toMatch(
-    /^MUST NOT FAIL .*\n10\.0\.0\.1 +demo +last copy\n.*warning  only one broker /s,
-  );
 });
 
 it(

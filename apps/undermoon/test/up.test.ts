@@ -214,7 +214,6 @@ describe('a running cluster', () => {
           { address: at(3), cluster: null, health: 'ok' },
         ],
       });
-      expect((await cli('check')).stdout).toBe('the failure of any single host can be tolerated\n');
       // Without --broker, the CLI finds the broker through the run file in this directory.
       const { stdout } = await sandbox.run(['status']);
       expect(stdout).toContain('cluster  demo: healthy\n');

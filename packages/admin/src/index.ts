@@ -68,7 +68,7 @@ export { describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';
 export { getConnectOptions, withProbe } from './node-probe.ts';
 export type { Credentials, NodeAccess } from './node-probe.ts';
-export { listProxies } from './proxies/list-proxies.ts';
+export { listProxies, warnOfLastSpare } from './proxies/list-proxies.ts';
 export type { ProxyInfo, ProxyState } from './proxies/list-proxies.ts';
 export { registerProxy, removeProxy } from './proxies/register-proxy.ts';
 export type { RegisteredProxy, RegisterProxyOptions } from './proxies/register-proxy.ts';
@@ -94,8 +94,8 @@ export {
   getOwnedSlots,
 } from './slot-ranges.ts';
 export type { NodeMigration } from './slot-ranges.ts';
-export { checkHosts } from './status/check-hosts.ts';
-export type { HostCheck } from './status/check-hosts.ts';
+export { findMargin } from './status/margin.ts';
+export type { ComponentMargin, Margin } from './status/margin.ts';
 export type { ClusterChange, ClusterEvent } from './status/cluster-events.ts';
 export { getStatus } from './status/get-status.ts';
 export type { ClusterStatus, Status, StatusOptions } from './status/get-status.ts';

@@ -48,7 +48,7 @@ export function createLayout(proxyCount: number, network = '10.0.0'): Layout {
   });
   return {
     epoch: 5,
-    clusters: new Map([[DEMO, {} as ClusterMeta]]),
+    clusters: new Map([[DEMO, { config: {} } as ClusterMeta]]),
     proxies,
     shards: numberShards(proxies.flatMap(({ nodes }) => nodes)),
   };

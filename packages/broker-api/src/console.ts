@@ -18,6 +18,8 @@ export interface BrokerConsole {
   start(host: ConsoleHost): void;
   /** Called before the broker stops serving. It must end all requests of the console to the broker. */
   stop(): void;
+  /** Returns, for the broker's metrics, which components would survive the failure of any one host. Empty if unknown. */
+  getRedundancy?(): readonly { readonly kind: string; readonly isRedundant: boolean }[];
 }
 
 /** What a broker provides to its console. */

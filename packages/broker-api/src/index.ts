@@ -11,7 +11,13 @@ export type {
 export { AUDIT_TEXT_LENGTH_MAX, auditEntrySchema } from './contract/audit.ts';
 export type { AuditEntry, AuditQuery } from './contract/audit.ts';
 export type { BackupReport, BackupStatus, StoredBackup } from './contract/backups.ts';
-export type { BrokerConfig, RunningBroker } from './contract/broker.ts';
+export { controlMembersSchema } from './contract/broker.ts';
+export type {
+  BrokerConfig,
+  ControlMember,
+  ControlPlane,
+  RunningBroker,
+} from './contract/broker.ts';
 export { fitsInMemory, getFreeBytes } from './contract/clusters.ts';
 export type { ClusterInfo, ClusterMemory, ConfigChanges } from './contract/clusters.ts';
 export { BLOCKED_REASONS, parseMassFailure } from './contract/failures.ts';

@@ -23,6 +23,7 @@ import type { BrokerStats } from './store/metric-definitions.ts';
 import { BrokerMetrics } from './store/metrics.ts';
 import type { Mutation } from './store/mutation.ts';
 import { isShared } from './persistence/meta-storage.ts';
+import { MemberWatch } from './store/member-watch.ts';
 import { ReporterRegistry } from './store/reporter-registry.ts';
 import { Replicator } from './store/standby-push.ts';
 import { RoleRecovery } from './store/role-recovery.ts';
@@ -77,6 +78,7 @@ export function createBroker(options: BrokerOptions = {}): Broker {
 }
 
 interface Components {
+  readonly reporters: ReporterRegistry;
   readonly app: FastifyInstance;
   readonly runner: StoreRunner;
   readonly replicator: Replicator;
@@ -99,6 +101,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   #isStarted = false;
   #running: Components | null = null;
   #stopping: Promise<void> | null = null;
+  readonly #memberWatch = new MemberWatch();
   readonly #destroyed = new AbortController();
   #port: number;
 
@@ -173,6 +176,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     this.#mount.open(running.app);
     running.replicator.start();
     if (isShared(storage)) storage.announce(this.#advertisedUrl ?? '');
+    void this.#memberWatch.run(this.#options, running.reporters, this.#advertisedUrl);
     const epoch = running.runner.state.globalEpoch;
     logger.info(hasPort ? { address: this.address, epoch } : { epoch }, 'broker ready');
     return this;
@@ -270,6 +274,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const { app, runner, replicator, metrics, audit, forwarding, recovery } = running;
     replicator.stop();
     recovery.stop();
+    this.#memberWatch.stop();
     this.#console?.stop();
     await Promise.all([this.#mount.close(), app.close()]);
     await runner.drain();
@@ -318,7 +323,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const hub = createWatchHub(initial, options);
     const metrics = new BrokerMetrics({
       storage,
-      stats: () => getStats(options, { runner, hub, reporters, recovery }),
+      stats: () => getStats(options, { runner, hub, reporters, recovery }, this.#memberWatch),
       connectionCount: () => countConnections(app),
     });
     const onMutation = (mutation: Mutation): void => {
@@ -351,6 +356,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       scaleJobs,
       measuredClusters: new Set<ClusterName>(),
       reporters,
+      memberWatch: this.#memberWatch,
       recovery,
       metrics,
       audit,
@@ -366,7 +372,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     app.addHook('preClose', async () => spares.stop());
     this.#closeConnectionsWhenClosing(app);
     const forwarding = this.#installForwarding(app);
-    return { app, runner, replicator, metrics, audit, recovery, forwarding };
+    return { app, runner, replicator, metrics, audit, recovery, forwarding, reporters };
   }
 
   #installForwarding(app: FastifyInstance): Forwarding | null {
@@ -386,13 +392,14 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
 }
 
 function getStats(
-  { tls, clock }: ResolvedBrokerOptions,
+  { tls, clock, console }: ResolvedBrokerOptions,
   parts: {
     runner: StoreRunner;
     hub: WatchHub;
     reporters: ReporterRegistry;
     recovery: RoleRecovery;
   },
+  { members }: MemberWatch,
 ): BrokerStats {
   const { runner, hub, reporters, recovery } = parts;
   return {
@@ -403,6 +410,8 @@ function getStats(
     hasDifferingRoles: recovery.differences !== null,
     coordinatorCount: reporters.listActive().length,
     suspendedCoordinatorCount: reporters.listSuspended().length,
+    members: members ?? [],
+    redundancy: console?.getRedundancy?.() ?? [],
     queueLength: runner.queueLength,
     watcherCount: hub.watcherCount,
     certificateExpiresAt: tls.expiresAt,

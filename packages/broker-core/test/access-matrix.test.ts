@@ -28,6 +28,7 @@ const PUBLIC: Routes = ['health', 'ready', 'openApi'];
 const READ_FILTERED: Routes = [
   'version',
   'brokers',
+  'members',
   'certificate',
   'epoch',
   'topology',
@@ -111,7 +112,7 @@ const GRANTS: Readonly<Record<string, readonly [TokenGrant, Routes]>> = {
   ],
   operate: [
     { role: 'operate', clusters: null },
-    [...READ_FILTERED, ...READ_ONE, ...READ_ALL, ...OPERATE_ONE],
+    [...READ_FILTERED, ...READ_ONE, ...READ_ALL, ...OPERATE_ONE, 'forgetMember'],
   ],
   admin: [{ role: 'admin', clusters: null }, ADMIN_ALL],
   'read-demo': [{ role: 'read', clusters: [DEMO] }, [...READ_FILTERED, ...READ_ONE]],

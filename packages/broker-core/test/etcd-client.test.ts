@@ -57,7 +57,12 @@ describe.skipIf(findEtcd() === null)(
       const { id, ...learner } = (await client.addLearner(second.peerUrl)).find(
         (each) => each.isLearner,
       )!;
-      expect(learner).toEqual({ name: '', peerUrls: [second.peerUrl], isLearner: true });
+      expect(learner).toEqual({
+        name: '',
+        peerUrls: [second.peerUrl],
+        clientUrls: [],
+        isLearner: true,
+      });
       await expect(client.addLearner('http://127.0.0.1:1')).rejects.toThrow('too many learner');
       await expect(client.promoteMember(id)).rejects.toThrow('in sync with leader');
       await second.start({ added: true });
@@ -68,6 +73,7 @@ describe.skipIf(findEtcd() === null)(
         ...learner,
         id,
         name: 'm1',
+        clientUrls: [expect.any(String)],
         isLearner: false,
       });
       await connect({ endpoints: endpoints.toReversed() }).moveLeader(id);

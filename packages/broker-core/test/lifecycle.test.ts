@@ -330,7 +330,7 @@ describe('stopping', () => {
     const client = createBrokerClient({ brokers: [broker.address] });
     await addProxies(client, 1);
     expect(sockets()).not.toEqual(before);
-    expect(timers).toBe(1);
+    expect(timers).toBe(2);
     await client.close();
     await broker.close();
     await expect.poll(sockets).toEqual(before);

@@ -119,6 +119,8 @@ const CALLS: readonly Call[] = [
   ['health', 200],
   ['ready', 200],
   ['brokers', 200],
+  ['members', 200],
+  ['forgetMember', 200, {}, { name: 'c1' }],
   ['certificate', 200],
   ['proxyStatus', 200, { address: '10.0.0.1:6001' }],
   ['proxyStatus', 404, { address: '10.9.9.9:6001' }],

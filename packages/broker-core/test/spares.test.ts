@@ -1,6 +1,5 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { findMisfit, type NodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
-import { findMisfit } from '../src/core/placement/server-fit.ts';
 import type { ServerProfile } from '../src/index.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
 import { address, DEMO, proxyAt } from './store-fixture.ts';

@@ -80,6 +80,7 @@ export type {
   ServerState,
   ServerUsage,
 } from './umctl/proxy-report.ts';
+export { findMisfit, getReleaseKey, type ServerProfile } from './umctl/server-fit.ts';
 export { formatRelease, parseServerUsage } from './umctl/server-usage.ts';
 export { buildSetCluster, buildSetRepl } from './umctl/build-commands.ts';
 export type { CommandOptions } from './umctl/build-commands.ts';

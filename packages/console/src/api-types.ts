@@ -133,6 +133,16 @@ export interface Overview {
     readonly critical: number;
   };
   readonly hostCount: number;
+  /** What could fail now without an outage. `null` if unknown, or if the caller is limited to clusters. */
+  readonly margin: {
+    readonly summary: string;
+    readonly components: readonly {
+      kind: string;
+      up: number;
+      total: number;
+      isRedundant: boolean;
+    }[];
+  } | null;
   /** Running and recent actions of this console, newest first. */
   readonly operations: readonly Operation[];
 }

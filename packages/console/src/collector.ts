@@ -1,6 +1,8 @@
 import {
   ClusterMonitor,
   createClusterAccess,
+  findMargin,
+  type Margin,
   type AccessOptions,
   type ClusterView as MonitoredCluster,
   type MonitorView,
@@ -38,6 +40,7 @@ export interface ClusterFrame {
 /** One update of the collector, from which all views are built. */
 export interface Frame extends Omit<MonitorView, 'clusters' | 'snapshot'> {
   readonly snapshot: Snapshot;
+  readonly margin: Margin | null;
   readonly clusters: ReadonlyMap<string, ClusterFrame>;
 }
 
@@ -84,6 +87,11 @@ export class Collector {
     if (this.#frame === null || isStale) await this.#waitForFrame();
     if (this.#frame !== null) return this.#frame;
     throw new ConsoleError('LOADING', 'the console is still collecting its first data');
+  }
+
+  /** The latest margin, or `null` while nothing is collected. Reading it does not count as an open page. */
+  get margin(): Margin | null {
+    return (this.#running && this.#frame?.margin) ?? null;
   }
 
   get #isWatched(): boolean {
@@ -152,7 +160,8 @@ export class Collector {
       const migration = plan === null ? last : trackMigrations(last, view, plan, migrations);
       clusters.set(cluster, { monitored, createdAt, migration, history, sampler });
     }
-    this.#frame = { ...view, snapshot, clusters };
+    const margin = view.brokerError === null ? findMargin(snapshot) : null;
+    this.#frame = { ...view, margin, snapshot, clusters };
     this.#publishedAt = this.#host.clock.monotonicMs();
     for (const wake of this.#waiters) wake();
     await this.#sampleHeat(this.#frame);

@@ -49,6 +49,7 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
       }
       services = startServices(host, controller.signal);
     },
+    getRedundancy: () => services?.collector.margin?.components ?? [],
     stop: () => {
       controller.abort();
       services = null;

@@ -12,6 +12,7 @@ import {
   rebalanceCluster,
   scaleCluster,
   undrainProxy,
+  warnOfLastSpare,
   type AdminOptions,
   type ScalingEvent,
 } from '@undermoon/admin';
@@ -88,6 +89,7 @@ async function planCreate({ broker }: Admin, { cluster, nodes }: Of<'create'>): 
     cluster,
     summary: `Create cluster ${cluster} with ${nodes} Redis servers on ${nodes / 2} proxies.`,
     steps: listSteps(plan),
+    warnings: await warnOfLastSpare({ broker, proxies: plan.addedProxies }),
     command: `undermoon cluster create ${cluster} --nodes ${nodes}`,
     run: async (admin) => {
       const { proxies, existingKeys } = await createCluster({ ...admin, cluster, nodes });
@@ -122,6 +124,7 @@ async function planScale(admin: Admin, { cluster, nodes }: Of<'scale'>): Promise
     ...common,
     summary: `Scale cluster ${cluster} from ${nodeNumber} to ${nodes} Redis servers, and migrate ${plan.slotCount} slots.`,
     steps,
+    warnings: await warnOfLastSpare({ broker, proxies: plan.addedProxies }),
     run: async (caller, onProgress) => {
       await scaleCluster({ ...caller, cluster, nodes, onProgress });
       return `Cluster ${cluster} has ${nodes} Redis servers.`;
@@ -232,7 +235,7 @@ async function planFailover({ broker }: Admin, action: Of<'failover'>): Promise<
     warnings: warnOfStaleReplicas(
       masters,
       force ? 'It is promoted anyway.' : 'The failover fails unless it catches up.',
-    ),
+    ).concat(node === undefined ? await warnOfLastSpare({ broker, proxies: [address] }) : []),
     risk: dataLoss === null ? undefined : { dataLoss, confirmText: node ?? address },
     command: `undermoon proxy failover ${address}${flags}`,
     run: async (admin) => {

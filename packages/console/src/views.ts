@@ -50,6 +50,7 @@ export function buildOverview(
       failed: proxies.filter(({ isFailed }) => isFailed).length,
       critical: severities.filter((severity) => severity === 'critical').length,
     },
+    margin: scope === null ? frame.margin : null,
     hostCount: new Set(proxies.map(({ host }) => host)).size,
   };
 }

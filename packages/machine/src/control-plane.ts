@@ -85,7 +85,7 @@ async function promoteLearner(machine: Machine): Promise<string | null> {
 /** Options of the operations that ask before they delete something. */
 export interface ConfirmOptions extends MachineOptions {
   /** Called once the checks have passed, except in a dry run. Reject to cancel. */
-  readonly confirm?: (() => Promise<void>) | undefined;
+  readonly confirm?: ((...warnings: string[]) => Promise<void>) | undefined;
 }
 
 /**

@@ -1,6 +1,6 @@
-import { getProxyHealth, getStatus } from '@undermoon/admin';
+import { findMargin, getProxyHealth, getStatus } from '@undermoon/admin';
 
-import { CONTROL_MACHINES, PORTS } from './layout.ts';
+import { CONTROL_MACHINES, CONTROL_SERVICES, PORTS } from './layout.ts';
 import { openMachine, runOnHost } from './machine.ts';
 
 /** A machine of the cluster. What its proxy reports is `null` if that does not reply. */
@@ -35,7 +35,7 @@ export function listMachines(): Promise<MachineList> {
     const machine = await openMachine(host);
     const addresses = await machine.listAddresses();
     const { controlMachines, address: self } = machine.state;
-    const [{ snapshot, clusters }, ...controlProblems] = await Promise.all([
+    const [{ snapshot }, ...controlProblems] = await Promise.all([
       getStatus(machine.admin),
       ...controlMachines.map((address) => machine.checkControl([address])),
     ]);
@@ -47,16 +47,17 @@ export function listMachines(): Promise<MachineList> {
       const problem = health === 'ok' ? (controlProblems[index] ?? null) : `proxy ${health}`;
       return { address, isControl: index !== -1, cluster, version, certificateExpiresAt, problem };
     });
-    const risks = [...controlProblems, ...clusters.flatMap(({ problems }) => problems)];
-    if (controlMachines.length < CONTROL_MACHINES) {
-      const candidate = machines.find(({ isControl, problem }) => !isControl && problem === null);
-      const fix = candidate
-        ? `Run "undermoon join" on ${candidate.address}`
-        : 'Join another machine';
-      risks.unshift(
-        `the control plane has ${controlMachines.length} of ${CONTROL_MACHINES} machines. ${fix}`,
-      );
-    }
-    return { self, machines, risk: risks.find((risk) => risk !== null) ?? null };
+    // The broker's own list is a few seconds behind, which matters right after a join or a removal.
+    const members = controlMachines.flatMap((name, index) =>
+      CONTROL_SERVICES.map((kind) => ({ kind, name, host: name, isUp: !controlProblems[index] })),
+    );
+    const controlPlane = snapshot.controlPlane && { ...snapshot.controlPlane, members };
+    const { risk } = findMargin({ ...snapshot, controlPlane }) ?? {
+      risk: 'see "undermoon status"',
+    };
+    if (controlMachines.length >= CONTROL_MACHINES) return { self, machines, risk };
+    const candidate = machines.find(({ isControl, problem }) => !isControl && problem === null);
+    const fix = candidate ? `Run "undermoon join" on ${candidate.address}` : 'Join another machine';
+    return { self, machines, risk: `${risk}. ${fix}` };
   });
 }

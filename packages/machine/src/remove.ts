@@ -8,6 +8,7 @@ import {
   getStatus,
   isSpare,
   isUnresponsive,
+  warnOfLastSpare,
   listProxies,
   removeProxy,
   undrainProxy,
@@ -60,7 +61,9 @@ export function removeMachine(options: RemoveOptions): Promise<boolean> {
         `${unsafe} may have the only in-sync copy of its shard. Follow the advice of "undermoon status" first`,
       );
     await requireQuorumWithout(machine, address);
-    if (!host.isDryRun) await options.confirm?.();
+    const proxies = proxy ? [proxy.address] : [];
+    if (!host.isDryRun)
+      await options.confirm?.(...(await warnOfLastSpare({ ...machine.admin, proxies })));
     const isReplaceable = !proxy?.cluster || snapshot.proxies.some(isSpare);
     if (proxy !== undefined && isReplaceable) await releaseProxy(machine, proxy);
     if (member !== undefined) {

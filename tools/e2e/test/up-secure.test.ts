@@ -142,7 +142,7 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
       return [new Set(status?.certificates.map(({ kind }) => kind)), status?.problems];
     };
     await expect.poll(fetchSummary, poll).toMatchObject([new Set(['broker', 'proxy']), []]);
-    await expect.poll(() => undermoon('check --json', viewer), poll).toContain('hostsCannotFail');
+    await expect.poll(() => undermoon('status --json', viewer), poll).toContain('criticalHosts');
     await expect(undermoon('cluster balance demo', viewer)).rejects.toThrow('--role operate');
     await undermoon('token revoke viewer');
     await expect(undermoon('status', viewer)).rejects.toThrow('invalid, expired or revoked');

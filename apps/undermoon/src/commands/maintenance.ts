@@ -87,6 +87,14 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
     run: (invocation) => runWithBroker(invocation, failover),
   },
   {
+    name: 'forget',
+    args: ['member'],
+    summary: 'Stop reporting a broker or coordinator that was removed on purpose.',
+    flags: BROKER_FLAGS,
+    examples: ['undermoon forget 10.0.0.3:7799'],
+    run: (invocation) => runWithBroker(invocation, forget),
+  },
+  {
     name: 'recover',
     args: [],
     summary: 'Rebuild broker metadata from the proxies after restoring a backup.',
@@ -150,6 +158,17 @@ async function failover({ admin, invocation }: Call): Promise<void> {
   else if (replacement === null)
     printText(`proxy ${address} is out of service; no replacement is available yet`);
   else printText(`proxy ${address} is out of service; replaced by ${replacement}`);
+}
+
+async function forget({ broker, invocation }: Call): Promise<void> {
+  const [name = ''] = invocation.args;
+  const { isForgotten } = await broker.call('forgetMember', { body: { name } });
+  if (!isForgotten) {
+    const message = `no broker or coordinator ${name} is down. Stop it, and wait until "undermoon status" reports it`;
+    throw new AdminError('REFUSED', message);
+  }
+  if (invocation.has('json')) printJson({ forgotten: name });
+  else printText(`${name} is no longer expected to run`);
 }
 
 async function recover({ admin, invocation }: Call): Promise<void> {

@@ -1,6 +1,5 @@
 import {
   AdminError,
-  checkHosts,
   checkScaleIn,
   countTaggedSlots,
   formatSlots,
@@ -9,6 +8,7 @@ import {
   rebalanceCluster,
   removeFreeNodes,
   scaleCluster,
+  warnOfLastSpare,
   type ScalingEvent,
   type ScalingOptions,
 } from '@undermoon/admin';
@@ -147,17 +147,6 @@ export const SCALE_COMMANDS: readonly Command[] = [
       'undermoon cluster migrations demo --speed 100',
     ],
     run: (invocation) => runWithBroker(invocation, manageMigrations),
-  },
-  {
-    name: 'check',
-    args: [],
-    summary: 'List the hosts whose failure a cluster could not tolerate right now.',
-    details:
-      'Checks that a spare proxy could replace each host and that every replica is in sync.\n' +
-      'Warns if the brokers would not survive the loss of a host, or if both proxies of a chunk are in one zone.',
-    flags: BROKER_FLAGS,
-    examples: ['undermoon check'],
-    run: (invocation) => runWithBroker(invocation, check),
   },
 ];
 
@@ -391,30 +380,13 @@ async function describeIdleCluster(broker: BrokerClient, name: ClusterName): Pro
   return `${text}; ${free} of its nodes own no slots. Run "undermoon cluster rebalance ${name}" to assign slots to them, or "remove-free" to remove them in groups of four`;
 }
 
-async function check({ admin, invocation }: Call): Promise<void> {
-  const { hostsCannotFail, clusters, warnings } = await checkHosts(admin);
-  if (invocation.has('json')) return printJson({ hostsCannotFail, clusters, warnings });
-  if (hostsCannotFail.length === 0) {
-    const isBrokerAtRisk = warnings.some(({ code }) => code !== 'CHUNK_IN_ONE_ZONE');
-    const exception = isBrokerAtRisk ? ", except for the broker's" : '';
-    printText(`the failure of any single host can be tolerated${exception}`);
-  } else {
-    const reasonLabels = { NO_REPLACEMENT: 'no free proxy to replace it', LAST_COPY: 'last copy' };
-    const rows = clusters.flatMap(({ name, hosts }) =>
-      hosts.map(({ host, reason }) => [host, name, reasonLabels[reason]]),
-    );
-    const bare = clusters.length === 0 ? hostsCannotFail.map((host) => [host, '', '']) : rows;
-    printText(formatTable(['MUST NOT FAIL', 'CLUSTER', 'REASON'], bare));
-  }
-  for (const warning of warnings) printText(formatWarning(warning));
-}
-
 async function preview(
   { broker, invocation }: Call,
   change: ClusterChange,
   desiredNodes?: number,
 ): Promise<void> {
   const plan = await broker.previewChange(change);
+  const warnings = await warnOfLastSpare({ broker, proxies: plan.addedProxies });
   if (invocation.has('json')) {
     const { addedProxies, removedProxies, nodeNumber, slotCount } = plan;
     const migrations = plan.tasks.map(toTaskJson);
@@ -425,6 +397,7 @@ async function preview(
       removedProxies,
       slotCount,
       migrations,
+      warnings,
     });
     return;
   }
@@ -439,7 +412,7 @@ async function preview(
   }
   const surplus = plan.nodeNumber - (desiredNodes ?? plan.nodeNumber);
   if (surplus > 0) lines.push(`${surplus} nodes would be left without slots and removed`);
-  printText(lines.join('\n'));
+  printText([...lines, ...warnings.map((message) => formatWarning({ message }))].join('\n'));
 }
 
 const TASK_HEAD: readonly string[] = ['FROM', 'TO', 'COUNT', 'SLOTS'];

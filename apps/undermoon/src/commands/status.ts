@@ -98,6 +98,7 @@ function toStatusJson(url: string, status: Status): unknown {
   return {
     broker: { url, isAvailable: true, version: status.brokerVersion, running: status.brokers },
     problems: status.problems,
+    margin: status.margin,
     certificates: status.certificates,
     coordinators: { massFailures },
     epoch,
@@ -122,6 +123,7 @@ function formatStatus(url: string, status: Status, style: TextStyle): string {
       ...formatBrokers(status, style),
       ...formatCertificates(status),
       `epoch    ${snapshot.epoch}`,
+      ...formatMargin(status, style),
       ...(isComplete && snapshot.clusters.length === 0 ? [NO_CLUSTERS] : []),
       ...(isComplete && snapshot.proxies.length === 0 ? [NO_PROXIES] : []),
     ],
@@ -146,6 +148,17 @@ function formatBrokers({ brokers }: Status, { columns }: TextStyle): string[] {
     isLeader ? `${address} (leader)` : address,
   );
   return wrap(INDENT, `${brokers.length} running: ${names.join(', ')}`, columns);
+}
+
+function formatMargin({ margin, clusters }: Status, { columns }: TextStyle): string[] {
+  if (margin === null || clusters.length === 0) return [];
+  const counts = margin.components.map(
+    ({ kind, up, total }) => `${kind === 'etcd' ? kind : `${kind}s`} ${up}/${total}`,
+  );
+  return [
+    ...wrap('margin   ', margin.summary, columns),
+    ...wrap(INDENT, counts.join(', '), columns),
+  ];
 }
 
 function formatCertificates({ certificates }: Status): string[] {

@@ -99,8 +99,8 @@ Copy ${PATHS.backupKey} to a safe place outside the cluster. Nothing can be rest
 
 export const remove: Action = async (invocation, options) => {
   const [address = ''] = invocation.args;
-  const confirm = (): Promise<void> =>
-    requireConfirmation(invocation, `Remove machine ${address}?`);
+  const confirm = (...warnings: string[]): Promise<void> =>
+    requireConfirmation(invocation, [...warnings, `Remove machine ${address}?`].join(' '));
   if (!(await machine.removeMachine({ ...options, address, confirm }))) {
     const fix =
       'Join a machine with "undermoon machine invite", then repeat this command unless it has the same address';
@@ -183,7 +183,7 @@ ${formatRisk(result)}
 }
 
 function formatRisk({ risk }: machine.MachineList): string {
-  return risk === null ? 'Any one machine can fail.' : `No machine may fail now: ${risk}.`;
+  return risk === null ? 'Any one machine can fail.' : `Not every machine may fail now: ${risk}.`;
 }
 
 function formatInvitation({ name, token, expiresAt }: machine.Invitation): string {

@@ -1,4 +1,3 @@
-import type { ResourceCheck } from '@undermoon/broker-api/client';
 import {
   formatRelease,
   getAddressHost,
@@ -9,6 +8,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
+import { listIrreplaceable } from '../status/margin.ts';
 import { sum } from '../status/rates.ts';
 import { createProblem, nameFirst, type Problem, type Severity } from '../status/problem.ts';
 import { isDevelopmentSetup, listChunks } from '../status/redundancy.ts';
@@ -37,7 +37,6 @@ type Server = Located & ServerUsage & { readonly peer: string | null; readonly r
 
 interface Evidence {
   readonly snapshot: Snapshot;
-  readonly resources: ResourceCheck;
   /** The proxies that have reported, including spares, which can join a cluster at any time. */
   readonly proxies: readonly Proxy[];
   /** The Redis servers of clusters that their proxies have reported on. */
@@ -73,7 +72,7 @@ export const CHECKS: readonly Check[] = [
   { name: 'backup', codes: ['BACKUP_STALE'], run: checkBackup },
   { name: 'limits', codes: [], run: checkLimits },
   { name: 'memory', codes: ['MEMORY_FULL', 'MEMORY_HIGH'], run: checkMemory },
-  { name: 'capacity', codes: ['SPARE_UNREACHABLE'], run: checkCapacity },
+  { name: 'capacity', codes: ['SPARE_UNREACHABLE', 'SPARE_UNUSABLE'], run: checkCapacity },
   {
     name: 'placement',
     codes: ['SINGLE_BROKER', 'BROKERS_SHARE_HOST', 'CHUNK_IN_ONE_ZONE'],
@@ -92,11 +91,7 @@ export const CHECKS: readonly Check[] = [
 ];
 
 /** Extracts what the checks need from a snapshot. */
-export function collectEvidence(
-  snapshot: Snapshot,
-  resources: ResourceCheck,
-  later?: Snapshot,
-): Evidence {
+export function collectEvidence(snapshot: Snapshot, later?: Snapshot): Evidence {
   const proxies = snapshot.proxies.flatMap(({ address, cluster, report, isFailed }) =>
     report === undefined || isFailed ? [] : [{ ...report, address, cluster }],
   );
@@ -105,8 +100,8 @@ export function collectEvidence(
       cluster === null || usage === null ? [] : [{ ...usage, address, peer, role, cluster }],
     ),
   );
-  const laterServers = later === undefined ? [] : collectEvidence(later, resources).servers;
-  return { snapshot, resources, proxies, servers, laterServers };
+  const laterServers = later === undefined ? [] : collectEvidence(later).servers;
+  return { snapshot, proxies, servers, laterServers };
 }
 
 /** Creates one finding per cluster that has affected servers or proxies. */
@@ -153,7 +148,7 @@ function checkVersions({ snapshot, servers }: Evidence): Outcome {
     findings.push(
       createProblem('PROXY_VERSIONS_DIFFER', 'warning', running[0]?.address ?? '', {
         message: `the proxies run different versions of undermoon: ${versions.join(', ')}`,
-        fix: 'Install one version everywhere. Restart the spares, and the other proxies with "undermoon upgrade <cluster>"',
+        fix: 'Install one version everywhere. Restart the spares, and the other proxies with "undermoon upgrade <cluster>". On joined machines, run "undermoon machine upgrade" instead',
       }),
     );
   }
@@ -203,7 +198,7 @@ function checkBackup(evidence: Evidence): Outcome {
       return createProblem('NO_BACKUP', isCache ? 'info' : 'warning', cluster, {
         cluster,
         message: `cluster ${cluster} has no backup, so deleted or lost data cannot be restored`,
-        fix: `Run "undermoon backup init ${cluster} <location> --key-file <file>", then keep "undermoon backup run ${cluster} <location> --key-file <file>" running`,
+        fix: `Run "undermoon backup init ${cluster} <location> --key-file <file>", then keep "undermoon backup run ${cluster} <location> --key-file <file>" running. On joined machines, run "undermoon machine backup <location>" instead`,
       });
     });
   const current = backups.filter(({ isStale }) => !isStale).length;
@@ -291,18 +286,16 @@ function checkMemory({ servers }: Evidence): Outcome {
   return { summary, findings };
 }
 
-function checkCapacity({ snapshot, resources }: Evidence): Outcome {
-  const affected = resources.clusters.flatMap(({ name: cluster, hosts }) =>
-    hosts
-      .filter(({ reason }) => reason === 'NO_REPLACEMENT')
-      .map(({ host }) => ({ address: host, cluster })),
-  );
+function checkCapacity({ snapshot }: Evidence): Outcome {
+  const hosts = groupBy(listIrreplaceable(snapshot), ({ cluster, host }) => `${cluster} ${host}`);
+  const affected = [...hosts.values()].map(([{ cluster, host }]) => ({ address: host, cluster }));
   const findings = reportPerCluster('NO_SPARE', 'warning', affected, (names, { cluster }) => [
     `no spare could replace host ${names} in cluster ${cluster}, so a failover would leave shards without a replica`,
-    'Start a proxy with two Redis servers on another host, and run "undermoon proxy add <address> --redis <servers>"',
+    'Start a proxy with two Redis servers on another host, and run "undermoon proxy add <address> --redis <servers>". If the machines were joined, add one with "undermoon machine invite"',
   ]);
   const spares = snapshot.proxies.filter(isSpare);
-  return { summary: count(spares.length, 'spare proxy', 'spare proxies'), findings };
+  const caveat = snapshot.controlPlane ? '' : '; not checked with this token or broker';
+  return { summary: count(spares.length, 'spare proxy', 'spare proxies') + caveat, findings };
 }
 
 function checkPlacement({ snapshot }: Evidence): Outcome {
@@ -381,11 +374,25 @@ function checkSecurity({ snapshot, proxies }: Evidence): Outcome {
     ]),
   ];
   const [first] = findings;
-  if (first === undefined) return { summary: 'passwords and TLS are required', findings };
-  if (!isDevelopmentSetup(snapshot)) return { summary: 'not fully protected', findings };
+  const etcd = findEtcdWarnings(snapshot);
+  if (first === undefined && etcd.length === 0)
+    return { summary: 'passwords and TLS are required', findings };
+  if (first === undefined || !isDevelopmentSetup(snapshot))
+    return { summary: 'not fully protected', findings: [...findings, ...etcd] };
   const note = createProblem('DEVELOPMENT_SECURITY', 'info', first.subject, {
     message: 'passwords or TLS are not required, which is fine on loopback addresses',
     fix: 'To try them, run "undermoon up --secure"',
   });
-  return { summary: 'loopback addresses only', findings: [note] };
+  return { summary: 'loopback addresses only', findings: [note, ...etcd] };
+}
+
+function findEtcdWarnings({ controlPlane }: Snapshot): Problem[] {
+  const { hasTls = true, isAuthenticated = true } = controlPlane?.etcd ?? {};
+  if (hasTls && isAuthenticated) return [];
+  const message = isAuthenticated
+    ? 'the broker connects to etcd without TLS, which exposes its password and the metadata'
+    : `etcd needs no password or client certificate${hasTls ? '' : ' and no TLS'}, so anyone who can reach it can change the metadata`;
+  const fix =
+    'Start etcd with TLS and --client-cert-auth, and set etcd_tls, etcd_ca_file, etcd_cert_file and etcd_key_file on the brokers';
+  return [createProblem('ETCD_UNPROTECTED', 'warning', 'broker', { message, fix })];
 }

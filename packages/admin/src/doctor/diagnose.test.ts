@@ -1,4 +1,4 @@
-import type { BackupReport, BackupStatus, ResourceCheck } from '@undermoon/broker-api/client';
+import type { BackupReport, BackupStatus } from '@undermoon/broker-api/client';
 import type { ReportChange } from '@undermoon/testkit/reports';
 import { expect, it } from 'vitest';
 
@@ -8,7 +8,6 @@ import { findClusterProblems, findProblems, needsAttention } from '../status/pro
 import type { Snapshot } from '../status/snapshot.ts';
 import { runChecks } from './diagnose.ts';
 
-const NO_RISKS: ResourceCheck = { hostsCannotFail: [], clusters: [] };
 const REPORT: BackupReport = {
   archiveId: 'a1',
   location: 's3://bucket/demo',
@@ -20,17 +19,14 @@ const REPORT: BackupReport = {
 };
 const BACKUP: BackupStatus = { cluster: DEMO, isStale: false, ageMs: 0, report: REPORT };
 
-function listFindings(snapshot: Snapshot, resources = NO_RISKS): string[] {
-  return runChecks(
-    { ...snapshot, backups: snapshot.backups ?? [BACKUP] },
-    resources,
-  ).checks.flatMap(({ name, problems }) =>
-    problems.map(({ severity, code }) => `${name} ${severity} ${code}`),
+function listFindings(snapshot: Snapshot): string[] {
+  return runChecks({ ...snapshot, backups: snapshot.backups ?? [BACKUP] }).checks.flatMap(
+    ({ name, problems }) => problems.map(({ severity, code }) => `${name} ${severity} ${code}`),
   );
 }
 
 it('passes every check of a sound installation', () => {
-  const { checks } = runChecks({ ...observeLayout(createLayout(2)), backups: [BACKUP] }, NO_RISKS);
+  const { checks } = runChecks({ ...observeLayout(createLayout(2)), backups: [BACKUP] });
   expect(new Set(checks.map(({ status }) => status))).toEqual(new Set(['ok']));
 });
 
@@ -60,12 +56,21 @@ it.each<[ReportChange, string[]]>([
 it('finds missing spares, and replicas on the host of their master', () => {
   const snapshot = observeLayout(createLayout(2));
   const proxies = snapshot.proxies.map((proxy) => ({ ...proxy, host: 'a' }));
-  const hosts = [{ host: 'a', reason: 'NO_REPLACEMENT' }] as const;
-  const resources = { hostsCannotFail: ['a'], clusters: [{ name: DEMO, hosts }] };
-  expect(listFindings({ ...snapshot, proxies }, resources)).toEqual([
+  const controlPlane = { members: [], failureQuorum: 1, usesSpares: true, etcd: null };
+  expect(listFindings({ ...snapshot, proxies, controlPlane })).toEqual([
     'capacity warning NO_SPARE',
     'placement warning CHUNK_ON_ONE_HOST',
   ]);
+});
+
+it.each([
+  [true, true, []],
+  [true, false, ['security warning ETCD_UNPROTECTED']],
+  [false, true, ['security warning ETCD_UNPROTECTED']],
+])('judges etcd with TLS %s and authentication %s', (hasTls, isAuthenticated, findings) => {
+  const etcd = { hasTls, isAuthenticated };
+  const controlPlane = { members: [], failureQuorum: 1, usesSpares: false, etcd };
+  expect(listFindings({ ...observeLayout(createLayout(2)), controlPlane })).toEqual(findings);
 });
 
 it('softens production advice in a development setup, but not real problems', () => {
@@ -78,7 +83,7 @@ it('softens production advice in a development setup, but not real problems', ()
 });
 
 it('skips the checks for which no proxy has reported', () => {
-  const { checks } = runChecks(healthyCluster(), NO_RISKS);
+  const { checks } = runChecks(healthyCluster());
   const skipped = checks.filter(({ status }) => status === 'skipped').map(({ name }) => name);
   expect(skipped).toEqual(['persistence', 'limits', 'memory', 'configuration', 'security']);
 });
@@ -116,6 +121,6 @@ it.each([
     ...observeLayout(createLayout(2), { usage: { backlog: { sizeBytes, offset, time } } }),
     backups: [BACKUP],
   });
-  const { checks } = runChecks(observe(0, 0), NO_RISKS, observe(sizeBytes, elapsedMs));
+  const { checks } = runChecks(observe(0, 0), observe(sizeBytes, elapsedMs));
   expect(checks.flatMap(({ problems }) => problems.map(({ fix }) => fix))).toEqual(fixes);
 });

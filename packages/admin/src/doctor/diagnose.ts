@@ -1,5 +1,3 @@
-import type { ResourceCheck } from '@undermoon/broker-api/client';
-
 import { sleep, throwIfAborted } from '../abort.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { takeFullSnapshot, takeSnapshot } from '../status/inspector.ts';
@@ -36,25 +34,18 @@ export interface Diagnosis {
  */
 export function diagnose(options: AdminOptions): Promise<Diagnosis> {
   return runAbortable(options, [], async ({ broker, access, signal }) => {
-    const [snapshot, resources] = await Promise.all([
-      takeFullSnapshot(broker, access),
-      broker.checkResources(),
-    ]);
-    if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot, resources);
+    const snapshot = await takeFullSnapshot(broker, access);
+    if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot);
     await sleep(WRITE_SAMPLE_MS, signal);
     throwIfAborted(signal);
-    return runChecks(snapshot, resources, await takeSnapshot(broker, access));
+    return runChecks(snapshot, await takeSnapshot(broker, access));
   });
 }
 
 /** The pure part of `diagnose`. Write rates are measured between `snapshot` and `later`. */
-export function runChecks(
-  snapshot: Snapshot,
-  resources: ResourceCheck,
-  later?: Snapshot,
-): Diagnosis {
+export function runChecks(snapshot: Snapshot, later?: Snapshot): Diagnosis {
   const isDevelopment = isDevelopmentSetup(snapshot);
-  const evidence = collectEvidence(snapshot, resources, later);
+  const evidence = collectEvidence(snapshot, later);
   const known = findProblems(snapshot);
   const getCheckName = ({ code }: Problem): CheckName =>
     CHECKS.find(({ codes }) => codes.includes(code))?.name ?? 'health';

@@ -36,3 +36,25 @@ export function listProxies(options: AdminOptions): Promise<ProxyInfo[]> {
       });
   });
 }
+
+/**
+ * Returns a warning if an action would leave no spare, or else an empty list. `proxies` are the spares that it uses or
+ * removes, and the members that it replaces. Only the broker is asked, so a spare that does not fit counts too.
+ */
+export function warnOfLastSpare(
+  options: AdminOptions & { readonly proxies: readonly string[] },
+): Promise<string[]> {
+  return runAbortable(options, ['proxies'], async ({ broker }) => {
+    const { proxies, failedProxies, failures, enableOrderedProxy } = await broker.topology();
+    const usable = [...proxies.values()].filter(
+      ({ proxyAddress: address, cluster, isDrained }) =>
+        cluster !== null || !(isDrained || failedProxies.has(address) || failures.has(address)),
+    );
+    const spares = usable.filter(({ cluster }) => cluster === null);
+    const taken = usable.filter(({ proxyAddress }) => options.proxies.includes(proxyAddress));
+    if (enableOrderedProxy || spares.length === 0 || taken.length < spares.length) return [];
+    return [
+      'This takes the last spare. Until you add one, a host failure leaves shards without a replica.',
+    ];
+  });
+}

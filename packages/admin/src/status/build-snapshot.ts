@@ -46,6 +46,10 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
     massFailures,
     differences,
     backups: failures.backups,
+    controlPlane: failures.controlPlane,
+    clustersWithMaxmemory: [...layout.clusters].flatMap(([name, { config }]) =>
+      config.redis?.['maxmemory'] === undefined ? [] : name,
+    ),
     dataLosses: layout.dataLosses,
   };
 }

@@ -10,6 +10,7 @@ import { withProbe } from '../node-probe.ts';
 import { withBrokerRelay } from './broker-relay.ts';
 import { listCertificates } from './certificates.ts';
 import { takeFullSnapshot } from './inspector.ts';
+import { findMargin, type Margin } from './margin.ts';
 import { observeProxy } from './observe.ts';
 import type { Problem } from './problem.ts';
 import { findClusterProblems, findProblems, needsAttention } from './problems.ts';
@@ -44,6 +45,8 @@ export interface Status {
   readonly brokers: readonly RunningBroker[] | null;
   /** The result of `findProblems`. */
   readonly problems: readonly Problem[];
+  /** The result of `findMargin`. */
+  readonly margin: Margin | null;
   /** The TLS certificates of the proxies and of the brokers in `broker`, in the order in which they expire. */
   readonly certificates: readonly CertificateStatus[];
   readonly clusters: readonly ClusterStatus[];
@@ -79,6 +82,7 @@ export function getStatus(options: StatusOptions): Promise<Status> {
       brokerVersion,
       brokers: snapshot.deployment?.brokers ?? null,
       problems: findProblems(snapshot),
+      margin: findMargin(snapshot),
       certificates: listCertificates(snapshot),
       clusters,
       needsAttention: needsAttention(snapshot),

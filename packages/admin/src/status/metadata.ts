@@ -31,7 +31,7 @@ export interface Layout extends Pick<Snapshot, 'dataLosses'> {
 /** What the broker knows about failures. It changes without a new epoch. */
 export interface Failures extends Pick<
   Snapshot,
-  'unreadiness' | 'blocked' | 'massFailures' | 'differences' | 'backups'
+  'unreadiness' | 'blocked' | 'massFailures' | 'differences' | 'backups' | 'controlPlane'
 > {
   readonly failed: ReadonlySet<NodeAddress>;
   readonly reported: ReadonlySet<NodeAddress>;
@@ -94,31 +94,28 @@ function toFreeNode(address: NodeAddress, proxyAddress: NodeAddress): NodeMeta {
 
 /** Fetches the failed and reported proxies, the blocked failovers, the backups and the broker's own state. */
 export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
-  const [failed, reported, failovers, unreadiness, backups] = await Promise.all([
+  const [failed, reported, failovers, unreadiness, backups, members] = await Promise.all([
     broker.failedProxies(),
     broker.failures(),
     orElse({ blocked: [], massFailures: [], differences: [] }, broker.failovers()),
     orElse(null, broker.unreadiness()),
     orElse([], broker.backups()),
+    orElse(null, broker.call('members')),
   ]);
   return {
     failed: new Set(failed),
     reported: new Set(reported),
     unreadiness,
     backups,
+    controlPlane: members?.controlPlane ?? undefined,
     ...failovers,
   };
-}
-
-/** Returns `null` if the broker or its storage does not track the running brokers. */
-export function fetchRunningBrokers(broker: BrokerClient): Promise<Deployment['brokers']> {
-  return orElse(null, broker.runningBrokers());
 }
 
 /** Fetches the `Deployment`. For this, the broker connects to every proxy of every cluster. */
 export async function fetchDeployment(broker: BrokerClient): Promise<Deployment> {
   const [brokers, expiries, clusters] = await Promise.all([
-    fetchRunningBrokers(broker),
+    orElse(null, broker.runningBrokers()),
     broker.certificateExpiries(),
     broker.clusterNames(),
   ]);

@@ -7,8 +7,9 @@ import { findBackupWarnings } from './backups.ts';
 import { findCertificateWarnings, listCertificates } from './certificates.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
+import { findUnusableSpares } from './margin.ts';
 import { createProblem, sortBySeverity, type Problem } from './problem.ts';
-import { findLeaseWarnings, findRedundancyWarnings } from './redundancy.ts';
+import { findLeaseWarnings, findMemberWarnings, findRedundancyWarnings } from './redundancy.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
 import {
   getProxyHealth,
@@ -59,6 +60,8 @@ export function findProblemsWith(
       ];
     }),
     ...findDataLossProblems(snapshot),
+    ...findMemberWarnings(snapshot),
+    ...findUnusableSpares(snapshot),
     ...(snapshot.backups ?? []).flatMap(findBackupWarnings),
     ...(members.get(null) ?? []).flatMap(findSpareProblems),
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),

@@ -1,7 +1,7 @@
 import type { RunningBroker } from '@undermoon/broker-api/client';
 import { getAddressHost } from '@undermoon/cluster-meta';
 import { isLoopbackHost } from '@undermoon/runtime/node';
-import { groupBy } from '@undermoon/runtime';
+import { groupBy, quoteForShell } from '@undermoon/runtime';
 
 import { createProblem, nameFirst, type Problem } from './problem.ts';
 import type { ProxyStatus, Snapshot } from './snapshot.ts';
@@ -19,7 +19,33 @@ export function findRedundancyWarnings(
   brokers: readonly RunningBroker[] | null,
 ): Problem[] {
   if (snapshot.clusters.length === 0 || isDevelopmentSetup(snapshot)) return [];
-  return [...findBrokerWarnings(brokers ?? []), ...findZoneWarnings(snapshot)];
+  // A broker that is down has its own warning, with the right fix.
+  const isDown = snapshot.controlPlane?.members.some(
+    ({ kind, isUp }) => kind === 'broker' && !isUp,
+  );
+  return [...(isDown ? [] : findBrokerWarnings(brokers ?? [])), ...findZoneWarnings(snapshot)];
+}
+
+/** Warns about each etcd member, broker and coordinator that is down. */
+export function findMemberWarnings({ controlPlane }: Snapshot): Problem[] {
+  const members = controlPlane?.members ?? [];
+  return members.flatMap(({ kind, name, host, isUp }) => {
+    if (isUp) return [];
+    const peers = members.filter((each) => each.kind === kind);
+    const state = `${name} on ${host} is down or cut off (${peers.filter((each) => each.isUp).length} of ${peers.length} running)`;
+    if (kind === 'etcd') {
+      return createProblem('ETCD_MEMBER_DOWN', 'warning', name, {
+        message: `etcd member ${state}`,
+        fix: `Start etcd on ${host}. If it is gone for good, remove it with "etcdctl member remove <id>" (a joined machine with "undermoon machine remove ${host}"), and add another`,
+      });
+    }
+    const details = {
+      message: `${kind} ${state}`,
+      fix: `Start undermoon-${kind} on ${host}, or a replacement elsewhere. If it was removed on purpose, run "undermoon forget ${quoteForShell(name)}"`,
+    };
+    if (kind === 'broker') return createProblem('BROKER_DOWN', 'warning', name, details);
+    return createProblem('COORDINATOR_DOWN', 'warning', name, details);
+  });
 }
 
 /** Warns about proxies that use no leases, whose shards can suffer split brain in a network partition. */

@@ -1,6 +1,7 @@
 import type {
   BackupStatus,
   BlockedFailover,
+  ControlPlane,
   RunningBroker,
   SuspendedReporter,
   UserStatus,
@@ -141,6 +142,10 @@ export interface Snapshot {
   readonly dataLosses?: readonly DataLoss[] | undefined;
   /** The backups of the clusters that have an archive. */
   readonly backups?: readonly BackupStatus[] | undefined;
+  /** Absent if the broker runs undermoon 0.6, or the token is limited to clusters. */
+  readonly controlPlane?: ControlPlane | undefined;
+  /** The clusters whose settings replace the `maxmemory` of a spare that joins them. */
+  readonly clustersWithMaxmemory?: readonly ClusterName[] | undefined;
   /** Absent in the snapshots of an `Inspector`, because it takes longer to collect. */
   readonly deployment?: Deployment | undefined;
 }

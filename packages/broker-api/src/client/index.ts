@@ -1,6 +1,6 @@
 export type { AuditEntry } from '../contract/audit.ts';
 export type { BackupReport, BackupStatus } from '../contract/backups.ts';
-export type { RunningBroker } from '../contract/broker.ts';
+export type { ControlMember, ControlPlane, RunningBroker } from '../contract/broker.ts';
 export { fitsInMemory } from '../contract/clusters.ts';
 export type {
   BlockedFailover,

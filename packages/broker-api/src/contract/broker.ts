@@ -16,6 +16,36 @@ const runningBrokerSchema = wireObject({
 /** A running broker. */
 export interface RunningBroker extends z.output<typeof runningBrokerSchema> {}
 
+const controlMemberSchema = wireObject({
+  kind: z.enum(['etcd', 'broker', 'coordinator']),
+  /** The name of an etcd member, the address of a broker, or the reporter ID of a coordinator. */
+  name: z.string(),
+  /** For a coordinator, the source address of its requests. */
+  host: z.string(),
+  /** It becomes false about five seconds after a failure. */
+  isUp: z.boolean(),
+});
+
+/** A voting etcd member, a broker or a coordinator. */
+export interface ControlMember extends z.output<typeof controlMemberSchema> {}
+
+/** Parses and encodes a list of members. */
+export const controlMembersSchema = listOf<ControlMember>(controlMemberSchema);
+
+const controlPlaneSchema = wireObject({
+  /** Empty if the storage (HTTP or Kubernetes) does not track them. */
+  members: controlMembersSchema,
+  /** The fewest coordinators that can fail over a proxy. */
+  failureQuorum: z.int(),
+  /** False in ordered mode, where a failed proxy is restarted rather than replaced. */
+  usesSpares: z.boolean(),
+  /** Whether the broker connects to etcd with TLS, and with a password or a certificate. `null` without etcd. */
+  etcd: wireObject({ hasTls: z.boolean(), isAuthenticated: z.boolean() }).nullable(),
+});
+
+/** What automatic failover depends on. */
+export interface ControlPlane extends z.output<typeof controlPlaneSchema> {}
+
 const brokerConfigSchema = wireObject({
   replicaAddresses: z.array(brokerAddressSchema).max(64),
 });
@@ -63,6 +93,23 @@ export const OPERATION_ROUTES = defineRoutes('broker', {
        */
       brokers: listOf<RunningBroker>(runningBrokerSchema).nullable(),
     }),
+  },
+  members: {
+    method: 'GET',
+    path: '/api/v3/members',
+    role: 'read',
+    scope: 'filtered',
+    summary:
+      'Lists the etcd members, brokers and coordinators, including those that are down. A token that is limited to clusters gets null.',
+    response: wireObject({ controlPlane: controlPlaneSchema.nullable() }),
+  },
+  forgetMember: {
+    method: 'POST',
+    path: '/api/v3/members/forget',
+    role: 'operate',
+    summary: 'Stops listing a broker or coordinator that is down.',
+    body: wireObject({ name: z.string().max(255) }),
+    response: wireObject({ isForgotten: z.boolean() }),
   },
   certificate: {
     method: 'GET',

@@ -24,7 +24,7 @@ import {
 import { identifyCaller } from './identify-caller.ts';
 import { findDelegatingSender, isInProcess } from './in-process-client.ts';
 import { isMounted } from './mount.ts';
-import { getOrigin, getPeerAddress, getRemoteAddress } from './request-origin.ts';
+import { FORWARDED_HEADER, getOrigin, getPeerAddress, getRemoteAddress } from './request-origin.ts';
 import type { ServerContext } from './route-definition.ts';
 
 declare module 'fastify' {
@@ -163,11 +163,13 @@ async function refreshTokens({ options }: ServerContext, request: FastifyRequest
 }
 
 // Every reporter raises the quorum, so invented ones could stop all failovers.
-function trackReporter({ reporters }: ServerContext, { headers }: FastifyRequest): void {
+function trackReporter({ reporters }: ServerContext, request: FastifyRequest): void {
+  const { headers } = request;
   const reporterId = headers[REPORTER_HEADER];
   if (typeof reporterId !== 'string' || reporterId === '') return;
   const value = headers[MASS_FAILURE_HEADER];
-  reporters.markActive(reporterId);
+  const host = String(headers[FORWARDED_HEADER] ?? getPeerAddress(request));
+  reporters.markActive(reporterId, host.replace('::ffff:', ''));
   reporters.setMassFailure(reporterId, typeof value === 'string' ? parseMassFailure(value) : null);
 }
 

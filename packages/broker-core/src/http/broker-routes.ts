@@ -43,6 +43,21 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
   certificate: ({ options: { tls } }) =>
     ok({ expiresAt: tls.expiresAt === null ? null : Math.floor(tls.expiresAt / 1000) }),
 
+  async members({ caller, options: { storage, failureQuorum }, runner, memberWatch }) {
+    if (caller.clusters !== null) return ok({ controlPlane: null });
+    const store = isShared(storage) ? storage.members : undefined;
+    const members = memberWatch.members ?? (await store?.load()) ?? [];
+    const usesSpares = !runner.state.enableOrderedProxy;
+    const etcd = store?.security ?? null;
+    return ok({ controlPlane: { members, failureQuorum: failureQuorum ?? 1, usesSpares, etcd } });
+  },
+
+  forgetMember(context, { body: { name: member } }) {
+    const isForgotten = context.memberWatch.forget(member);
+    if (isForgotten) recordInAuditLog(context, { kind: 'forget-member', member });
+    return ok({ isForgotten });
+  },
+
   async metrics({ metrics }) {
     const value = (await metrics.text()) + formatMetrics(PROCESS_METRICS, undefined);
     return { ok: true, value, contentType: METRICS_CONTENT_TYPE };

@@ -232,6 +232,7 @@ const LOCAL_PATHS: ReadonlySet<string> = new Set([
 const TIMED_PATHS: ReadonlySet<string> = new Set([
   BROKER_ROUTES.failures.path,
   BROKER_ROUTES.failovers.path,
+  BROKER_ROUTES.members.path,
 ]);
 
 const DOCUMENT_PATHS: ReadonlySet<string> = new Set([

@@ -18,6 +18,7 @@ import type { DocumentCache } from '../store/document-cache.ts';
 import type { JsonDocument } from '../store/document.ts';
 import type { BrokerMetrics } from '../store/metrics.ts';
 import type { Mutation, Origin } from '../store/mutation.ts';
+import type { MemberWatch } from '../store/member-watch.ts';
 import type { ReporterRegistry } from '../store/reporter-registry.ts';
 import type { RoleRecovery } from '../store/role-recovery.ts';
 import type { ScaleJobs } from '../store/scale-jobs.ts';
@@ -35,6 +36,7 @@ export interface ServerContext {
   /** The clusters that are being measured for a rebalance plan. Each has one measurement at a time. */
   readonly measuredClusters: Set<ClusterName>;
   readonly reporters: ReporterRegistry;
+  readonly memberWatch: MemberWatch;
   readonly recovery: RoleRecovery;
   readonly metrics: BrokerMetrics;
   readonly audit: AuditLog;

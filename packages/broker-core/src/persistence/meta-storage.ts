@@ -1,4 +1,4 @@
-import type { MetaStore } from '@undermoon/broker-api';
+import type { ControlMember, ControlPlane, MetaStore } from '@undermoon/broker-api';
 
 /** Persists a broker's state. Calls to `save` never overlap. */
 export interface MetaStorage {
@@ -46,6 +46,25 @@ export interface SharedStorage extends MetaStorage {
    * with EXTERNAL or EXTERNAL_TIMEOUT.
    */
   listBrokers?(): Promise<readonly string[]>;
+  /** Omit it if the storage elects no leader. Brokers and coordinators that are down are then not reported. */
+  readonly members?: MemberStore;
+}
+
+/** Finds the members of the control plane, and remembers them across leaders. Calls reject like `refresh`. */
+export interface MemberStore {
+  readonly security: ControlPlane['etcd'];
+  /** Lists the running brokers and all members of the storage itself. */
+  survey(): Promise<readonly ControlMember[]>;
+  /** Returns the last saved list, or an empty one. */
+  load(): Promise<readonly ControlMember[]>;
+  /** Called after every survey, even if nothing has changed. */
+  save(members: readonly ControlMember[]): Promise<void>;
+}
+
+/** Describes a running member by its URL. */
+export function toMember(kind: ControlMember['kind'], url: string): ControlMember {
+  const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
+  return { kind, name: url.replace('http://', ''), host, isUp: true };
 }
 
 /** Checks whether a storage can be changed by other brokers. */

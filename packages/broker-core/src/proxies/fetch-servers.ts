@@ -1,5 +1,4 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { ServerProfile } from '../core/state/proxy-status.ts';
+import type { NodeAddress, ServerProfile } from '@undermoon/cluster-meta';
 import { fetchReport } from './fetch-report.ts';
 import type { ProxyAccess } from './proxy-command.ts';
 

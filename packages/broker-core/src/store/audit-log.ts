@@ -242,6 +242,8 @@ function formatDetail(command: AuditedCommand): string | null {
   switch (command.kind) {
     case 'change-config':
       return command.changes.map(formatChange).join(' ');
+    case 'forget-member':
+      return `member=${command.member}`;
     case 'set-config':
       return `replica_addresses=${command.replicaAddresses.join(',')}`;
     case 'failover': {

@@ -1,4 +1,4 @@
-import type { Chunk, StoredCluster } from '@undermoon/broker-api';
+import type { Chunk, ControlMember, StoredCluster } from '@undermoon/broker-api';
 import type { MetricDefinition, MetricSample } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
@@ -17,6 +17,8 @@ export interface BrokerStats {
   readonly hasDifferingRoles: boolean;
   readonly coordinatorCount: number;
   readonly suspendedCoordinatorCount: number;
+  readonly members: readonly ControlMember[];
+  readonly redundancy: readonly { readonly kind: string; readonly isRedundant: boolean }[];
   readonly queueLength: number;
   readonly watcherCount: number;
   /** Unix milliseconds, or `null` without TLS. */
@@ -134,6 +136,18 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     [],
     'Number of coordinators whose circuit breaker is open.',
     (stats) => stats.suspendedCoordinatorCount,
+  ),
+  leaderGauge(
+    'member_up',
+    ['component', 'member'],
+    '1 if an etcd member, broker or coordinator is running, 0 if it is down.',
+    ({ members }) => members.map(({ kind, name, isUp }) => [[kind, name], Number(isUp)]),
+  ),
+  leaderGauge(
+    'failure_margin',
+    ['component'],
+    '1 if a component (etcd, broker, coordinator, replica or spare) can lose any one host, otherwise 0. Needs the console.',
+    ({ redundancy }) => redundancy.map(({ kind, isRedundant }) => [[kind], Number(isRedundant)]),
   ),
   gauge('is_leader', [], '0 on a follower on etcd and on a standby broker, otherwise 1.', (stats) =>
     Number(stats.isLeader),

@@ -18,6 +18,7 @@ export interface Origin {
 export type AuditedCommand =
   | StoreCommand
   | { readonly kind: 'fetch-join-payload' }
+  | { readonly kind: 'forget-member'; readonly member: string }
   | { readonly kind: 'set-config'; readonly replicaAddresses: readonly string[] };
 
 /** A mutation that was applied or rejected. */

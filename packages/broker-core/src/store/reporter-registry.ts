@@ -1,4 +1,4 @@
-import type { SuspendedReporter, MassFailure } from '@undermoon/broker-api';
+import type { ControlMember, SuspendedReporter, MassFailure } from '@undermoon/broker-api';
 import type { Clock } from '@undermoon/runtime';
 import { REPORTERS_MAX } from '../core/state/failure-reports.ts';
 
@@ -19,24 +19,36 @@ export class ReporterRegistry {
   readonly #lastSeenAt = new Map<string, number>();
   /** The reporters that have suspended reporting, with their reason. */
   readonly #suspended = new Map<string, MassFailure>();
+  readonly #hosts = new Map<string, string>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  markActive(reporterId: string): void {
+  /** `host` is absent for undermoon 0.6.2, whose silence means nothing. */
+  markActive(reporterId: string, host?: string): void {
+    if (host !== undefined) this.#hosts.set(reporterId, host);
     this.#lastSeenAt.delete(reporterId);
     this.#lastSeenAt.set(reporterId, this.#clock.monotonicMs());
     const [oldest] = this.#lastSeenAt.keys();
     if (this.#lastSeenAt.size <= REPORTERS_MAX || oldest === undefined) return;
     this.#lastSeenAt.delete(oldest);
     this.#suspended.delete(oldest);
+    this.#hosts.delete(oldest);
   }
 
   /** Lists the IDs of the active reporters, sorted. */
   listActive(): string[] {
     const since = this.#clock.monotonicMs() - ACTIVE_MS;
     return [...this.#lastSeenAt].flatMap(([id, at]) => (at > since ? [id] : [])).toSorted();
+  }
+
+  /** Lists the active reporters that identify themselves in every request. */
+  listMembers(): ControlMember[] {
+    return this.listActive().flatMap((name) => {
+      const host = this.#hosts.get(name);
+      return host === undefined ? [] : { kind: 'coordinator', name, host, isUp: true };
+    });
   }
 
   /** Records that a known reporter has suspended reporting, or resumed it if `massFailure` is `null`. */

@@ -87,6 +87,7 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
           ),
       )}
       {cluster ? <Totals overview={overview} /> : <NoCluster />}
+      {cluster && !isStale && overview.margin && <Margin {...overview.margin} />}
       <div class="columns wide-first">
         {cluster && <TotalChart cluster={cluster.name} />}
         <RecentEvents />
@@ -198,6 +199,19 @@ function Problem({ problem }: { problem: ProblemView }) {
         {action && <ActionButton action={action} look="small" />}
       </div>
     </li>
+  );
+}
+
+function Margin({ summary, components }: NonNullable<Overview['margin']>) {
+  const badges = components.map(({ kind, up, total, isRedundant }) => (
+    <Badge key={kind} tone={up < total ? 'warning' : isRedundant ? 'ok' : 'neutral'}>
+      {kind === 'etcd' ? kind : `${capitalize(kind)}s`} {up}/{total}
+    </Badge>
+  ));
+  return (
+    <Card title="Failure margin" aside={badges}>
+      <p class="margin">{capitalize(summary)}.</p>
+    </Card>
   );
 }
 

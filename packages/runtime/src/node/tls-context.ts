@@ -78,6 +78,11 @@ export class TlsContext {
     return this.#certificates?.value.expiresAt ?? null;
   }
 
+  /** True if it has a certificate of its own to present. */
+  get hasCertificate(): boolean {
+    return this.#options.certFile !== undefined;
+  }
+
   /** Throws if `mode` accepts TLS but there is no certificate. A server calls this before it listens. */
   checkCanAccept(): void {
     if (this.mode === 'disabled' || this.#options.certFile !== undefined) return;

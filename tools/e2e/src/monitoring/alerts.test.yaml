@@ -357,6 +357,23 @@ tests:
     promql_expr_test:
       - { expr: *firing, eval_time: 15m }
 
+  - name: a dead etcd member and a lost spare warn, but a single broker does not
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - { series: 'undermoon_broker_member_up{component="etcd",member="a"}', values: 0x19 1x40 }
+      - { series: 'undermoon_broker_failure_margin{component="spare"}', values: 1x29 0x30 }
+      - { series: 'undermoon_broker_failure_margin{component="broker"}', values: 0x60 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 16m
+        exp_samples: &margin
+          - { labels: '{alertname="UndermoonFailureMarginReduced"}', value: 1 }
+      - { expr: *firing, eval_time: 25m }
+      - { expr: *firing, eval_time: 50m, exp_samples: *margin }
+
   - name: a forgotten drain warns
     interval: 1m
     input_series:

@@ -162,6 +162,24 @@ groups:
             recent writes exist only on its master.
           runbook_url: docs/operations/runbook.md#undermoonshardwithoutreplica
 
+      # A component that has had no margin for a day is assumed to be deliberate. Replicas have their own alerts.
+      - alert: UndermoonFailureMarginReduced
+        expr: |
+          (
+            min by (namespace, installation, component) (undermoon_broker_member_up) == 0
+            or max by (namespace, installation, component) (undermoon_broker_failure_margin{component!="replica"})
+              < max by (namespace, installation, component) (max_over_time(undermoon_broker_failure_margin[1d]))
+          )
+          unless on (namespace, installation) ALERTS{alertname=~"UndermoonBrokerDown|UndermoonCoordinatorsDown"}
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: An etcd member, broker, coordinator or spare is missing.
+          description: >-
+            The component "{{ $labels.component }}" has lost redundancy. Run "undermoon status" to see which hosts must
+            not fail now.
+          runbook_url: docs/operations/runbook.md#undermoonfailuremarginreduced
+
       - alert: UndermoonDrainedTooLong
         expr: |
           group by (namespace, installation, cluster, shard) (undermoon_broker_shard_replica_state{state="drained"})

@@ -1,9 +1,8 @@
 // Planned switchovers: draining a proxy and balancing a cluster.
 
 import type { Chunk } from '@undermoon/broker-api';
-import { nextEpoch, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
+import { findMisfit, nextEpoch, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
 import { canHostMasters, canSwitchOver, promote } from '../placement/promotion.ts';
-import { findMisfit } from '../placement/server-fit.ts';
 import {
   done,
   rejected,

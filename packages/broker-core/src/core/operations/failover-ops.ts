@@ -18,7 +18,7 @@ import {
   type Chunk,
   type StoredProxy,
 } from '@undermoon/broker-api';
-import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
+import { findMisfit, getReleaseKey, nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { isSpare } from '../placement/allocate.ts';
 import {
   findLaggingBlocker,
@@ -27,7 +27,6 @@ import {
   type PromotionBlocker,
 } from '../placement/promotion.ts';
 import { chooseReplacement, findFormerPartner } from '../placement/replacement.ts';
-import { findMisfit, getReleaseKey } from '../placement/server-fit.ts';
 import {
   done,
   rejected,

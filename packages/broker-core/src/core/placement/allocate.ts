@@ -18,11 +18,10 @@ import {
   type StoredCluster,
   type StoredProxy,
 } from '@undermoon/broker-api';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getReleaseKey, type NodeAddress } from '@undermoon/cluster-meta';
 import type { StoreError } from '../state/command.ts';
 import { HostPool, isInZones, type FreeHost } from './host-pool.ts';
 import { LinkTable } from './link-table.ts';
-import { getReleaseKey } from './server-fit.ts';
 import type { ServerProfiles } from '../state/proxy-status.ts';
 import { compareText, PROXIES_PER_CHUNK, type StoreState } from '../state/model.ts';
 import { listFormerShards } from '../state/former-replica.ts';

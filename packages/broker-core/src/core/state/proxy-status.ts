@@ -1,4 +1,4 @@
-import type { BackendInfo, NodeAddress, ServerUsage } from '@undermoon/cluster-meta';
+import type { BackendInfo, NodeAddress, ServerProfile } from '@undermoon/cluster-meta';
 
 /**
  * The status of one Redis server, as reported by its proxy. An undermoon 0.6.2 proxy does not monitor its servers, so
@@ -35,12 +35,6 @@ export interface ProxyStatus {
   /** `null` if the proxy did not reply, or replied with an error. */
   readonly servers: readonly BackendStatus[] | null;
 }
-
-/** What placement needs to know about a Redis server. */
-export type ServerProfile = Pick<
-  ServerUsage,
-  'engine' | 'version' | 'usedBytes' | 'maxBytes' | 'systemBytes'
->;
 
 /**
  * The servers of proxies, by proxy address and in the order of its nodes. The list is empty if the proxy cannot

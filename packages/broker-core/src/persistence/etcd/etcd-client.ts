@@ -160,6 +160,16 @@ export class EtcdClient {
     return this.#call('/v3/maintenance/status', {}, statusSchema);
   }
 
+  /**
+   * Reads a key at one URL, which needs a quorum but no administrator rights. It neither logs in nor retries.
+   * @returns The ID of the member that served the read, or `null` if it failed.
+   */
+  async probe(url: string, key: string): Promise<string | null> {
+    const text = JSON.stringify({ key: base64(key), count_only: true });
+    const status = await this.#send(url, '/v3/kv/range', text, statusSchema).catch(() => null);
+    return status?.memberId ?? null;
+  }
+
   /** Transfers leadership to a voting member. The current leader must be among the endpoints. */
   async moveLeader(id: string): Promise<void> {
     await this.#call('/v3/maintenance/transfer-leadership', { targetID: id }, z.unknown());

@@ -18,6 +18,7 @@ import {
 } from './etcd-buckets.ts';
 import { EtcdClient, EtcdFullError, type EtcdCredentials } from './etcd-client.ts';
 import { EtcdLeadership } from './etcd-leadership.ts';
+import { createMemberStore } from './etcd-members.ts';
 import {
   base64,
   endOfPrefix,
@@ -25,7 +26,7 @@ import {
   type EtcdOperation,
   type EtcdTransaction,
 } from './etcd-wire.ts';
-import type { SharedStorage, Writer } from '../meta-storage.ts';
+import type { MemberStore, SharedStorage, Writer } from '../meta-storage.ts';
 import { SerialQueue } from '../serial-queue.ts';
 
 /** Options for `etcdStorage`. */
@@ -64,6 +65,7 @@ export function etcdStorage(options: EtcdStorageOptions): SharedStorage {
 
 class EtcdStorage implements SharedStorage {
   readonly ignoresPushes = false;
+  readonly members: MemberStore;
   readonly #options: EtcdStorageOptions;
   readonly #client: EtcdClient;
   readonly #leadership: EtcdLeadership;
@@ -93,6 +95,12 @@ class EtcdStorage implements SharedStorage {
       clock,
       logger: options.logger,
       refresh: () => this.refresh(0),
+    });
+    const isAuthenticated = credentials !== null || tls?.hasCertificate === true;
+    this.members = createMemberStore(this.#client, { ...options, isAuthenticated }, async () => {
+      // This fails if etcd has lost data, in which case nothing may be written to it.
+      await this.refresh(0);
+      return this.listBrokers();
     });
   }
 

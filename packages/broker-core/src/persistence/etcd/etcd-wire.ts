@@ -59,6 +59,8 @@ export interface EtcdMember {
   /** Empty until the member has started. */
   readonly name: string;
   readonly peerUrls: readonly string[];
+  /** Empty until the member has started. */
+  readonly clientUrls: readonly string[];
   /** A learner does not vote and does not count towards the quorum. */
   readonly isLearner: boolean;
 }
@@ -75,9 +77,15 @@ const memberSchema = z
     ID: z.string(),
     name: z.string().default(''),
     peerURLs: z.array(z.string()),
+    clientURLs: z.array(z.string()).default([]),
     isLearner: z.boolean().default(false),
   })
-  .transform(({ ID, peerURLs, ...member }) => ({ id: ID, peerUrls: peerURLs, ...member }));
+  .transform(({ ID, peerURLs, clientURLs, ...member }) => ({
+    id: ID,
+    peerUrls: peerURLs,
+    clientUrls: clientURLs,
+    ...member,
+  }));
 
 /** Extracts the members from a membership response. */
 export const membersSchema: z.ZodType<EtcdMember[]> = z

@@ -1,7 +1,13 @@
 // Whether the servers of one proxy can be replicas of those of another. A full sync sends the master's snapshot as it
 // is, so a replica that cannot load it tries again for ever.
 
-import type { ServerProfile } from '../state/proxy-status.ts';
+import type { ServerUsage } from './proxy-report.ts';
+
+/** What placement needs to know about a Redis server. */
+export type ServerProfile = Pick<
+  ServerUsage,
+  'engine' | 'version' | 'usedBytes' | 'maxBytes' | 'systemBytes'
+>;
 
 /** Valkey was forked from this release of Redis, and cannot load the snapshots of later ones. */
 const FORK_RELEASE = 7002;

@@ -1,0 +1,100 @@
+import type { ControlMember } from '@undermoon/broker-api/client';
+import type { ReportChange } from '@undermoon/testkit/reports';
+import { expect, it } from 'vitest';
+
+import { createLayout, observeLayout } from '../../test/reports.ts';
+import { findMargin } from './margin.ts';
+import { findProblems, needsAttention } from './problems.ts';
+import type { ProxyStatus, Snapshot } from './snapshot.ts';
+
+const SAFE = 'any one host can fail without an outage';
+
+/** Three hosts, each with a whole control plane. The third has the spare, and `report` changes the first. */
+function install(
+  changes: Record<string, Partial<ControlMember> & Partial<ProxyStatus>> = {},
+  report: ReportChange = {},
+  failureQuorum = 1,
+): Snapshot {
+  const layout = createLayout(3);
+  const assignments = layout.proxies.map((proxy, index) =>
+    index < 2
+      ? createLayout(2).proxies[index]!
+      : { ...proxy, cluster: null, nodes: proxy.nodes.map((node) => ({ ...node, peers: [] })) },
+  );
+  const snapshot = observeLayout({ ...layout, proxies: assignments }, report);
+  const members = (['etcd', 'broker', 'coordinator'] as const).flatMap((kind) =>
+    [1, 2, 3].map((n) => ({
+      kind,
+      name: kind + n,
+      host: `10.0.0.${n}`,
+      isUp: true,
+      ...changes[kind + n],
+    })),
+  );
+  const proxies = snapshot.proxies.map((proxy, index) => ({
+    ...proxy,
+    ...changes[`proxy${index + 1}`],
+  }));
+  return {
+    ...snapshot,
+    proxies,
+    controlPlane: { members, failureQuorum, usesSpares: true, etcd: null },
+  };
+}
+
+const DOWN = { isUp: false };
+
+it.each<[Parameters<typeof install>[0], string]>([
+  [{}, SAFE],
+  [{ broker1: DOWN, coordinator2: DOWN }, SAFE],
+  [{ etcd3: DOWN }, 'losing host-1 or host-2 would leave etcd without a quorum'],
+  [{ etcd2: DOWN, etcd3: DOWN }, 'the installation has etcd without a quorum'],
+  [{ etcd3: { host: '10.0.0.1' } }, 'losing host-1 would leave etcd without a quorum'],
+  [{ broker1: DOWN, broker2: { host: '10.0.0.3' } }, 'losing host-3 would leave no broker'],
+  [{ coordinator1: DOWN, coordinator2: DOWN }, 'losing host-3 would leave too few coordinators'],
+  [{ proxy2: { epoch: null } }, 'losing host-1 would leave a shard without an in-sync copy'],
+  [{ proxy3: { epoch: null } }, `${SAFE}; no spare could replace host-1 or host-2`],
+])('judges %j', (changes, summary) => {
+  expect(findMargin(install(changes))?.summary).toBe(summary);
+});
+
+it('counts neither a replica nor a spare on the same host', () => {
+  for (const [proxy, kind] of [
+    ['proxy2', 'replica'],
+    ['proxy3', 'spare'],
+  ] as const) {
+    expect(findMargin(install({ [proxy]: { host: 'host-1' } }))?.components).toContainEqual(
+      expect.objectContaining({ kind, isRedundant: false }),
+    );
+  }
+});
+
+it('respects a fixed failure quorum', () => {
+  expect(findMargin(install({ coordinator1: DOWN }, {}, 2))?.risk).toContain(
+    'too few coordinators',
+  );
+});
+
+it('claims nothing that it cannot know', () => {
+  expect(findMargin({ ...install(), controlPlane: undefined })).toBeNull();
+  expect(findMargin({ ...install(), unreadiness: 'no leader' })).toBeNull();
+  expect(findMargin(install({ proxy1: { requiresAuth: true } }))).toBeNull();
+});
+
+it('warns about each member that is down', () => {
+  const snapshot = install({ etcd1: DOWN, broker2: DOWN, coordinator3: DOWN });
+  expect(findProblems(snapshot).map(({ code, subject }) => `${code} ${subject}`)).toEqual([
+    'ETCD_MEMBER_DOWN etcd1',
+    'BROKER_DOWN broker2',
+    'COORDINATOR_DOWN coordinator3',
+  ]);
+  expect(needsAttention(snapshot)).toBe(false);
+});
+
+it('does not count a spare with an older Redis', () => {
+  const newer = { usage: { version: '8.0.1' } };
+  expect(findMargin(install({}, newer))?.summary).toBe(`${SAFE}; no spare could replace host-2`);
+  expect(findProblems(install({ proxy2: { nodes: [] } }, newer))).toContainEqual(
+    expect.objectContaining({ code: 'SPARE_UNUSABLE', subject: '10.0.0.3:6001' }),
+  );
+});

@@ -1,0 +1,42 @@
+import { controlMembersSchema, encodePayload, parsePayloadText } from '@undermoon/broker-api';
+import { toMember, type MemberStore } from '../meta-storage.ts';
+import type { EtcdClient } from './etcd-client.ts';
+
+/** Keeps the members under their own key. They are advisory, so writes are not fenced and a damaged list is replaced. */
+export function createMemberStore(
+  client: EtcdClient,
+  options: { prefix: string; endpoints: readonly string[]; isAuthenticated: boolean },
+  listBrokers: () => Promise<readonly string[]>,
+): MemberStore {
+  const { prefix, endpoints, isAuthenticated } = options;
+  const key = `${prefix}members`;
+  const hasTls = endpoints.every((url) => url.startsWith('https:'));
+  let saved = '';
+  return {
+    security: { hasTls, isAuthenticated },
+    async survey() {
+      const [brokers, members] = await Promise.all([listBrokers(), client.listMembers()]);
+      const voters = members.filter(({ isLearner }) => !isLearner);
+      // A member may advertise a URL that the broker cannot reach, or that would expose its token.
+      const urls = [...new Set([...endpoints, ...voters.flatMap(({ clientUrls }) => clientUrls)])];
+      const safe = urls.filter((url) => !hasTls || url.startsWith('https:'));
+      const serving = await Promise.all(safe.map((url) => client.probe(url, key)));
+      const etcd = voters.map(({ id, name, peerUrls: [url = ''] }) => ({
+        ...toMember('etcd', url),
+        name: name || url,
+        isUp: serving.includes(id),
+      }));
+      return [...etcd, ...brokers.map((url) => toMember('broker', url))];
+    },
+    async load() {
+      saved = (await client.getPrefix(key)).get(key) ?? '[]';
+      const parsed = parsePayloadText(controlMembersSchema, saved);
+      return parsed.ok ? parsed.value : [];
+    },
+    async save(members) {
+      const text = JSON.stringify(encodePayload(controlMembersSchema, [...members]));
+      if (text !== saved) await client.put(key, text);
+      saved = text;
+    },
+  };
+}
