@@ -137,6 +137,7 @@ export type { MonitorOptions } from './monitor/cluster-monitor.ts';
 export type {
   ClusterSummary,
   ClusterView,
+  ErrorRate,
   MigrationView,
   MonitorView,
   ShardMember,

@@ -68,14 +68,21 @@ export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';
 export { estimateCopiedFraction } from './umctl/migration-progress.ts';
 export type { MigrationProgress } from './umctl/migration-progress.ts';
+export { encodeSlowEntries, parseSlowEntries, type SlowEntry } from './umctl/slow-entries.ts';
 export { parseNodeSlots } from './umctl/node-slots.ts';
 export type { NodeSlotsReply } from './umctl/node-slots.ts';
-export { encodeProxyReport, LATENCY_BOUNDS_MS, parseProxyReport } from './umctl/proxy-report.ts';
+export {
+  encodeProxyReport,
+  LATENCY_BOUNDS_MS,
+  parseProxyReport,
+  RECENT_SECONDS,
+} from './umctl/proxy-report.ts';
 export type {
   BackendTraffic,
   ErrorClass,
   LatencyHistogram,
   ProxyReport,
+  RecentCount,
   ServerReport,
   ServerState,
   ServerUsage,

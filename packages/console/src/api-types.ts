@@ -237,6 +237,15 @@ export interface ClusterView {
   readonly summary: ClusterSummary;
   readonly problems: readonly ProblemView[];
   readonly shards: readonly ShardView[];
+  /** The most frequent first, like `errors`. */
+  readonly commands: readonly { readonly name: string; readonly perSecond: number }[];
+  /** The error replies of the last eight seconds, with the most affected users and shards first. */
+  readonly errors: readonly {
+    readonly type: string;
+    readonly perSecond: number;
+    readonly users: readonly string[];
+    readonly shards: readonly number[];
+  }[];
   /** Running ones first, at most 100. */
   readonly migrations: readonly MigrationView[];
   /** `null` if the cluster has no archive. */
@@ -327,7 +336,9 @@ export interface SlowLog {
     /** The command and its arguments, possibly shortened. */
     readonly args: readonly string[];
     readonly proxy: string;
+    /** Its address, and its name in parentheses. */
     readonly client: string | null;
+    readonly user: string | null;
   }[];
   readonly notices: readonly string[];
 }

@@ -106,13 +106,16 @@ export class KeySampler {
     const log = await getSlowLog({ ...this.#options, count: SLOW_LOG_COUNT }).catch(toNotice);
     const time = this.#clock.now();
     if (typeof log === 'string') return { time, entries: [], notices: [log] };
-    const entries = log.entries.map(({ atMs, durationUs, args, proxy, client }) => ({
-      time: atMs,
-      durationMs: durationUs / 1000,
-      args,
-      proxy,
-      client: client || null,
-    }));
+    const entries = log.entries.map(
+      ({ atMs, durationUs, args, proxy, client, clientName, user }) => ({
+        time: atMs,
+        durationMs: durationUs / 1000,
+        args,
+        proxy,
+        client: clientName === '' ? client || null : `${client} (${clientName})`,
+        user: user || null,
+      }),
+    );
     return { time, entries, notices: describeFailures(log.failures) };
   }
 }

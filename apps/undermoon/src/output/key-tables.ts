@@ -89,17 +89,20 @@ export function formatBigKeys(memory: KeyMemory): string {
 /** Formats the output of `undermoon slowlog`. */
 export function formatSlowLog(entries: readonly SlowLogEntry[]): string {
   if (entries.length === 0) return 'the slow log is empty';
-  const rows = entries.map(({ atMs, durationUs, proxy, client, clientName, args }) => {
+  const rows = entries.map(({ atMs, durationUs, proxy, client, clientName, user, args }) => {
     const command = args.map((arg) => (/^[^ \\']+$/.test(arg) ? arg : `"${arg}"`)).join(' ');
     return [
       new Date(atMs).toISOString().replace('.000', ''),
       formatDuration(durationUs / 1000),
       proxy,
       clientName === '' ? client : `${client} (${clientName})`,
+      user || '-',
       command.length > COMMAND_LENGTH_MAX ? `${command.slice(0, COMMAND_LENGTH_MAX)}...` : command,
     ];
   });
-  return formatTable(['TIME', 'DURATION', 'PROXY', 'CLIENT', 'COMMAND'], rows, ['DURATION']);
+  return formatTable(['TIME', 'DURATION', 'PROXY', 'CLIENT', 'USER', 'COMMAND'], rows, [
+    'DURATION',
+  ]);
 }
 
 type Table = readonly [head: readonly string[], rows: readonly (readonly string[])[]];

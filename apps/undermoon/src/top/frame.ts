@@ -112,12 +112,33 @@ function formatClusters(
   }
   return clusters.flatMap((cluster) => {
     const { shards } = cluster;
-    const shown =
-      shards.length <= shardRows ? shards : shards.toSorted(byUrgency).slice(0, shardRows - 1);
+    const rates = formatRates(cluster).slice(0, shardRows - 2);
+    const left = shardRows - rates.length;
+    const shown = shards.length <= left ? shards : shards.toSorted(byUrgency).slice(0, left - 1);
     const rest = shards.length - shown.length;
     const hint = rest > 0 ? [paint(`and ${rest} more shards`, 'faint', style)] : [];
-    return ['', formatTitle(cluster), ...formatShardTable(shown, COLUMNS, style), ...hint];
+    return [
+      '',
+      formatTitle(cluster),
+      ...formatShardTable(shown, COLUMNS, style),
+      ...hint,
+      ...rates,
+    ];
   });
+}
+
+function formatRates({ errors, commands }: ClusterView): string[] {
+  const failed = errors.slice(0, 3).map(({ type, perSecond, users: [user, other] }) => {
+    const who = user === undefined ? '' : ` (${user}${other === undefined ? '' : ', ...'})`;
+    return `${type} ${formatCount(perSecond)}${who}`;
+  });
+  const sent = commands
+    .slice(0, 5)
+    .map(({ name, perSecond }) => `${name.toUpperCase()} ${formatCount(perSecond)}`);
+  return [
+    ...(failed.length > 0 ? [`errors/s:   ${failed.join('  ')}`] : []),
+    ...(sent.length > 0 ? [`commands/s: ${sent.join('  ')}`] : []),
+  ];
 }
 
 function byUrgency(a: ShardView, b: ShardView): number {

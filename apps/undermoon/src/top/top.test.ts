@@ -37,6 +37,8 @@ const CLUSTER = {
   keyCount: 0,
   memoryBytes: 0,
   clientCount: 20,
+  commands: [],
+  errors: [],
   traffic: null,
   shards: Array.from({ length: 50 }, (_, index) => createShard(index + 1, index === 6)),
   migrations: [

@@ -1,4 +1,5 @@
 import type { BrokerClient } from '@undermoon/broker-api/client';
+import { encodeSlowEntries } from '@undermoon/cluster-meta';
 import { startScriptedPeer } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 
@@ -8,13 +9,12 @@ const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 
 /** Starts a proxy whose slow log has one entry for each of `seconds`. */
 async function startProxy(cluster: string, key: string, seconds: number[]): Promise<string> {
-  const entries = seconds.map((second) => `*4\r\n:1\r\n:${second}\r\n:1\r\n*1\r\n${bulk(key)}`);
+  const entry = { id: 1, durationUs: 1, args: [key], client: '', clientName: '', user: 'shop' };
+  const entries = encodeSlowEntries(seconds.map((second) => ({ ...entry, second })));
   const peer = await startScriptedPeer({
     connections: [[]],
-    always: ([name]) =>
-      String(name) === 'UMCTL'
-        ? `*1\r\n${bulk(cluster)}`
-        : `*${entries.length}\r\n${entries.join('')}`,
+    always: ([, name]) =>
+      String(name) === 'LISTCLUSTER' ? `*1\r\n${bulk(cluster)}` : bulk(entries),
   });
   onTestFinished(() => peer.close());
   return peer.address;

@@ -1,8 +1,18 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { escapeBytes, getReplyItems, type RespValue } from '@undermoon/resp';
+import {
+  encodeSlowEntries,
+  parseSlowEntries,
+  type NodeAddress,
+  type SlowEntry,
+} from '@undermoon/cluster-meta';
+import { escapeBytes, type RespValue } from '@undermoon/resp';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 
-import { checkPositiveInteger, runAbortable, type ClusterOptions } from '../context.ts';
+import {
+  checkPositiveInteger,
+  runAbortable,
+  type ClusterOptions,
+  type Context,
+} from '../context.ts';
 import { queryProxies, type ProxyFailure } from './query-proxies.ts';
 
 /** Options of `getSlowLog`. */
@@ -21,10 +31,12 @@ export interface SlowLogEntry {
   readonly durationUs: number;
   /** The command name and arguments, truncated as in Redis. Passwords are replaced by `(redacted)`. */
   readonly args: readonly string[];
-  /** The client's `host:port`. It is that of a proxy's connection if only the Redis server has timed the command. */
+  /** The client's `host:port`. If `user` is empty, it may be that of a proxy's connection. */
   readonly client: string;
   /** The name from `CLIENT SETNAME`, or an empty string. */
   readonly clientName: string;
+  /** The client's user, or an empty string if no proxy knows the caller. */
+  readonly user: string;
 }
 
 /** The slow log of a cluster. */
@@ -35,16 +47,11 @@ export interface SlowLog {
   readonly failures: readonly ProxyFailure[];
 }
 
-interface RawEntry extends Pick<SlowLogEntry, 'proxy' | 'id' | 'atMs' | 'durationUs'> {
-  readonly args: readonly RespValue[];
-  readonly client: RespValue | undefined;
-  readonly name: RespValue | undefined;
-}
+type RawEntry = SlowEntry & { readonly proxy: NodeAddress };
 
 const DEFAULT_COUNT = 20;
 /** Servers truncate arguments to less than this, but not client names. */
 const TEXT_BYTES_MAX = 256;
-const ARGS_MAX = 32;
 
 /**
  * Merges the slow logs of all proxies of a cluster and of their masters. The arguments include key names and values.
@@ -57,7 +64,7 @@ export function getSlowLog(options: SlowLogOptions): Promise<SlowLog> {
     // Clients can fill the logs, so only the newest entries are kept, and only those are escaped.
     let newest: readonly RawEntry[] = [];
     const { failures } = await queryProxies(context, options.cluster, {
-      command: ['SLOWLOG', 'GET', `${count}`],
+      command: ['UMCTL', 'SLOWLOG', 'ENTRIES', `${count}`],
       durationMs: 0,
       checksCluster: true,
       parse: (reply, proxy) => {
@@ -67,47 +74,55 @@ export function getSlowLog(options: SlowLogOptions): Promise<SlowLog> {
         return ok(null);
       },
     });
-    return { entries: newest.map(escapeEntry), failures };
+    const entries = await findCallers(context, options.cluster, newest);
+    return { entries: entries.map(escapeEntry), failures };
   });
 }
 
+/** Only the proxy that a client is connected to knows it, and that may have forwarded the command. */
+async function findCallers(
+  context: Context,
+  cluster: string,
+  entries: readonly RawEntry[],
+): Promise<readonly RawEntry[]> {
+  const unknown = entries
+    .map((entry, id) => ({ ...entry, id, clientName: '' }))
+    .filter(({ user }) => user === '');
+  if (unknown.length === 0) return entries;
+  const command = ['UMCTL', 'SLOWLOG', 'CALLERS', encodeSlowEntries(unknown)];
+  const query = { command, durationMs: 0, checksCluster: true, parse: parseEntries };
+  // Without their callers, the entries are still useful.
+  const results = await queryProxies(context, cluster, query).catch(() => null);
+  const found = new Map(results?.values.flat().map((entry) => [entry.id, entry]));
+  return entries.map((entry, i) => ({
+    ...entry,
+    ...found.get(i),
+    id: entry.id,
+    proxy: entry.proxy,
+  }));
+}
+
 function byAge(a: RawEntry, b: RawEntry): number {
-  return b.atMs - a.atMs || a.proxy.localeCompare(b.proxy);
+  return b.second - a.second || a.proxy.localeCompare(b.proxy);
 }
 
 function parseEntries(reply: RespValue, proxy: NodeAddress): Outcome<RawEntry[], 'FAILED'> {
-  const malformed = err('FAILED', 'its slow log is malformed');
-  if (reply.type !== 'array') return malformed;
-  const entries: RawEntry[] = [];
-  for (const item of reply.items) {
-    const [id, second, duration, args, client, name] = getReplyItems(item);
-    const hasNumbers =
-      id?.type === 'integer' && second?.type === 'integer' && duration?.type === 'integer';
-    if (!hasNumbers || args?.type !== 'array') return malformed;
-    const atMs = new Date(1000 * Number(second.value)).getTime();
-    if (Number.isNaN(atMs)) return malformed;
-    entries.push({
-      proxy,
-      id: Number(id.value),
-      atMs,
-      durationUs: Number(duration.value),
-      args: args.items.slice(0, ARGS_MAX),
-      client,
-      name,
-    });
-  }
-  return ok(entries);
+  const parsed = parseSlowEntries(reply.type === 'bulk' ? Buffer.from(reply.value).toString() : '');
+  if (!parsed.ok) return err('FAILED', 'its slow log is malformed');
+  return ok(parsed.value.map((entry) => ({ ...entry, proxy })));
 }
 
-function escapeEntry({ args, client, name, ...entry }: RawEntry): SlowLogEntry {
+function escapeEntry({ second, ...entry }: RawEntry): SlowLogEntry {
   return {
     ...entry,
-    args: args.map(escapeBulk),
-    client: escapeBulk(client),
-    clientName: escapeBulk(name),
+    atMs: 1000 * second,
+    args: entry.args.map(escapeText),
+    client: escapeText(entry.client),
+    clientName: escapeText(entry.clientName),
+    user: escapeText(entry.user),
   };
 }
 
-function escapeBulk(value: RespValue | undefined): string {
-  return value?.type === 'bulk' ? escapeBytes(value.value.subarray(0, TEXT_BYTES_MAX)) : '';
+function escapeText(text: string): string {
+  return escapeBytes(Buffer.from(text.slice(0, TEXT_BYTES_MAX), 'latin1'));
 }

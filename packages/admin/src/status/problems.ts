@@ -5,6 +5,7 @@ import { describeMigrationProblem } from '../migrations/migration-progress.ts';
 import { findAvailabilityProblems, findFailedProxyProblem } from './availability.ts';
 import { findBackupWarnings } from './backups.ts';
 import { findCertificateWarnings, listCertificates } from './certificates.ts';
+import { findTrafficProblems } from './client-traffic.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
 import { findUnusableSpares } from './margin.ts';
@@ -53,11 +54,13 @@ export function findProblemsWith(
     ...controlPlane,
     ...snapshot.clusters.flatMap((cluster) => {
       const own = { ...snapshot, proxies: members.get(cluster) ?? [] };
-      return [
+      const found = [
         ...findAvailabilityProblems(own, cluster, conditions),
         ...own.proxies.flatMap(findMemoryProblems),
         ...findMigrationProblems(own, cluster),
       ];
+      const hasOutage = found.some(({ severity }) => severity === 'critical');
+      return [...found, ...findTrafficProblems(own.proxies, cluster, hasOutage)];
     }),
     ...findDataLossProblems(snapshot),
     ...findMemberWarnings(snapshot),

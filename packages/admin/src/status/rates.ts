@@ -18,6 +18,7 @@ export interface Rates {
 /** The rates of the commands from a proxy's clients, and of those to each of its Redis servers. */
 export interface ProxyRates {
   readonly clients: Rates | null;
+  readonly commands: readonly (readonly [name: string, perSecond: number])[];
   readonly servers: ReadonlyMap<NodeAddress, Rates | null>;
 }
 
@@ -35,6 +36,10 @@ export function computeRates(
   });
   return {
     clients: subtract(getClientTotals(before), getClientTotals(after), seconds),
+    commands: Object.entries(after.commands ?? {}).map(([name, total]) => [
+      name,
+      (total - (before.commands?.[name] ?? 0)) / seconds,
+    ]),
     servers: new Map(servers),
   };
 }

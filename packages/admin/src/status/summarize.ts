@@ -1,5 +1,6 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 
+import { listErrorRates } from './client-traffic.ts';
 import type { ProxyStatus } from './snapshot.ts';
 import { sum, toTraffic, type ProxyRates } from './rates.ts';
 import type { ClusterSummary, ShardView } from './view.ts';
@@ -23,9 +24,16 @@ export function summarizeCluster(
     );
     return { number: master.shard ?? 0, master, replica, traffic: toTraffic(rates) };
   });
+  const commands = new Map<string, number>();
+  for (const [command, rate] of proxies.flatMap(({ address }) => getRates(address)?.commands ?? []))
+    if (rate > 0) commands.set(command, (commands.get(command) ?? 0) + rate);
   return {
     name,
     traffic: toTraffic(proxies.map(({ address }) => getRates(address)?.clients)),
+    commands: [...commands]
+      .toSorted((a, b) => b[1] - a[1])
+      .map(([command, perSecond]) => ({ name: command, perSecond })),
+    errors: listErrorRates(proxies),
     memoryBytes: sumIfKnown(masters.map(({ memoryBytes }) => memoryBytes)),
     keyCount: sumIfKnown(masters.map(({ keyCount }) => keyCount)),
     clientCount: sum(proxies.map(({ clientCount }) => clientCount)),

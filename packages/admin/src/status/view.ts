@@ -12,6 +12,17 @@ export interface Traffic {
   readonly p99Ms: number | null;
 }
 
+/** The error replies of one type in the last eight seconds, from servers and from proxies. */
+export interface ErrorRate {
+  /** Such as `NOPERM`. Uncommon types count as `OTHER`. */
+  readonly type: string;
+  readonly perSecond: number;
+  /** The most affected first, like `shards`. Unprintable characters are replaced. */
+  readonly users: readonly string[];
+  /** An error from a proxy counts for the shards of that proxy's masters. */
+  readonly shards: readonly number[];
+}
+
 /** A Redis server and where it runs. */
 export interface ShardMember extends NodeStatus {
   readonly proxy: NodeAddress;
@@ -41,6 +52,10 @@ export interface ClusterSummary {
   readonly name: ClusterName;
   /** The commands from clients; `null` until a proxy has reported twice. Redirects and NOSCRIPT are not errors. */
   readonly traffic: Traffic | null;
+  /** The same commands by lower-case name, the most frequent first. */
+  readonly commands: readonly { readonly name: string; readonly perSecond: number }[];
+  /** The most frequent first. */
+  readonly errors: readonly ErrorRate[];
   /** The total of the masters, like `keyCount`; `null` unless all of them report. */
   readonly memoryBytes: number | null;
   readonly keyCount: number | null;

@@ -141,7 +141,24 @@ export interface ServerReport extends ServerState {
   readonly traffic: BackendTraffic;
 }
 
-/** A proxy's reply to `UMCTL REPORT`. It is built from cached values, and contains no key or user names. */
+/** Commands that failed or were slow in the same way, or all commands, in the last seconds. */
+export interface RecentCount {
+  /** An error type in upper case, such as `NOPERM`; `slow` for a wait of 100 to 200 ms or more; or `all`. */
+  readonly type: string;
+  /** Empty if the client has not logged in, if too many users are affected, or if the reader is no administrator. */
+  readonly user: string;
+  /** The Redis server or other proxy that got the commands. Empty for the proxy's own replies and, with `all`, for the total. */
+  readonly backend: string;
+  /** The command that the user may not run, or an empty string. */
+  readonly command: string;
+  /** One count for each of the last `RECENT_SECONDS` whole seconds, newest first. */
+  readonly counts: readonly number[];
+}
+
+/** The length of `RecentCount.counts`. */
+export const RECENT_SECONDS = 8;
+
+/** A proxy's reply to `UMCTL REPORT`. It is built from cached values, and contains no key names. */
 export interface ProxyReport {
   /** Identifies the proxy process. The counters of different processes cannot be compared. */
   readonly bootId: string;
@@ -187,6 +204,10 @@ export interface ProxyReport {
   readonly requests: Readonly<Record<string, number>>;
   /** The error replies to those commands, omitting classes with none. */
   readonly errors: Readonly<Partial<Record<ErrorClass, number>>>;
+  /** The same commands by name, without unknown ones. */
+  readonly commands?: Readonly<Record<string, number>> | undefined;
+  /** Lets a single report show what clients experience. Each thread has its own rows. Redirects and NOSCRIPT are omitted. */
+  readonly recent?: readonly RecentCount[] | undefined;
   /** From reading those commands to their replies. Excludes blocking commands. */
   readonly latency: LatencyHistogram;
   readonly servers: readonly ServerReport[];
@@ -201,12 +222,12 @@ const SERVERS_MAX = 64;
 /** The latest time that a `Date` can hold. */
 const UNIX_SECONDS_MAX = 8.64e12;
 
-const UNIX_SECONDS = scalar(
+export const UNIX_SECONDS = scalar(
   (value) => (isAmount(value) && value <= UNIX_SECONDS_MAX ? value : null),
   'a time in Unix seconds',
 );
 
-const TEXT = scalar((value) => (typeof value === 'string' ? value : null), 'a string');
+export const TEXT = scalar((value) => (typeof value === 'string' ? value : null), 'a string');
 
 function isCounts(value: unknown): value is Readonly<Record<string, number>> {
   return isJsonObject(value) && Object.values(value).every(isAmount);
@@ -304,6 +325,14 @@ const SETTING_PROBLEM = objectOf<RedisSettingProblem>({
   detail: ['detail', TEXT],
 });
 
+const RECENT = objectOf<RecentCount>({
+  type: ['type', TEXT],
+  user: ['user', TEXT],
+  backend: ['backend', TEXT],
+  command: ['command', TEXT],
+  counts: ['counts', arrayOf(AMOUNT, RECENT_SECONDS)],
+});
+
 const REPORT = objectOf<ProxyReport>({
   bootId: ['boot_id', ID],
   version: ['version', TEXT],
@@ -328,6 +357,8 @@ const REPORT = objectOf<ProxyReport>({
   certificateExpiresAt: ['certificate_expires_at', nullable(UNIX_SECONDS)],
   requests: ['requests', COUNTS],
   errors: ['errors', COUNTS],
+  commands: ['commands', omissible(COUNTS)],
+  recent: ['recent', omissible(arrayOf(RECENT))],
   latency: ['latency', LATENCY],
   servers: ['servers', arrayOf(SERVER, SERVERS_MAX)],
   migrations: ['migrations', arrayOf(MIGRATION)],

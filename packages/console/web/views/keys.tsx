@@ -49,7 +49,8 @@ const SLOW_LOG_COLUMNS: Column<SlowLog['entries'][number]>[] = [
   createNumberColumn('Duration', 'durationMs', formatDuration),
   { header: 'Command', render: ({ args }) => <Name text={args.join(' ')} /> },
   { header: 'Proxy', render: ({ proxy }) => <span class="address">{proxy}</span> },
-  { header: 'Client', render: ({ client }) => <span class="address">{client ?? UNKNOWN}</span> },
+  { header: 'Client', render: ({ client }) => <Name text={client ?? UNKNOWN} /> },
+  { header: 'User', render: ({ user }) => <Name text={user ?? UNKNOWN} /> },
 ];
 
 /** Text that a client chose. `bdi` keeps its direction marks from reordering the text around it. */
@@ -210,8 +211,8 @@ function SlowCommands({ cluster }: { cluster: string }) {
             <Table
               label="Slow commands"
               columns={SLOW_LOG_COLUMNS}
-              rows={entries.filter(({ args, proxy, client }) =>
-                matchesSearch(search.value, [...args, proxy, client]),
+              rows={entries.filter(({ args, proxy, client, user }) =>
+                matchesSearch(search.value, [...args, proxy, client, user]),
               )}
               empty={log.data?.notices.length ? 'No entries were received' : 'No slow commands'}
               pageSize={25}

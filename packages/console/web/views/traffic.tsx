@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals';
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 
-import type { History, HistoryRange, Series, ShardView } from '../../src/api-types.ts';
+import type { ClusterView, History, HistoryRange, Series, ShardView } from '../../src/api-types.ts';
 import { ActionButton } from '../actions/action-button.tsx';
 import { usePoll } from '../api.ts';
 import { Card, Segmented, Stat } from '../components/basics.tsx';
@@ -71,6 +71,22 @@ const SHARD_COLUMNS: Column<ShardView>[] = [
   },
 ];
 
+const COMMAND_COLUMNS: Column<ClusterView['commands'][number]>[] = [
+  { header: 'Command', render: ({ name }) => name.toUpperCase() },
+  createNumberColumn('Commands/s', 'perSecond', formatCount),
+];
+
+const ERROR_COLUMNS: Column<ClusterView['errors'][number]>[] = [
+  { header: 'Error', render: ({ type }) => type },
+  { header: 'Users', render: ({ users }) => <span class="name">{formatFirst(users)}</span> },
+  { header: 'Shards', render: ({ shards }) => formatFirst(shards) },
+  createNumberColumn('Errors/s', 'perSecond', formatCount),
+];
+
+function formatFirst(names: readonly (string | number)[]): string {
+  return names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '');
+}
+
 export function TrafficView({ cluster }: ClusterProps) {
   const { name, shardCount } = cluster;
   const range = useSignal<HistoryRange>('5m');
@@ -120,12 +136,12 @@ export function TrafficView({ cluster }: ClusterProps) {
           </Card>
         ))}
       </div>
-      <Shards name={name} onSelect={(selected) => (shard.value = selected)} />
+      <Details name={name} onSelect={(selected) => (shard.value = selected)} />
     </>
   );
 }
 
-function Shards({ name, onSelect }: { name: string; onSelect: (shard: number) => void }) {
+function Details({ name, onSelect }: { name: string; onSelect: (shard: number) => void }) {
   const details = usePoll('GET api/clusters/:name', { name });
   const shardColumn: Column<ShardView> = {
     header: 'Shard',
@@ -144,19 +160,41 @@ function Shards({ name, onSelect }: { name: string; onSelect: (shard: number) =>
     ),
   };
   return (
-    <Card title="Shards">
-      <Loaded from={details}>
-        {({ shards }) => (
-          <Table
-            label="Shards"
-            columns={[shardColumn, ...SHARD_COLUMNS]}
-            rows={shards}
-            getKey={(row) => row.shard}
-            pageSize={16}
-          />
-        )}
-      </Loaded>
-    </Card>
+    <Loaded from={details}>
+      {({ commands, errors, shards }) => (
+        <>
+          <div class="columns">
+            <Card title="Traffic by command">
+              <Table
+                label="Commands"
+                columns={COMMAND_COLUMNS}
+                rows={commands}
+                empty="No commands"
+                pageSize={6}
+              />
+            </Card>
+            <Card title="Errors by type" hint="Last 8 seconds">
+              <Table
+                label="Error types"
+                columns={ERROR_COLUMNS}
+                rows={errors}
+                empty="No errors"
+                pageSize={6}
+              />
+            </Card>
+          </div>
+          <Card title="Shards">
+            <Table
+              label="Shards"
+              columns={[shardColumn, ...SHARD_COLUMNS]}
+              rows={shards}
+              getKey={(row) => row.shard}
+              pageSize={16}
+            />
+          </Card>
+        </>
+      )}
+    </Loaded>
   );
 }
 

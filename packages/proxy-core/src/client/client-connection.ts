@@ -1,6 +1,7 @@
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { Session } from '../session/session.ts';
 import { PIPELINED_REPLIES } from '../event-loop/balance-policy.ts';
+import { PendingInput } from './pending-input.ts';
 import { ClientReplies } from './client-replies.ts';
 import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
 import { endPluginCalls } from '../dispatch/plugin-path.ts';
@@ -18,6 +19,9 @@ import { failClient } from '../request/fail-client.ts';
 import type { Blocking, Watching } from '../request/client.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import type { TransportHandler } from '../sockets/transport.ts';
+
+/** With more arguments, even a command such as MGET may be slow. */
+const MANY_ARGUMENTS = 256;
 
 /** Redis' limit on the number of arguments before authentication. */
 const MAX_UNAUTHENTICATED_ARGS = 10;
@@ -238,6 +242,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.#queryBuffer = null;
     this.discardOutput();
     this.meter.close();
+    this.pendingInput?.close();
     this.#afterReplies = null;
     this.tracking?.end();
     this.blocked?.cancel();
@@ -256,6 +261,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const action = this.#afterReplies;
     this.#afterReplies = null;
     this.#resume(action);
+    if (!this.#isStalled) this.pendingInput?.endBatch();
     if (this.pendingReplies === 0) this.tracking?.release();
     if (this.#isEnding && this.pendingReplies === 0) this.#finish();
     else if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
@@ -303,6 +309,10 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       failClient(this, error);
     }
     this.meter.endBatch(this.pendingReplies, this.#isParked);
+    const mayBeSlow = this.meter.mayBeSlow !== 0 || this.context.loop.scanner.argc > MANY_ARGUMENTS;
+    if (mayBeSlow && consumed > 0 && !this.session.isSystemUser && !this.isClosed)
+      (this.pendingInput ??= new PendingInput(this)).add(bytes, consumed);
+    if (!this.#isStalled) this.pendingInput?.endBatch();
     return consumed;
   }
 

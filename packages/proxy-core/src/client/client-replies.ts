@@ -10,6 +10,7 @@ import type { ClientTracking } from '../request/client-tracking.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss, FailedReply } from '../backend/lost-replies.ts';
 import type { Client } from '../request/context.ts';
+import type { PendingInput } from './pending-input.ts';
 import { PushQueue, type PushTarget } from './push-queue.ts';
 
 const ERROR_MARKER = 0x2d;
@@ -20,6 +21,8 @@ export abstract class ClientReplies
   implements Resender, DueOutput, PushTarget
 {
   tracking: ClientTracking | null = null;
+  /** Created by the first command that may be slow. */
+  protected pendingInput: PendingInput | null = null;
   #pendingReplies = 0;
   /** Number of pending replies that the proxy itself will produce later. */
   #deferred = 0;
@@ -180,7 +183,7 @@ export abstract class ClientReplies
     const isCut = completed === 0 || source.isCut;
     // An error is always delivered on its own, but the rest of another reply can start with the same byte.
     if (bytes[start] === ERROR_MARKER && !(order === null ? this.#isCut : order.isCutAt(source))) {
-      this.meter.countError(bytes, start, end);
+      this.meter.countError(bytes, start, end, source);
     }
     if (order === null) {
       this.context.loop.output.append(this, bytes, start, end);
@@ -192,7 +195,7 @@ export abstract class ClientReplies
     this.#pushes?.flush();
     if (completed > 0) this.releaseServer();
     else if (isCut) this.slowDown(source.reader);
-    this.settle(completed);
+    this.settle(completed, source);
     if (!this.isReading) this.updateReading();
   }
 
@@ -246,9 +249,10 @@ export abstract class ClientReplies
     this.#pushes?.clear();
   }
 
-  protected settle(completed: number): void {
+  protected settle(completed: number, source: BackendConnection | null = null): void {
     this.#pendingReplies -= completed;
-    this.meter.onReplies(completed);
+    this.meter.onReplies(completed, source);
+    this.pendingInput?.onReplies(completed);
     if (this.#pendingReplies !== 0) return;
     this.#order = null;
     this.#isCut = false;

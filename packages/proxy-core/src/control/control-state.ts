@@ -132,6 +132,8 @@ export interface ControlSession {
   /** True if the client sees a single Redis server rather than a cluster. */
   readonly isStandalone: boolean;
   readonly isReplicaPort: boolean;
+  /** True if the client may run admin commands. */
+  readonly isAdmin?: boolean;
   /** Fields fetched from the Redis servers for INFO or CONFIG GET. */
   readonly fromServers: Fields;
 }

@@ -2,6 +2,7 @@ import { getArgViews } from '@undermoon/commands';
 import { RequestScanner, type RespLimits } from '@undermoon/resp';
 import type { Fields } from '../stats/info.ts';
 import type { ProxyControl } from './proxy-control.ts';
+import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { ControlSession } from './control-state.ts';
 import type { Span } from '../request/client.ts';
 import type { AdminCommands, LocalClient } from '../request/context.ts';
@@ -69,6 +70,7 @@ export function toControlSession({ session, context }: LocalClient): ControlSess
     protocol,
     isStandalone: !isInCluster({ context, session }),
     isReplicaPort: port === 'replica',
+    isAdmin: hasPermissions(session.principal, PERMISSION.CONTROL),
     fromServers: [],
   };
 }

@@ -1,6 +1,5 @@
 import process from 'node:process';
 import { encodeProxyReport, type ServerState } from '@undermoon/cluster-meta';
-import type { RespWriter } from '@undermoon/resp';
 import { countSlots, SLOT_COUNT } from '@undermoon/slots';
 import type { ReplicationStatus } from '../node/replication/replication-runner.ts';
 import { findLocalRanges } from '../routing/departures.ts';
@@ -9,7 +8,7 @@ import type { NodeStats } from '../stats/stats-snapshot.ts';
 import { readBackend } from '../stats/traffic-counters.ts';
 import { countDownSlots } from './cluster-command.ts';
 import { writeError } from './command-args.ts';
-import type { ControlState } from './control-state.ts';
+import type { ControlCall, ControlState } from './control-state.ts';
 import { readOpenFileLimit } from './open-files.ts';
 
 /** Returns the part of `stats()` that the control plane knows. */
@@ -52,11 +51,11 @@ function describeServer(
 }
 
 /** Handles UMCTL REPORT. */
-export function writeReport(state: ControlState, writer: RespWriter): void {
+export function writeReport(state: ControlState, { writer, session }: ControlCall): void {
   const { options, table, replication } = state;
   if (options.getReportSource === undefined) return writeError(writer, 'Invalid sub command');
   const { stats, traffic, ...own } = options.getReportSource();
-  const { families, errors, latency } = stats.requests;
+  const { families, errors, commands, latency } = stats.requests;
   const { user, system } = process.cpuUsage();
   const openFilesMax = readOpenFileLimit();
   const partners = replication
@@ -81,6 +80,11 @@ export function writeReport(state: ControlState, writer: RespWriter): void {
     tlsMode: options.tls.mode,
     requests: omitZeros(families.map(({ family, requestsTotal }) => [family, requestsTotal])),
     errors: omitZeros(Object.entries(errors)),
+    commands,
+    // Any user may read the report, but must not learn the names of the others.
+    recent: traffic
+      .flatMap(({ recent = [] }) => recent)
+      .map((row) => (session.isAdmin === true ? row : { ...row, user: '' })),
     latency,
     servers: stats.servers.map((server) => ({
       ...server,

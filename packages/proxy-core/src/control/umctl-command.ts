@@ -76,7 +76,7 @@ const HANDLERS = indexSubcommands<Handler>({
   PRESWITCH: (state, call) => handleMigrationRequest(state, call, 'prepare'),
   READY: (state, { writer }) => void writer.integer(isReady(state) ? 1 : 0),
   REPLUSER: writeReplicationUser,
-  REPORT: (state, { writer }) => writeReport(state, writer),
+  REPORT: writeReport,
   SERVE: serveAnyway,
   SETCLUSTER: setCluster,
   SETREPL: setRepl,

@@ -1,4 +1,4 @@
-import type { Epoch, KeyTraffic, NodeAddress } from '@undermoon/cluster-meta';
+import type { Epoch, KeyTraffic, NodeAddress, SlowEntry } from '@undermoon/cluster-meta';
 import type { ClientFilter } from '../session/client-filter.ts';
 import { type DenialEntry, mergeDenied } from '../auth/denial-log.ts';
 import { type LatencyEvent, mergeLatency } from '../stats/latency-events.ts';
@@ -64,6 +64,8 @@ const KINDS = {
   'functions-converted': some as Query<boolean>,
   /** SLOWLOG GET: returns the newest entries of each event loop. */
   'slow-log': concat as ListQuery<SlowCommand, { count: number }>,
+  /** Returns the entries whose callers are clients of this proxy. */
+  'slow-callers': concat as ListQuery<SlowEntry, { entries: readonly SlowEntry[] }>,
   'slow-log-clear': ignore as Action,
   /** UMCTL SLOTSTATS TRAFFIC: returns the key accesses of each slot so far. */
   'slot-traffic': sumByIndex as ListQuery<number>,

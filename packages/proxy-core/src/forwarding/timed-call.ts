@@ -1,13 +1,13 @@
 import { COMMAND_ID } from '@undermoon/commands';
 import { redactArguments } from '../auth/redaction.ts';
-import { truncateArguments } from '../stats/slow-log.ts';
+import { truncateArguments } from '../protocol/truncate-argument.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { forwardOver } from './forward-over.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
-import { readsErrors } from './escaped-errors.ts';
+import { isPeerProxy, readsErrors } from './escaped-errors.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 
@@ -156,6 +156,7 @@ export class TimedCall implements ReplySink {
       session: session.id,
       peer,
       name: session.name,
+      user: isPeerProxy(this.#client) ? undefined : (session.principal.user ?? undefined),
     });
   }
 

@@ -12,6 +12,7 @@ export class FormerKeys {
     const { sampler, slowLog, denialLog, loop } = context;
     const served = this.#cluster;
     this.#cluster = served === undefined ? (next ?? undefined) : next;
+    loop.meter.window.forget(served !== next);
     if (served === undefined || served === next) return;
     clearScriptCache(context);
     context.functions.forget();

@@ -67,6 +67,7 @@ function createHandlers({ clients, gates, getContext, getConnections }: LoopPart
     'functions-changed': sync((_, { functions }) => functions.forget()),
     'functions-converted': sync((_, { functions }) => functions.hasConverted),
     'slow-log': sync(({ count }, { slowLog }) => slowLog.newest(count)),
+    'slow-callers': sync(({ entries }, { slowLog }) => slowLog.callers.find(entries)),
     'slow-log-clear': sync((_, { slowLog }) => slowLog.clear()),
     'slot-traffic': sync((_, { sampler }) => Array.from(sampler.slotAccesses)),
     'key-traffic': sync(({ includeNames }, { clock, sampler }) => [

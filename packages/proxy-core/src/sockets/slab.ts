@@ -69,6 +69,13 @@ export class Arena {
   /** Free slabs that were allocated outside the arena. */
   readonly #freeOutside: Slab[] = [];
   #unused = ARENA_SLABS;
+  readonly #input = new Slab(this.memory, 0);
+
+  /** Returns `bytes[0, length)`, without an allocation for a small part of the read buffer. */
+  viewInput(bytes: Buffer, length: number): Buffer {
+    this.#input.length = length;
+    return bytes === this.memory ? this.#input.view() : bytes.subarray(0, length);
+  }
 
   /** Returns an empty slab, allocating one outside the arena if all are in use. */
   acquire(): Slab {

@@ -1,19 +1,22 @@
 import type { ErrorClass } from '@undermoon/cluster-meta';
-import { ERROR_PREFIX_BYTES, UNAVAILABLE_ERROR } from '../protocol/failure-replies.ts';
+import { UNAVAILABLE_ERROR } from '../protocol/failure-replies.ts';
 
-const PATTERNS: readonly (readonly [ErrorClass, RegExp])[] = [
-  ['redirect', /^-(?:MOVED|ASK) /],
-  ['unavailable', UNAVAILABLE_ERROR],
-  ['oom', /^-OOM /],
-  ['denied', /^-(?:NOAUTH|WRONGPASS|NOPERM) /],
-  ['noscript', /^-NOSCRIPT /],
-  ['command', /^/],
-];
+/** A fixed list, because a script can return any error. */
+export const TYPES_BY_CLASS: Readonly<Record<ErrorClass, string>> = {
+  redirect: 'MOVED ASK',
+  unavailable:
+    'CLUSTERDOWN TRYAGAIN LOADING MASTERDOWN BUSY NOREPLICAS READONLY MISCONF UNAVAILABLE',
+  oom: 'OOM',
+  denied: 'NOAUTH WRONGPASS NOPERM',
+  noscript: 'NOSCRIPT',
+  command: 'ERR WRONGTYPE CROSSSLOT EXECABORT NOGROUP BUSYGROUP BUSYKEY NOPROTO OTHER',
+};
 
-export const ERROR_CLASSES: readonly ErrorClass[] = PATTERNS.map(([name]) => name);
+export const ERROR_TYPES: readonly string[] = Object.values(TYPES_BY_CLASS).join(' ').split(' ');
 
-/** Classifies the error reply that starts at `bytes[start]`. Returns an index into `ERROR_CLASSES`. */
-export function classifyError(bytes: Buffer, start: number, end: number): number {
-  const prefix = bytes.toString('latin1', start, Math.min(end, start + ERROR_PREFIX_BYTES));
-  return PATTERNS.findIndex(([, pattern]) => pattern.test(prefix));
+/** Returns one of `ERROR_TYPES` for the start of an error reply. `UNAVAILABLE` is an `ERR` about a backend connection. */
+export function classifyError(prefix: string): string {
+  const code = /^-(\w+)/.exec(prefix)?.[1] ?? '';
+  if (code === 'ERR' && UNAVAILABLE_ERROR.test(prefix)) return 'UNAVAILABLE';
+  return ERROR_TYPES.includes(code) ? code : 'OTHER';
 }

@@ -71,6 +71,13 @@ const family = defineFor<FamilyStats>(({ requests }) => requests.families, {
 const errorClass = defineFor(({ requests }) => Object.entries(requests.errors), {
   class: ([name]) => name,
 });
+const getName = ([name]: [string, number]): string => name;
+const errorType = defineFor(({ requests }) => Object.entries(requests.errorTypes), {
+  type: getName,
+});
+const command = defineFor(({ requests }) => Object.entries(requests.commands), {
+  command: getName,
+});
 const denial = defineFor(
   ({ denied }): [string, number][] => [
     ['login', denied.loginsTotal],
@@ -107,11 +114,13 @@ const CLIENT_METRICS = [
     'Commands from clients, counted by the proxy that the client is connected to.',
     (item) => (item.family === 'mixed' ? null : item.requestsTotal),
   ),
+  command('command_requests_total', 'The same commands by name, if known.', ([, count]) => count),
   errorClass(
     'errors_total',
     'Error replies to clients, from servers and from the proxy.',
     ([, count]) => count,
   ),
+  errorType('error_replies_total', 'The same errors by type, such as NOPERM.', ([, n]) => n),
   family(
     'family_errors_total',
     'The same errors by command family, which is "mixed" if the client had several in flight.',

@@ -1,7 +1,8 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
 import { expect, test } from 'vitest';
-import { truncateArguments, formatLegacySlowEntry, SlowLog } from './slow-log.ts';
+import { formatLegacySlowEntry, SlowLog } from './slow-log.ts';
+import { truncateArguments } from '../protocol/truncate-argument.ts';
 
 const SETTINGS = { slowerThanUs: 100, sampleRate: 10, entriesMax: 2 };
 

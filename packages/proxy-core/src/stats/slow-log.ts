@@ -1,6 +1,5 @@
 import { Buffer } from 'node:buffer';
-import type { CommandFrame } from '@undermoon/commands';
-import { truncateArgument } from '../protocol/truncate-argument.ts';
+import { SlowCallers } from './slow-callers.ts';
 
 /** A slow log entry. It is cloned between threads, so it must be plain data without views of larger buffers. */
 export interface SlowCommand {
@@ -16,6 +15,8 @@ export interface SlowCommand {
   readonly session: number;
   readonly peer: string;
   readonly name: string;
+  /** Absent if the client is another proxy or has not logged in. */
+  readonly user?: string | undefined;
 }
 
 /** Settings of the slow log. `slowerThanUs` is in microseconds. */
@@ -31,14 +32,14 @@ export interface SlowLogSettings {
   readonly entriesMax: number;
 }
 
-/** The same limits as in Redis. */
-const ARGUMENTS_MAX = 32;
-const ARGUMENT_BYTES_MAX = 128;
+/** Half of the default threshold of Redis. */
+const CALLER_WAIT_MS = 5;
 
 /** The slow log of one event loop. When it is full, the oldest entries are dropped. */
 export class SlowLog {
   /** The 1-based sequence number of the next command to time, or `Infinity` if the log is disabled. */
   nextAt: number;
+  callers: SlowCallers = new SlowCallers();
   #settings: SlowLogSettings;
   #entries: SlowCommand[] = [];
   /** The next entry id and its increment. Ids are interleaved, so that they are unique across event loops. */
@@ -52,6 +53,11 @@ export class SlowLog {
 
   get settings(): SlowLogSettings {
     return this.#settings;
+  }
+
+  /** The shortest wait that `callers` needs to know about. */
+  get callerWaitMs(): number {
+    return Math.min(CALLER_WAIT_MS, this.#settings.slowerThanUs / 1000);
   }
 
   /** Applies new settings from the next command on. `processed` is the sequence number of the last command. */
@@ -86,6 +92,7 @@ export class SlowLog {
 
   clear(): void {
     this.#entries = [];
+    this.callers = new SlowCallers();
   }
 
   #trim(): void {
@@ -100,24 +107,6 @@ export function selectNewest(
   count: number,
 ): readonly SlowCommand[] {
   return commands.toSorted((a, b) => b.atMs - a.atMs || b.id - a.id).slice(0, count);
-}
-
-/** Copies the arguments of a command, truncated for the slow log. */
-export function truncateArguments(bytes: Uint8Array, frame: CommandFrame): readonly Uint8Array[] {
-  const { argc } = frame;
-  const count = argc > ARGUMENTS_MAX ? ARGUMENTS_MAX - 1 : argc;
-  const args = Array.from({ length: count }, (_, i) =>
-    truncateArgument(
-      bytes.subarray(frame.argStart[i] ?? 0, frame.argEnd[i] ?? 0),
-      ARGUMENT_BYTES_MAX,
-    ),
-  );
-  if (argc > count) args.push(encodeText(`... (${argc - count} more arguments)`));
-  return args;
-}
-
-function encodeText(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
 }
 
 const LEGACY_ARGS_MAX = 5;

@@ -5,9 +5,11 @@ import {
   type ErrorClass,
   LATENCY_BOUNDS_MS,
   type LatencyHistogram,
+  type RecentCount,
 } from '@undermoon/cluster-meta';
+import { COMMAND_NAMES } from '@undermoon/commands';
 import { FAMILY_NAMES, INTERNAL_FAMILY } from './command-families.ts';
-import { ERROR_CLASSES } from './error-classes.ts';
+import { ERROR_TYPES, TYPES_BY_CLASS } from './error-classes.ts';
 
 /** The fields of a row. A backend has one row, and the clients have one for each command family. */
 export const REQUESTS = 0;
@@ -18,9 +20,10 @@ export const ROW_LENGTH: number = BUCKETS + LATENCY_BOUNDS_MS.length + 1;
 
 const BOUNDS_US = Int32Array.from(LATENCY_BOUNDS_MS, (ms) => Math.round(ms * 1000));
 
-/** In the array of the clients, the rows are followed by one counter for each error class. */
-export const CLASS_ERRORS: number = FAMILY_NAMES.length * ROW_LENGTH;
-export const CLIENTS_LENGTH: number = CLASS_ERRORS + ERROR_CLASSES.length;
+/** In the array of the clients, the rows are followed by one counter for each error type and for each command. */
+export const TYPE_ERRORS: number = FAMILY_NAMES.length * ROW_LENGTH;
+export const COMMAND_REQUESTS: number = TYPE_ERRORS + ERROR_TYPES.length;
+export const CLIENTS_LENGTH: number = COMMAND_REQUESTS + COMMAND_NAMES.length;
 
 /** The name under which all other proxies count as one backend, because there can be a thousand of them. */
 export const ALL_PROXIES = 'proxies';
@@ -30,6 +33,8 @@ export interface TrafficCounters {
   readonly clients: Float64Array;
   /** By the address of a server, or `ALL_PROXIES`. */
   readonly backends: ReadonlyMap<string, Float64Array>;
+  /** A copy, unlike the arrays. */
+  readonly recent?: readonly RecentCount[];
 }
 
 /** The commands of one family that clients have sent to this proxy since it started. */
@@ -51,6 +56,10 @@ export interface RequestStats {
   readonly families: readonly FamilyStats[];
   /** The error replies by class, whether they come from a server or from the proxy. */
   readonly errors: Readonly<Partial<Record<ErrorClass, number>>>;
+  /** The same errors by type, such as `NOPERM`. Uncommon types count as `OTHER`. */
+  readonly errorTypes: Readonly<Record<string, number>>;
+  /** The commands by lower-case name, without unknown commands and those that were never sent. */
+  readonly commands: Readonly<Record<string, number>>;
   /** The latency of all families together. */
   readonly latency: LatencyHistogram;
 }
@@ -83,9 +92,19 @@ export function readRequests(loops: readonly TrafficCounters[]): RequestStats {
     rows.map(({ row }) => row),
     ROW_LENGTH,
   );
+  const errorTypes = Object.fromEntries(
+    ERROR_TYPES.map((type, i) => [type, sums[TYPE_ERRORS + i]!]),
+  );
+  const sumTypes = (types: string) =>
+    types.split(' ').reduce((sum, type) => sum + errorTypes[type]!, 0);
+  const commands = COMMAND_NAMES.map((name, id) => [name, sums[COMMAND_REQUESTS + id]!] as const);
   return {
     families: rows.map(({ family, row }) => ({ family, ...readRow(row) })),
-    errors: Object.fromEntries(ERROR_CLASSES.map((name, i) => [name, sums[CLASS_ERRORS + i]])),
+    errors: Object.fromEntries(
+      Object.entries(TYPES_BY_CLASS).map(([name, types]) => [name, sumTypes(types)]),
+    ),
+    errorTypes,
+    commands: Object.fromEntries(commands.filter(([, count]) => count > 0)),
     latency: readRow(total).latency,
   };
 }

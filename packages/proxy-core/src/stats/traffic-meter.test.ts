@@ -10,7 +10,7 @@ function setUp() {
   let nowMs = 0;
   const clock = { monotonicMs: () => nowMs, advance: (ms: number) => (nowMs += ms) };
   const loop = new TrafficMeter(clock);
-  const client = new ClientMeter(loop, { isSystemUser: false });
+  const client = new ClientMeter(loop, { isSystemUser: false, principal: { user: 'shop' } });
   let pending = 0;
   return {
     clock,
@@ -103,4 +103,37 @@ test('times fewer batches under load, and all of them again afterwards', () => {
   expect(weights.reduce((sum, weight) => sum + weight) / 200_000).toBeCloseTo(1, 1);
   for (let i = 0; i < 32; i++) loop.tick();
   expect(sample(3)).toEqual([1, 1, 1]);
+});
+
+test.each([
+  ['GET', 1, 0],
+  ['GET', 2, 1],
+  ['BLPOP', 5, 0],
+  ['XREAD', 5, 0],
+  ['WAIT', 5, 0],
+] as const)('counts %s after %i ticks as %i slow commands', (name, ticks, count) => {
+  const { loop, send, reply } = setUp();
+  send([COMMAND_ID[name]]);
+  for (let i = 0; i < ticks; i++) loop.tick();
+  reply(1);
+  expect(loop.window.list().filter(({ type }) => type === 'slow')).toHaveLength(count);
+  expect(readRequests([loop]).commands).toEqual({ [name.toLowerCase()]: 1 });
+  loop.window.forget(false);
+  expect(loop.window.list()).toEqual([]);
+});
+
+test('limits the rows for any number of error texts and users, and lets them expire', () => {
+  const { loop } = setUp();
+  for (let i = 0; i < 1000; i++) {
+    const error = Buffer.from(`-E${i} failed\r\n`);
+    new ClientMeter(loop, { isSystemUser: false, principal: { user: `u${i}` } }).countError(
+      error,
+      0,
+      error.length,
+    );
+  }
+  expect(readRequests([loop]).errorTypes['OTHER']).toBe(1000);
+  expect(loop.window.list()).toHaveLength(65);
+  for (let i = 0; i < 90; i++) loop.tick();
+  expect(loop.window.list()).toEqual([]);
 });

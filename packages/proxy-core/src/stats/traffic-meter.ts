@@ -1,22 +1,26 @@
 // Counts every request and error, and times a sample of the batches: reading the clock costs more than routing a command.
+import { COMMAND_ID } from '@undermoon/commands';
 import type { Clock } from '@undermoon/runtime';
 import {
   BLOCKING_FAMILY,
   FAMILY_NAMES,
   getCommandFamily,
   INTERNAL_FAMILY,
+  MAY_BE_SLOW,
   MIXED_FAMILY,
 } from './command-families.ts';
-import { classifyError } from './error-classes.ts';
+import { classifyError, ERROR_TYPES } from './error-classes.ts';
+import { RecentCounts } from './recent-counts.ts';
 import {
   addLatency,
-  CLASS_ERRORS,
   CLIENTS_LENGTH,
+  COMMAND_REQUESTS,
   createCounters,
   ERRORS,
   REQUESTS,
   ROW_LENGTH,
   type TrafficCounters,
+  TYPE_ERRORS,
 } from './traffic-counters.ts';
 
 /**
@@ -28,6 +32,23 @@ const SAMPLES_PER_TICK = 16;
 const TIMERS_MAX = 1024;
 /** Limits the counters that are kept for former servers, as the addresses of an upstream can keep changing. */
 const BACKENDS_MAX = 2048;
+const TICKS_PER_SECOND = 10;
+/** A reply is slow after this many ticks. Unlike the clock, ticks are cheap enough to compare for every batch. */
+const SLOW_TICKS = 2;
+/** A slow reply also counts for the seconds that it was awaited, but too few of them to make one stall a problem. */
+const EARLIER_SECONDS_MAX = 2;
+const UNTIMED_FAMILIES = (1 << BLOCKING_FAMILY) | (1 << INTERNAL_FAMILY);
+/** Long enough for the name in `DENIED_COMMAND`. */
+const ERROR_TEXT_BYTES = 96;
+const DENIED_COMMAND = /^-NOPERM this user has no permissions to run the '([\w.|-]+)'/;
+
+interface MeteredSession {
+  readonly isSystemUser: boolean;
+  readonly principal: { readonly user: string | null };
+}
+
+/** The connection that a reply came from, or `null` if the proxy has produced it. */
+type ReplySource = { readonly options: { readonly address: string } } | null;
 
 /** Picks batches pseudo-randomly, at an interval that follows the load. */
 class BatchSampler {
@@ -80,6 +101,8 @@ export class TrafficMeter implements TrafficCounters {
   readonly clients: Float64Array = createCounters(CLIENTS_LENGTH);
   readonly backends: Map<string, Float64Array> = new Map();
   readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly window: RecentCounts = new RecentCounts();
+  ticks = 0;
   readonly #clientSampler = new BatchSampler();
   readonly #backendSampler = new BatchSampler();
   #freeTimers: BatchTimer | null = null;
@@ -134,6 +157,16 @@ export class TrafficMeter implements TrafficCounters {
   tick(): void {
     this.#clientSampler.tick();
     this.#backendSampler.tick();
+    if (++this.ticks % TICKS_PER_SECOND === 0) this.#endSecond();
+  }
+
+  // Cold path: once per second.
+  #endSecond(): void {
+    let total = 0;
+    for (let family = 0; family < FAMILY_NAMES.length; family++)
+      if (family !== INTERNAL_FAMILY) total += this.clients[family * ROW_LENGTH + REQUESTS]!;
+    const backends = Array.from(this.backends, ([name, row]) => [name, row[REQUESTS]!] as const);
+    this.window.rotate(new Map(backends).set('', total));
   }
 
   // Cold path: timers are reused.
@@ -146,14 +179,20 @@ export class TrafficMeter implements TrafficCounters {
 
 /** Measures the commands of one client. */
 export class ClientMeter {
+  /** 1 if the current batch has a command in `MAY_BE_SLOW`. */
+  mayBeSlow = 0;
   readonly #loop: TrafficMeter;
   readonly #counters: Float64Array;
   /** A proxy that forwards commands has counted them already. */
-  readonly #session: { readonly isSystemUser: boolean };
+  readonly #session: MeteredSession;
   /** A bit for each family that the client has sent since it last had no pending replies. */
   #families = 0;
   /** The family of the command that is running on the slow path, or -1. */
   #running = -1;
+  #runningId = -1;
+  /** The number of replies that have been pending since the tick `#awaitedSince`. */
+  #awaited = 0;
+  #awaitedSince = 0;
   /** The last command on the fast path, or -1, and how often it was repeated since it was counted. */
   #repeatedId = -1;
   #repeats = 0;
@@ -166,7 +205,7 @@ export class ClientMeter {
   #replied = 0;
   #parkedAtMs = -1;
 
-  constructor(loop: TrafficMeter, session: { readonly isSystemUser: boolean }) {
+  constructor(loop: TrafficMeter, session: MeteredSession) {
     this.#loop = loop;
     this.#counters = loop.clients;
     this.#session = session;
@@ -174,6 +213,7 @@ export class ClientMeter {
 
   beginBatch(pendingReplies: number): void {
     if (pendingReplies === 0) this.#families = 0;
+    this.mayBeSlow = 0;
     if (this.#current !== null || this.#session.isSystemUser) return;
     const timer = this.#loop.sampleClient();
     if (timer === null) return;
@@ -186,7 +226,7 @@ export class ClientMeter {
     if (id === this.#repeatedId) this.#repeats++;
     else {
       this.#addRepeats();
-      this.#add(getCommandFamily(id), 1);
+      this.#add(id, 1);
       this.#repeatedId = id;
     }
   }
@@ -195,17 +235,22 @@ export class ClientMeter {
   beginCommand(id: number): void {
     this.#addRepeats();
     this.#running = getCommandFamily(id);
+    this.#runningId = id;
   }
 
   /** Counts that command, unless it will be dispatched again. */
   endCommand(isDone: boolean): void {
-    if (isDone && this.#running >= 0) this.#add(this.#running, 1);
+    if (isDone && this.#running >= 0) this.#add(this.#runningId, 1);
     this.#running = -1;
   }
 
   /** The time for which a client is parked, as during a handover, is part of the latency of its next batch. */
   endBatch(pendingReplies: number, isParked: boolean): void {
     this.#addRepeats();
+    if (this.#awaited <= 0) {
+      this.#awaited = pendingReplies;
+      this.#awaitedSince = this.#loop.ticks;
+    }
     if (!isParked) this.#parkedAtMs = -1;
     else if (this.#parkedAtMs < 0) this.#parkedAtMs = this.#loop.clock.monotonicMs();
     const timer = this.#current;
@@ -218,7 +263,10 @@ export class ClientMeter {
     this.#last = timer;
   }
 
-  onReplies(count: number): void {
+  onReplies(count: number, source: ReplySource = null): void {
+    if (this.#awaited > 0 && this.#loop.ticks - this.#awaitedSince >= SLOW_TICKS)
+      this.#countSlow(count, source);
+    this.#awaited -= count;
     if (this.#first === null) return;
     this.#replied += count;
     while (this.#first !== null && this.#first.dueAt <= this.#replied) {
@@ -233,28 +281,56 @@ export class ClientMeter {
 
   /** Stops all timers: a client that gives up has waited at least this long. */
   close(): void {
+    // Its replies will not arrive, so they count now.
+    this.onReplies(Math.max(0, this.#awaited));
     this.endBatch(0, false);
     this.onReplies((this.#last?.dueAt ?? 0) - this.#replied);
   }
 
   // Cold path: once per error reply.
-  countError(bytes: Buffer, start: number, end: number): void {
+  countError(bytes: Buffer, start: number, end: number, source: ReplySource = null): void {
     const families = this.#running < 0 ? this.#families : 1 << this.#running;
     if (this.#session.isSystemUser || (families & (1 << INTERNAL_FAMILY)) !== 0) return;
     const isSingle = families !== 0 && (families & (families - 1)) === 0;
     const family = isSingle ? 31 - Math.clz32(families) : MIXED_FAMILY;
     this.#counters[family * ROW_LENGTH + ERRORS]!++;
-    this.#counters[CLASS_ERRORS + classifyError(bytes, start, end)]!++;
+    const text = bytes.toString('latin1', start, Math.min(end, start + ERROR_TEXT_BYTES));
+    const type = classifyError(text);
+    this.#counters[TYPE_ERRORS + ERROR_TYPES.indexOf(type)]!++;
+    // Clients handle these by themselves, and health checks send PING without a password.
+    if (type === 'MOVED' || type === 'ASK' || type === 'NOSCRIPT') return;
+    if (type === 'NOAUTH' && this.#runningId === COMMAND_ID.PING) return;
+    // Only the proxy denies a command while it is dispatched. A script could forge the text.
+    const command = this.#running < 0 ? '' : (DENIED_COMMAND.exec(text)?.[1] ?? '');
+    const user = this.#session.principal.user ?? '';
+    this.#loop.window.add({ type, user, backend: source?.options.address ?? '', command }, 1);
+  }
+
+  // Cold path: only after a wait of 100 ms or more.
+  #countSlow(count: number, source: ReplySource): void {
+    if (this.#session.isSystemUser || (this.#families & UNTIMED_FAMILIES) !== 0) return;
+    const user = this.#session.principal.user ?? '';
+    this.#loop.window.add(
+      { type: 'slow', user, backend: source?.options.address ?? '', command: '' },
+      Math.min(count, this.#awaited),
+      Math.min(EARLIER_SECONDS_MAX, (this.#loop.ticks - this.#awaitedSince) / TICKS_PER_SECOND),
+    );
   }
 
   #addRepeats(): void {
-    if (this.#repeats > 0) this.#add(getCommandFamily(this.#repeatedId), this.#repeats);
+    if (this.#repeats > 0) this.#add(this.#repeatedId, this.#repeats);
     this.#repeatedId = -1;
     this.#repeats = 0;
   }
 
-  #add(family: number, count: number): void {
+  #add(id: number, count: number): void {
     if (this.#session.isSystemUser) return;
+    const family = getCommandFamily(id);
+    if (id < 0) this.mayBeSlow = 1;
+    else if (family !== INTERNAL_FAMILY) {
+      this.#counters[COMMAND_REQUESTS + id]! += count;
+      this.mayBeSlow |= MAY_BE_SLOW[id]!;
+    }
     this.#counters[family * ROW_LENGTH + REQUESTS]! += count;
     this.#families |= 1 << family;
     if (this.#current !== null) this.#current.counts[family]! += count;

@@ -1,5 +1,10 @@
 // ACL users on open connections: logins, changes of rights, and limits. gate.test.ts covers each command and route.
-import type { ClusterUser } from '@undermoon/cluster-meta';
+import {
+  type ClusterUser,
+  encodeSlowEntries,
+  parseProxyReport,
+  parseSlowEntries,
+} from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis, until } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -471,4 +476,76 @@ test('the cluster port shows and flushes only database 0', async () => {
   expect((await send(client, 'MULTI', 'FLUSHDB', 'EXEC')).at(-1)).toBe('[OK]');
   expect(await send(client, 'FLUSHDB', 'GET {b}')).toEqual(['OK', 'null']);
   expect(await send(standalone, 'GET {b}')).toEqual(['other']);
+});
+
+test('the slow log names the caller and its own command on every route', async () => {
+  // The proxies keep every wait, but time only their first command.
+  const { proxy, other, setUsers } = await startPair({
+    ...SECURE,
+    slowLog: { slowerThanUs: 1, sampleRate: 1e9 },
+  });
+  await setUsers([createUser('app', OWN), createUser('all', ALL)]);
+  await using first = await connectAsAdmin(proxy);
+  await using second = await connectAsAdmin(other);
+  const admins = [first, second];
+  const query = async (index: number, ...args: string[]) => {
+    const parsed = parseSlowEntries(
+      formatReply(await admins[index]!.command('UMCTL', 'SLOWLOG', ...args)),
+    );
+    return parsed.ok ? parsed.value : expect.fail(parsed.message);
+  };
+  const script = `local function now() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end local e = now() + 12000 while now() < e do end`;
+  const routes = [
+    [proxy.address, 'app', 0, LOW],
+    [proxy.standaloneAddress, 'app', 0, HIGH],
+    [proxy.standaloneAddress, 'app', 1, LOW],
+    [proxy.standaloneAddress, 'all', 1, HIGH],
+  ] as const;
+  const expected: unknown[] = [];
+  for (const [i, [address, user, database, key]] of routes.entries()) {
+    const client = await open(address, `${user} pw`);
+    const [, , info] = await send(
+      client,
+      `SELECT ${database}`,
+      `CLIENT SETNAME c${i}`,
+      'CLIENT INFO',
+    );
+    const digest = formatReply(await client.command('SCRIPT', 'LOAD', script));
+    const calls = [
+      ['EVAL', script, '1', key, `text${i}`],
+      ['EVALSHA', digest, '1', key, `digest${i}`],
+      ['EVAL', script, '0', `keyless${i}`],
+      ['EVAL', script, '1', key, `queued${i}`],
+    ];
+    for (const args of [...calls.slice(0, 3), ['MULTI'], calls[3]!, ['EXEC']])
+      await client.command(...args);
+    const caller = { client: / addr=(\S+)/.exec(info!)![1], clientName: `c${i}`, user };
+    for (const args of calls) expected.push(expect.objectContaining({ ...caller, args }));
+  }
+  const forwarded = await query(0, 'CALLERS', encodeSlowEntries(await query(1, 'ENTRIES')));
+  const entries = [...(await query(0, 'ENTRIES')), ...forwarded];
+  for (const entry of expected) expect(entries).toContainEqual(entry);
+
+  const reader = await open(proxy.address, 'all pw');
+  for (const log of await send(reader, 'SLOWLOG GET -1', 'UMCTL SLOWLOG ENTRIES')) {
+    expect(log).toContain('text0');
+    expect(log).not.toContain('text2');
+  }
+  expect(await send(reader, 'UMCTL SLOWLOG CALLERS []')).toEqual([NOPERM]);
+});
+
+test('the report has the recent errors, and names their users only to administrators', async () => {
+  const { proxy, setUsers } = await startPair();
+  await setUsers([createUser('app', `${OWN} -incr`)]);
+  const client = await open(proxy.address, 'app pw');
+  await using admin = await connectAsAdmin(proxy);
+  const listErrors = async (): Promise<string[]> => {
+    await send(client, `SET ${LOW} 1`, `LPOP ${LOW}`, `INCR ${LOW}`, `GET ${HIGH}`);
+    const report = parseProxyReport((await send(admin, 'UMCTL REPORT'))[0]!);
+    const rows = report.ok ? report.value.recent!.filter(({ type }) => /^[A-Z]/.test(type)) : [];
+    return rows.map((row) => `${row.type} ${row.user} ${row.backend}${row.command}`).toSorted();
+  };
+  const rows = ['NOPERM app incr', `WRONGTYPE app ${servers[0]!.address}`];
+  await expect.poll(listErrors, { timeout: 20_000 }).toEqual(rows);
+  expect((await send(client, 'UMCTL REPORT'))[0]).not.toContain('"app"');
 });

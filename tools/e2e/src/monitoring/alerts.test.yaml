@@ -124,6 +124,29 @@ tests:
           - { labels: '{alertname="UndermoonRequestsFailing"}', value: 1 }
       - { expr: *firing, eval_time: 22m }
 
+  - name: denied commands warn, but redirects do not
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - { series: 'undermoon_proxy_requests_total{cluster="a"}', values: 0+600x30 }
+      - {
+          series: 'undermoon_proxy_error_replies_total{cluster="a",type="MOVED"}',
+          values: 0+300x30,
+        }
+      - {
+          series: 'undermoon_proxy_error_replies_total{cluster="a",type="NOPERM"}',
+          values: 0+6x10 360+300x9 3060x9,
+        }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m }
+      - expr: *firing
+        eval_time: 18m
+        exp_samples:
+          - { labels: '{alertname="UndermoonErrorRateHigh"}', value: 1 }
+      - { expr: *firing, eval_time: 23m }
+
   - name: memory warns near the limit, and pages when writes fail
     interval: 1m
     input_series:

@@ -221,6 +221,20 @@ groups:
             its append-only file.
           runbook_url: docs/operations/runbook.md#undermoonpersistencefailing
 
+      # The errors that servers cause have their own alerts.
+      - alert: UndermoonErrorRateHigh
+        expr: |
+          sum by (namespace, installation, cluster, type) (rate(undermoon_proxy_error_replies_total{cluster!="", type=~"NO(AUTH|PERM|GROUP|PROTO)|WRONG.+|BUSY.+|CROSSSLOT|EXECABORT|ERR|OTHER"}[2m])) > 2.5
+            > ignoring (type) group_left 0.05 * sum by (namespace, installation, cluster) (rate(undermoon_proxy_requests_total[2m]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Many commands are denied or invalid.
+          description: >-
+            Cluster {{ $labels.cluster }} rejects {{ $value | humanize }} commands per second with {{ $labels.type }}.
+            "undermoon status" names the users and shards.
+          runbook_url: docs/operations/runbook.md#undermoonerrorratehigh
+
       - alert: UndermoonLatencyHigh
         expr: |
           histogram_quantile(

@@ -1,8 +1,10 @@
+import { encodeSlowEntries, parseSlowEntries, type SlowEntry } from '@undermoon/cluster-meta';
 import { parseRedisInteger } from '@undermoon/commands';
+import type { RespWriter } from '@undermoon/resp';
+import { hasPermissions, PERMISSION } from '../../auth/principal.ts';
 import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import { mergeSlowLogs } from './merged-slow-log.ts';
 import { selectNewest, formatLegacySlowEntry, type SlowCommand } from '../../stats/slow-log.ts';
-import type { LoopRequest } from '../../event-loop/loop-request.ts';
 import { queryServersAndLoops } from '../fan-out/query-servers-and-loops.ts';
 import { isHiddenKey } from '../../request/internal-keys.ts';
 import { queryLoops } from '../../request/query-loops.ts';
@@ -13,6 +15,7 @@ const DEFAULT_COUNT = 10;
 const ALL = { kind: 'slow-log', count: Number.MAX_SAFE_INTEGER } as const;
 const BAD_COUNT = errorReply('ERR count should be greater than or equal to -1');
 const NO_SUBCOMMAND = errorReply('invalid slowlog sub-command');
+const NOT_ADMIN = errorReply('NOPERM UMCTL SLOWLOG CALLERS needs the control password');
 const EMPTY = Buffer.alloc(0);
 
 /** Handles SLOWLOG GET [count], LEN and RESET across all event loops and servers. */
@@ -22,13 +25,11 @@ export function slowLogCommand(client: LocalClient, args: readonly Buffer[]): vo
     case 'get': {
       const count = given === undefined ? DEFAULT_COUNT : parseRedisInteger(given);
       if (Number.isNaN(count) || count < -1) client.reply(BAD_COUNT);
-      else get(client, count < 0 ? Number.MAX_SAFE_INTEGER : count);
+      else querySlowLogs(client, count < 0 ? ALL.count : count, writeEntries);
       break;
     }
     case 'len':
-      querySlowLogs(client, ['SLOWLOG', 'GET', '-1'], ALL, (entries) =>
-        encodeClientReply(client, (writer) => writer.integer(entries.length)),
-      );
+      querySlowLogs(client, ALL.count, (writer, entries) => writer.integer(entries.length));
       break;
     default:
       clear(client);
@@ -40,37 +41,63 @@ function clear(client: LocalClient): void {
   queryServersAndLoops(client, { servers, loops: { kind: 'slow-log-clear' } }, () => REPLY_OK);
 }
 
-function get(client: LocalClient, count: number): void {
-  const command = ['SLOWLOG', 'GET', count === Number.MAX_SAFE_INTEGER ? '-1' : `${count}`];
-  querySlowLogs(client, command, { kind: 'slow-log', count }, (entries) => {
-    const newest = entries.slice(0, count);
-    return Buffer.concat([Buffer.from(`*${newest.length}\r\n`), ...newest]);
-  });
+function writeEntries(writer: RespWriter, entries: readonly SlowEntry[]): void {
+  writer.array(entries.length);
+  for (const { id, second, durationUs, args, client, clientName } of entries) {
+    writer.array(6);
+    for (const number of [id, second, durationUs]) writer.integer(number);
+    writer.array(args.length);
+    for (const text of [...args, client, clientName]) writer.bulk(Buffer.from(text, 'latin1'));
+  }
+}
+
+function writeJson(writer: RespWriter, entries: readonly SlowEntry[]): void {
+  writer.bulk(Buffer.from(encodeSlowEntries(entries)));
 }
 
 /** Queries the servers as well as the event loops: servers time every command, while the proxy times only some. */
 function querySlowLogs(
   client: LocalClient,
-  serverCommand: readonly string[],
-  loops: LoopRequest<'slow-log'>,
-  buildReply: (entries: readonly Buffer[]) => Buffer,
+  count: number,
+  write: typeof writeEntries,
+  showsNamespaces = false,
 ): void {
-  const { entriesMax } = client.context.slowLog.settings;
-  queryServersAndLoops(client, { servers: [serverCommand], loops }, (slow, replies) =>
-    buildReply(mergeSlowLogs(withoutHiddenKeys(client, slow), replies, entriesMax)),
+  const { slowLog, loops } = client.context;
+  const servers = [['SLOWLOG', 'GET', count === ALL.count ? '-1' : `${count}`]];
+  queryServersAndLoops(client, { servers, loops: { ...ALL, count } }, (own, replies, done) => {
+    const visible = showsNamespaces ? own : withoutHiddenKeys(client, own);
+    const merged = mergeSlowLogs(visible, replies, showsNamespaces);
+    const entries = merged.slice(0, Math.min(count, slowLog.settings.entriesMax));
+    loops.query({ kind: 'slow-callers', entries }, (found) => {
+      const byId = new Map(found.map((entry) => [entry.id, entry]));
+      const named = entries.map((entry) => byId.get(entry.id) ?? entry);
+      done(encodeClientReply(client, (writer) => write(writer, named)));
+    });
+  });
+}
+
+/** Looks for the callers of other proxies' entries, which may have been forwarded from here. */
+function findCallers(client: LocalClient, json: string): void {
+  const parsed = parseSlowEntries(json);
+  if (!parsed.ok) return client.reply(errorReply('ERR invalid slow log entries'));
+  queryLoops(client, { kind: 'slow-callers', entries: parsed.value }, (found) =>
+    encodeClientReply(client, (writer) => writeJson(writer, found)),
   );
 }
 
-/** Handles UMCTL SLOWLOG GET [n] and RESET in the format of undermoon 0.6, oldest entry first. */
+/** Handles UMCTL SLOWLOG ENTRIES [n] and CALLERS, and GET [n] and RESET in the format of undermoon 0.6, oldest entry first. */
 export function umctlSlowLog(client: LocalClient, args: readonly Buffer[]): void {
   const [, , name, given = EMPTY] = args;
   const subcommand = String(name).toUpperCase();
+  const count = Number(/^\d{1,9}/.exec(String(given))?.[0] ?? ALL.count);
+  const isAdmin = hasPermissions(client.session.principal, PERMISSION.CONTROL);
   if (name === undefined) client.reply(errorReply('Missing sub command'));
   else if (subcommand === 'RESET') clear(client);
+  else if (subcommand === 'ENTRIES') querySlowLogs(client, count, writeJson, isAdmin);
+  else if (subcommand === 'CALLERS' && isAdmin) findCallers(client, String(given));
+  else if (subcommand === 'CALLERS') client.reply(NOT_ADMIN);
   else if (subcommand !== 'GET') client.reply(NO_SUBCOMMAND);
   else {
-    const digits = /^\d{1,9}/.exec(String(given));
-    const count = digits === null ? Number.MAX_SAFE_INTEGER : Number(digits[0]);
     queryLoops(client, ALL, (slow) => {
       const commands = selectNewest(withoutHiddenKeys(client, slow), Number.MAX_SAFE_INTEGER)
         .toReversed()

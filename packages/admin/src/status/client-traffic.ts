@@ -1,0 +1,155 @@
+// What clients experience. The proxies keep the last seconds, so one snapshot shows the same as a running monitor.
+import { RECENT_SECONDS, type ClusterName, type RecentCount } from '@undermoon/cluster-meta';
+
+import { createProblem, type Problem } from './problem.ts';
+import { sum } from './rates.ts';
+import type { ProxyStatus } from './snapshot.ts';
+import type { ErrorRate } from './view.ts';
+
+/** A second is bad if this share of the commands of the cluster or of a shard failed, or was slow. */
+const BAD_SHARE = 0.05;
+const CRITICAL_SHARE = 0.25;
+/** A problem needs this many bad seconds in the window, one of them among the `CURRENT_SECONDS` newest. */
+const BAD_SECONDS_MIN = 5;
+const CURRENT_SECONDS = 3;
+/** Fewer commands in the window are no problem, whatever their share. */
+const COUNTS_MIN = { errors: 20, slow: 10 };
+const NAMES_MAX = 3;
+/** The errors that clients cause. The others are symptoms of a server's condition. */
+const CLIENT_ERROR = /^(?:NO(?!REPLICAS)|WRONG|BUSY.|CROSSSLOT|EXECABORT|ERR|OTHER)/;
+
+type Row = RecentCount & { readonly shards: readonly number[] };
+
+/** Lists the errors that the clients of a cluster's proxies got in the last seconds, the most frequent first. */
+export function listErrorRates(proxies: readonly ProxyStatus[]): ErrorRate[] {
+  const errors = listRows(proxies).filter(isError);
+  return rank(errors, ({ type }) => [type]).map((type) => {
+    const rows = errors.filter((row) => row.type === type);
+    return { type, perSecond: count(rows) / RECENT_SECONDS, ...findAffected(rows) };
+  });
+}
+
+/** @param hasOutage Another problem already explains why servers fail or do not reply. */
+export function findTrafficProblems(
+  proxies: readonly ProxyStatus[],
+  cluster: ClusterName,
+  hasOutage: boolean,
+): Problem[] {
+  const rows = listRows(proxies);
+  const totals = rows.filter(({ type }) => type === 'all');
+  const failed = rows.filter((row) => isError(row) && (!hasOutage || CLIENT_ERROR.test(row.type)));
+  const errors = findExcess(failed, totals, COUNTS_MIN.errors);
+  const slow = findExcess(
+    rows.filter(({ type }) => type === 'slow'),
+    totals,
+    COUNTS_MIN.slow,
+  );
+  const problems: Problem[] = [];
+  if (errors !== null) {
+    const types = rank(errors.rows, ({ type }) => [type]);
+    const message = `${errors.text} cluster ${cluster} fail with ${formatNames(types)} (${describeAffected(errors.rows)})`;
+    const fix = suggestFix(
+      cluster,
+      errors.rows.filter(({ type }) => type === types[0]),
+    );
+    const severity = errors.share >= CRITICAL_SHARE ? 'critical' : 'warning';
+    problems.push(createProblem('ERROR_RATE_HIGH', severity, cluster, { cluster, message, fix }));
+  }
+  if (slow !== null && !hasOutage) {
+    const message = `${slow.text} cluster ${cluster} take more than 100 ms (${describeAffected(slow.rows)})`;
+    const fix = `Run "undermoon slowlog ${cluster}", and stop the client that sends the slow commands. If there are none, check the CPU and the network of the shard's hosts`;
+    problems.push(createProblem('LATENCY_HIGH', 'warning', cluster, { cluster, message, fix }));
+  }
+  return problems;
+}
+
+/** A reply from a proxy rather than a server is attributed to the shards of that proxy's masters. */
+function listRows(proxies: readonly ProxyStatus[]): Row[] {
+  // This runs for every view, and a healthy cluster has only totals.
+  if (!proxies.some(({ report }) => report?.recent?.some(({ type }) => type !== 'all'))) return [];
+  const shards = new Map<string, number[]>();
+  for (const { address, nodes } of proxies) {
+    const masters = nodes.filter(({ role }) => role === 'master');
+    shards.set(
+      address,
+      masters.flatMap(({ shard }) => shard ?? []),
+    );
+    for (const node of nodes) if (node.shard !== null) shards.set(node.address, [node.shard]);
+  }
+  return proxies.flatMap(({ address, cluster, report }) => {
+    const recent = report?.cluster === cluster ? (report.recent ?? []) : [];
+    return recent.map((row) => ({ shards: shards.get(row.backend || address) ?? [], ...row }));
+  });
+}
+
+/** Checks the whole cluster and then each shard, whose trouble would vanish in the total of a large cluster. */
+function findExcess(affected: readonly Row[], totals: readonly Row[], countMin: number) {
+  const served = affected.filter(({ backend }) => backend !== '');
+  for (const shard of [null, ...rank(served, ({ shards }) => shards)]) {
+    const isInShard = (row: Row) => row.backend !== '' && row.shards.includes(shard ?? 0);
+    const rows = shard === null ? affected : served.filter(isInShard);
+    if (count(rows) < countMin) return null;
+    const all = totals.filter(shard === null ? ({ backend }) => backend === '' : isInShard);
+    const ages = Array.from({ length: RECENT_SECONDS }, (_, age) => age);
+    const bad = ages.filter((age) => count(rows, [age]) > BAD_SHARE * count(all, [age]));
+    if (bad.length < BAD_SECONDS_MIN || Math.min(...bad) >= CURRENT_SECONDS) continue;
+    const share = Math.min(1, count(rows, bad) / count(all, bad));
+    const scope = shard === null ? 'in' : `for shard ${shard} of`;
+    return { rows, share, text: `${Math.round(100 * share)}% of the commands ${scope}` };
+  }
+  return null;
+}
+
+function suggestFix(cluster: ClusterName, rows: readonly Row[]): string {
+  const type = rows[0]?.type ?? '';
+  if (type === 'NOPERM') {
+    const [user = ''] = rank(rows, (row) => [row.user]);
+    const rules = rank(rows, (row) => (row.user === user ? [row.command] : [])).map((command) => {
+      if (command === '') return `'~<key pattern>'`;
+      return command.includes('|') ? `'+${command}'` : `+${command}`;
+    });
+    // The command is meant to be pasted into a shell.
+    const name = /^\w[\w.@:-]*$/.test(user) ? user : '<user>';
+    return `If the access is intended, run "undermoon user set ${cluster} ${name} ${rules.join(' ')}". Otherwise, stop the client; ACL LOG on a proxy shows it, and what was denied`;
+  }
+  if (type === 'NOAUTH' || type === 'WRONGPASS')
+    return `Give the clients a valid password, and check with "undermoon user list ${cluster}" that their user is enabled. ACL LOG on a proxy shows failed logins`;
+  if (type === 'CROSSSLOT') return 'Give the keys of each command the same {hash tag}';
+  if (type === 'OOM')
+    return `Delete keys, or run "undermoon cluster config set ${cluster} maxmemory <size>"`;
+  return CLIENT_ERROR.test(type)
+    ? 'Correct or roll back the application of these users, which gets the full error message'
+    : "Check the shard's Redis servers and the network between the proxies. docs/operations/troubleshooting.md explains the error that the clients get";
+}
+
+function findAffected(rows: readonly Row[]): Pick<ErrorRate, 'users' | 'shards'> {
+  const users = rank(rows, ({ user }) => (user === '' ? [] : [user.replaceAll(/[^!#-~]/g, '?')]));
+  return { users, shards: rank(rows, ({ shards }) => shards) };
+}
+
+function describeAffected(rows: readonly Row[]): string {
+  const { users, shards } = findAffected(rows);
+  return `user ${formatNames(users)}; shard ${formatNames(shards)}`;
+}
+
+function formatNames(names: readonly (string | number)[]): string {
+  const rest = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
+  return (names.slice(0, NAMES_MAX).join(', ') || 'unknown') + rest;
+}
+
+/** Returns the distinct keys, starting with the one that has the most commands. */
+function rank<Key>(rows: readonly Row[], getKeys: (row: Row) => readonly Key[]): Key[] {
+  const totals = new Map<Key, number>();
+  for (const row of rows)
+    for (const key of getKeys(row)) totals.set(key, (totals.get(key) ?? 0) + sum(row.counts));
+  return [...totals].toSorted((a, b) => b[1] - a[1]).map(([key]) => key);
+}
+
+/** Adds up the counts of the seconds with these ages, by default all. */
+function count(rows: readonly Row[], ages?: readonly number[]): number {
+  return sum(rows.flatMap(({ counts }) => ages?.map((age) => counts[age] ?? 0) ?? counts));
+}
+
+function isError({ type, counts }: Row): boolean {
+  return type !== 'all' && type !== 'slow' && counts.some(Boolean);
+}

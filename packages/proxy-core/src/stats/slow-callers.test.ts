@@ -1,0 +1,51 @@
+import { encodeCommand } from '@undermoon/resp';
+import { expect, test } from 'vitest';
+import { SlowCallers } from './slow-callers.ts';
+
+function setUp() {
+  const callers = new SlowCallers();
+  return {
+    wait: (user: string, line: string, waitedMs: number, keyPrefix = ''): void => {
+      const session = { name: '', keyPrefix, principal: { user } };
+      callers.record(
+        { peer: 'h:1', isClosed: false, session },
+        encodeCommand(line.split(' ')),
+        0,
+        waitedMs,
+      );
+    },
+    find: (line: string, ms: number): string[] =>
+      callers
+        .find([
+          {
+            id: 1,
+            second: 0,
+            durationUs: 1000 * ms,
+            args: line.split(' '),
+            client: '',
+            clientName: '',
+            user: '',
+          },
+        ])
+        .map(({ user, args }) => `${user}: ${args.join(' ')}`),
+  };
+}
+
+test('does not blame other tenants, other arguments, or clients that were queued behind the command', () => {
+  const { wait, find } = setUp();
+  wait('queued', 'LRANGE k 0 -1', 199, 'a:');
+  wait('head', 'LRANGE k 0 0', 200, 'a:');
+  wait('b', 'LRANGE k 0 -1', 200, 'b:');
+  wait('default', 'LRANGE k 0 -1', 200);
+  wait('a', 'LRANGE k 0 -1', 210, 'a:');
+  expect(find('LRANGE a:k 0 -1', 200)).toEqual(['a: LRANGE k 0 -1']);
+  expect(find('LRANGE c:k 0 -1', 200)).toEqual([]);
+});
+
+test('evicts old waits, but not long ones for short ones', () => {
+  const { wait, find } = setUp();
+  wait('a', 'DEL x big', 500);
+  for (let i = 0; i < 3000; i++) wait('b', `DEL k${i}`, 10);
+  expect(find('DEL k0', 10)).toEqual([]);
+  expect(find('DEL big', 490)).toEqual(['a: DEL x big']);
+});
