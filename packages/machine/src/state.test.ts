@@ -77,3 +77,8 @@ it('renews a certificate that is old, from the future, from another CA or damage
   expect(needsRenewal(cert, next.ca, Date.now())).toBe(true);
   expect(needsRenewal('', old.ca, Date.now())).toBe(true);
 });
+
+it('makes etcd take a snapshot in a recovery, so that new members do not replay its log', () => {
+  const forced = renderUnits(state).filter(({ text }) => text.includes('--force-new-cluster'));
+  expect(forced.map(({ text }) => text)).toEqual([expect.stringContaining('--snapshot-count=1\n')]);
+});

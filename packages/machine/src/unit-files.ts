@@ -39,12 +39,18 @@ ${SUPERVISED}`;
 }
 
 function renderControlUnits(state: MachineState): ManagedFile[] {
+  // Without a quorum, etcd can hang on SIGTERM, which would delay a recovery.
   const etcd = `${readConfig('etcd', 'undermoon-control')}
 User=undermoon-etcd
 StateDirectory=undermoon-etcd
+TimeoutStopSec=10
 ExecStart=${quote(state.etcd)}`;
   // A unit of its own, so that no interruption can leave the flag in place for a later start.
-  const recovery = `${etcd} --force-new-cluster\nType=notify`;
+  // After a crash, the flag can drop log entries that the database has already applied, so a new member that replayed
+  // the log would diverge. Once there is a snapshot, new members get a copy of the database instead.
+  const recovery = `${etcd} --force-new-cluster --snapshot-count=1
+UnsetEnvironment=ETCD_SNAPSHOT_COUNT
+Type=notify`;
   const exclusive = 'Conflicts=undermoon-etcd.service\nAfter=undermoon-etcd.service';
   const broker = `${runProgram(state, 'broker', CONTROL_GROUPS)}\nStateDirectory=undermoon-broker`;
   return [
