@@ -1,8 +1,18 @@
 import { findMisfit, type NodeAddress } from '@undermoon/cluster-meta';
+import { systemClock } from '@undermoon/runtime/node';
 import { expect, test } from 'vitest';
+import { listShards } from '../src/core/state/shard.ts';
 import type { ServerProfile } from '../src/index.ts';
+import { SpareSurvey } from '../src/store/spare-survey.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
-import { address, DEMO, proxyAt } from './store-fixture.ts';
+import {
+  address,
+  buildStatuses,
+  buildSyncRequest,
+  DEMO,
+  proxyAt,
+  storeWithCluster,
+} from './store-fixture.ts';
 
 function createServers(release: string, fields: Partial<ServerProfile> = {}): ServerProfile[] {
   const [engine = '', version = ''] = release.split(' ');
@@ -79,6 +89,25 @@ test('a pending replacement waits until a spare is known to fit', async () => {
   await expect
     .poll(() => listMembers(running), { timeout: 50_000 })
     .toEqual([[proxyAt(2), proxyAt(4)]]);
+});
+
+test('a running proxy is replaced if its promotion ends while the failover is queued', async () => {
+  const store = storeWithCluster(3, 4);
+  const sync = (kind: 'mark-in-sync' | 'mark-out-of-sync'): void => {
+    const requests = listShards(store.chunk()).map((shard) => buildSyncRequest(shard, kind));
+    store.must({ kind: 'sync-shards', requests });
+  };
+  const failover = { kind: 'failover', address: proxyAt(1), node: null, isForced: false } as const;
+  sync('mark-out-of-sync');
+  sync('mark-in-sync');
+  store.must({ ...failover, statuses: buildStatuses(store.state) });
+  const queued = { ...failover, statuses: buildStatuses(store.state) };
+  const proxyGateway = { fetchServers: async () => createServers('redis 7.0.1') };
+  const survey = new SpareSurvey({ clock: systemClock, proxyGateway }, async () => undefined);
+  await survey.prepare(store.state, queued, store.context);
+  store.context = { ...store.context, servers: survey.profiles };
+  sync('mark-out-of-sync');
+  expect(store.run(queued)).toMatchObject({ ok: true, value: proxyAt(3) });
 });
 
 test('new chunks pair only equal releases', async () => {

@@ -6,7 +6,7 @@ import { isSpare } from '../core/placement/allocate.ts';
 import type { ServerProfiles } from '../core/state/proxy-status.ts';
 import type { ApplyContext, StoreCommand, StoreStep } from '../core/state/command.ts';
 import { isDown } from '../core/state/failure-reports.ts';
-import { findMember, getPartner, type StoreState } from '../core/state/model.ts';
+import { findMember, getPartner, hostsMaster, type StoreState } from '../core/state/model.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
 
@@ -21,18 +21,20 @@ const PLACEMENTS: ReadonlySet<string> = new Set([
   'proxy-replaced',
 ]);
 
+interface SurveyOptions {
+  readonly clock: Clock;
+  readonly proxyGateway: Pick<ProxyGateway, 'fetchServers'>;
+}
+
 /** Fetches the spares' versions and memory before a mutation that would choose among them, and the members' before a balance. */
 export class SpareSurvey {
-  readonly #options: { readonly clock: Clock; readonly proxyGateway: ProxyGateway };
+  readonly #options: SurveyOptions;
   readonly #retry: () => Promise<unknown>;
   #last = { at: -Infinity, profiles: {} as ServerProfiles };
   #cancelRetry: (() => void) | null = () => undefined;
 
   /** `retry` runs a mutation, so that pending replacements are tried again. */
-  constructor(
-    options: { readonly clock: Clock; readonly proxyGateway: ProxyGateway },
-    retry: () => Promise<unknown>,
-  ) {
+  constructor(options: SurveyOptions, retry: () => Promise<unknown>) {
     this.#options = options;
     this.#retry = retry;
   }
@@ -49,7 +51,10 @@ export class SpareSurvey {
     if (command.kind === 'sync-shards' || command.kind === 'report-failure') return null;
     if (!('name' in command) && command.kind !== 'failover' && state.failedProxies.size === 0)
       return null;
-    const step = apply(state, command, { ...context, servers: undefined });
+    const step = apply(state, anticipate(state, command, context), {
+      ...context,
+      servers: undefined,
+    });
     if (!step.events.some(({ kind }) => PLACEMENTS.has(kind))) return null;
     const balanced = command.kind === 'balance' ? state.clusters.get(command.name) : undefined;
     const proxies = new Set<NodeAddress>(
@@ -95,4 +100,14 @@ export class SpareSurvey {
     // If the mutation fails, the next one tries again.
     this.#cancelRetry = clock.after(RETRY_MS, () => void this.#retry().catch(() => undefined));
   }
+}
+
+/**
+ * A mutation ahead in the queue may finish the promotion that still prevents a replacement. Nobody repeats the failover
+ * of a running proxy, and no client waits for one without masters, so it is surveyed as if nothing prevented it.
+ */
+function anticipate(state: StoreState, command: StoreCommand, context: ApplyContext): StoreCommand {
+  if (command.kind !== 'failover' || isDown(state, command.address, context)) return command;
+  const member = findMember(state, command.address);
+  return member === null || hostsMaster(member) ? command : { ...command, isForced: true };
 }
