@@ -61,11 +61,16 @@ export async function fetchPayload(token: string): Promise<FetchedPayload> {
           `the token has expired, was revoked or was altered. ${INVITE}`,
         );
       }
-      failures.push(`${broker}: ${getErrorMessage(error)}`);
+      // The client's advice is about TLS settings, but here the token alone decides whom to trust.
+      const reason =
+        error instanceof BrokerClientError && error.code === 'BROKER_TLS_FAILED'
+          ? `it cannot prove that it belongs to the cluster: ${getErrorMessage(error.cause)}`
+          : getErrorMessage(error);
+      failures.push(`${broker}: ${reason}`);
     }
   }
   const fix =
-    'Check the firewall and this machine\'s clock. If the token is outdated, get a new one with "undermoon machine invite"';
+    'Check the firewall and this machine\'s clock. If the token is outdated or cut off, get a new one with "undermoon machine invite"';
   throw new MachineError(
     'TOKEN',
     `cannot use any broker in the token (${failures.join('; ')}). ${fix}`,

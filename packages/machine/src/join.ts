@@ -3,15 +3,12 @@ import { writeFile } from 'node:fs/promises';
 import {
   changeSettings,
   createCluster,
-  createClusterAccess,
   getProxyHealth,
   getStatus,
   isSpare,
   registerProxy,
-  toAddress,
   toClusterName,
   undrainProxy,
-  withProbe,
 } from '@undermoon/admin';
 import { getErrorMessage } from '@undermoon/runtime';
 
@@ -85,7 +82,7 @@ export interface Invitation {
 /**
  * Sets up the first machine: generates the credentials, and starts etcd, a broker, a coordinator, a proxy and two Redis
  * servers under systemd. Follow it with `inviteMachine`.
- * @throws MachineError REQUIREMENTS, or REFUSED if the machine belongs to another cluster
+ * @throws MachineError REQUIREMENTS, or REFUSED if the machine was set up with another name, address or `maxmemory`
  */
 export function initMachine(options: InitOptions): Promise<void> {
   return runOnHost(
@@ -186,7 +183,7 @@ export function inviteMachine(options: InviteOptions = {}): Promise<Invitation> 
 /** Takes the lock, and continues with the stored state. Returns `false` if there is none. */
 async function resume(
   host: Host,
-  options: JoinOptions,
+  options: Pick<InitOptions, 'address' | 'maxMemoryBytes'>,
   isOwn: (state: MachineState) => boolean,
 ): Promise<boolean> {
   if (!isRoot()) return false;
@@ -196,6 +193,12 @@ async function resume(
   if (!isOwn(state) || (options.address ?? state.address) !== state.address) {
     refuse(
       `this machine is already set up as ${state.address} in cluster ${state.bundle.cluster}. To start over and delete its data, run "undermoon machine reset"`,
+    );
+  }
+  const { cluster, maxMemoryBytes } = state.bundle;
+  if ((options.maxMemoryBytes ?? maxMemoryBytes) !== maxMemoryBytes) {
+    refuse(
+      `this machine is already set up with another maxmemory. Omit the option, and once the cluster ${cluster} serves, change it with "undermoon cluster config set"`,
     );
   }
   await setUp(host, state);
@@ -236,12 +239,8 @@ async function register(machine: Machine): Promise<string | null> {
   const { admin, state, proxyAddress: address } = machine;
   const redis = REDIS_PORTS.map((port) => `${state.address}:${port}`);
   // A proxy that is registered before it listens would be marked as failed.
-  const access = createClusterAccess(admin);
-  for (const server of [...redis, address]) {
-    const login = server === address ? access.proxies : access.servers;
-    if (await withProbe(toAddress(server), login, (probe) => probe.isReachable())) continue;
-    return `${server} does not respond. See "journalctl -u undermoon-proxy -u 'undermoon-redis@*'"`;
-  }
+  const problem = await machine.checkDataServices();
+  if (problem !== null) return problem;
   await deleteProgress(machine);
   const { proxy } = await registerProxy({ ...admin, address, redis });
   // An earlier machine with this address may have been drained.

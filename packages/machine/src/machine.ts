@@ -4,6 +4,8 @@ import {
   createClusterAccess,
   listProxies,
   runOperation,
+  toAddress,
+  withProbe,
   type AdminOptions,
 } from '@undermoon/admin';
 import type { BrokerClient } from '@undermoon/broker-api/client';
@@ -29,6 +31,8 @@ export const ETCD_TLS: TlsOptions = {
   keyFile: PATHS.etcdCertificate,
 };
 const ETCD_TIMEOUT_MS = 2000;
+const QUORUM_FIX =
+  'A majority of the control machines must be reachable and run undermoon-etcd. If all but one are lost for good, run "undermoon machine recover" on that one';
 const REDIS_TIMEOUTS = { connectTimeoutMs: 5000, commandTimeoutMs: 10_000 };
 
 /** The etcd keys of this package. The brokers' keys have another prefix. */
@@ -174,6 +178,8 @@ export class Machine {
       // The list is local to a member. A linearizable read selects one that has a quorum, and brings it up to date.
       await etcd.getPrefix(ETCD_PREFIX);
       return etcd.listMembers();
+    }).catch((cause: unknown) => {
+      throw new Error(`${getErrorMessage(cause)}. ${QUORUM_FIX}`, { cause });
     });
     const members = listed.map((each) => ({
       ...each,
@@ -204,7 +210,7 @@ export class Machine {
         send({ address: `${address}:${PORTS.coordinator}`, credentials, tls }, ['PING']),
     };
     if (await succeeds(probes[service]())) return null;
-    return `undermoon-${service} on ${address} does not respond. See "journalctl -u undermoon-${service}" there`;
+    return describeUnresponsive(service, address);
   }
 
   /** Returns the first problem in the control plane of these machines, or `null`. */
@@ -213,6 +219,21 @@ export class Machine {
       addresses.map((address) => this.checkService(service, address)),
     );
     return (await Promise.all(checks)).find((problem) => problem !== null) ?? null;
+  }
+
+  /** Returns which of this machine's Redis servers and proxy does not respond, or `null`. */
+  async checkDataServices(): Promise<string | null> {
+    const { proxies, servers } = createClusterAccess(this.admin);
+    const { address } = this.state;
+    for (const port of [...REDIS_PORTS, PORTS.proxy]) {
+      const [service, login] =
+        port === PORTS.proxy ? ['proxy', proxies] : [`redis@${port}`, servers];
+      if (
+        !(await withProbe(toAddress(`${address}:${port}`), login, (probe) => probe.isReachable()))
+      )
+        return describeUnresponsive(service, address);
+    }
+    return null;
   }
 
   /** Runs `systemctl` on a service of the control plane, and waits until it works. */
@@ -230,6 +251,10 @@ export class Machine {
     // One file, so that the certificate and its key change together.
     return cert + chain + key;
   }
+}
+
+function describeUnresponsive(service: string, address: string): string {
+  return `undermoon-${service} on ${address} does not respond. See "journalctl -u undermoon-${service}" there`;
 }
 
 async function send(

@@ -148,6 +148,7 @@ export function resetMachine(options: ResetOptions = {}): Promise<void> {
               ),
             );
     const { address, rotation } = machine.state;
+    if (members.join() === address) refuse(`this is the cluster's only machine. ${force}`);
     if (members.includes(address))
       refuse(`this machine is a member. Run "undermoon machine remove ${address}" first. ${force}`);
     if (!host.isDryRun) await options.confirm?.();

@@ -8,7 +8,7 @@ import {
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { refuse } from './errors.ts';
-import { LONG_WAIT_MS, run, succeeds } from './host.ts';
+import { LONG_WAIT_MS, succeeds } from './host.ts';
 import { CONTROL_SERVICES, DATA_UNITS } from './layout.ts';
 import { ETCD_PREFIX, openMachine, runOnHost, type Machine } from './machine.ts';
 import { deleteReleases, installRelease } from './release.ts';
@@ -20,7 +20,6 @@ const LOCK_TTL_SECONDS = 30;
 const LOCK_RENEWAL_MS = 5000;
 
 const PROXY_STEPS: Partial<Record<UpgradeEvent['step'], string>> = {
-  restart: `run systemctl restart ${DATA_UNITS.join(' ')}`,
   sync: 'wait until the replicas are in sync',
   undrain: 'undrain the proxy',
 };
@@ -84,13 +83,19 @@ export async function restartMachine(
   }
 }
 
-async function restartProxy({ admin, host, state, proxyAddress }: Machine): Promise<void> {
+async function restartProxy(machine: Machine): Promise<void> {
+  const { admin, host, state, proxyAddress } = machine;
   const own = (await listProxies(admin)).find(({ address }) => address === proxyAddress);
   await upgradeCluster({
     ...admin,
     cluster: own?.cluster ?? state.bundle.cluster,
     only: [proxyAddress],
-    restart: async () => void (await run('systemctl', 'restart', ...DATA_UNITS)),
+    restart: async () => {
+      await host.systemctl('restart', ...DATA_UNITS);
+      await host.retry('wait for the proxy and its Redis servers', () =>
+        machine.checkDataServices(),
+      );
+    },
     onProgress: ({ step }) => {
       const text = PROXY_STEPS[step];
       if (text !== undefined) host.report({ type: 'step', text });

@@ -46,7 +46,10 @@ it.each([
   ["another machine's certificate", second.ca, second.ca.cert, '10.0.0.9'],
 ])('sends nothing to an impostor with %s', async (_, issuer, chain, host) => {
   const { token, received } = await startBroker(second.ca, issuer, chain, host);
-  await expect(fetchPayload(token)).rejects.toMatchObject({ code: 'TOKEN' });
+  await expect(fetchPayload(token)).rejects.toMatchObject({
+    code: 'TOKEN',
+    message: expect.not.stringContaining('set tls_') as unknown,
+  });
   expect(received).toEqual([]);
 });
 

@@ -1,6 +1,7 @@
 import { BrokerClientError } from '@undermoon/broker-api/client';
 
 import { CommandError } from '../errors.ts';
+import { findMachineAdvice } from '../machine/defaults.ts';
 import type { BrokerTarget } from './broker-target.ts';
 
 // User-facing explanations of broker error codes. Other codes use the broker's own message.
@@ -39,6 +40,8 @@ const EXPLANATIONS: Readonly<Partial<Record<BrokerClientError['code'], string>>>
   OVERLOADED: 'the broker is overloaded. Try again later',
 };
 
+const START_BROKER =
+  'Check that it is running, pass another URL with --broker, or start a local cluster with "undermoon up"';
 const NO_TOKEN = 'a token is required. Set UNDERMOON_BROKER_TOKEN, or pass --broker-token-file';
 
 /** Runs a command and converts broker errors, including connection failures, to `CommandError`s. */
@@ -57,11 +60,12 @@ export async function explainBrokerErrors<T>(
 /** Describes a failed broker request and what to do about it. */
 export function explainBrokerError(target: BrokerTarget, error: BrokerClientError): string {
   const { url, chosenBy } = target;
+  const advice = findMachineAdvice();
   switch (error.code) {
     case 'BROKER_UNREACHABLE':
-      return `cannot reach the broker at ${url} (from ${chosenBy}). Check that it is running, pass another URL with --broker, or start a local cluster with "undermoon up"`;
+      return `cannot reach the broker at ${url} (from ${chosenBy}). ${advice ?? START_BROKER}`;
     case 'BROKER_TIMEOUT':
-      return `the broker at ${url} (from ${chosenBy}) did not respond in time`;
+      return `the broker at ${url} (from ${chosenBy}) did not respond in time${advice === null ? '' : `. ${advice}`}`;
     case 'BROKER_TLS_FAILED': {
       const reason = toFlagNames(error.explanation ?? error.message);
       return `cannot connect to the broker at ${url} (from ${chosenBy}): ${reason}`;

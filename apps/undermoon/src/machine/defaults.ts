@@ -15,6 +15,14 @@ export function readMachineDefaults(invocation: Invocation): Invocation['env'] {
   return selectDefaults({ ...parseEnv(readFileSync(FILE, 'utf8')) }, invocation.env, broker);
 }
 
+/** Returns what to do if no broker can be reached, or `null` unless this machine has joined a cluster. */
+export function findMachineAdvice(): string | null {
+  if (!existsSync(FILE)) return null;
+  return process.getuid?.() === 0
+    ? 'To check the cluster of this machine, run "undermoon machine list"'
+    : 'To use the cluster of this machine, repeat the command with sudo';
+}
+
 /** Leaves out what the user has set in any form, and everything if `broker` names another cluster's. */
 export function selectDefaults(
   defaults: Invocation['env'],
