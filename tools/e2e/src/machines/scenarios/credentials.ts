@@ -98,7 +98,7 @@ async function joinImpostor(site: Site, victim: Machine, token: string): Promise
   );
   for (const [cert, reason] of [
     [pem, /not from the token's CA/],
-    [pem + ca, /not trusted/],
+    [pem + ca, /cannot prove that it belongs/],
   ] as const) {
     let connections = 0;
     let received = '';
