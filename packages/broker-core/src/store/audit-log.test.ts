@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { EPOCH_ZERO } from '@undermoon/cluster-meta';
-import { silentLogger } from '@undermoon/runtime';
+import { silentLogger, type Millis } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { expect, onTestFinished, test } from 'vitest';
 import { AuditFile } from '../persistence/audit-file.ts';
@@ -31,7 +31,7 @@ function deny(log: AuditLog, actor: string, remoteAddress: string, detail: strin
 test('limits denials by request, address and actor, and counts the rest', () => {
   let now = 0;
   const log = new AuditLog({
-    clock: { ...systemClock, now: () => now },
+    clock: { ...systemClock, now: () => now as Millis },
     entriesMax: 1000,
     file: null,
   });
