@@ -266,6 +266,8 @@ test('repeated invalid tokens are delayed, and valid ones from the same address 
     },
   });
   const { client, ask } = await startBroker({ token: TOKEN, clock });
+  // Drop the timers that the broker sets when it starts.
+  delayed.length = 0;
   for (let n = 0; n < 10; n++) await ask('GET', EPOCH, undefined, bearer('guess'));
   const guess = ask('GET', EPOCH, undefined, bearer('guess'));
   await expect.poll(() => delayed, POLL).toHaveLength(1);

@@ -72,7 +72,7 @@ function describeMargin(components: readonly ComponentMargin[]): Omit<Margin, 'c
   const risks = [...groupBy(weak, ({ hosts }) => hosts)].flatMap(([hosts, group]) => {
     const effects = group.flatMap(({ kind }) => (kind === 'spare' ? [] : CONSEQUENCES[kind]));
     const cause = hosts === '' ? 'the installation has' : `losing ${hosts} would leave`;
-    return effects.length === 0 ? [] : `${cause} ${effects.join(' and ')}`;
+    return effects.length === 0 ? [] : `${cause} ${new Intl.ListFormat('en').format(effects)}`;
   });
   const risk = risks.join('; ') || null;
   const parts = [risk ?? 'any one host can fail without an outage'];
