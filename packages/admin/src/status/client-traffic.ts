@@ -86,10 +86,13 @@ function listRows(proxies: readonly ProxyStatus[]): Row[] {
 function findExcess(affected: readonly Row[], totals: readonly Row[], countMin: number) {
   const served = affected.filter(({ backend }) => backend !== '');
   for (const shard of [null, ...rank(served, ({ shards }) => shards)]) {
-    const isInShard = (row: Row) => row.backend !== '' && row.shards.includes(shard ?? 0);
-    const rows = shard === null ? affected : served.filter(isInShard);
+    const rows = shard === null ? affected : served.filter(({ shards }) => shards.includes(shard));
     if (count(rows) < countMin) return null;
-    const all = totals.filter(shard === null ? ({ backend }) => backend === '' : isInShard);
+    // Replies from a proxy with two masters are compared with the commands of both.
+    const involved = new Set(rows.flatMap(({ shards }) => shards));
+    const all = totals.filter(({ backend, shards }) =>
+      shard === null ? backend === '' : backend !== '' && shards.some((each) => involved.has(each)),
+    );
     const ages = Array.from({ length: RECENT_SECONDS }, (_, age) => age);
     const bad = ages.filter((age) => count(rows, [age]) > BAD_SHARE * count(all, [age]));
     if (bad.length < BAD_SECONDS_MIN || Math.min(...bad) >= CURRENT_SECONDS) continue;
