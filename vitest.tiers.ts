@@ -80,6 +80,7 @@ const LONG_TESTS = [
   'tools/e2e/test/backup-restore.test.ts',
   'tools/e2e/test/backup-history.test.ts',
   'tools/e2e/test/backup-log.test.ts',
+  'tools/e2e/test/broker-absence.test.ts',
   'tools/e2e/test/broker-faults.test.ts',
   'tools/e2e/test/backup-archiver.test.ts',
   'tools/e2e/test/chaos.test.ts',

@@ -270,7 +270,7 @@ describe('a running cluster', () => {
         ],
       });
       const { stdout } = await status('--proxy', [at(18), at(0), at(1000)].join(','));
-      expect(stdout).toContain(`broker   http://${at(19)} is unreachable\n`);
+      expect(stdout).toContain(`broker   http://${at(19)} is unavailable\n`);
       expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +master +ok +8192-16383\n/);
       expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
       expect(stdout).toMatch(new RegExp(`${at(1000)} +- +- +not a proxy`));

@@ -117,6 +117,8 @@ export type {
   RunningMigration,
   Snapshot,
 } from './status/snapshot.ts';
+export { describeUnreachableBroker } from './status/control-plane.ts';
+export { findDownSlots } from './status/down-slots.ts';
 export { surveyProxies } from './status/survey-proxies.ts';
 export type { SurveyedProxy, SurveyedServer, SurveyOptions } from './status/survey-proxies.ts';
 export { watchCluster } from './status/watch-cluster.ts';

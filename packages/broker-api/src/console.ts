@@ -4,6 +4,7 @@ import type { Secret } from '@undermoon/runtime/node';
 import type { BrokerClient } from './client/broker-calls.ts';
 import type { MetaSnapshot } from './contract/meta-store.ts';
 import type { BrokerRoute } from './contract/route.ts';
+import type { ReportedProblem, TimelineEvent } from './contract/timeline.ts';
 import type { TokenGrant } from './contract/tokens.ts';
 import type { BrokerRouteName } from './routes.ts';
 
@@ -14,6 +15,8 @@ export const CONSOLE_TIME_HEADER = 'x-undermoon-time';
 export interface BrokerConsole {
   /** The broker authorizes them like its own. With etcd storage, the leader handles all but the `public` ones. */
   readonly routes: readonly ConsoleRoute[];
+  /** Returns the current problems for a caller who is limited to `clusters`, or `null` if there is no data yet. */
+  listProblems(clusters: readonly string[] | null): Promise<readonly ReportedProblem[] | null>;
   /** Called when the broker starts serving. */
   start(host: ConsoleHost): void;
   /** Called before the broker stops serving. It must end all requests of the console to the broker. */
@@ -38,6 +41,14 @@ export interface ConsoleHost {
   state(): MetaSnapshot;
   /** A `follower` shares its storage with a leader. A `standby` mirrors a primary and has not taken over. */
   getRole(): 'active' | 'follower' | 'standby';
+  /** Adds those events to the timeline that it does not have yet. Resolves to `false` if they cannot be saved now. */
+  recordProblems(events: readonly ProblemEvent[]): Promise<boolean>;
+}
+
+/** The start or the end of a problem, or a past outage. */
+export interface ProblemEvent extends Pick<TimelineEvent, 'severity' | 'message' | 'cluster'> {
+  readonly kind: 'problem-started' | 'problem-ended' | 'outage';
+  readonly problem: NonNullable<TimelineEvent['problem']>;
 }
 
 /** A route of a console. Its path is relative to the broker's `basePath`, and a `POST` has a JSON body. */

@@ -7,6 +7,7 @@ export type {
   ConsoleRequest,
   ConsoleResponse,
   ConsoleRoute,
+  ProblemEvent,
 } from './console.ts';
 export { AUDIT_TEXT_LENGTH_MAX, auditEntrySchema } from './contract/audit.ts';
 export type { AuditEntry, AuditQuery } from './contract/audit.ts';
@@ -85,6 +86,7 @@ export type {
 } from './contract/route.ts';
 export { TIMELINE_EVENT_KINDS, TIMELINE_EVENTS_MAX } from './contract/timeline.ts';
 export type {
+  ReportedProblem,
   TimelineEvent,
   TimelineEventKind,
   TimelinePage,

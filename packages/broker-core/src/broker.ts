@@ -192,6 +192,12 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       logger,
       clock,
       state: () => runner.state,
+      // The runner logs a failed save.
+      recordProblems: (events) =>
+        runner.run({ kind: 'record-problems', events }).then(
+          () => true,
+          () => false,
+        ),
       getRole: () => {
         if (!runner.isWriter) return 'follower';
         return metrics.isStandby ? 'standby' : 'active';

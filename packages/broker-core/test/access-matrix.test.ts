@@ -40,6 +40,7 @@ const READ_FILTERED: Routes = [
   'failedProxies',
   'failovers',
   'events',
+  'problems',
   'backups',
   'failures',
 ];

@@ -254,6 +254,7 @@ const CALLS: readonly Call[] = [
   ['watch', 400, {}, undefined, { since: 'x' }],
   ['events', 200, {}, undefined, { limit: 5 }],
   ['events', 400, {}, undefined, { limit: 0 }],
+  ['problems', 200],
   ['audit', 200, {}, undefined, { limit: 5 }],
   ['restoreMetadata', 200, {}, { ...EXPANDING_DUMP, global_epoch: 2000 }],
   ['restoreMetadata', 409, {}, { ...EXPANDING_DUMP, version: 'other' }],

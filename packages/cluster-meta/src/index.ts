@@ -66,7 +66,7 @@ export type {
 export { DEFAULT_UMCTL_LIMITS } from './umctl/limits.ts';
 export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';
-export { estimateCopiedFraction } from './umctl/migration-progress.ts';
+export { estimateCopiedFraction, NO_PROGRESS } from './umctl/migration-progress.ts';
 export type { MigrationProgress } from './umctl/migration-progress.ts';
 export { encodeSlowEntries, parseSlowEntries, type SlowEntry } from './umctl/slow-entries.ts';
 export { parseNodeSlots } from './umctl/node-slots.ts';

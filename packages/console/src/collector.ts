@@ -9,18 +9,25 @@ import {
   type Snapshot,
 } from '@undermoon/admin';
 import type { ClusterMigrations, ConsoleHost, StoredCluster } from '@undermoon/broker-api';
-import type { CancelTimer } from '@undermoon/runtime';
+import { groupBy, type CancelTimer } from '@undermoon/runtime';
 
+import { ChartStore } from './chart-store.ts';
 import { ConsoleError, describeError } from './errors.ts';
 import { ClusterHistory } from './history.ts';
 import { KeySampler } from './key-sampler.ts';
 import { trackMigrations, type MigrationState } from './migrations.ts';
+import { ProblemRecorder } from './problem-recorder.ts';
 
 /** The rates with and without an open page. The heat map is sampled once per `heatMs`, or per `heatMsPerProxy`. */
 const RATES = {
   watched: { intervalMs: 1000, heatMs: 5000, heatMsPerProxy: 100 },
-  idle: { intervalMs: 15_000, heatMs: 60_000, heatMsPerProxy: 600 },
+  idle: { intervalMs: 2000, heatMs: 60_000, heatMsPerProxy: 600 },
 } as const;
+/** Without an open page, a large installation is polled less often. */
+const IDLE_MS_PER_PROXY = 150;
+const IDLE_MS_MAX = 15_000;
+/** The charts are saved once in this many idle intervals. */
+const SAVE_INTERVALS = 2;
 /** A page counts as open for this long after its last request. */
 const WATCHED_MS = 10_000;
 const FRESH_MS = 3000;
@@ -44,12 +51,14 @@ export interface Frame extends Omit<MonitorView, 'clusters' | 'snapshot'> {
   readonly clusters: ReadonlyMap<string, ClusterFrame>;
 }
 
-/** Polls the proxies for all open pages: every second while there is one, and otherwise just enough for the history. */
+/** Polls the proxies for all open pages: every second while there is one, and otherwise just enough for the charts and the timeline. */
 export class Collector {
   readonly #host: ConsoleHost;
   readonly #access: AccessOptions;
   readonly #signal: AbortSignal;
   readonly #plans = new WeakMap<StoredCluster, ClusterMigrations>();
+  readonly #recorder: ProblemRecorder;
+  readonly #charts: ChartStore;
   readonly #waiters = new Set<() => void>();
   #running: { readonly monitor: ClusterMonitor; readonly controller: AbortController } | null =
     null;
@@ -58,7 +67,7 @@ export class Collector {
   #publishedAt = -Infinity;
   #requestedAt = -Infinity;
   #updateCount = 0;
-  #isSamplingHeat = false;
+  #isVisiting = false;
   #cancelTimer: CancelTimer = () => undefined;
 
   /** It works until `signal` is aborted. */
@@ -66,6 +75,8 @@ export class Collector {
     this.#host = host;
     this.#access = access;
     this.#signal = signal;
+    this.#recorder = new ProblemRecorder(host);
+    this.#charts = new ChartStore(createClusterAccess(access));
     this.#schedule();
     signal.addEventListener('abort', () => {
       this.#cancelTimer();
@@ -98,6 +109,11 @@ export class Collector {
     return this.#host.clock.monotonicMs() - this.#requestedAt < WATCHED_MS;
   }
 
+  get #idleMs(): number {
+    const scaledMs = IDLE_MS_PER_PROXY * this.#host.state().proxies.size;
+    return Math.min(IDLE_MS_MAX, Math.max(RATES.idle.intervalMs, scaledMs));
+  }
+
   #schedule(): void {
     this.#cancelTimer = this.#host.clock.after(RATES.idle.intervalMs, () => {
       this.#schedule();
@@ -107,11 +123,11 @@ export class Collector {
 
   #adjust(): void {
     if (this.#signal.aborted) return;
-    if (!this.#isWatched && this.#host.getRole() !== 'active') return this.#stopMonitor();
-    const rate = this.#isWatched ? RATES.watched : RATES.idle;
-    if (rate !== this.#rate) this.#running?.monitor.setIntervalMs(rate.intervalMs);
-    this.#rate = rate;
+    // A follower polls too. Once it has lost its storage, it could no longer find out which proxies there are.
+    if (!this.#isWatched && this.#host.getRole() === 'standby') return this.#stopMonitor();
+    this.#rate = this.#isWatched ? RATES.watched : RATES.idle;
     if (this.#running === null) this.#runMonitor().catch(this.#logError);
+    this.#running?.monitor.setIntervalMs(this.#isWatched ? this.#rate.intervalMs : this.#idleMs);
   }
 
   async #runMonitor(): Promise<void> {
@@ -136,8 +152,10 @@ export class Collector {
   async #update(view: MonitorView): Promise<void> {
     const { snapshot, time } = view;
     if (snapshot === null) return;
+    this.#recorder.update(view).catch(this.#logError);
     const update = ++this.#updateCount;
-    const plans = await Promise.all(view.clusters.map(({ name }) => this.#fetchPlan(name)));
+    const planned = view.brokerError === null ? view.clusters : [];
+    const plans = await Promise.all(planned.map(({ name }) => this.#fetchPlan(name)));
     if (update !== this.#updateCount || this.#signal.aborted) return;
     const creations = new Map(
       (this.#host.state().timeline ?? [])
@@ -164,7 +182,7 @@ export class Collector {
     this.#frame = { ...view, margin, snapshot, clusters };
     this.#publishedAt = this.#host.clock.monotonicMs();
     for (const wake of this.#waiters) wake();
-    await this.#sampleHeat(this.#frame);
+    await this.#visitClusters(this.#frame);
   }
 
   /** Returns `null` if the broker cannot be queried. */
@@ -185,15 +203,21 @@ export class Collector {
   }
 
   // One cluster at a time, so that many clusters do not cause a burst of connections.
-  async #sampleHeat({ clusters, snapshot }: Frame): Promise<void> {
-    if (this.#isSamplingHeat) return;
-    this.#isSamplingHeat = true;
+  async #visitClusters({ clusters, snapshot }: Frame): Promise<void> {
+    if (this.#isVisiting) return;
+    this.#isVisiting = true;
     const { heatMs, heatMsPerProxy } = this.#rate;
     const intervalMs = Math.max(heatMs, heatMsPerProxy * snapshot.proxies.length);
+    const members = groupBy(snapshot.proxies, ({ report }): string => report?.cluster ?? '');
+    const saveMs = this.#host.getRole() === 'active' ? SAVE_INTERVALS * this.#idleMs : Infinity;
     try {
-      for (const { sampler } of clusters.values()) await sampler.sampleHeat(intervalMs);
+      for (const [name, { sampler, history }] of clusters) {
+        if (this.#signal.aborted) return;
+        await this.#charts.sync(history, members.get(name) ?? [], saveMs);
+        await sampler.sampleHeat(intervalMs);
+      }
     } finally {
-      this.#isSamplingHeat = false;
+      this.#isVisiting = false;
     }
   }
 

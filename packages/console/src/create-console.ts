@@ -6,6 +6,7 @@ import { findUnknownOption } from '@undermoon/runtime';
 import { API_ROUTES, handleApiRequest, startServices, type Services } from './api-routes.ts';
 import { ConsoleError } from './errors.ts';
 import { createStaticRoutes } from './static-routes.ts';
+import { listProblems } from './views.ts';
 
 /** Options of `createConsole`. */
 export interface ConsoleOptions {
@@ -40,6 +41,10 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
       ...createStaticRoutes(prefix, options.webDirectory ?? findWebDirectory()),
       ...apiRoutes,
     ],
+    listProblems: async (clusters) => {
+      const frame = await services?.collector.read().catch(() => null);
+      return frame ? listProblems(frame, clusters) : null;
+    },
     start: (host) => {
       if (services !== null || controller.signal.aborted) {
         throw new ConsoleError(

@@ -69,3 +69,16 @@ it('covers an hour of slot heat with 120 rows', () => {
   expect(Math.max(...gaps)).toBeLessThanOrEqual(90_000);
   expect(new Set(rows.map(({ rates }) => rates.at(-1)))).toEqual(new Set([8]));
 });
+
+it('continues the newest saved history after a failover, and ignores invalid ones', () => {
+  const [before, after] = [new ClusterHistory(), new ClusterHistory()];
+  const copies = ['', '{"total":"x"}'];
+  for (let second = 0; second <= 400; second++) {
+    before.record(1000 * second, createCluster(['a', 'b', second]));
+    if (second % 200 === 0) copies.push(before.save());
+  }
+  after.record(419_000, createCluster(['b', 'c', 1]));
+  after.restore(copies);
+  for (const history of [before, after]) history.record(420_000, createCluster(['b', 'c', 7]));
+  for (const range of ['5m', '1h'] as const) expect(after.read(range)).toEqual(before.read(range));
+});

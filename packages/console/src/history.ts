@@ -1,4 +1,8 @@
+import { deflateSync, inflateSync } from 'node:zlib';
+
 import type { ClusterView as MonitoredCluster, Traffic } from '@undermoon/admin';
+import { groupBy } from '@undermoon/runtime';
+import { z } from 'zod';
 
 import type { History, HistoryRange, Series } from './api-types.ts';
 import { round } from './round.ts';
@@ -13,6 +17,17 @@ const FIELD = { ops: 0, errors: 1, p50: 2, p99: 3, memory: 4 } as const;
 const FIELD_COUNT = 5;
 const SHARDS_MAX = 8;
 const SPARKLINE_LENGTH = 60;
+/** This many tracks fit into UMCTL CHARTS even if they cannot be compressed. */
+const SAVED_SHARDS_MAX = 48;
+
+const timesSchema = z.array(z.number()).max(POINT_COUNT);
+const savedSchema = z.object({
+  times: z.object({ '5m': timesSchema, '1h': timesSchema }),
+  total: z.string().transform(decodeTrack),
+  shards: z
+    .array(z.tuple([z.array(z.string()), z.string().transform(decodeTrack)]))
+    .max(SAVED_SHARDS_MAX),
+});
 
 /** The points of one shard, or of the whole cluster, in both tiers: 13 kB. NaN is a gap. */
 type Track = Float32Array;
@@ -20,12 +35,18 @@ type Track = Float32Array;
 /** The times of one tier's points, in a ring that all tracks of a cluster share. */
 class Ring {
   readonly #tier: (typeof TIERS)[HistoryRange];
-  readonly #times: number[] = [];
-  #head = -1;
+  readonly #times: number[];
+  #head: number;
   #sampleCount = 0;
 
-  constructor(range: HistoryRange) {
+  constructor(range: HistoryRange, times: number[] = []) {
     this.#tier = TIERS[range];
+    this.#times = times;
+    this.#head = times.indexOf(Math.max(...times));
+  }
+
+  toJSON(): readonly number[] {
+    return this.#times;
   }
 
   /** Selects the point that `write` adds to. If the clock has gone back, that is the latest point. */
@@ -65,7 +86,7 @@ class Ring {
 
 /** The last hour of a cluster's traffic and memory, in a fixed amount of memory per shard. */
 export class ClusterHistory {
-  readonly #rings = { '5m': new Ring('5m'), '1h': new Ring('1h') };
+  #rings = { '5m': new Ring('5m'), '1h': new Ring('1h') };
   readonly #total = createTrack();
   /** By server address, because a shard's number changes when the cluster is scaled, and its master in a failover. */
   #tracks = new Map<string, Track>();
@@ -116,9 +137,52 @@ export class ClusterHistory {
     };
   }
 
+  /** Encodes the totals and the busiest shards for `restore`. */
+  save(): string {
+    const addresses = groupBy([...this.#tracks.keys()], (address) => this.#tracks.get(address));
+    const shards = this.#shards
+      .toSorted((a, b) => b.ops - a.ops)
+      .slice(0, SAVED_SHARDS_MAX)
+      .map(({ track }) => [addresses.get(track), encodeTrack(track)]);
+    return JSON.stringify({ times: this.#rings, total: encodeTrack(this.#total), shards });
+  }
+
+  /** Replaces all points with the newest of some saved histories. It ignores invalid ones. */
+  restore(texts: readonly string[]): void {
+    const [saved] = texts
+      .flatMap(parseSaved)
+      .toSorted((a, b) => Math.max(...b.times['5m']) - Math.max(...a.times['5m']));
+    if (saved === undefined) return;
+    const { times, total, shards } = saved;
+    this.#rings = { '5m': new Ring('5m', times['5m']), '1h': new Ring('1h', times['1h']) };
+    this.#total.set(total);
+    for (const track of this.#tracks.values()) track.fill(NaN);
+    for (const [addresses, track] of shards)
+      for (const address of addresses) this.#tracks.get(address)?.set(track);
+  }
+
   readSparkline(): (number | null)[] {
     return readColumn(this.#total, this.#rings['5m'].list().slice(-SPARKLINE_LENGTH), FIELD.ops);
   }
+}
+
+function parseSaved(text: string): z.output<typeof savedSchema>[] {
+  try {
+    return [savedSchema.parse(JSON.parse(text))];
+  } catch {
+    return [];
+  }
+}
+
+function encodeTrack(track: Track): string {
+  return deflateSync(track, { level: 1 }).toString('base64');
+}
+
+function decodeTrack(text: string): Track {
+  const track = createTrack();
+  const bytes = inflateSync(Buffer.from(text, 'base64'), { maxOutputLength: track.byteLength });
+  new Uint8Array(track.buffer).set(bytes);
+  return track;
 }
 
 function createTrack(): Track {

@@ -290,8 +290,8 @@ function getHealth(problems: readonly Pick<Problem, 'severity'>[]): Api.Health {
   return problems.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
 }
 
-// A problem of the whole installation can name the proxies and clusters of others, so only its existence is shown.
-function listProblems({ problems }: Frame, scope: Scope): readonly Problem[] {
+/** Selects the problems within the scope. One of the whole installation can name other clusters, so only its existence is shown. */
+export function listProblems({ problems }: Frame, scope: Scope): readonly Problem[] {
   if (scope === null) return problems;
   const own = problems.filter(({ cluster }) => isVisible(scope, cluster));
   const shared = problems.find(

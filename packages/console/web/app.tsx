@@ -106,7 +106,7 @@ function Shell({ session }: { session: Session }) {
 function describeStaleness({ data, error, isLate }: Polled<Overview>): string | null {
   if (data === null) return null;
   const shown = `This data is from ${formatTime(data.time)}.`;
-  const impact = 'Without a broker, clusters keep serving but cannot fail over.';
+  const impact = 'The state of the clusters is unknown; "undermoon status" can ask the proxies.';
   if (error !== null) return `Disconnected. ${error} ${impact} ${shown} Reconnecting…`;
   if (isLate) return `The broker is not responding. ${shown}`;
   const isOld = getServerTime() - data.time > STALE_AFTER_MS;

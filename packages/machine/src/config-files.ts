@@ -48,6 +48,9 @@ export function getPeerUrl(address: string): string {
 
 function renderCliDefaults(state: MachineState): string {
   const own = formatVariables('UNDERMOON_', {
+    status_proxies: [...new Set([state.address, ...state.controlMachines])]
+      .map((host) => `${host}:${PORTS.proxy}`)
+      .join(),
     broker: listBrokers(state).join(),
     broker_token_file: PATHS.brokerToken,
     control_password_file: PATHS.controlPassword,

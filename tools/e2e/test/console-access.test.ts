@@ -198,7 +198,7 @@ describe('with tokens', () => {
       ({ cluster }) => cluster !== 'blue',
     );
     const secret = new RegExp(['\\bred\\b', ...foreign.map(({ host }) => `${host}:`)].join('|'));
-    for (const url of ['overview', 'topology', 'events']) {
+    for (const url of ['overview', 'topology', 'events', 'v3/problems']) {
       expect((await call(broker, tokens.read, `api/${url}`)).text, url).toMatch(secret);
       expect((await call(broker, tokens.other, `api/${url}`)).text, url).not.toMatch(secret);
     }
@@ -234,8 +234,8 @@ describe('with tokens', () => {
     expect((await confirm(token, 'green')).error).toBe('PREVIEW_EXPIRED');
 
     await until('the deletion', () => !broker.state().clusters.has('green'), WAIT);
-    const { events } = (await call(broker, token, 'api/events?limit=2')).json;
-    expect(events).toMatchObject([
+    const { events } = (await call(broker, token, 'api/events?limit=100')).json;
+    expect(events.filter(({ type }) => !type.startsWith('problem-')).slice(0, 2)).toMatchObject([
       { type: 'cluster-deleted', actor: 'token:alice' },
       { type: 'cluster-created', actor: 'token:alice' },
     ]);
@@ -361,7 +361,8 @@ it('runs under a path, with the users of the application', async () => {
   const mounted = { url: `${broker.url}/ui` } as Broker;
   expect((await call(mounted, {}, 'api/session')).status).toBe(401);
   await run(mounted, { cookie: 'user=bob' }, { kind: 'create', cluster: 'red', nodes: 4 });
-  expect((await broker.client.events({ cluster: 'red' })).events).toMatchObject([
+  const { events } = await broker.client.events({ cluster: 'red' });
+  expect(events.filter(({ problem }) => problem === undefined)).toMatchObject([
     { actor: 'user:bob' },
   ]);
 });

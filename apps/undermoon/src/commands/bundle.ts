@@ -14,7 +14,7 @@ export async function writeBundle({ admin, invocation }: Call): Promise<void> {
   const time = new Date().toISOString();
   const folder = `undermoon-bundle-${time.replaceAll(/[-:]|\.\d+/g, '')}`;
   const [file = `${folder}.tar.gz`] = invocation.args;
-  const { files, missing } = await collectBundle({ ...admin, seeds: readSeeds(invocation) });
+  const { files, missing } = await collectBundle({ ...admin, seeds: await readSeeds(invocation) });
   const { version: node, platform, arch } = process;
   const summary = { time, cli: manifest.version, node, platform, arch, missing };
   const entries = Object.entries({ 'manifest.json': JSON.stringify(summary, null, 2), ...files });

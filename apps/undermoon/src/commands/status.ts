@@ -28,7 +28,7 @@ import { paint } from '../output/status-table.ts';
 import { formatAmount } from '../output/units.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { printStatusWithoutBroker, PROXY_FLAG, readSeeds } from './status-without-broker.ts';
+import { printStatusWithoutBroker, PROXY_FLAG, rememberProxies } from './status-without-broker.ts';
 
 /** The exit code when an administrator must act, for example because a failover could lose data. */
 export const EXIT_NEEDS_ATTENTION = 3;
@@ -58,27 +58,30 @@ export const STATUS_COMMAND: Command = {
     'the broker has outdated metadata or cannot persist it,\n' +
     'or a master is busy with a script, is loading, cannot write to disk,\n' +
     'has reached maxclients or has fewer replicas than min-replicas-to-write.\n' +
-    'If no broker is available, --proxy shows what the proxies know, and also exits with code 3.',
+    'If no broker is available, it shows what the proxies know, and also exits with code 3.',
   flags: [PROXY_FLAG, ...BROKER_FLAGS],
   examples: [
     'undermoon status',
     'undermoon status --broker http://10.0.0.5:7799 --json',
     'undermoon status --proxy 10.0.1.1:6001',
   ],
-  run: (invocation) => runWithBroker(invocation, showStatus),
+  run: async (invocation) =>
+    (await printStatusWithoutBroker(invocation))
+      ? EXIT_NEEDS_ATTENTION
+      : runWithBroker(invocation, showStatus),
 };
 
 async function showStatus(call: Call): Promise<number> {
   const { admin, brokerUrl, invocation } = call;
-  const seeds = readSeeds(invocation);
   try {
     const status = await getStatus({ ...admin, sampleMs: SAMPLE_MS });
     if (invocation.has('json')) printJson(toStatusJson(brokerUrl, status));
     else printText(formatStatus(brokerUrl, status, getTextStyle(hasColor(invocation.env))));
+    await rememberProxies(invocation, status.snapshot);
     return status.needsAttention ? EXIT_NEEDS_ATTENTION : 0;
   } catch (error) {
     if (!(error instanceof BrokerClientError) || !isBrokerUnavailable(error)) throw error;
-    await printStatusWithoutBroker(call, seeds, error);
+    await printStatusWithoutBroker(invocation, error);
     return EXIT_NEEDS_ATTENTION;
   }
 }
@@ -192,6 +195,11 @@ function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle)
   if (migrations.length === 0) return lines;
   const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);
   const percent = Math.floor(getCompletedFraction(migrations) * 100);
-  const text = `${slotCount} slots are migrating, ${percent}% done; see "undermoon cluster migrations ${name}"`;
+  const stall = migrations.find(({ progress }) => progress?.problem)?.progress?.problem;
+  const state =
+    percent < 100
+      ? `${percent}% done`
+      : (stall ?? 'waiting for the new replicas and the broker to confirm the handover');
+  const text = `${slotCount} slots are migrating, ${state}; see "undermoon cluster migrations ${name}"`;
   return [...lines, ...wrap(INDENT, text, style.columns)];
 }

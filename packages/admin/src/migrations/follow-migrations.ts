@@ -1,4 +1,9 @@
-import type { ClusterName, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
+import {
+  NO_PROGRESS,
+  type ClusterName,
+  type MigrationTask,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import { retryWhileBrokerIsDown } from '../broker-retry.ts';
@@ -47,16 +52,6 @@ export interface ScalingContext extends Context {
 }
 
 const POLL_INTERVAL_MS = 500;
-const NO_PROGRESS = {
-  attempt: 0,
-  follows: 'writes',
-  done: 0,
-  sourceKeys: 0,
-  keys: 0,
-  bytes: 0,
-  lagBytes: 0,
-  problem: '',
-};
 
 /**
  * Lists the planned and running slot migrations of a cluster, with the progress that its proxies report. A proxy that
@@ -151,7 +146,10 @@ async function getMigrationStatus(
   const meta = slots.tag.kind === 'none' ? null : slots.tag.meta;
   const from = meta?.srcNodeAddress ?? '';
   const to = meta?.dstNodeAddress ?? '';
-  const reports = meta !== null && isRunning ? await fetchProgress(meta.srcProxyAddress) : [];
+  const reports =
+    meta !== null && isRunning ? [...(await fetchProgress(meta.srcProxyAddress))] : [];
+  if (meta !== null && findMigrationProgress(reports, from, to)?.done === 1)
+    reports.push(...(await fetchProgress(meta.dstProxyAddress)));
   return {
     from,
     to,

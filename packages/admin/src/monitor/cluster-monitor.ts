@@ -25,6 +25,8 @@ const REPLY_WAIT_MS = 250;
 const CHANGE_GAP_MS = 250;
 /** A view takes time in proportion to the number of proxies, of which each round polls only a part. */
 const VIEW_GAP_MS_PER_ROUND = 1000;
+/** A broker that takes longer to return its epoch is reported, although the request continues. */
+const BROKER_WAIT_MS = 1500;
 const WATCH_RETRY_MS = 1000;
 /** The `Deployment` is fetched once in this many polls of all proxies. */
 const DEPLOYMENT_CYCLES = 30;
@@ -146,7 +148,7 @@ export class ClusterMonitor {
     this.#isLayoutStale = false;
     this.#isFetching = true;
     try {
-      const [epoch, failures] = await Promise.all([broker.epoch(), fetchFailures(broker)]);
+      const [epoch, failures] = await Promise.all([this.#fetchEpoch(), fetchFailures(broker)]);
       const layout =
         previous?.epoch === epoch && !isStale ? previous : await fetchLayout(broker, previous);
       this.#layout = layout;
@@ -154,12 +156,22 @@ export class ClusterMonitor {
       void this.#guard(this.#refreshDeployment());
     } catch (error) {
       if (!(error instanceof BrokerClientError)) throw error;
-      state.brokerError = error.message;
+      state.brokerError =
+        (error.code.startsWith('EXTERNAL') ? error.explanation : null) ?? error.message;
       // The broker may come back with other metadata under the same epochs.
       this.#layout = null;
     } finally {
       this.#isFetching = false;
     }
+  }
+
+  #fetchEpoch(): Promise<number> {
+    const timer = setTimeout(() => {
+      if (this.#layout === null) return;
+      this.#state.brokerError ??= 'it or its storage does not respond';
+      this.#wakeUp.abort();
+    }, BROKER_WAIT_MS).unref();
+    return this.#broker.epoch().finally(() => clearTimeout(timer));
   }
 
   async #refreshDeployment(): Promise<void> {

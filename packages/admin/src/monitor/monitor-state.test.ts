@@ -147,10 +147,17 @@ it('reports the broker as behind only if it still is after the proxies were poll
 it('keeps measuring while the broker is unreachable, and promises no failover', () => {
   const driver = new Driver(createLayout(2));
   driver.state.brokerError = 'connection refused';
-  const view = driver.round(() => ({ uptimeMs: 1000, traffic: createTraffic(7) }));
+  const view = driver.round((index) => {
+    const servers = createReport(driver.layout.proxies[index]!).servers.map((server) => ({
+      ...server,
+      slotCount: server.role === 'master' ? 8192 : 0,
+    }));
+    return { uptimeMs: 1000, traffic: createTraffic(7), servers };
+  });
   expect(listCodes(view)).toEqual(['BROKER_UNREACHABLE']);
   expect(view.clusters[0]?.traffic?.opsPerSecond).toBe(14);
   expect(driver.round((index) => (index === 0 ? null : {})).problems).toMatchObject([
+    { code: 'SLOTS_DOWN' },
     { code: 'BROKER_UNREACHABLE' },
     { code: 'PROXY_UNREACHABLE', remediation: null },
   ]);

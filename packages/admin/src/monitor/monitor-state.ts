@@ -3,6 +3,7 @@ import { groupBy } from '@undermoon/runtime';
 
 import { buildSnapshot } from '../status/build-snapshot.ts';
 import { describeUnreachableBroker } from '../status/control-plane.ts';
+import { findDownSlots } from '../status/down-slots.ts';
 import type { Assignment, Failures, Layout } from '../status/metadata.ts';
 import { NO_REPLY, type Observation } from '../status/observe.ts';
 import { sortBySeverity, type Problem } from '../status/problem.ts';
@@ -13,7 +14,7 @@ import {
   type RunningMigration,
   type Snapshot,
 } from '../status/snapshot.ts';
-import { computeRates, type ProxyRates } from '../status/rates.ts';
+import { computeRates, sum, type ProxyRates } from '../status/rates.ts';
 import { summarizeCluster } from '../status/summarize.ts';
 import type { MigrationView, MonitorView } from '../status/view.ts';
 
@@ -154,6 +155,16 @@ export class MonitorState {
   #findProblems(snapshot: Snapshot | null): Problem[] {
     const outage = this.brokerError === null ? [] : [describeUnreachableBroker(this.brokerError)];
     if (snapshot === null) return outage;
+    if (outage.length > 0) {
+      const reports = snapshot.proxies.map(({ cluster, report, epoch, nodes }) => ({
+        cluster: report?.cluster ?? cluster,
+        slotCount: sum(
+          (report?.servers ?? (epoch === null ? [] : nodes)).map(({ slotCount }) => slotCount),
+        ),
+        unavailableSlots: report?.unavailableSlots ?? 0,
+      }));
+      outage.unshift(...findDownSlots(reports));
+    }
     const changing = new Set<string>();
     for (const proxy of this.#proxies.values()) {
       proxy.rolesChangedAt ??= snapshot.time;

@@ -32,8 +32,7 @@ export function describeMetadataConflicts(differences: readonly string[]): Probl
 export function describeUnreachableBroker(reason: string): Problem {
   return createProblem('BROKER_UNREACHABLE', 'critical', 'broker', {
     message: `the broker cannot be queried: ${reason}`,
-    remediation:
-      'Proxies keep serving with the metadata they have. Without a broker there is no failover, and a master that loses its replica stops serving',
+    remediation: 'There is no failover, and a master that loses its replica stops serving',
     fix: 'Start a broker, or restore its storage or connectivity',
   });
 }

@@ -134,12 +134,20 @@ function findMigrationProblems(snapshot: Snapshot, cluster: ClusterName): Proble
     const mismatch = findVersionMismatch(snapshot, migration);
     if (mismatch !== null) problems.push(mismatch);
     if (mismatch !== null || report === null || report.problem === '') continue;
+    const advice =
+      report.state === 'handed over'
+        ? {
+            remediation: 'The destination already serves the slots',
+            fix: 'Start the replica and its proxy, or restore connectivity',
+          }
+        : {};
     problems.push(
       createProblem('MIGRATION_DELAYED', 'warning', report.to, {
         cluster,
         message: describeMigrationProblem(report),
         remediation: report.state === 'paused' ? null : 'The source proxy keeps trying',
         fix: `If it makes no progress, remove the cause or run "undermoon cluster migrations ${cluster} --cancel"`,
+        ...advice,
       }),
     );
   }

@@ -1,5 +1,5 @@
 import type { ClusterName, NodeAddress, Role, ServerState } from '@undermoon/cluster-meta';
-import { SLOT_COUNT } from '@undermoon/slots';
+import { countSlots, SLOT_COUNT } from '@undermoon/slots';
 
 import { ABORTED, unlessAborted } from '../abort.ts';
 import { createClusterAccess } from '../cluster-access.ts';
@@ -40,6 +40,10 @@ export interface SurveyedProxy {
     | 'not a proxy';
   readonly cluster: ClusterName | null;
   readonly epoch: number | null;
+  /** The number of slots that its masters own. */
+  readonly slotCount?: number;
+  /** The number of slots in the whole cluster that it knows to be down. */
+  readonly unavailableSlots?: number;
   readonly nodes: readonly SurveyedServer[];
 }
 
@@ -109,7 +113,14 @@ function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
       const state = describeState(report?.servers[index]);
       return { address: node, role, peer, slots: formatSlots([{ ranges }]), state };
     });
-    return { proxy: { address, health, cluster, epoch, nodes: sortByAddress(nodes) }, peers };
+    const slots = {
+      slotCount: servers.reduce((sum, { slotRanges }) => sum + countSlots(slotRanges), 0),
+      unavailableSlots,
+    };
+    return {
+      proxy: { address, health, cluster, epoch, ...slots, nodes: sortByAddress(nodes) },
+      peers,
+    };
   });
 }
 

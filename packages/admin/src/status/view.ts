@@ -79,7 +79,7 @@ export interface MonitorView {
   /** `null` until the broker has responded once. */
   readonly snapshot: Snapshot | null;
   /**
-   * The result of `findProblems`, plus `BROKER_UNREACHABLE` while `brokerError` is set. The normal stages of a role change
+   * The result of `findProblems`, plus `BROKER_UNREACHABLE` and any `SLOTS_DOWN` while `brokerError` is set. The normal stages of a role change
    * have the severity `info` for three seconds.
    */
   readonly problems: readonly Problem[];

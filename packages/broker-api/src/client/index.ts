@@ -25,6 +25,7 @@ export { TOKEN_ROLES } from '../contract/route.ts';
 export type { TokenRole } from '../contract/route.ts';
 export { TIMELINE_EVENTS_MAX } from '../contract/timeline.ts';
 export type {
+  ReportedProblem,
   TimelineEvent,
   TimelineEventKind,
   TimelinePage,

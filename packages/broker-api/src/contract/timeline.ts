@@ -47,6 +47,9 @@ export const TIMELINE_EVENT_KINDS = [
   'metadata-restored',
   'token-created',
   'token-revoked',
+  'problem-started',
+  'problem-ended',
+  'outage',
 ] as const;
 
 /** The kind of a timeline event. */
@@ -81,6 +84,15 @@ export const timelineEventSchema = wireObject({
   epoch: countSchema,
   /** For a failover to a lagging replica, the writes that may have been lost, in words. */
   loss: z.string().optional(),
+  /** Present for `problem-started`, `problem-ended` and `outage`, which are recorded some time after they happen. */
+  problem: wireObject({
+    code: z.string(),
+    subject: z.string(),
+    /** Unix milliseconds. */
+    startedAt: countSchema.describe('Unix milliseconds.'),
+    /** `null` for `problem-started`. */
+    durationMs: countSchema.nullable(),
+  }).optional(),
 });
 
 /** Something that happened to a cluster, a proxy or the broker's metadata. It never contains secrets. */
@@ -123,7 +135,20 @@ const timelineQuerySchema = wireObject({
 /** Selects events from the timeline. */
 export interface TimelineQuery extends RequestValue<typeof timelineQuerySchema> {}
 
-/** The route of the timeline. */
+const problemSchema = wireObject({
+  code: z.string(),
+  severity: z.enum(['info', 'warning', 'critical']),
+  subject: z.string(),
+  cluster: clusterNameSchema.nullable(),
+  message: z.string(),
+  remediation: z.string().nullable(),
+  fix: z.string(),
+});
+
+/** A `Problem` of `@undermoon/admin`, as a broker's console has found it. */
+export interface ReportedProblem extends z.output<typeof problemSchema> {}
+
+/** The routes of the timeline and of the current problems. */
 export const TIMELINE_ROUTES = defineRoutes('broker', {
   events: {
     method: 'GET',
@@ -135,5 +160,14 @@ export const TIMELINE_ROUTES = defineRoutes('broker', {
     query: timelineQuerySchema,
     response: timelinePageSchema,
     codes: ['OVERLOADED', 'SHUTTING_DOWN'],
+  },
+  problems: {
+    method: 'GET',
+    path: '/api/v3/problems',
+    role: 'read',
+    scope: 'filtered',
+    summary:
+      'Lists the current problems, even while the storage is down, or null if the console is off or has no data yet.',
+    response: wireObject({ problems: listOf<ReportedProblem>(problemSchema).nullable() }),
   },
 });

@@ -21,6 +21,7 @@ import {
   type Caller,
   type Sender,
 } from './access-policy.ts';
+import { isDiagnosticRead, tryRefresh } from './diagnostic-reads.ts';
 import { identifyCaller } from './identify-caller.ts';
 import { findDelegatingSender, isInProcess } from './in-process-client.ts';
 import { isMounted } from './mount.ts';
@@ -154,6 +155,7 @@ async function refreshTokens({ options }: ServerContext, request: FastifyRequest
   const { role } = getAccess(request);
   if (!isAuthenticating(options) || role === 'public' || !isShared(storage)) return;
   if (!hasStoredToken(request.headers)) return;
+  if (isDiagnosticRead(request)) return void (await tryRefresh(storage, options));
   try {
     await storage.refresh(readAgeMsMax);
   } catch (error) {

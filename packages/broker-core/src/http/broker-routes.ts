@@ -40,6 +40,9 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
   metadata: ({ runner }) => ok(metaStoreToJson({ ...runner.state, timeline: undefined })),
   topology: ({ caller, runner }) => ok(redactMetaStore(getVisibleState(caller, runner.state))),
 
+  problems: async ({ options, caller }) =>
+    ok({ problems: (await options.console?.listProblems(caller.clusters)) ?? null }),
+
   certificate: ({ options: { tls } }) =>
     ok({ expiresAt: tls.expiresAt === null ? null : Math.floor(tls.expiresAt / 1000) }),
 

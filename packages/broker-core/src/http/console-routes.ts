@@ -14,7 +14,7 @@ export function addConsoleRoute(
   app.route<{ Params: Readonly<Record<string, string>> }>({
     method: route.method,
     url: route.path,
-    // Only the leader's console collects data and knows the operations in progress.
+    // Only the leader's console knows the operations in progress.
     config: { access: route, needsLeader: route.role !== 'public' },
     handler: async (request, reply) => {
       const { originalUrl, params, query, headers } = request;

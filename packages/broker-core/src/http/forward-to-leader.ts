@@ -15,6 +15,8 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { Agent, request as sendRequest } from 'undici';
 import type { Authorize } from '../authorize.ts';
 import { BrokerError } from '../errors.ts';
+import { isDiagnosticRead, tryRefresh } from './diagnostic-reads.ts';
+import { COLLECTOR, findDelegatingSender, isFromConsole } from './in-process-client.ts';
 import { FORWARDED_HEADER, getOriginHeaders } from './request-origin.ts';
 import type { SharedStorage, Writer } from '../persistence/meta-storage.ts';
 
@@ -93,6 +95,18 @@ export class Forwarding {
   install(app: FastifyInstance): void {
     app.addHook('preHandler', async (request, reply) => {
       const { storage, readAgeMsMax } = this.#options;
+      if (isDiagnosticRead(request)) {
+        // A leader's console has its own data, and only the timeline comes from the storage.
+        const isOwn =
+          storage.writer.kind === 'self' && request.routeOptions.url !== BROKER_ROUTES.events.path;
+        if (
+          isOwn ||
+          !(await tryRefresh(storage, this.#options)) ||
+          isFromConsole(request.raw.socket)
+        )
+          return;
+        return this.#readFromLeader(request, reply, storage.writer);
+      }
       const access = classifyAccess(request);
       const ageMsMax = isDocumentForProxies(request) ? 0 : readAgeMsMax;
       if (access === 'read' || access === 'timed') await storage.refresh(ageMsMax);
@@ -253,6 +267,8 @@ function classifyAccess(request: FastifyRequest): Access {
   if (!path.startsWith('/api/')) return 'local';
   if (path === BROKER_ROUTES.proxyKeys.path) return 'read';
   if (request.method !== 'GET' && request.method !== 'HEAD') return 'write';
+  // A follower's collector is there for the time when the leader is gone.
+  if (findDelegatingSender(request.raw.socket) === COLLECTOR) return 'read';
   return TIMED_PATHS.has(path) && request.method === 'GET' ? 'timed' : 'read';
 }
 

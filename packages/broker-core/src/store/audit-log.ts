@@ -107,8 +107,8 @@ export class AuditLog {
   /** Records a mutation without waiting for the file write. */
   add(mutation: Mutation): void {
     const { command, events = [] } = mutation;
-    // Archivers report every few seconds, even while they are rejected.
-    if (command.kind === 'report-backup') return;
+    // Archivers and the console report every few seconds, even while they are rejected.
+    if (command.kind === 'report-backup' || command.kind === 'record-problems') return;
     // Every coordinator relays the same requests until they are confirmed, so only the applied ones are logged.
     if (command.kind === 'sync-shards') {
       for (const event of events) {

@@ -15,7 +15,7 @@ import { describeLaggingLoss } from '../core/placement/promotion.ts';
 import type { ShardEvent, StoreCommand, StoreEvent, StoreStep } from '../core/state/command.ts';
 import { findMember, isMigrating, type StoreState } from '../core/state/model.ts';
 import { listMasterShards, type Shard } from '../core/state/shard.ts';
-import { getLastEventId } from '../core/state/timeline.ts';
+import { getLastEventId, selectNewProblems } from '../core/state/timeline.ts';
 import { isStandbyPush, type Origin } from './mutation.ts';
 
 /** A mutation that is about to be saved. */
@@ -32,11 +32,12 @@ interface Draft {
   /** Defaults to `info`. */
   readonly severity?: TimelineSeverity;
   /** Defaults to the cluster of the proxy. */
-  readonly cluster?: string;
+  readonly cluster?: string | null;
   readonly proxy?: NodeAddress;
   /** Defaults to the caller. It is `null` for side effects, which any mutation can trigger. */
   readonly actor?: string | null;
   readonly loss?: string;
+  readonly problem?: TimelineEvent['problem'];
 }
 
 const MESSAGE_LENGTH_MAX = 500;
@@ -46,18 +47,10 @@ const REPEATS_MAX = 4;
 
 /** Returns the timeline events of a mutation, with IDs that continue the timeline. */
 export function describeChange(change: PendingChange, nowMs: number): TimelineEvent[] {
-  const { command, before, step } = change;
-  // A standby broker gets the primary's events with each push.
-  if (step.state === before || isStandbyPush(command)) return [];
-  const drafts = step.events
-    .flatMap((event) => [describeRestart(event, change), describeEvent(event, change)])
-    .filter((draft) => draft !== null);
-  if (command.kind !== 'restore') {
-    drafts.push(...describeReports(change), ...describeBlockedFailovers(change));
-  }
+  const { before, step } = change;
   const firstId = Math.max(getLastEventId(before) + 1, Math.floor(nowMs));
   const caller = getActor(change);
-  return summarize(drafts).map((draft, index) => {
+  return summarize(createDrafts(change)).map((draft, index) => {
     const { kind, severity = 'info', proxy = null, actor = caller } = draft;
     const owner = proxy && (before.proxies.get(proxy) ?? step.state.proxies.get(proxy))?.cluster;
     return {
@@ -71,8 +64,23 @@ export function describeChange(change: PendingChange, nowMs: number): TimelineEv
       actor: actor === null ? null : sanitize(actor, ACTOR_LENGTH_MAX),
       epoch: step.state.globalEpoch,
       ...(draft.loss && { loss: draft.loss }),
+      ...(draft.problem && { problem: draft.problem }),
     };
   });
+}
+
+function createDrafts(change: PendingChange): Draft[] {
+  const { command, before, step } = change;
+  if (command.kind === 'record-problems') return selectNewProblems(before, command.events);
+  // A standby broker gets the primary's events with each push.
+  if (step.state === before || isStandbyPush(command)) return [];
+  const drafts = step.events
+    .flatMap((event) => [describeRestart(event, change), describeEvent(event, change)])
+    .filter((draft) => draft !== null);
+  if (command.kind !== 'restore') {
+    drafts.push(...describeReports(change), ...describeBlockedFailovers(change));
+  }
+  return drafts;
 }
 
 /** The mutations that a coordinator requests on its own. Any other is attributed to its caller, whatever that claims. */

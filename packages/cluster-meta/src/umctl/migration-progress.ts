@@ -22,6 +22,18 @@ export interface MigrationProgress {
   readonly problem: string;
 }
 
+/** The figures of a migration whose source has not reported any. */
+export const NO_PROGRESS: Omit<MigrationProgress, 'from' | 'to' | 'state'> = {
+  attempt: 0,
+  follows: 'writes',
+  done: 0,
+  sourceKeys: 0,
+  keys: 0,
+  bytes: 0,
+  lagBytes: 0,
+  problem: '',
+};
+
 /** Estimates an unfinished transfer, from 0 to 0.99. Large values come last and may be most of the data. */
 export function estimateCopiedFraction(
   copy: Readonly<Record<'keysListed' | 'keysTotal' | 'bytesSent' | 'largeBytesLeft', number>>,

@@ -172,6 +172,13 @@ export interface ProxyReport {
   readonly coveredSlots: number;
   /** The number of slots that have no known owner or whose owner is down; `null` outside a cluster. */
   readonly unavailableSlots: number | null;
+  /**
+   * The latest periods with unavailable slots that have ended, oldest first. `startedAt` is in Unix milliseconds, and
+   * `slotCount` is the peak. Absent if there were none.
+   */
+  readonly outages?:
+    | readonly Readonly<Record<'startedAt' | 'durationMs' | 'slotCount', number>>[]
+    | undefined;
   /** The other proxies that own slots of the cluster or share a shard with this one. */
   readonly peers: readonly NodeAddress[];
   /** Time since a coordinator last contacted the proxy, or `null` if none has. */
@@ -211,7 +218,7 @@ export interface ProxyReport {
   /** From reading those commands to their replies. Excludes blocking commands. */
   readonly latency: LatencyHistogram;
   readonly servers: readonly ServerReport[];
-  /** Outgoing slot migrations. */
+  /** Outgoing slot migrations, and incoming ones that have waited for a replica for too long. */
   readonly migrations: readonly MigrationProgress[];
   /** The cluster's Redis settings that are not in effect on a reachable server. */
   readonly settingProblems: readonly RedisSettingProblem[];
@@ -333,6 +340,12 @@ const RECENT = objectOf<RecentCount>({
   counts: ['counts', arrayOf(AMOUNT, RECENT_SECONDS)],
 });
 
+const OUTAGE = objectOf<NonNullable<ProxyReport['outages']>[number]>({
+  startedAt: ['started_at', AMOUNT],
+  durationMs: ['duration_ms', AMOUNT],
+  slotCount: ['slots', AMOUNT],
+});
+
 const REPORT = objectOf<ProxyReport>({
   bootId: ['boot_id', ID],
   version: ['version', TEXT],
@@ -341,6 +354,7 @@ const REPORT = objectOf<ProxyReport>({
   epoch: ['epoch', EPOCH],
   coveredSlots: ['covered_slots', AMOUNT],
   unavailableSlots: ['unavailable_slots', nullable(AMOUNT)],
+  outages: ['outages', omissible(arrayOf(OUTAGE))],
   peers: ['peers', arrayOf(ADDRESS)],
   coordinatorSeenMs: ['coordinator_seen_ms', nullable(AMOUNT)],
   metricsAddress: ['metrics_address', omissible(ADDRESS)],

@@ -13,7 +13,7 @@ export function TimelineView() {
   const { matching, controls } = useFilter(
     'Filter events',
     timeline.data?.events,
-    { Problems: ({ severity }) => severity !== 'info' },
+    { Problems: ({ severity, type }) => severity !== 'info' || type === 'problem-ended' },
     ({ message, cluster, actor, type }) => [message, cluster, actor, type],
   );
   const { visible, pager } = usePage('Timeline', matching, 100);

@@ -12,6 +12,7 @@ import type { ConfigSource } from './config-table.ts';
 import type { Fields } from '../stats/info.ts';
 import type { DatabaseOptions } from '../protocol/key-namespace.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
+import type { ClusterHistory } from './cluster-history.ts';
 import type { ClusterReplies } from './cluster-replies.ts';
 import type { DownSlotReports } from '../node/lease/down-slots.ts';
 import type { YieldedMasters } from '../node/lease/yielded-masters.ts';
@@ -121,6 +122,7 @@ export interface ControlState {
   /** Monotonic time of the last UMCTL HEARTBEAT, or `null` if there has been none. */
   heartbeatAt: number | null;
   downSlots: DownSlotReports;
+  history: ClusterHistory;
   isShuttingDown: boolean;
   setTable(table: RoutingTable): void;
   setRoles(entries: readonly ReplEntry[], leaseMs: number | null): void;

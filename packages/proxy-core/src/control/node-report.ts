@@ -11,19 +11,26 @@ import { writeError } from './command-args.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { readOpenFileLimit } from './open-files.ts';
 
+const CHARTS_BYTES_MAX = 1_000_000;
+
 /** Returns the part of `stats()` that the control plane knows. */
 export function getNodeStats(state: ControlState): NodeStats {
   const { table, heartbeatAt, options } = state;
-  const uncovered = SLOT_COUNT - state.clusterReplies.coveredCount(table);
   return {
     cluster: table.clusterName,
-    unavailableSlots:
-      table.clusterName === null ? null : Math.min(SLOT_COUNT, uncovered + countDownSlots(state)),
+    unavailableSlots: countUnavailableSlots(state),
     coordinatorSeenMs:
       heartbeatAt === null ? null : Math.round(options.clock.monotonicMs() - heartbeatAt),
     servers: state.replication.statuses().map((status) => describeServer(state, status)),
     migrations: state.migrator.listProgress(),
   };
+}
+
+/** Counts the slots that have no known owner or whose owner is down. Returns `null` outside a cluster. */
+export function countUnavailableSlots(state: ControlState): number | null {
+  if (state.table.clusterName === null) return null;
+  const uncovered = SLOT_COUNT - state.clusterReplies.coveredCount(state.table);
+  return Math.min(SLOT_COUNT, uncovered + countDownSlots(state));
 }
 
 function describeServer(
@@ -69,6 +76,7 @@ export function writeReport(state: ControlState, { writer, session }: ControlCal
     epoch: table.epoch,
     coveredSlots: state.clusterReplies.coveredCount(table),
     peers: [...new Set([...getPeerAddresses(state.metadata), ...partners])],
+    outages: state.history.outages,
     threadCount: stats.threads.length,
     residentBytes: process.memoryUsage.rss(),
     cpuSeconds: (user + system) / 1e6,
@@ -94,6 +102,15 @@ export function writeReport(state: ControlState, { writer, session }: ControlCal
     settingProblems: replication.listServerSettings().flatMap(({ problems }) => problems),
   });
   writer.bulk(report);
+}
+
+/** Handles UMCTL CHARTS, which stores its argument, or without one returns what is stored. */
+export function handleCharts({ history }: ControlState, { args, writer }: ControlCall): void {
+  const charts = args[2];
+  if (charts === undefined) return void writer.bulk(history.charts);
+  if (charts.length > CHARTS_BYTES_MAX) return writeError(writer, 'ERR the charts are too large');
+  history.charts = charts.toString();
+  writer.simple('OK');
 }
 
 function omitZeros(counts: readonly (readonly [string, number])[]): Record<string, number> {

@@ -20,7 +20,7 @@ import { handleKeyStats } from './key-stats-command.ts';
 import { cancelMigration, handleMigrationRequest, writeFinished } from './migration-commands.ts';
 import { handleSlotStats } from './slot-stats-command.ts';
 import { writeClusterForSpare } from './spare-routes.ts';
-import { writeReport } from './node-report.ts';
+import { handleCharts, writeReport } from './node-report.ts';
 import { isReady } from './readiness.ts';
 import { setCluster, setRepl } from './metadata-commands.ts';
 import { decodeArg, writeError } from './command-args.ts';
@@ -57,6 +57,7 @@ type Handler = (state: ControlState, call: ControlCall) => Promise<Buffer> | voi
 const HANDLERS = indexSubcommands<Handler>({
   ATTACH: ({ slotless }, { args, writer }) => slotless.attach(args, writer),
   CANCELMGR: cancelMigration,
+  CHARTS: handleCharts,
   DBPREFIX: writeDatabasePrefix,
   ENDPOINT: writeEndpoint,
   FINALSWITCH: (state, call) => handleMigrationRequest(state, call, 'take'),

@@ -100,6 +100,7 @@ const ALLOWED_WHILE_BEHIND: ReadonlySet<StoreCommand['kind']> = new Set([
   'create-token',
   'revoke-token',
   'report-backup',
+  'record-problems',
 ]);
 
 /** Checks whether some proxy is unreachable while no reachable proxy has newer metadata. */

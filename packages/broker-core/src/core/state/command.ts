@@ -4,6 +4,7 @@ import type {
   ConfigChanges,
   BlockedReason,
   BlockedReasonCode,
+  ProblemEvent,
   SlotMove,
   StoredToken,
 } from '@undermoon/broker-api';
@@ -100,6 +101,8 @@ export interface StoreCommands {
   'revoke-token': { tokenName: string };
   /** `sentAt` is on the archiver's clock and `receivedAt` on the broker's, in Unix milliseconds. */
   'report-backup': { name: ClusterName; report: BackupReport; sentAt: number; receivedAt: number };
+  /** Changes only the timeline. */
+  'record-problems': { events: readonly ProblemEvent[] };
 }
 
 /** The inputs of a command that promotes replicas. */

@@ -6,6 +6,7 @@
 
 import {
   TIMELINE_EVENTS_MAX,
+  type ProblemEvent,
   type TimelineEvent,
   type TimelinePage,
   type TimelineQuery,
@@ -23,6 +24,7 @@ const CLOCK_SKEW_MS_MAX = 60_000;
  * or a script that changes users in a loop displaces its own history first, and minor events cannot hide a failover.
  */
 const SHARES: readonly (readonly [getGroup: (event: TimelineEvent) => string, share: number])[] = [
+  [({ id, kind }) => (kind.startsWith('problem-') ? 'problem' : `${id}`), 300],
   [({ proxy, cluster, kind, severity }) => `${proxy ?? `${cluster} ${kind}`} ${severity}`, 50],
   [({ cluster, kind }) => `${cluster} ${kind}`, 200],
   [({ cluster }) => `${cluster}`, 500],
@@ -47,6 +49,31 @@ export function withEvents(state: StoreState, events: readonly TimelineEvent[]):
   );
   const timeline = [...earlier, ...events];
   return { ...state, timeline: timeline.length > TIMELINE_EVENTS_MAX ? trim(timeline) : timeline };
+}
+
+/** Drops the events that the timeline already has, perhaps from another broker, whose times differ slightly. */
+export function selectNewProblems(
+  state: StoreState,
+  events: readonly ProblemEvent[],
+): ProblemEvent[] {
+  const known: Pick<TimelineEvent, 'kind' | 'cluster' | 'problem'>[] = [...(state.timeline ?? [])];
+  return events.filter((event) => {
+    const { code, subject, startedAt, durationMs } = event.problem;
+    const last = known.findLast(
+      ({ kind, cluster, problem }) =>
+        problem?.code === code &&
+        problem.subject === subject &&
+        cluster === event.cluster &&
+        (kind === 'outage') === (event.kind === 'outage'),
+    )?.problem;
+    const isNew =
+      last === undefined ||
+      (last.durationMs === null
+        ? durationMs !== null && startedAt + durationMs >= last.startedAt
+        : startedAt > last.startedAt + last.durationMs);
+    if (isNew) known.push(event);
+    return isNew;
+  });
 }
 
 function trim(timeline: readonly TimelineEvent[]): readonly TimelineEvent[] {

@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import type {
-  Heartbeat,
-  MigrationProgress,
-  MigrationTask,
-  NodeAddress,
+import {
+  NO_PROGRESS,
+  type Heartbeat,
+  type MigrationProgress,
+  type MigrationTask,
+  type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { SharedSource, sweepSlots, redactKeys } from '@undermoon/migration';
 import { getReplyText } from '@undermoon/resp';
@@ -156,13 +157,20 @@ export class SlotMigrator {
     return this.#destinations.size > 0 ? 'running' : undefined;
   }
 
-  /** Returns the progress of each migration whose source is local. */
+  /** Returns the progress of each migration whose source is local, and the stalls that only a destination sees. */
   listProgress(): readonly MigrationProgress[] {
-    return [...this.#sources.values()].map(({ progress, end, owner, stallReason }) => {
+    const outgoing = [...this.#sources.values()].map(({ progress, end, owner, stallReason }) => {
       const reported = owner?.kind === 'proxy' ? undefined : this.#stallReasons.get(end.id);
       // Every ACL user and every broker token can read this.
       return { ...progress, problem: redactKeys(stallReason ?? reported ?? '', HIDDEN_KEY) };
     });
+    const incoming = [...this.#destinations.values()].flatMap(({ end, stallReason: problem }) => {
+      const { srcNodeAddress: from, dstNodeAddress: to } = end.meta;
+      return problem === null
+        ? []
+        : { ...NO_PROGRESS, from, to, state: 'handed over', done: 1, problem };
+    });
+    return [...outgoing, ...incoming];
   }
 
   /**

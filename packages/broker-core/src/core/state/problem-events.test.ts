@@ -1,0 +1,31 @@
+import type { ProblemEvent, TimelineEvent } from '@undermoon/broker-api';
+import { expect, test } from 'vitest';
+import { emptyStore } from './model.ts';
+import { selectNewProblems, withEvents } from './timeline.ts';
+
+function createEvent(startedAt: number, durationMs: number | null): ProblemEvent & TimelineEvent {
+  const kind = durationMs === null ? 'problem-started' : 'problem-ended';
+  const problem = { code: 'SERVER_BUSY', subject: 'h:1', startedAt, durationMs };
+  const common = { id: startedAt, time: startedAt, cluster: null, proxy: null, actor: null };
+  return { ...common, kind, severity: 'info', message: '', epoch: 0, problem };
+}
+
+test('records a problem once although two brokers submit it', () => {
+  const state = withEvents(emptyStore(false), [createEvent(100, null)]);
+  const [end, next] = [createEvent(101, 50), createEvent(200, null)];
+  const late = createEvent(100, 52);
+  expect(selectNewProblems(state, [createEvent(101, null), end, late, next, late])).toEqual([
+    end,
+    next,
+  ]);
+});
+
+test('evicts problems before other events', () => {
+  const events = Array.from({ length: 2000 }, (_, n) => ({
+    ...createEvent(n, 1),
+    ...(n < 600 && { kind: 'failover' }),
+  }));
+  expect(withEvents(emptyStore(false), events).timeline?.slice(0, 600)).toEqual(
+    events.slice(0, 600),
+  );
+});
