@@ -78,6 +78,15 @@ describe('with only a token', { timeout: 120_000 }, () => {
     );
   });
 
+  it('names what a backup lacks', async () => {
+    await run(tokens.admin, 'backup init demo ./archive --key-file key');
+    const line = 'backup snapshot demo ./archive --key-file key';
+    if (cluster.adminOptions.backendTls)
+      expect(await run(tokens.admin, line, 1)).toContain('--backend-tls');
+    const env = { UNDERMOON_BACKEND_TLS: String(cluster.adminOptions.backendTls) };
+    expect(await run(tokens.admin, line, 1, env)).toContain('backend_password');
+  });
+
   it('writes a private bundle without secrets or key names', async () => {
     const broker = cluster.brokerClient;
     const body = { rules: ['on', '>canary-password', '~canary:*', '&canary', '+get'] };

@@ -66,7 +66,7 @@ export type {
 } from './migrations/follow-migrations.ts';
 export { describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';
-export { getConnectOptions, withProbe } from './node-probe.ts';
+export { explainServerTlsFailure, getConnectOptions, withProbe } from './node-probe.ts';
 export type { Credentials, NodeAccess } from './node-probe.ts';
 export { listProxies, warnOfLastSpare } from './proxies/list-proxies.ts';
 export type { ProxyInfo, ProxyState } from './proxies/list-proxies.ts';

@@ -52,6 +52,14 @@ export function getConnectOptions(
   return { ...target, credentials, tls, isAuthOptional: true };
 }
 
+/** Returns the cause and the fix if a connection to a Redis server seems to have failed because of TLS, or else `null`. */
+export function explainServerTlsFailure(message: string, { tls }: NodeAccess): string | null {
+  if (tls !== null) return explainTlsError(message);
+  // That is all that a Redis server with TLS does with plaintext.
+  if (!message.includes('ECONNRESET')) return null;
+  return `${message}. If the cluster's Redis servers use TLS, pass --backend-tls`;
+}
+
 /** Queries one proxy or Redis server over a single connection, and reconnects if it breaks. */
 export class NodeProbe {
   readonly #address: NodeAddress;

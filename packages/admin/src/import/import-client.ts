@@ -5,7 +5,7 @@ import { getReplyText } from '@undermoon/resp';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 
 import { AdminError } from '../errors.ts';
-import { getConnectOptions, type NodeAccess } from '../node-probe.ts';
+import { explainServerTlsFailure, getConnectOptions, type NodeAccess } from '../node-probe.ts';
 import type { SourceReply } from './source-server.ts';
 
 /** A command name and its arguments. */
@@ -20,10 +20,12 @@ const RETRY_DELAY_MS = 100;
 export class ImportClient {
   readonly address: string;
   readonly #client: RedisControlClient;
+  readonly #access: NodeAccess;
   #connected: Promise<ControlResult<null>> | null = null;
 
   constructor(address: string, access: NodeAccess) {
     this.address = address;
+    this.#access = access;
     this.#client = new RedisControlClient({
       ...getConnectOptions(address, access),
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
@@ -88,7 +90,8 @@ export class ImportClient {
 
   #checkReplied<T>(result: ControlResult<T>): ControlResult<T> {
     if (result.ok || result.code === 'ERROR_REPLY') return result;
-    throw new AdminError('IMPORT', `${this.address} did not reply: ${result.message}`);
+    const reason = explainServerTlsFailure(result.message, this.#access) ?? result.message;
+    throw new AdminError('IMPORT', `${this.address} did not reply: ${reason}`);
   }
 
   close(): void {

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 
-import type { Context } from '@undermoon/admin';
+import { explainServerTlsFailure, type Context } from '@undermoon/admin';
 import { BrokerClientError, type BackupReport } from '@undermoon/broker-api/client';
 import { clusterConfigFields, type ClusterMeta } from '@undermoon/cluster-meta';
 import { getErrorMessage, type Logger } from '@undermoon/runtime';
@@ -8,6 +8,7 @@ import { getErrorMessage, type Logger } from '@undermoon/runtime';
 import { readManifest, type Archive } from '../archive/archive.ts';
 import { MANIFEST_NAME, type ArchivedConfig } from '../archive/layout.ts';
 import { mergePeriods, readPeriods, type Period } from '../archive/periods.ts';
+import { BackupError } from '../errors.ts';
 import { checkArchiveId, getCluster } from './cluster-archive.ts';
 import { findOwnedSlots } from './decisions.ts';
 import { Follower } from './follower.ts';
@@ -67,7 +68,13 @@ export class Archiver {
   async start(): Promise<void> {
     const cluster = await this.#readCluster();
     await this.#options.archive.checkKey();
-    const { samples } = await this.#servers.survey(cluster.nodes);
+    const { samples, failures } = await this.#servers.survey(cluster.nodes);
+    const [problem, ...others] = cluster.nodes.map(({ address }) =>
+      explainServerTlsFailure(failures.get(address) ?? '', this.#servers.access),
+    );
+    if (problem && !others.includes(null)) {
+      throw new BackupError('REFUSED', `cannot connect to any Redis server: ${problem}`);
+    }
     if (this.#options.mode === 'continuous') await this.follower.loadParents([...samples.values()]);
   }
 
