@@ -70,7 +70,7 @@ export async function startBroker(options: BrokerOptions = {}): Promise<RunningB
       },
       fetchServers: () => Promise.resolve([]),
       relayStatus: () => Promise.resolve(null),
-      relayKeys: () => Promise.resolve({ reply: [], failure: null }),
+      relayKeys: () => Promise.resolve({ reply: '{}', failure: null }),
       fetchRoles: () => Promise.resolve(null),
       fetchUsersInfo: () => Promise.resolve(null),
       ...options.proxyGateway,

@@ -8,7 +8,6 @@ import { throwIfAborted } from '../abort.ts';
 import { toClusterName, type Context } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { getConnectOptions } from '../node-probe.ts';
-import { toRespValue } from '../status/broker-relay.ts';
 
 /** A proxy that is missing from a merged result. */
 export interface ProxyFailure {
@@ -120,7 +119,8 @@ async function retryThroughBroker(
   try {
     const waitMs = REPLY_TIMEOUT_MS + durationMs;
     const { reply, failure } = await broker.call('proxyKeys', { ...input, waitMs });
-    return failure === null ? ok(toRespValue(reply, 'latin1')) : err('FAILED', failure);
+    if (failure !== null) return err('FAILED', failure);
+    return ok({ type: 'bulk', value: Buffer.from(reply ?? '') });
   } catch (error) {
     if (!(error instanceof BrokerClientError)) throw error;
     const needsRole = isDenied && error.code === 'FORBIDDEN';

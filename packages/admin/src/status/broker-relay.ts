@@ -41,10 +41,9 @@ async function fetchReplies(
   }
 }
 
-/** Restores a reply that the broker has relayed. */
-export function toRespValue(reply: RelayedReply, encoding: BufferEncoding = 'utf8'): RespValue {
+function toRespValue(reply: RelayedReply): RespValue {
   if (reply === null) return { type: 'null' };
   if (typeof reply === 'number') return { type: 'integer', value: reply };
-  if (typeof reply === 'string') return { type: 'bulk', value: Buffer.from(reply, encoding) };
-  return { type: 'array', items: reply.map((item) => toRespValue(item, encoding)) };
+  if (typeof reply === 'string') return { type: 'bulk', value: Buffer.from(reply) };
+  return { type: 'array', items: reply.map(toRespValue) };
 }

@@ -7,7 +7,6 @@ import { computeRates, type ProxyRates } from './rates.ts';
 import { summarizeCluster } from './summarize.ts';
 import type { ClusterSummary } from './view.ts';
 import { withProbe } from '../node-probe.ts';
-import { withBrokerRelay } from './broker-relay.ts';
 import { listCertificates } from './certificates.ts';
 import { takeFullSnapshot } from './inspector.ts';
 import { findMargin, type Margin } from './margin.ts';
@@ -92,15 +91,14 @@ export function getStatus(options: StatusOptions): Promise<Status> {
 }
 
 async function measureRates(
-  { broker, access, signal }: Context,
+  { access, signal }: Context,
   { proxies }: Snapshot,
   sampleMs: number,
 ): Promise<ReadonlyMap<NodeAddress, ProxyRates | null>> {
   await sleep(sampleMs, signal);
-  const relayed = withBrokerRelay(access.proxies, broker);
   const rates = proxies.map(async ({ address, cluster, report }) => {
     if (cluster === null || report === undefined || signal.aborted) return [address, null] as const;
-    const later = await withProbe(address, relayed, observeProxy);
+    const later = await withProbe(address, access.proxies, observeProxy);
     return [address, computeRates(report, later.report)] as const;
   });
   return new Map(await Promise.all(rates));

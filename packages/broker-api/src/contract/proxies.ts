@@ -69,7 +69,7 @@ export const STATUS_COMMANDS: readonly string[] = [
 
 /** The commands that `POST /proxies/keys` relays. They change nothing, but reveal key names and arguments. */
 const KEY_COMMAND =
-  /^(?:UMCTL KEYSTATS(?: NONAMES| SCAN \d{1,5})?|SLOWLOG GET \d{1,9}|UMCTL SLOWLOG (?:ENTRIES \d{1,9}|CALLERS .*))$/s;
+  /^(?:UMCTL KEYSTATS(?: NONAMES| SCAN \d{1,5})?|UMCTL SLOWLOG (?:ENTRIES \d{1,9}|CALLERS .*))$/s;
 
 /** A RESP reply as JSON. Errors become `null`. */
 export type RelayedReply = string | number | null | readonly RelayedReply[];
@@ -81,9 +81,6 @@ export type ProxyReplies = Readonly<Record<string, RelayedReply>>;
 const scalar = z.union([z.string(), z.number(), z.null()]);
 
 const reply = z.union([scalar, z.array(z.union([scalar, z.array(scalar)]))]);
-
-// `SLOWLOG GET` has three levels.
-const keyReply = z.union([scalar, z.array(reply)]);
 
 const portSchema = convert(z.string().regex(/^\d{1,5}$/, 'expected a port'), Number, String);
 
@@ -144,8 +141,8 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
         .refine((args) => KEY_COMMAND.test(args.join(' ')), 'expected KEYSTATS or SLOWLOG'),
     }),
     response: wireObject({
-      /** Its strings have one character for each byte (Latin-1). */
-      reply: typed<RelayedReply>(keyReply),
+      /** The JSON text that the proxy sent. */
+      reply: z.string().nullable(),
       /** Why there is no reply, or `null`. */
       failure: z.string().nullable(),
     }),

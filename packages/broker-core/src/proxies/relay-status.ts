@@ -29,7 +29,7 @@ export async function relayKeys(
   cluster: string,
   command: readonly string[],
   access: ProxyAccess,
-): Promise<{ readonly reply: RelayedReply; readonly failure: string | null }> {
+): Promise<{ readonly reply: string | null; readonly failure: string | null }> {
   const timeoutMs = KEY_REPLY_TIMEOUT_MS + (command.includes('SCAN') ? KEY_SCAN_MS_MAX : 0);
   const client = createProxyClient(proxy, access, undefined, timeoutMs);
   // A proxy that has just joined may still have the keys of another cluster, and one can leave during a scan.
@@ -44,11 +44,10 @@ export async function relayKeys(
   client.destroy();
   const outcome = after.ok ? result : after;
   if (!outcome.ok) return { reply: null, failure: outcome.message };
-  return { reply: toJson(outcome.value, 'latin1'), failure: null };
+  return { reply: getReplyText(outcome.value), failure: null };
 }
 
-function toJson(value: RespValue, encoding: BufferEncoding = 'utf8'): RelayedReply {
-  if (value.type === 'array') return value.items.map((item) => toJson(item, encoding));
-  if (value.type === 'bulk') return value.value.toString(encoding);
+function toJson(value: RespValue): RelayedReply {
+  if (value.type === 'array') return value.items.map(toJson);
   return value.type === 'integer' ? Number(value.value) : getReplyText(value);
 }
