@@ -9,7 +9,7 @@ import type { LocalCluster } from '@undermoon/local-cluster';
 import { freeClusterPort } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
-import { Sandbox } from './running-up.ts';
+import { Sandbox, until } from './running-up.ts';
 
 const KEY = 'canary:é';
 const ESCAPED_KEY = String.raw`canary:\xc3\xa9`;
@@ -35,7 +35,7 @@ function extract(file: string): string {
 
 beforeAll(async () => {
   sandbox = new Sandbox(await freeClusterPort());
-  cluster = await sandbox.startCluster({ preset: 'test', secure: true });
+  cluster = await sandbox.startCluster({ preset: 'test', secure: true, spareProxies: 2 });
   const broker = cluster.brokerClient;
   tokens = {
     admin: await broker.createToken('admin', { role: 'admin' }),
@@ -78,15 +78,6 @@ describe('with only a token', { timeout: 120_000 }, () => {
     );
   });
 
-  it('names what a backup lacks', async () => {
-    await run(tokens.admin, 'backup init demo ./archive --key-file key');
-    const line = 'backup snapshot demo ./archive --key-file key';
-    if (cluster.adminOptions.backendTls)
-      expect(await run(tokens.admin, line, 1)).toContain('--backend-tls');
-    const env = { UNDERMOON_BACKEND_TLS: String(cluster.adminOptions.backendTls) };
-    expect(await run(tokens.admin, line, 1, env)).toContain('backend_password');
-  });
-
   it('writes a private bundle without secrets or key names', async () => {
     const broker = cluster.brokerClient;
     const body = { rules: ['on', '>canary-password', '~canary:*', '&canary', '+get'] };
@@ -102,6 +93,9 @@ describe('with only a token', { timeout: 120_000 }, () => {
       error: `cannot read the key ${KEY}`,
     });
     expect(await run(tokens.admin, 'doctor', 3)).toContain(KEY);
+    await until('the timeline quotes the key', async () =>
+      (await broker.events()).events.some(({ message }) => message.includes(KEY)),
+    );
     await run(tokens.admin, 'doctor --bundle full.tgz');
     expect(statSync(path.join(sandbox.directory, 'full.tgz')).mode & 0o777).toBe(0o600);
     const text = extract('full.tgz');
@@ -117,10 +111,26 @@ describe('with only a token', { timeout: 120_000 }, () => {
     expect([...secrets, ...hashes].filter((secret) => text.includes(secret))).toEqual([]);
   });
 
+  it('names what a backup lacks', async () => {
+    await run(tokens.admin, 'backup init demo ./archive --key-file key --force');
+    const line = 'backup snapshot demo ./archive --key-file key';
+    if (cluster.adminOptions.backendTls)
+      expect(await run(tokens.admin, line, 1)).toContain('--backend-tls');
+    const env = { UNDERMOON_BACKEND_TLS: String(cluster.adminOptions.backendTls) };
+    expect(await run(tokens.admin, line, 1, env)).toContain('backend_password');
+  });
+
+  it('scales in, and checks that the removed servers are empty', async () => {
+    await cluster.scale(8);
+    expect(await run(tokens.operate, 'cluster scale demo --nodes 4 --json')).toContain(
+      '"keysLeft":0',
+    );
+  });
+
   it('writes what the proxies report when the broker is down', async () => {
+    const [member] = await cluster.getMembers();
     process.kill(cluster.broker.pid, 'SIGKILL');
     await cluster.broker.exited;
-    const [member] = cluster.proxies;
     const env = { UNDERMOON_CONTROL_PASSWORD_FILE: cluster.credentialFiles!.controlPassword };
     const output = await run(tokens.read, `doctor --bundle --proxy ${member!.address}`, 0, env);
     expect(output).toContain('missing: metadata.json (BROKER_UNREACHABLE)');

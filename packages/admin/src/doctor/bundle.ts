@@ -23,7 +23,7 @@ export interface Bundle {
 
 /** The fields whose strings are kept in observed state. Any other text may quote a key, an ACL rule or a URL. */
 const SAFE_FIELDS: ReadonlySet<string> = new Set(
-  `address bootId brokerVersion cause cluster clusters code condition engine evictionPolicy from health host kind
+  `address backend bootId brokerVersion cause cluster clusters code condition criticalHosts engine evictionPolicy from health host kind
   limitedBy link master masterAddress metricsAddress mode name node observedRole peer peers proxy replica replicaAddress
   role runId save server severity slots state status subject sync tlsMode to version zone`.split(
     /\s+/,
@@ -54,11 +54,13 @@ export function collectBundle(options: BundleOptions): Promise<Bundle> {
     const [status] = await Promise.all([
       add('status.json', getStatus(admin), formatWithoutTexts),
       add('doctor.json', diagnose(admin), formatWithoutTexts),
+      // Available even while the broker's storage is down.
+      add('problems.json', broker.call('problems'), formatWithoutTexts),
       // Unlike a dump, the topology has no users, tokens or backup locations.
       add('metadata.json', broker.topology(), formatMetadata),
       add('timeline.json', broker.events({ limit: TIMELINE_EVENTS_MAX }), ({ events }) =>
         formatMetadata(
-          events.map((event) => ('problem' in event ? { ...event, message: OMITTED } : event)),
+          events.map((event) => (event.problem ? { ...event, message: OMITTED } : event)),
         ),
       ),
       add('broker-metrics.txt', broker.call('metrics'), String),
