@@ -27,7 +27,8 @@ interface ClusterConditions extends FailoverConditions {
   readonly unwritable: ReadonlySet<string | null>;
 }
 
-const ADD_SPARE = 'add a spare with "undermoon proxy add <address> --redis <servers>"';
+const ADD_SPARE =
+  'add a spare with "undermoon proxy add <address> --redis <servers>" (a joined machine with "undermoon machine invite")';
 const CHECK_COORDINATOR = 'If this lasts, check that a coordinator can reach the proxy';
 
 /** A proxy that is behind has these problems merely because it follows the old metadata. */
@@ -74,7 +75,9 @@ export function findFailedProxyProblem({ address, cluster, epoch, nodes }: Proxy
     });
   if (epoch === null) {
     const other =
-      cluster === null ? `unregister it with "undermoon proxy remove ${address}"` : ADD_SPARE;
+      cluster === null
+        ? `unregister it with "undermoon proxy remove ${address}" (a joined machine with "undermoon machine remove <address>")`
+        : ADD_SPARE;
     return create(`Start the proxy and its Redis servers, or ${other}`);
   }
   const down = nodes.filter(isUnresponsive).map((node) => node.address);

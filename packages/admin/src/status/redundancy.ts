@@ -85,7 +85,8 @@ function findBrokerWarnings(brokers: readonly RunningBroker[]): Problem[] {
   const risk = 'failover is unavailable and a master that loses its replica stops serving';
   if (brokers.length === 1) {
     const message = `only one broker is running. While it is down, ${risk}`;
-    const fix = 'Run three brokers on different hosts with --storage-type etcd';
+    const fix =
+      'Run three brokers on different hosts with --storage-type etcd. If this machine was set up with init, add others with "undermoon machine invite" instead';
     return [createProblem('SINGLE_BROKER', 'warning', 'broker', { message, fix })];
   }
   const message = `all ${brokers.length} running brokers are on host ${host}. While it is down, ${risk}`;
