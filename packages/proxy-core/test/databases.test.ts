@@ -268,37 +268,19 @@ describe.each([
     const refused = await client.query(
       'MOVE a 1',
       'SWAPDB 0 1',
-      'CLIENT TRACKING ON',
-      'SUBSCRIBE __keyevent@1__:expired',
-      script("return redis.call('SORT','l')", '0'),
+      script("return redis.call('COPY','a','a','DB',0)", '0'),
       'MULTI',
       'SELECT 0',
       'DISCARD',
-      'MULTI',
-      'DBSIZE',
-      'DISCARD',
-      'SELECT 0',
-      'CLIENT TRACKING ON',
-      'SELECT 1',
     );
     const errors = refused.filter((reply) => reply !== 'OK');
     // The server appends the SHA-1 of the rewritten script.
-    expect(
-      errors.map((error) =>
-        error
-          .replace(/ script: .*/, '')
-          .replace(`MULTI in database ${database}`, 'MULTI in database N'),
-      ),
-    ).toMatchInlineSnapshot(`
+    expect(errors.map((error) => error.replace(/ script: .*/, ''))).toMatchInlineSnapshot(`
       [
         "ERR 'move' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
         "ERR 'swapdb' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
-        "ERR CLIENT TRACKING is available in database 0 only",
-        "ERR 'a subscription to key events' is not available through this proxy: for databases other than 0, use PSUBSCRIBE with a pattern for all databases, such as __keyevent@*__:expired",
-        "ERR 'SORT' in a script is available in database 0 only",
+        "ERR 'COPY' with DB in a script is available in database 0 only",
         "ERR 'SELECT in MULTI' is not available through this proxy: the following commands would still run in the current database; send it before MULTI or after EXEC",
-        "ERR 'dbsize in MULTI in database N' is not available through this proxy: it has to scan the keys of all servers; send it outside MULTI",
-        "ERR CLIENT TRACKING is available in database 0 only",
       ]
     `);
   });

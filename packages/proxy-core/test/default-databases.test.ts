@@ -202,15 +202,14 @@ test('reports changes in other databases only to those who ask for them', async 
   onTestFinished(async () => void (await send('CONFIG', 'SET', 'notify-keyspace-events', '')));
   await using listener = await pair.connect();
   await listener.command('HELLO', '3');
-  await listener.command('CLIENT', 'TRACKING', 'ON', 'BCAST');
   await listener.send('SUBSCRIBE __keyevent@0__:set\r\nPSUBSCRIBE *@0__:* __key*__:*\r\n');
   await listener.replies(3);
   const start = listener.receivedBytes.length;
   // Both keys are in one slot, so their messages arrive in order.
   await new TextClient(client).query('SELECT 1', 'SET job 1', 'SELECT 0', 'SET {1}last 1');
   const getText = (): string => listener.receivedBytes.toString('latin1', start);
-  // One invalidation, one message, and two for each pattern.
-  await expect.poll(() => getText().split('{1}last').length - 1).toBe(6);
+  // One message, and two for each pattern.
+  await expect.poll(() => getText().split('{1}last').length - 1).toBe(5);
   expect(getText().match(/\S+\r\n\$\d+\r\n\S+\r\n\$\d+\r\njob|\S+\r\n\$\d+\r\n\S+:job/g)).toEqual([
     '__key*__:*\r\n$18\r\n__keyspace@1__:job',
     '__key*__:*\r\n$18\r\n__keyevent@1__:set\r\n$3\r\njob',

@@ -94,6 +94,12 @@ it('announces a running migration to a new client, and its end if it is cancelle
   expect(await nextPush(client)).toEqual(['SMIGRATED', 0, [[getCluster(0), getCluster(0), '0']]]);
 });
 
+const HANDSHAKE_IN_DATABASE_1 = [
+  'CLIENT MAINT_NOTIFICATIONS OFF',
+  'SELECT 1',
+  'CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type internal-ip',
+];
+
 it('moves only those standalone clients of a drained proxy that can follow', async () => {
   await start();
   const staying = await Promise.all(
@@ -101,14 +107,21 @@ it('moves only those standalone clients of a drained proxy that can follow', asy
       ['CLIENT MAINT_NOTIFICATIONS OFF'],
       ['CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none'],
       ['CLIENT SETINFO LIB-NAME redis-py'],
-      ['SELECT 1'],
+      ['CLIENT SETINFO LIB-NAME go-redis', 'SELECT 1'],
+      HANDSHAKE_IN_DATABASE_1,
       [`WATCH ${KEY}`, 'UNWATCH'],
       ['SUBSCRIBE news'],
       ['CLIENT TRACKING ON'],
     ].map((lines) => connect(getStandalone(0), ...lines)),
   );
   const client = await connect(getStandalone(0));
+  const inDatabase = await connect(
+    getStandalone(0),
+    'CLIENT SETINFO LIB-NAME go-redis',
+    ...HANDSHAKE_IN_DATABASE_1,
+  );
   await fixture.sendMetadata(DRAINED);
+  expect(await nextPush(inDatabase)).toEqual(['MOVING', ANY_ID, 120, getStandalone(1)]);
   expect(await nextPush(client)).toEqual(['MOVING', ANY_ID, 120, getStandalone(1)]);
   expect(await query(client, `SET ${KEY} 1`)).toBe('OK');
   for (const other of staying) {

@@ -12,7 +12,7 @@ import type { Clock } from '@undermoon/runtime';
 import { compileRules } from '../auth/grant.ts';
 import type { UserTable } from '../auth/user-table.ts';
 import { type DiscoveredCommand, parseCommandInfo } from '../protocol/discovered-command.ts';
-import { type DatabaseOptions, getDatabasePrefix } from '../protocol/key-namespace.ts';
+import { type DatabaseOptions, getKeyPrefix } from '../protocol/key-namespace.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { hideMirrorName, MIRROR_PREFIX, parseUserTag } from '../protocol/script-user.ts';
 import { buildMirrorRules, type MirrorScope, restrictToTenant } from '../lua/confined-script.ts';
@@ -231,7 +231,7 @@ export class MirroredUsers {
     const definition = acl === undefined ? null : parseDefinition(acl.definition);
     if (parsed === null || acl === undefined || definition?.ok !== true) return null;
     const { database, tenant } = parsed;
-    const keyPrefix = getDatabasePrefix(database, this.#options) + (tenant?.keyPrefix ?? '');
+    const keyPrefix = getKeyPrefix(database, tenant, this.#options);
     const scope = { tag, keyPrefix, channelPrefix: tenant?.channelPrefix ?? '' };
     const user =
       tenant === null

@@ -208,8 +208,7 @@ function runPubsubCommand(
   if (waitsForSlot(client, slot)) return 'parked';
   const needsTable = id === COMMAND_ID.PUBLISH || client.context.table.epoch === 0;
   if (needsTable && waitsForTable(client)) return 'parked';
-  const error =
-    checkPubsubCommand(client, id, slot) ?? checkDatabaseSupport(client, id, scanner, span);
+  const error = checkPubsubCommand(client, id, slot);
   if (error !== null) rejectCommand(client, id, error);
   else if (deferIfPaused(client, id, span, rerun)) return 'paused';
   else {

@@ -1,9 +1,10 @@
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import {
   copyArgs,
   COMMAND_ID,
   commandName,
   integerArgument,
+  isArityOk,
   isFunctionCall,
   isScript,
   isScriptText,
@@ -11,7 +12,7 @@ import {
   resolveCommand,
   readLowerCaseArg,
 } from '@undermoon/commands';
-import type { RequestScanner } from '@undermoon/resp';
+import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { isForOneDatabase, usesDatabaseScript } from '../commands/fan-out/server-commands.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { findScriptSource } from '../commands/scripts/script-source.ts';
@@ -29,6 +30,9 @@ import { seesInternalKeys } from '../request/internal-keys.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
+
+/** Runs its arguments as a command. */
+const RUN_COMMAND = buildNamespacedScript(Buffer.from('return redis.pcall(unpack(ARGV))'));
 
 /** Checks whether the client sees only a part of the servers' keys. */
 export function hasNamespace(client: Client): boolean {
@@ -57,10 +61,29 @@ export function rewriteForNamespace(
   if (script === 'waits') return null;
   const { keys, options } = context;
   const namespace = { prefix: session.keyPrefix, tenant: session.tenant, options, keys, script };
-  const command = prefixCommand(id, bytes, scanner, namespace);
+  const command =
+    toQueuedScript(client, id, scanner, bytes) ?? prefixCommand(id, bytes, scanner, namespace);
   if (command === null) return span;
   scanner.scan(command, 0, command.length);
   return { bytes: command, start: 0, end: command.length };
+}
+
+/**
+ * Turns DBSIZE, FLUSHDB or RANDOMKEY in a transaction into a script, whose only key routes it to the server of a
+ * single-slot database. Returns `null` otherwise, and for a restricted user, whose script may not be allowed to scan.
+ */
+function toQueuedScript(
+  client: Client,
+  id: number,
+  scanner: RequestScanner,
+  bytes: Buffer,
+): Buffer | null {
+  const { transaction, acl, keyPrefix } = client.session;
+  if (transaction === null || acl !== null || !keyPrefix.includes('{')) return null;
+  if (!isForOneDatabase(client, id) || !isArityOk(id, scanner.argc)) return null;
+  const args = copyArgs(scanner, bytes);
+  const name = id === COMMAND_ID.FLUSHDB ? 'EVAL' : 'EVAL_RO';
+  return encodeCommand([name, RUN_COMMAND, '1', keyPrefix, ...args, keyPrefix]);
 }
 
 /**
@@ -126,12 +149,9 @@ export function getReplyTransform(
 const OTHER_SELECT =
   'the following commands would still run in the current database; send it before MULTI or after EXEC';
 const READS_ALL = 'it has to scan the keys of all servers; send it outside MULTI';
-const NO_EVENTS =
-  'for databases other than 0, use PSUBSCRIBE with a pattern for all databases, such as __keyevent@*__:expired';
-const EVENTS_ELSEWHERE = /^__key(?:space|event)@(?!0__)\d+__:/;
 
 /**
- * Returns the error for a subscription or a command in MULTI that cannot behave as in Redis when multiple databases
+ * Returns the error for a command in MULTI that cannot behave as in Redis when multiple databases
  * are enabled, or `null` if the command is supported.
  */
 export function checkDatabaseSupport(
@@ -141,19 +161,11 @@ export function checkDatabaseSupport(
   { bytes }: Span,
 ): Buffer | null {
   const { context, session } = client;
-  if (session.transaction !== null && isForOneDatabase(client, id) && !usesDatabaseScript(client)) {
+  if (isForOneDatabase(client, id) && !usesDatabaseScript(client)) {
     const scope = session.tenant === null ? `in database ${session.database}` : 'for a tenant';
     return errorReply(formatUnsupportedError(`${commandName(id)} in MULTI ${scope}`, READS_ALL));
   }
-  if (!hasDatabases(client)) return null;
-  if (id === COMMAND_ID.SUBSCRIBE || id === COMMAND_ID.PSUBSCRIBE) {
-    const names = copyArgs(scanner, bytes).slice(1);
-    const isElsewhere = names.some((name) => EVENTS_ELSEWHERE.test(name.toString('latin1')));
-    return isElsewhere
-      ? errorReply(formatUnsupportedError('a subscription to key events', NO_EVENTS))
-      : null;
-  }
-  if (session.transaction === null || id !== COMMAND_ID.SELECT) return null;
+  if (!hasDatabases(client) || id !== COMMAND_ID.SELECT) return null;
   const database = integerArgument(bytes, scanner, 1);
   const isOther = database !== session.database && isDatabase(database, context.options);
   return isOther ? errorReply(formatUnsupportedError('SELECT in MULTI', OTHER_SELECT)) : null;

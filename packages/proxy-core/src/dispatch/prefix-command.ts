@@ -19,10 +19,10 @@ import {
   type DatabaseOptions,
   encodeNamespaceArgument,
   isDatabase,
-  getDatabasePrefix,
+  getKeyPrefix,
 } from '../protocol/key-namespace.ts';
 import { type DiscoveredCommand, findDiscoveredKeys } from '../protocol/discovered-command.ts';
-import { type Tenant, toStoredChannel } from '../protocol/tenant.ts';
+import type { Tenant } from '../protocol/tenant.ts';
 
 /** The namespace of a command's database and tenant. `keys` is scratch space. */
 interface Namespace {
@@ -100,14 +100,9 @@ export function prefixDiscoveredCommand(
 }
 
 function prefixChannels(id: number, args: readonly Buffer[], tenant: Tenant): Buffer {
-  const [kind] = SUBSCRIPTIONS.get(id) ?? [];
+  const last = SUBSCRIPTIONS.has(id) ? args.length : 1;
   return encodeCommand(
-    args.map((arg, i) => {
-      // Whatever is published gets the channel prefix, so that a tenant cannot forge keyspace notifications.
-      if (kind === undefined) return i === 1 ? withPrefix(tenant.channelPrefix, arg) : arg;
-      if (i === 0) return arg;
-      return Buffer.from(toStoredChannel(tenant, kind, arg.toString('latin1')), 'latin1');
-    }),
+    args.map((arg, i) => (i > 0 && i <= last ? withPrefix(tenant.channelPrefix, arg) : arg)),
   );
 }
 
@@ -128,8 +123,7 @@ function prefixCopy(
   { prefix, tenant, options }: Namespace,
 ): Buffer {
   const [name = '', source, destination, ...rest] = args;
-  const target =
-    database === null ? prefix : getDatabasePrefix(database, options) + (tenant?.keyPrefix ?? '');
+  const target = database === null ? prefix : getKeyPrefix(database, tenant, options);
   const isReplacing = rest.some((arg) => /^replace$/i.test(arg.toString('latin1')));
   return encodeCommand([
     name,

@@ -17,7 +17,7 @@ import { TAGGED_COMMANDS } from '@undermoon/migration';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { prependCode, buildSandbox, skipCode } from './script-sandbox.ts';
 
-/** Commands that return key names, operate on all keys, or select a database themselves. A prefix is not enough. */
+/** Commands that operate on all keys, or select a database themselves. A prefix is not enough. */
 const NOT_PREFIXED: ReadonlySet<number> = new Set([
   COMMAND_ID.SCAN,
   COMMAND_ID.KEYS,
@@ -26,27 +26,27 @@ const NOT_PREFIXED: ReadonlySet<number> = new Set([
   COMMAND_ID.FLUSHDB,
   COMMAND_ID.SELECT,
   COMMAND_ID.SWAPDB,
-  COMMAND_ID.COPY,
-  COMMAND_ID.SORT_RO,
-  COMMAND_ID.BLPOP,
-  COMMAND_ID.BRPOP,
-  COMMAND_ID.BZPOPMIN,
-  COMMAND_ID.BZPOPMAX,
 ]);
 
 /** Commands with a `numkeys` argument, each with the position of the first key that follows it. */
-const COUNTED = ' sintercard:2+1 zdiff:2+1 zinter:2+1 zunion:2+1 msetex:2+2';
+const COUNTED =
+  ' sintercard:2+1 zdiff:2+1 zinter:2+1 zunion:2+1 zintercard:2+1 msetex:2+2 lmpop:2+1 zmpop:2+1 blmpop:3+1 bzmpop:3+1';
 /** Commands with a `numkeys` argument and a destination key as their first argument. */
 const COUNTED_AND_STORED = ' zdiffstore:3+1 zinterstore:3+1 zunionstore:3+1';
+/** Commands whose keys are followed by a timeout. */
+const BLOCKING_POPS = ' blpop:1-1 brpop:1-1 bzpopmin:1-1 bzpopmax:1-1';
+/** Commands with further keys among their options, each with the position of its first option. */
+const WITH_OPTIONS =
+  ' sort:1112 sort_ro:1112 georadius:1116 georadiusbymember:1115 copy:1213 xread:0011 xreadgroup:0011';
 const KEY_SUBCOMMANDS = ' memory:221 object:221 xgroup:221 xinfo:221';
 const NEWER = NEWER_KEY_COMMANDS.map((name) => ` ${name}:111`).join('');
 
 /**
  * The commands that a script may call, each with three digits: first key, last key and step. A first key of 0 means
  * no keys, and a last key of 0 means the last argument. This is a string because a Lua table would be rebuilt on
- * every call.
+ * every call. The first entry of a command counts.
  */
-const KEY_POSITIONS = `${COMMAND_NAMES.map(formatKeyPositions).join('')}${COUNTED}${COUNTED_AND_STORED}${KEY_SUBCOMMANDS}${NEWER} `;
+const KEY_POSITIONS = `${BLOCKING_POPS}${WITH_OPTIONS}${COMMAND_NAMES.map(formatKeyPositions).join('')}${COUNTED}${COUNTED_AND_STORED}${KEY_SUBCOMMANDS}${NEWER} `;
 
 function formatKeyPositions(name: string, id: number): string {
   if (name.includes('|') || NOT_PREFIXED.has(id)) return '';
@@ -85,6 +85,7 @@ local function runOnKeyspace(run, name, ...)
   end
 
   if #args > 1 or args[1] and not (name == 'flushdb' and string.find(string.lower(args[1]), '^a?sync$')) then
+    if run == base.pcall then return { err = 'ERR syntax error' } end
     error('syntax error', 0)
   end
   local page, found, seen = { '0' }, {}, {}
@@ -98,6 +99,36 @@ local function runOnKeyspace(run, name, ...)
   if name == 'randomkey' then return #found > 0 and string.sub(found[math.random(#found)], #prefix + 1) end
   for i = 1, #found do base.call('${TAGGED_COMMANDS.flushKeys}', found[i]) end
   return { ok = 'OK' }
+end`;
+
+/** Part of `qualify`: prefixes the keys and patterns among the options. Servers compare these only up to a NUL byte. */
+const PREFIX_OPTIONS = `
+local i = tonumber(option) or count
+while i < count do
+  local word = string.lower(string.match(tostring(args[i]), '^[^%z]*'))
+  if word == 'db' then error("'COPY' with DB in a script is available in database 0 only", 0) end
+  if word == 'streams' then
+    for key = i + 1, (i + count) / 2 do prepend(key, prefix) end
+    break
+  end
+  local isKey, isPattern = word == 'store' or word == 'storedist', word == 'by' or word == 'get'
+  if isKey or isPattern and string.find(tostring(args[i + 1]), '*', 1, true) then prepend(i + 1, prefix) end
+  i = i + (word == 'group' and 3 or (isKey or isPattern) and 2 or 1)
+end`;
+
+/** Defines `strip(cmd, reply)`, which removes the prefix from the keys in the replies of pops and stream reads. */
+const STRIP_REPLY = `
+local function strip(cmd, reply)
+  if type(reply) ~= 'table' or reply.err then return reply end
+  local name, from = string.lower(cmd), #prefix + 1
+  if string.find(name, '^b.pop') or string.find(name, 'mpop$') then reply[1] = string.sub(reply[1], from)
+  elseif string.find(name, '^xread') then
+    for _, stream in ipairs(reply) do stream[1] = string.sub(stream[1], from) end
+    local map = {}
+    for key, entries in pairs(reply.map or {}) do map[string.sub(key, from)] = entries end
+    reply.map = reply.map and map
+  end
+  return reply
 end`;
 
 /**
@@ -122,32 +153,35 @@ local function qualify(cmd, ...)
   if not at then
     error("'" .. cmd .. "' in a script is " .. (tenant and 'not available to tenants' or 'available in database 0 only'), 0)
   end
-  local first, last, step = string.match(positions, '^(%d)(.)(%d)', at + 1)
+  local first, last, step, option = string.match(positions, '^(%d)(.)(%d)(%d?)', at + 1)
   first = tonumber(first)
-  if last == '+' then last = first - 1 + (tonumber(args[first - 1]) or 0) * step else last = tonumber(last) end
-  if last == 0 then last = count end
+  if last == '+' then last = first - 1 + (tonumber(args[first - 1]) or 0) * step
+  else last = last == '-' and count - 1 or last == '0' and count or tonumber(last) end
   local function prepend(i, text)
     if type(args[i]) == 'number' then args[i] = string.format('%.17g', args[i]) end
     if type(args[i]) == 'string' then args[i] = text .. args[i] end
   end
   if channelPrefix and (name == 'publish' or name == 'spublish') then prepend(1, channelPrefix) end
-  if first == 3 then prepend(1, prefix) end -- The destination of ZUNIONSTORE and similar commands.
+  if first == 3 and string.find(name, 'store$') then prepend(1, prefix) end -- The destination of ZUNIONSTORE and similar commands.
   if first > 0 then
     for i = first, math.min(last, count), tonumber(step) do prepend(i, prefix) end
   end
+  ${PREFIX_OPTIONS}
   return cmd, unpack(args, 1, count)
 end
+
+${STRIP_REPLY}
 
 ${KEYSPACE_FUNCTIONS}
 
 return function(...) -- redis.call
   if matchKeyspace(...) then return runOnKeyspace(base.call, matchKeyspace(...), select(2, ...)) end
-  return base.call(qualify(...))
+  return strip((...), base.call(qualify(...)))
 end, function(...) -- redis.pcall
   if matchKeyspace(...) then return runOnKeyspace(base.pcall, matchKeyspace(...), select(2, ...)) end
   local isKnown, err = pcall(qualify, ...)
   if not isKnown then return { err = 'ERR ' .. err } end
-  return base.pcall(qualify(...))
+  return strip((...), base.pcall(qualify(...)))
 end, function(...) -- redis.acl_check_cmd
   if pcall(qualify, ...) then return base.acl_check_cmd(qualify(...)) end
   return base.acl_check_cmd(...) and matchKeyspace(...) ~= false

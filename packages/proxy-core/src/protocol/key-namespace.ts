@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import { type CommandFrame, isScript } from '@undermoon/commands';
-import { NAMESPACE_PREFIX } from '@undermoon/migration';
-import { startsWith } from './reserved-names.ts';
+import { NAMESPACE_PREFIX, parseNamespacedKey } from '@undermoon/migration';
+import { RESERVED_KEY_PREFIX, startsWith } from './reserved-names.ts';
 import type { Tenant } from './tenant.ts';
 
 // Clients use only database 0 of the servers. Other databases are emulated as namespaces within it: a prefix is
@@ -26,6 +26,29 @@ export function getDatabasePrefix(database: number, options: DatabaseOptions): s
   if (database === 0) return '';
   const isInOneSlot = parseDatabaseList(options.databasesInOneSlot ?? '').includes(database);
   return `${NAMESPACE_PREFIX}${isInOneSlot ? `{${database}}` : database}:`;
+}
+
+/** Returns what precedes a client's key on the servers: the prefix of the database, then that of the tenant. */
+export function getKeyPrefix(
+  database: number,
+  tenant: Tenant | null,
+  options: DatabaseOptions,
+): string {
+  return getDatabasePrefix(database, options) + (tenant?.keyPrefix ?? '');
+}
+
+/**
+ * Reverses `getKeyPrefix`: splits a stored key into its database and the name that a client uses.
+ * @returns `null` if the key is internal or does not belong to the tenant.
+ */
+export function toClientKey(
+  stored: string,
+  tenant: Tenant | null,
+): { database: number; key: string } | null {
+  const { database, key } = parseNamespacedKey(stored) ?? { database: 0, key: stored };
+  if (database === 0 && stored.startsWith(RESERVED_KEY_PREFIX)) return null;
+  const prefix = tenant?.keyPrefix ?? '';
+  return key.startsWith(prefix) ? { database, key: key.slice(prefix.length) } : null;
 }
 
 /** Parses a comma-separated list of database numbers, such as "1, 2". */

@@ -17,10 +17,6 @@ export const REPLY_RESET: Buffer = encodeLine('+RESET');
 export const REPLY_NOT_IN_MULTI: Buffer = encodeLine(
   '-ERR Command not allowed inside a transaction',
 );
-/** Invalidation messages would expose the prefixed key names. */
-export const REPLY_NO_TRACKING: Buffer = encodeLine(
-  '-ERR CLIENT TRACKING is available in database 0 only',
-);
 export const REPLY_QUEUED: Buffer = encodeLine('+QUEUED');
 export const REPLY_EXECABORT: Buffer = encodeLine(
   '-EXECABORT Transaction discarded because of previous errors.',

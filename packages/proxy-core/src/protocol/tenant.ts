@@ -11,10 +11,6 @@ const CHARACTERS = /^[\w.:/@|=+{}-]*$/;
 const AT_MOST_ONE_HASH_TAG = /^[^{}]*(?:\{[^{}]+\}[^{}]*)?$/;
 const RESERVED = /^(?:undermoon|__)/i;
 
-/** The part of a keyspace channel or pattern that precedes the key. */
-const KEYSPACE_HEAD = /^__keyspace@(?:\d+|\*)__:/;
-const KEYEVENT_HEAD = /^__keyevent@\d+__:/;
-
 /**
  * Validates a prefix. All prefixes end with a colon and have the same number of colons, so none can start with
  * another, whatever text an application builds them from.
@@ -37,27 +33,7 @@ export function isSameTenant(a: Tenant | null, b: Tenant | null): boolean {
   return a?.keyPrefix === b?.keyPrefix && a?.channelPrefix === b?.channelPrefix;
 }
 
-/**
- * Returns the name under which a tenant's subscription is made. Servers choose the channels of keyspace notifications,
- * so these do not get the channel prefix, and their messages must be filtered by key.
- */
-export function toStoredChannel(
-  tenant: Tenant,
-  kind: 'channel' | 'pattern' | 'shard',
-  name: string,
-): string {
-  if (kind === 'shard') return tenant.channelPrefix + name;
-  const [head] = KEYSPACE_HEAD.exec(name) ?? [];
-  if (head !== undefined) return head + tenant.keyPrefix + name.slice(head.length);
-  const isEvent = kind === 'pattern' ? name.startsWith('__key') : KEYEVENT_HEAD.test(name);
-  return isEvent ? name : tenant.channelPrefix + name;
-}
-
-/** Reverses `toStoredChannel`. Without a tenant, the name is unchanged. */
+/** Removes a tenant's prefix from one of its channels or patterns. Without a tenant, the name is unchanged. */
 export function toClientChannel(tenant: Tenant | null, stored: string): string {
-  if (tenant === null) return stored;
-  const { keyPrefix, channelPrefix } = tenant;
-  if (stored.startsWith(channelPrefix)) return stored.slice(channelPrefix.length);
-  const [head] = KEYSPACE_HEAD.exec(stored) ?? [];
-  return head === undefined ? stored : head + stored.slice(head.length + keyPrefix.length);
+  return tenant === null ? stored : stored.slice(tenant.channelPrefix.length);
 }

@@ -40,6 +40,8 @@ function canMove({ session, tracking }: Client): boolean {
   const { moving, port, protocol, subscriptions, transaction, isMonitor } = session;
   if (port !== 'standalone' || protocol === 2) return false;
   if (moving !== 'address' && moving !== 'reconnect') return false;
+  // After a reconnect, its handshake also has a database that was chosen with `select()`, which `MOVING` would lose.
+  if (session.database !== 0 && session.libraryName.startsWith('node-redis')) return false;
   const hasState = subscriptions !== null || transaction !== null || tracking !== null || isMonitor;
   return !hasState && !session.isStateful;
 }

@@ -97,7 +97,7 @@ export class Session {
   /** Set while the client uses longer timeouts: it has been sent `SMIGRATING`, but not `SMIGRATED`. */
   isRelaxed = false;
   moving: MovingState = 'off';
-  /** Set once the client has used WATCH or a database other than 0, and may do so again at any moment. */
+  /** Set once the client has used WATCH or switched databases after its handshake, and may do so again at any moment. */
   isStateful = false;
   /** The selected database. */
   database = 0;
@@ -307,8 +307,10 @@ export class Session {
 
   /** Selects a database and its key prefix. */
   select(database: number, databasePrefix: string): void {
+    // Clients select their configured database before they ask for maintenance notifications, except for redis-py.
+    const isConfigured = this.moving === 'off' || this.libraryName.startsWith('redis-py');
+    if (database !== this.database && !isConfigured) this.isStateful = true;
     this.database = database;
-    if (database !== 0) this.isStateful = true;
     this.databasePrefix = databasePrefix;
     this.keyPrefix = databasePrefix + (this.tenant?.keyPrefix ?? '');
     if (this.keyPrefix === '') this.slowPath &= ~SLOW_PATH.NAMESPACE;

@@ -39,7 +39,7 @@ const DEFAULT_OPTIONS: TrackingOptions = {
 };
 const SYNTAX = 'ERR syntax error';
 /** Every prefix is compared with all others. */
-const PREFIXES_MAX = 1024;
+export const PREFIXES_MAX = 1024;
 const OTHER_MODE =
   'before disabling tracking for this client, and then re-enabling it with a different mode.';
 
@@ -186,7 +186,8 @@ function findOverlap(prefixes: readonly string[], current: readonly string[]): s
   return '';
 }
 
-function isOverlapping(a: string, b: string): boolean {
+/** Checks whether one prefix starts with the other, which servers do not allow for one client. */
+export function isOverlapping(a: string, b: string): boolean {
   return a.startsWith(b) || b.startsWith(a);
 }
 

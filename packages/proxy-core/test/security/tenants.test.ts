@@ -251,6 +251,7 @@ describe.each([
     ['SUBSCRIBE __keyspace@0__:{a}', '[message __keyspace@0__:{a} set]'],
     ['SUBSCRIBE __keyevent@0__:set', '[message __keyevent@0__:set {a}]'],
     ['PSUBSCRIBE __keyspace@*__:*', '[pmessage __keyspace@*__:* __keyspace@0__:{a} set]'],
+    ['PSUBSCRIBE __key*__:{a}', '[pmessage __key*__:{a} __keyspace@0__:{a} set]'],
     ['PSUBSCRIBE __key*__:*', '[pmessage __key*__:* __keyspace@0__:{a} set]'],
   ])('gets only the events of its own keys after %s', async (subscribe, event) => {
     const [subscriber, a, b] = [await logIn(A), await logIn(A), await logIn(B)];

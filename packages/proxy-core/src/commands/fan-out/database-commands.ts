@@ -5,11 +5,7 @@ import { TAGGED_COMMANDS } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { groupBy, sleep } from '@undermoon/runtime';
-import {
-  getDatabasePrefix,
-  isInNamespace,
-  NAMESPACE_PREFIX,
-} from '../../protocol/key-namespace.ts';
+import { getKeyPrefix, isInNamespace, NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
 import { stripKeyPrefix } from '../../protocol/namespaced-reply.ts';
 import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { isError, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
@@ -88,9 +84,8 @@ async function flushTenant(client: Client): Promise<Buffer> {
   const { tenant } = client.session;
   assert(tenant !== null);
   const { keyPrefix } = tenant;
-  const others = Array.from(
-    { length: options.databases - 1 },
-    (_, i) => getDatabasePrefix(i + 1, options) + keyPrefix,
+  const others = Array.from({ length: options.databases - 1 }, (_, i) =>
+    getKeyPrefix(i + 1, tenant, options),
   );
   const error = await deleteKeys(client, keyPrefix, [keyPrefix]);
   if (error !== null || others.length === 0) return error ?? REPLY_OK;
@@ -98,7 +93,7 @@ async function flushTenant(client: Client): Promise<Buffer> {
 }
 
 /** Deletes the keys that start with the glob pattern `head` and have one of the `prefixes`. */
-function deleteKeys(
+async function deleteKeys(
   client: Client,
   head: string,
   prefixes: readonly string[],
@@ -106,7 +101,12 @@ function deleteKeys(
   const isOwn = (key: Buffer): boolean =>
     prefixes.some((prefix) => isInNamespace(key, prefix)) &&
     !TEMPORARY_PREFIXES.some((prefix) => startsWith(prefix, key, 0, key.length));
-  return scanPages(client, head, (keys) => unlink(client, keys.map(getBulkPayload).filter(isOwn)));
+  const error = await scanPages(client, head, (keys) =>
+    unlink(client, keys.map(getBulkPayload).filter(isOwn)),
+  );
+  // NOLOOP hides these deletions from the client, but does not apply to a flush.
+  if (client.tracking?.options.isNoLoop === true) client.tracking.onGap(null);
+  return error;
 }
 
 /** Picks one of the first keys found, so only in a small database can every key be returned. */

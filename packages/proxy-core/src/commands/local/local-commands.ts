@@ -1,7 +1,7 @@
 import { COMMAND_NAMES, parseRedisInteger } from '@undermoon/commands';
 import { writeHelpReply } from '../../protocol/command-reply.ts';
 import { isDatabase, getDatabasePrefix } from '../../protocol/key-namespace.ts';
-import { errorReply, REPLY_NO_TRACKING, REPLY_OK } from '../../protocol/replies.ts';
+import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { aclCommand } from './acl-commands.ts';
 import { auth, hello } from './auth-commands.ts';
@@ -90,8 +90,7 @@ function select(client: LocalClient, args: readonly Buffer[]): void {
   } else if (isNonDefault && (isInCluster(client) || !isDatabase(index, context.options))) {
     const hint = upstream === null || databases > 1 ? '' : formatDatabaseHint(upstream.database);
     client.reply(errorReply(`ERR DB index is out of range${hint}`));
-  } else if (isNonDefault && client.tracking !== null) client.reply(REPLY_NO_TRACKING);
-  else {
+  } else {
     session.select(index, getDatabasePrefix(index, context.options));
     client.reply(REPLY_OK);
   }

@@ -20,9 +20,9 @@ import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import { PUBSUB_LINKS_LOST, PUBSUB_MESSAGES_DROPPED } from '../../stats/loop-counters.ts';
 import type { Client, PublishRoute, Pubsub } from '../../request/context.ts';
-import { isInCluster, isReplicatedHere } from '../../request/routes.ts';
+import { isReplicatedHere } from '../../request/routes.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
-import { toDatabaseEvent } from './database-event.ts';
+import { KeyEvents, translatesEvents } from './key-events.ts';
 import { toTenantMessage } from './tenant-message.ts';
 import type { MessageSpan, SubscriberLink } from './subscriber-link.ts';
 import {
@@ -62,6 +62,7 @@ export class PubsubHub implements Pubsub, LinkListener {
   readonly #counters: Float64Array;
   readonly book: TopicRegistry<Client> = new TopicRegistry<Client>();
   readonly #links: SubscriberLinks<Client>;
+  readonly #keyEvents: KeyEvents;
   /** The total number of subscriptions, and the number of clients that have any. */
   #subscriptionCount = 0;
   #clientCount = 0;
@@ -77,6 +78,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     this.#counters = counters;
     const parts = { book: this.book, listener: this };
     this.#links = new SubscriberLinks(loop, options, parts);
+    this.#keyEvents = new KeyEvents(this.book, this.#links);
   }
 
   stats(): PubsubStats {
@@ -141,6 +143,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     const topics = added.map((name) => {
       const topic = this.book.retain(kind, name, needsClusterScope(client, kind, name));
       this.#links.reconcile(topic);
+      this.#keyEvents.add(client, topic);
       return topic;
     });
     const isWaiting = this.#links.awaitConfirmations(topics, () => {
@@ -210,16 +213,13 @@ export class PubsubHub implements Pubsub, LinkListener {
     if (isEvent && !isPeer && !isServed) return;
     const frames = new SharedFrame(bytes, start, end);
     const isInternal = key?.startsWith(RESERVED_KEY_PREFIX) === true;
-    const event =
-      isInternal && kind === 'pattern' ? toDatabaseEvent(name, { channel, payload, key }) : null;
-    const inDatabase = event === null ? null : new SharedFrame(event, 0, event.length);
+    if (key !== null) this.#keyEvents.deliver(topic, { channel, payload, key });
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
       if (isForeignEvent && !client.context.isStandalone) continue;
-      const isHidden = isInternal && !seesInternalKeys(client);
-      if (isHidden && isInCluster(client)) continue;
-      const view = isHidden ? inDatabase : frames;
-      const frame = view?.viewAs(client.session.tenant)?.encodeFor(client);
+      if (isEvent && translatesEvents(client)) continue;
+      if (isInternal && !seesInternalKeys(client)) continue;
+      const frame = frames.viewAs(client.session.tenant)?.encodeFor(client);
       if (frame !== undefined) client.push(frame);
     }
     if (isPeer) return;
@@ -310,6 +310,7 @@ export class PubsubHub implements Pubsub, LinkListener {
 
   #leave(client: Client, topic: Topic<Client>): void {
     this.#subscriptionCount--;
+    this.#keyEvents.remove(client, topic);
     this.book.release(topic, needsClusterScope(client, topic.kind, topic.name));
     this.#links.reconcile(topic);
   }
@@ -347,7 +348,7 @@ export class PubsubHub implements Pubsub, LinkListener {
 class SharedFrame {
   readonly #frame: Buffer;
   #push: Buffer | null = null;
-  /** By the prefixes of the tenant. */
+  /** By the channel prefix of the tenant. */
   #views: Map<string, SharedFrame | null> | null = null;
 
   constructor(bytes: Buffer, start: number, end: number) {
@@ -363,7 +364,7 @@ class SharedFrame {
   // Cold path: only for tenants.
   #getView(tenant: Tenant): SharedFrame | null {
     const views = (this.#views ??= new Map<string, SharedFrame | null>());
-    const id = `${tenant.keyPrefix} ${tenant.channelPrefix}`;
+    const id = tenant.channelPrefix;
     if (!views.has(id)) {
       const frame = toTenantMessage(this.#frame, tenant);
       views.set(id, frame === null ? null : new SharedFrame(frame, 0, frame.length));

@@ -1,6 +1,4 @@
 import { Buffer } from 'node:buffer';
-import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
-import { stripReplyPrefix } from '../../protocol/namespaced-reply.ts';
 
 /** The prefix of an invalidation push. The payload follows it. */
 const HEAD = Buffer.from('>2\r\n$10\r\ninvalidate\r\n');
@@ -26,20 +24,6 @@ export function encodeAllKeysPayload(protocol: 2 | 3): InvalidationPayload {
 
 export function isAllKeys(payload: InvalidationPayload): boolean {
   return payload[0] !== ARRAY_MARKER;
-}
-
-/**
- * Keeps the keys that have a tenant's prefix, and removes the prefix. Without a prefix, keeps the keys of database 0.
- * Returns `null` if no key is left.
- */
-export function keepOwnKeys(
-  payload: InvalidationPayload,
-  prefix: string,
-): InvalidationPayload | null {
-  const keys = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
-  if (isAllKeys(payload) || (prefix === '' && !keys.includes(RESERVED_KEY_PREFIX))) return payload;
-  const own = stripReplyPrefix(keys, 'list', prefix);
-  return own.toString('latin1', 0, 2) === '*0' ? null : own;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { ALL_CLIENTS } from '../../session/client-filter.ts';
-import { byteErrorReply, errorReply, REPLY_NO_TRACKING, REPLY_OK } from '../../protocol/replies.ts';
+import { byteErrorReply, errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import {
   validateCaching,
   parseTracking,
@@ -91,7 +91,6 @@ function changeTracking(
     if (!outcome.ok) done(byteErrorReply(outcome.message));
     else if (client.isClosed) done(REPLY_OK);
     else if (outcome.value === null) turnOff(client, done);
-    else if (client.session.database > 0) done(REPLY_NO_TRACKING);
     else if (outcome.value.isOptIn && getServerKind(client.context.table).redirectsPerCommand)
       done(NO_OPT_IN);
     else turnOn(client, outcome.value, done);

@@ -4,7 +4,6 @@ import {
   type InvalidationPayload,
   encodeInvalidation,
   isAllKeys,
-  keepOwnKeys,
   parseInvalidation,
   encodeRedirectBroken,
   InvalidationBacklog,
@@ -21,6 +20,7 @@ import type {
 import type { ClientTracking } from '../../request/client-tracking.ts';
 import type { Client } from '../../request/context.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
+import { toClientKeys, toStoredPrefixes } from './tracked-keys.ts';
 import { TrackedServer, type TrackedServerEvents, type TrackingOutcome } from './tracked-server.ts';
 
 /**
@@ -32,8 +32,6 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   isRedirectBroken = false;
   #isCaching = false;
   readonly #client: Client;
-  /** The prefix of the client's tenant, or an empty string. */
-  readonly #keyPrefix: string;
   #options: TrackingOptions;
   #table: RoutingTable;
   /** The routing table for split commands, or `null` if commands are not split. */
@@ -52,7 +50,6 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   constructor(client: Client, options: TrackingOptions) {
     const { outputPauseBytes } = client.context.options;
     this.#client = client;
-    this.#keyPrefix = client.session.tenant?.keyPrefix ?? '';
     this.#options = options;
     this.#table = client.context.table;
     this.#splitTable = client.context.splitBy?.table ?? null;
@@ -169,7 +166,8 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   onPush(source: BackendConnection, frame: Buffer): void {
     const payload = parseInvalidation(frame);
     // Other pushes, such as tracking-redir-broken, concern the proxy's own connections and are dropped.
-    const own = payload === null ? null : keepOwnKeys(payload, this.#keyPrefix);
+    const own =
+      payload === null ? null : toClientKeys(this.#client, payload, this.#options.prefixes);
     if (own !== null) this.#notify(source, own);
   }
 
@@ -190,7 +188,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   }
 
   #getServerOptions(): TrackingOptions {
-    const prefixes = this.#options.prefixes.map((prefix) => this.#keyPrefix + prefix);
+    const prefixes = toStoredPrefixes(this.#client, this.#options.prefixes);
     return { ...this.#options, prefixes };
   }
 
@@ -244,7 +242,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     if (this.#isRedirectInFlight) return;
     this.#isRedirectInFlight = true;
     const { redirect } = this.#options;
-    const tenant = this.#keyPrefix === '' ? null : this.#keyPrefix;
+    const tenant = this.#client.session.tenant?.keyPrefix ?? null;
     let remaining = 0;
     const onDelivered = (isFound: boolean): void => {
       if (!isFound) this.#markRedirectBroken(redirect);

@@ -1,0 +1,161 @@
+// Notifications, tracking and scripts in emulated databases. Each scenario must give the same result as on Redis.
+import { RawClient, startRedis } from '@undermoon/testkit';
+import type { RespValue } from '@undermoon/resp';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { replyToString, type StandalonePair, startStandalonePair } from './standalone-fixture.ts';
+
+const EVENTS = ['--notify-keyspace-events', 'KE$'];
+let pair: StandalonePair;
+let redis: Awaited<ReturnType<typeof startRedis>>;
+
+beforeAll(async () => {
+  [pair, redis] = await Promise.all([
+    startStandalonePair({}, EVENTS),
+    startRedis({ args: EVENTS }),
+  ]);
+});
+
+afterAll(() => Promise.all([pair.stop(), redis.stop()]));
+
+function format(reply: RespValue): string {
+  if ('items' in reply) return `[${reply.items.map(format).join(' ')}]`;
+  return reply.type === 'null' ? 'null' : replyToString(reply);
+}
+
+/** Sends commands, which are separated by commas, one at a time. */
+async function run(client: RawClient, commands: string): Promise<string[]> {
+  const replies: string[] = [];
+  for (const line of commands.split(', '))
+    replies.push(format(await client.command(...line.split(' '))));
+  return replies;
+}
+
+// Database 1 is on the server of one proxy, and the other proxy forwards to it. Database 5 and the tag {1} are there too.
+describe.each([0, 1])('through proxy %i', (index) => {
+  async function expectSameResult(
+    scenario: (client: RawClient, writer: RawClient) => Promise<unknown>,
+  ): Promise<void> {
+    const results: unknown[] = [];
+    for (const connect of [() => pair.connect(index), () => RawClient.connect(redis.address)]) {
+      await using client = await connect();
+      await using writer = await connect();
+      await run(writer, 'FLUSHALL, SELECT 1');
+      results.push(await scenario(client, writer));
+    }
+    expect(results[0]).toEqual(results[1]);
+  }
+
+  test.each([
+    'SUBSCRIBE __keyevent@1__:set',
+    'SUBSCRIBE __keyevent@0__:set',
+    'SUBSCRIBE __keyspace@1__:{1}a',
+    'SUBSCRIBE __keyspace@0__:undermoon:db:{1}:{1}a',
+    'PSUBSCRIBE __keyspace@5__:{1}*',
+    'PSUBSCRIBE __keyspace@*__:{1}a',
+    'PSUBSCRIBE __keyevent@1__:*',
+    'PSUBSCRIBE __key*@[15]__:*',
+    'PSUBSCRIBE __key*@0__:*',
+    'PSUBSCRIBE *:set',
+    'PSUBSCRIBE *undermoon*',
+    'PSUBSCRIBE *',
+  ])('delivers the events of %s', (subscribe) =>
+    expectSameResult(async (client, writer) => {
+      const received = await run(client, `${subscribe}, SUBSCRIBE __keyspace@1__:end`);
+      await run(writer, 'SET {1}a 1, APPEND b 1, SELECT 5, SET {1}a 1, SELECT 0, SET {1}a 1');
+      await run(writer, 'SELECT 1, SET end 1');
+      do received.push(format(await client.reply()));
+      while (received.at(-1) !== '[message __keyspace@1__:end set]');
+      return received;
+    }),
+  );
+
+  test.each([
+    'SELECT 1, CLIENT TRACKING ON, GET user',
+    'CLIENT TRACKING ON, SELECT 1, GET user, SELECT 2',
+    'CLIENT TRACKING ON OPTIN, SELECT 1, GET other, CLIENT CACHING YES, MULTI, GET user, EXEC',
+    'SELECT 1, CLIENT TRACKING ON OPTOUT, CLIENT CACHING NO, GET other, GET user',
+    'SELECT 1, CLIENT TRACKING ON BCAST',
+    'SELECT 1, CLIENT TRACKING ON BCAST NOLOOP PREFIX us, SET usual 1',
+    'CLIENT TRACKING ON BCAST PREFIX us',
+    'CLIENT TRACKING ON BCAST PREFIX a, CLIENT TRACKING ON BCAST PREFIX u',
+  ])('invalidates keys after %s', (commands) =>
+    expectSameResult(async (client, writer) => {
+      await run(client, 'HELLO 3');
+      const replies = await run(client, commands);
+      await run(writer, 'SET other 1, SET user 1');
+      return [replies, format(await client.reply())];
+    }),
+  );
+
+  test('redirects invalidations', () =>
+    expectSameResult(async (client, writer) => {
+      const [id] = await run(client, 'CLIENT ID, SUBSCRIBE __redis__:invalidate');
+      await run(writer, `CLIENT TRACKING ON REDIRECT ${id}, GET a, SET a 1`);
+      return format(await client.reply());
+    }));
+
+  test.each([
+    ['ON', '[invalidate [a]]'],
+    ['ON NOLOOP', '[invalidate null]'],
+  ])('invalidates the keys that FLUSHDB deletes after CLIENT TRACKING %s', async (mode, push) => {
+    await using client = await pair.connect(index);
+    await run(client, `HELLO 3, SELECT 1, SET a 1, CLIENT TRACKING ${mode}, GET a`);
+    await client.send('FLUSHDB\r\n');
+    expect((await client.replies(2)).map(format)).toContain(push);
+  });
+
+  test('limits commands in a transaction to the database', () =>
+    expectSameResult(async (client, writer) => [
+      await run(client, 'SET {1}kept 1'),
+      await run(writer, 'MULTI, SET a 1, DBSIZE, RANDOMKEY, FLUSHDB x, FLUSHDB, RANDOMKEY, EXEC'),
+      await run(client, 'DBSIZE'),
+    ]));
+
+  test.each([
+    'RPUSH l 1 2, MSET w1 9 w2 3, SORT l BY w* GET # GET w* STORE by, SORT_RO by BY store, KEYS b*',
+    'RPUSH l 1 2 3, LMPOP 2 no l LEFT, COPY l db, LLEN db, LMPOP 1 no LEFT',
+    'ZADD z 1 a 2 b, ZINTERCARD 1 z, ZMPOP 1 z MIN, SCAN 0 COUNT 1000',
+    'RPUSH l 1 2, ZADD z 1 a, BLPOP no l 1, BLMPOP 1 1 l LEFT, BZPOPMIN z 1',
+    'XADD x 1 f v, XREAD STREAMS y x 0 0, XGROUP CREATE x streams 0, XREADGROUP GROUP streams db STREAMS x >',
+    'GEOADD g 1 1 store, GEORADIUS g 1 1 1 km STORE a, GEORADIUSBYMEMBER g store 1 km STOREDIST b, EXISTS a b',
+  ])('runs %s in scripts', (commands) =>
+    expectSameResult(async (client, writer) => {
+      const calls = commands.replaceAll(/^|, /g, '$&EVAL return(redis.pcall(unpack(ARGV))) 0 ');
+      return [await run(writer, calls), await run(client, 'DBSIZE')];
+    }),
+  );
+});
+
+test('ends the subscriptions on the servers with those of the client', async () => {
+  await using client = await pair.connect();
+  await run(client, 'SUBSCRIBE __keyspace@1__:a, UNSUBSCRIBE');
+  for (const { address } of pair.redis) {
+    await using server = await RawClient.connect(address);
+    await expect.poll(() => run(server, 'PUBSUB CHANNELS __key*')).toEqual(['[]']);
+  }
+});
+
+test('keeps the events and invalidations of tenants apart', async () => {
+  const tenants = await startStandalonePair(
+    {
+      authenticate: ({ password }) => ({ keyPrefix: `${password}:` }),
+      controlPassword: 'control-secret',
+    },
+    EVENTS,
+  );
+  onTestFinished(() => tenants.stop());
+  await using subscriber = await tenants.connect();
+  await using tracker = await tenants.connect();
+  await using writer = await tenants.connect();
+  await run(subscriber, 'AUTH a, PSUBSCRIBE __key*@1__:*');
+  await run(tracker, 'AUTH a, HELLO 3, SELECT 1, CLIENT TRACKING ON BCAST PREFIX k');
+  await run(
+    writer,
+    'AUTH b, SELECT 1, MSET kb 1 a:kb 1, AUTH a, SELECT 5, SET x 1, SELECT 1, SET ka 1',
+  );
+  expect((await subscriber.replies(2)).map(format)).toEqual([
+    '[pmessage __key*@1__:* __keyspace@1__:ka set]',
+    '[pmessage __key*@1__:* __keyevent@1__:set ka]',
+  ]);
+  expect(format(await tracker.reply())).toBe('[invalidate [ka]]');
+});
