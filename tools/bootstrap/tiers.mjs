@@ -83,6 +83,16 @@ export const LONG_STEPS = {
     title: 'differential test',
     args: ['run', 'conformance', 'diff', '--minutes', '10'],
   },
+  database1: [
+    {
+      title: 'differential test in database 1',
+      args: ['run', 'conformance', 'diff', '--minutes', '5', '--database', '1'],
+    },
+    {
+      title: "Redis' test suite in database 1",
+      args: ['run', 'conformance', 'redis-suite', '--port', 'database1', '--jobs', '4'],
+    },
+  ],
   redis8: listServerSteps('redis8'),
   valkey: listServerSteps('valkey'),
   console: { title: 'web console in Chromium', args: ['run', 'e2e', 'console'] },

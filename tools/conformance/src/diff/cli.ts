@@ -3,7 +3,7 @@ import { chooseSeed, numberArgument, parseToolArguments, exitWithUsage } from '@
 import { type DiffResult, runDiff } from './diff-run.ts';
 
 const USAGE =
-  'usage: pnpm conformance diff [--seed N] [--minutes M | --commands N] [--differences N] [--standalone] [--json]';
+  'usage: pnpm conformance diff [--seed N] [--minutes M | --commands N] [--differences N] [--standalone | --database N] [--json]';
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({
@@ -14,6 +14,7 @@ const { values } = parseToolArguments(USAGE, (args) =>
       commands: { type: 'string' },
       differences: { type: 'string', default: '5' },
       standalone: { type: 'boolean', default: false },
+      database: { type: 'string' },
       json: { type: 'boolean', default: false },
     },
   }),
@@ -30,11 +31,14 @@ const commands =
   values.commands === undefined ? Number.POSITIVE_INFINITY : number('commands', values.commands);
 const differencesMax = number('differences', values.differences);
 
+const database = values.database === undefined ? 0 : number('database', values.database);
+
 const startedAt = performance.now();
 const hasTimeLeft = (): boolean => performance.now() - startedAt < minutes * 60_000;
 const result = await runDiff({
   seed,
-  port: values.standalone ? 'standalone' : 'cluster',
+  port: values.standalone || database > 0 ? 'standalone' : 'cluster',
+  database,
   hasMore: (requests) => (values.commands === undefined ? hasTimeLeft() : requests < commands),
   differencesMax,
   note: (line) => console.error(line),

@@ -13,6 +13,8 @@ import { shrink } from './shrink.ts';
 export interface DiffRunOptions {
   readonly seed: number;
   readonly port: Port;
+  /** The database that all connections select. Default: 0. */
+  readonly database?: number;
   readonly hasMore: (requests: number) => boolean;
   /** The run stops after this many differences. */
   readonly differencesMax: number;
@@ -44,8 +46,12 @@ const SHRINK_TRIES_MAX = 200;
 
 /** Runs random programs on both sides until `hasMore` returns `false`. */
 export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
-  const servers = await startServers(options.port);
-  const list = await addServerCommands(readCommandList(), servers.theirs.address, options.port);
+  const { database = 0 } = options;
+  const servers = await startServers(options.port, database);
+  const all = await addServerCommands(readCommandList(), servers.theirs.address, options.port);
+  // These commands would leave the database.
+  const excluded = database === 0 ? [] : ['select', 'reset'];
+  const list = { ...all, supported: all.supported.filter(({ name }) => !excluded.includes(name)) };
   const runner = new Runner(servers.ours, servers.theirs, getKnownDifferences(options.port));
   const coverage = new CoverageCounter(list);
   const known: Record<string, number> = {};

@@ -5,7 +5,6 @@ import {
   startClusterRedis,
   startStandalonePort,
   startPlainRedis,
-  type Target,
 } from '../targets.ts';
 
 /** The servers of a run. */
@@ -16,13 +15,16 @@ export interface Servers {
 }
 
 /** Starts a proxy and the matching reference server. */
-export async function startServers(port: Port): Promise<Servers> {
+export async function startServers(port: Port, database = 0): Promise<Servers> {
   const targets = await Promise.all(
     port === 'standalone'
       ? [startStandalonePort(), startPlainRedis()]
       : [startClusterPort(), startClusterRedis()],
   );
-  const [ours, theirs] = await Promise.all([openSide(targets[0]), openSide(targets[1])]);
+  const [ours, theirs] = await Promise.all([
+    Side.open(targets[0], database),
+    Side.open(targets[1], database),
+  ]);
   return {
     ours,
     theirs,
@@ -31,8 +33,4 @@ export async function startServers(port: Port): Promise<Servers> {
       await Promise.all(targets.map((target) => target.stop()));
     },
   };
-}
-
-function openSide(target: Target): Promise<Side> {
-  return Side.open(target.address, target.redisAddresses);
 }

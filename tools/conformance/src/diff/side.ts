@@ -1,8 +1,11 @@
 import { RawClient } from '@undermoon/testkit';
 import { encodeCommand, getReplyText, type RespValue } from '@undermoon/resp';
+import type { Target } from '../targets.ts';
 import { CONNECTIONS } from './program.ts';
 import { ReplyConnection } from './reply-connection.ts';
 import { LIBRARY } from './scripts.ts';
+
+const SELECT_TIMEOUT_MS = 30_000;
 
 /** The properties by which a key is compared. */
 export interface KeyInfo {
@@ -17,18 +20,31 @@ export class Side {
   readonly address: string;
   /** Direct connections to the servers that hold the data. */
   readonly #stores: readonly RawClient[];
+  readonly #database: string;
+  /** What the servers put in front of the keys of that database. */
+  readonly #keyPrefix: string;
   #connections: ReplyConnection[] = [];
 
-  /** @param redisAddresses The servers that hold the data served at `address`. */
-  static async open(address: string, redisAddresses: readonly string[]): Promise<Side> {
+  /** @param database The database that all connections select. */
+  static async open({ address, redisAddresses }: Target, database: number): Promise<Side> {
     const stores = await Promise.all(redisAddresses.map((redis) => RawClient.connect(redis)));
     // DBSIZE counts expired keys until they are removed. Lazy expiry depends only on the commands, whereas active
     // expiry depends on timing.
     await Promise.all(stores.map((store) => sendCommand(store, 'DEBUG', 'SET-ACTIVE-EXPIRE', '0')));
-    return new Side(address, stores);
+    const isEmulated = database > 0 && !redisAddresses.includes(address);
+    if (!isEmulated)
+      await Promise.all(stores.map((store) => sendCommand(store, 'SELECT', `${database}`)));
+    return new Side(address, stores, database, isEmulated ? `undermoon:db:{${database}}:` : '');
   }
 
-  private constructor(address: string, stores: readonly RawClient[]) {
+  private constructor(
+    address: string,
+    stores: readonly RawClient[],
+    database: number,
+    keyPrefix: string,
+  ) {
+    this.#database = `${database}`;
+    this.#keyPrefix = keyPrefix;
     this.address = address;
     this.#stores = stores;
   }
@@ -48,7 +64,7 @@ export class Side {
       if (reply.type === 'error') throw new Error(`${args.slice(0, 2).join(' ')}: ${reply.value}`);
     }
     this.#connections = await Promise.all(
-      Array.from({ length: CONNECTIONS }, () => ReplyConnection.open(this.address)),
+      Array.from({ length: CONNECTIONS }, () => this.#connect()),
     );
   }
 
@@ -61,7 +77,7 @@ export class Side {
   /** Replaces a closed connection. */
   async reconnect(index: number): Promise<void> {
     this.connection(index).close();
-    this.#connections[index] = await ReplyConnection.open(this.address);
+    this.#connections[index] = await this.#connect();
   }
 
   /** Resolves to `true` if any server has a blocked client. */
@@ -79,19 +95,29 @@ export class Side {
 
   /** Returns all keys with their digests. DEBUG DIGEST is unsuitable because it includes expired keys. */
   async keys(): Promise<Map<string, KeyInfo>> {
-    const maps = await Promise.all(this.#stores.map((store) => fetchKeys(store)));
+    const maps = await Promise.all(this.#stores.map((store) => fetchKeys(store, this.#keyPrefix)));
     return new Map(maps.flatMap((map) => [...map]));
   }
 
   /** Scans all keys through the client port, in small pages. */
   async scanned(): Promise<string[]> {
     await using client = await RawClient.connect(this.address);
+    await sendCommand(client, 'SELECT', this.#database);
     return await scanAll(client, '7');
   }
 
   async close(): Promise<void> {
     this.#closeConnections();
     await Promise.all(this.#stores.map((store) => store.close()));
+  }
+
+  async #connect(): Promise<ReplyConnection> {
+    const connection = await ReplyConnection.open(this.address);
+    if (this.#database === '0') return connection;
+    await connection.send(encodeCommand(['SELECT', this.#database]));
+    const reply = String(await connection.take(1, SELECT_TIMEOUT_MS));
+    if (reply !== '+OK\r\n') throw new Error(`SELECT: ${reply}`);
+    return connection;
   }
 
   #closeConnections(): void {
@@ -122,8 +148,8 @@ async function scanAll(client: RawClient, count: string): Promise<string[]> {
   return [...found];
 }
 
-async function fetchKeys(store: RawClient): Promise<Map<string, KeyInfo>> {
-  const names = getBulkItems(await sendCommand(store, 'KEYS', '*'));
+async function fetchKeys(store: RawClient, prefix: string): Promise<Map<string, KeyInfo>> {
+  const names = getBulkItems(await sendCommand(store, 'KEYS', `${prefix}*`));
   if (names.length === 0) return new Map();
   const expiryRequests = names.map((name) => encodeCommand(['PEXPIRETIME', name]));
   await store.send(
@@ -132,7 +158,10 @@ async function fetchKeys(store: RawClient): Promise<Map<string, KeyInfo>> {
   const [digests, ...expiries] = await store.replies(1 + names.length);
   const list = digests === undefined ? [] : getItems(digests);
   return new Map(
-    names.map((name, i) => [name.toString('latin1'), toKeyInfo(list[i], expiries[i])]),
+    names.map((name, i) => [
+      name.toString('latin1', prefix.length),
+      toKeyInfo(list[i], expiries[i]),
+    ]),
   );
 }
 

@@ -19,6 +19,20 @@ const FRAMEWORKS = [
   { name: 'Redlock', file: 'redlock-locks.cjs', findRuntime: findNode, needsOneSlot: true },
   { name: 'dramatiq', file: 'dramatiq_actors.py', findRuntime: findPython, needsOneSlot: true },
   { name: "Laravel's queue", file: 'laravel_queue.php', findRuntime: findPhp, needsOneSlot: true },
+  {
+    name: 'Django Channels',
+    file: 'django_channels.py',
+    findRuntime: findPython,
+    needsOneSlot: true,
+  },
+  {
+    name: 'django-cacheops',
+    file: 'django_cacheops.py',
+    findRuntime: findPython,
+    needsOneSlot: true,
+  },
+  { name: 'Spring Session', file: 'spring_session.java', findRuntime: findJava },
+  { name: 'rueidis', file: 'rueidis_cache.go', findRuntime: findGo },
 ] as const;
 
 /** The targets to check. Redis is the control: a check that fails there says nothing about the proxy. */
@@ -57,7 +71,7 @@ async function runChecks(
     REDIS_URL: `redis://${target.address}/${database}`,
     PYTHONDONTWRITEBYTECODE: '1',
   };
-  const child = spawn(runtime.command, [file], {
+  const child = spawn(runtime.command, [...(runtime.args ?? []), file], {
     cwd: CHECKS,
     env,
     stdio: 'inherit',
@@ -70,6 +84,8 @@ async function runChecks(
 
 interface Interpreter {
   readonly command: string;
+  /** The arguments that precede the file name. */
+  readonly args?: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
 }
 
@@ -79,7 +95,9 @@ type Runtime = Interpreter | { readonly missing: string };
 function findPython(): Runtime {
   if (!succeeds('python3', ['--version'])) return { missing: 'python3 not found' };
   try {
-    return { command: path.join(installOnce('frameworks', createVirtualEnv), 'bin', 'python') };
+    return {
+      command: path.join(installOnce('frameworks-python', createVirtualEnv), 'bin', 'python'),
+    };
   } catch {
     return { missing: 'pip install failed' };
   }
@@ -103,6 +121,26 @@ function findNode(): Runtime {
   } catch {
     return { missing: 'npm install failed' };
   }
+}
+
+/** Returns Java with the libraries from pom.xml, downloading them into .tools on first use. */
+function findJava(): Runtime {
+  if (!succeeds('mvn', ['--version'])) return { missing: 'Maven not found' };
+  try {
+    const directory = installOnce('frameworks-java', (output) => {
+      const args = ['-q', '-B', 'dependency:copy-dependencies', `-DoutputDirectory=${output}`];
+      execFileSync('mvn', args, { cwd: CHECKS, stdio: 'inherit' });
+    });
+    return { command: 'java', args: ['-cp', path.join(directory, '*')] };
+  } catch {
+    return { missing: 'Maven could not download the libraries' };
+  }
+}
+
+function findGo(): Runtime {
+  return succeeds('go', ['version'])
+    ? { command: 'go', args: ['run'] }
+    : { missing: 'Go not found' };
 }
 
 function findPhp(): Runtime {

@@ -10,13 +10,13 @@ import {
   type Target,
 } from '../targets.ts';
 import { numberArgument, parseToolArguments, exitWithUsage } from '@undermoon/testkit';
-import { fetchSuite } from './fetch-suite.ts';
+import { copyForDatabase1, fetchSuite } from './fetch-suite.ts';
 import { runUnit } from './run-unit.ts';
 import { SKIPPED_AT_STANDALONE_PORT, SKIPPED_TAGS, SKIPPED_TESTS } from './skipped-tests.ts';
 import { countShared, findMissing, type UnitReport } from './unit-report.ts';
 
 const USAGE =
-  'usage: pnpm conformance redis-suite [--port cluster|standalone|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--source DIR] [--json]';
+  'usage: pnpm conformance redis-suite [--port cluster|standalone|database1|databases|upstream] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--source DIR] [--json]';
 
 /** Every test finishes sooner than this on Redis, even on a busy machine. */
 const REDIS_STALL_SECONDS = 300;
@@ -50,6 +50,12 @@ const PAIRS: Readonly<Record<string, Pair>> = {
   },
   standalone: {
     flags: ['--singledb', ...FLAGS],
+    skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
+    startRedis: startPlainRedis,
+    startPort: startStandalonePort,
+  },
+  database1: {
+    flags: FLAGS,
     skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
     startPort: startStandalonePort,
@@ -106,14 +112,15 @@ for (const port of values.port) {
   if (pair === undefined)
     exitWithUsage(
       USAGE,
-      `--port: expected cluster, standalone, databases or upstream, got ${port}`,
+      `--port: expected cluster, standalone, database1, databases or upstream, got ${port}`,
     );
   const result: PortResult = { port, redis: 0, passed: 0, missing: [] };
+  const directory = port === 'database1' ? copyForDatabase1(suite) : suite;
   const left = [...units];
   await Promise.all(
     Array.from({ length: jobs }, async (_, worker) => {
       for (let unit = left.shift(); unit !== undefined; unit = left.shift()) {
-        await compareUnit({ unit, worker }, pair, result);
+        await compareUnit({ directory, unit, worker }, pair, result);
       }
     }),
   );
@@ -125,6 +132,8 @@ console.info(
 
 /** A test file and the index of the worker that runs it. */
 interface Job {
+  /** The Redis source directory. */
+  readonly directory: string;
   readonly unit: string;
   readonly worker: number;
 }
@@ -171,7 +180,7 @@ async function countUnit(
 /** Runs a test file against a new server. If a test stalls, reruns the file without it so that the rest still count. */
 async function runAgainst(
   start: () => Promise<Target>,
-  { unit, worker }: Job,
+  { directory, unit, worker }: Job,
   { flags, skipped }: Pair,
   stallSeconds: number,
 ): Promise<UnitReport> {
@@ -180,7 +189,7 @@ async function runAgainst(
     const target = await start();
     try {
       const report = await runUnit({
-        suite,
+        suite: directory,
         unit,
         worker,
         address: target.address,

@@ -1,7 +1,16 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { installOnce } from '@undermoon/testkit';
+import { installOnce, onProcessExit } from '@undermoon/testkit';
 
 /** Distributions that publish a Redis source package. */
 const ORIGINS = ['Debian', 'Ubuntu'];
@@ -18,6 +27,23 @@ export function fetchSuite(note: (line: string) => void): string {
     if (archive === undefined) throw new Error('the source package of redis has no .orig.tar.gz');
     run('tar', ['-xzf', archive, '--strip-components=1', '-C', directory], scratch);
   });
+}
+
+/** Returns a temporary copy of the suite in which databases 1 and 9, its default, are swapped. */
+export function copyForDatabase1(suite: string): string {
+  const copy = mkdtempSync(path.join(tmpdir(), 'redis-suite-'));
+  onProcessExit(() => rmSync(copy, { recursive: true, force: true }));
+  cpSync(suite, copy, { recursive: true });
+  for (const name of readdirSync(copy, { recursive: true, encoding: 'utf8' })) {
+    if (!name.endsWith('.tcl')) continue;
+    const file = path.join(copy, name);
+    const text = readFileSync(file, 'latin1').replaceAll(
+      /(?<=\b(?:select|set db|dbnum|htstats) )[19]\b/gi,
+      (number) => (number === '9' ? '1' : '9'),
+    );
+    writeFileSync(file, text, 'latin1');
+  }
+  return copy;
 }
 
 function download(directory: string): void {
