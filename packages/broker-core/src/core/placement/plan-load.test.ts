@@ -94,6 +94,10 @@ test('lowers the peak within the free memory, and explains every master that sta
         const isBlocked = plan.blockers.some(({ master }) => master === i);
         assert.equal(isBlocked, after[i]! - share > THRESHOLD * share);
       }
+      for (const { source, destination, ranges } of plan.moves) {
+        const without = (after[source]! + getLoad(problem, ranges)) / masters[source]!.weight;
+        assert(without > after[destination]! / masters[destination]!.weight, 'a move is useless');
+      }
       for (let waiting = plan.moves; waiting.length > 0;) {
         const sources = new Set(waiting.map(({ source }) => source));
         const next = waiting.filter(({ destination }) => sources.has(destination));
@@ -180,4 +184,36 @@ test('gives a share to masters without slots', () => {
   const idle = { ranges: [], weight: 1, freeBytes: Infinity };
   const loads = getLoadsAfter({ ...problem, masters: [...problem.masters, idle, idle] });
   expect(loads).toEqual([4096, 4096, 4096, 4096]);
+});
+
+test.each([7500, 8000, 9000, 30_000])(
+  'moves one slot of size %i, not thousands of light ones',
+  (size) => {
+    const extra = new Map([
+      [100, size],
+      [5000, size],
+      [9000, 300],
+    ]);
+    const problem = createProblem(2, SLOT_COUNT / 2, (slot) => 0.5 + (extra.get(slot) ?? 0));
+    expect(planLoad(problem).moves.map(({ ranges }) => countSlots(ranges))).toEqual([1]);
+  },
+);
+
+/** Returns the lowest peak of all ways to add the slots to the masters. */
+function findLowestPeak(masters: readonly number[], [slot, ...rest]: readonly number[]): number {
+  if (slot === undefined) return Math.max(...masters);
+  return Math.min(...masters.map((load, i) => findLowestPeak(masters.with(i, load + slot), rest)));
+}
+
+test('relieves a master as well as brute force does, within the threshold', () => {
+  const slots = fc.array(fc.integer({ min: 1, max: 100 }), { minLength: 2, maxLength: 6 });
+  const others = fc.array(fc.nat(60), { minLength: 1, maxLength: 3 });
+  fc.assert(
+    fc.property(slots, others, (own, fixed) => {
+      const loads = [own, ...fixed.map((load) => [load])];
+      const problem = createProblem(loads.length, 8, (slot) => loads[slot >> 3]![slot % 8] ?? 0);
+      const lowest = findLowestPeak([0, ...fixed], own);
+      assert(Math.max(...getLoadsAfter(problem)) <= (1 + THRESHOLD) * lowest);
+    }),
+  );
 });

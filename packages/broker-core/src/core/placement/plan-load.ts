@@ -1,17 +1,20 @@
 // Plans slot migrations that even out a measured load, such as memory or traffic.
 //
 // A master's target is its share of the total by weight, or its heaviest slot if that is more. Only masters that
-// exceed their target by more than the threshold give up slots, and only down to the target. The optimal assignment is
-// NP-hard (multiprocessor scheduling), so a greedy algorithm repeats two steps:
+// exceed their share by more than the threshold give up slots. The optimal assignment is NP-hard (multiprocessor
+// scheduling), so masters are relieved one by one. A master's heavy slots are placed first (`place-heavy.ts`), unless
+// the result is better or cheaper without that. Then a greedy algorithm repeats two steps:
 //
 // 1. Move the contiguous run of slots that best fills the master with the most capacity below its share.
 // 2. If no slot fits anywhere, move one heavy slot to a master that makes way for it by giving up its own slots. This
 //    is kept only if both masters end up clearly below the previous load of the source.
 //
-// Invariants: the highest load per weight never rises, a slot moves at most once, a source keeps at least one slot,
+// Every move lowers the higher load per weight of its two masters.
+// Further invariants: the highest load per weight never rises, a slot moves at most once, a source keeps at least one slot,
 // and a master gets no more slots once it has given up some, so the migrations form no cycle.
 
 import { listSlots, normalizeRanges, type SlotRanges } from '@undermoon/slots';
+import { placeHeavySlots } from './place-heavy.ts';
 import type { SlotMigrationPlan } from './plan-slots.ts';
 
 /** The input of `planLoad`. */
@@ -69,12 +72,16 @@ const INNER_RUN_PENALTY = 1.25;
 /** Limits the fragmentation of the slot map, and the time for planning. */
 const RUNS_PER_SOURCE_MAX = 64;
 const HEAVY_CANDIDATES_MAX = 4;
+const HEAVY_DESTINATIONS_MAX = 16;
+/** A slot is heavy if it exceeds the tolerance, or has this many times the average load of its master's slots. */
+const HEAVY_FACTOR = 32;
 
 /** Plans the moves that bring every master within the threshold of its share, as far as possible. */
 export function planLoad(problem: LoadProblem): LoadPlan {
   let masters = createMasters(problem);
   const byLoad = masters.toSorted((left, right) => getLevel(right) - getLevel(left));
   for (const { index } of byLoad) masters = relieve(problem, masters, index) ?? masters;
+  while (undoUselessMove(problem, masters));
   return { moves: masters.flatMap(listMoves), blockers: findBlockers(problem, masters) };
 }
 
@@ -136,17 +143,102 @@ function listDestinations(masters: readonly Master[], source: Master): Master[] 
 /** Returns the masters after one of them has given up its excess, or `null` if it has none or cannot. */
 function relieve(problem: LoadProblem, masters: readonly Master[], index: number): Master[] | null {
   const before = masters[index]!;
-  if (!isOverloaded(problem, before)) return null;
-  let after = copyMasters(masters);
-  shedRuns(problem, after, after[index]!);
+  const tolerance = getTolerance(problem, before.share);
+  if (before.load - before.share <= tolerance) return null;
+  const results = [shedHeavySlots(problem, masters, index), copyMasters(masters)]
+    .flatMap((start) =>
+      start === null ? [] : rateChange(problem, masters, shedGreedily(problem, start, index)),
+    )
+    // A master that stays overloaded is not worth a migration that changes next to nothing.
+    .filter(({ after, peak }) => {
+      const gain = (getLevel(before) - peak) * before.weight;
+      const isSolved = isOverloaded(problem, before) && !isOverloaded(problem, after[index]!);
+      return gain > tolerance || (isSolved && gain > 0);
+    });
+  const lowest = Math.min(...results.map(({ peak }) => peak));
+  const peakMax = Math.max(
+    lowest + tolerance / 4 / before.weight,
+    (before.share + tolerance) / before.weight,
+  );
+  const [cheapest] = results
+    .filter(({ peak }) => peak <= peakMax)
+    .toSorted((left, right) => left.cost - right.cost);
+  return cheapest?.after ?? null;
+}
+
+/** Returns the highest level of the masters that have changed, and the fractions of all data and slots that move. */
+function rateChange({ bytes }: LoadProblem, before: readonly Master[], after: Master[]) {
+  const changed = after.filter(({ index, load }) => load !== before[index]!.load);
+  const moved = after.flatMap(({ received }) => received.flatMap(({ slots }) => slots));
+  const totalBytes = bytes.reduce((sum, size) => sum + size, 0);
+  const cost = sumSlots(bytes, moved) / (totalBytes || 1) + moved.length / bytes.length;
+  return {
+    after,
+    cost,
+    peak: changed.length === 0 ? Infinity : Math.max(...changed.map(getLevel)),
+  };
+}
+
+/** Returns the masters after the best placement of one master's heavy slots, or `null` if they all stay. */
+function shedHeavySlots(
+  problem: LoadProblem,
+  masters: readonly Master[],
+  index: number,
+): Master[] | null {
+  const { loads, bytes } = problem;
+  const after = copyMasters(masters);
+  const source = after[index]!;
+  const lightMax = Math.min(
+    getTolerance(problem, source.share),
+    (HEAVY_FACTOR * source.load) / source.slots.length,
+  );
+  const heavy = source.slots
+    .filter((slot) => loads[slot]! > lightMax)
+    .toSorted((left, right) => loads[right]! - loads[left]!)
+    .slice(0, RUNS_PER_SOURCE_MAX);
+  const destinations = listDestinations(after, source).slice(0, HEAVY_DESTINATIONS_MAX);
+  const toBin = ({ load, share, weight, freeBytes }: Master) => {
+    return { excess: load - share - getTolerance(problem, share), weight, freeBytes };
+  };
+  const placement = placeHeavySlots(
+    heavy.map((slot) => ({ load: loads[slot]!, bytes: bytes[slot]! })),
+    { ...toBin(source), lightLoad: sumSlots(loads, source.slots) - sumSlots(loads, heavy) },
+    destinations.map(toBin),
+  );
+  for (const [i, bin] of placement.entries()) {
+    if (bin !== undefined && source.slots.length > 1)
+      move(problem, source, destinations[bin]!, [heavy[i]!]);
+  }
+  return source.load < masters[index]!.load ? after : null;
+}
+
+/** Repeats the two steps while a master is overloaded, and returns the result. May modify `masters`. */
+function shedGreedily(problem: LoadProblem, masters: Master[], index: number): Master[] {
+  let after = masters;
+  if (isOverloaded(problem, after[index]!)) shedRuns(problem, after, after[index]!);
   for (let i = 0; i < RUNS_PER_SOURCE_MAX && isOverloaded(problem, after[index]!); i++) {
-    const next = shedHeavySlot(problem, after, index);
+    const next = displaceSlots(problem, after, index);
     if (next === null) break;
     after = next;
   }
-  // A master that stays overloaded is not worth a migration that changes next to nothing.
-  const isWorthwhile = before.load - after[index]!.load > getTolerance(problem, before.share);
-  return isWorthwhile || !isOverloaded(problem, after[index]!) ? after : null;
+  return after;
+}
+
+/** Takes back one move that later ones have made useless, and returns whether there was one. Modifies `masters`. */
+function undoUselessMove({ loads, bytes }: LoadProblem, masters: readonly Master[]): boolean {
+  for (const to of masters) {
+    for (const part of to.received) {
+      const [from, load] = [masters[part.source]!, sumSlots(loads, part.slots)];
+      if ((from.load + load) / from.weight > getLevel(to)) continue;
+      from.slots = [...from.slots, ...part.slots].toSorted((left, right) => left - right);
+      from.load += load;
+      to.load -= load;
+      to.freeBytes += sumSlots(bytes, part.slots);
+      to.received = to.received.filter((other) => other !== part);
+      return true;
+    }
+  }
+  return false;
 }
 
 /** Step 1: moves runs of slots to masters that stay within their share. Modifies `masters`. */
@@ -225,7 +317,7 @@ function toPrefixSums(values: Float64Array, slots: readonly number[]): Float64Ar
 }
 
 /** Step 2: returns the masters after the best move of a heavy slot, or `null` if none helps. */
-function shedHeavySlot(
+function displaceSlots(
   problem: LoadProblem,
   masters: readonly Master[],
   index: number,
