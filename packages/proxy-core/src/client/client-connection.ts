@@ -7,6 +7,7 @@ import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
 import { endPluginCalls } from '../dispatch/plugin-path.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import { QueryBuffer } from './query-buffer.ts';
+import { wouldBlock } from './would-block.ts';
 import {
   CLIENT_READS,
   CLIENTS_ACTIVE,
@@ -79,13 +80,19 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.updateReading();
   }
 
-  cancelOnDisconnect(): void {
-    this.#cancelsOnDisconnect = true;
-    this.updateReading();
+  whenUnparked(action: () => void, command?: Buffer): void {
+    this.#afterPark = action;
+    if (command !== undefined) this.#cancelOnDisconnect(command, 0, command.length);
   }
 
-  whenUnparked(action: () => void): void {
-    this.#afterPark = action;
+  /**
+   * If the parked command is a blocking one, keeps reading, as for a blocked client. Otherwise a worker that has
+   * disconnected meanwhile would pop a job.
+   */
+  #cancelOnDisconnect(bytes: Buffer, start: number, end: number): void {
+    if (!this.session.isAuthenticated || !wouldBlock(this, bytes, start, end)) return;
+    this.#cancelsOnDisconnect = true;
+    this.updateReading();
   }
 
   unpark(): void {
@@ -308,6 +315,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     } catch (error) {
       failClient(this, error);
     }
+    if (this.#isParked && this.#afterPark === null && consumed < length)
+      this.#cancelOnDisconnect(bytes, consumed, length);
     this.meter.endBatch(this.pendingReplies, this.#isParked);
     const mayBeSlow = this.meter.mayBeSlow !== 0 || this.context.loop.scanner.argc > MANY_ARGUMENTS;
     if (mayBeSlow && consumed > 0 && !this.session.isSystemUser && !this.isClosed)

@@ -132,7 +132,7 @@ function rerun(client: Client, command: Buffer): void {
   const denial = delayedCommand === null ? null : reauthorize(client, delayedCommand);
   if (denial !== null) deny(client, scanner, span, denial);
   else if (handleSlowPath(client, scanner, span) === 'parked') {
-    client.whenUnparked(() => rerun(client, command));
+    client.whenUnparked(() => rerun(client, command), command);
   }
   if (client.isAccepting) client.session.delayedCommand = null;
 }

@@ -99,7 +99,6 @@ export function runAtServer(
   const slot = slots === null ? commonSlot : pickShardSlot(client, id, slots);
   const isBlocking = isDedicated(id) || keyCount === BLOCKS;
   const isHeld = waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id);
-  if (isHeld && isBlocking && !isQueued) client.cancelOnDisconnect();
   if (isHeld || waitsForKeyOrder(client, scanner, span.bytes, commonSlot)) return 'parked';
   if (slot === SLOTS_DIFFER && !isQueued && subscriberError === null) {
     const outcome = runSplit(client, { scanner, span, id }, rerun);

@@ -7,12 +7,10 @@ export interface Waiting {
   /** Suspends processing before the current command, until `unpark`. Commands already in flight are unaffected. */
   park(): void;
   /**
-   * Marks the parked command as a blocking one. As for a blocked client, input is still read, and a disconnect cancels
-   * the command.
+   * Sets an action for `unpark` to run before it resumes processing input.
+   * @param command The command that the action resumes. A disconnect cancels it if it is a blocking one.
    */
-  cancelOnDisconnect(): void;
-  /** Sets an action for `unpark` to run before it resumes processing input. */
-  whenUnparked(action: () => void): void;
+  whenUnparked(action: () => void, command?: Buffer): void;
   unpark(): void;
   /**
    * Suspends processing until `release`, which runs `action` and resumes. Input is still read to detect a

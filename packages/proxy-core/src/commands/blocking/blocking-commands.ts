@@ -45,8 +45,7 @@ function begin(client: Client, command: Buffer, slot: number, needsMaster: boole
   const { context } = client;
   const mustWait = slot === SLOT_NONE ? waitsForTable(client) : waitsForSlot(client, slot);
   if (mustWait) {
-    client.cancelOnDisconnect();
-    client.whenUnparked(() => begin(client, command, slot, needsMaster));
+    client.whenUnparked(() => begin(client, command, slot, needsMaster), command);
     return;
   }
   if (slot === SLOT_NONE) {
