@@ -6,11 +6,10 @@ import {
 } from './cluster-config.ts';
 import { quote } from './quote.ts';
 import {
-  EXPECTED_VALUE,
+  checkRedisSettingValue,
   findLockReason,
   findRedisSettingName,
   formatLockedSettings,
-  isRedisSettingValue,
   REDIS_FIELD_PREFIX,
   REDIS_UNSET_FIELD,
 } from './redis-settings.ts';
@@ -225,9 +224,11 @@ export function applyRedisSetting(
   if (canonical === null) {
     return err('FIELD_NOT_FOUND', `${quote(name)}: not a Redis setting that a cluster can store`);
   }
-  if (!isRedisSettingValue(value))
-    return err('INVALID_VALUE', `${canonical}: not ${EXPECTED_VALUE}`);
-  return ok(withRedisSettings(config, Object.entries({ ...config.redis, [canonical]: value })));
+  const problem = checkRedisSettingValue(canonical, value);
+  if (problem !== null) return err('INVALID_VALUE', `${canonical}: ${problem}`);
+  return ok(
+    withRedisSettings(config, Object.entries({ ...config.redis, [canonical]: String(value) })),
+  );
 }
 
 function unsetRedisSettings(

@@ -39,10 +39,12 @@ export type { NodeAddress } from './node-address.ts';
 export type { NodeMeta, ReplPeer, Role } from './node.ts';
 export {
   findLockReason,
+  checkRedisSettingValue,
   findRedisSettingName,
+  findRedisSettingScope,
   formatLockedSettings,
   formatRedisSettingProblems,
-  isRedisSettingValue,
+  OUTPUT_LIMIT_SETTING,
   REDIS_FIELD_PREFIX,
   REDIS_SETTING_NAMES,
   REDIS_UNSET_FIELD,

@@ -3,6 +3,21 @@
 /** Redis server parameters of a cluster, by canonical name. Values are text, as `CONFIG SET` takes it. */
 export type RedisSettings = Readonly<Record<string, string>>;
 
+/** The stored parameters that proxies apply to themselves. All are integers. Shared ones also go to the servers. */
+const PROXY_SETTINGS = new Map<string, { min: number; max?: number; isShared?: true }>([
+  ['acllog-max-len', { min: 0 }],
+  ['backend_timeout', { min: 1 }],
+  ['latency-monitor-threshold', { min: 0, isShared: true }],
+  ['maxclients', { min: 1, max: 0xff_ff_ff_ff }],
+  ['slowlog-log-slower-than', { min: -1, isShared: true }],
+  ['slowlog-max-len', { min: 0, isShared: true }],
+  ['slowlog_sample_rate', { min: 0 }],
+  ['timeout', { min: 0, max: 0x7f_ff_ff_ff }],
+]);
+
+/** Only the `replica` class of this parameter belongs to the servers. The proxies limit the output to clients. */
+export const OUTPUT_LIMIT_SETTING = 'client-output-buffer-limit';
+
 /**
  * The Redis parameters that a cluster can store.
  *
@@ -24,18 +39,21 @@ export const REDIS_SETTING_NAMES: readonly string[] = `
   lazyfree-lazy-eviction lazyfree-lazy-expire lazyfree-lazy-server-del lazyfree-lazy-user-del
   lazyfree-lazy-user-flush lfu-decay-time lfu-log-factor
   maxmemory maxmemory-clients maxmemory-eviction-tenacity maxmemory-policy maxmemory-samples
-  repl-backlog-size replica-lazy-flush
+  repl-backlog-size replica-lazy-flush ${OUTPUT_LIMIT_SETTING} ${[...PROXY_SETTINGS.keys()].join(' ')}
 `
   .trim()
   .split(/\s+/);
 
 const CANONICAL_NAMES: ReadonlyMap<string, string> = new Map([
-  ...REDIS_SETTING_NAMES.map((name) => [name, name] as const),
+  ...REDIS_SETTING_NAMES.map((name) => [name.replaceAll('_', '-'), name] as const),
   ...REDIS_SETTING_NAMES.filter((name) => /^(?:hash|list|zset)-max-listpack/.test(name)).map(
     (name) => [name.replace('listpack', 'ziplist'), name] as const,
   ),
   ['lua-time-limit', 'busy-reply-threshold'],
   ['slave-lazy-flush', 'replica-lazy-flush'],
+  ['clients-max', 'maxclients'],
+  ['latency-monitor-threshold-ms', 'latency-monitor-threshold'],
+  ['slowlog-len', 'slowlog-max-len'],
 ]);
 
 /** Starts the name of a flat configuration field that holds a Redis setting, as in `redis.maxmemory`. */
@@ -44,12 +62,18 @@ export const REDIS_FIELD_PREFIX = 'redis.';
 /** The flat configuration field that removes Redis settings. Its value is their names, separated by spaces. */
 export const REDIS_UNSET_FIELD = 'redis_unset';
 
-/** The values that `isRedisSettingValue` accepts, phrased to follow "not" in an error message. */
-export const EXPECTED_VALUE = 'printable ASCII text of at most 256 characters';
-
 /** Returns the canonical name of a parameter that a cluster can store, or `null`. Resolves aliases and ignores case. */
 export function findRedisSettingName(name: string): string | null {
-  return CANONICAL_NAMES.get(name.toLowerCase()) ?? null;
+  return CANONICAL_NAMES.get(name.toLowerCase().replaceAll('_', '-')) ?? null;
+}
+
+/** Returns where a stored parameter takes effect, or `null` if a cluster cannot store it. */
+export function findRedisSettingScope(name: string): 'servers' | 'proxies' | 'both' | null {
+  const canonical = findRedisSettingName(name);
+  if (canonical === null) return null;
+  const setting = PROXY_SETTINGS.get(canonical);
+  if (setting === undefined) return 'servers';
+  return setting.isShared ? 'both' : 'proxies';
 }
 
 /** Formats parameter names as a value of `ClusterConfig.redisLocked`. */
@@ -66,9 +90,18 @@ export function findLockReason(locked: string | undefined, name: string): string
 
 const toCanonicalName = (name: string): string => findRedisSettingName(name) ?? name.toLowerCase();
 
-/** Checks that a value can be stored: at most 256 printable ASCII characters. Only a server knows if it is valid. */
-export function isRedisSettingValue(value: unknown): value is string {
-  return typeof value === 'string' && /^[ -~]{0,256}$/.test(value);
+/** Explains why a value cannot be stored, or returns `null`. Only a server can fully validate its own parameters. */
+export function checkRedisSettingValue(name: string, value: unknown): string | null {
+  if (typeof value !== 'string' || !/^[ -~]{0,256}$/.test(value))
+    return 'not printable ASCII text of at most 256 characters';
+  const canonical = toCanonicalName(name);
+  if (canonical === OUTPUT_LIMIT_SETTING && !/^(?:replica|slave)(?: \w+){3}$/i.test(value))
+    return 'expected "replica <hard> <soft> <seconds>"; for other clients, start the proxies with output_bytes_max, output_soft_bytes and output_soft_ms';
+  const { min, max = Number.MAX_SAFE_INTEGER } = PROXY_SETTINGS.get(canonical) ?? {};
+  if (min === undefined) return null;
+  if (!/^(?:0|-?[1-9]\d*)$/.test(value)) return "argument couldn't be parsed into an integer";
+  const isInRange = Number(value) >= min && Number(value) <= max;
+  return isInRange ? null : `argument must be between ${min} and ${max} inclusive`;
 }
 
 /** A stored setting that is not in effect on a server. */

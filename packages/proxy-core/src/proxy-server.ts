@@ -32,7 +32,8 @@ import { getInitialPrincipal } from './auth/principal.ts';
 import { createSnapshot, NO_NODE_STATS, type ProxyStats } from './stats/stats-snapshot.ts';
 import { EventHub } from './threads/event-hub.ts';
 import { ControlSignal } from './event-loop/control-signal.ts';
-import { LoopCounters } from './stats/loop-counters.ts';
+import { countFreeFiles } from './stats/connection-budget.ts';
+import { DEDICATED_SHORTFALL, LoopCounters } from './stats/loop-counters.ts';
 import { LoopGroup } from './threads/loop-group.ts';
 import { LoopBroadcaster } from './threads/loop-broadcaster.ts';
 import type { LoopThread } from './threads/loop-thread.ts';
@@ -457,6 +458,10 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       installUsers: async (users, realm) => this.#running?.loops.installUsers(users, realm),
       resetStats: () => this.#resetStats(),
       replication: buildReplicationSettings(options),
+      dedicatedLimit: {
+        wanted: options.dedicatedConnectionsMax,
+        lowerBy: (count) => (this.#counters.of(0)[DEDICATED_SHORTFALL] = count),
+      },
     };
     if (this.#upstream === null) return createProxyControl(controlOptions);
     return new UpstreamControl(controlOptions, this.#upstream);
@@ -499,7 +504,10 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     this.#hub.onAccept();
     this.#connectionsReceived++;
     // The event loop that serves a control connection applies its limit.
-    const isFull = port !== 'control' && this.clientCount >= this.#options.clientsMax;
+    const isFull =
+      port !== 'control' &&
+      (this.clientCount >= this.#options.clientsMax ||
+        countFreeFiles(this.#options, this.#counters.of(0)) <= 0);
     const isRejected = !this.#isAccepting || isFull;
     if (isRejected) this.#connectionsRejected++;
     if (isRejected) this.#running?.loops.rejectClient(connection);

@@ -309,7 +309,8 @@ test('limits dedicated connections and evicts idle ones', async () => {
   // The idle connection belongs to the other server.
   await second!.send(pipeline('BLPOP a 0'));
   await waitUntilBlocked(address, 2);
-  const error = '-ERR max number of dedicated server connections reached\r\n';
+  const error =
+    "-ERR max number of dedicated server connections reached; raise dedicated_connections_max, the proxy's open file limit or maxclients on the Redis servers\r\n";
   expect(
     await recordTranscript(third!, ['BLPOP a 0', 'WATCH a', 'MULTI', 'RPUSH a 1 2', 'EXEC']),
   ).toEqual([

@@ -1,6 +1,6 @@
 // Keeps docs/reference/configuration.md in sync with CONFIG GET.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { findRedisSettingName, parseNodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { type ConfigParameter, portParameters } from '../src/control/config-table.ts';
 import { SERVER_PARAMETERS, findWritableName } from '../src/control/server-parameters.ts';
@@ -21,12 +21,17 @@ function parameters(): ConfigParameter[] {
 
 const toSettingName = ({ name }: ConfigParameter): string => name.replaceAll('-', '_');
 
+function describeWrite({ name, write }: ConfigParameter): string {
+  if (findRedisSettingName(name) !== null) return 'yes';
+  return typeof write === 'string' && findWritableName(name) === null ? 'no' : 'without a broker';
+}
+
 /** Pads columns like the repository's formatter, so that formatting does not change the table. */
 function renderTable(): string {
   const rows = parameters().map((parameter) => [
     `\`${parameter.name}\``,
     parameter.description ?? `The setting \`${toSettingName(parameter)}\`.`,
-    typeof parameter.write === 'string' && findWritableName(parameter.name) === null ? 'no' : 'yes',
+    describeWrite(parameter),
   ]);
   const header = ['Name', 'Value', 'Changed by `CONFIG SET`'];
   const widths = header.map((title, i) =>

@@ -1,4 +1,5 @@
-import { encodeUserSet, NO_USERS } from '@undermoon/cluster-meta';
+import { encodeUserSet, findRedisSettingName, NO_USERS } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
@@ -40,9 +41,9 @@ test('asks the broker to store CONFIG SET, whichever event loop receives it', as
   for (const client of [await connect(proxy.address), await connect(proxy.address)]) {
     // The other event loop adopts the routing table after the reply to SETCLUSTER.
     await expect.poll(() => client.query('GET a'), SOON).toEqual(['(nil)']);
-    // Only the path through the broker rejects this combination.
+    // Only the path through the broker rejects this parameter.
     expect(await client.query('CONFIG SET hz 20 appendonly no')).toEqual([
-      expect.stringContaining('set it separately'),
+      expect.stringContaining('set it in redis.conf'),
     ]);
   }
 });
@@ -57,4 +58,72 @@ test('does not pass the settings of one cluster on to the next', async () => {
   await expect.poll(read, SOON).toEqual(['[hz 20]', '[maxmemory-policy noeviction]']);
   await join('other');
   await expect.poll(read, SOON).toEqual(['[hz 15]', '[maxmemory-policy noeviction]']);
+});
+
+test('applies stored proxy parameters to the proxy, until they are unset', async () => {
+  const { proxy, server, join } = await start({ sessionTimeoutMs: 900_000 });
+  await join('demo', 'redis.timeout 600 redis.maxclients 50 redis.slowlog-max-len 7');
+  const client = await connect(proxy.address);
+  const read = ['timeout', 'slowlog-max-len'].map((name) => `CONFIG GET ${name}`);
+  expect(await client.query(...read, 'INFO clients')).toEqual([
+    '[timeout 600]',
+    '[slowlog-max-len 7]',
+    expect.stringContaining('maxclients:50'),
+  ]);
+  await expect
+    .poll(() => server.query(...read), SOON)
+    .toEqual(['[timeout 0]', '[slowlog-max-len 7]']);
+  await join('demo');
+  expect(await client.query('CONFIG GET timeout')).toEqual(['[timeout 900]']);
+});
+
+test('rejects every parameter that the broker cannot store, and CONFIG SET in a transaction', async () => {
+  const { proxy, join } = await start();
+  await join('demo');
+  await using raw = await RawClient.connect(proxy.address);
+  const all = await raw.command('CONFIG', 'GET', '*');
+  const items = all.type === 'array' ? all.items.map((item) => getReplyText(item) ?? '') : [];
+  expect(items.filter((item) => item === 'client-output-buffer-limit')).toHaveLength(1);
+  for (const [i, name] of items.entries()) {
+    if (i % 2 === 1 || findRedisSettingName(name) !== null) continue;
+    expect([name, (await raw.command('CONFIG', 'SET', name, items[i + 1]!)).type]).toEqual([
+      name,
+      'error',
+    ]);
+  }
+  const reply = await raw.command('CONFIG', 'SET', 'client-output-buffer-limit', 'normal 1 1 1');
+  expect('value' in reply && String(reply.value)).toContain('output_bytes_max');
+  const replies = await new TextClient(raw).query('MULTI', 'CONFIG SET timeout 5', 'EXEC');
+  expect(replies[2]).toContain('outside MULTI');
+});
+
+test('keeps a quarter of a low maxclients free of dedicated connections', async () => {
+  const { proxy, server, join } = await start();
+  await server.query('CONFIG SET maxclients 40');
+  await join('demo', 'redis.hz 20');
+  const watch = async (): Promise<string[]> => (await connect(proxy.address)).query('WATCH a');
+  await expect.poll(() => server.query('CONFIG GET hz'), SOON).toEqual(['[hz 20]']);
+  for (let i = 0; i < 30; i++) expect(await watch()).toEqual(['OK']);
+  const client = await connect(proxy.address);
+  expect(await client.query('WATCH a')).toEqual([
+    expect.stringContaining('max number of dedicated'),
+  ]);
+  await server.query('CONFIG SET maxclients 80');
+  await expect.poll(() => client.query('WATCH a'), SOON).toEqual(['OK']);
+});
+
+test('shares the limit on dedicated connections among event loops', async () => {
+  const { proxy, join } = await start({
+    threads: 2,
+    balanceClients: 'at-once',
+    dedicatedConnectionsMax: 3,
+  });
+  await join('demo');
+  const replies: string[] = [];
+  for (let i = 0; i < 4; i++) {
+    const client = await connect(proxy.address);
+    await expect.poll(() => client.query('GET a'), SOON).toEqual(['(nil)']);
+    replies.push(...(await client.query('WATCH a')));
+  }
+  expect(replies).toEqual(['OK', 'OK', 'OK', expect.stringContaining('max number of dedicated')]);
 });

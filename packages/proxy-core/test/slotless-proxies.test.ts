@@ -67,7 +67,13 @@ async function startCluster() {
   await control(spare, 'HEARTBEAT', 'SEED', 'demo', owner.address);
   const client = await connect(spare.standaloneAddress);
   await expect.poll(() => client.query('SET app:1 one'), SOON).toEqual(['OK']);
-  return { owner, spare, setUsers };
+  const setConfig = (...config: string[]): Promise<void> =>
+    control(
+      owner,
+      ...`SETCLUSTER v2 2 NOFLAG demo ${redis.address} 1 0-16383 CONFIG`.split(' '),
+      ...config,
+    );
+  return { owner, spare, setUsers, setConfig };
 }
 
 test('a spare serves stock clients on both ports, with the users of the cluster', async () => {
@@ -136,7 +142,7 @@ test("a spare that joins another cluster hides that one's clients from the first
 });
 
 test('leaves a frozen spare out of CLIENT LIST', async () => {
-  const { owner } = await startCluster();
+  const { owner, setConfig } = await startCluster();
   let [openCount, wasProbed] = [0, false];
   const frozen = createServer((socket) => {
     // The probe has a connection of its own.
@@ -146,8 +152,7 @@ test('leaves a frozen spare out of CLIENT LIST', async () => {
   });
   onTestFinished(() => void frozen.close());
   const address = await listenAsProxy(frozen);
-  const admin = await connect(owner.address);
-  expect(await admin.query('CONFIG SET backend_timeout 100')).toEqual(['OK']);
+  await setConfig('redis.backend_timeout', '100');
   const client = await connect(owner.standaloneAddress);
   // A command that does not probe the spare waits for a hundred times the timeout.
   const isProbed = async (): Promise<boolean> => {

@@ -48,7 +48,7 @@ it(
     const proxy = first!.address;
 
     expect(await send(proxy, 'CONFIG SET maxmemory many')).toMatch(/^ERR CONFIG SET failed/);
-    expect(await send(proxy, 'CONFIG SET hz 20 appendonly no')).toMatch(/set it separately/);
+    expect(await send(proxy, 'CONFIG SET hz 20 appendonly no')).toMatch(/set it in redis.conf/);
     expect(await send(proxy, 'CONFIG SET maxmemory 777mb')).toBe('OK');
     expect((await cluster.brokerClient.cluster(cluster.name))?.config.redis).toEqual({
       maxmemory: '777mb',
@@ -75,7 +75,13 @@ it(
     });
 
     await untilHealthy(cluster, WAIT_MS);
+    const [current] = await cluster.getMembers();
+    expect(await send(current!.address, 'CONFIG SET timeout 900')).toBe('OK');
     await cluster.scale(8);
+    for (const { address } of await cluster.getMembers()) {
+      const hasTimeout = async () => (await send(address, 'CONFIG GET timeout')) === '900';
+      await until(`timeout on ${address}`, hasTimeout, { timeoutMs: WAIT_MS });
+    }
     expect(await listServers()).toHaveLength(8);
     await untilSetEverywhere('maxmemory', String(777 * 2 ** 20));
 

@@ -4,6 +4,7 @@ import {
   DEFAULT_CLUSTER_CONFIG,
   findConfigField,
   findRedisSettingName,
+  findRedisSettingScope,
   REDIS_FIELD_PREFIX,
   REDIS_SETTING_NAMES,
   REDIS_UNSET_FIELD,
@@ -28,6 +29,7 @@ import type { ProxyStatus } from '../status/snapshot.ts';
 
 const DEFAULT_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 100;
+const SCOPE_NAMES = { servers: 'Redis server', proxies: 'proxy', both: 'proxy and Redis server' };
 const USER_SETTINGS = CLUSTER_SETTINGS.filter(({ managedBy }) => managedBy === undefined).toSorted(
   (a, b) => Number(a.isLegacy ?? false) - Number(b.isLegacy ?? false) || (a.name < b.name ? -1 : 1),
 );
@@ -88,7 +90,9 @@ export function listSettings(
     name,
     value: getValue(config, name),
     default: getValue(DEFAULT_CLUSTER_CONFIG, name),
-    description: findConfigField(name)?.doc ?? 'Applied to every Redis server of the cluster.',
+    description:
+      findConfigField(name)?.doc ??
+      `Applied to every ${SCOPE_NAMES[findRedisSettingScope(name) ?? 'servers']} of the cluster.`,
     choices: findConfigField(name)?.choices ?? null,
   }));
 }
@@ -110,7 +114,8 @@ export function planSettings(
     changes,
     risks: changes.flatMap(({ name }) => findConfigField(name)?.findRisk?.(config, after) ?? []),
     notes: changes.flatMap(({ name, to }) => {
-      if (to === null) return `The Redis servers keep their ${name} until they restart.`;
+      if (to === null && findRedisSettingScope(name) !== 'proxies')
+        return `The Redis servers keep their ${name} until they restart.`;
       return findConfigField(name)?.isLegacy ? `Only undermoon 0.6 proxies read ${name}.` : [];
     }),
   };
@@ -148,7 +153,8 @@ export function changeSettings(options: SettingsOptions): Promise<SettingsResult
             !isPending(proxy) && proxy.nodes.some(({ replication }) => replication !== null),
         );
         const unchecked = [...settings.keys()].filter(
-          (name) => !isChecked && settings.get(name) !== null && !findConfigField(name),
+          (name) =>
+            !isChecked && settings.get(name) !== null && findRedisSettingScope(name) === 'servers',
         );
         return { pending: pending.map(({ address }) => address), warnings, unchecked };
       }

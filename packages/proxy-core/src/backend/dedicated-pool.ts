@@ -8,9 +8,16 @@ import type { ServerGates } from './server-gate.ts';
 import { sendTextCommand } from './reply-text.ts';
 import { LivenessCheck } from './liveness-check.ts';
 import { POOL_EXHAUSTED } from '../protocol/failure-replies.ts';
+import { type ConnectionLimits, countFreeDedicated } from '../stats/connection-budget.ts';
+import { DEDICATED_CONNECTIONS } from '../stats/loop-counters.ts';
+
+/** How long an idle connection stays open if another event loop may need its place. */
+const CROWDED_IDLE_MS = 1000;
 
 /** The error for a client that needs a dedicated connection when the pool is exhausted. */
-export const REPLY_NO_CONNECTION: Buffer = errorReply(POOL_EXHAUSTED);
+export const REPLY_NO_CONNECTION: Buffer = errorReply(
+  `${POOL_EXHAUSTED}; raise dedicated_connections_max, the proxy's open file limit or maxclients on the Redis servers`,
+);
 
 interface SharedConnections {
   connectionsTo(address: NodeAddress): readonly BackendConnection[];
@@ -23,8 +30,9 @@ export interface DedicatedPoolOptions extends Omit<
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   readonly shared: SharedConnections;
   readonly gates: ServerGates;
-  /** Maximum number of open connections, counting both reserved and idle ones. */
-  readonly connectionsMax: number;
+  /** Both reserved and idle connections count towards these. */
+  readonly limits: ConnectionLimits;
+  readonly hasOtherLoops: boolean;
   /** How long an idle connection stays open. */
   readonly idleMs: number;
 }
@@ -143,10 +151,7 @@ export class DedicatedPool {
       this.#reserved.add(entry);
       return entry;
     }
-    if (
-      this.#reserved.size + this.#idle.size >= this.#options.connectionsMax &&
-      !this.#dropOldest()
-    ) {
+    if (this.#countFree() <= 0 && !this.#dropOldest()) {
       this.refusedCount++;
       return null;
     }
@@ -256,13 +261,25 @@ export class DedicatedPool {
     }
     this.#tickAuxiliary(this.#controls, late);
     this.#liveness.tick(this.#getBlockedAddresses(), late);
+    const isCrowded = this.#countFree() < this.#idle.size && this.#options.hasOtherLoops;
+    const idleMs = isCrowded ? CROWDED_IDLE_MS : this.#options.idleMs;
     for (const entry of this.#idle) {
       entry.connection.checkDeadline();
-      if (this.#loop.nowMs - entry.idleSinceMs < this.#options.idleMs) continue;
+      if (this.#loop.nowMs - entry.idleSinceMs < idleMs) continue;
       this.#idle.delete(entry);
       entry.connection.destroy();
     }
     this.#tickAuxiliary(this.#pings, late);
+  }
+
+  /** Publishes the size of this pool to the other event loops, and returns how many more connections may be opened. */
+  #countFree(): number {
+    this.#publishSize();
+    return countFreeDedicated(this.#options.limits, this.#options.counters);
+  }
+
+  #publishSize(): void {
+    this.#options.counters[DEDICATED_CONNECTIONS] = this.#reserved.size + this.#idle.size;
   }
 
   #tickAuxiliary(connections: Map<NodeAddress, BackendConnection>, late: Set<NodeAddress>): void {
@@ -333,6 +350,7 @@ export class DedicatedPool {
     const connection = this.#createConnection(address, { protocol });
     const entry = new DedicatedConnection(connection, holder);
     this.#reserved.add(entry);
+    this.#publishSize();
     connection.onLost = () => {
       entry.isLost = true;
       if (this.#reserved.delete(entry)) entry.holder.onLost?.(entry);

@@ -1,6 +1,7 @@
-import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+import { getAddressHost, getAddressPort, OUTPUT_LIMIT_SETTING } from '@undermoon/cluster-meta';
 import { listSettings } from '@undermoon/runtime';
 import {
+  formatSetFailure,
   isSameName,
   planConfigSet,
   portParameters,
@@ -12,6 +13,7 @@ import { fitOpenFiles } from './open-files-limit.ts';
 import { createRejectingParameters, toServerParameters } from './server-parameters.ts';
 import type { LiveSettings } from '../event-loop/loop-request.ts';
 import { byteErrorReply, quotedBytes } from '../protocol/replies.ts';
+import { findReplicaLimit } from '../protocol/server-parameter-names.ts';
 import { CLIENTS_MAX, createLiveParameters } from './config-parameters.ts';
 import { readOpenFileLimit } from './open-files.ts';
 import { KEEP_ALIVE_DELAY_MS } from '../sockets/transport.ts';
@@ -21,9 +23,13 @@ import type { ControlCall, ControlSession, ControlState } from './control-state.
 import { decodeArg } from './command-args.ts';
 import type { OwnAddresses } from './cluster-replies.ts';
 
-type ConfigState = Pick<ControlState, 'options' | 'config'>;
+type ConfigState = Pick<ControlState, 'options' | 'config'> & { readonly hasBroker?: boolean };
 
 const ARG_BYTES_MAX = 512;
+const NEEDS_RESTART =
+  "can't set immutable config: change the configuration of the proxies and restart them";
+const IN_MULTI = 'it applies to the whole cluster: set it outside MULTI';
+const USE_TIMEOUT = 'set timeout instead, in seconds, which applies to the whole cluster';
 
 /** Descriptions of the parameters that have no setting of the same name. */
 const DESCRIPTIONS: ReadonlyMap<string, string> = new Map([
@@ -31,7 +37,7 @@ const DESCRIPTIONS: ReadonlyMap<string, string> = new Map([
   ['bind', 'The host in `address`.'],
   [
     'client-output-buffer-limit',
-    'The settings `output_bytes_max`, `output_soft_bytes` and `output_soft_ms`, in Redis format.',
+    'The `output_*` settings, and the `replica` class of the servers. Only that class can be set.',
   ],
   ['client-query-buffer-limit', 'The setting `query_buffer_bytes_max`.'],
   ['port', 'The port in `announce_address`.'],
@@ -76,7 +82,10 @@ export function buildConfigSource(
       fitting.clientsMax,
     ),
     ...values.map(([name, value]) =>
-      readOnlyParameter(name, () => String(value), { description: DESCRIPTIONS.get(name) ?? null }),
+      readOnlyParameter(name, () => String(value), {
+        description: DESCRIPTIONS.get(name) ?? null,
+        reason: NEEDS_RESTART,
+      }),
     ),
   ];
   const effective = { ...options, announceAddress, announceReplicaAddress: replicaAddress };
@@ -90,13 +99,16 @@ function listOtherSettings(options: ProxyOptions, others: ConfigSource): ConfigS
     if (isShown || 'secret' in entry || /password|username/.test(name)) return [];
     const value = options[option] ?? '';
     const text = typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value);
-    return [readOnlyParameter(name, () => text)];
+    // Redis cannot change `databases` either, so it keeps the error of Redis.
+    return [
+      readOnlyParameter(name, () => text, name === 'databases' ? {} : { reason: NEEDS_RESTART }),
+    ];
   });
 }
 
 /**
  * Formats the output buffer limits as Redis does: hard limit, soft limit, seconds. Subscribers have the same limits
- * as other clients.
+ * as other clients. The `replica` class is added from a server.
  */
 function formatOutputLimits({
   outputBytesMax,
@@ -104,7 +116,7 @@ function formatOutputLimits({
   outputSoftMs,
 }: ProxyOptions): string {
   const normal = `${outputBytesMax} ${outputSoftBytes} ${Math.ceil(outputSoftMs / 1000)}`;
-  return `normal ${normal} slave 0 0 0 pubsub ${normal}`;
+  return `normal ${normal} pubsub ${normal}`;
 }
 
 /** Executes CONFIG. The subcommand and its arity have already been validated against the command table. */
@@ -123,7 +135,15 @@ function getSessionConfig(
   { isStandalone }: ControlSession,
   serverParameters: ConfigSource,
 ): ConfigSource {
-  return [...config, ...portParameters(isStandalone), ...serverParameters];
+  const fromServer = serverParameters.find(({ name }) => isSameName(name, OUTPUT_LIMIT_SETTING));
+  const own = config.map((parameter) => {
+    if (fromServer === undefined || parameter.name !== OUTPUT_LIMIT_SETTING) return parameter;
+    const replica = findReplicaLimit(fromServer.read());
+    const read = (): string => parameter.read().replace('pubsub', `${replica} pubsub`);
+    return replica === null ? { ...fromServer, read: parameter.read } : { ...fromServer, read };
+  });
+  const others = serverParameters.filter((parameter) => parameter !== fromServer);
+  return [...own, ...portParameters(isStandalone), ...others];
 }
 
 function configGet(state: ConfigState, { args, writer, session }: ControlCall): void {
@@ -146,6 +166,13 @@ function configSet(state: ConfigState, { args, writer, session }: ControlCall): 
   );
   if (!plan.ok) {
     writer.raw(byteErrorReply(`ERR ${plan.message}`));
+    return;
+  }
+  // The event loops pass on everything that the broker can store, so this would change only one proxy.
+  if (state.hasBroker === true) {
+    const unstored = names.find((name) => isSameName(name, 'session_timeout'));
+    const reason = unstored === undefined ? IN_MULTI : USE_TIMEOUT;
+    writer.raw(byteErrorReply(`ERR ${formatSetFailure(unstored ?? names[0] ?? '', reason)}`));
     return;
   }
   for (const step of plan.value) step();

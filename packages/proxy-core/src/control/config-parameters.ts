@@ -62,18 +62,29 @@ export function createLiveParameters(
   const validateClientsMax = (value: number): string | null =>
     value <= clientsLimit ? null : `${TOO_MANY_CLIENTS} ${clientsLimit}`;
   return LIVE_PARAMETERS.map(
-    ({ name, setting, description, min = 0, max = Number.MAX_SAFE_INTEGER, unit = 1 }) =>
-      integerParameter({
+    ({ name, setting, description, min = 0, max = Number.MAX_SAFE_INTEGER, unit = 1 }) => {
+      const change = (value: number): void => {
+        settings = { ...settings, [setting]: value };
+        apply(settings);
+      };
+      const parameter = integerParameter({
         name,
         description,
         min,
         max,
         read: () => Math.ceil(settings[setting] / unit),
-        write: (value) => {
-          settings = { ...settings, [setting]: value * unit };
-          apply(settings);
-        },
+        write: (value) => change(value * unit),
         validate: setting === 'clientsMax' ? validateClientsMax : undefined,
-      }),
+      });
+      let stored: string | undefined;
+      const useStored = (text: string | undefined): void => {
+        if (text === stored) return;
+        stored = text;
+        const value = text === undefined ? initial[setting] : Number(text) * unit;
+        // The proxy that accepted the value may have a higher open file limit.
+        change(setting === 'clientsMax' ? Math.min(value, clientsLimit) : value);
+      };
+      return { ...parameter, useStored };
+    },
   );
 }

@@ -19,6 +19,8 @@ export interface ConfigParameter {
    * reason instead.
    */
   readonly write: ((text: string) => ConfigValueOutcome) | string;
+  /** Puts the cluster's stored value in force, or with `undefined`, the proxy's own again. */
+  readonly useStored?: (text: string | undefined) => void;
 }
 
 export type ConfigSource = readonly ConfigParameter[];
@@ -123,10 +125,12 @@ export function planConfigSet(source: ConfigSource, args: readonly string[]): Co
 }
 
 function rejectValue(name: string, reason: string): ConfigSetOutcome {
-  return err(
-    'CONFIG_REFUSED',
-    `CONFIG SET failed (possibly related to argument '${name}') - ${reason}`,
-  );
+  return err('CONFIG_REFUSED', formatSetFailure(name, reason));
+}
+
+/** Formats the error of Redis for a rejected parameter, without the "ERR " prefix. */
+export function formatSetFailure(name: string, reason: string): string {
+  return `CONFIG SET failed (possibly related to argument '${name}') - ${reason}`;
 }
 
 /** Checks whether two names refer to the same parameter. */

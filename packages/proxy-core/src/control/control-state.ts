@@ -25,6 +25,7 @@ import type {
   ReplicationRunner,
   ReplicationRunnerOptions,
 } from '../node/replication/replication-runner.ts';
+import type { DedicatedLimit } from '../node/replication/server-capacity.ts';
 import type { ServerPermits } from '../event-loop/server-permits.ts';
 import type { StatsSource } from '../stats/proxy-stats.ts';
 import type { ProxyStats } from '../stats/stats-snapshot.ts';
@@ -59,6 +60,8 @@ export interface ProxyControlOptions extends Connectors {
   /** Sets all counters to zero, for CONFIG RESETSTAT. */
   readonly resetStats: () => void;
   readonly replication?: Partial<ReplicationSettings>;
+  /** Omitted if there are no event loops. */
+  readonly dedicatedLimit?: DedicatedLimit;
   /** Where the event loops read what they may do with each local server. */
   readonly permits?: ServerPermits;
   /** Sends a request to every event loop. Omitted if there are no event loops. */
@@ -118,6 +121,8 @@ export interface ControlState {
   metadata: RoutingTable;
   /** `metadata` plus the slot migrations that have finished but that the broker has not yet committed. */
   table: RoutingTable;
+  /** True while this proxy serves a cluster that has a broker, as a member or as a spare. */
+  hasBroker: boolean;
   replicationEpoch: Epoch;
   /** Monotonic time of the last UMCTL HEARTBEAT, or `null` if there has been none. */
   heartbeatAt: number | null;

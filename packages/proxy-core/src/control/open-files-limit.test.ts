@@ -3,32 +3,19 @@ import { fitOpenFiles, parseOpenFilesMax } from './open-files-limit.ts';
 
 const USE = {
   clientsMax: 10_000,
-  controlConnectionsMax: 10_000,
-  dedicatedConnectionsMax: 1000,
-  upstream: null,
+  connectionFilesMax: 1_000_000,
   backendConnNum: 2,
   backendConnNumLarge: 8,
 };
 
 test.each([
-  [Number.POSITIVE_INFINITY, 10_000, 10_000, 1000],
-  [20_000, 10_000, 2484, 1000],
-  [1024, 560, 112, 224],
-  [256, 80, 16, 32],
-  [10, 1, 0, 1],
-])(
-  'with %i open files',
-  (openFilesMax, clientsMax, controlConnectionsMax, dedicatedConnectionsMax) => {
-    expect(fitOpenFiles(USE, openFilesMax)).toEqual({
-      clientsMax,
-      controlConnectionsMax,
-      dedicatedConnectionsMax,
-    });
-  },
-);
-
-test('reserves nothing for a control port in upstream mode', () => {
-  expect(fitOpenFiles({ ...USE, upstream: {} }, 1024).clientsMax).toBe(672);
+  [Number.POSITIVE_INFINITY, 10_000, 1_000_000],
+  [20_000, 10_000, 19_872],
+  [1024, 560, 896],
+  [256, 80, 128],
+  [10, 1, 2],
+])('with %i open files', (openFilesMax, clientsMax, connectionFilesMax) => {
+  expect(fitOpenFiles(USE, openFilesMax)).toEqual({ clientsMax, connectionFilesMax });
 });
 
 test('parses the limit from /proc/self/limits', () => {

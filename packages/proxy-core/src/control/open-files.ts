@@ -12,24 +12,13 @@ export function readOpenFileLimit(): number {
   }
 }
 
-/** Lowers the connection limits to fit the open file limit, and logs a warning if they change. */
+/** Lowers the connection limits to fit the open file limit, and logs a warning if fewer clients fit. */
 export function applyOpenFileLimit(options: ProxyOptions): ProxyOptions {
   const filesMax = readOpenFileLimit();
   const fitting = fitOpenFiles(options, filesMax);
-  const requested = { clientsMax: options.clientsMax, dedicated: options.dedicatedConnectionsMax };
-  if (
-    fitting.clientsMax < requested.clientsMax ||
-    fitting.dedicatedConnectionsMax < requested.dedicated
-  ) {
-    const { clientsMax, dedicatedConnectionsMax, controlConnectionsMax } = fitting;
+  if (fitting.clientsMax < options.clientsMax) {
     options.logger.warn(
-      {
-        openFilesMax: filesMax,
-        clientsMax,
-        dedicatedConnectionsMax,
-        controlConnectionsMax,
-        requested,
-      },
+      { openFilesMax: filesMax, clientsMax: fitting.clientsMax, requested: options.clientsMax },
       'connection limits lowered to fit the open file limit; raise ulimit -n',
     );
   }

@@ -1,13 +1,15 @@
 // CONFIG SET for the Redis settings that belong to the cluster. See docs/operations/redis-settings.md.
-import { findRedisSettingName, isRedisSettingValue } from '@undermoon/cluster-meta';
+import { findRedisSettingName, findRedisSettingScope } from '@undermoon/cluster-meta';
 import { errorReply, REPLY_OK } from '../protocol/replies.ts';
+import { formatSetFailure, planConfigSet } from './config-table.ts';
 import type { ControlState } from './control-state.ts';
 
 /** The internal command with which an event loop passes on the names and values of a client's CONFIG SET. */
 export const STORE_SETTINGS = 'STORE-SETTINGS';
 
-const NOT_STORABLE =
-  'the cluster does not store this parameter: set it separately from those that it stores';
+const USE_CONFIG_FILE =
+  'a restarted server would lose it: set it in redis.conf of every Redis server';
+const USE_DURABILITY = 'use "undermoon cluster config set <cluster> durability replicated" instead';
 const NO_SERVER = errorReply('TRYAGAIN no Redis server of this proxy is reachable');
 
 /**
@@ -15,34 +17,40 @@ const NO_SERVER = errorReply('TRYAGAIN no Redis server of this proxy is reachabl
  * other proxies that respond have applied them too. Never rejects.
  */
 export async function storeRedisSettings(
-  { replication, users }: ControlState,
+  { config, replication, users }: ControlState,
   command: readonly Buffer[],
 ): Promise<Buffer> {
   const args = command.slice(1).map((arg) => arg.toString('latin1'));
   const settings: Record<string, string> = {};
+  const forServers: string[] = [];
+  const forProxy: string[] = [];
   for (let i = 0; i < args.length; i += 2) {
-    const [given = '', value] = args.slice(i, i + 2);
+    const [given = '', value = ''] = args.slice(i, i + 2);
     const name = findRedisSettingName(given);
-    if (name === null || !isRedisSettingValue(value)) {
-      const reason = name === null ? NOT_STORABLE : 'the value is too long or not printable ASCII';
-      return errorReply(
-        `ERR CONFIG SET failed (possibly related to argument '${given}') - ${reason}`,
-      );
+    if (name === null) {
+      const fix = /^min-/i.test(given) ? USE_DURABILITY : USE_CONFIG_FILE;
+      return errorReply(`ERR ${formatSetFailure(given, fix)}`);
     }
     settings[name] = value;
+    (findRedisSettingScope(name) === 'servers' ? forServers : forProxy).push(given, value);
   }
-  const errors = await Promise.all(
-    replication.listServerSettings().map((server) => server.set(args)),
-  );
-  if (!errors.includes(null)) {
+  // This only validates. Like the other proxies, this one gets the values with the next metadata.
+  const plan = planConfigSet(config, forProxy);
+  if (!plan.ok) return errorReply(`ERR ${plan.message}`);
+  if (forServers.length > 0) {
+    const errors = await Promise.all(
+      replication.listServerSettings().map((server) => server.set(forServers)),
+    );
     const error = errors.find((text) => typeof text === 'string');
-    return error === undefined ? NO_SERVER : errorReply(error);
+    if (!errors.includes(null)) return error === undefined ? NO_SERVER : errorReply(error);
   }
   const stored = await users.storeRedisSettings(settings);
   if (!stored.ok) {
-    return errorReply(
-      `${stored.code} only this proxy's servers are known to have the new values: ${stored.message}`,
-    );
+    const outcome =
+      forServers.length > 0
+        ? "only this proxy's servers are known to have the new values"
+        : 'the broker has not confirmed the new values';
+    return errorReply(`${stored.code} ${outcome}: ${stored.message}`);
   }
   // A concurrent change may have won, and may have restored the very values that were stored before.
   await Promise.all(

@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import { findRedisSettingName } from '@undermoon/cluster-meta';
+import { findRedisSettingName, findRedisSettingScope } from '@undermoon/cluster-meta';
 import { type ConfigSource, foldName, isSameName, readOnlyParameter } from './config-table.ts';
 import { splitElements } from '../protocol/split-command.ts';
 import {
@@ -10,8 +10,7 @@ import type { Fields } from '../stats/info.ts';
 
 const SET_SEPARATELY =
   'it is a Redis server parameter: set it separately from proxy parameters and outside MULTI';
-const DESCRIPTION =
-  'Read from the first Redis server behind the proxy. `CONFIG SET` changes it on all of them.';
+const DESCRIPTION = 'Read from the first Redis server behind the proxy.';
 
 /** The server parameters that clients use most, as placeholders without values. */
 export const SERVER_PARAMETERS: ConfigSource = [
@@ -28,12 +27,6 @@ export const SERVER_PARAMETERS: ConfigSource = [
   readOnlyParameter(name, () => '', { description: DESCRIPTION, reason: SET_SEPARATELY }),
 );
 
-const SHARED: readonly string[] = [
-  'latency-monitor-threshold',
-  'slowlog-log-slower-than',
-  'slowlog-max-len',
-];
-
 const USE_ACL = 'use ACL SETUSER default resetpass >password, which applies to the whole cluster';
 const NOT_WRITABLE = 'it cannot be changed through the proxy: set it on the Redis servers';
 
@@ -41,7 +34,7 @@ const NOT_WRITABLE = 'it cannot be changed through the proxy: set it on the Redi
 export function findWritableName(name: string): string | null {
   const folded = foldName(name);
   const isWritable =
-    UNSTORED_SERVER_PARAMETERS.has(folded) || findRedisSettingName(folded) !== null;
+    UNSTORED_SERVER_PARAMETERS.has(folded) || findRedisSettingScope(folded) === 'servers';
   return isWritable ? folded : null;
 }
 
@@ -53,7 +46,7 @@ export function findReadableName(name: string): string | null {
 
 /** Returns the servers' name for a parameter that both they and the proxy have, or `null`. */
 export function findSharedName(name: string): string | null {
-  return SHARED.find((shared) => isSameName(shared, name)) ?? null;
+  return findRedisSettingScope(name) === 'both' ? findRedisSettingName(name) : null;
 }
 
 /**

@@ -20,7 +20,10 @@ import type { FormerCluster } from './former-cluster.ts';
 import type { UserChanges } from './user-changes.ts';
 
 /** The parts of a routing table that a spare takes from the cluster. */
-type Routes = Pick<RoutingTable, 'clusterName' | 'slots' | 'peers' | 'config'>;
+type Routes = Pick<
+  RoutingTable,
+  'clusterName' | 'slots' | 'peers' | 'config' | 'hasBroker' | 'isSpare'
+>;
 
 /**
  * Handles UMCTL GETCLUSTER: replies with the arguments of a SETCLUSTER for a member without slots, or with null unless
@@ -105,7 +108,7 @@ export class SpareRoutes {
     // Users go first, so that no event loop serves the cluster without them.
     const installed = getUsers().borrow(meta);
     const { clusterName, slots, peers, config } = buildRoutingTable(meta);
-    this.routes = { clusterName, slots, peers, config };
+    this.routes = { clusterName, slots, peers, config, hasBroker: true, isSpare: true };
     this.#epoch = meta.epoch;
     former.alternatives = peers.map(({ address }) => address);
     onChange();

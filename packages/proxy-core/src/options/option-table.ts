@@ -168,11 +168,11 @@ export const PROXY_OPTIONS = {
   controlConnectionsMax: {
     type: 'int',
     group: 'Clients',
-    default: 10_000,
+    default: 16_000,
     min: 8,
     unit: 'connections',
     isLimit: true,
-    doc: 'Maximum number of connections to the control port, divided among the event loops. They do not count toward `clients_max`. Commands that other proxies forward may take three quarters. Lowered if the open file limit is too low.',
+    doc: 'Maximum number of connections to the control port. They do not count toward `clients_max`. Commands that other proxies forward may take three quarters. Lowered if the open file limit is too low.',
   },
   outputBytesMax: {
     type: 'int',
@@ -344,11 +344,11 @@ export const PROXY_OPTIONS = {
   dedicatedConnectionsMax: {
     type: 'int',
     group: 'Redis servers',
-    default: 1000,
+    default: 10_000,
     min: 1,
     unit: 'connections',
     isLimit: true,
-    doc: 'Maximum number of dedicated backend connections, which clients need for blocking commands, `WATCH` and key tracking.',
+    doc: 'Maximum number of dedicated backend connections, which clients need for blocking commands, `WATCH` and key tracking. Lowered to fit the open file limit and `maxclients` of the local servers.',
   },
   backendPendingMax: {
     type: 'int',
@@ -549,6 +549,8 @@ export const INTERNAL_LIMITS = {
   slotScanBytesMax: 67_108_864,
   /** Maximum number of concurrent slot scans per event loop. */
   slotScansMax: 4,
+  /** File descriptors for incoming and dedicated connections. Lowered to fit the open file limit. */
+  connectionFilesMax: 1_000_000_000,
   /** Idle time after which a dedicated backend connection is closed. */
   dedicatedIdleMs: 60_000,
   /**

@@ -1,7 +1,7 @@
 // The allow list of server parameters. A parameter that is not listed is hidden from clients, so a secret that a new
 // server version or a module adds cannot leak.
 
-/** Parameters that clients may change on the servers, in addition to those that a cluster can store. */
+/** Parameters that clients may change on the servers only if there is no broker, because it cannot store them. */
 export const UNSTORED_SERVER_PARAMETERS: ReadonlySet<string> = parseNames(`
   aof-load-truncated appendfsync appendonly no-appendfsync-on-rewrite
   min-replicas-max-lag min-replicas-to-write min-slaves-max-lag min-slaves-to-write
@@ -15,6 +15,11 @@ export const READ_ONLY_SERVER_PARAMETERS: ReadonlySet<string> = parseNames(`
   replica-ignore-maxmemory replica-priority replica-read-only replica-serve-stale-data
   slave-ignore-maxmemory slave-priority slave-read-only slave-serve-stale-data
 `);
+
+/** Returns the `replica` class of a server's `client-output-buffer-limit`, or `null` if it has none. */
+export function findReplicaLimit(limits: string): string | null {
+  return /(?:slave|replica)(?: \d+){3}/.exec(limits)?.[0] ?? null;
+}
 
 function parseNames(list: string): ReadonlySet<string> {
   return new Set(list.trim().split(/\s+/));

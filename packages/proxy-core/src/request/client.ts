@@ -85,7 +85,7 @@ export interface ClientBase extends Waiting, ReplySink {
   /** Number of replies that the client is waiting for. */
   readonly pendingReplies: number;
   /** The value of `DataLoop.runningMs` when the client last sent data. */
-  readonly activeMs: number;
+  activeMs: number;
   /**
    * Returns this client's connection to a server. It changes only while no replies are pending, so that commands
    * run in order.

@@ -47,10 +47,26 @@ export const COMMANDS_DENIED = 18;
 export const KEYS_DENIED = 19;
 export const CHANNELS_DENIED = 20;
 
-/** Open connections to the control port. This one is a gauge, to be read with `total`. */
+/** Open connections to the control port. This one and the following are gauges, to be read with `total`. */
 export const CONTROL_CONNECTIONS = 21;
+/** Those of them on which other proxies forward commands. */
+export const PEER_CONNECTIONS = 22;
+/** Open connections to all ports. */
+export const INCOMING_CONNECTIONS = 23;
+export const DEDICATED_CONNECTIONS = 24;
+/** By how much `maxclients` of the local servers lowers the limit on dedicated connections. Set by the first loop. */
+export const DEDICATED_SHORTFALL = 25;
 
-const COUNTER_COUNT = 22;
+/** Includes padding, so that the counters of two event loops never share a cache line. */
+const COUNTER_COUNT = 48;
+
+/** Returns the sum of a counter over all event loops, given the array of any of them. */
+export function sumOverLoops({ buffer }: Float64Array, counter: number): number {
+  const all = new Float64Array(buffer);
+  let sum = 0;
+  for (let i = counter; i < all.length; i += COUNTER_COUNT) sum += all[i] ?? 0;
+  return sum;
+}
 
 /** The counters of a proxy. Each event loop writes only to its own array. */
 export class LoopCounters {
@@ -60,9 +76,11 @@ export class LoopCounters {
   /** With several event loops, the arrays are allocated in shared memory. */
   constructor(loopCount: number) {
     const bytes = COUNTER_COUNT * Float64Array.BYTES_PER_ELEMENT;
+    const memory =
+      loopCount > 1 ? new SharedArrayBuffer(loopCount * bytes) : new ArrayBuffer(bytes);
     this.#loops = Array.from(
       { length: loopCount },
-      () => new Float64Array(loopCount > 1 ? new SharedArrayBuffer(bytes) : new ArrayBuffer(bytes)),
+      (_, loop) => new Float64Array(memory, loop * bytes, COUNTER_COUNT),
     );
   }
 
@@ -83,6 +101,6 @@ export class LoopCounters {
 
   /** Returns the sum over all event loops, regardless of resets. */
   total(counter: number): number {
-    return this.#loops.reduce((sum, counters) => sum + (counters[counter] ?? 0), 0);
+    return sumOverLoops(this.of(0), counter);
   }
 }

@@ -1,4 +1,9 @@
-import { findLockReason, findRedisSettingName } from '@undermoon/cluster-meta';
+import {
+  checkRedisSettingValue,
+  findLockReason,
+  findRedisSettingName,
+  OUTPUT_LIMIT_SETTING,
+} from '@undermoon/cluster-meta';
 import { COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import {
@@ -15,6 +20,7 @@ import {
   findSharedName,
   parseServerValues,
 } from '../../control/server-parameters.ts';
+import { formatSetFailure } from '../../control/config-table.ts';
 import { STORE_SETTINGS } from '../../control/redis-settings.ts';
 import { startFanOutTimer } from '../../forwarding/timed-call.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
@@ -24,6 +30,9 @@ import type { Client } from '../../request/context.ts';
 
 type ConfigArgs = readonly (string | Buffer)[];
 
+const IS_SPARE = errorReply(
+  'ERR this proxy is a spare: send CONFIG SET to a member of the cluster',
+);
 /** Patterns are truncated to this length. All parameter names are shorter. */
 const PATTERN_BYTES_MAX = 512;
 /** Matches text that is neither a glob pattern nor a valid parameter name. */
@@ -42,13 +51,16 @@ export function handleServerConfig(
   if (id === COMMAND_ID.CONFIG_GET) return getFromServer(client, scanner, span);
   if (id === COMMAND_ID.CONFIG_RESETSTAT) return resetStats(client, scanner, span);
   if (id !== COMMAND_ID.CONFIG_SET) return false;
-  const args = readServerArgs(scanner, span, findWritableName);
+  const { hasBroker, isSpare } = client.context.table;
+  const args = readServerArgs(
+    scanner,
+    span,
+    (name) => findWritableName(name) ?? (hasBroker ? findRedisSettingName(name) : null),
+  );
   if (args !== null) {
-    if (rejectIfLocked(client, args)) return true;
-    const isStored = args.some(
-      (arg) => typeof arg === 'string' && findRedisSettingName(arg) !== null,
-    );
-    if (isStored && client.context.table.hasBroker) storeInBroker(client, args);
+    if (rejectIfInvalid(client, args)) return true;
+    // A spare forwards the command to the members.
+    if (hasBroker && !isSpare) storeInBroker(client, args);
     else setOnServers(client, encodeConfigSet(args));
     return true;
   }
@@ -56,7 +68,7 @@ export function handleServerConfig(
   const shared = readServerArgs(scanner, span, findSharedName);
   const groups = getConfigTargets(client);
   if (shared === null || groups.length === 0) return false;
-  if (rejectIfLocked(client, shared)) return true;
+  if (rejectIfInvalid(client, shared)) return true;
   const parts = groups.map((_, target) => ({ target, command: encodeConfigSet(shared), keys: [] }));
   queryServersFirst(client, scanner, span, { groups, parts });
   return true;
@@ -73,6 +85,7 @@ export function buildServerConfigGet(scanner: RequestScanner, span: Span, id: nu
   for (let i = 2; i < scanner.argc; i++) {
     const given = getArgText(scanner, span, i);
     const name = findReadableName(given);
+    if (name === OUTPUT_LIMIT_SETTING) return null;
     if (name !== null) names.push(given.toLowerCase() === name ? given : name);
     else if (!NO_PARAMETER.test(given)) return null;
   }
@@ -103,15 +116,15 @@ function readServerArgs(
   return args;
 }
 
-/** Replies with an error and returns `true` if the cluster has locked one of the parameters. */
-function rejectIfLocked(client: Client, args: ConfigArgs): boolean {
+/** Replies with an error and returns `true` if the cluster has locked one of the parameters, or cannot take its value. */
+function rejectIfInvalid(client: Client, args: ConfigArgs): boolean {
   const { redisLocked } = client.context.table.config;
-  for (const name of args.filter((arg) => typeof arg === 'string')) {
-    const reason = findLockReason(redisLocked, name);
+  for (const [i, name] of args.entries()) {
+    if (typeof name !== 'string') continue;
+    const reason =
+      findLockReason(redisLocked, name) ?? checkRedisSettingValue(name, String(args[i + 1]));
     if (reason === null) continue;
-    client.reply(
-      errorReply(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`),
-    );
+    client.reply(errorReply(`ERR ${formatSetFailure(name, reason)}`));
     return true;
   }
   return false;
@@ -133,7 +146,7 @@ function storeInBroker(client: Client, args: ConfigArgs): void {
 function setOnServers(client: Client, command: Buffer): void {
   const groups = getConfigTargets(client);
   if (groups.length === 0) {
-    client.reply(REPLY_SLOT_DOWN);
+    client.reply(client.context.table.isSpare ? IS_SPARE : REPLY_SLOT_DOWN);
     return;
   }
   const parts = groups.map((_, target) => ({ target, command, keys: [] }));

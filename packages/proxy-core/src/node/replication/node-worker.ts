@@ -32,6 +32,7 @@ import {
 import { isAsyncMarkerDue } from './restarted-master.ts';
 import { ConditionWatch } from './server-condition.ts';
 import { checkTlsReplication, readContents, writeAsyncMarker } from './server-queries.ts';
+import { type DedicatedLimit, ServerCapacity } from './server-capacity.ts';
 import { ServerSettings } from './server-settings.ts';
 import { UsageCache } from './server-usage.ts';
 import { SyncBackoff } from './sync-backoff.ts';
@@ -44,6 +45,9 @@ export interface NodeWorkerOptions extends DataGuardOptions, ShardRunnerOptions 
   /** Delay after the first failure. It doubles up to `checkIntervalMs`. */
   readonly retryMinMs: number;
   readonly permits: Pick<ServerPermits, 'set' | 'delete'>;
+  readonly dedicatedLimit?: DedicatedLimit;
+  /** Called when `capacity` may have changed. */
+  readonly onCapacity?: () => void;
   /** Called when `isSynced` has changed. */
   readonly onReplicas?: () => void;
   /** Called when `isAwaited` or the trusted run ID has changed. */
@@ -73,6 +77,7 @@ export class NodeWorker {
   shard: ShardRunner | null = null;
   readonly guard: DataGuard;
   readonly settings: ServerSettings;
+  readonly capacity: ServerCapacity;
   readonly conditions: ConditionWatch;
   readonly #options: NodeWorkerOptions;
   readonly #client: RedisControlClient;
@@ -117,6 +122,7 @@ export class NodeWorker {
     this.settings = new ServerSettings(this.#client, options);
     this.conditions = new ConditionWatch(this.#client, options.clock);
     this.#syncs = new SyncBackoff(this.#client, options);
+    this.capacity = new ServerCapacity(this.#client, options.dedicatedLimit?.wanted ?? 0);
     this.#usage = new UsageCache(this.#client, options.clock, options.checkIntervalMs / 2);
     this.guard = new DataGuard(desired, this.#client, options, () => this.#onTrustChange());
     this.#applyPeer();
@@ -364,6 +370,7 @@ export class NodeWorker {
     if (this.#client.isConnected) return true;
     // The next connection may lead to a restarted server.
     this.settings.forget();
+    this.capacity.forget();
     this.#usage.forget();
     const opened = await this.#client.connect();
     if (opened.ok) {
@@ -426,6 +433,7 @@ export class NodeWorker {
       this.#client.request(['ROLE']),
       readContents(this.#client, this.#desired),
       this.settings.refresh(),
+      this.capacity.refresh().then(this.#options.onCapacity),
       this.#usage.refresh(),
       this.conditions.refresh(),
       this.#syncs.refresh(this.#desired),

@@ -253,12 +253,21 @@ export class ReplicationRunner {
       };
       const worker = this.#workers.get(address);
       if (worker === undefined) {
-        const created = new NodeWorker(assignment, this.#options);
+        const created = new NodeWorker(assignment, {
+          ...this.#options,
+          onCapacity: () => this.#limitDedicated(),
+        });
         this.#workers.set(address, created);
         created.settings.setDesired(this.#redisSettings);
         created.check();
       } else worker.setDesired(assignment);
     }
+    this.#limitDedicated();
+  }
+
+  #limitDedicated(): void {
+    const shortfalls = [...this.#workers.values()].map(({ capacity }) => capacity.shortfall);
+    this.#options.dedicatedLimit?.lowerBy(Math.max(0, ...shortfalls));
   }
 
   /** Roles arrive before routing, so a master that has been replaced would otherwise serve again in between. */

@@ -1,12 +1,16 @@
 import {
-  findRedisSettingName,
+  findRedisSettingScope,
+  OUTPUT_LIMIT_SETTING,
   type RedisSettingProblem,
   type RedisSettings,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { type Clock, type Logger, ok } from '@undermoon/runtime';
-import { UNSTORED_SERVER_PARAMETERS } from '../../protocol/server-parameter-names.ts';
+import {
+  findReplicaLimit,
+  UNSTORED_SERVER_PARAMETERS,
+} from '../../protocol/server-parameter-names.ts';
 import { isRejected, readConfig } from './server-queries.ts';
 
 /** The result of sending a stored value to the connected server process. */
@@ -64,7 +68,9 @@ export class ServerSettings {
 
   /** Replaces the stored settings. A removed one keeps its value on the server. */
   setDesired(settings: RedisSettings): void {
-    this.#desired = settings;
+    this.#desired = Object.fromEntries(
+      Object.entries(settings).filter(([name]) => isForServers(name)),
+    );
     this.forget([...this.#attempts.keys()].filter((name) => settings[name] === undefined));
   }
 
@@ -186,13 +192,23 @@ export class ServerSettings {
     const items = reply.value.type === 'array' ? reply.value.items.map(getReplyText) : [];
     for (let index = 0; index + 1 < items.length; index += 2) {
       const name = items[index] ?? '';
-      if (UNSTORED_SERVER_PARAMETERS.has(name) || findRedisSettingName(name) !== null)
+      if (UNSTORED_SERVER_PARAMETERS.has(name) || isForServers(name))
         values.set(name, items[index + 1] ?? '');
     }
     return ok(values);
   }
 
   #read(names: readonly string[]): Promise<(string | null)[]> {
-    return Promise.all(names.map((name) => readConfig(this.#client, name)));
+    return Promise.all(
+      names.map(async (name) => {
+        const value = await readConfig(this.#client, name);
+        return name === OUTPUT_LIMIT_SETTING ? findReplicaLimit(value ?? '') : value;
+      }),
+    );
   }
+}
+
+function isForServers(name: string): boolean {
+  const scope = findRedisSettingScope(name);
+  return scope === 'servers' || scope === 'both';
 }

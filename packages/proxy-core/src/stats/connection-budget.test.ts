@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest';
+import {
+  countFreeDedicated,
+  countFreeFiles,
+  countFreePeers,
+  getControlLimit,
+} from './connection-budget.ts';
+import { DEDICATED_CONNECTIONS, INCOMING_CONNECTIONS, LoopCounters } from './loop-counters.ts';
+
+test.each([
+  [65_000, 10_000],
+  [22_100, 10_000],
+  [896, 406],
+])(
+  '%i files serve %i workers, and leave room for other connections',
+  (connectionFilesMax, expected) => {
+    const limits = {
+      connectionFilesMax,
+      controlConnectionsMax: 16_000,
+      dedicatedConnectionsMax: 10_000,
+    };
+    const counters = new LoopCounters(2);
+    let workers = 0;
+    for (; countFreeDedicated(limits, counters.of(0)) > 0; workers++) {
+      counters.of(workers % 2)[INCOMING_CONNECTIONS]!++;
+      counters.of(workers % 2)[DEDICATED_CONNECTIONS]!++;
+    }
+    expect(workers).toBe(expected);
+    for (const count of [countFreeFiles, countFreePeers, getControlLimit])
+      expect(count(limits, counters.of(1))).toBeGreaterThan(20);
+  },
+);
