@@ -38,6 +38,9 @@ interface ClosableHandle {
   close(): void;
 }
 
+/** A longer path is truncated, which could put the socket outside its private directory. */
+const SOCKET_PATH_BYTES_MAX = 103;
+
 /** Placeholder label for duplicated handles. */
 const COPY: ConnectionLabel = { kind: 'trial', id: 0 };
 
@@ -64,15 +67,28 @@ export interface HandleReceiver {
 /**
  * Opens a channel that transfers connections between threads by passing file descriptors over a pair of Unix
  * sockets, as `child_process` does. See docs/decisions/0009.
- * @returns `null` if the runtime does not support it.
+ * @returns `null` if the runtime does not support it, or no directory is writable.
  */
 export async function openHandleChannel(): Promise<HandleSender | null> {
   const binding = findBinding();
   if (binding === null) return null;
-  const folder = mkdtempSync(path.join(os.tmpdir(), 'undermoon-'));
+  // Containers with a read-only root file system still have /dev/shm. An abstract socket would need no directory, but
+  // every local user could connect to it.
+  for (const parent of [os.tmpdir(), '/dev/shm']) {
+    const sender = await openInDirectory(binding, parent).catch(() => null);
+    if (sender !== null) return sender;
+  }
+  return null;
+}
+
+/** Connects the pair in a new subdirectory that only this user can enter. */
+async function openInDirectory(binding: PipeBinding, parent: string): Promise<HandleSender | null> {
+  const folder = mkdtempSync(path.join(parent, 'undermoon-'));
+  const address = path.join(folder, 'loop');
   const server = net.createServer({ pauseOnConnect: true });
   try {
-    return await connectPair(binding, server, path.join(folder, 'loop'));
+    if (Buffer.byteLength(address) > SOCKET_PATH_BYTES_MAX) return null;
+    return await connectPair(binding, server, address);
   } finally {
     server.close();
     rmSync(folder, { recursive: true, force: true });
@@ -227,7 +243,7 @@ const TIMEOUT_MS = 2000;
  */
 export async function duplicateHandle(handle: object, count: number): Promise<readonly object[]> {
   if (count < 1) return [];
-  const sender = await openHandleChannel().catch(() => null);
+  const sender = await openHandleChannel();
   if (sender === null) return [];
   return new Promise((resolve) => {
     const copies: object[] = [];

@@ -86,7 +86,8 @@ export class LoopThread {
   static async start(plan: LoopThreadOptions): Promise<LoopThread | null> {
     const sender = await openHandleChannel();
     if (sender === null) {
-      plan.logger.warn({}, 'cannot pass connections between threads');
+      const fix = 'make TMPDIR or /dev/shm writable, and use a supported version of Node.js';
+      plan.logger.warn({ fix }, 'cannot pass connections between threads');
       return null;
     }
     const thread = new LoopThread(plan, sender);
