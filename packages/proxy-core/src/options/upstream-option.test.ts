@@ -44,3 +44,13 @@ test('rejects options of a managed cluster', () => {
   const options = { upstream: 'redis://a', controlPassword: 'control-secret' };
   expect(() => resolveUpstream(options)).toThrow('controlPassword: cannot be combined');
 });
+
+test.each<[unknown, boolean, string[]]>([
+  ['valkey://a,valkey://b', false, ['a:6379', 'b:6379']],
+  [new URL('valkeys://a:1'), true, ['a:1']],
+  [['rediss://a', new URL('valkeys://b')], true, ['a:6379', 'b:6379']],
+  [{ cluster: [new URL('redis://a')] }, false, ['a:6379']],
+])('accepts %j', (upstream, usesTls, addresses) => {
+  const seeds = addresses.map((address) => ({ address }));
+  expect(resolveUpstream({ upstream })).toMatchObject({ usesTls, seeds });
+});

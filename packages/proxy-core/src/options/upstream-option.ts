@@ -5,29 +5,32 @@ import { ProxyError } from '../errors.ts';
 
 /**
  * Existing Redis or Valkey servers to serve, without a broker. Each is given as
- * `redis://[[user]:password@]host[:port][/database]`, or `rediss://` for TLS. Percent-encode special characters in the
+ * `redis://[[user]:password@]host[:port][/database]`, or `rediss://` for TLS, as a string or a `URL`. `valkey://` and
+ * `valkeys://` mean the same. Percent-encode special characters in the
  * user name and password. A URL without a login uses that of the first URL, or else
  * `backendUsername` and `backendPassword`.
  *
- * A string is one URL, or several separated by commas. They are cluster seeds if the servers have cluster mode
+ * Several URLs, in an array or separated by commas, are cluster seeds if the servers have cluster mode
  * enabled, and shards otherwise.
  */
 export type UpstreamOption =
   | string
+  | URL
+  | readonly (string | URL)[]
   | {
       /** Independent servers that share the keys by hash slot. Their number and order decide where each key is. */
-      readonly shards: readonly string[];
+      readonly shards: readonly (string | URL)[];
     }
   | {
       /** Nodes of a Redis Cluster. The others are discovered. */
-      readonly cluster: readonly string[];
+      readonly cluster: readonly (string | URL)[];
     }
   | {
       /**
        * Sentinels (default port 26379). The others are discovered. The login in these URLs is for the Sentinels; the
        * servers get `backendUsername` and `backendPassword`. The scheme and the database apply to the servers too.
        */
-      readonly sentinel: readonly string[];
+      readonly sentinel: readonly (string | URL)[];
       /** The name of the master in `sentinel monitor`. */
       readonly name: string;
     };
@@ -53,10 +56,12 @@ export type Upstream = {
 
 const LIST_KINDS = ['shards', 'cluster', 'sentinel'] as const;
 const FORMS =
-  'expected a URL string, { shards: [URL] }, { cluster: [URL] } or { sentinel: [URL], name }';
+  'expected a URL, [URL], { shards: [URL] }, { cluster: [URL] } or { sentinel: [URL], name }';
 const URL_FORM = 'expected redis://[[user]:password@]host[:port][/database], or rediss:// for TLS';
 /** Commas elsewhere belong to a password. */
-const URL_SEPARATOR = /,(?=\s*rediss?:\/\/)/i;
+const URL_SEPARATOR = /,(?=\s*(?:redis|valkey)s?:\/\/)/i;
+const SCHEME = /^(?:redis|valkey)s?:$/;
+const TLS_SCHEME = /^(?:redis|valkey)s:$/;
 const SERVER_PORT = 6379;
 const SENTINEL_PORT = 26_379;
 const URLS_MAX = 1024;
@@ -100,10 +105,10 @@ export function findServerCredentials(
 }
 
 function parseUpstream(value: unknown): Upstream {
-  if (typeof value === 'string') {
-    return { kind: 'detect', ...parseUrls([value], SERVER_PORT) };
+  if (typeof value === 'string' || value instanceof URL || Array.isArray(value)) {
+    return { kind: 'detect', ...parseUrls([value].flat(), SERVER_PORT) };
   }
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw invalid(FORMS);
+  if (typeof value !== 'object' || value === null) throw invalid(FORMS);
   const unknown = findUnknownOption(value, [...LIST_KINDS, 'name'], 'upstream');
   if (unknown !== null) throw new ProxyError('INVALID_OPTION', unknown);
   const fields = new Map<string, unknown>(Object.entries(value));
@@ -123,7 +128,7 @@ function parseUpstream(value: unknown): Upstream {
 
 function parseUrls(list: readonly unknown[], defaultPort: number): Omit<Upstream, 'kind'> {
   const urls = list.flatMap((item) =>
-    typeof item === 'string' ? item.split(URL_SEPARATOR) : item,
+    typeof item === 'string' ? item.split(URL_SEPARATOR) : item instanceof URL ? item.href : item,
   );
   const parsed = urls.map((url, i) =>
     parseUrl(url, defaultPort, urls.length === 1 ? 'the URL' : `URL ${i + 1}`),
@@ -152,7 +157,7 @@ function parseUrl(
   const url = typeof text === 'string' && URL.canParse(text) ? new URL(text) : null;
   const address = url && parseNodeAddress(`${url.hostname}:${url.port || defaultPort}`);
   const path = /^\/?(\d{0,9})$/.exec(url?.pathname ?? '');
-  if (!url || !address || !path || !/^rediss?:$/.test(url.protocol) || url.search || url.hash) {
+  if (!url || !address || !path || !SCHEME.test(url.protocol) || url.search || url.hash) {
     throw invalid(
       `${label} is invalid: ${URL_FORM}. Percent-encode special characters in the password.`,
     );
@@ -160,7 +165,7 @@ function parseUrl(
   const credentials = parseCredentials(url, label);
   return {
     seed: { address, credentials, url: `${url.protocol}//${address}` },
-    usesTls: url.protocol === 'rediss:',
+    usesTls: TLS_SCHEME.test(url.protocol),
     database: Number(path[1]),
   };
 }
