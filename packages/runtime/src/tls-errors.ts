@@ -2,7 +2,7 @@
 const EXPLANATIONS: readonly (readonly [RegExp, string])[] = [
   [
     /alert certificate required/,
-    'the server requires a client certificate; set tls_cert_file and tls_key_file',
+    'the server requires a client certificate; set tls_cert_file and tls_key_file to one that allows clientAuth',
   ],
   [
     /alert (unknown ca|bad certificate|certificate (expired|unknown))/,

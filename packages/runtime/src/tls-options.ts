@@ -11,10 +11,14 @@ export type TlsMode = 'disabled' | 'allow' | 'prefer' | 'require';
 export interface TlsOptions {
   /** Default: `require` if a certificate or CA is given, otherwise `disabled`. */
   readonly mode?: TlsMode | undefined;
-  /** The certificate, followed by any intermediate CAs. It is presented to clients, and to servers that request one. */
+  /** The certificate, followed by any intermediate CAs. It is presented to clients. */
   readonly certFile?: string | undefined;
   /** The unencrypted private key of `certFile`. */
   readonly keyFile?: string | undefined;
+  /** The certificate for servers that request one. Default: `certFile`, unless its extended key usages lack `clientAuth`. */
+  readonly clientCertFile?: string | undefined;
+  /** The unencrypted private key of `clientCertFile`. */
+  readonly clientKeyFile?: string | undefined;
   /** The CAs that sign the certificates of servers and clients. Default: the public CAs, for servers only. */
   readonly caFile?: string | undefined;
   /** The contents of `caFile`, for a client that has no such file. */

@@ -98,6 +98,11 @@ function readTlsOptions(invocation: Invocation): TlsOptions {
     caFile: readSetting(invocation, 'tls-ca-file'),
     certFile: readSetting(invocation, 'tls-cert-file'),
     keyFile: readSetting(invocation, 'tls-key-file'),
+    // The variables of a server on this machine. A flag overrides them.
+    ...(!invocation.has('tls-cert-file') && {
+      clientCertFile: readSetting(invocation, 'tls-client-cert-file'),
+      clientKeyFile: readSetting(invocation, 'tls-client-key-file'),
+    }),
     serverName: readSetting(invocation, 'tls-server-name'),
   };
 }

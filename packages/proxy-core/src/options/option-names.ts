@@ -7,6 +7,8 @@ const NESTED_NAMES = {
     mode: 0,
     certFile: 0,
     keyFile: 0,
+    clientCertFile: 0,
+    clientKeyFile: 0,
     caFile: 0,
     ca: 0,
     serverName: 0,

@@ -88,7 +88,7 @@ export function describeFailure(
   if (cause.startsWith('ERR No such master')) return `${cause}. SENTINEL MASTERS lists the names.`;
   if (code === 'ERROR_REPLY') return `${cause}.`;
   if (/certificate|altnames/i.test(cause)) {
-    return `${cause}. Check tls_ca_file and tls_server_name, and tls_cert_file if the server requires a client certificate.`;
+    return `${cause}. Check tls_ca_file and tls_server_name, and tls_client_cert_file if the server requires a client certificate.`;
   }
   if (code === 'CONNECT_REFUSED') return `${cause}. Check that the server is running.`;
   return `${cause}. Check the host and port, and whether the server uses TLS (rediss://) or not (redis://).`;

@@ -14,10 +14,13 @@ export const TLS_HANDSHAKE_BYTE = 0x16;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 const MODES: readonly TlsMode[] = ['disabled', 'allow', 'prefer', 'require'];
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+const CLIENT_AUTH_OID = '1.3.6.1.5.5.7.3.2';
 const OPTION_NAMES = {
   mode: 0,
   certFile: 0,
   keyFile: 0,
+  clientCertFile: 0,
+  clientKeyFile: 0,
   caFile: 0,
   ca: 0,
   serverName: 0,
@@ -51,7 +54,7 @@ export class TlsContext {
     rejectUnknownOptions(options, OPTION_NAMES, 'tls');
     validateOptions(options);
     const { certFile, caFile, serverName } = options;
-    const hasFiles = (certFile ?? caFile ?? options.ca) !== undefined;
+    const hasFiles = (certFile ?? options.clientCertFile ?? caFile ?? options.ca) !== undefined;
     this.#options = options;
     this.#logger = logger;
     this.mode = options.mode ?? (hasFiles ? 'require' : 'disabled');
@@ -80,7 +83,7 @@ export class TlsContext {
 
   /** True if it has a certificate of its own to present. */
   get hasCertificate(): boolean {
-    return this.#options.certFile !== undefined;
+    return (this.#options.clientCertFile ?? this.#options.certFile) !== undefined;
   }
 
   /** Throws if `mode` accepts TLS but there is no certificate. A server calls this before it listens. */
@@ -148,23 +151,29 @@ export class TlsContext {
   /** Lazy, so that a process without TLS never initializes OpenSSL contexts. */
   #load(): Certificates {
     if (this.#certificates === null) {
-      const { certFile, keyFile, caFile } = this.#options;
-      const files = [certFile, keyFile, caFile].filter((file) => file !== undefined);
-      const parse = (texts: readonly string[]): Certificates => {
-        const [cert, key, ca] = [certFile, keyFile, caFile].map((file) =>
-          file === undefined ? undefined : texts[files.indexOf(file)],
-        );
-        return this.#createCertificates(cert, key, ca ?? this.#options.ca);
-      };
+      const { certFile, keyFile, clientCertFile, clientKeyFile, caFile } = this.#options;
+      const paths = [certFile, keyFile, clientCertFile, clientKeyFile, caFile];
+      const files = paths.filter((file) => file !== undefined);
+      const parse = (texts: readonly string[]): Certificates =>
+        this.#createCertificates(paths.map((file) => file && texts[files.indexOf(file)]));
       this.#certificates = new ReloadingFiles(files, parse, this.#logger);
     }
     return this.#certificates.value;
   }
 
-  #createCertificates(cert?: string, key?: string, ca?: string): Certificates {
-    const expiries = [...listExpiries('tls_cert_file', cert), ...listExpiries('tls_ca_file', ca)];
+  #createCertificates(texts: readonly (string | undefined)[]): Certificates {
+    const [cert, key, clientCert, clientKey, ca = this.#options.ca] = texts;
+    const expiries = [
+      ...listExpiries('tls_cert_file', cert),
+      ...listExpiries('tls_client_cert_file', clientCert),
+      ...listExpiries('tls_ca_file', ca),
+    ];
     const material = { cert, key, ca, minVersion: 'TLSv1.2' } as const;
-    const secureContext = createSecureContext(material);
+    const shared = createSecureContext('tls', material);
+    const secureContext =
+      clientCert === undefined && !isServerOnly(cert)
+        ? shared
+        : createSecureContext('tls_client', { ...material, cert: clientCert, key: clientKey });
     const { authClients = 'no' } = this.#options;
     const requestCert = authClients !== 'no';
     const server = tls.createServer({
@@ -189,13 +198,8 @@ export class TlsContext {
   }
 }
 
-function validateOptions({
-  mode,
-  certFile,
-  keyFile,
-  caFile,
-  authClients = 'no',
-}: TlsOptions): void {
+function validateOptions(options: TlsOptions): void {
+  const { mode, certFile, keyFile, caFile, authClients = 'no' } = options;
   if (mode !== undefined && !MODES.includes(mode)) {
     throw invalidOption(`tls_mode must be one of ${MODES.join(', ')}`);
   }
@@ -205,6 +209,9 @@ function validateOptions({
   if ((certFile === undefined) !== (keyFile === undefined)) {
     throw invalidOption('tls_cert_file and tls_key_file must be set together');
   }
+  if ((options.clientCertFile === undefined) !== (options.clientKeyFile === undefined)) {
+    throw invalidOption('tls_client_cert_file and tls_client_key_file must be set together');
+  }
   if (authClients !== 'no' && caFile === undefined) {
     throw invalidOption(
       'tls_auth_clients requires tls_ca_file, or any public certificate would be accepted',
@@ -212,11 +219,18 @@ function validateOptions({
   }
 }
 
-function createSecureContext(options: tls.SecureContextOptions): tls.SecureContext {
+/** A server rejects such a certificate from a client, even if it would accept a client without one. */
+function isServerOnly(cert: string | undefined): boolean {
+  // Despite its name and type, this lists the extended key usages, and is undefined if all are allowed.
+  const usages = cert === undefined ? undefined : new X509Certificate(cert).keyUsage;
+  return usages?.includes(CLIENT_AUTH_OID) === false;
+}
+
+function createSecureContext(prefix: string, options: tls.SecureContextOptions): tls.SecureContext {
   try {
     return tls.createSecureContext(options);
   } catch (cause) {
-    const text = `tls_key_file must contain the unencrypted PEM key of tls_cert_file (${String(cause)})`;
+    const text = `${prefix}_key_file must contain the unencrypted PEM key of ${prefix}_cert_file (${String(cause)})`;
     throw invalidOption(text, cause);
   }
 }
