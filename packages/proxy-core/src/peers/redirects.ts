@@ -1,6 +1,7 @@
 import { isRedirectionTo, type Redirection } from '../routing/read-redirection.ts';
 import { errorReply, execAbortReply, REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
 import { PeerReplies } from './followed-replies.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import type {
@@ -58,7 +59,7 @@ export class Redirects implements RedirectedCommands<Client> {
     else {
       retryBudget.hops++;
       group.isRedirectTarget = true;
-      redirected.retry(group, to.isAsk === true);
+      retry(redirected, group, to.isAsk === true);
     }
   }
 
@@ -103,7 +104,7 @@ export class Redirects implements RedirectedCommands<Client> {
       if (error !== null) redirected.reject(error);
     } else {
       retryBudget.hops = 0;
-      redirected.retry(group);
+      retry(redirected, group, false);
     }
   }
 
@@ -117,6 +118,12 @@ export class Redirects implements RedirectedCommands<Client> {
       else one.again();
     }
   }
+}
+
+function retry(redirected: Redirected<Client>, group: BackendGroup, isAsking: boolean): void {
+  const { tracking } = redirected.client;
+  if (tracking === null) redirected.retry(group, isAsking);
+  else tracking.trackAll(group, () => redirected.retry(group, isAsking));
 }
 
 /**

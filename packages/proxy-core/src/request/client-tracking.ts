@@ -21,6 +21,12 @@ export interface ClientTracking {
   /** Sends CLIENT CACHING on this connection ahead of the current command, if it applies. */
   announceCaching(connection: BackendConnection): void;
   /**
+   * Calls `send`, whose reads on that server are tracked even with OPTIN or OPTOUT. CLIENT CACHING cannot follow a
+   * redirect: it and ASKING each apply only to the next command, and the client may have moved on. An extra
+   * invalidation is harmless, unlike a missing one.
+   */
+  trackAll<T>(group: BackendGroup, send: () => T): T;
+  /**
    * Lends the connection to a command that needs a dedicated one, until `takeBack`. Returns `null` if none is
    * available.
    */

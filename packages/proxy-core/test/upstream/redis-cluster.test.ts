@@ -157,13 +157,10 @@ describe('a stable cluster', () => {
     }
   });
 
-  test('supports RESP3 and client tracking, except OPTIN', async () => {
+  test('supports RESP3 and client tracking', async () => {
     const client = await fixture.connect();
     const key = fixture.createTag(2);
     await client.command('HELLO', '3');
-    expect(await call(client, 'CLIENT', 'TRACKING', 'ON', 'OPTIN')).toMatch(
-      /^-ERR .* Redis Cluster/,
-    );
     expect(await pipeline(client, ['CLIENT TRACKING ON', `GET ${key}`])).toEqual(['OK', null]);
     await callNode(fixture.node(2), 'SET', key, 'v');
     expect(await readPush(client)).toEqual(['invalidate', [key]]);
@@ -171,6 +168,37 @@ describe('a stable cluster', () => {
 });
 
 describe('a migrating slot', () => {
+  test.each([
+    ['OPTIN', 'CLIENT CACHING YES, GET $, GET other'],
+    ['OPTIN', 'CLIENT CACHING YES, MGET $ elsewhere, GET other'],
+    ['OPTIN', 'CLIENT CACHING YES, MULTI, PTTL $, GET $, EXEC, GET other'],
+    ['OPTIN', 'MULTI, CLIENT CACHING YES, GET elsewhere, GET $, EXEC, GET other'],
+    ['OPTIN', 'WATCH $, CLIENT CACHING YES, MULTI, GET $, EXEC, GET other'],
+    ['OPTIN', "CLIENT CACHING YES, EVAL return(redis.call('get',KEYS[1])) 1 $, GET other"],
+    ['OPTOUT', 'GET $, CLIENT CACHING NO, GET other'],
+  ])('tracks the selected key with and without ASK: %s, %s', async (mode, text) => {
+    const client = await fixture.connect();
+    const [moved, stable, other] = [
+      fixture.createTag(0),
+      fixture.createTag(1),
+      fixture.createTag(1),
+    ];
+    const migration = await fixture.beginMigration(moved, fixture.node(0), fixture.node(1));
+    const writer = await fixture.connect();
+    await pipeline(client, ['HELLO 3', `CLIENT TRACKING ON ${mode}`]);
+    for (const key of [moved, stable]) {
+      await call(writer, 'SET', key, 'old');
+      const commands = text.replaceAll('$', key).replace('other', other).split(', ');
+      const replies = String(await pipeline(client, commands));
+      expect(replies).toContain('old');
+      expect(replies).not.toContain('ERR');
+      await call(writer, 'SET', other, 'new');
+      await call(writer, 'SET', key, 'new');
+      expect(await readPush(client)).toEqual(['invalidate', [key]]);
+    }
+    await migration.finish();
+  });
+
   test('follows ASK for commands, scripts, transactions and blocking commands', async () => {
     const proxy = await fixture.startProxy();
     const [client, other] = [await fixture.connect(proxy), await fixture.connect(proxy)];

@@ -43,6 +43,8 @@ export class TrackedServer implements DedicatedConnectionHolder {
   /** `off` is retried automatically. `failed` is final, and the caller must end tracking. */
   #state: 'off' | 'starting' | 'on' | 'failed' | 'retired' = 'off';
   #retryAtMs = 0;
+  /** The client ID of `mailbox` on the server, or 0. */
+  #redirect = 0;
 
   constructor(
     client: Client,
@@ -107,6 +109,15 @@ export class TrackedServer implements DedicatedConnectionHolder {
     const data = this.#data;
     this.#handleLoss(data, this.#client.context.clock.monotonicMs());
     this.#client.context.dedicated.drop(data);
+  }
+
+  /** Changes which of the following reads are tracked. The server keeps the keys that it tracks already. */
+  switchMode({ isOptIn, isOptOut }: Pick<TrackingOptions, 'isOptIn' | 'isOptOut'>): void {
+    const connection = this.connection();
+    if (connection === null) return;
+    const options = { ...this.#options, isOptIn, isOptOut };
+    for (const command of buildTrackingCommands(options, this.#redirect, []))
+      sendTextCommand(connection, command);
   }
 
   speak(protocol: 2 | 3): void {
@@ -211,6 +222,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
     done: (outcome: TrackingOutcome) => void,
   ): void {
     const options = this.#options;
+    this.#redirect = redirect;
     const commands = buildTrackingCommands(options, redirect, this.#prefixes);
     let remaining = commands.length;
     let outcome: TrackingOutcome = 'on';

@@ -10,13 +10,9 @@ import type { Client, LocalClient } from '../../request/context.ts';
 import type { TrackingOutcome } from './tracked-server.ts';
 import { Tracking } from './tracking.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import { getServerKind } from '../../routing/backend-kind.ts';
 import { POOL_EXHAUSTED } from '../../protocol/failure-replies.ts';
 
 const NO_SUCH_TARGET = errorReply('ERR The client ID you want redirect to does not exist');
-const NO_OPT_IN = errorReply(
-  'ERR CLIENT TRACKING OPTIN is not available in front of a Redis Cluster, because a redirected read would not be tracked; use the default mode, OPTOUT or BCAST',
-);
 const WHILE_WATCHING = errorReply(
   'ERR CLIENT TRACKING is not available between WATCH and EXEC, send it before WATCH',
 );
@@ -91,8 +87,6 @@ function changeTracking(
     if (!outcome.ok) done(byteErrorReply(outcome.message));
     else if (client.isClosed) done(REPLY_OK);
     else if (outcome.value === null) turnOff(client, done);
-    else if (outcome.value.isOptIn && getServerKind(client.context.table).redirectsPerCommand)
-      done(NO_OPT_IN);
     else turnOn(client, outcome.value, done);
   };
   if (redirect === null) {

@@ -8,6 +8,7 @@ import {
   encodeRedirectBroken,
   InvalidationBacklog,
 } from './invalidation.ts';
+import { getServerKind } from '../../routing/backend-kind.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import type { TrackingOptions } from '../../session/tracking-options.ts';
@@ -31,6 +32,8 @@ import { TrackedServer, type TrackedServerEvents, type TrackingOutcome } from '.
 export class Tracking implements ClientTracking, TrackedServerEvents {
   isRedirectBroken = false;
   #isCaching = false;
+  /** The server for which `trackAll` is running. */
+  #trackedInFull: NodeAddress | null = null;
   readonly #client: Client;
   #options: TrackingOptions;
   #table: RoutingTable;
@@ -102,8 +105,21 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   }
 
   announceCaching(connection: BackendConnection): void {
-    if (!this.#isCaching) return;
+    if (!this.#isCaching || connection.options.address === this.#trackedInFull) return;
     sendTextCommand(connection, ['CLIENT', 'CACHING', this.#options.isOptIn ? 'YES' : 'NO']);
+  }
+
+  trackAll<T>(group: BackendGroup, send: () => T): T {
+    const isSelective = this.#options.isOptIn || this.#options.isOptOut;
+    const isNeeded = isSelective && getServerKind(this.#table).redirectsPerCommand;
+    if (!isNeeded || this.#isEnded || group.address === this.#trackedInFull) return send();
+    const server = this.#getServer(group.address);
+    this.#trackedInFull = group.address;
+    server.switchMode({ isOptIn: false, isOptOut: false });
+    const result = send();
+    server.switchMode(this.#options);
+    this.#trackedInFull = null;
+    return result;
   }
 
   lend(group: BackendGroup, holder: DedicatedConnectionHolder): DedicatedConnection | null {

@@ -12,13 +12,15 @@ import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { buildServerConfigGet } from '../fan-out/server-config.ts';
 import { hasValidFlushMode, isForOneDatabase } from '../fan-out/server-commands.ts';
 import { recordQueuedScripts } from '../scripts/script-calls.ts';
-import { errorReply, REPLY_QUEUED, REPLY_SYNTAX } from '../../protocol/replies.ts';
+import { errorReply, REPLY_QUEUED, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 import type { QueuedReply } from '../../session/transaction.ts';
 import { getTransactionLimits } from './transaction-commands.ts';
 import { SUBSCRIPTIONS } from '../pubsub/pubsub-commands.ts';
 import { mayWrite } from '../../forwarding/paused-commands.ts';
+import { getServerKind } from '../../routing/backend-kind.ts';
+import { validateCaching } from '../../session/tracking-options.ts';
 
 const NO_MONITOR = errorReply("ERR MONITOR isn't allowed for DENY BLOCKING client");
 const OTHER_CONNECTIONS =
@@ -110,11 +112,24 @@ export function queueKeyless(
   if (configGet !== null) queueForwarded(client, id, configGet, SLOT_NONE);
   else if (isForOneDatabase(client, id) && !hasValidFlushMode(args))
     queueLocal(client, args, REPLY_SYNTAX);
+  else if (id === COMMAND_ID.CLIENT_CACHING && getServerKind(client.context.table).isSingleSlot)
+    queueCaching(client, args);
   else if (isForServer(client, id)) {
     recordQueuedScripts(client, id, scanner, span.bytes);
     const bytes = encodeCommand(args);
     queueForwarded(client, id, { bytes, start: 0, end: bytes.length }, SLOT_NONE);
   } else queueLocal(client, args, findExecError(id));
+}
+
+/**
+ * Queues CLIENT CACHING in front of a Redis Cluster, where it would reach only the part for one slot. All reads of
+ * the transaction are tracked instead.
+ */
+function queueCaching(client: Client, args: readonly Buffer[]): void {
+  const { tracking } = client;
+  const error = validateCaching(tracking?.options ?? null, String(args[2]));
+  if (error === '' && tracking?.options.isOptIn === true) tracking.isCaching = true;
+  queueLocal(client, args, error === '' ? REPLY_OK : errorReply(error));
 }
 
 /** Checks whether a keyless command in a transaction is forwarded rather than run by the proxy. */
