@@ -7,7 +7,11 @@ export type { HandleOptions } from './options/handle-options.ts';
 export { PROXY_OPTIONS } from './options/option-table.ts';
 export type { LoginOptions } from './options/login-options.ts';
 export type { ProxyRuntimeOptions, ProxyServerOptions } from './options/options.ts';
-export type { UpstreamOption } from './options/upstream-option.ts';
+export type {
+  UpstreamCredentials,
+  UpstreamCredentialsProvider,
+  UpstreamOption,
+} from './options/upstream-option.ts';
 export type {
   Command,
   CommandArgument,

@@ -49,6 +49,7 @@ import { terminateThreads, type WorkerLoops, startThreads } from './threads/star
 import type { AcceptedConnection, TransportFactory } from './sockets/transport.ts';
 import { warmUp, warmUpMetadata, warmUpSwap } from './serving/warm-up.ts';
 import { handleAdminRequest } from './threads/remote-admin.ts';
+import { LoginRefresher } from './upstream/login-refresher.ts';
 import { UpstreamControl } from './upstream/upstream-control.ts';
 import { UpstreamWatcher } from './upstream/upstream-watcher.ts';
 import { NO_DEDICATED, NO_PUBSUB, type StatsSource } from './stats/proxy-stats.ts';
@@ -82,6 +83,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   #options: ProxyOptions;
   readonly #ports: Ports;
   readonly #network: Network;
+  readonly #logins: LoginRefresher;
   readonly #hub = new EventHub(this, (client) =>
     this.#running?.loops.query({ kind: 'end', client }),
   );
@@ -110,6 +112,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     super();
     this.#options = options;
     this.#network = createNetwork(options);
+    this.#logins = new LoginRefresher(options);
     this.#startedMs = options.clock.monotonicMs();
     const onError = (error: Error): void => {
       options.logger.error({ error: error.message }, 'cannot accept connections');
@@ -168,6 +171,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     warmUp(dataLoop);
     let extra: WorkerLoops | null = null;
     try {
+      if (this.#options.upstreamLogin !== null) await this.#logins.start();
       await this.#startUpstream();
       this.#plugins = await loadPlugins(this.#options.plugins);
       dataLoop.transports = await chooseTransports(sockets, dataLoop.arena);
@@ -176,6 +180,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       await this.#ports.listen(dataLoop.transports);
     } catch (error) {
       this.#isStarted = false;
+      this.#logins.stop();
       this.#upstream?.stop();
       await Promise.all([this.#metrics?.close(), terminateThreads(extra?.threads ?? [])]);
       throw error;
@@ -265,6 +270,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     this.#running?.readyPort?.stop();
     this.#running?.functions.destroy();
     this.#upstream?.stop();
+    this.#logins.stop();
     const threadsEnded = this.#running?.loops.destroy();
     this.#running?.control.destroy();
     this.#hub.destroy();
@@ -359,6 +365,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     });
     this.#counters = counters;
     for (const thread of threads) thread.send({ kind: 'listening', ...addresses });
+    this.#shareLogins(mainLoop, threads);
     const functions = new FunctionCopy(this.#options, (address) => mainLoop.control(address));
     const readyPort = this.#createReadyPort(control);
     const mover = this.#createMover(loops);
@@ -374,6 +381,15 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     }
     this.#ports.begin();
     readyPort?.start();
+  }
+
+  #shareLogins(mainLoop: ServingLoop, threads: readonly LoopThread[]): void {
+    this.#logins.onChange = (login) => {
+      mainLoop.useUpstreamLogin(login);
+      for (const thread of threads) thread.send({ kind: 'upstream-login', login });
+    };
+    // It may have changed while the threads were starting.
+    if (this.#options.upstreamLogin !== null) this.#logins.onChange(this.#options.upstreamLogin);
   }
 
   #createMover(loops: LoopGroup): ClientMover | null {

@@ -218,6 +218,12 @@ export class DedicatedPool {
     return connection;
   }
 
+  /** Returns the connections of all kinds. */
+  connections(): readonly BackendConnection[] {
+    const pooled = [...this.#reserved, ...this.#idle].map(({ connection }) => connection);
+    return [...pooled, ...this.#controls.values(), ...this.#pings.values()];
+  }
+
   /** Returns the reserved connections to a server, except those running a blocking command. */
   connectionsTo(address: NodeAddress): readonly BackendConnection[] {
     const reserved = [...this.#reserved].filter((entry) => entry.address === address);

@@ -19,6 +19,7 @@ import { buildMirrorRules, type MirrorScope, restrictToTenant } from '../lua/con
 import type { BackendConnection } from './backend-connection.ts';
 import { sendOnce, sendTextCommand } from './reply-text.ts';
 import { decodeValue } from '../protocol/decode-value.ts';
+import { logIn } from './log-in.ts';
 
 /** Deleting a user closes its connections, so an outdated mirror is kept until the scripts in flight have run. */
 const CLEANUP_DELAY_MS = 1000;
@@ -353,17 +354,6 @@ function toOutcome(reply: string | null): Outcome {
   return errorReply(
     `ERR scripts of restricted users need a server on which the proxy can create ACL users, but ACL SETUSER failed: ${cause}`,
   );
-}
-
-/** Sends AUTH in the middle of a pipeline. HELLO reveals whether the server left out the reply: see `ScriptFences.check`. */
-function logIn(
-  connection: BackendConnection,
-  username: string,
-  password: string,
-  callback: (reply: string | null) => void,
-): void {
-  sendOnce(connection, ['AUTH', username, password], callback);
-  sendOnce(connection, ['HELLO'], () => undefined);
 }
 
 /** Switches back to the proxy's own user. The connection is closed if it would remain logged in as a mirror. */

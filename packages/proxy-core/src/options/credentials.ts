@@ -7,6 +7,7 @@ import {
   type SecretSource,
 } from '@undermoon/runtime/node';
 import { ProxyError } from '../errors.ts';
+import { findServerCredentials, type Upstream } from './upstream-option.ts';
 
 type SecretName = 'password' | 'controlPassword' | 'backendPassword';
 type SecretOptions = Readonly<Record<SecretName | `${SecretName}File`, string | null>>;
@@ -45,6 +46,19 @@ export function loadSecrets(options: SecretOptions, logger: Logger): ProxySecret
     control: load('controlPassword', (source) => loadControlPassword(source, logger)),
     backend: load('backendPassword'),
   };
+}
+
+/** @throws ProxyError INVALID_OPTION unless the `upstreamCredentials` callback is the only login for an upstream. */
+export function checkUpstreamCredentials(
+  callback: unknown,
+  upstream: Upstream | null,
+  secrets: ProxySecrets,
+): void {
+  const hasLogin = upstream?.seeds.some(({ address }) => findServerCredentials(upstream, address));
+  if (typeof callback === 'function' && hasLogin === false && secrets.backend === null) return;
+  const text =
+    'upstreamCredentials: expected a function, together with upstream and without another password for its servers';
+  throw new ProxyError('INVALID_OPTION', text);
 }
 
 /**

@@ -20,6 +20,7 @@ import { parseDatabaseList, type DatabaseOptions, isDatabase } from '../protocol
 import {
   checkControlPassword,
   checkProtectedMode,
+  checkUpstreamCredentials,
   loadSecrets,
   type ProxySecrets,
 } from './credentials.ts';
@@ -30,7 +31,12 @@ import {
 } from './login-options.ts';
 import { checkNestedOptionNames } from './option-names.ts';
 import { INTERNAL_LIMITS, PROXY_OPTIONS } from './option-table.ts';
-import { resolveUpstream, type Upstream, type UpstreamOption } from './upstream-option.ts';
+import {
+  resolveUpstream,
+  type Upstream,
+  type UpstreamCredentialsProvider,
+  type UpstreamOption,
+} from './upstream-option.ts';
 import type { SocketKind } from '../sockets/transport.ts';
 
 const SOCKET_KINDS: readonly SocketKind[] = ['raw-handle', 'shared-buffer', 'data-events'];
@@ -100,6 +106,11 @@ export interface ProxyServerOptions<Data = unknown>
    * without cluster support, and no broker or coordinator is involved. See docs/guides/upstream.md. Default: none.
    */
   upstream?: UpstreamOption | null | undefined;
+  /**
+   * Supplies a password that expires, such as an IAM token. It runs on the main thread, and open connections log in
+   * again with each new password. If the first call fails, so does `listen`; later ones are retried. Default: none.
+   */
+  upstreamCredentials?: UpstreamCredentialsProvider | undefined;
   /** Limits of the protocol parser. `arrayLengthMax` defaults to `queryBufferBytesMax / 256`, and at least 1,048,576. */
   limits?: Partial<RespLimits> | undefined;
   /**
@@ -133,6 +144,7 @@ const OTHER_OPTIONS = {
   sockets: 0,
   tls: 0,
   upstream: 0,
+  upstreamCredentials: 0,
 } as const;
 
 type WithDefaults<T> = { readonly [K in keyof T]-?: Exclude<T[K], undefined> };
@@ -152,6 +164,10 @@ export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | keyof Data
     readonly secrets: ProxySecrets;
     /** `null` if a broker or the embedding program manages the servers. */
     readonly upstream: Upstream | null;
+    /** Set only on the main thread. */
+    readonly upstreamCredentials?: UpstreamCredentialsProvider | undefined;
+    /** This thread's copy of the latest result of `upstreamCredentials`, updated in place. `null` without that option. */
+    readonly upstreamLogin: { username: string | null; password: string } | null;
     readonly slowLog: SlowLogSettings;
     readonly limits: RespLimits;
     readonly plugins: readonly PluginSource[];
@@ -181,6 +197,8 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   const clock = input.clock ?? systemClock;
   const logins = resolveLoginOptions(input, { threads: table.threads, clock, logger });
   checkControlPassword(input, secrets);
+  const { upstreamCredentials } = input;
+  if (upstreamCredentials) checkUpstreamCredentials(upstreamCredentials, table.upstream, secrets);
   checkProtectedMode({ ...table, ...logins }, secrets);
   // The soft limit is only checked for clients that are paused.
   if (outputSoftBytes !== 0)
@@ -214,6 +232,8 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     plugins: resolvePluginOption(input.plugins, table.threads),
     users: new UserTable(secrets.client),
     secrets,
+    upstreamCredentials,
+    upstreamLogin: upstreamCredentials ? { username: null, password: '' } : null,
     slowLog: resolveSlowLog(input.slowLog ?? {}),
     limits: resolveLimits(input.limits ?? {}, table.queryBufferBytesMax),
     sockets: input.sockets ?? (table.threads > 1 ? 'raw-handle' : 'shared-buffer'),

@@ -35,6 +35,20 @@ export type UpstreamOption =
       readonly name: string;
     };
 
+/** The result of the `upstreamCredentials` callback. */
+export interface UpstreamCredentials {
+  /** Default: `backendUsername`, or the default user. */
+  readonly username?: string | undefined;
+  readonly password: string;
+  /** When the password expires, in Unix milliseconds. It is renewed halfway there. Default: it is renewed every minute. */
+  readonly expiresAt?: number | undefined;
+}
+
+/** Returns the login for the upstream servers. `signal` is aborted after 10 seconds, or when the proxy closes. */
+export type UpstreamCredentialsProvider = (context: {
+  readonly signal: AbortSignal;
+}) => UpstreamCredentials | Promise<UpstreamCredentials>;
+
 /** One URL of the `upstream` option. */
 export interface UpstreamSeed {
   readonly address: NodeAddress;

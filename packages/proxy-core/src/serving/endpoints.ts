@@ -25,6 +25,7 @@ export function createServerEndpoint(
     connector: network.servers,
     socketPath: options.backendSocketPath,
     logins: () => logins,
+    expiringLogin: options.upstreamLogin,
     isExternal: upstream !== null,
     database: upstream?.database ?? 0,
     kind,

@@ -51,7 +51,7 @@ function createTlsContext({ tls, logger, upstream }: ProxyOptions): TlsContext {
 /** Returns the credentials for the Redis servers, or `null` if they need none. */
 function getBackendCredentials(options: ProxyOptions): BackendCredentials | null {
   const { backend } = options.secrets;
-  if (backend === null) return null;
+  if (backend === null) return options.upstreamLogin;
   return {
     username: options.backendUsername,
     // Each login uses the current content of the password file.

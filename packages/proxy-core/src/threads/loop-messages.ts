@@ -1,4 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
+import type { RedisCredentials } from '@undermoon/resp/node';
 import type { LogFields, Variants } from '@undermoon/runtime';
 import type { SharedUser } from '../auth/user-table.ts';
 import type { SlotMarks } from '../routing/blocked-slots.ts';
@@ -15,7 +16,7 @@ import type { SharedTable } from '../routing/shared-table.ts';
 /** The proxy options that can be sent to a worker thread. Functions and objects with methods cannot be cloned. */
 export type LoopOptions = Omit<
   ProxyOptions,
-  'authenticator' | 'secrets' | 'users' | 'logger' | 'clock' | 'onShutdown'
+  'authenticator' | 'secrets' | 'users' | 'logger' | 'clock' | 'onShutdown' | 'upstreamCredentials'
 >;
 
 /** The `workerData` of an event loop thread. */
@@ -62,6 +63,8 @@ export type IncomingClient = Omit<ClientHandover, 'connection'>;
 /** All other messages from the control loop to a worker. */
 export type MessageToWorker = Variants<{
   listening: PortAddresses;
+  /** A new result of `upstreamCredentials`. */
+  'upstream-login': { login: RedisCredentials };
   /** Tells the loop to close each client after its pending replies, and to accept no new ones. */
   drain: object;
   /** The reply to an admin command that this loop forwarded. */

@@ -176,6 +176,9 @@ class ThreadLoop {
       case 'listening':
         this.serving.setListenAddresses(message);
         break;
+      case 'upstream-login':
+        this.serving.useUpstreamLogin(message.login);
+        break;
       case 'drain':
         this.#isDraining = true;
         this.serving.endClients();

@@ -95,6 +95,7 @@ function toLoopOptions(options: ProxyOptions): LoopOptions {
     clock: _clock,
     onShutdown: _shutdown,
     users: _users,
+    upstreamCredentials: _credentials,
     ...rest
   } = options;
   return rest;

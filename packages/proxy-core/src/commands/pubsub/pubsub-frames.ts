@@ -94,6 +94,11 @@ export function asPush(frame: Buffer): Buffer {
   return push;
 }
 
+/** Converts the frame at `start` to RESP2 in place, if it is a push. */
+export function convertPush(bytes: Buffer, start: number): void {
+  if (bytes[start] === PUSH) bytes[start] = ARRAY;
+}
+
 /** Writes a subscribe or unsubscribe confirmation. `name` is `null` if there was nothing to unsubscribe from. */
 export function writeConfirmation(
   writer: RespWriter,

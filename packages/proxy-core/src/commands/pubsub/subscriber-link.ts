@@ -4,6 +4,7 @@ import { encodeCommand, getReplyItems } from '@undermoon/resp';
 import { RequestQueue } from './request-queue.ts';
 import { FrameSplitter } from './frame-splitter.ts';
 import {
+  convertPush,
   MessageParts,
   parseSubscriptionCommand,
   readMessage,
@@ -105,6 +106,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   #readySinceMs = 0;
   #lastReadMs = 0;
   #isPinged = false;
+  /** The password of `expiringLogin` that was sent last. */
+  #password: string | undefined;
 
   constructor(loop: DataLoop, options: LinkOptions, owner: LinkOwner) {
     this.#loop = loop;
@@ -150,6 +153,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     const { runningMs } = this.#loop;
     if (this.#state === 'down' && this.#loop.nowMs >= this.#retryAtMs) this.#connect();
     if (this.#state !== 'handshake' && this.#state !== 'ready') return;
+    if (this.#state === 'ready') this.#renewLogin();
     const idleMs = runningMs - this.#lastReadMs;
     if (idleMs < this.options.replyTimeout.ms) return;
     if (this.#state === 'handshake' || this.#isPinged || this.#pending.pendingCount > 0) {
@@ -170,10 +174,12 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
 
   onConnect(transport: Transport): void {
     if (this.#transport !== transport) return;
-    const { logins, kind, isExternal } = this.options;
+    const { logins, kind, isExternal, expiringLogin } = this.options;
+    this.#password = expiringLogin?.password;
     const serverCommand = isExternal === true ? ['PING'] : ROLE_COMMAND;
     const handshake = new BackendHandshake(
-      2,
+      // A RESP2 subscriber cannot send AUTH.
+      expiringLogin ? 3 : 2,
       logins(),
       kind.speaksUmctl ? LINK_COMMAND : serverCommand,
     );
@@ -206,6 +212,14 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     const unsent = this.#unsent;
     this.#unsent = [];
     if (this.#state === 'ready' && unsent.length > 0) this.#transport?.write(Buffer.concat(unsent));
+  }
+
+  // Cold path: once per tick.
+  #renewLogin(): void {
+    const login = this.options.expiringLogin;
+    if (!login || login.password === this.#password) return;
+    this.#password = login.password;
+    this.#write(encodeCommand(['AUTH', login.username ?? 'default', login.password]));
   }
 
   #newSplitter(): FrameSplitter {
@@ -248,6 +262,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
 
   #onFrame(bytes: Buffer, start: number, end: number): void {
     if (this.#state !== 'ready') return;
+    convertPush(bytes, start);
     if (readMessage(bytes, start, this.#parts)) {
       this.#owner.onMessage(this, bytes, { start, end, parts: this.#parts });
     } else if (!this.#onReply(Buffer.from(bytes.subarray(start, end)))) this.#fail();
@@ -283,6 +298,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   }
 
   #onError(text: string): boolean {
+    // The previous login stays in effect.
+    if (text.startsWith('WRONGPASS')) return true;
     const request = this.#pending.head;
     if (request === undefined) return false;
     const { address, logger } = this.options;
