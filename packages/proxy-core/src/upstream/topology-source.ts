@@ -33,7 +33,12 @@ export interface SourceContext {
   readonly upstream: Upstream;
   readonly options: Pick<
     ProxyOptions,
-    'clock' | 'logger' | 'backendConnectTimeoutMs' | 'backendTimeoutMs' | 'upstreamHoldMs'
+    | 'clock'
+    | 'logger'
+    | 'backendConnectTimeoutMs'
+    | 'backendTimeoutMs'
+    | 'upstreamHoldMs'
+    | 'upstreamScriptUsers'
   >;
   /** Applies TLS and the servers' login. */
   readonly servers: Connector;

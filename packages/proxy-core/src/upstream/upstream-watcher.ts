@@ -4,6 +4,7 @@ import type { CancelTimer } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import type { UpstreamSeed } from '../options/upstream-option.ts';
 import { ClusterSource } from './cluster-source.ts';
+import { checkPermissions } from './permission-check.ts';
 import {
   createUnavailableError,
   createUpstreamClient,
@@ -61,6 +62,7 @@ export class UpstreamWatcher {
       const source = await this.#chooseSource();
       this.#source = source;
       if (!this.#isStopped) await source.start((topology) => this.#onTopology(topology));
+      if (!this.#isStopped) await checkPermissions(this.#context, this.topology);
     } catch (error) {
       if (!this.#isStopped) throw error;
     }
