@@ -135,6 +135,8 @@ export { diagnose } from './doctor/diagnose.ts';
 export type { CheckResult, Diagnosis } from './doctor/diagnose.ts';
 export type { CheckName } from './doctor/checks.ts';
 export { ClusterMonitor } from './monitor/cluster-monitor.ts';
+export { monitorUpstreamProxy } from './monitor/upstream-monitor.ts';
+export type { UpstreamProxyOptions } from './upstream-proxy.ts';
 export type { MonitorOptions } from './monitor/cluster-monitor.ts';
 export type {
   ClusterSummary,

@@ -117,7 +117,7 @@ export interface KeyStatsOptions {
   readonly includeNames?: boolean | undefined;
   /**
    * Scans the local masters for at most this many milliseconds (up to 60,000), to report big keys and memory by prefix
-   * and by user. It needs `includeNames`, and fails in upstream mode. Default: 0, no scan.
+   * and by user. It needs `includeNames`. Default: 0, no scan.
    */
   readonly scanMs?: number | undefined;
 }

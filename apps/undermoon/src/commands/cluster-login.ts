@@ -1,7 +1,7 @@
 // Secrets come from the environment or from files, never from flags, because other users can read command lines.
 import { statSync } from 'node:fs';
 
-import type { AccessOptions } from '@undermoon/admin';
+import type { AccessOptions, UpstreamProxyOptions } from '@undermoon/admin';
 import type { TlsOptions } from '@undermoon/runtime';
 import { Secret, type SecretSource } from '@undermoon/runtime/node';
 import { TLS_SETTINGS } from '@undermoon/settings';
@@ -34,6 +34,25 @@ export const LOGIN_FLAGS: readonly Flag[] = [
   },
   { name: 'backend-tls', doc: 'Connect to the Redis servers with TLS' },
 ];
+
+/** The flag that `readUpstreamProxy` uses. */
+export const UPSTREAM_PROXY_FLAG: Flag = {
+  name: 'proxy',
+  value: 'host:port',
+  doc: 'Query this proxy in upstream mode instead of a broker, with $UNDERMOON_PASSWORD and $UNDERMOON_USERNAME',
+};
+
+/** Reads `--proxy` and the login for it. Returns `null` without the flag. */
+export function readUpstreamProxy(invocation: Invocation): UpstreamProxyOptions | null {
+  const proxy = invocation.text('proxy');
+  if (proxy === null) return null;
+  if (invocation.has('broker') || invocation.has('cluster') || invocation.args.length > 0)
+    throw usage('--proxy cannot be combined with --broker or a cluster');
+  const password = readSecret(invocation, 'password');
+  const username = readSetting(invocation, 'username') ?? null;
+  const proxies = password === null ? null : { username, password };
+  return { proxy, credentials: { proxies }, tls: readTlsOptions(invocation) };
+}
 
 /** Reads the broker token. A file is checked and returned as such, so that the token can be rotated. */
 export function readToken(invocation: Invocation): SecretSource | null {

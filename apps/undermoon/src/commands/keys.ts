@@ -1,12 +1,21 @@
-import { getKeyStats, getSlowLog, type ProxyFailure } from '@undermoon/admin';
+import {
+  getKeyStats,
+  getSlowLog,
+  type ClusterOptions,
+  type ProxyFailure,
+  type UpstreamProxyOptions,
+} from '@undermoon/admin';
 import { KEY_SCAN_MS_MAX } from '@undermoon/cluster-meta';
 import { EXIT_CODES } from '@undermoon/settings/cli';
 
-import { readInteger, type Command, type Flag } from '../command-line.ts';
+import { readInteger, usage, type Command, type Flag, type Invocation } from '../command-line.ts';
 import { formatBigKeys, formatHotKeys, formatSlowLog } from '../output/key-tables.ts';
 import { printJson, printText } from '../output/print.ts';
-import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
+import { readClusterName, runWithBroker } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
+import { readUpstreamProxy, UPSTREAM_PROXY_FLAG } from './cluster-login.ts';
+
+type Target = (ClusterOptions | UpstreamProxyOptions) & { readonly count: number };
 
 const COUNT_FLAG: Flag = {
   name: 'count',
@@ -22,16 +31,22 @@ const ACCESS =
 export const KEY_COMMANDS: readonly Command[] = [
   {
     name: 'hotkeys',
-    args: ['cluster'],
+    args: [],
+    optional: 'cluster',
     summary: 'Show the busiest keys, key prefixes and users.',
     details: `The proxies sample their traffic all the time, so this shows the last 10 seconds at once.\n${ACCESS}`,
-    flags: [COUNT_FLAG, ...BROKER_FLAGS],
-    examples: ['undermoon hotkeys demo', 'undermoon hotkeys demo --count 50 --json'],
-    run: (invocation) => runWithBroker(invocation, showHotKeys),
+    flags: [COUNT_FLAG, UPSTREAM_PROXY_FLAG, ...BROKER_FLAGS],
+    examples: [
+      'undermoon hotkeys demo',
+      'undermoon hotkeys demo --count 50 --json',
+      'undermoon hotkeys --proxy 127.0.0.1:6380',
+    ],
+    run: (invocation) => runWithTarget(invocation, showHotKeys),
   },
   {
     name: 'bigkeys',
-    args: ['cluster'],
+    args: [],
+    optional: 'cluster',
     summary: 'Show the biggest keys, and memory by key prefix and user.',
     details:
       'Scans the masters, using at most a quarter of their time. If the scan does not finish, sizes are\n' +
@@ -43,48 +58,54 @@ export const KEY_COMMANDS: readonly Command[] = [
         value: 'seconds',
         doc: 'Maximum duration of the scan, up to 60 (default: 10)',
       },
+      UPSTREAM_PROXY_FLAG,
       ...BROKER_FLAGS,
     ],
     examples: ['undermoon bigkeys demo', 'undermoon bigkeys demo --sample 60'],
-    run: (invocation) => runWithBroker(invocation, showBigKeys),
+    run: (invocation) => runWithTarget(invocation, showBigKeys),
   },
   {
     name: 'slowlog',
-    args: ['cluster'],
+    args: [],
+    optional: 'cluster',
     summary: 'Show the latest slow commands of all proxies and masters.',
     details: ACCESS,
-    flags: [COUNT_FLAG, ...BROKER_FLAGS],
+    flags: [COUNT_FLAG, UPSTREAM_PROXY_FLAG, ...BROKER_FLAGS],
     examples: ['undermoon slowlog demo'],
-    run: (invocation) => runWithBroker(invocation, showSlowLog),
+    run: (invocation) => runWithTarget(invocation, showSlowLog),
   },
 ];
 
-async function showHotKeys(call: Call): Promise<number> {
-  const { memory: _, ...stats } = await getKeyStats(readOptions(call));
-  if (call.invocation.has('json')) printJson(stats);
+async function showHotKeys(invocation: Invocation, target: Target): Promise<number> {
+  const { memory: _, ...stats } = await getKeyStats(target);
+  if (invocation.has('json')) printJson(stats);
   else printText(formatHotKeys(stats));
   return reportFailures(stats.failures);
 }
 
-async function showBigKeys(call: Call): Promise<number> {
+async function showBigKeys(invocation: Invocation, target: Target): Promise<number> {
   const bounds = { min: 1, max: KEY_SCAN_MS_MAX / 1000, otherwise: 10 };
-  const scanMs = 1000 * readInteger(call.invocation, 'sample', bounds);
-  const { memory, failures } = await getKeyStats({ ...readOptions(call), scanMs });
-  if (call.invocation.has('json')) printJson({ ...memory, failures });
+  const scanMs = 1000 * readInteger(invocation, 'sample', bounds);
+  const { memory, failures } = await getKeyStats({ ...target, scanMs });
+  if (invocation.has('json')) printJson({ ...memory, failures });
   else if (memory !== null) printText(formatBigKeys(memory));
   return reportFailures(failures);
 }
 
-async function showSlowLog(call: Call): Promise<number> {
-  const log = await getSlowLog(readOptions(call));
-  if (call.invocation.has('json')) printJson(log);
+async function showSlowLog(invocation: Invocation, target: Target): Promise<number> {
+  const log = await getSlowLog(target);
+  if (invocation.has('json')) printJson(log);
   else printText(formatSlowLog(log.entries));
   return reportFailures(log.failures);
 }
 
-function readOptions({ admin, invocation }: Call) {
+function runWithTarget(invocation: Invocation, show: typeof showHotKeys): Promise<number> {
   const count = readInteger(invocation, 'count', { min: 1, max: 100, otherwise: 10 });
-  return { ...admin, cluster: readClusterName(invocation), count };
+  const upstream = readUpstreamProxy(invocation);
+  if (upstream !== null) return show(invocation, { ...upstream, count });
+  if (invocation.args.length === 0) throw usage('expected <cluster> or --proxy <host:port>');
+  const cluster = readClusterName(invocation);
+  return runWithBroker(invocation, ({ admin }) => show(invocation, { ...admin, cluster, count }));
 }
 
 function reportFailures(failures: readonly ProxyFailure[]): number {

@@ -24,6 +24,7 @@ export type HotKeys = KeyStats['hotKeys'] | Error | null;
 
 /** The content of one update. */
 export interface Frame {
+  /** Or the address of a proxy in upstream mode. */
   readonly brokerUrl: string;
   readonly view: MonitorView;
   readonly hotKeys: HotKeys;
@@ -112,6 +113,10 @@ function formatClusters(
   }
   return clusters.flatMap((cluster) => {
     const { shards } = cluster;
+    // A proxy in upstream mode reports no replicas.
+    const columns = COLUMNS.filter(
+      (name) => name !== 'LAG' || shards.some(({ master }) => master.peer !== null),
+    );
     const rates = formatRates(cluster).slice(0, shardRows - 2);
     const left = shardRows - rates.length;
     const shown = shards.length <= left ? shards : shards.toSorted(byUrgency).slice(0, left - 1);
@@ -120,7 +125,7 @@ function formatClusters(
     return [
       '',
       formatTitle(cluster),
-      ...formatShardTable(shown, COLUMNS, style),
+      ...formatShardTable(shown, columns, style),
       ...hint,
       ...rates,
     ];

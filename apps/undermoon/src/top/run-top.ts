@@ -3,7 +3,9 @@ import {
   ClusterMonitor,
   createClusterAccess,
   getKeyStats,
+  monitorUpstreamProxy,
   type AdminOptions,
+  type UpstreamProxyOptions,
   type MonitorView,
 } from '@undermoon/admin';
 import { BrokerClientError, isBrokerUnavailable } from '@undermoon/broker-api/client';
@@ -25,14 +27,19 @@ export interface TopOptions {
   readonly count: number;
 }
 
+type Source = Call | (Pick<Call, 'invocation'> & { readonly upstream: UpstreamProxyOptions });
+
 const HOT_KEY_COUNT = 5;
 const HOT_KEY_INTERVAL_MS = 2000;
 const HOT_KEY_RETRY_MS = 30_000;
 
-/** Runs `undermoon top`. Returns 1 if the last of `count` updates lacks the broker, otherwise 0. */
-export async function runTop(call: Call, options: TopOptions): Promise<number> {
-  await checkAccess(call, options.cluster);
-  const { broker, brokerUrl, admin, invocation } = call;
+/** Runs `undermoon top`. Returns 1 if the last of `count` updates lacks the broker or the upstream proxy, otherwise 0. */
+export async function runTop(call: Source, options: TopOptions): Promise<number> {
+  const isUpstream = 'upstream' in call;
+  if (!isUpstream) await checkAccess(call, options.cluster);
+  const { invocation } = call;
+  const admin = isUpstream ? call.upstream : call.admin;
+  const brokerUrl = isUpstream ? call.upstream.proxy : call.brokerUrl;
   const isJson = invocation.has('json');
   const style = { hasColor: hasColor(invocation.env) };
   const isInteractive =
@@ -56,7 +63,7 @@ export async function runTop(call: Call, options: TopOptions): Promise<number> {
     if (isJson) printJson(toJson(frame));
     else printText(`${formatFrame(frame, { ...style, columns: 100, rows: null }).join('\n')}\n`);
     if (++printed < options.count) return;
-    exitCode = view.brokerError === null ? 0 : 1;
+    exitCode = (isUpstream ? view.clusters.length > 0 : view.brokerError === null) ? 0 : 1;
     stop();
   };
   const { intervalMs } = options;
@@ -65,8 +72,10 @@ export async function runTop(call: Call, options: TopOptions): Promise<number> {
   try {
     await withStopSignals(({ signal }) => {
       signal.addEventListener('abort', stop);
+      if (isUpstream)
+        return monitorUpstreamProxy({ ...call.upstream, intervalMs, onUpdate, signal: end.signal });
       const access = createClusterAccess(admin);
-      return new ClusterMonitor(broker, access, { intervalMs, onUpdate }).run(end.signal);
+      return new ClusterMonitor(call.broker, access, { intervalMs, onUpdate }).run(end.signal);
     });
   } finally {
     stop();
@@ -114,12 +123,12 @@ function toJson({ view, hotKeys }: Frame): unknown {
 
 /** Fetches hot keys in the background, so that a slow proxy does not delay an update. */
 class HotKeyPoller {
-  readonly #admin: AdminOptions;
+  readonly #admin: AdminOptions | UpstreamProxyOptions;
   #cluster: ClusterName | null = null;
   #latest: HotKeys = null;
   #dueAt = 0;
 
-  constructor(admin: AdminOptions) {
+  constructor(admin: AdminOptions | UpstreamProxyOptions) {
     this.#admin = admin;
   }
 
@@ -137,7 +146,8 @@ class HotKeyPoller {
     const startedAt = performance.now();
     this.#dueAt = Infinity;
     try {
-      this.#latest = (await getKeyStats({ ...this.#admin, cluster, count: HOT_KEY_COUNT })).hotKeys;
+      const target = 'proxy' in this.#admin ? this.#admin : { ...this.#admin, cluster };
+      this.#latest = (await getKeyStats({ ...target, count: HOT_KEY_COUNT })).hotKeys;
       this.#dueAt = startedAt + intervalMs;
     } catch (error) {
       if (!(error instanceof AdminError || error instanceof BrokerClientError)) throw error;

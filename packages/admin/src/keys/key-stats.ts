@@ -3,7 +3,7 @@ import {
   mergeKeyMemory,
   mergeKeyTraffic,
   parseKeyReport,
-  type ClusterMeta,
+  type NodeMeta,
   type HotKey,
   type KeyMemory,
   type KeyTraffic,
@@ -11,14 +11,10 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 
-import {
-  checkPositiveInteger,
-  invalidArgument,
-  runAbortable,
-  type ClusterOptions,
-} from '../context.ts';
-import { OTHER_CLUSTER, queryProxies, type ProxyFailure } from './query-proxies.ts';
+import { checkPositiveInteger, invalidArgument, type ClusterOptions } from '../context.ts';
+import { OTHER_CLUSTER, runQueries, type ProxyFailure } from './query-proxies.ts';
 import { findSlotOwner } from '../migrations/slot-ownership.ts';
+import type { UpstreamProxyOptions } from '../upstream-proxy.ts';
 
 /** Options of `getKeyStats`. */
 export interface KeyStatsOptions extends ClusterOptions {
@@ -59,10 +55,13 @@ const DEFAULT_COUNT = 20;
 /**
  * Returns the hot keys, the slot heat and the traffic by user and by key prefix of the last 10 seconds, summed over all
  * proxies of a cluster. It needs an `operate` token or the control password. Names are escaped as by redis-cli.
+ * With `proxy` instead of `broker` and `cluster`, it queries a proxy in upstream mode.
  * @throws AdminError REFUSED if the cluster does not exist or no proxy replies, or INVALID_ARGUMENT
  */
-export function getKeyStats(options: KeyStatsOptions): Promise<KeyStats> {
-  return runAbortable(options, ['cluster', 'count', 'includeNames', 'scanMs'], async (context) => {
+export function getKeyStats(
+  options: KeyStatsOptions | (UpstreamProxyOptions & Omit<KeyStatsOptions, keyof ClusterOptions>),
+): Promise<KeyStats> {
+  return runQueries(options, ['count', 'includeNames', 'scanMs'], async (send) => {
     const { count = DEFAULT_COUNT, includeNames = true, scanMs = 0 } = options;
     checkPositiveInteger('count', count);
     if (!Number.isInteger(scanMs) || scanMs < 0 || scanMs > KEY_SCAN_MS_MAX) {
@@ -70,12 +69,12 @@ export function getKeyStats(options: KeyStatsOptions): Promise<KeyStats> {
     }
     if (scanMs > 0 && !includeNames) throw invalidArgument('scanMs', '0 without names', scanMs);
     const scanArgs = scanMs > 0 ? ['SCAN', `${scanMs}`] : [];
-    const { cluster, values, failures } = await queryProxies(context, options.cluster, {
+    const { nodes, values, failures } = await send({
       command: ['UMCTL', 'KEYSTATS', ...(includeNames ? scanArgs : ['NONAMES'])],
       durationMs: scanMs,
       parse: (reply) => {
         const report = parseKeyReport(getReplyText(reply) ?? '');
-        const isOwn = !report.ok || report.value.cluster === options.cluster;
+        const isOwn = !report.ok || 'proxy' in options || report.value.cluster === options.cluster;
         return isOwn ? report : OTHER_CLUSTER;
       },
     });
@@ -83,7 +82,7 @@ export function getKeyStats(options: KeyStatsOptions): Promise<KeyStats> {
     const scans = values.flatMap(({ memory }) => memory ?? []);
     return {
       ...traffic,
-      hotKeys: traffic.hotKeys.map((key) => ({ ...key, master: findMaster(cluster, key.slot) })),
+      hotKeys: traffic.hotKeys.map((key) => ({ ...key, master: findMaster(nodes, key.slot) })),
       memory: scanMs > 0 ? mergeKeyMemory(scans, count) : null,
       isSampling: values.every(({ isSampling }) => isSampling),
       failures,
@@ -91,6 +90,6 @@ export function getKeyStats(options: KeyStatsOptions): Promise<KeyStats> {
   });
 }
 
-function findMaster({ nodes }: ClusterMeta, slot: number): NodeAddress | null {
+function findMaster(nodes: readonly NodeMeta[], slot: number): NodeAddress | null {
   return findSlotOwner(nodes, slot)?.address ?? null;
 }

@@ -1,13 +1,26 @@
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { err, explainTlsError, ok, type Outcome } from '@undermoon/runtime';
 
 import { throwIfAborted } from '../abort.ts';
-import { toClusterName, type Context } from '../context.ts';
+import {
+  checkOptionNames,
+  runAbortable,
+  toClusterName,
+  type ClusterOptions,
+  type Context,
+} from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { getConnectOptions } from '../node-probe.ts';
+import {
+  fetchUpstream,
+  queryUpstreamProxy,
+  UPSTREAM_PROXY_OPTIONS,
+  type ProxyQuery,
+  type UpstreamProxyOptions,
+} from '../upstream-proxy.ts';
 
 /** A proxy that is missing from a merged result. */
 export interface ProxyFailure {
@@ -15,17 +28,13 @@ export interface ProxyFailure {
   readonly reason: string;
 }
 
-interface Query<T> {
-  readonly command: readonly string[];
-  /** How long the command is expected to run. */
-  readonly durationMs: number;
+interface Query<T> extends ProxyQuery<T> {
   /** Set it if the reply does not name its cluster. A proxy that has just joined may still have the keys of another. */
   readonly checksCluster?: boolean;
-  readonly parse: (reply: RespValue, proxy: NodeAddress) => Outcome<T, string>;
 }
 
 interface QueryResults<T> {
-  readonly cluster: ClusterMeta;
+  readonly nodes: readonly NodeMeta[];
   readonly values: readonly T[];
   readonly failures: readonly ProxyFailure[];
 }
@@ -43,11 +52,33 @@ const REPLY_TIMEOUT_MS = 5000;
 const AUTH_ERROR = /\b(?:NOAUTH|NOPERM|WRONGPASS)\b/;
 const REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
+/** Sends a query to the proxies that an operation is about. */
+export type SendQuery = <T>(query: Query<T>) => Promise<QueryResults<T>>;
+
+/** Like `runAbortable`, for an operation on the proxies of a cluster or on one proxy in upstream mode. */
+export async function runQueries<Result>(
+  options: ClusterOptions | UpstreamProxyOptions,
+  ownOptions: readonly string[],
+  operation: (send: SendQuery) => Promise<Result>,
+): Promise<Result> {
+  if (!('proxy' in options)) {
+    const all: ClusterOptions & Record<string, unknown> = { ...options };
+    return runAbortable(all, ['cluster', ...ownOptions], (context) =>
+      operation((query) => queryProxies(context, options.cluster, query)),
+    );
+  }
+  checkOptionNames(options, [...UPSTREAM_PROXY_OPTIONS, ...ownOptions]);
+  return operation(async (query) => {
+    const { nodes } = await fetchUpstream(options);
+    return { nodes, values: [await queryUpstreamProxy(options, query)], failures: [] };
+  });
+}
+
 /**
  * Sends a command to all proxies of a cluster, directly if possible, and otherwise through the broker.
  * @throws AdminError REFUSED if the cluster does not exist, or if no proxy gives a valid reply
  */
-export async function queryProxies<T>(
+async function queryProxies<T>(
   context: Context,
   name: string,
   query: Query<T>,
@@ -65,7 +96,7 @@ export async function queryProxies<T>(
     }
   }
   const [first] = failures;
-  if (first === undefined || values.length > 0) return { cluster, values, failures };
+  if (first === undefined || values.length > 0) return { nodes: cluster.nodes, values, failures };
   const message = `cannot query any proxy of cluster "${name}": ${first.proxy}: ${first.reason}`;
   throw new AdminError('REFUSED', message);
 }

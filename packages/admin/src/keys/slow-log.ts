@@ -7,13 +7,9 @@ import {
 import { escapeBytes, type RespValue } from '@undermoon/resp';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 
-import {
-  checkPositiveInteger,
-  runAbortable,
-  type ClusterOptions,
-  type Context,
-} from '../context.ts';
-import { queryProxies, type ProxyFailure } from './query-proxies.ts';
+import { checkPositiveInteger, type ClusterOptions } from '../context.ts';
+import { runQueries, type ProxyFailure, type SendQuery } from './query-proxies.ts';
+import type { UpstreamProxyOptions } from '../upstream-proxy.ts';
 
 /** Options of `getSlowLog`. */
 export interface SlowLogOptions extends ClusterOptions {
@@ -55,15 +51,18 @@ const TEXT_BYTES_MAX = 256;
 
 /**
  * Merges the slow logs of all proxies of a cluster and of their masters. The arguments include key names and values.
+ * With `proxy` instead of `broker` and `cluster`, it queries a proxy in upstream mode.
  * @throws AdminError REFUSED if the cluster does not exist or no proxy replies, or INVALID_ARGUMENT
  */
-export function getSlowLog(options: SlowLogOptions): Promise<SlowLog> {
-  return runAbortable(options, ['cluster', 'count'], async (context) => {
+export function getSlowLog(
+  options: SlowLogOptions | (UpstreamProxyOptions & Pick<SlowLogOptions, 'count'>),
+): Promise<SlowLog> {
+  return runQueries(options, ['count'], async (send) => {
     const { count = DEFAULT_COUNT } = options;
     checkPositiveInteger('count', count);
     // Clients can fill the logs, so only the newest entries are kept, and only those are escaped.
     let newest: readonly RawEntry[] = [];
-    const { failures } = await queryProxies(context, options.cluster, {
+    const { failures } = await send({
       command: ['UMCTL', 'SLOWLOG', 'ENTRIES', `${count}`],
       durationMs: 0,
       checksCluster: true,
@@ -74,15 +73,14 @@ export function getSlowLog(options: SlowLogOptions): Promise<SlowLog> {
         return ok(null);
       },
     });
-    const entries = await findCallers(context, options.cluster, newest);
+    const entries = 'proxy' in options ? newest : await findCallers(send, newest);
     return { entries: entries.map(escapeEntry), failures };
   });
 }
 
 /** Only the proxy that a client is connected to knows it, and that may have forwarded the command. */
 async function findCallers(
-  context: Context,
-  cluster: string,
+  send: SendQuery,
   entries: readonly RawEntry[],
 ): Promise<readonly RawEntry[]> {
   const unknown = entries
@@ -92,7 +90,7 @@ async function findCallers(
   const command = ['UMCTL', 'SLOWLOG', 'CALLERS', encodeSlowEntries(unknown)];
   const query = { command, durationMs: 0, checksCluster: true, parse: parseEntries };
   // Without their callers, the entries are still useful.
-  const results = await queryProxies(context, cluster, query).catch(() => null);
+  const results = await send(query).catch(() => null);
   const found = new Map(results?.values.flat().map((entry) => [entry.id, entry]));
   return entries.map((entry, i) => ({
     ...entry,

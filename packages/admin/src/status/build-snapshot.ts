@@ -54,7 +54,14 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
   };
 }
 
-function buildProxy(assignment: Assignment, sources: SnapshotSources): ProxyStatus {
+/** The part of the sources that describes proxies. */
+interface ProxySources extends Pick<SnapshotSources, 'proxies' | 'servers'> {
+  readonly layout: Pick<Layout, 'clusters' | 'shards'>;
+  readonly failures: Pick<Failures, 'failed' | 'reported'>;
+}
+
+/** Combines a proxy's assignment with its report. */
+export function buildProxy(assignment: Assignment, sources: ProxySources): ProxyStatus {
   const { address, cluster, nodes } = assignment;
   const config = cluster === null ? undefined : sources.layout.clusters.get(cluster)?.config;
   const observation = sources.proxies.get(address) ?? NO_REPLY;
@@ -85,7 +92,7 @@ function buildNode(
   node: NodeMeta,
   config: ClusterConfig | undefined,
   proxy: Observation,
-  sources: SnapshotSources,
+  sources: ProxySources,
 ): NodeStatus {
   const { address, role, peers } = node;
   const [peer] = peers;

@@ -224,7 +224,8 @@ export interface ProxyReport {
   readonly settingProblems: readonly RedisSettingProblem[];
 }
 
-const SERVERS_MAX = 64;
+/** A proxy in upstream mode reports every master. */
+const SERVERS_MAX = 1024;
 
 /** The latest time that a `Date` can hold. */
 const UNIX_SECONDS_MAX = 8.64e12;

@@ -67,6 +67,17 @@ export function getRequiredPermissions(id: number, bytes: Buffer, frame: Command
   return isInternal ? DATA | INTERNAL : DATA;
 }
 
+/** Checks for the UMCTL subcommands that upstream mode has. */
+export function isReportQuery(id: number, bytes: Buffer, frame: CommandFrame): boolean {
+  if (id !== COMMAND_ID.UMCTL || frame.argc < 2) return false;
+  if (argumentIs('REPORT', bytes, frame, 1) || argumentIs('KEYSTATS', bytes, frame, 1)) return true;
+  return (
+    frame.argc > 2 &&
+    argumentIs('SLOWLOG', bytes, frame, 1) &&
+    argumentIs('ENTRIES', bytes, frame, 2)
+  );
+}
+
 /** Returns the error reply for a principal that lacks one of the `required` permissions, or `null` if it has all. */
 export function findDenial(principal: Principal, required: number): Buffer | null {
   if (hasPermissions(principal, required)) return null;

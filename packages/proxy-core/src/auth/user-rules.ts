@@ -44,7 +44,8 @@ export function checkUserRules(
   if (id === COMMAND_ID.CLIENT_TRACKING) return checkBroadcast(acl, bytes, frame);
   const isRevealing =
     REVEALING_COMMANDS.has(id) ||
-    (id === COMMAND_ID.UMCTL && argumentIs('SLOWLOG', bytes, frame, 1));
+    (id === COMMAND_ID.UMCTL &&
+      (argumentIs('SLOWLOG', bytes, frame, 1) || argumentIs('KEYSTATS', bytes, frame, 1)));
   return isRevealing && !acl.readsKeyPrefix(ALL_KEYS) ? denyKeys(id) : null;
 }
 

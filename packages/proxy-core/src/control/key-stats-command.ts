@@ -29,6 +29,9 @@ const SYNTAX = errorReply(
   `ERR expected UMCTL KEYSTATS [NONAMES | SCAN <milliseconds, at most ${KEY_SCAN_MS_MAX}>]`,
 );
 
+/** The part of a control plane that key statistics need. */
+export type KeyStatsState = Pick<ControlState, 'options' | 'keyScans' | 'table' | 'metadata'>;
+
 /** What a `KeyReport` should contain. */
 export interface KeyReportRequest {
   readonly includeNames: boolean;
@@ -38,7 +41,7 @@ export interface KeyReportRequest {
 
 /** Handles `UMCTL KEYSTATS [NONAMES | SCAN milliseconds]`. Never rejects. */
 export async function handleKeyStats(
-  state: ControlState,
+  state: KeyStatsState,
   args: readonly Buffer[],
 ): Promise<Buffer> {
   const request = parseRequest(args);
@@ -50,7 +53,7 @@ export async function handleKeyStats(
 
 /** Fails only if a scan does. */
 export async function collectKeyReport(
-  state: ControlState,
+  state: KeyStatsState,
   { includeNames, scanMs }: KeyReportRequest,
 ): Promise<Outcome<KeyReport, string>> {
   const memory = scanMs === 0 ? ok(null) : await scanMasters(state, scanMs);
@@ -60,7 +63,7 @@ export async function collectKeyReport(
 }
 
 /** Merges the samples of all event loops. */
-export async function collectTraffic(
+async function collectTraffic(
   options: ProxyControlOptions,
   { clusterName }: RoutingTable,
   includeNames: boolean,
@@ -81,7 +84,7 @@ function parseRequest(args: readonly Buffer[]): KeyReportRequest | null {
 }
 
 async function scanMasters(
-  state: ControlState,
+  state: KeyStatsState,
   durationMs: number,
 ): Promise<Outcome<KeyMemory, string>> {
   const { options, keyScans } = state;

@@ -1,14 +1,14 @@
 import process from 'node:process';
-import { encodeProxyReport, type ServerState } from '@undermoon/cluster-meta';
+import { encodeProxyReport, type ProxyReport, type ServerState } from '@undermoon/cluster-meta';
 import { countSlots, SLOT_COUNT } from '@undermoon/slots';
 import type { ReplicationStatus } from '../node/replication/replication-runner.ts';
 import { findLocalRanges } from '../routing/departures.ts';
-import { getPeerAddresses } from '../routing/routing-table.ts';
+import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import type { NodeStats } from '../stats/stats-snapshot.ts';
 import { readBackend } from '../stats/traffic-counters.ts';
 import { countDownSlots } from './cluster-command.ts';
 import { writeError } from './command-args.ts';
-import type { ControlCall, ControlState } from './control-state.ts';
+import type { ControlCall, ControlState, ProxyControlOptions } from './control-state.ts';
 import { readOpenFileLimit } from './open-files.ts';
 
 const CHARTS_BYTES_MAX = 1_000_000;
@@ -58,25 +58,45 @@ function describeServer(
 }
 
 /** Handles UMCTL REPORT. */
-export function writeReport(state: ControlState, { writer, session }: ControlCall): void {
+export function writeReport(state: ControlState, call: ControlCall): void {
   const { options, table, replication } = state;
+  const partners = replication
+    .statuses()
+    .flatMap(({ desired }) => desired.peers.map(({ proxyAddress }) => proxyAddress));
+  writeProxyReport(options, table, call, {
+    bootId: state.bootId,
+    coveredSlots: state.clusterReplies.coveredCount(table),
+    peers: [...new Set([...getPeerAddresses(state.metadata), ...partners])],
+    outages: state.history.outages,
+    settingProblems: replication.listServerSettings().flatMap(({ problems }) => problems),
+  });
+}
+
+/** The fields of a report that depend on the kind of control plane. `servers` defaults to those of `stats()`. */
+type ControlFields = Pick<
+  ProxyReport,
+  'bootId' | 'coveredSlots' | 'peers' | 'outages' | 'settingProblems'
+> &
+  Partial<Pick<NodeStats, 'servers'>>;
+
+/** Writes the reply to UMCTL REPORT. */
+export function writeProxyReport(
+  options: ProxyControlOptions,
+  table: RoutingTable,
+  { writer, session }: ControlCall,
+  fields: ControlFields,
+): void {
   if (options.getReportSource === undefined) return writeError(writer, 'Invalid sub command');
   const { stats, traffic, ...own } = options.getReportSource();
   const { families, errors, commands, latency } = stats.requests;
   const { user, system } = process.cpuUsage();
   const openFilesMax = readOpenFileLimit();
-  const partners = replication
-    .statuses()
-    .flatMap(({ desired }) => desired.peers.map(({ proxyAddress }) => proxyAddress));
   const report = encodeProxyReport({
     ...stats,
     ...own,
-    bootId: state.bootId,
+    ...fields,
     cluster: table.clusterName,
     epoch: table.epoch,
-    coveredSlots: state.clusterReplies.coveredCount(table),
-    peers: [...new Set([...getPeerAddresses(state.metadata), ...partners])],
-    outages: state.history.outages,
     threadCount: stats.threads.length,
     residentBytes: process.memoryUsage.rss(),
     cpuSeconds: (user + system) / 1e6,
@@ -94,12 +114,11 @@ export function writeReport(state: ControlState, { writer, session }: ControlCal
       .flatMap(({ recent = [] }) => recent)
       .map((row) => (session.isAdmin === true ? row : { ...row, user: '' })),
     latency,
-    servers: stats.servers.map((server) => ({
+    servers: (fields.servers ?? stats.servers).map((server) => ({
       ...server,
       slotRanges: findLocalRanges(table, [server.address]),
       traffic: readBackend(traffic, server.address),
     })),
-    settingProblems: replication.listServerSettings().flatMap(({ problems }) => problems),
   });
   writer.bulk(report);
 }

@@ -20,7 +20,7 @@ import {
   UNKNOWN_SUBCOMMAND,
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
-import { findDenial, getRequiredPermissions } from '../auth/authorize.ts';
+import { findDenial, getRequiredPermissions, isReportQuery } from '../auth/authorize.ts';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import { isTenantCommand } from '../auth/tenant-commands.ts';
 import { checkDiscoveredRules, checkUserRules } from '../auth/user-rules.ts';
@@ -59,7 +59,7 @@ const STREAMING_COMMANDS: ReadonlySet<number> = new Set([
 /** Checks the command that the scanner has just read, without side effects. */
 export function isAllowed(client: Client, scanner: RequestScanner, bytes: Buffer): boolean {
   const id = resolveCommand(bytes, scanner);
-  const required = getRequiredPermissions(id, bytes, scanner);
+  const required = getPermissions(client, id, scanner, bytes);
   const { principal } = client.session;
   if (!hasPermissions(principal, required) || hasUnsafeShebang(id, bytes, scanner)) return false;
   return checkUser(client, id, scanner, bytes) === null;
@@ -78,7 +78,7 @@ export function authorize(client: Client, scanner: RequestScanner, bytes: Buffer
   const isDelayable = (session.slowPath & SLOW_PATH.PAUSE) !== 0 || mayWait(id);
   session.delayedCommand = isDelayable ? copyArgs(scanner, bytes) : null;
   if (transaction !== null) {
-    transaction.permissions |= getRequiredPermissions(id, bytes, scanner);
+    transaction.permissions |= getPermissions(client, id, scanner, bytes);
     if (acl !== null) transaction.keepOriginal(copyArgs(scanner, bytes));
   }
   return null;
@@ -95,6 +95,17 @@ export function reauthorize(client: Client, args: readonly (Buffer | string)[]):
   return findError(client, resolveCommand(bytes, scanner), scanner, bytes, true);
 }
 
+/** Upstream mode has no control user, so the rules of the client's user decide who may read reports. */
+function getPermissions(
+  client: Client,
+  id: number,
+  scanner: RequestScanner,
+  bytes: Buffer,
+): number {
+  const isOpen = isReportQuery(id, bytes, scanner) && client.context.options.upstream !== null;
+  return isOpen ? PERMISSION.DATA : getRequiredPermissions(id, bytes, scanner);
+}
+
 function mayWait(id: number): boolean {
   return id >= 0 && (hasFlag(id, COMMAND_FLAG.BLOCKING) || STREAMING_COMMANDS.has(id));
 }
@@ -109,10 +120,14 @@ function findError(
   const { session } = client;
   const { principal, transaction } = session;
   const isProxyCommand = id === COMMAND_ID.UMCTL || id === COMMAND_ID.UMFORWARD;
-  if (isProxyCommand && client.context.options.upstream !== null) {
+  if (
+    isProxyCommand &&
+    client.context.options.upstream !== null &&
+    !isReportQuery(id, bytes, scanner)
+  ) {
     return unknownCommandReply(copyArgs(scanner, bytes));
   }
-  const required = getRequiredPermissions(id, bytes, scanner);
+  const required = getPermissions(client, id, scanner, bytes);
   const isExec = id === COMMAND_ID.EXEC && transaction !== null;
   // EXEC is authorized for everything that it runs, with the permissions of that moment.
   const error = findDenial(principal, isExec ? required | transaction.permissions : required);

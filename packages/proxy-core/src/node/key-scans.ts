@@ -76,7 +76,7 @@ export class KeyScans {
       const usage = tally.extrapolate(keyCount, step.value.datasetBytes);
       return ok({ ...usage, bigKeys: described.value });
     }
-    return err('INTERRUPTED', 'the proxy has left its cluster or is shutting down');
+    return err('INTERRUPTED', 'the servers have changed, or the proxy is shutting down');
   }
 
   async #describe(

@@ -11,7 +11,7 @@ import {
   MEASURE_PAGE,
   MEASURE_TAG,
 } from '../protocol/measure-scripts.ts';
-import type { Connector } from '../sockets/connector.ts';
+import type { ControlClientOptions } from '../sockets/connector.ts';
 import type { MeasuredKey } from '../stats/memory-tally.ts';
 
 /** Processing a batch blocks the event loop for about this long at a time. */
@@ -35,18 +35,24 @@ const OVERHEAD_FIELDS = [
 type StepOutcome = Outcome<SlotMemoryStep, ControlFailure>;
 type KeyListener = (key: Buffer, bytes: number) => void;
 
+interface ClientFactory {
+  createClient(options: ControlClientOptions & { address: NodeAddress }): RedisControlClient;
+}
+
 interface TypedKey extends MeasuredKey {
   readonly type: Buffer;
 }
 
 /** Measures the memory usage of the local servers' keys, in short steps that the caller chains with a cursor. */
 export class MemoryScanner {
-  readonly #connector: Connector;
+  readonly #connector: ClientFactory;
+  readonly #database: number;
   readonly #clock: Clock;
   /** The unfinished steps of each server. They take turns, so that concurrent scans do not add up to more load. */
   readonly #queues = new Map<NodeAddress, Promise<unknown>[]>();
 
-  constructor(connector: Connector, clock: Clock) {
+  constructor(connector: ClientFactory, clock: Clock, database = 0) {
+    this.#database = database;
     this.#connector = connector;
     this.#clock = clock;
   }
@@ -89,7 +95,11 @@ export class MemoryScanner {
     if (queue.length >= STEPS_MAX) return err('TOO_MANY_PENDING', 'too many scans are in progress');
     const timeouts = { connectTimeoutMs: TIMEOUT_MS, commandTimeoutMs: TIMEOUT_MS };
     const client = this.#connector.createClient({ address, ...timeouts });
-    const step = Promise.resolve(queue.at(-1)).then(() => work(client));
+    const step = Promise.resolve(queue.at(-1)).then(async () => {
+      const selected =
+        this.#database > 0 ? await client.call(['SELECT', `${this.#database}`]) : null;
+      return selected?.ok === false ? selected : work(client);
+    });
     this.#queues.set(address, queue);
     queue.push(step);
     const outcome = await step;

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { EPOCH_ZERO, type KeyReport, nextEpoch } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, type KeyReport, nextEpoch, type ServerState } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
-import { err, ok, type Outcome } from '@undermoon/runtime';
+import { ok, type Outcome } from '@undermoon/runtime';
 import { handleAclChange } from '../control/acl-changes.ts';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import { executeConfig } from '../control/config-command.ts';
@@ -11,14 +11,25 @@ import type {
   ProxyControlOptions,
   ReplyCallback,
 } from '../control/control-state.ts';
-import { collectTraffic, type KeyReportRequest } from '../control/key-stats-command.ts';
+import {
+  collectKeyReport,
+  handleKeyStats,
+  type KeyReportRequest,
+  type KeyStatsState,
+} from '../control/key-stats-command.ts';
+import { writeProxyReport } from '../control/node-report.ts';
 import type { ProxyControl } from '../control/proxy-control.ts';
 import { writeInfo } from '../control/proxy-info.ts';
 import { UserChanges } from '../control/user-changes.ts';
+import { KeyScans } from '../node/key-scans.ts';
+import { MemoryScanner } from '../node/memory-scanner.ts';
 import { REFRESH_TOPOLOGY } from '../request/refresh-topology.ts';
+import { hasLostSlots } from '../routing/blocked-slots.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import { getProxyRole } from '../stats/proxy-role.ts';
 import { NO_NODE_STATS, type NodeStats } from '../stats/stats-snapshot.ts';
+import { createUpstreamClient } from './server-identity.ts';
+import { fetchServerState } from './server-state.ts';
 import { buildUpstreamTable, UPSTREAM_NAME } from './upstream-table.ts';
 import type { UpstreamWatcher } from './upstream-watcher.ts';
 
@@ -31,8 +42,11 @@ export class UpstreamControl implements ProxyControl {
   readonly #options: ProxyControlOptions;
   readonly #watcher: UpstreamWatcher;
   readonly #users: UserChanges;
+  readonly #keyScans: KeyScans;
   readonly #listeners: ((table: RoutingTable) => void)[] = [];
   readonly #runId = randomBytes(20).toString('hex');
+  /** The query in flight, which concurrent reports share. */
+  #serverStates: Promise<ServerState[]> | null = null;
 
   /** @param watcher It must have been started. */
   constructor(options: ProxyControlOptions, watcher: UpstreamWatcher) {
@@ -40,6 +54,13 @@ export class UpstreamControl implements ProxyControl {
     this.#options = options;
     this.#watcher = watcher;
     this.#users = new UserChanges({ ...options, installUsers, listPeers: () => [] });
+    const { context } = watcher;
+    const scanner = new MemoryScanner(
+      { createClient: ({ address }) => createUpstreamClient(context, address) },
+      options.clock,
+      context.upstream.database,
+    );
+    this.#keyScans = new KeyScans(scanner, options.clock);
   }
 
   get isHealthy(): boolean {
@@ -56,9 +77,8 @@ export class UpstreamControl implements ProxyControl {
   }
 
   async collectKeyReport(request: KeyReportRequest): Promise<Outcome<KeyReport, string>> {
-    if (request.scanMs > 0) return err('REFUSED', 'upstream servers are not scanned');
-    const report = await collectTraffic(this.#options, this.table, request.includeNames);
-    return ok({ ...report, cluster: null });
+    const report = await collectKeyReport(this.#keyStatsState, request);
+    return report.ok ? ok({ ...report.value, cluster: null }) : report;
   }
 
   /** Builds the first table. Listeners get only the later ones. */
@@ -67,13 +87,17 @@ export class UpstreamControl implements ProxyControl {
     this.#users.onMetadata({ clusterName: UPSTREAM_NAME, epoch: EPOCH_ZERO });
     this.#updateTable();
     this.#watcher.onChange = () => {
+      const before = this.table;
       this.#updateTable();
+      // A cluster node rejects the keys that the last scan found if their slots have moved.
+      if (hasLostSlots(before, this.table)) this.#keyScans.stop();
       for (const listener of this.#listeners) listener(this.table);
     };
   }
 
   destroy(): void {
     this.#users.stop();
+    this.#keyScans.stop();
   }
 
   begin(args: readonly Buffer[], session: ControlSession, onReply: ReplyCallback): Buffer | null {
@@ -82,6 +106,10 @@ export class UpstreamControl implements ProxyControl {
       return null;
     }
     const writer = new RespWriter(session.protocol);
+    if (decodeArg(args, 0)?.toUpperCase() === 'UMCTL') {
+      void this.#report({ args, session, writer }).then(onReply);
+      return null;
+    }
     this.execute(args, session, writer);
     return writer.take();
   }
@@ -107,6 +135,27 @@ export class UpstreamControl implements ProxyControl {
       default:
         writeError(writer, `ERR unknown command '${name}'`);
     }
+  }
+
+  get #keyStatsState(): KeyStatsState {
+    const { table } = this;
+    return { options: this.#options, keyScans: this.#keyScans, table, metadata: table };
+  }
+
+  /** Handles UMCTL KEYSTATS and REPORT. The gate lets no other subcommand get here. */
+  async #report(call: ControlCall): Promise<Buffer> {
+    if (decodeArg(call.args, 1)?.toUpperCase() === 'KEYSTATS')
+      return handleKeyStats(this.#keyStatsState, call.args);
+    const { context, topology } = this.#watcher;
+    this.#serverStates ??= Promise.all(
+      topology.masters.map((master) => fetchServerState(context, master)),
+    );
+    const servers = await this.#serverStates;
+    this.#serverStates = null;
+    const coveredSlots = servers.reduce((sum, { slotCount }) => sum + slotCount, 0);
+    const fields = { bootId: this.#runId, coveredSlots, servers, peers: [], settingProblems: [] };
+    writeProxyReport(this.#options, this.table, call, fields);
+    return call.writer.take();
   }
 
   #updateTable(): void {

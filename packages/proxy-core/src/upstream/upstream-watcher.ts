@@ -38,6 +38,10 @@ export class UpstreamWatcher {
     this.#context = context;
   }
 
+  get context(): SourceContext {
+    return this.#context;
+  }
+
   /** `server`, `shards`, `cluster` or `sentinel`. */
   get kind(): string {
     if (this.#context.upstream.kind === 'sentinel') return 'sentinel';

@@ -229,6 +229,6 @@ test('reports hot keys and a cluster label in upstream mode', async () => {
   await using client = await RawClient.connect(proxy.address);
   await client.command('GET', 'key');
   expect((await proxy.keyStats()).hotKeys).toMatchObject([{ key: 'key', readsPerSecond: 1 }]);
-  await expect(proxy.keyStats({ scanMs: 1 })).rejects.toMatchObject({ code: 'SCAN_FAILED' });
+  expect((await proxy.keyStats({ scanMs: 1 })).memory).toMatchObject({ keyCount: 0 });
   expect(proxy.stats().cluster).toBe('upstream');
 });

@@ -1,0 +1,65 @@
+import type { NodeAddress, NodeMeta, ProxyReport } from '@undermoon/cluster-meta';
+
+import { sleep } from '../abort.ts';
+import { checkOptionNames, checkPositiveInteger, toAddress, toClusterName } from '../context.ts';
+import { AdminError } from '../errors.ts';
+import { buildProxy } from '../status/build-snapshot.ts';
+import { toObservation } from '../status/observe.ts';
+import { createProblem } from '../status/problem.ts';
+import { computeRates } from '../status/rates.ts';
+import { numberShards } from '../status/shards.ts';
+import { summarizeCluster } from '../status/summarize.ts';
+import type { ClusterView } from '../status/view.ts';
+import {
+  fetchUpstream,
+  UPSTREAM_PROXY_OPTIONS,
+  type UpstreamProxyOptions,
+} from '../upstream-proxy.ts';
+import type { MonitorOptions } from './cluster-monitor.ts';
+
+/**
+ * Like `ClusterMonitor`, for a proxy in upstream mode. Each view has one cluster named `upstream`, or a problem if the
+ * proxy does not reply. Resolves when the signal is aborted.
+ * @throws AdminError REFUSED if the first poll fails, INVALID_OPTION or INVALID_ARGUMENT
+ */
+export async function monitorUpstreamProxy(
+  options: UpstreamProxyOptions & MonitorOptions,
+): Promise<void> {
+  checkOptionNames(options, [...UPSTREAM_PROXY_OPTIONS, 'onUpdate', 'intervalMs']);
+  const { signal = new AbortController().signal, intervalMs = 1000, onUpdate } = options;
+  checkPositiveInteger('intervalMs', intervalMs);
+  const address = toAddress(options.proxy, 'proxy');
+  const view = { brokerError: null, pollIntervalMs: intervalMs, snapshot: null };
+  for (let before: ProxyReport | null = null; !signal.aborted; await sleep(intervalMs, signal)) {
+    try {
+      const { report, nodes } = await fetchUpstream(options);
+      const clusters = [summarize(address, nodes, before, report)];
+      before = report;
+      onUpdate({ ...view, time: Date.now(), clusters, problems: [] });
+    } catch (error) {
+      if (signal.aborted) return;
+      if (before === null || !(error instanceof AdminError)) throw error;
+      const details = { cluster: null, message: error.message, fix: 'Check that it is running' };
+      const problems = [createProblem('PROXY_UNREACHABLE', 'critical', address, details)];
+      onUpdate({ ...view, time: Date.now(), clusters: [], problems });
+    }
+  }
+}
+
+function summarize(
+  address: NodeAddress,
+  nodes: readonly NodeMeta[],
+  before: ProxyReport | null,
+  report: ProxyReport,
+): ClusterView {
+  const cluster = toClusterName('upstream');
+  const placement = { host: address, zone: null, replicaAddress: null, isDrained: false };
+  const assignment = { ...placement, address, cluster, nodes, desiredEpoch: report.epoch };
+  const proxy = buildProxy(assignment, {
+    layout: { clusters: new Map(), shards: numberShards(nodes) },
+    failures: { failed: new Set(), reported: new Set() },
+    proxies: new Map([[address, toObservation(report)]]),
+  });
+  const rates = computeRates(before, report);
+  return { ...summarizeCluster(cluster, [proxy], () => rates), migrations: [] };
+}
