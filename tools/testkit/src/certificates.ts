@@ -25,6 +25,8 @@ export interface IssuedCertificate {
 interface IssueOptions {
   /** Subject alternative names in OpenSSL syntax. Default: `IP:127.0.0.1,DNS:localhost`. */
   readonly altNames?: string;
+  /** Extended key usages. Default: `serverAuth,clientAuth`. */
+  readonly usages?: string;
   /** Default: 90. */
   readonly days?: number;
 }
@@ -61,7 +63,7 @@ export async function createAuthority(): Promise<TestAuthority> {
     const [certFile, keyFile, request] = [at(`${name}.pem`), at(`${name}.key`), at(`${name}.csr`)];
     await writeFile(
       at(`${name}.ext`),
-      `subjectAltName=${altNames}\nextendedKeyUsage=serverAuth,clientAuth\n`,
+      `subjectAltName=${altNames}\nextendedKeyUsage=${options.usages ?? 'serverAuth,clientAuth'}\n`,
     );
     const subject = ['-keyout', keyFile, '-out', request, '-subj', `/CN=${name}`];
     await run(openssl, ['req', '-new', ...newKey, ...subject]);

@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+import { silentLogger } from '@undermoon/runtime';
 import {
   freePort,
   keySlot,
@@ -155,6 +157,28 @@ describe('a stable cluster', () => {
       await call(client, 'SET', key, 'v');
       expect(await readPush(subscriber)).toEqual(['message', '__keyevent@0__:set', key]);
     }
+  });
+
+  test('needs no more permissions than the guide gives its user', async () => {
+    const guide = readFileSync(
+      new URL('../../../../docs/guides/upstream.md', import.meta.url),
+      'utf8',
+    );
+    const rule = /^ACL SETUSER proxy .*$/m.exec(guide)?.[0] ?? '';
+    for (const node of fixture.cluster.nodes) await callNode(node, ...rule.split(' '));
+    const warn = vi.fn<() => void>();
+    const upstream = `redis://proxy:password@${fixture.node(0).address}`;
+    const client = await fixture.connect(
+      await fixture.startProxy({ upstream, logger: { ...silentLogger, warn } }),
+    );
+    const [a, b, c, d] = createKeys();
+    const commands = `SADD ${a} x y, COPY ${a} ${b}, SINTER ${a} ${b}, SUNIONSTORE ${c} ${a} ${b},
+      SMOVE ${a} ${c} x, RENAME ${c} ${d}, RPUSH ${a}l x, BLMOVE ${a}l ${c}l LEFT LEFT 0,
+      MSETNX ${a}s 1 ${c}s 2, WAIT 0 0, DBSIZE, INFO, SLOWLOG GET, UMCTL KEYSTATS SCAN 1000`;
+    const replies = await pipeline(client, commands.split(/,\s+/));
+    expect(replies.filter((reply) => String(reply).startsWith('-'))).toEqual([]);
+    expect(JSON.stringify(warn.mock.calls)).not.toContain('permissions');
+    for (const node of fixture.cluster.nodes) expect(await callNode(node, 'ACL', 'LOG')).toBe('');
   });
 
   test('supports RESP3 and client tracking', async () => {
