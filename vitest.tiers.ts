@@ -94,6 +94,7 @@ const LONG_TESTS = [
   'tools/e2e/test/proxy-only-faults.test.ts',
   'tools/e2e/test/rebalance.test.ts',
   'tools/e2e/test/manual-setup.test.ts',
+  'apps/undermoon/test/upstream.test.ts',
   'tools/e2e/test/reliable-queue.test.ts',
   'tools/e2e/test/upgrade-resume.test.ts',
 ];

@@ -45,7 +45,7 @@ export class LoginRefresher {
     const { signal } = call;
     const cancel = clock.after(CALL_TIMEOUT_MS, () => call.abort(new Error('it timed out')));
     const result = await new Promise<UpstreamCredentials>((resolve, reject) => {
-      signal.addEventListener('abort', () => reject(signal.reason));
+      signal.addEventListener('abort', () => reject(new Error(getErrorMessage(signal.reason))));
       Promise.resolve(upstreamCredentials({ signal })).then(resolve, reject);
     }).finally(cancel);
     signal.throwIfAborted();

@@ -8,7 +8,7 @@ import type { SourceContext, Topology } from './topology-source.ts';
 const ALWAYS = `ping, info, client|id, client|unblock 0, command|info, script|exists 0, script|load 0,
   setrange K -1 0, publish K 0, psubscribe *, slowlog|get`;
 const ACROSS_SLOTS = `dump K, restore K 0 0, pttl K, exists K, unlink K, rename K K, lmove K K 0 0,
-  smove K K 0, memory|usage K, eval 0 0`;
+  smove K K 0, hincrby K 0 K, hgetall K, hdel K 0, memory|usage K, eval 0 0`;
 const IN_CLUSTER = 'asking, function|restore 0';
 const FOR_SCRIPT_USERS = 'acl|setuser K 0, acl|deluser K, acl|users';
 

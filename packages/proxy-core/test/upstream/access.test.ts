@@ -100,7 +100,7 @@ test('reports key names only to users who may read all keys', async () => {
   const proxy = await useProxy({
     upstream: `redis://${redis.address}/3`,
     password: 'secret',
-    authenticate: () => ({ user: 'tenant', prefix: 'tenant:', rules: '+@all ~*' }),
+    authenticate: () => ({ user: 'tenant', keyPrefix: 'tenant:', rules: '+@all ~*' }),
   });
   const [admin, send] = [await useClient(proxy), await useClient(proxy)];
   expect(await send('UMCTL', 'REPORT')).toMatch(/^-NOAUTH/);

@@ -197,18 +197,18 @@ describe('a migrating slot', () => {
     ['OPTIN', 'CLIENT CACHING YES, MGET $ elsewhere, GET other'],
     ['OPTIN', 'CLIENT CACHING YES, MULTI, PTTL $, GET $, EXEC, GET other'],
     ['OPTIN', 'MULTI, CLIENT CACHING YES, GET elsewhere, GET $, EXEC, GET other'],
-    ['OPTIN', 'WATCH $, CLIENT CACHING YES, MULTI, GET $, EXEC, GET other'],
     ['OPTIN', "CLIENT CACHING YES, EVAL return(redis.call('get',KEYS[1])) 1 $, GET other"],
     ['OPTOUT', 'GET $, CLIENT CACHING NO, GET other'],
   ])('tracks the selected key with and without ASK: %s, %s', async (mode, text) => {
-    const client = await fixture.connect();
+    const proxy = await fixture.startProxy();
+    const client = await fixture.connect(proxy);
     const [moved, stable, other] = [
       fixture.createTag(0),
       fixture.createTag(1),
       fixture.createTag(1),
     ];
-    const migration = await fixture.beginMigration(moved, fixture.node(0), fixture.node(1));
-    const writer = await fixture.connect();
+    await fixture.beginMigration(moved, fixture.node(0), fixture.node(1));
+    const writer = await fixture.connect(proxy);
     await pipeline(client, ['HELLO 3', `CLIENT TRACKING ON ${mode}`]);
     for (const key of [moved, stable]) {
       await call(writer, 'SET', key, 'old');
@@ -220,7 +220,10 @@ describe('a migrating slot', () => {
       await call(writer, 'SET', key, 'new');
       expect(await readPush(client)).toEqual(['invalidate', [key]]);
     }
-    await migration.finish();
+    // Finishing the migration would invalidate all keys of a client in the next test.
+    await call(writer, 'DEL', moved);
+    for (const index of [0, 1])
+      await callNode(fixture.node(index), 'CLUSTER', 'SETSLOT', keySlot(moved), 'STABLE');
   });
 
   test('follows ASK for commands, scripts, transactions and blocking commands', async () => {

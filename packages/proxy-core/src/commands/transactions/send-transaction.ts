@@ -56,9 +56,7 @@ function send(client: Client, transaction: Transaction, route: Route): boolean {
   const { group, backend } = route;
   for (const digest of transaction.scripts) ensureScriptLoaded(client, group, backend, digest);
   const write = (): boolean => writeCommands(client, transaction, route);
-  const { context, tracking } = client;
-  const run = (): boolean => context.mirrors.runAs(backend, transaction.userTag, write, true);
-  return tracking !== null && route.isAsking ? tracking.trackAll(group, run) : run();
+  return client.context.mirrors.runAs(backend, transaction.userTag, write, true);
 }
 
 function writeCommands(
