@@ -184,19 +184,20 @@ test.each(['', 'default:any@'])(
     const proxy = await useProxy({ upstream, backendWaitMs: 300 });
     const [send, other] = await Promise.all([useClient(proxy), useClient(proxy)]);
     const atMaxClients = matching(/^-ERR maxclients reached /);
-    const incrementBoth = async (): Promise<unknown> => {
+    const queueIncrements = async (): Promise<void> => {
       for (const args of [['MULTI'], ['INCR', 'b'], ['INCR', 'a']]) await send(...args);
-      return send('EXEC');
     };
     await full('CONFIG', 'SET', 'maxclients', '1');
     await full('CLIENT', 'KILL', 'TYPE', 'normal');
     await expect.poll(() => send('GET', 'b')).toEqual(atMaxClients);
     await expect.poll(() => send('GET', 'a')).toBeNull();
-    expect(await incrementBoth()).toEqual([atMaxClients, 1]);
+    await queueIncrements();
+    expect(await send('EXEC')).toEqual([atMaxClients, 1]);
 
     // If the other part is lost afterwards, the client must not conclude that nothing ran.
+    await queueIncrements();
     await healthy('CLIENT', 'PAUSE', '60000', 'WRITE');
-    const reply = incrementBoth();
+    const reply = send('EXEC');
     await expect.poll(() => healthy('INFO', 'clients')).toMatch(/^blocked_clients:1/m);
     await expect.poll(() => other('GET', 'b')).toEqual(atMaxClients);
     await healthy('CLIENT', 'KILL', 'TYPE', 'normal');
