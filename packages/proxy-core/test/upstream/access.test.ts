@@ -117,5 +117,5 @@ test('reports key names only to users who may read all keys', async () => {
   }
   await admin('MULTI');
   await admin('UMCTL', 'REPORT');
-  expect(await admin('EXEC')).toMatch(/^-EXECABORT/);
+  expect(await admin('EXEC')).toEqual([expect.stringContaining('"cluster":"upstream"')]);
 });
