@@ -67,6 +67,7 @@ const LONG_TESTS = [
   'packages/local-cluster/test/tour-workload.test.ts',
   'packages/proxy-core/test/migration/random-migrations.test.ts',
   'packages/proxy-core/test/threads/standalone-swap.test.ts',
+  'packages/proxy-core/test/upstream/failovers.test.ts',
   'tools/bench/test/allocation.test.ts',
   'tools/e2e/test/steady-state.test.ts',
   // The full tier starts a cluster from the tarballs of these three commands.

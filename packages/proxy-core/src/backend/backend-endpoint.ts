@@ -1,7 +1,9 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { BackendKind } from '../routing/backend-kind.ts';
 import type { Connector } from '../sockets/connector.ts';
+import type { ConnectTarget } from '../sockets/transport.ts';
 import type { BackendCredentials } from './backend-handshake.ts';
+import { removeTag } from '../routing/address-tag.ts';
 
 /** How to connect and log in to a backend. */
 export interface BackendEndpoint {
@@ -18,6 +20,8 @@ export interface BackendEndpoint {
   readonly kind: BackendKind;
   /** Set in upstream mode: the server has other clients too, and may be a replica. */
   readonly isExternal?: boolean;
+  /** Set if new connections to the address may reach another server than the open ones. See `AddressFollower`. */
+  readonly canMove?: boolean;
   /** The database to select in the handshake. Default: 0. */
   readonly database?: number;
   /** An optional command to send in the handshake of each connection. An error reply to it is ignored. */
@@ -27,4 +31,15 @@ export interface BackendEndpoint {
    * `null` for other proxies.
    */
   readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
+}
+
+/** Returns where a connection to a backend goes. */
+export function getConnectTarget(
+  options: Pick<BackendEndpoint, 'connector' | 'socketPath'> & {
+    readonly address: NodeAddress;
+    readonly connectTimeoutMs: number;
+  },
+): ConnectTarget {
+  const { connector, address, socketPath, connectTimeoutMs } = options;
+  return connector.getTarget(removeTag(address), socketPath, connectTimeoutMs);
 }

@@ -5,6 +5,7 @@ import type { BackendEndpoint } from './backend-endpoint.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ServerGates } from './server-gate.ts';
 import type { BackendStats } from '../stats/proxy-stats.ts';
+import { removeTag } from '../routing/address-tag.ts';
 
 export interface BackendPoolOptions extends Omit<
   BackendOptions,
@@ -18,7 +19,11 @@ export interface BackendPoolOptions extends Omit<
 /** The shared connections to one Redis server: a fixed number per protocol version, each opened on first use. */
 export class BackendGroup {
   readonly address: NodeAddress;
+  /** The address without its tag, for statistics and tracing. */
+  readonly name: NodeAddress;
   readonly isProxy: boolean;
+  /** The replicas that serve the reads of this upstream master. */
+  replicas: readonly BackendGroup[] = [];
   /** True if the server has lost all its slots. Its connections fail as soon as a reply is overdue. */
   isFormerMaster = false;
   /** True once a redirect to the server has been followed. It may then have writes even without owning a slot. */
@@ -41,6 +46,7 @@ export class BackendGroup {
 
   constructor(loop: DataLoop, address: NodeAddress, options: BackendPoolOptions) {
     this.address = address;
+    this.name = removeTag(address);
     this.#loop = loop;
     const endpoint = options.getEndpoint(address);
     this.isProxy = endpoint.kind.speaksUmctl;
@@ -202,7 +208,7 @@ export function getBackendStats(group: BackendGroup): BackendStats {
   const isDown = connections.some((connection) => connection.hasFailedToConnect);
   const unconnected = states.has('connecting') ? 'connecting' : 'idle';
   return {
-    address: group.address,
+    address: group.name,
     isProxy: group.isProxy,
     state: states.has('ready') ? 'up' : isDown ? 'down' : unconnected,
     connectionCount: connections.filter((connection) => connection.state === 'ready').length,

@@ -184,6 +184,11 @@ export class DedicatedPool {
     return this.#getAuxiliary(this.#controls, address);
   }
 
+  /** Checks whether a connection is to an upstream server that has left the routing table. */
+  isReplaced({ address, connection }: DedicatedConnection): boolean {
+    return connection.options.isExternal === true && !this.#addresses.has(address);
+  }
+
   /**
    * Returns a connection that can be opened while a script blocks the server, for commands such as SCRIPT KILL. It
    * selects no database and checks no run ID, because a busy server rejects SELECT and INFO, so it must not be used
@@ -262,7 +267,8 @@ export class DedicatedPool {
   tick(late: Set<NodeAddress>): void {
     for (const entry of iterateSnapshot(this.#reserved)) {
       entry.connection.tick();
-      if (isLate(entry)) late.add(entry.address);
+      if (!entry.holder.isBlocking && this.isReplaced(entry)) entry.connection.failIfLate();
+      else if (isLate(entry)) late.add(entry.address);
       entry.holder.onTick?.();
     }
     this.#tickAuxiliary(this.#controls, late);
@@ -364,6 +370,10 @@ export class DedicatedPool {
       // The sinks are notified next. If they retry, they must get another connection.
       connection.drain();
     };
+    // Once the address has moved, CLIENT UNBLOCK reaches this server only on a connection that is already open.
+    if (connection.options.canMove === true && this.control(address).state === 'idle') {
+      sendTextCommand(this.control(address), ['PING']);
+    }
     sendTextCommand(connection, ['CLIENT', 'ID'], (text) => {
       // Without a handshake, a server that rejects the connection does so in place of this reply.
       if (text?.startsWith('-') === true) connection.rejection = text.slice(1);

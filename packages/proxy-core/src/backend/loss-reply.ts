@@ -7,10 +7,12 @@ import {
   unknownOutcomeReply,
   unreachableReply,
 } from '../protocol/failure-replies.ts';
+import { removeTag } from '../routing/address-tag.ts';
 
 /** Builds the error for a client whose command will get no reply from the backend. */
 export function lossReply(source: BackendConnection, loss: BackendLoss): Buffer {
-  const { address, gate, kind, isDedicated } = source.options;
+  const { gate, kind, isDedicated } = source.options;
+  const address = removeTag(source.options.address);
   const isServerFull = !kind.speaksUmctl && source.rejection.startsWith(MAX_CLIENTS_ERROR);
   // A shared connection can also fail commands that it had sent on an earlier socket.
   if (isServerFull && (isDedicated || loss === 'unreachable')) return serverFullReply(address);

@@ -17,7 +17,10 @@ export function unblockClient(
   callback: TextCallback,
 ): void {
   dedicated.onceClientId((serverId) => {
-    if (serverId === 0 || dedicated.isLost) callback(null, 'unreachable');
+    const hasMoved = dedicated.connection.options.canMove === true && pool.isReplaced(dedicated);
+    // On the new server, the ID belongs to another client.
+    const isOutOfReach = hasMoved && pool.control(dedicated.address).state !== 'ready';
+    if (serverId === 0 || dedicated.isLost || isOutOfReach) callback(null, 'unreachable');
     else {
       const args = ['CLIENT', 'UNBLOCK', String(serverId), reason];
       sendTextCommand(pool.control(dedicated.address), args, callback);

@@ -12,6 +12,7 @@ import type { BackendLoss, FailedReply } from '../backend/lost-replies.ts';
 import type { Client } from '../request/context.ts';
 import type { PendingInput } from './pending-input.ts';
 import { PushQueue, type PushTarget } from './push-queue.ts';
+import { checkForDemotion } from '../request/refresh-topology.ts';
 
 const ERROR_MARKER = 0x2d;
 
@@ -184,6 +185,7 @@ export abstract class ClientReplies
     // An error is always delivered on its own, but the rest of another reply can start with the same byte.
     if (bytes[start] === ERROR_MARKER && !(order === null ? this.#isCut : order.isCutAt(source))) {
       this.meter.countError(bytes, start, end, source);
+      checkForDemotion(this.context, source, bytes, start);
     }
     if (order === null) {
       this.context.loop.output.append(this, bytes, start, end);

@@ -108,7 +108,7 @@ export function passesPlugins(
   }
   client.pluginCall = null;
   if (isObserved) {
-    call.noteServer(client.context.groups[target]?.address);
+    call.noteServer(client.context.groups[target]?.name);
     attachTap(client).expect(call);
   } else client.tap?.expect(null);
   return true;

@@ -5,6 +5,7 @@ import type { Client } from '../request/context.ts';
 import { getServerKind } from '../routing/backend-kind.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import { SLOW_PATH } from '../session/session.ts';
+import { getTag } from '../routing/address-tag.ts';
 
 /** A pipeline that never drains is made to after this many keys, which also returns it to the fast path. */
 const CHECKED_KEYS_MAX = 4096;
@@ -26,7 +27,11 @@ export function needsOrderChecks(table: RoutingTable): boolean {
 /** Parks the client and returns `true` if its command spans slots or servers and earlier ones are in flight. */
 export function waitsForEarlierCommands(client: Client): boolean {
   const { context, session } = client;
-  if (!needsOrderChecks(context.table) || session.transaction !== null) return false;
+  return needsOrderChecks(context.table) && session.transaction === null && waitsForReplies(client);
+}
+
+/** Parks the client and returns `true` if it has commands in flight. */
+export function waitsForReplies(client: Client): boolean {
   if (client.pendingReplies === 0) return false;
   client.park();
   client.afterReplies(() => client.unpark());
@@ -76,9 +81,11 @@ function overlaps({ byKey }: MultiKeyCommands, keys: readonly string[]): boolean
 /**
  * Makes clients wait for their commands in flight before they use a new routing table. A command that the former
  * owner of a slot is about to redirect would otherwise be overtaken by one sent directly to the new owner.
+ * Likewise, after an address has moved, some of its former connections may lead to the new server too.
  */
 export function drainBeforeTable(table: RoutingTable, clients: Iterable<Client>): void {
-  if (!needsOrderChecks(table)) return;
+  if (!needsOrderChecks(table) && table.localNodes.every((node) => getTag(node) === undefined))
+    return;
   for (const client of clients) {
     if (client.pendingReplies > 0 && client.blocked === null) client.afterReplies(doNothing);
   }

@@ -4,6 +4,7 @@ import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { forwardSampled } from './timed-call.ts';
+import { findReadReplica } from './replica-reads.ts';
 
 /** Sends the `count` commands in `bytes[start, end)` to the server with index `target`. */
 export function forwardRun(
@@ -32,10 +33,14 @@ export function forwardRun(
  * Sends one command. If the client watches keys on that server, the command uses the WATCH connection to stay in
  * order.
  */
-export function forwardOne(client: Client, { bytes, start, end }: Span, target: number): void {
+export function forwardOne(client: Client, span: Span, target: number): void {
+  const { bytes, start, end } = span;
   const { watching, tracking, context } = client;
-  client.tap?.noteServer(context.groups[target]!.address);
-  const isWatched = watching !== null && watching.address === context.groups[target]!.address;
+  const master = context.groups[target]!;
+  const replica = findReadReplica(client, master);
+  client.tap?.noteServer((replica ?? master).name);
+  if (replica !== null) return forwardSampled(client, replica, span, 1);
+  const isWatched = watching !== null && watching.address === master.address;
   // With key tracking, all of the client's commands use that connection anyway.
   if (isWatched && tracking === null) {
     if (forwardOver(client, watching.connection, bytes, start, end, 1)) return;

@@ -442,6 +442,13 @@ export const PROXY_OPTIONS = {
     unit: 'milliseconds',
     doc: 'Maximum time that commands are held during a Sentinel failover. If no replica has been promoted by then, they go to the old master again.',
   },
+  upstreamReadFrom: {
+    type: 'enum',
+    group: 'Upstream',
+    default: 'master',
+    values: ['master', 'prefer-replica', 'nearest'],
+    doc: 'Policy for reads from a Sentinel group or a Redis Cluster. `prefer-replica` spreads clients over the connected replicas. `nearest` uses the master or replica with the shortest round trip. Replicas can return stale data.',
+  },
   upstreamScriptUsers: {
     type: 'bool',
     group: 'Upstream',

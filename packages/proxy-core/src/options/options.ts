@@ -189,6 +189,9 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
   if (table.announceStandaloneAddress !== null && !hasStandaloneClients) {
     throw invalid('announceStandaloneAddress', 'requires standaloneAddress or upstream');
   }
+  if (table.upstreamReadFrom !== 'master' && table.upstream === null) {
+    throw invalid('upstreamReadFrom', 'requires upstream');
+  }
   if (table.tlsAuthClientsUser !== 'off' && (input.tls?.authClients ?? 'no') === 'no') {
     throw invalid('tlsAuthClientsUser', 'requires tls_auth_clients "optional" or "yes"');
   }

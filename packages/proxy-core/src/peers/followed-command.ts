@@ -38,6 +38,7 @@ import { sendAsUser } from '../forwarding/send-as-user.ts';
 import { findUserTag } from '../protocol/script-user.ts';
 import { sendAsking } from '../backend/reply-text.ts';
 import { ENVELOPE_SIZE, unwrapScriptReply, wrapScript } from './script-envelope.ts';
+import { toRoutingSlot } from '../forwarding/shard-slots.ts';
 
 /**
  * Checks whether an error that looks like a redirect could also be the result of the command. See
@@ -65,6 +66,7 @@ export function followCommand(
   { command, redirection }: RedirectedRequest,
   onReply: ReplyCallback,
 ): void {
+  if (source.options.kind.fallsBackToMaster) return sendToSlotOwner(client, command, onReply);
   const { redirects } = client.context;
   const slot = redirection.slot ?? findCommandSlot(client.context, command);
   if (slot < 0) {
@@ -79,7 +81,7 @@ export function followCommand(
 
 /** Sends a single-slot command to the current owner of its slot. */
 export function sendToSlotOwner(client: Client, command: Buffer, onReply: ReplyCallback): void {
-  const slot = findCommandSlot(client.context, command);
+  const slot = toRoutingSlot(client.context, findCommandSlot(client.context, command));
   client.context.redirects.again(new FollowedCommand(client, command, slot, onReply));
 }
 

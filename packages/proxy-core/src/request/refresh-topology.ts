@@ -1,3 +1,5 @@
+import type { BackendConnection } from '../backend/backend-connection.ts';
+import { sendOnce } from '../backend/reply-text.ts';
 import type { ProxyContext } from './context.ts';
 
 /**
@@ -6,7 +8,9 @@ import type { ProxyContext } from './context.ts';
  */
 export const REFRESH_TOPOLOGY = 'REFRESH-TOPOLOGY';
 
-/** The tick of each event loop's last request. */
+const READONLY = '-READONLY ';
+
+/** The tick of the last request of each event loop or connection. */
 const requestedAtMs = new WeakMap<object, number>();
 
 /** Has the topology of the upstream checked, at most once per tick. Does nothing without an upstream. */
@@ -14,4 +18,25 @@ export function refreshTopology({ options, loop, admin }: ProxyContext): void {
   if (options.upstream === null || requestedAtMs.get(loop) === loop.nowMs) return;
   requestedAtMs.set(loop, loop.nowMs);
   admin.execute([REFRESH_TOPOLOGY], () => undefined);
+}
+
+/** Has the topology checked because a connection to the master at `address` leads to a replica. */
+export function reportDemotion({ admin }: ProxyContext, address: string): void {
+  admin.execute([REFRESH_TOPOLOGY, address], () => undefined);
+}
+
+/** Reports a demotion if the error at `start` is READONLY. A script can forge that, so the server is asked for its role. */
+export function checkForDemotion(
+  context: ProxyContext,
+  source: BackendConnection,
+  bytes: Buffer,
+  start: number,
+): void {
+  const { isExternal, address } = source.options;
+  if (isExternal !== true || requestedAtMs.get(source) === context.loop.nowMs) return;
+  if (bytes.toString('latin1', start, start + READONLY.length) !== READONLY) return;
+  requestedAtMs.set(source, context.loop.nowMs);
+  sendOnce(source, ['HELLO'], (reply) => {
+    if (reply?.includes('\r\nreplica\r\n') === true) reportDemotion(context, address);
+  });
 }

@@ -21,6 +21,8 @@ export interface BackendKind {
   readonly needsPermit: boolean;
   /** Its subscribers also get the messages that are published on the other backends. */
   readonly sharesMessages: boolean;
+  /** It gets only reads, and its master runs those that it rejects or does not answer. */
+  readonly fallsBackToMaster: boolean;
 }
 
 const SERVER: BackendKind = {
@@ -33,12 +35,15 @@ const SERVER: BackendKind = {
   isAlwaysResponsive: false,
   needsPermit: true,
   sharesMessages: false,
+  fallsBackToMaster: false,
 };
 
 /** The kinds of Redis server: without cluster mode, or a master of a Redis Cluster. */
 export type ServerKindName = 'server' | 'clusterNode';
 
-export const BACKEND_KINDS: Readonly<Record<ServerKindName | 'proxy', BackendKind>> = {
+export const BACKEND_KINDS: Readonly<
+  Record<ServerKindName | 'readReplica' | 'proxy', BackendKind>
+> = {
   server: SERVER,
   clusterNode: {
     ...SERVER,
@@ -48,6 +53,7 @@ export const BACKEND_KINDS: Readonly<Record<ServerKindName | 'proxy', BackendKin
     needsPermit: false,
     sharesMessages: true,
   },
+  readReplica: { ...SERVER, redirects: true, needsPermit: false, fallsBackToMaster: true },
   proxy: {
     ...SERVER,
     redirects: true,

@@ -30,6 +30,7 @@ const NOT_SERVED: readonly Buffer[] = [REPLY_SLOT_DOWN, errorReply('ERR_CLUSTER_
 const NODE_REDIRECT = /^-((MOVED|ASK) (\d{1,5}) (\S{1,300}))\r\n$/;
 // A master that becomes a replica ends its blocking commands with UNBLOCKED.
 const NODE_REJECTION = /^-((?:(CLUSTERDOWN|LOADING|MASTERDOWN)|TRYAGAIN|UNBLOCKED force) .*)\r\n$/;
+const REPLICA_REJECTION = /^-(?:MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOWN|BUSY|NOPERM) /;
 
 /**
  * Parses a reply. Returns `null` if it is not a redirect.
@@ -38,6 +39,9 @@ const NODE_REJECTION = /^-((?:(CLUSTERDOWN|LOADING|MASTERDOWN)|TRYAGAIN|UNBLOCKE
  */
 export function parseRedirection(reply: Buffer, kind?: BackendKind): Redirection | null {
   if (kind?.redirects === false) return null;
+  if (kind?.fallsBackToMaster === true) {
+    return isError(reply) && REPLICA_REJECTION.test(reply.toString('latin1')) ? NO_OWNER : null;
+  }
   if (kind?.redirectsPerCommand === true) return parseNodeRedirection(reply);
   if (NOT_SERVED.some((error) => error.equals(reply))) return NO_OWNER;
   // Most errors are not redirects, so rule them out before decoding the reply.

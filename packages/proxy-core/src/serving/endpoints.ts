@@ -6,6 +6,7 @@ import { findServerCredentials } from '../options/upstream-option.ts';
 import { REDIRECT_COMMAND } from '../peers/redirect-request.ts';
 import { BACKEND_KINDS, type BackendKind } from '../routing/backend-kind.ts';
 import type { Network } from './network.ts';
+import { getTag, removeTag } from '../routing/address-tag.ts';
 
 interface EndpointParts {
   readonly options: ProxyOptions;
@@ -19,8 +20,10 @@ export function createServerEndpoint(
 ): BackendEndpoint {
   const { upstream } = options;
   const credentials =
-    (upstream && findServerCredentials(upstream, address)) ?? network.servers.credentials;
+    (upstream && findServerCredentials(upstream, removeTag(address))) ??
+    network.servers.credentials;
   const logins = credentials === null ? [] : [credentials];
+  const isReplica = getTag(address) === 'replica';
   return {
     connector: network.servers,
     socketPath: options.backendSocketPath,
@@ -28,8 +31,9 @@ export function createServerEndpoint(
     expiringLogin: options.upstreamLogin,
     isExternal: upstream !== null,
     database: upstream?.database ?? 0,
-    kind,
-    request: null,
+    canMove: upstream !== null && upstream.kind !== 'sentinel' && !kind.redirects,
+    kind: isReplica ? BACKEND_KINDS.readReplica : kind,
+    request: isReplica && kind.redirects ? ['READONLY'] : null,
     getExpectedRunId: null,
   };
 }

@@ -106,7 +106,12 @@ export class PortContexts {
     this.peers = new Set([...getPeerAddresses(routes), ...table.slotlessPeers]);
     this.serverKind = getServerKind(table);
     const addresses = [...fullTable.localNodes, ...(table.replicas?.nodes ?? [])];
-    const groups = retain(addresses);
+    const readAddresses = table.readReplicas.flat();
+    const groups = [...retain([...addresses, ...readAddresses])];
+    const readGroups = groups.splice(addresses.length);
+    for (const [i, group] of groups.entries()) {
+      group.replicas = readGroups.splice(0, table.readReplicas[i]?.length ?? 0);
+    }
     setServers(standalone, standaloneTable, groups.slice(0, standaloneTable.localNodes.length));
     setServers(this.#forwarding, fullTable, groups.slice(0, fullTable.localNodes.length));
     setServers(this.#redirecting, table, groups.slice(0, table.localNodes.length));
@@ -122,7 +127,7 @@ export class PortContexts {
       setServers(cluster, table, replicaGroups);
     this.#updateReplicaPort(table, replicaGroups);
     this.#splitByStandalone(isSplitting);
-    return [...addresses, ...table.slotlessPeers];
+    return [...addresses, ...readAddresses, ...table.slotlessPeers];
   }
 
   /**

@@ -43,6 +43,10 @@ export const SLOW_PATH = {
   PLUGIN: 1024,
   /** Multi-key commands may be in flight to a Redis Cluster node. See `command-order.ts`. */
   KEY_ORDER: 65_536,
+  /** Reads may go to the replicas of an upstream. See `replica-reads.ts`. */
+  READ_POLICY: 131_072,
+  /** The current command and all commands in flight are reads that such a replica may serve. */
+  ONLY_READS: 262_144,
 } as const;
 
 /** An `SMIGRATING` or `SMIGRATED` push. */
@@ -281,7 +285,12 @@ export class Session {
 
   /** `true` if the client can move to another event loop, because `snapshot` captures its entire state. */
   get isMovable(): boolean {
-    const movable = SLOW_PATH.READONLY | SLOW_PATH.NAMESPACE | SLOW_PATH.KEY_ORDER;
+    const movable =
+      SLOW_PATH.READONLY |
+      SLOW_PATH.NAMESPACE |
+      SLOW_PATH.KEY_ORDER |
+      SLOW_PATH.READ_POLICY |
+      SLOW_PATH.ONLY_READS;
     const isOrdinary = (this.slowPath & ~movable) === 0 && !this.isPeerLink;
     return isOrdinary && !this.isMonitor && this.subscriptions === null;
   }

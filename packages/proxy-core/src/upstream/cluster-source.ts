@@ -1,19 +1,12 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import type { RedisControlClient } from '@undermoon/resp/node';
-import type { CancelTimer } from '@undermoon/runtime';
 import { applyView, type Claims, hasSlots, listContested } from './cluster-owners.ts';
 import { type ClusterNode, type ClusterView, parseClusterView } from './cluster-view.ts';
-import {
-  createUnavailableError,
-  createUpstreamClient,
-  describeFailure,
-} from './server-identity.ts';
+import { createUnavailableError, describeFailure, UpstreamClients } from './server-identity.ts';
 import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
+import { Poller } from './poller.ts';
 
-const POLL_INTERVAL_MS = 1000;
-/** Minimum time between two checks, however many redirects arrive. */
-const DEBOUNCE_MS = 50;
+const POLL = { intervalMs: 1000, debounceMs: 50 };
 /** Unreachable nodes get their turn again after at most this many checks. */
 const RETRY_AFTER_CHECKS = 30;
 const NO_SLOTS =
@@ -22,61 +15,50 @@ const NO_SLOTS =
 /** Follows the topology of a Redis Cluster. Each check starts at another node. */
 export class ClusterSource implements TopologySource {
   readonly #context: SourceContext;
-  readonly #clients = new Map<NodeAddress, RedisControlClient>();
+  readonly #clients: UpstreamClients;
+  readonly #poller: Poller;
   /** The nodes whose last query failed. They are queried last. */
   readonly #unreachable = new Set<NodeAddress>();
+  /** Masters that lost their slots while unreachable. They are left out, so that no client keeps waiting for them. */
+  readonly #replaced = new Set<NodeAddress>();
   #masters: readonly ClusterNode[] = [];
   /** The last view that was used. Its nodes take the place of seeds that have left the cluster. */
   #view: ClusterView = [];
   #onTopology: (topology: Topology) => void = () => undefined;
   #turn = 0;
-  #cancelTimer: CancelTimer | null = null;
-  #isChecking = true;
-  #isRequested = false;
   #isFailing = false;
-  #isStopped = false;
 
   constructor(context: SourceContext) {
     this.#context = context;
+    // A frozen node must not delay the news of its own failover for long.
+    const commandTimeoutMs = context.options.backendConnectTimeoutMs;
+    this.#clients = new UpstreamClients(context, { commandTimeoutMs });
+    this.#poller = new Poller(context.options.clock, POLL, () => this.#poll());
   }
 
   async start(onTopology: (topology: Topology) => void): Promise<void> {
     this.#onTopology = onTopology;
     const problems = await this.#check();
     if (problems !== null) throw createUnavailableError(problems);
-    this.#schedule();
+    this.#poller.start();
   }
 
   refresh(): void {
-    if (this.#isRequested) return;
-    this.#isRequested = true;
-    if (!this.#isChecking) this.#schedule();
+    this.#poller.request();
   }
 
   stop(): void {
-    this.#isStopped = true;
-    this.#cancelTimer?.();
-    this.#closeClients(new Set());
-  }
-
-  #schedule(): void {
-    this.#cancelTimer?.();
-    this.#isChecking = false;
-    if (this.#isStopped) return;
-    const delayMs = this.#isRequested ? DEBOUNCE_MS : POLL_INTERVAL_MS;
-    this.#cancelTimer = this.#context.options.clock.after(delayMs, () => void this.#poll());
+    this.#poller.stop();
+    this.#clients.retain([]);
   }
 
   async #poll(): Promise<void> {
-    this.#isChecking = true;
-    this.#isRequested = false;
     const problems = await this.#check();
-    if (problems !== null && !this.#isFailing && !this.#isStopped) {
+    if (problems !== null && !this.#isFailing && !this.#poller.isStopped) {
       const fields = { problems: problems.slice(0, 3) };
       this.#context.options.logger.warn(fields, 'cannot refresh the Redis Cluster topology');
     }
     this.#isFailing = problems !== null;
-    this.#schedule();
   }
 
   /** Updates the topology. Returns one problem per node if none of them has a usable view, or else `null`. */
@@ -129,9 +111,8 @@ export class ClusterSource implements TopologySource {
 
   /** Returns a node's view, or why it could not be fetched. */
   async #fetchView(address: NodeAddress): Promise<ClusterView | string> {
-    if (this.#isStopped) return 'the proxy was closed';
-    const client = this.#clients.get(address) ?? createUpstreamClient(this.#context, address);
-    this.#clients.set(address, client);
+    if (this.#poller.isStopped) return 'the proxy was closed';
+    const client = this.#clients.get(address);
     const [nodes, slots] = await Promise.all([
       client.call(['CLUSTER', 'NODES']),
       client.call(['CLUSTER', 'SLOTS']),
@@ -140,27 +121,33 @@ export class ClusterSource implements TopologySource {
     if (!nodes.ok) return describeFailure(nodes);
     if (!slots.ok) return describeFailure(slots);
     this.#unreachable.delete(address);
+    this.#replaced.delete(address);
     return parseClusterView(getReplyText(nodes.value) ?? '', slots.value, address);
   }
 
   #use(view: ClusterView, masters: readonly ClusterNode[]): void {
-    if (this.#isStopped) return;
+    if (this.#poller.isStopped) return;
+    for (const { address } of this.#masters.filter(hasSlots)) {
+      if (this.#unreachable.has(address)) this.#replaced.add(address);
+    }
+    for (const address of this.#replaced) {
+      const isIdle = masters.some((master) => master.address === address && !hasSlots(master));
+      if (!isIdle) this.#replaced.delete(address);
+    }
+    const listed = masters.filter(({ address }) => !this.#replaced.has(address));
     this.#view = view;
     this.#masters = masters;
     if (this.#turn % RETRY_AFTER_CHECKS === 0) this.#unreachable.clear();
-    this.#closeClients(new Set([...view, ...masters].map(({ address }) => address)));
+    this.#clients.retain([...view, ...masters].map(({ address }) => address));
+    const usesReplicas = this.#context.options.upstreamReadFrom !== 'master';
+    const working = usesReplicas ? view.filter(({ isFailing }) => !isFailing) : [];
     this.#onTopology({
       kind: 'cluster',
-      masters: masters.map(({ address, slots }) => ({ address, slots })),
+      masters: listed.map(({ id, address, slots }) => ({
+        address,
+        slots,
+        replicas: working.filter(({ masterId }) => masterId === id).map((node) => node.address),
+      })),
     });
-  }
-
-  #closeClients(kept: ReadonlySet<NodeAddress>): void {
-    for (const [address, client] of this.#clients) {
-      if (kept.has(address)) continue;
-      client.destroy();
-      this.#clients.delete(address);
-      this.#unreachable.delete(address);
-    }
   }
 }

@@ -10,6 +10,8 @@ export interface ClusterNode {
   /** True for the node whose view this is. */
   readonly isSelf: boolean;
   readonly isMaster: boolean;
+  /** The ID of a replica's master. */
+  readonly masterId?: string | undefined;
   /** True if the node is flagged as failed, or suspected to be. */
   readonly isFailing: boolean;
   /** The config epoch. Of two masters that claim a slot, the one with the higher epoch wins. */
@@ -63,7 +65,9 @@ export function parseClusterView(
 
 /** Returns `null` for a node that has no address or has not joined yet. */
 function parseNodeLine(line: string) {
-  const [id = '', address = '', flagList = '', , , , epoch, , ...rest] = line.trim().split(' ');
+  const [id = '', address = '', flagList = '', masterId, , , epoch, , ...rest] = line
+    .trim()
+    .split(' ');
   const [, ip = '', port, hostname = ''] = NODE_ADDRESS.exec(address) ?? [];
   const flags = new Set(flagList.split(','));
   if (port === undefined || flags.has('handshake') || flags.has('noaddr')) return null;
@@ -80,6 +84,7 @@ function parseNodeLine(line: string) {
     port: Number(port),
     isSelf: flags.has('myself'),
     isMaster,
+    masterId: isMaster ? undefined : masterId,
     isFailing: flags.has('fail') || flags.has('fail?'),
     epoch: Number(epoch) || 0,
     slots: (isMaster ? normalizeRanges(ranges) : null) ?? [],

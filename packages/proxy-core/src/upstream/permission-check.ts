@@ -19,6 +19,7 @@ export async function checkPermissions(context: SourceContext, topology: Topolog
   const lists = [ALWAYS];
   if (isSplit) lists.push(ACROSS_SLOTS);
   if (topology.kind === 'cluster') lists.push(IN_CLUSTER);
+  if (topology.kind === 'cluster' && options.upstreamReadFrom !== 'master') lists.push('readonly');
   if (options.upstreamScriptUsers) lists.push(FOR_SCRIPT_USERS);
   const checks = topology.masters.map(async ({ address }) => {
     const login = findServerCredentials(upstream, address) ?? servers.credentials;

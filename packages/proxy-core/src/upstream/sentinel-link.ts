@@ -56,6 +56,8 @@ export class SentinelLink {
   failover: Failover | null = null;
   /** The other Sentinels that the last poll listed. */
   others: readonly NodeAddress[] = [];
+  /** The replicas that the last successful poll listed, if reads may use them. */
+  replicas: readonly NodeAddress[] = [];
   readonly #context: SourceContext;
   readonly #options: LinkOptions;
   readonly #client: RedisControlClient;
@@ -117,9 +119,10 @@ export class SentinelLink {
     // The two connections are not ordered, so the replies may be older than an event that arrived meanwhile.
     const isCurrent = eventCount === this.#eventCount;
     if (fetched.ok) {
-      const { report, replaced, isMasterDown, others } = fetched.value;
+      const { report, replaced, isMasterDown, others, replicas } = fetched.value;
       this.report = report;
       this.others = others;
+      this.replicas = replicas;
       if (replaced !== null && replaced !== this.failover?.from) {
         if (isCurrent || this.failover === null) this.#noteFailover(replaced);
       } else if (replaced === null && isCurrent) this.failover = null;
@@ -145,11 +148,12 @@ export class SentinelLink {
     const { address: sentinel, name } = this.#options;
     const query = (...args: string[]) => this.#client.call(['SENTINEL', ...args]);
     // MASTER shows a new epoch before the new address. In this order, an epoch is never paired with an older address.
-    const [master, named, others, id] = await Promise.all([
+    const [master, named, others, id, replicas] = await Promise.all([
       query('MASTER', name),
       query('GET-MASTER-ADDR-BY-NAME', name),
       query('SENTINELS', name),
       query('MYID'),
+      this.#context.options.upstreamReadFrom === 'master' ? null : query('REPLICAS', name),
     ]);
     if (!master.ok) return master;
     if (!named.ok) return named;
@@ -163,12 +167,12 @@ export class SentinelLink {
     const sentinelId = (id.ok ? getReplyText(id.value) : null) ?? sentinel;
     const sentinelCount = 1 + Number(fields.get('num-other-sentinels') ?? 0);
     const flags = fields.get('flags') ?? '';
-    const listed = others.ok && others.value.type === 'array' ? others.value.items : [];
     const value = {
       report: { address, epoch, sentinelId, sentinelCount },
       replaced: flags.includes('failover_in_progress') ? readAddress(fields) : null,
       isMasterDown: flags.includes('s_down'),
-      others: listed.flatMap((item) => readAddress(parseFields(item)) ?? []),
+      others: listAddresses(others),
+      replicas: listAddresses(replicas),
     };
     return { ok: true, value };
   }
@@ -190,6 +194,12 @@ interface SentinelState {
   readonly replaced: NodeAddress | null;
   readonly isMasterDown: boolean;
   readonly others: readonly NodeAddress[];
+  readonly replicas: readonly NodeAddress[];
+}
+
+function listAddresses(reply: ControlResult | null): readonly NodeAddress[] {
+  const items = reply?.ok === true && reply.value.type === 'array' ? reply.value.items : [];
+  return items.flatMap((item) => readAddress(parseFields(item)) ?? []);
 }
 
 function readAddress(fields: ReadonlyMap<string, string>): NodeAddress | null {

@@ -209,8 +209,12 @@ export class SentinelSource implements TopologySource {
     const isFenced =
       this.#candidate !== null ||
       (isHolding && failovers.some(({ wasMasterDown }) => wasMasterDown));
+    const { kind, masters } = divideSlots(master === undefined || isReplaced ? [] : [master]);
+    const listed = new Set([...this.#links.values()].flatMap((link) => link.replicas));
+    const replicas = [...listed].filter((address) => address !== master);
     const topology = {
-      ...divideSlots(master === undefined || isReplaced ? [] : [master]),
+      kind,
+      masters: masters.map(({ address, slots }) => ({ address, slots, replicas })),
       fenced: [this.#formerMaster, isFenced ? master : null].flatMap((address) => address ?? []),
     };
     return isHolding ? { ...topology, heldSlots: [[0, SLOT_COUNT - 1]] } : topology;

@@ -5,6 +5,7 @@ import { ProxyError } from '../errors.ts';
 import { findServerCredentials } from '../options/upstream-option.ts';
 import type { ControlClientOptions } from '../sockets/connector.ts';
 import type { SourceContext } from './topology-source.ts';
+import { removeTag } from '../routing/address-tag.ts';
 
 const REPLY_BYTES_MAX = 16 * 2 ** 20;
 
@@ -20,9 +21,10 @@ type Failure = Extract<ControlResult, { ok: false }>;
 /** Creates a control connection to an upstream server, by default with the login of the data path. */
 export function createUpstreamClient(
   { upstream, options, servers }: SourceContext,
-  address: NodeAddress,
-  overrides: Pick<ControlClientOptions, 'credentials' | 'onMessage'> = {},
+  tagged: NodeAddress,
+  overrides: Partial<ControlClientOptions> = {},
 ): RedisControlClient {
+  const address = removeTag(tagged);
   return servers.createClient({
     address,
     credentials: findServerCredentials(upstream, address) ?? servers.credentials,
@@ -32,6 +34,31 @@ export function createUpstreamClient(
     replyBytesMax: REPLY_BYTES_MAX,
     ...overrides,
   });
+}
+
+/** One control connection per server, created on first use. */
+export class UpstreamClients {
+  readonly #clients = new Map<NodeAddress, RedisControlClient>();
+  readonly #create: (address: NodeAddress) => RedisControlClient;
+
+  constructor(context: SourceContext, overrides: Partial<ControlClientOptions> = {}) {
+    this.#create = (address) => createUpstreamClient(context, address, overrides);
+  }
+
+  get(address: NodeAddress): RedisControlClient {
+    const client = this.#clients.get(address) ?? this.#create(address);
+    this.#clients.set(address, client);
+    return client;
+  }
+
+  /** Closes the connections to all other servers. */
+  retain(kept: readonly NodeAddress[]): void {
+    for (const [address, client] of this.#clients) {
+      if (kept.includes(address)) continue;
+      client.destroy();
+      this.#clients.delete(address);
+    }
+  }
 }
 
 /** Uses HELLO, which every ACL user may run, unlike INFO and ROLE. Servers before Redis 6 are sent INFO. */

@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import type { Topology, TopologySource } from './topology-source.ts';
+import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
+import { AddressFollower } from './address-follower.ts';
 
 /**
  * Divides the slots into equal ranges, in the order of the addresses. The addresses themselves have no influence, so
@@ -17,14 +18,19 @@ export function divideSlots(addresses: readonly NodeAddress[]): Topology {
   };
 }
 
-/** Creates the source for one server or a list of shards, whose topology never changes. */
-export function createShardSource(addresses: readonly NodeAddress[]): TopologySource {
+/** Creates the source for one server or a list of shards. Only the server behind an address can change. */
+export function createShardSource(context: SourceContext): TopologySource {
+  let followers: readonly AddressFollower[] = [];
   return {
     start(onTopology) {
-      onTopology(divideSlots(addresses));
+      const publish = (): void => onTopology(divideSlots(followers.map(({ address }) => address)));
+      followers = context.upstream.seeds.map(
+        ({ address }) => new AddressFollower(context, address, publish),
+      );
+      publish();
       return Promise.resolve();
     },
-    refresh() {},
-    stop() {},
+    refresh: (demoted) => followers.forEach((follower) => follower.refresh(demoted)),
+    stop: () => followers.forEach((follower) => follower.stop()),
   };
 }

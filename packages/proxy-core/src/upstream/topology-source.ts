@@ -8,7 +8,12 @@ import type { Connector } from '../sockets/connector.ts';
 export interface Topology {
   /** `servers` accept any key. `cluster` nodes redirect, and take one slot per command. */
   readonly kind: 'servers' | 'cluster';
-  readonly masters: readonly { readonly address: NodeAddress; readonly slots: SlotRanges }[];
+  readonly masters: readonly {
+    readonly address: NodeAddress;
+    readonly slots: SlotRanges;
+    /** The replicas to read from. None with the policy `master`. */
+    readonly replicas?: readonly NodeAddress[];
+  }[];
   /** Slots whose commands wait for the next topology. The source must limit how long they are held. */
   readonly heldSlots?: SlotRanges;
   /** Servers that may acknowledge writes which the next master lacks. See `RoutingTable.fenced`. */
@@ -22,8 +27,11 @@ export interface TopologySource {
    * @throws ProxyError UPSTREAM_UNAVAILABLE if the topology cannot be learned.
    */
   start(onTopology: (topology: Topology) => void): Promise<void>;
-  /** Checks the topology soon. Calls are debounced. An event loop requests it with `REFRESH_TOPOLOGY`. */
-  refresh(): void;
+  /**
+   * Checks the topology soon. Calls are debounced. An event loop requests it with `REFRESH_TOPOLOGY`.
+   * @param demoted The address of a master whose connection has turned out to lead to a replica.
+   */
+  refresh(demoted?: string): void;
   /** Closes all connections. It may be called at any time, also during `start`. */
   stop(): void;
 }
@@ -39,6 +47,7 @@ export interface SourceContext {
     | 'backendTimeoutMs'
     | 'upstreamHoldMs'
     | 'upstreamScriptUsers'
+    | 'upstreamReadFrom'
   >;
   /** Applies TLS and the servers' login. */
   readonly servers: Connector;

@@ -129,7 +129,7 @@ export class UpstreamControl implements ProxyControl {
         writer.array(3).bulk('master').integer(0).array(0);
         break;
       case REFRESH_TOPOLOGY:
-        this.#watcher.refresh();
+        this.#watcher.refresh(decodeArg(args, 1) ?? undefined);
         writer.simple('OK');
         break;
       default:
@@ -172,6 +172,7 @@ export class UpstreamControl implements ProxyControl {
       topology: [
         ['upstream_kind', kind],
         ['upstream_masters', topology.masters.length],
+        ['upstream_read_replicas', this.table.readReplicas.flat().length],
         ['upstream_held', this.table.handoverSlots === null ? 0 : 1],
         ['epoch', this.table.epoch],
       ],

@@ -2,6 +2,7 @@ import { type Epoch, parseClusterName, type ClusterName } from '@undermoon/clust
 import { SLOT_COUNT } from '@undermoon/slots';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import type { Topology } from './topology-source.ts';
+import { addTag } from '../routing/address-tag.ts';
 
 /** A table without a cluster name would mean that the proxy is waiting for a coordinator. */
 export const UPSTREAM_NAME: ClusterName | null = parseClusterName('upstream');
@@ -28,5 +29,8 @@ export function buildUpstreamTable(topology: Topology, epoch: Epoch): RoutingTab
     handoverSlots: heldSlots.length === 0 ? null : held,
     isSingleServer: !isCluster && localNodes.length === 1,
     fenced,
+    readReplicas: masters.map(({ replicas = [] }) =>
+      replicas.map((each) => addTag(each, 'replica')),
+    ),
   };
 }

@@ -1,5 +1,3 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { RedisControlClient } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import type { UpstreamSeed } from '../options/upstream-option.ts';
@@ -7,16 +5,18 @@ import { ClusterSource } from './cluster-source.ts';
 import { checkPermissions } from './permission-check.ts';
 import {
   createUnavailableError,
-  createUpstreamClient,
   describeFailure,
   fetchIdentity,
   selectDatabase,
+  UpstreamClients,
 } from './server-identity.ts';
 import { SentinelSource } from './sentinel-source.ts';
 import { createShardSource } from './shard-source.ts';
 import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
+import { ReplicaSelector } from './replica-selector.ts';
 
 const HEALTH_INTERVAL_MS = 500;
+const UNKNOWN: Topology = { kind: 'servers', masters: [] };
 
 /** The mode of the server behind a URL, or why it cannot be used. */
 type SeedStatus =
@@ -25,10 +25,10 @@ type SeedStatus =
 
 /** Finds out what kind of upstream the URLs lead to, and keeps its latest topology. */
 export class UpstreamWatcher {
-  topology: Topology = { kind: 'servers', masters: [] };
+  topology: Topology = UNKNOWN;
   onChange: () => void = () => undefined;
   readonly #context: SourceContext;
-  readonly #clients = new Map<NodeAddress, RedisControlClient>();
+  readonly #clients: UpstreamClients;
   #source: TopologySource | null = null;
   #isHealthy = true;
   #isStopped = false;
@@ -36,6 +36,7 @@ export class UpstreamWatcher {
 
   constructor(context: SourceContext) {
     this.#context = context;
+    this.#clients = new UpstreamClients(context);
   }
 
   get context(): SourceContext {
@@ -59,11 +60,13 @@ export class UpstreamWatcher {
 
   /**
    * Resolves once the topology is known.
-   * @throws ProxyError UPSTREAM_UNAVAILABLE, or CLOSED after `stop`.
+   * @throws ProxyError UPSTREAM_UNAVAILABLE, INVALID_OPTION, or CLOSED after `stop`.
    */
   async start(): Promise<void> {
     try {
-      const source = await this.#chooseSource();
+      let source = await this.#chooseSource();
+      if (this.#context.options.upstreamReadFrom !== 'master')
+        source = new ReplicaSelector(this.#context, source);
       this.#source = source;
       if (!this.#isStopped) await source.start((topology) => this.#onTopology(topology));
       if (!this.#isStopped) await checkPermissions(this.#context, this.topology);
@@ -78,19 +81,25 @@ export class UpstreamWatcher {
     void this.#checkHealth();
   }
 
-  refresh(): void {
-    this.#source?.refresh();
+  refresh(demoted?: string): void {
+    this.#source?.refresh(demoted);
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#source?.stop();
     this.#cancelHealthCheck?.();
-    this.#closeClients([]);
+    this.#clients.retain([]);
   }
 
   #onTopology(topology: Topology): void {
     if (this.#isStopped || JSON.stringify(topology) === JSON.stringify(this.topology)) return;
+    const [before, after] = [describeMasters(this.topology), describeMasters(topology)];
+    const from = before.filter((line) => !after.includes(line));
+    const to = after.filter((line) => !before.includes(line));
+    if (this.topology !== UNKNOWN && from.length + to.length > 0) {
+      this.#context.options.logger.info({ from, to }, 'upstream topology changed');
+    }
     this.topology = topology;
     this.onChange();
   }
@@ -99,7 +108,7 @@ export class UpstreamWatcher {
     const { upstream, options } = this.#context;
     if (upstream.kind === 'sentinel') return new SentinelSource(this.#context, upstream.name);
     const statuses = await Promise.all(upstream.seeds.map((seed) => this.#inspect(seed)));
-    this.#closeClients([]);
+    this.#clients.retain([]);
     const failed = statuses.filter((status) => 'problem' in status);
     const found = statuses.filter((status) => 'mode' in status);
     // A server that is down may come back, but a wrong login or database is a configuration error.
@@ -114,12 +123,15 @@ export class UpstreamWatcher {
     }
     for (const { problem } of failed) options.logger.warn({ problem }, 'upstream is unreachable');
     if (isCluster) return new ClusterSource(this.#context);
-    return createShardSource(upstream.seeds.map(({ address }) => address));
+    if (options.upstreamReadFrom === 'master') return createShardSource(this.#context);
+    const text =
+      'upstreamReadFrom: only Sentinel and Redis Cluster list their replicas. Use "master" with this upstream.';
+    throw new ProxyError('INVALID_OPTION', text);
   }
 
   async #inspect({ address, url }: UpstreamSeed): Promise<SeedStatus> {
     const { database } = this.#context.upstream;
-    const client = this.#getClient(address);
+    const client = this.#clients.get(address);
     const identity = await fetchIdentity(client);
     if (!identity.ok) {
       const isRejected = identity.code === 'AUTH_REFUSED' || identity.message.startsWith('NOAUTH');
@@ -133,9 +145,9 @@ export class UpstreamWatcher {
 
   async #checkHealth(): Promise<void> {
     const addresses = this.topology.masters.map(({ address }) => address);
-    this.#closeClients(addresses);
+    this.#clients.retain(addresses);
     const pings = addresses.map(async (address) => {
-      const reply = await this.#getClient(address).call(['PING']);
+      const reply = await this.#clients.get(address).call(['PING']);
       if (!reply.ok) throw new Error(reply.message);
     });
     this.#isHealthy = await Promise.any(pings).then(
@@ -146,20 +158,15 @@ export class UpstreamWatcher {
     const { clock } = this.#context.options;
     this.#cancelHealthCheck = clock.after(HEALTH_INTERVAL_MS, () => void this.#checkHealth());
   }
+}
 
-  #getClient(address: NodeAddress): RedisControlClient {
-    const client = this.#clients.get(address) ?? createUpstreamClient(this.#context, address);
-    this.#clients.set(address, client);
-    return client;
-  }
-
-  #closeClients(kept: readonly NodeAddress[]): void {
-    for (const [address, client] of this.#clients) {
-      if (kept.includes(address)) continue;
-      client.destroy();
-      this.#clients.delete(address);
-    }
-  }
+/** Describes each master in one line, for the log. */
+function describeMasters({ masters }: Topology): readonly string[] {
+  return masters.map(({ address, slots, replicas = [] }) => {
+    const count = slots.reduce((sum, [start, end]) => sum + end - start + 1, 0);
+    const reads = replicas.length === 0 ? '' : `, reads from ${replicas.join(' ')}`;
+    return `${address} (${count} slots${reads})`;
+  });
 }
 
 function describeWrongMode(mode: string): string {

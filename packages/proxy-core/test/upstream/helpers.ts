@@ -6,7 +6,7 @@ import {
   type RedisServerOptions,
   startRedis,
 } from '@undermoon/testkit';
-import { onTestFinished } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { createProxyServer, type ProxyServer, type ProxyServerOptions } from '../../src/index.ts';
 
 /** Sends a command and returns its reply as plain data. Errors start with `-`. */
@@ -51,4 +51,21 @@ function toPlain(reply: RespValue): unknown {
   if (reply.type === 'error') return `-${reply.value}`;
   if (reply.type === 'bulk') return reply.value.toString();
   return 'value' in reply ? reply.value : null;
+}
+
+/** Starts a master, a replica that is in sync, and a Sentinel that knows both. */
+export async function useSentinelGroup(downAfterMs = 60_000) {
+  const master = await useRedis();
+  const replica = await useRedis({ replicaOf: master });
+  const [onMaster, onReplica] = await Promise.all([useClient(master), useClient(replica)]);
+  await expect.poll(() => onReplica('INFO', 'replication')).toContain('master_link_status:up');
+  const sentinel = await useRedis({
+    sentinel: [
+      `sentinel monitor main ${master.host} ${master.port} 1`,
+      `sentinel down-after-milliseconds main ${downAfterMs}`,
+      `sentinel known-replica main ${replica.host} ${replica.port}`,
+    ],
+  });
+  const upstream = { sentinel: [`redis://${sentinel.address}`], name: 'main' };
+  return { master, replica, sentinel, onMaster, onReplica, upstream };
 }

@@ -113,6 +113,7 @@ export class ClusterFixture {
   async startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer> {
     const proxy = createProxyServer({
       ...RELAXED_TIMEOUTS,
+      backendConnectTimeoutMs: PATIENT.timeoutMs,
       redirectTimeoutMs: PATIENT.timeoutMs,
       address: '127.0.0.1:0',
       upstream: `redis://${this.node(1).address}`,

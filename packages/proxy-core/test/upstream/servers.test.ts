@@ -12,7 +12,7 @@ async function listCalledCommands(send: Send): Promise<readonly string[]> {
   return [...stats.matchAll(/^cmdstat_([^:]+):/gm)].map(([, name]) => name ?? '').toSorted();
 }
 
-test('sends only AUTH, HELLO, PING and MEMORY USAGE of its own, and has no admin commands', async () => {
+test('sends only AUTH, HELLO, INFO, PING and MEMORY USAGE of its own, and has no admin commands', async () => {
   const shards = await Promise.all([useRedis(), useRedis()]);
   const [first, second] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
   // A managed proxy would copy the library and delete the leftover user.
@@ -64,7 +64,8 @@ test('passes cross-slot commands to a single server unchanged', async () => {
   for (const args of commands) {
     expect(String(await send(...args))).not.toMatch(/^-/);
     let line = String(await direct.next());
-    while (/ lua\]|"CLIENT"|"PING"|"error\(/.test(line)) line = String(await direct.next());
+    while (/ lua\]|"CLIENT"|"HELLO"|"INFO"|"PING"|"error\(/.test(line))
+      line = String(await direct.next());
     expect(line.slice(line.indexOf('] ') + 2)).toBe(args.map((arg) => `"${arg}"`).join(' '));
   }
 });

@@ -24,6 +24,7 @@ import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { waitForReplicas } from './wait-command.ts';
 import { waitsForSlot, waitsForTable } from '../../forwarding/waits-for-table.ts';
 import { sendAsking } from '../../backend/reply-text.ts';
+import { refreshTopology, reportDemotion } from '../../request/refresh-topology.ts';
 
 const ERROR_MARKER = 0x2d;
 /** A command whose redirect takes longer than this to arrive was accepted, and has been blocked in the meantime. */
@@ -103,6 +104,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   #replyConnection: BackendConnection | null = null;
   #retryBudget: RetryBudget | null = null;
   #retriedAtMs = 0;
+  /** The upstream master that ended the command to become a replica, and how long to wait for its successor. */
+  #demoted: { readonly address: string; readonly untilMs: number } | null = null;
 
   constructor(client: Client, command: Buffer, slot: number, needsMaster: boolean) {
     this.client = client;
@@ -183,9 +186,12 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   }
 
   onTick(): void {
-    const { loop, replyTimeout } = this.client.context;
+    const { loop, replyTimeout, dedicated, options } = this.client.context;
     if (this.#redirection === null || this.#reservation === null) return;
-    if (loop.runningMs - this.#redirectedAtMs >= replyTimeout.ms) {
+    const waitMs = dedicated.isReplaced(this.#reservation)
+      ? options.backendConnectTimeoutMs
+      : replyTimeout.ms;
+    if (loop.runningMs - this.#redirectedAtMs >= waitMs) {
       closeConnection(this.client, this.#reservation, this);
     }
   }
@@ -199,7 +205,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   ): void {
     if (!this.#isStarted) {
       this.#isStarted = true;
-      const mayBeRedirected = this.#redirection !== null || source.options.kind.redirects;
+      const { kind, isExternal = false } = source.options;
+      const mayBeRedirected = this.#redirection !== null || kind.redirects || isExternal;
       this.#isBuffering = mayBeRedirected && bytes[start] === ERROR_MARKER;
     }
     if (!this.#isBuffering) {
@@ -229,6 +236,15 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
 
   retry(group: BackendGroup, isAsking = false): void {
     if (this.#failure !== null) return this.reject(this.#failure);
+    const { context } = this.client;
+    if (
+      group.address === this.#demoted?.address &&
+      context.loop.runningMs < this.#demoted.untilMs
+    ) {
+      this.#retryBudget = null;
+      refreshTopology(context);
+      return context.redirects.defer(this);
+    }
     const command = this.#command;
     this.#reservation = reserveConnection(this.client, group, this);
     if (this.#reservation === null) return this.reject(REPLY_NO_CONNECTION);
@@ -251,10 +267,16 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
    */
   #handleError(source: BackendConnection): void {
     if (this.#failure !== null) return this.reject(this.#failure);
-    const { isStandalone, redirects, loop } = this.client.context;
+    const { isStandalone, redirects, loop, options } = this.client.context;
     const error = Buffer.concat(this.#error);
     const localRedirect = this.#redirection;
-    const { kind } = source.options;
+    const { kind, address, isExternal } = source.options;
+    if (isExternal === true && !kind.redirects && isForcedUnblock(String(error))) {
+      const waitMs = Math.min(options.redirectTimeoutMs, this.timeoutMs ?? Infinity);
+      this.#demoted = { address, untilMs: loop.runningMs + waitMs };
+      this.#isSuspended = true;
+      reportDemotion(this.client.context, address);
+    }
     const peerRedirect = kind.redirects ? parseRedirection(error, kind) : null;
     if (
       !this.#isSuspended &&

@@ -55,6 +55,7 @@ import { isReplicaNode } from '../../request/routes.ts';
 import { replyBytesMax } from '../../request/buffering-sink.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
+import { findReadReplica } from '../../forwarding/replica-reads.ts';
 
 const LINE_END = 0x0a;
 /** RANDOMKEY attempts per server while stray keys must be filtered out. */
@@ -210,7 +211,8 @@ function runParts(
   const merged = codec === null ? merge : withDecoding(client, { codec, peerStart }, merge);
   const sent =
     hopsMax === null ? parts : parts.map((part) => wrapForPeer(part, peerStart, hopsMax));
-  sendParts(client, sent, merged, getPartConnections(client, groups, sent));
+  const servers = groups.map((group) => findReadReplica(client, group) ?? group);
+  sendParts(client, sent, merged, getPartConnections(client, servers, sent));
 }
 
 /** Wraps a part bound for another proxy with a decremented hop limit. */

@@ -11,8 +11,7 @@ import {
   getSubscriptionCommand,
 } from './pubsub-frames.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
-import { getConnectTarget } from '../../backend/backend-connection.ts';
-import type { BackendEndpoint } from '../../backend/backend-endpoint.ts';
+import { type BackendEndpoint, getConnectTarget } from '../../backend/backend-endpoint.ts';
 import { BackendHandshake, logHandshakeFailure } from '../../backend/backend-handshake.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import { type ReplyTimeout, getHardTimeoutMs } from '../../backend/reply-timeout.ts';

@@ -1,0 +1,50 @@
+// Reads from the replicas of an upstream.
+//
+// Invariant: while a client has a read in flight on a replica, it has only reads in flight. So in a pipeline, a read
+// neither misses an earlier write nor sees a later one, and it can always be repeated on the master.
+import { COMMAND_FLAG, COMMAND_ID, hasFlag, isScript } from '@undermoon/commands';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import type { Client } from '../request/context.ts';
+import { SLOW_PATH } from '../session/session.ts';
+import { waitsForReplies } from './command-order.ts';
+
+/** Cursors and access times are valid on one server only. */
+const MASTER_READS: ReadonlySet<number> = new Set([
+  COMMAND_ID.HSCAN,
+  COMMAND_ID.SSCAN,
+  COMMAND_ID.ZSCAN,
+  COMMAND_ID.TOUCH,
+  COMMAND_ID.OBJECT_FREQ,
+  COMMAND_ID.OBJECT_IDLETIME,
+]);
+
+/** Decides whether a command may use a replica. Parks the client and returns `true` if it must wait for earlier reads. */
+export function waitsForReplicaReads(client: Client, id: number): boolean {
+  const { session } = client;
+  if ((session.slowPath & SLOW_PATH.READ_POLICY) === 0) return false;
+  if (isReplicaRead(client, id)) {
+    if (client.pendingReplies === 0) session.slowPath |= SLOW_PATH.ONLY_READS;
+    return false;
+  }
+  if ((session.slowPath & SLOW_PATH.ONLY_READS) !== 0 && waitsForReplies(client)) return true;
+  session.slowPath &= ~SLOW_PATH.ONLY_READS;
+  return false;
+}
+
+/** Returns the replica that runs the current command in place of `master`, or `null`. */
+export function findReadReplica(client: Client, master: BackendGroup): BackendGroup | null {
+  const { slowPath, id } = client.session;
+  const { replicas } = master;
+  if ((slowPath & SLOW_PATH.ONLY_READS) === 0 || replicas.length === 0) return null;
+  // A client stays with one replica, because another may be further behind.
+  const replica = replicas[id % replicas.length] ?? master;
+  const { isFailing, state } = client.getBackend(replica);
+  return isFailing && state !== 'ready' ? null : replica;
+}
+
+function isReplicaRead({ session, watching, tracking }: Client, id: number): boolean {
+  if (id < 0 || session.transaction !== null || watching !== null || tracking !== null)
+    return false;
+  if (isScript(id) || hasFlag(id, COMMAND_FLAG.BLOCKING)) return false;
+  return hasFlag(id, COMMAND_FLAG.READONLY) && !MASTER_READS.has(id);
+}

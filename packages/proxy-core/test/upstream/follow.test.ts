@@ -1,0 +1,86 @@
+// Addresses that move, and reads from replicas. The slow cases are in failovers.test.ts.
+import { RawClient } from '@undermoon/testkit';
+import { expect, test } from 'vitest';
+import { useEndpoint } from './endpoint.ts';
+import { useClient, useProxy, useRedis, useSentinelGroup } from './helpers.ts';
+import { pipeline } from './redis-cluster-fixture.ts';
+
+test('follows a virtual IP from a demoted master, with blocked and subscribed clients', async () => {
+  const [old, next] = await Promise.all([useRedis(), useRedis()]);
+  let target = old;
+  const address = `127.0.0.1:${await useEndpoint(() => target)}`;
+  const logged: unknown[] = [];
+  const log = (...args: unknown[]): void => void logged.push(...args);
+  const proxy = await useProxy({
+    upstream: `redis://${address}`,
+    redirectTimeoutMs: 50_000,
+    logger: { debug: log, info: log, warn: log, error: log },
+  });
+  const [send, worker, subscriber, onOld, onNext] = await Promise.all([
+    useClient(proxy),
+    useClient(proxy),
+    useClient(proxy),
+    useClient(old),
+    useClient(next),
+  ]);
+  await subscriber('SUBSCRIBE', 'news');
+  const popped = worker('BLPOP', 'jobs', '0');
+  await expect.poll(() => onOld('INFO', 'clients')).toContain('blocked_clients:1');
+  await onOld('REPLICAOF', '127.0.0.1', '1');
+  expect(await send('RPUSH', 'jobs', 'rejected')).toMatch(/^-READONLY/);
+  target = next;
+
+  await expect.poll(() => send('RPUSH', 'jobs', 'job')).toBe(1);
+  expect(await popped).toEqual(['jobs', 'job']);
+  await expect.poll(() => onNext('PUBLISH', 'news', 'hello')).toBe(1);
+  expect(await subscriber.next()).toEqual(['message', 'news', 'hello']);
+  expect(logged).toContain('upstream topology changed');
+  expect(proxy.stats().backends).toMatchObject([{ address }]);
+});
+
+test('reads from a replica only where that is safe, and falls back to the master', async () => {
+  const { replica, onMaster, onReplica, upstream } = await useSentinelGroup();
+  // Only the replica has these keys, which shows where a read ran.
+  await onReplica('CONFIG', 'SET', 'replica-read-only', 'no');
+  await onReplica('SET', 'at', 'replica');
+  await onReplica('SADD', 'set', 'replica');
+  const proxy = await useProxy({ upstream, upstreamReadFrom: 'prefer-replica' });
+  await using client = await RawClient.connect(proxy.address);
+  const send = await useClient(proxy);
+  expect(await pipeline(client, ['GET at', 'MGET at b', 'SET b 1', 'MGET at b'])).toEqual([
+    'replica',
+    ['replica', null],
+    'OK',
+    [null, '1'],
+  ]);
+  expect(await send('SSCAN', 'set', '0')).toEqual(['0', []]);
+  expect(await send('EVAL_RO', "return redis.call('get', KEYS[1])", '1', 'at')).toBeNull();
+  await send('WATCH', 'b');
+  expect(await send('GET', 'at')).toBeNull();
+  await send('MULTI');
+  await send('GET', 'at');
+  expect(await send('EXEC')).toEqual([null]);
+  expect(await send('GET', 'at')).toBe('replica');
+  await send('HELLO', '3');
+  await send('CLIENT', 'TRACKING', 'ON');
+  expect(await send('GET', 'at')).toBeNull();
+
+  await onReplica('ACL', 'SETUSER', 'default', '-mget');
+  expect(await pipeline(client, ['MGET at b', 'GET at'])).toEqual([[null, '1'], 'replica']);
+
+  // The write must not overtake the read, which the master repeats.
+  await onReplica('CLIENT', 'PAUSE', '60000');
+  const replies = pipeline(client, ['GET b', 'DEL b']);
+  await expect.poll(() => proxy.stats().backends[1]?.pendingCount).toBe(1);
+  expect(await onMaster('GET', 'b')).toBe('1');
+  await replica.kill();
+  expect(await replies).toEqual(['1', 1]);
+  expect(await pipeline(client, ['GET at'])).toEqual([null]);
+});
+
+test('rejects a read policy for an upstream that lists no replicas', async () => {
+  const upstream = `redis://${(await useRedis()).address}`;
+  await expect(useProxy({ upstream, upstreamReadFrom: 'nearest' })).rejects.toMatchObject({
+    code: 'INVALID_OPTION',
+  });
+});
