@@ -103,8 +103,9 @@ export interface ProxyServer<Data = unknown>
   keyStats(options?: KeyStatsOptions): Promise<KeyReport>;
   /**
    * Shuts down gracefully: stops accepting connections, replies to the commands already received, then closes all
-   * connections. Connections still busy after `drainTimeoutMs` (default 5000) are destroyed. Afterwards nothing of
-   * the proxy keeps the process alive. Idempotent. `await using` calls it too.
+   * connections. Connections still busy after `drainTimeoutMs` (default 5000) are destroyed. Then it waits for
+   * the `close` hooks of plugins. Afterwards nothing of the proxy keeps the process alive. Idempotent.
+   * `await using` calls it too.
    */
   close(options?: { drainTimeoutMs?: number }): Promise<void>;
   /** Closes all connections immediately. Idempotent. */

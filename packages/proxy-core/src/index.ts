@@ -13,12 +13,15 @@ export type {
   UpstreamOption,
 } from './options/upstream-option.ts';
 export type {
+  Call,
   Command,
   CommandArgument,
   CommandContext,
   CommandResult,
   CommandTrace,
   CustomCommand,
+  Next,
+  PluginContext,
   ProxyPlugin,
   ReplyResult,
 } from './plugins/api/plugin.ts';

@@ -39,8 +39,7 @@ import { LoopBroadcaster } from './threads/loop-broadcaster.ts';
 import type { LoopThread } from './threads/loop-thread.ts';
 import { applyOpenFileLimit } from './control/open-files.ts';
 import type { ServerPermits } from './event-loop/server-permits.ts';
-import { loadPlugins } from './plugins/load-plugins.ts';
-import type { Plugin } from './plugins/parse-plugin.ts';
+import { type StartedPlugins, startPlugins } from './plugins/start-plugins.ts';
 import { Ports } from './sockets/ports.ts';
 import { ReadyPort } from './sockets/ready-port.ts';
 import { createNetwork, type Network } from './serving/network.ts';
@@ -92,7 +91,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
   #connectionsReceived = 0;
   #connectionsRejected = 0;
   #running: Running | null = null;
-  #plugins: readonly Plugin[] = [];
+  #plugins: StartedPlugins | null = null;
   #upstream: UpstreamWatcher | null = null;
   #metrics: MetricsServer | null = null;
   #nextSessionId = 1;
@@ -173,7 +172,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     try {
       if (this.#options.upstreamLogin !== null) await this.#logins.start();
       await this.#startUpstream();
-      this.#plugins = await loadPlugins(this.#options.plugins);
+      this.#plugins = await startPlugins(this.#options, 0);
       dataLoop.transports = await chooseTransports(sockets, dataLoop.arena);
       extra = await this.#startThreads(dataLoop.transports);
       this.#metrics = await openMetricsPort(this.#options, () => this.stats());
@@ -183,11 +182,13 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       this.#logins.stop();
       this.#upstream?.stop();
       await Promise.all([this.#metrics?.close(), terminateThreads(extra?.threads ?? [])]);
+      await this.#plugins?.close();
       throw error;
     }
     if (this.#isClosed || this.#closing !== null) {
       this.#ports.close();
       await Promise.all([this.#metrics?.close(), terminateThreads(extra.threads)]);
+      await this.#plugins.close();
       throw new ProxyError('CLOSED', 'the proxy was closed during startup');
     }
     this.#run(dataLoop, extra);
@@ -279,7 +280,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
 
   /** Emits `close` after all other events, and outside the promise, which a listener that throws must not reject. */
   async #emitClose(threadsEnded: Promise<void> | undefined): Promise<void> {
-    await Promise.all([threadsEnded, this.#metrics?.close()]);
+    await Promise.all([threadsEnded, this.#plugins?.close(), this.#metrics?.close()]);
     await new Promise<void>((resolve) => {
       process.nextTick(() => {
         resolve();
@@ -338,7 +339,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       loop: dataLoop,
       network: this.#network,
       admin: new LocalAdmin(control),
-      plugins: this.#plugins,
+      plugins: this.#plugins?.host,
       loops: threads.length === 0 ? null : broadcaster,
       counters: counters.of(0),
       logger,
@@ -555,6 +556,8 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
       };
       check();
     });
+    // Plugins can still reach the servers while they close.
+    await Promise.all([this.#running?.loops.stopServing(), this.#plugins?.close()]);
     this.destroy();
     await this.#ended;
   }

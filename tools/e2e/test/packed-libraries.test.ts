@@ -48,7 +48,7 @@ const folders = [
   ...['broker', 'coordinator', 'proxy'].map((name) => path.join(ROOT, `apps/undermoon-${name}`)),
 ];
 const projects = (await readdir(EXAMPLES, { withFileTypes: true }))
-  .filter((entry) => entry.isDirectory())
+  .filter((entry) => entry.isDirectory() && entry.name !== 'plugins')
   .map((entry) => entry.name);
 let installed: InstalledFolder;
 
@@ -128,6 +128,24 @@ it.each(projects)(
   },
   240_000,
 );
+
+// The shared installation already has its dependencies.
+it('the example plugins have at most 30 lines and pass their test', async () => {
+  const cwd = path.join(installed.directory, 'plugins');
+  await cp(path.join(EXAMPLES, 'plugins'), cwd, { recursive: true });
+  for (const file of ['read-through.js', 'mirror.js']) {
+    const text = await readFile(path.join(cwd, file), 'utf8');
+    expect(text.trimEnd().split('\n').length).toBeLessThanOrEqual(30);
+  }
+  await using redis = await startRedis();
+  await using mirror = await startRedis();
+  const env = { REDIS_URL: `redis://${redis.address}`, MIRROR_URL: `redis://${mirror.address}` };
+  const result = await run(process.execPath, ['plugins.test.js'], { cwd, env }).then(
+    () => 'passed',
+    (error: { stdout: string; stderr: string }) => error.stdout + error.stderr,
+  );
+  expect(result).toBe('passed');
+}, 240_000);
 
 async function readManifest(folder: string): Promise<Manifest> {
   return JSON.parse(await readFile(path.join(folder, 'package.json'), 'utf8')) as Manifest;

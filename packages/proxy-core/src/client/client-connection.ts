@@ -114,6 +114,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.tracking !== null || this.blocked !== null || this.watching !== null) return null;
     if (this.inputBytes > MAX_HANDOVER_INPUT_BYTES) return null;
     context.loop.output.flush();
+    if (this.heldBytes > 0 || this.#endsWhenUnparked) return null;
     const connection = this.transport?.detach() ?? null;
     if (connection === null) return null;
     const handover = {
@@ -172,6 +173,20 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     } else action();
   }
 
+  // Cold path: only when the client is about to move.
+  afterOutput(action: () => void): void {
+    this.afterReplies(() => {
+      this.context.loop.output.flush();
+      if (this.heldBytes === 0 || !this.isAccepting) return action();
+      this.park();
+      this.whenUnparked(action);
+      void this.released?.finally(() => {
+        this.unpark();
+        this.context.loop.output.flush();
+      });
+    });
+  }
+
   pause(action: () => void): void {
     this.#afterReplies = action;
     this.isPaused = true;
@@ -225,7 +240,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const { balancer } = this.context;
     if (balancer !== null && this.pendingReplies >= PIPELINED_REPLIES && !this.#hasPipelined) {
       this.#hasPipelined = true;
-      balancer.onPipelined(this);
+      if (!this.session.isPlugin) balancer.onPipelined(this);
     }
   }
 
@@ -255,13 +270,18 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.blocked?.cancel();
     this.watching?.cancel();
     endPluginCalls(this);
-    this.context.forget(this);
+    if (!this.session.isPlugin) this.context.forget(this);
   }
 
   protected onRepliesDrained(): void {
     if (this.isPaused) return;
     if (this.#afterReplies !== null) this.#unstall();
     else if (this.#isEnding) this.#finish();
+  }
+
+  protected onReleased(): void {
+    if (this.#isEnding && this.pendingReplies === 0) this.#finish();
+    else this.updateReading();
   }
 
   #unstall(): void {
@@ -278,6 +298,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #finish(): void {
     this.flushPushes();
     this.context.loop.output.flush();
+    if (this.heldBytes > 0) return;
     this.transport?.end();
     // The socket lingers until the client closes its side, but the rest of the proxy treats the client as gone.
     if (!this.isBacklogged) this.onClose();

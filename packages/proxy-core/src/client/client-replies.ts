@@ -52,7 +52,7 @@ export abstract class ClientReplies
 
   /** Size of the replies that are buffered behind earlier ones. */
   protected get bufferedBytes(): number {
-    return this.#order === null ? 0 : this.#order.bufferedBytes;
+    return this.heldBytes + (this.#order === null ? 0 : this.#order.bufferedBytes);
   }
 
   get outputBytes(): number {

@@ -2,7 +2,7 @@ import { SLOW_PATH, type Session } from '../session/session.ts';
 import { LargeReply, type LargeReplyTarget } from '../event-loop/large-replies.ts';
 import { CLIENTS_OVER_OUTPUT, NET_OUTPUT_BYTES } from '../stats/loop-counters.ts';
 import { ClientMeter } from '../stats/traffic-meter.ts';
-import type { ReplyTap } from '../plugins/reply-tap.ts';
+import type { HeldOutput, ReplyTap } from '../plugins/reply-tap.ts';
 import type { ProxyContext } from '../request/context.ts';
 import { ChangedReply } from './changed-reply.ts';
 import type { Backpressure } from '../backend/backpressure.ts';
@@ -29,6 +29,10 @@ export abstract class ClientSending implements LargeReplyTarget {
   #server: Backpressure | null = null;
   /** Bytes borrowed from the event loop's shared output budget, beyond the client's own limit. */
   protected sharedBytes = 0;
+  /** Size of the output that waits for interceptors, including the later replies and pushes. */
+  protected heldBytes = 0;
+  /** Resolves when the last held output has been written. */
+  protected released: Promise<void> | null = null;
   /** Bit set of `MUTED`: the reasons why output is currently dropped or intercepted. */
   #muted = 0;
   #changed: ChangedReply | null = null;
@@ -47,6 +51,8 @@ export abstract class ClientSending implements LargeReplyTarget {
   protected abstract updateReading(): void;
   /** Called after the last part of a large reply has been written. */
   protected abstract onLastPart(): void;
+  /** Called after held output has been written. */
+  protected abstract onReleased(): void;
 
   attach(transport: Transport): void {
     this.transport = transport;
@@ -133,11 +139,39 @@ export abstract class ClientSending implements LargeReplyTarget {
     const output = tap.filter(bytes);
     if (tap.isIdle) this.tap = null;
     if (output === bytes) return this.transmit(bytes, slab);
-    if (output.length > 0) this.transmit(output, null);
+    if (!(output instanceof Uint8Array)) this.#hold(output);
+    else if (output.length > 0) this.transmit(output, null);
     return true;
   }
 
   transmit(bytes: Uint8Array, slab: Slab | null): boolean {
+    if (this.heldBytes === 0) return this.#write(bytes, slab);
+    this.#holdCopy(bytes);
+    return true;
+  }
+
+  // Cold path: only with interceptors.
+  #holdCopy(bytes: Uint8Array): void {
+    this.#hold({ bytes: Buffer.from(bytes), size: bytes.length });
+  }
+
+  // Cold path: only with interceptors.
+  #hold(output: HeldOutput): void {
+    this.heldBytes += output.size;
+    this.released = this.#release(output);
+    this.limitBuffered(this.heldBytes);
+  }
+
+  // Cold path: only with interceptors.
+  async #release({ bytes, size }: HeldOutput): Promise<void> {
+    const [output] = await Promise.all([bytes, this.released]);
+    this.heldBytes -= size;
+    this.#write(output, null);
+    this.#updateSharedBudget();
+    if (!this.isClosed) this.onReleased();
+  }
+
+  #write(bytes: Uint8Array, slab: Slab | null): boolean {
     const transport = this.transport;
     if (transport === null || this.isClosed) return true;
     this.context.counters[NET_OUTPUT_BYTES]! += bytes.length;

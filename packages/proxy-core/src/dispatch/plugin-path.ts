@@ -4,11 +4,9 @@
 // Until it is done, `client.pluginCall` keeps its progress and `SLOW_PATH.PLUGIN` keeps it off the fast path. Everything
 // that happens later, such as CLIENT PAUSE, redirections and resending, is below this layer.
 import {
-  COMMAND_FAMILY,
   COMMAND_FLAG,
   COMMAND_ID,
   copyArgs,
-  FAMILY,
   hasFlag,
   isArityOk,
   lookupCommand,
@@ -25,7 +23,6 @@ import { abandon } from '../commands/transactions/transaction-commands.ts';
 import { isUnservedName } from '../forwarding/discovered-lookup.ts';
 import { waitsForTable } from '../forwarding/waits-for-table.ts';
 import { type CommandType, LazyCommand } from '../plugins/command.ts';
-import { CustomRun, type NestedCall } from '../plugins/custom-run.ts';
 import { PluginCall } from '../plugins/plugin-call.ts';
 import { isTracing } from '../plugins/plugin-host.ts';
 import {
@@ -39,7 +36,7 @@ import { arityReply, errorReply } from '../protocol/replies.ts';
 import { createReplyBudget, tooLargeReply } from '../request/buffering-sink.ts';
 import { getClientInfo } from '../request/client-info.ts';
 import type { Span } from '../request/client.ts';
-import type { Client } from '../request/context.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { lookupDiscoveredCommand } from './discovered-path.ts';
 import { authorize, reauthorize } from './gate.ts';
@@ -51,10 +48,9 @@ const NO_QUEUED_UNSUBSCRIBE = errorReply(
   'ERR unsubscribing in MULTI is not available with plugins that read replies; send it before MULTI or after EXEC',
 );
 const CLOSING = errorReply('ERR the command was not run because the connection is closing');
-const TOO_LARGE = errorReply('ERR the command that a plugin created exceeds the protocol limits');
-const NOT_CALLABLE = errorReply('ERR call() supports only data commands that do not block');
-const CALL_IN_MULTI = 'ERR this command is not available in a transaction';
-const CALL_WITHOUT_REPLIES = 'ERR this command is not available while replies are turned off';
+export const TOO_LARGE: Buffer = errorReply(
+  'ERR the command that a plugin created exceeds the protocol limits',
+);
 /** The name of an unknown command is cut off at this length. */
 const NAME_LENGTH_MAX = 128;
 
@@ -69,12 +65,9 @@ type Execute = (client: Client, scanner: RequestScanner, span: Span) => boolean;
 
 /** Checks whether the client's commands must go through this module. */
 export function usesPlugins(client: Client): boolean {
-  return (
-    client.context.plugins.hasPlugins ||
-    client.tap !== null ||
-    client.pluginCall !== null ||
-    isTracing()
-  );
+  const { context, tap, pluginCall, session } = client;
+  const isUsed = context.plugins.hasPlugins || tap !== null || pluginCall !== null || isTracing();
+  return isUsed && !session.isPlugin;
 }
 
 /**
@@ -172,9 +165,8 @@ function beginCall(
   command: LazyCommand,
   isTraced: boolean,
 ): PluginCall {
-  const { context, session } = client;
   const info = getClientInfo(client);
-  const call = new PluginCall(context.plugins, type, command, info, session.protocol);
+  const call = new PluginCall(client.context.plugins, type, command, info, client);
   client.pluginCall = call;
   if (isTraced) call.startTrace();
   call.advance();
@@ -240,7 +232,7 @@ function resume(
   if (call.decision === null) error = checkResult(client, scanner, span, call);
   let run = call.decision === null ? execute : replyWith(call.decision.bytes);
   if (call.decision === null && error === null && call.type.info?.isCustom === true) {
-    const next = runCustom(client, scanner, call, execute);
+    const next = runCustom(client, call);
     if (next === null) return false;
     run = next;
     scanner.scan(span.bytes, span.start, span.end);
@@ -284,9 +276,9 @@ function checkResult(
   client: Client,
   scanner: RequestScanner,
   { bytes }: Span,
-  { type, rewritten, closesClient, custom }: PluginCall,
+  { type, rewritten, closesClient, customReply }: PluginCall,
 ): Buffer | null {
-  if (closesClient && custom === null) return CLOSING;
+  if (closesClient && customReply === null) return CLOSING;
   if (rewritten !== null) {
     const error = authorize(client, scanner, bytes) ?? checkRoute(client, scanner, bytes);
     if (error !== null) return error;
@@ -311,76 +303,30 @@ function waitFor(client: Client, call: PluginCall): void {
 }
 
 /** Runs a custom command. Returns the step that sends or queues its reply, or `null` if the client must wait. */
-function runCustom(
-  client: Client,
-  scanner: RequestScanner,
-  call: PluginCall,
-  execute: Execute,
-): Execute | null {
+function runCustom(client: Client, call: PluginCall): Execute | null {
   if (client.session.transaction !== null) return queueCustom(call);
-  const callError = hasReplies(client) ? null : CALL_WITHOUT_REPLIES;
-  const run = (call.custom ??= startCustom(client, call, callError, () => call.wake?.()));
-  for (let nested = run.calls[0]; nested !== undefined; nested = run.calls[0]) {
-    if (!sendNested(client, scanner, nested, execute)) return null;
-    run.calls.shift();
-    if (!client.isAccepting) return null;
+  if (call.customReply === null) {
+    const reply = call.runCustom();
+    call.customReply = reply instanceof Promise ? 'pending' : reply;
+    if (reply instanceof Promise) {
+      void reply.then((bytes) => {
+        call.customReply = bytes;
+        return call.wake?.();
+      });
+    }
   }
-  if (run.reply !== null) return replyWith(run.reply);
+  if (call.customReply !== 'pending') return replyWith(call.customReply);
   waitFor(client, call);
   return null;
-}
-
-function startCustom(
-  { context }: Client,
-  { type, command, client, protocol }: PluginCall,
-  callError: string | null,
-  onProgress: () => void,
-): CustomRun {
-  const definition = context.plugins.commands.get(type.name);
-  if (definition === undefined) throw new Error(`no plugin has the command ${type.name}`);
-  const options = { command, client, protocol, callError, onProgress };
-  return new CustomRun(context.plugins, definition, options);
 }
 
 function queueCustom(call: PluginCall): Execute {
   return (client, scanner, { bytes }) => {
     const args = copyArgs(scanner, bytes);
-    const run = (): Promise<Buffer> =>
-      new Promise((resolve) => {
-        // A queued AUTH may have changed the user.
-        const denial = reauthorize(client, args);
-        if (denial !== null) return resolve(denial);
-        const custom = startCustom(client, call, CALL_IN_MULTI, () => {
-          if (custom.reply !== null) resolve(custom.reply);
-        });
-      });
-    queueLocal(client, args, run);
+    // A queued AUTH may have changed the user.
+    queueLocal(client, args, async () => reauthorize(client, args) ?? call.runCustom());
     return true;
   };
-}
-
-function sendNested(
-  client: Client,
-  scanner: RequestScanner,
-  nested: NestedCall,
-  execute: Execute,
-): boolean {
-  const span = toSpan(nested.request);
-  const isValid = scanner.scan(span.bytes, span.start, span.end) >= 0;
-  const id = isValid ? resolveCommand(span.bytes, scanner) : -1;
-  if (!isValid || !isCallable(id)) {
-    nested.end(getErrorText(isValid ? NOT_CALLABLE : TOO_LARGE));
-    return true;
-  }
-  const error = authorize(client, scanner, span.bytes);
-  return send(client, { scanner, span, observer: nested, error, execute });
-}
-
-/** Checks that a command has one reply and leaves the connection as it is. */
-function isCallable(id: number): boolean {
-  if (id < 0 || id === COMMAND_ID.PUBLISH || id === COMMAND_ID.SPUBLISH) return true;
-  if (id === COMMAND_ID.WATCH || hasFlag(id, COMMAND_FLAG.BLOCKING)) return false;
-  return COMMAND_FAMILY[id] === FAMILY.KEYS || COMMAND_FAMILY[id] === FAMILY.ALL_SERVERS;
 }
 
 /** Returns the step that answers a command without executing it. */
@@ -458,10 +404,14 @@ function getExpectedReply(
 
 function attachTap(client: Client): ReplyTap {
   if (client.tap !== null) return client.tap;
-  const { context } = client;
-  context.loop.output.flush();
+  client.context.loop.output.flush();
+  return (client.tap = createTap(client.context));
+}
+
+/** Creates a tap that buffers replies within the output limits. */
+export function createTap(context: ProxyContext): ReplyTap {
   const createTooLargeReply = (): Buffer => tooLargeReply(context, 'the reply is');
-  return (client.tap = new ReplyTap(createReplyBudget(context), createTooLargeReply));
+  return new ReplyTap(createReplyBudget(context), createTooLargeReply);
 }
 
 function toSpan(bytes: Buffer): Span {

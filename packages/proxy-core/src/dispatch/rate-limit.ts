@@ -20,8 +20,8 @@ export function waitsForRate(
 ): boolean {
   const { limitedUser: user } = client.session;
   if (user === null || user.usage === null) return false;
-  // The command was counted before it waited for a plugin.
-  if (client.pluginCall !== null) return false;
+  // The command was counted before it waited for a plugin, and the plugin's own are free.
+  if (client.pluginCall !== null || client.session.isPlugin) return false;
   if (scanner !== null && isExempt(client, scanner, bytes)) return false;
   const { usage, maxCommandsPerSecond } = user;
   if (usage.takeCommand(maxCommandsPerSecond, getNow)) return false;

@@ -118,7 +118,7 @@ export interface ProxyServerOptions<Data = unknown>
    * an array of plugins; paths and package names are resolved from the working directory. With more than one thread,
    * all must be modules, and each thread imports its own copy. Default: none.
    */
-  plugins?: readonly (ProxyPlugin<Data> | string | URL)[] | undefined;
+  plugins?: readonly (ProxyPlugin<NoInfer<Data>> | string | URL)[] | undefined;
   /** Overrides limits, for tests. @internal */
   internalLimits?: Partial<typeof INTERNAL_LIMITS> | undefined;
 }

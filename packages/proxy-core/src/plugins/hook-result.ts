@@ -6,6 +6,17 @@ import { isRedacted } from './command.ts';
 /** A plugin broke its contract. The message contains no data of the plugin, so clients may see it. */
 export class InvalidResult extends TypeError {}
 
+/** The error reply to `call` or `next`. If the plugin does not catch it, it becomes the command's reply. */
+export class ReplyError extends Error {
+  override readonly name = 'ReplyError';
+}
+
+/** Keeps a promise that nothing awaits from ending the process when it rejects. */
+export function markHandled<Value>(promise: Promise<Value>): Promise<Value> {
+  promise.catch(() => undefined);
+  return promise;
+}
+
 /** A hook's decision. `bytes` is an encoded reply, or for 'rewrite' an encoded command. */
 export interface Decision {
   readonly kind: 'error' | 'reply' | 'rewrite';
@@ -61,6 +72,6 @@ function parseArgument(arg: unknown): string | Uint8Array {
   return arg;
 }
 
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null;
 }

@@ -7,12 +7,15 @@ import type { CustomCommand, ProxyPlugin } from './api/plugin.ts';
 
 const DEFAULT_TIMEOUT_MS = 5000;
 /** The longest delay that timers support. */
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
+export const TIMEOUT_MS_MAX: number = 2 ** 31 - 1;
 
 const PLUGIN_FIELDS = Object.keys({
   name: 0,
   match: 0,
   timeoutMs: 0,
+  setup: 0,
+  close: 0,
+  intercept: 0,
   onCommand: 0,
   onReply: 0,
   commands: 0,
@@ -32,6 +35,9 @@ export interface Plugin {
   /** Lower-case names and categories, or `null` for all commands. */
   readonly match: ReadonlySet<string> | null;
   readonly timeoutMs: number;
+  readonly setup: NonNullable<ProxyPlugin['setup']> | null;
+  readonly close: NonNullable<ProxyPlugin['close']> | null;
+  readonly intercept: NonNullable<ProxyPlugin['intercept']> | null;
   readonly onCommand: NonNullable<ProxyPlugin['onCommand']> | null;
   readonly onReply: NonNullable<ProxyPlugin['onReply']> | null;
   readonly commands: readonly PluginCommand[];
@@ -70,16 +76,21 @@ function parsePlugin(plugin: unknown, index: number): Plugin {
   if (!Number.isInteger(timeoutMs) || timeoutMs < 1 || timeoutMs > TIMEOUT_MS_MAX) {
     fail(name, `timeoutMs must be an integer from 1 to ${TIMEOUT_MS_MAX}`);
   }
-  for (const hook of ['onCommand', 'onReply'] as const) {
+  for (const hook of ['setup', 'close', 'intercept', 'onCommand', 'onReply'] as const) {
     if (!/^(?:function|undefined)$/.test(typeof plugin[hook]))
       fail(name, `${hook} must be a function`);
   }
+  if (plugin.intercept && (plugin.onCommand !== undefined || plugin.onReply !== undefined))
+    fail(name, 'intercept cannot be combined with onCommand or onReply; use two plugins');
   if (!isObject(commands)) fail(name, 'commands must be an object whose keys are command names');
   return {
     name,
     index,
     match: match === undefined ? null : new Set(parseMatch(name, match)),
     timeoutMs,
+    setup: plugin.setup?.bind(plugin) ?? null,
+    close: plugin.close?.bind(plugin) ?? null,
+    intercept: plugin.intercept?.bind(plugin) ?? null,
     onCommand: plugin.onCommand?.bind(plugin) ?? null,
     onReply: plugin.onReply?.bind(plugin) ?? null,
     commands: Object.entries(commands).map(([key, value]) => parseCommand(name, key, value)),

@@ -1,15 +1,32 @@
 import type { Buffer } from 'node:buffer';
 import { decodeReply } from '@undermoon/resp';
 import type { CancelTimer } from '@undermoon/runtime';
-import { isError } from '../protocol/replies.ts';
+import { errorReply, isError } from '../protocol/replies.ts';
 import type { ClientInfo } from '../client-info.ts';
 import type { Command, CommandTrace } from './api/plugin.ts';
 import type { CommandType } from './command.ts';
-import type { CustomRun } from './custom-run.ts';
-import { type Decision, InvalidResult, isThenable, parseDecision } from './hook-result.ts';
+import {
+  type Decision,
+  InvalidResult,
+  isThenable,
+  markHandled,
+  parseDecision,
+} from './hook-result.ts';
+import { Interception } from './interception.ts';
 import type { Plugin } from './parse-plugin.ts';
 import { END_CHANNEL, type PluginHost, START_CHANNEL } from './plugin-host.ts';
-import type { ReplyObserver } from './reply-tap.ts';
+import type { ReplyObserver, TappedReply } from './reply-tap.ts';
+import { restoreTypes } from './reply-types.ts';
+import { type Caller, ServerCalls } from './server-calls.ts';
+
+const CALL_IN_MULTI = errorReply('ERR this command is not available in a transaction');
+
+/** The connection that a command came from. */
+interface Connection {
+  readonly session: Caller;
+  readonly pluginCall: PluginCall | null;
+  afterReplies(action: () => void): void;
+}
 
 type Trace = { -readonly [Field in keyof CommandTrace]: CommandTrace[Field] };
 
@@ -17,6 +34,8 @@ type Trace = { -readonly [Field in keyof CommandTrace]: CommandTrace[Field] };
 interface ReplyHook {
   readonly plugin: Plugin;
   readonly command: Command;
+  /** `null` for `onReply`. */
+  readonly interception: Interception | null;
   readonly next: ReplyHook | null;
 }
 
@@ -38,12 +57,18 @@ export class PluginCall implements ReplyObserver {
   /** Set if the command is not to be executed. */
   decision: Decision | null = null;
   /** Set once a custom command has started. */
-  custom: CustomRun | null = null;
+  customReply: Buffer | 'pending' | null = null;
   /** True if a hook closed the client, which takes effect after this command. */
   closesClient = false;
-  /** Called when a promise has settled or a custom command has work for the dispatcher. */
+  /** Called when a promise has settled. */
   wake: (() => void) | null = null;
   readonly #host: PluginHost;
+  readonly #connection: Connection;
+  /** The interceptor that has yet to call `next` or answer. */
+  #interception: Interception | null = null;
+  /** Set once a `call` has had to wait for the client's earlier commands. */
+  #earlierReplies: Promise<void> | null = null;
+  #releaseCalls: (() => void) | null = null;
   /** The index of the first plugin that has not seen the command. */
   #nextIndex = 0;
   /** Set while a promise is pending. */
@@ -57,13 +82,14 @@ export class PluginCall implements ReplyObserver {
     type: CommandType,
     command: Command,
     client: ClientInfo,
-    protocol: 2 | 3,
+    connection: Connection,
   ) {
     this.#host = host;
     this.type = type;
     this.command = command;
     this.client = client;
-    this.protocol = protocol;
+    this.#connection = connection;
+    this.protocol = connection.session.protocol;
   }
 
   get isWaiting(): boolean {
@@ -103,7 +129,10 @@ export class PluginCall implements ReplyObserver {
       if (plugin.index < this.#nextIndex) continue;
       this.#nextIndex = plugin.index + 1;
       try {
-        const result = plugin.onCommand?.(this.command, this.client);
+        const result =
+          plugin.intercept === null
+            ? plugin.onCommand?.(this.command, this.client)
+            : this.#intercept(plugin);
         if (isThenable(result)) this.#awaitHook(plugin, result);
         else this.#apply(plugin, result);
       } catch (error) {
@@ -119,9 +148,30 @@ export class PluginCall implements ReplyObserver {
     this.needsType = false;
   }
 
-  onReply(reply: Buffer | null): Buffer | null {
+  /** Runs the custom command. A returned promise never rejects. */
+  runCustom(): Buffer | Promise<Buffer> {
+    const { command, client, protocol } = this;
+    const definition = this.#host.commands.get(command.name);
+    if (definition === undefined) throw new Error(`no plugin has the command ${command.name}`);
+    const { plugin, run } = definition;
+    const calls = command.inTransaction
+      ? new ServerCalls(protocol, () => Promise.resolve(CALL_IN_MULTI))
+      : this.#createCalls();
+    try {
+      const result = run(command, { client, protocol, call: calls.call });
+      if (!isThenable(result)) return calls.encode(result);
+      return this.#host.awaitReply({ plugin, hook: command.name, command, calls }, result);
+    } catch (error) {
+      return this.#host.fail(plugin, command.name, command.name, error);
+    }
+  }
+
+  onReply(reply: Buffer | null): TappedReply {
     let bytes = reply;
     for (let hook = this.#replyHooks; hook !== null && bytes !== null; hook = hook.next) {
+      this.#replyHooks = hook.next;
+      if (hook.interception !== null)
+        return hook.interception.onReply(bytes).then((result) => this.onReply(result));
       bytes = this.#runReplyHook(hook, bytes);
     }
     const isFailed = this.#trace !== null && bytes !== null && isError(bytes);
@@ -132,13 +182,41 @@ export class PluginCall implements ReplyObserver {
   end(error?: string): void {
     this.#cancelTimer?.();
     this.#cancelTimer = null;
-    this.custom?.end();
+    this.#releaseCalls?.();
+    this.#interception?.end(error);
+    for (let hook = this.#replyHooks; hook !== null; hook = hook.next)
+      hook.interception?.end(error);
     const trace = this.#trace;
     if (trace === null) return;
     this.#trace = null;
     trace.durationMs = this.#host.clock.monotonicMs() - this.#startMs;
     trace.error = error;
     END_CHANNEL.publish(trace);
+  }
+
+  #intercept(plugin: Plugin): unknown {
+    const { command, protocol } = this;
+    const { id, address, user, keyPrefix, name, database, data } = this.client;
+    const close = (): void => this.client.close();
+    const client = { id, address, user, keyPrefix, name, database, data, close };
+    const run = { plugin, hook: 'intercept', command, calls: this.#createCalls() };
+    const context = { client, protocol, call: run.calls.call };
+    this.#interception = new Interception(this.#host, run, context);
+    return this.#interception.deciding;
+  }
+
+  #createCalls(): ServerCalls {
+    const { principal, database, databasePrefix, protocol, port, lane } = this.#connection.session;
+    const caller = { principal, database, databasePrefix, protocol, port, lane };
+    // Calls use another connection, but must see the client's earlier writes.
+    const prepare = (): Promise<void> | null => {
+      if (this.#connection.pluginCall !== this) return null;
+      return (this.#earlierReplies ??= new Promise((resolve) => {
+        this.#releaseCalls = resolve;
+        this.#connection.afterReplies(resolve);
+      }));
+    };
+    return new ServerCalls(protocol, this.#host.connect(caller, prepare));
   }
 
   #awaitHook(plugin: Plugin, promise: PromiseLike<unknown>): void {
@@ -155,26 +233,28 @@ export class PluginCall implements ReplyObserver {
       this.wake?.();
     };
     const fail = (error: unknown): void => settle(() => this.#fail(plugin, error));
-    const cancelTimer = this.#host.clock.after(plugin.timeoutMs, () =>
-      fail(new InvalidResult(`timed out after ${plugin.timeoutMs} ms`)),
-    );
+    const cancelTimer = this.#host.startTimeout(plugin, fail);
     this.#cancelTimer = cancelTimer;
     Promise.resolve(promise).then((result) => settle(() => this.#apply(plugin, result)), fail);
   }
 
   #apply(plugin: Plugin, result: unknown): void {
-    const decision = parseDecision(result, this.protocol);
+    const interception = this.#interception;
+    this.#interception = null;
+    const decision = interception?.decision ?? parseDecision(result, this.protocol);
     if (decision?.kind === 'rewrite') {
       this.rewritten = decision.bytes;
       this.needsType = true;
     } else this.decision = decision;
-    if (plugin.onReply !== null && this.decision === null) {
-      this.#replyHooks = { plugin, command: this.command, next: this.#replyHooks };
+    if ((interception ?? plugin.onReply) !== null && this.decision === null) {
+      this.#replyHooks = { plugin, command: this.command, interception, next: this.#replyHooks };
     }
   }
 
   #fail(plugin: Plugin, error: unknown): void {
-    const bytes = this.#host.fail(plugin, 'onCommand', this.command.name, error);
+    this.#interception?.end();
+    const hook = plugin.intercept === null ? 'onCommand' : 'intercept';
+    const bytes = this.#host.fail(plugin, hook, this.command.name, error);
     this.decision = { kind: 'error', bytes };
   }
 
@@ -182,15 +262,14 @@ export class PluginCall implements ReplyObserver {
     try {
       const result: unknown = plugin.onReply?.(decodeReply(reply), command, this.client);
       if (isThenable(result)) {
-        // An unhandled rejection would end the process.
-        Promise.resolve(result).catch(() => undefined);
+        void markHandled(Promise.resolve(result));
         throw new InvalidResult('it must not be async');
       }
       const decision = parseDecision(result, this.protocol);
       if (decision?.kind === 'rewrite') throw new InvalidResult('it cannot rewrite the command');
-      return decision?.bytes ?? reply;
+      return decision === null ? reply : restoreTypes(decision.bytes, reply, this.protocol);
     } catch (error) {
-      return this.#host.fail(plugin, 'onReply', command.name, error);
+      return this.#host.fail(plugin, 'onReply', command.name, error, true);
     }
   }
 }

@@ -7,12 +7,16 @@ import {
   hasFlag,
   isInCategory,
 } from '@undermoon/commands';
-import { type Clock, type Logger, ThrottledLog } from '@undermoon/runtime';
+import { type CancelTimer, type Clock, type Logger, ThrottledLog } from '@undermoon/runtime';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { errorReply } from '../protocol/replies.ts';
+import type { Command } from './api/plugin.ts';
 import type { CommandType } from './command.ts';
-import { InvalidResult } from './hook-result.ts';
+import { InvalidResult, ReplyError } from './hook-result.ts';
 import type { Plugin, PluginCommand } from './parse-plugin.ts';
+import type { Caller, SendRequest, ServerCalls } from './server-calls.ts';
+
+const NOT_STARTED = errorReply('ERR call() is not available until the proxy has started');
 
 export const START_CHANNEL: Channel = channel('undermoon:command:start');
 export const END_CHANNEL: Channel = channel('undermoon:command:end');
@@ -20,6 +24,15 @@ export const END_CHANNEL: Channel = channel('undermoon:command:end');
 /** Checks whether a diagnostics channel has subscribers in this thread. */
 export function isTracing(): boolean {
   return START_CHANNEL.hasSubscribers || END_CHANNEL.hasSubscribers;
+}
+
+/** One run of an interceptor or a custom command. */
+export interface PluginRun {
+  readonly plugin: Plugin;
+  /** The name of the function in errors. */
+  readonly hook: string;
+  readonly command: Command;
+  readonly calls: ServerCalls;
 }
 
 /** The plugins of one event loop. */
@@ -30,20 +43,23 @@ export class PluginHost {
   readonly hasReplyHooks: boolean;
   /** The custom commands by name. */
   readonly commands: ReadonlyMap<string, PluginCommand & { readonly plugin: Plugin }>;
+  /** Set once the event loop runs. */
+  clients: { connect(caller: Caller): SendRequest } | null = null;
   readonly #hooked: readonly Plugin[];
   readonly #types: (CommandType | undefined)[] = COMMAND_NAMES.map(() => undefined);
+  readonly #timers = new Set<CancelTimer>();
   readonly #log: ThrottledLog;
 
   constructor(plugins: readonly Plugin[], { clock, logger }: { clock: Clock; logger: Logger }) {
     this.clock = clock;
-    this.#hooked = plugins.filter(({ onCommand, onReply }) => (onCommand ?? onReply) !== null);
+    this.#hooked = plugins.filter((plugin) => plugin.onCommand !== null || readsReplies(plugin));
     this.commands = new Map(
       plugins.flatMap((plugin) =>
         plugin.commands.map((command) => [command.info.name, { ...command, plugin }] as const),
       ),
     );
     this.hasHooks = this.#hooked.length > 0;
-    this.hasReplyHooks = plugins.some(({ onReply }) => onReply !== null);
+    this.hasReplyHooks = plugins.some(readsReplies);
     this.hasPlugins = this.hasHooks || this.commands.size > 0;
     this.#log = new ThrottledLog(logger, 'plugin failed');
   }
@@ -58,8 +74,62 @@ export class PluginHost {
     return this.#createType(name, id, info, Object.freeze(info?.categories ?? []));
   }
 
+  /** Returns a function that sends commands as `caller`. The first one calls `prepare`, and all wait for it. */
+  connect(caller: Caller, prepare?: () => unknown): SendRequest {
+    let ready: Promise<unknown> | undefined;
+    let send: SendRequest | undefined;
+    return async (request) => {
+      // Even without `prepare`, a hook's dispatch must finish first.
+      await (ready ??= Promise.resolve().then(prepare));
+      send ??= this.clients?.connect(caller);
+      return send?.(request) ?? NOT_STARTED;
+    };
+  }
+
+  /** Awaits `run` for at most the plugin's timeout. */
+  async limit(plugin: Plugin, run: () => unknown): Promise<unknown> {
+    let cancel!: CancelTimer;
+    try {
+      return await new Promise((resolve, reject) => {
+        this.#timers.add((cancel = this.startTimeout(plugin, reject)));
+        Promise.resolve(run()).then(resolve, reject);
+      });
+    } finally {
+      cancel();
+      this.#timers.delete(cancel);
+    }
+  }
+
+  /** Stops waiting for promises, whose timeouts would keep the process alive. */
+  destroy(): void {
+    for (const cancel of this.#timers) cancel();
+  }
+
+  startTimeout({ timeoutMs }: Plugin, fail: (error: Error) => void): CancelTimer {
+    return this.clock.after(timeoutMs, () =>
+      fail(new InvalidResult(`timed out after ${timeoutMs} ms`)),
+    );
+  }
+
+  /**
+   * Awaits and encodes the result of an interceptor or a custom command. It never rejects.
+   * @param replaced The reply that the result replaces.
+   */
+  async awaitReply(
+    { plugin, hook, command, calls }: PluginRun,
+    result: unknown,
+    replaced?: Buffer,
+  ): Promise<Buffer> {
+    try {
+      return calls.encode(await this.limit(plugin, () => result), replaced);
+    } catch (error) {
+      if (error instanceof ReplyError) return calls.encode(error);
+      return this.fail(plugin, hook, command.name, error, replaced !== undefined);
+    }
+  }
+
   /** Logs that a plugin threw `error`, and returns the error reply. Exceptions may hold secrets, so clients never see them. */
-  fail(plugin: Plugin, hook: string, command: string, error: unknown): Buffer {
+  fail(plugin: Plugin, hook: string, command: string, error: unknown, wasSent = false): Buffer {
     const isInvalid = error instanceof InvalidResult;
     const reason = isInvalid ? error.message : inspect(error);
     this.#log.warn(`${plugin.index} ${hook}`, {
@@ -68,7 +138,7 @@ export class PluginHost {
       command,
       error: reason,
     });
-    const outcome = hook === 'onReply' ? ' (the command may have been executed)' : '';
+    const outcome = wasSent ? ' (the command may have been executed)' : '';
     const detail = isInvalid ? reason : "see the proxy's log";
     return errorReply(`ERR plugin '${plugin.name}' failed in ${hook}${outcome}: ${detail}`);
   }
@@ -91,7 +161,11 @@ export class PluginHost {
     const plugins = this.#hooked.filter(
       ({ match }) => !isExempt && (match === null || labels.some((label) => match.has(label))),
     );
-    const hasReplyHook = plugins.some(({ onReply }) => onReply !== null);
+    const hasReplyHook = plugins.some(readsReplies);
     return { name, id, info, categories, plugins, hasReplyHook };
   }
+}
+
+function readsReplies({ onReply, intercept }: Plugin): boolean {
+  return onReply !== null || intercept !== null;
 }

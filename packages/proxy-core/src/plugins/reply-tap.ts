@@ -10,7 +10,19 @@ const PUSH_MARKER = 0x3e;
 const LINE_END = 0x0a;
 /** The list of expected replies is compacted once this many leading entries have been consumed. */
 const COMPACT_THRESHOLD = 1024;
+/** What a running interceptor adds to the size of its reply, so that small replies cause backpressure too. */
+const INTERCEPTION_BYTES = 256;
 const DISCARDED = 'transaction discarded';
+
+/** What to send for a reply: `null` if it has been streamed, and a promise, which never rejects, during an interceptor. */
+export type TappedReply = Buffer | null | Promise<Buffer | null>;
+
+/** Output that waits for interceptors. */
+export interface HeldOutput {
+  readonly bytes: Buffer | Promise<Buffer>;
+  /** The number of bytes that count towards the output limits meanwhile. */
+  readonly size: number;
+}
 
 /** Waits for the reply to one command. Exactly one of `onReply` and `end` is called. */
 export interface ReplyObserver {
@@ -20,7 +32,7 @@ export interface ReplyObserver {
    * @param reply The complete reply, or `null` if it has been streamed.
    * @returns What to send in its place.
    */
-  onReply(reply: Buffer | null): Buffer | null;
+  onReply(reply: Buffer | null): TappedReply;
   /** Called if the reply will not be seen, with the reason if the command failed. */
   end(error?: string): void;
   noteServer?(address: string): void;
@@ -91,11 +103,12 @@ export class ReplyTap {
   }
 
   /** Returns the output to write: `output` itself if nothing was buffered or replaced. */
-  filter(output: Uint8Array): Uint8Array {
+  filter(output: Uint8Array): Uint8Array | HeldOutput {
     const bytes = Buffer.isBuffer(output)
       ? output
       : Buffer.from(output.buffer, output.byteOffset, output.length);
-    const parts: Buffer[] = [];
+    const parts: TappedReply[] = [];
+    let heldBytes = 0;
     let copied = 0;
     for (let pos = 0; pos < bytes.length;) {
       const isStart = !this.#stream.isActive;
@@ -105,18 +118,22 @@ export class ReplyTap {
       assert(pos >= 0, 'malformed output');
       const isComplete = !this.#stream.isActive;
       if (!this.#isBuffering) {
-        if (isComplete && !this.#isPush) this.#complete(null);
+        if (isComplete && !this.#isPush) void this.#complete(null);
         continue;
       }
       const whole = isStart && isComplete ? bytes.subarray(start, pos) : null;
       if (whole === null) this.#buffered.add(bytes, start, pos);
-      const reply = isComplete ? this.#complete(whole ?? this.#takeBuffered()) : null;
+      const original = isComplete ? (whole ?? this.#takeBuffered()) : null;
+      const reply = original === null ? null : this.#complete(original);
       if (whole !== null && reply === whole) continue;
-      parts.push(bytes.subarray(copied, start));
-      if (reply !== null) parts.push(reply);
+      if (reply instanceof Promise)
+        heldBytes += (original?.length ?? 0) + INTERCEPTION_BYTES - (pos - start);
+      parts.push(bytes.subarray(copied, start), reply);
       copied = pos;
     }
-    return parts.length === 0 ? output : Buffer.concat([...parts, bytes.subarray(copied)]);
+    if (parts.length === 0) return output;
+    const joined = join([...parts, bytes.subarray(copied)]);
+    return joined instanceof Promise ? { bytes: joined, size: bytes.length + heldBytes } : joined;
   }
 
   /** Ends all observers, which will get no reply. */
@@ -144,7 +161,7 @@ export class ReplyTap {
     return reply;
   }
 
-  #complete(bytes: Buffer | null): Buffer | null {
+  #complete(bytes: Buffer | null): TappedReply {
     const reply = this.#expected[this.#first];
     if (reply === undefined) return bytes;
     if (++this.#first > COMPACT_THRESHOLD && 2 * this.#first > this.#expected.length) {
@@ -160,31 +177,34 @@ export class ReplyTap {
     }
   }
 
-  #step({ observer, position }: TransactionStep, reply: Buffer | null): Buffer | null {
-    let bytes = reply;
+  #step({ observer, position }: TransactionStep, reply: Buffer | null): TappedReply {
+    let bytes: TappedReply = reply;
     if (position === 'end') {
-      if (bytes?.[0] === ARRAY_MARKER) bytes = this.#filterExecReply(bytes);
-      this.#endQueued(bytes?.[0] === ERROR_MARKER ? bytes.toString().slice(1, -2) : DISCARDED);
-    } else if (observer !== null && bytes?.equals(REPLY_QUEUED) === true) {
+      if (reply?.[0] === ARRAY_MARKER) bytes = this.#filterExecReply(reply);
+      this.#endQueued(reply?.[0] === ERROR_MARKER ? reply.toString().slice(1, -2) : DISCARDED);
+    } else if (observer !== null && reply?.equals(REPLY_QUEUED) === true) {
       if (position === 'discarded') observer.end(DISCARDED);
       else (this.#queued ??= new Map()).set(position, observer);
       return bytes;
     }
-    return observer === null ? bytes : observer.onReply(bytes);
+    if (observer === null) return bytes;
+    return bytes instanceof Promise
+      ? bytes.then((all) => observer.onReply(all))
+      : observer.onReply(bytes);
   }
 
-  #filterExecReply(reply: Buffer): Buffer {
+  #filterExecReply(reply: Buffer): TappedReply {
     const queued = this.#queued;
     if (queued === null) return reply;
     let pos = reply.indexOf(LINE_END) + 1;
-    const parts = [reply.subarray(0, pos)];
+    const parts: TappedReply[] = [reply.subarray(0, pos)];
     for (let position = 0; pos < reply.length; position++) {
       const element = reply.subarray(pos, scanReply(reply, pos, reply.length));
       parts.push(queued.get(position)?.onReply(element) ?? element);
       queued.delete(position);
       pos += element.length;
     }
-    return Buffer.concat(parts);
+    return join(parts);
   }
 
   #endQueued(reason: string): void {
@@ -192,6 +212,16 @@ export class ReplyTap {
     this.#queued = null;
     for (const observer of queued?.values() ?? []) observer.end(reason);
   }
+}
+
+/** Concatenates output. The buffers are valid only during the call. */
+function join(parts: readonly TappedReply[]): Buffer | Promise<Buffer> {
+  if (!parts.some((part) => part instanceof Promise))
+    return Buffer.concat(parts.filter((part) => Buffer.isBuffer(part)));
+  const copies = parts.map((part) =>
+    Promise.resolve(Buffer.isBuffer(part) ? Buffer.from(part) : part),
+  );
+  return Promise.all(copies).then(join);
 }
 
 function getObserver(reply: ExpectedReply): ReplyObserver | null {

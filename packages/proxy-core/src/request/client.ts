@@ -128,6 +128,8 @@ export interface ClientBase extends Waiting, ReplySink {
    * cannot move.
    */
   leave(): ClientHandover | null;
+  /** Like `afterReplies`, but also waits for interceptors, so that `leave` can succeed. */
+  afterOutput(action: () => void): void;
   /** True after `leave` has succeeded. The connection is then still open, on another event loop. */
   readonly hasLeft: boolean;
   /**

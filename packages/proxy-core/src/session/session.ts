@@ -128,6 +128,8 @@ export class Session {
   isRedirected = false;
   /** Set if the client is another proxy or the control plane, and has logged in as such. Set by `logIn`. */
   isSystemUser = false;
+  /** Set if the session runs the `call` of a plugin, and has no socket. */
+  isPlugin = false;
   /** Set after MONITOR. */
   isMonitor = false;
   /** The id of the last command. Negative if there was none or if it is not in the command table. */

@@ -97,7 +97,7 @@ export class ClientBalancer implements Balancer {
     // Count the client right away, so that the next one goes to another thread.
     thread.connectionsSent++;
     this.#leaving.set(client, thread);
-    client.afterReplies(() => {
+    client.afterOutput(() => {
       if (!this.#leaving.delete(client)) return;
       const handover = client.leave();
       if (handover !== null) thread.adopt(handover);

@@ -149,6 +149,12 @@ export class LoopGroup {
     for (const thread of this.#threads) thread.send({ kind: 'drain' });
   }
 
+  /** Destroys the remaining clients, and resolves when the worker threads have closed their plugins. */
+  async stopServing(): Promise<void> {
+    this.#own.destroyClients();
+    await Promise.all(this.#threads.map((thread) => thread.closePlugins()));
+  }
+
   /** Closes all loops. Resolves when the threads have exited. */
   async destroy(): Promise<void> {
     this.#barrier.destroy();

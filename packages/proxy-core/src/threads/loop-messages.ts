@@ -67,6 +67,8 @@ export type MessageToWorker = Variants<{
   'upstream-login': { login: RedisCredentials };
   /** Tells the loop to close each client after its pending replies, and to accept no new ones. */
   drain: object;
+  /** Tells the loop to destroy its remaining clients and close its plugins. */
+  'close-plugins': object;
   /** The reply to an admin command that this loop forwarded. */
   'admin-reply': { requestId: number; bytes: Uint8Array };
   /** A request broadcast to all loops. The response must carry the same number. */
@@ -77,7 +79,9 @@ export type MessageToWorker = Variants<{
 
 /** Messages from a worker to the control loop. */
 export type MessageFromWorker = Variants<{
-  ready: object;
+  /** `closeMs` is that of the loop's `StartedPlugins`. */
+  ready: { closeMs: number };
+  'plugins-closed': object;
   /** The loop failed to start, so the proxy has to run without it. */
   'start-failed': { reason: string };
   /** Acknowledges a hold: the loop no longer routes the affected slots by the old table. */

@@ -1,5 +1,6 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
 import type { Logger } from '@undermoon/runtime';
+import { TIMEOUT_MS_MAX } from '../plugins/parse-plugin.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { LoginVerifier } from '../session/authenticator.ts';
 import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
@@ -22,6 +23,8 @@ import { NO_DEDICATED, NO_PUBSUB } from '../stats/proxy-stats.ts';
 // This only catches threads that hang; a thread that fails reports the failure itself. It is generous because
 // giving up on a slow thread leaves the process with a single event loop until it restarts.
 const START_TIMEOUT_MS = 60_000;
+/** Added to the timeouts of the `close` hooks, which a thread cannot enforce while a hook blocks it. */
+const CLOSE_MARGIN_MS = 5000;
 
 export interface LoopThreadEvents {
   onAdminRequest(thread: LoopThread, request: AdminRequest): void;
@@ -62,6 +65,10 @@ export class LoopThread {
   readonly #signalPort: MessagePort;
   /** Set once the thread serves clients. From then on, its exit is fatal for the proxy. */
   #isServing = false;
+  /** The longest time that the thread's plugins take to close, or 0 if there is nothing to close. */
+  #closeMs = 0;
+  #closing: Promise<void> | undefined;
+  #settleClose: (() => void) | undefined;
   #settleStart: (failure: string) => void = () => undefined;
 
   private constructor(plan: LoopThreadOptions, sender: HandleSender) {
@@ -131,9 +138,22 @@ export class LoopThread {
     this.#worker.postMessage(message);
   }
 
+  /** Destroys the thread's clients and closes its plugins, if any has a `close` hook. */
+  async closePlugins(): Promise<void> {
+    if (this.#closeMs === 0) return;
+    let timer: NodeJS.Timeout | undefined;
+    await (this.#closing ??= new Promise((resolve) => {
+      this.#settleClose = resolve;
+      timer = setTimeout(resolve, Math.min(this.#closeMs + CLOSE_MARGIN_MS, TIMEOUT_MS_MAX));
+      this.send({ kind: 'close-plugins' });
+    }));
+    clearTimeout(timer);
+  }
+
   /** Terminates the thread and closes its connections, including those in transit. */
   async end(): Promise<void> {
     this.#isServing = false;
+    if (this.#closeMs > 0) await this.closePlugins();
     this.#sender.close();
     this.#signalPort.close();
     await this.#worker.terminate();
@@ -153,6 +173,8 @@ export class LoopThread {
         failure = error instanceof Error ? error : new Error(String(error));
       });
       this.#worker.on('exit', () => {
+        this.#closeMs = 0;
+        this.#settleClose?.();
         this.#settleStart(failure.message);
         if (this.#isServing) this.#plan.events.onDeath(this, failure);
       });
@@ -162,7 +184,11 @@ export class LoopThread {
   #onMessage(report: MessageFromWorker): void {
     const { events, logger } = this.#plan;
     switch (report.kind) {
+      case 'plugins-closed':
+        this.#settleClose?.();
+        break;
       case 'ready':
+        this.#closeMs = report.closeMs;
         this.#settleStart('');
         break;
       case 'start-failed':

@@ -27,8 +27,7 @@ import type { AcceptedConnection } from '../sockets/transport.ts';
 import { echoProbe } from './handle-passing-check.ts';
 import { warmUp, warmUpSwap } from '../serving/warm-up.ts';
 import { loadSecrets } from '../options/credentials.ts';
-import { loadPlugins } from '../plugins/load-plugins.ts';
-import type { Plugin } from '../plugins/parse-plugin.ts';
+import { type StartedPlugins, startPlugins } from '../plugins/start-plugins.ts';
 import { fromSharedTable } from '../routing/shared-table.ts';
 import { createNetwork } from '../serving/network.ts';
 
@@ -60,7 +59,7 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
     report({ kind: 'start-failed', reason: 'raw socket handles are not available' });
     return;
   }
-  const plugins = await loadPlugins(options.plugins);
+  const plugins = await startPlugins(options, boot.loopIndex);
   const admin = new RemoteAdmin(port);
   const broadcaster = new RemoteBroadcaster((requestId, request) => {
     report({ kind: 'broadcast', requestId, request });
@@ -79,19 +78,21 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
     else threadLoop.onConnection(connection, label.kind, label.id);
   });
   if (receiver === null) {
+    await plugins.close();
     report({ kind: 'start-failed', reason: 'cannot receive connections from the main thread' });
     return;
   }
   warmUpSwap(threadLoop.serving);
   threadLoop.serving.awaitMetadata();
   reportStats(threadLoop.serving, report);
-  report({ kind: 'ready' });
+  report({ kind: 'ready', closeMs: plugins.closeMs });
 }
 
 /** Handles the messages that a worker receives from the control loop. */
 class ThreadLoop {
   readonly serving: ServingLoop;
   readonly #boot: LoopBoot;
+  readonly #plugins: StartedPlugins;
   readonly #signal: ControlSignal;
   readonly #report: (message: MessageFromWorker) => void;
   /** Announced clients whose connections are still in transit. */
@@ -110,13 +111,14 @@ class ThreadLoop {
       readonly options: ProxyOptions;
       readonly loop: DataLoop;
       readonly admin: RemoteAdmin;
-      readonly plugins: readonly Plugin[];
+      readonly plugins: StartedPlugins;
       readonly broadcaster: RemoteBroadcaster;
       readonly report: (message: MessageFromWorker) => void;
     },
   ) {
     const { options, loop, admin, broadcaster } = parts;
     this.#boot = boot;
+    this.#plugins = parts.plugins;
     this.#report = parts.report;
     this.#signal = new ControlSignal(boot.signalWord, () => this.#drainSignals());
     this.serving = new ServingLoop({
@@ -125,7 +127,7 @@ class ThreadLoop {
       loop,
       network: createNetwork(options),
       admin,
-      plugins: parts.plugins,
+      plugins: parts.plugins.host,
       loops: broadcaster,
       signal: this.#signal,
       counters: boot.counters,
@@ -183,6 +185,9 @@ class ThreadLoop {
         this.#isDraining = true;
         this.serving.endClients();
         break;
+      case 'close-plugins':
+        void this.#closePlugins();
+        break;
       case 'broadcast':
         this.#drainSignals();
         this.#requests.add(message.number, message.request, this.#arrivals.keys());
@@ -225,6 +230,16 @@ class ThreadLoop {
     // A client is always announced before its connection is sent.
     this.#drainSignals();
     this.#completeArrival(id);
+  }
+
+  async #closePlugins(): Promise<void> {
+    this.#isDraining = true;
+    this.serving.destroyClients();
+    await this.#plugins.close();
+    // A worker's output is asynchronous, and lost when the thread is terminated.
+    for (const stream of [process.stdout, process.stderr])
+      await new Promise((resolve) => stream.write('', resolve));
+    this.#report({ kind: 'plugins-closed' });
   }
 
   #completeArrival(id: number): void {

@@ -315,6 +315,7 @@ test('the channels report every command once, without passwords', async () => {
 test.each<[unknown, string, ProxyServerOptions?]>([
   [readOnly, 'got a function; call it first'],
   [{ name: 'a', onComand() {} }, 'did you mean "onCommand"?'],
+  [{ name: 'a', intercept() {}, onReply() {} }, 'cannot be combined'],
   [{ name: 'a', match: ['flushal'] }, 'unknown command "flushal", did you mean "flushall"?'],
   [{ name: 'a', match: ['@wirte'] }, 'did you mean "@write"?'],
   [{ name: 'a', match: ['auth'] }, 'never reach plugins'],

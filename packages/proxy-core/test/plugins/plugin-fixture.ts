@@ -79,7 +79,10 @@ export function createGate<Value = void>(): Gate<Value> {
 }
 
 /** A plugin that rejects DEL and changes the value "secret" in replies. It records each command that it sees. */
-export function createGuard(mode: 'sync' | 'async'): { plugin: ProxyPlugin; seen: string[] } {
+export function createGuard(mode: 'sync' | 'async' | 'wrapping'): {
+  plugin: ProxyPlugin;
+  seen: string[];
+} {
   const seen: string[] = [];
   const plugin: ProxyPlugin = {
     name: 'guard',
@@ -92,5 +95,16 @@ export function createGuard(mode: 'sync' | 'async'): { plugin: ProxyPlugin; seen
       if (Buffer.isBuffer(reply) && reply.toString() === 'secret') return { reply: 'hidden' };
     },
   };
-  return { plugin, seen };
+  const wrapping: ProxyPlugin = {
+    name: 'guard',
+    timeoutMs: 60_000,
+    async intercept(command, next) {
+      seen.push(toLine(command));
+      if (/^(?:my\.)?del$/.test(command.name)) return new Error('DENIED');
+      const reply = await next();
+      await new Promise((resolve) => setImmediate(resolve));
+      return Buffer.isBuffer(reply) && reply.toString() === 'secret' ? 'hidden' : reply;
+    },
+  };
+  return { plugin: mode === 'wrapping' ? wrapping : plugin, seen };
 }

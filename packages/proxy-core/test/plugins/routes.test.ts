@@ -24,7 +24,7 @@ beforeAll(async () => {
 });
 afterAll(() => withModule.stop());
 
-describe.each(['sync', 'async'] as const)('a %s hook', (mode) => {
+describe.each(['sync', 'async', 'wrapping'] as const)('a %s hook', (mode) => {
   async function start(...[options = {}, cluster, own = servers.slice(0, 2)]: StartArguments) {
     const { plugin, seen } = createGuard(mode);
     return { seen, ...(await startProxy(own, { ...options, plugins: [plugin] }, cluster)) };
@@ -243,10 +243,10 @@ test('a category matches module commands', async () => {
   ]);
 });
 
-test('every thread loads plugin modules, and hooks follow a client that moves', async () => {
+test('every thread sets up and closes plugin modules, and hooks follow a client that moves', async () => {
   const plugins = [new URL('./thread-plugin.mjs', import.meta.url)];
   const options = { plugins, threads: 2, balanceClients: 'when-needed' } as const;
-  const { client, connect } = await startProxy(servers.slice(0, 1), options);
+  const { proxy, client, connect } = await startProxy(servers.slice(0, 1), options);
   const lines = Array.from({ length: 50 }, () => 'incr a');
   const threads = new Set<string>();
   let count = 0;
@@ -258,4 +258,7 @@ test('every thread loads plugin modules, and hooks follow a client that moves', 
     threads.add(thread);
   }
   expect(threads.size).toBe(2);
+  await proxy.close();
+  const direct = await open(servers[0]!.address);
+  expect(await run(direct, 'get billed', 'smembers threads')).toEqual(['200', '[0 1]']);
 });

@@ -18,8 +18,28 @@ export interface ProxyPlugin<Data = unknown> {
    * (`'config|set'`) and ACL categories (`'@write'`), in any case. Default: all commands.
    */
   readonly match?: readonly string[] | undefined;
-  /** Time to wait for a promise from `onCommand` or a custom command, in milliseconds. Default: 5000. */
+  /**
+   * Time to wait for a promise from a hook or a custom command, in milliseconds. An interceptor has this long to call
+   * `next`, and this long again once the reply has arrived. Default: 5000.
+   */
   readonly timeoutMs?: number | undefined;
+  /** Runs on each thread before the proxy accepts clients, in plugin order. If it fails on thread 0, `listen` rejects. */
+  setup?(context: PluginContext): unknown;
+  /**
+   * Runs on each thread after its last client has gone, in reverse plugin order, unless `setup` failed. The proxy's
+   * `close` waits for a returned promise. A failure is logged.
+   */
+  close?(context: PluginContext): unknown;
+  /**
+   * Wraps a command and returns its reply, with or without calling `next`. The client's later commands wait until it
+   * calls `next` or returns, and later replies wait until it returns. It excludes `onCommand` and `onReply`, which
+   * are cheaper.
+   */
+  intercept?(
+    command: Command,
+    next: Next,
+    context: CommandContext<Data>,
+  ): Reply | PromiseLike<Reply>;
   /**
    * Decides what happens to a command. Return nothing to let it continue. While a returned promise is pending, the
    * client's later commands wait; other clients are not affected.
@@ -51,7 +71,10 @@ export interface Command {
    * `(redacted)`, as in MONITOR. Changing the Buffers does not change the command.
    */
   readonly args: readonly Buffer[];
-  /** The arguments that are keys. Empty for a module command whose keys only the server can locate. */
+  /**
+   * The arguments that are keys, each with the `byteOffset` that it has in `args`. Empty for a module command whose
+   * keys only the server can locate.
+   */
   readonly keys: readonly Buffer[];
   /** The ACL categories, such as `@write` and `@hash`. Empty if the command is unknown. */
   readonly categories: readonly string[];
@@ -94,15 +117,42 @@ export interface CustomCommand<Data = unknown> {
   run(command: Command, context: CommandContext<Data>): Reply | PromiseLike<Reply>;
 }
 
-/** The second argument of {@link CustomCommand.run}. */
+/**
+ * Passes a command to the later plugins and the server, and resolves with its reply; in a transaction, at EXEC. It
+ * rejects with an error reply, which goes to the client unless it is caught. It also rejects if the reply will not be
+ * seen, as after a disconnect, and if it is called twice or after the interceptor has finished or timed out.
+ * @param command The intercepted command (the default), or the name and arguments of another, which is authorized again.
+ */
+export type Next = (command?: Command | readonly CommandArgument[]) => Promise<Reply>;
+
+/**
+ * Runs a data command that does not block, outside any transaction. Hooks do not see it. The calls of one context run in
+ * order, but not atomically. It rejects with an error reply, which goes to the client unless it is caught.
+ */
+export type Call = (...args: readonly CommandArgument[]) => Promise<Reply>;
+
+/** The last argument of an interceptor or a custom command. It stays valid after the reply. */
 export interface CommandContext<Data = unknown> {
+  /** The client. An interceptor gets a snapshot, because a pipelined AUTH or SELECT may run before it has finished. */
   readonly client: ClientInfo<Data>;
+  /** The client's RESP version, which determines the shape of replies. */
+  readonly protocol: 2 | 3;
   /**
-   * Runs a data command with the client's permissions, database and key prefix. Hooks do not see it. Calls run in
-   * order, but not atomically. It rejects with the error reply, which goes to the client unless it is caught. It also
-   * rejects in a transaction, while CLIENT REPLY has turned replies off, and after `run` has finished.
+   * Runs a command with the user, database and key prefix that the client had when it sent this one. It rejects in a
+   * custom command that is part of a transaction.
    */
-  readonly call: (...args: readonly CommandArgument[]) => Promise<Reply>;
+  readonly call: Call;
+}
+
+/** The argument of `setup` and `close`. */
+export interface PluginContext {
+  /** The index of the proxy's thread, starting at 0. */
+  readonly thread: number;
+  /**
+   * Runs a command in database 0 with RESP2, all permissions and no key prefix. It rejects during `setup`, when the
+   * proxy has no servers yet, and after `destroy`.
+   */
+  readonly call: Call;
 }
 
 /** The message of the diagnostics channels `undermoon:command:start` and `undermoon:command:end`. Both get the same object. */

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { createProxyServer } from '@undermoon/proxy-core';
+import { Redis } from 'ioredis';
+import { mirror } from './mirror.js';
+import { readThrough } from './read-through.js';
+
+const { REDIS_URL = 'redis://127.0.0.1:6379', MIRROR_URL = 'redis://127.0.0.1:6378' } = process.env;
+
+/** Starts a proxy with a client for each of the tenants "example-a" and "example-b". */
+async function start(t, plugin) {
+  const proxy = await createProxyServer({
+    address: '127.0.0.1:0',
+    upstream: REDIS_URL,
+    upstreamScriptUsers: true,
+    authenticate: ({ username }) => ({ keyPrefix: `example-${username}:` }),
+    plugins: [{ ...plugin, timeoutMs: 60_000 }],
+  }).listen();
+  const [a, b] = ['a', 'b'].map((username) => new Redis(proxy.url, { username, password: 'pw' }));
+  const close = () => {
+    for (const client of [a, b]) client.disconnect();
+    return proxy.close();
+  };
+  t.after(close);
+  for (const client of [a, b]) await client.del('user:1');
+  return { a, b, close };
+}
+
+test('loads a value once for each tenant, until it is deleted', async (t) => {
+  let loads = 0;
+  const load = (key, { keyPrefix }) => (key === 'user:1' ? `${keyPrefix}${++loads}` : null);
+  const { a, b } = await start(t, readThrough({ prefix: 'user:', load }));
+  assert.equal(await a.get('user:1'), 'example-a:1');
+  assert.equal(await b.get('user:1'), 'example-b:2');
+  assert.equal(await a.get('user:1'), 'example-a:1');
+  await a.del('user:1');
+  assert.deepEqual(await a.multi().get('user:1').exec(), [[null, 'example-a:3']]);
+  assert.equal(await a.get('user:none'), null);
+  assert.equal(await a.exists('user:none'), 0);
+});
+
+test('does not cache a value that was invalidated while it loaded', async (t) => {
+  const direct = new Redis(REDIS_URL);
+  t.after(() => direct.disconnect());
+  const load = () => direct.del('example-a:user:1').then(() => 'stale');
+  const { a } = await start(t, readThrough({ prefix: 'user:', load }));
+  assert.equal(await a.get('user:1'), 'stale');
+  assert.equal(await a.exists('user:1'), 0);
+});
+
+test('mirrors the executed writes of each tenant', async (t) => {
+  const target = new Redis(MIRROR_URL);
+  t.after(() => target.disconnect());
+  const { a, b, close } = await start(t, mirror(MIRROR_URL));
+  await a.set('user:1', 'user:1');
+  await b.multi().incr('user:1').incr('user:1').exec();
+  await assert.rejects(b.multi().incr('user:1').call('get').exec(), /EXECABORT/);
+  await close();
+  assert.deepEqual(await target.mget('example-a:user:1', 'example-b:user:1'), ['user:1', '2']);
+});

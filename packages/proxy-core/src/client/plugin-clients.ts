@@ -1,0 +1,111 @@
+import { Buffer } from 'node:buffer';
+import {
+  COMMAND_FAMILY,
+  COMMAND_FLAG,
+  COMMAND_ID,
+  FAMILY,
+  hasFlag,
+  resolveCommand,
+} from '@undermoon/commands';
+import { getAnonymousPrincipal } from '../auth/principal.ts';
+import { createTap, TOO_LARGE } from '../dispatch/plugin-path.ts';
+import { refreshClient } from '../dispatch/user-refresh.ts';
+import type { Caller, SendRequest } from '../plugins/server-calls.ts';
+import { errorReply } from '../protocol/replies.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
+import { Session, SLOW_PATH } from '../session/session.ts';
+import { ClientConnection } from './client-connection.ts';
+
+/** Backpressure does not limit the calls that a plugin does not await. */
+const PENDING_CALLS_MAX = 65_536;
+const TOO_MANY = errorReply(`ERR plugins have ${PENDING_CALLS_MAX} calls in flight on this thread`);
+const NOT_CALLABLE = errorReply('ERR call() supports only data commands that do not block');
+const CLOSED = errorReply('ERR call() failed because the proxy has closed or the user was deleted');
+
+/** The clients behind the `call` of plugins. Their commands are authorized, prefixed and routed like any other. */
+export class PluginClients {
+  /** The clients that wait for replies. An idle one holds no resources, so it need not be closed. */
+  readonly busy: Set<Client> = new Set();
+  #context: ProxyContext | null;
+  #pendingCount = 0;
+
+  constructor(context: ProxyContext) {
+    this.#context = context;
+  }
+
+  /** Returns a function that sends commands as `caller`, in order. It must not be called during a dispatch. */
+  connect(caller: Caller): SendRequest {
+    let cached: PluginClient | undefined;
+    return async (request) => {
+      if (this.#context === null) return CLOSED;
+      const { secondScanner: scanner } = this.#context;
+      if (scanner.scan(request, 0, request.length) < 0) return TOO_LARGE;
+      if (!isCallable(resolveCommand(request, scanner))) return NOT_CALLABLE;
+      if (this.#pendingCount >= PENDING_CALLS_MAX) return TOO_MANY;
+      if (cached?.isClosed !== false) cached = createClient(this.#context, caller);
+      const client = cached;
+      refreshClient(client, caller.principal);
+      if (client.isClosed) return CLOSED;
+      this.#pendingCount++;
+      this.busy.add(client);
+      const reply = await client.request(request);
+      this.#pendingCount--;
+      if (client.replies.isIdle) this.busy.delete(client);
+      return reply;
+    };
+  }
+
+  destroy(): void {
+    this.#context = null;
+    for (const client of this.busy) client.destroy();
+  }
+}
+
+/** A client without a socket. It is in no client list, and counts towards no limit. */
+class PluginClient extends ClientConnection {
+  readonly replies = createTap(this.context);
+
+  request(bytes: Buffer): Promise<Buffer> {
+    return new Promise((resolve) => {
+      const onReply = (reply: Buffer | null): Buffer | null => {
+        resolve(Buffer.from(reply ?? CLOSED));
+        return reply;
+      };
+      this.replies.expect({ needsBytes: true, onReply, end: () => resolve(CLOSED) });
+      this.onBytes(bytes, bytes.length);
+    });
+  }
+
+  override transmit(bytes: Uint8Array): boolean {
+    this.replies.filter(bytes);
+    return true;
+  }
+
+  override onClose(): void {
+    super.onClose();
+    this.replies.end('connection closed');
+  }
+}
+
+function createClient({ options, getContext }: ProxyContext, caller: Caller): PluginClient {
+  // The standalone port also reaches the keys of other proxies.
+  const hasStandalone = options.standaloneAddress !== null || options.upstream !== null;
+  const port = hasStandalone ? 'standalone' : caller.port;
+  const principal = getAnonymousPrincipal(options);
+  const session = new Session({ ...caller, id: 0, createdMs: 0, auth: options, port, principal });
+  // A closed session does not count towards its user's connections.
+  session.close();
+  session.isPlugin = true;
+  session.protocol = caller.protocol;
+  session.select(caller.database, caller.databasePrefix);
+  // CLIENT PAUSE marks only listed clients, so this one always checks.
+  session.slowPath |= SLOW_PATH.PAUSE;
+  return new PluginClient(getContext(session), session);
+}
+
+/** Checks that a command has one reply and leaves the connection as it is. */
+function isCallable(id: number): boolean {
+  if (id < 0 || id === COMMAND_ID.PUBLISH || id === COMMAND_ID.SPUBLISH) return true;
+  if (id === COMMAND_ID.WATCH || hasFlag(id, COMMAND_FLAG.BLOCKING)) return false;
+  return COMMAND_FAMILY[id] === FAMILY.KEYS || COMMAND_FAMILY[id] === FAMILY.ALL_SERVERS;
+}
