@@ -14,7 +14,7 @@ test('shows the keys, slow commands and traffic of an upstream proxy', async () 
   const env = { UNDERMOON_PASSWORD: 'secret' };
   const flags = `--address ${address} --upstream redis://${redis.address}/2 --thread-number 2`;
   const proxy = startProgram(PROXY, flags.split(' '), { env });
-  onTestFinished(() => void proxy.kill('SIGKILL'));
+  onTestFinished(() => proxy.kill('SIGKILL'));
   const sandbox = new Sandbox(await freeClusterPort());
   onTestFinished(() => sandbox.dispose());
   await expect
