@@ -29,7 +29,8 @@ it(
     await expect
       .poll(async () => findDownSlots(await surveyProxies({ seeds }))[0]?.message)
       .toContain('16384 of 16384 slots are down');
-    await new Promise((resolve) => setTimeout(resolve, OUTAGE_MS));
+    const endsAt = Date.now() + OUTAGE_MS;
+    await until('the outage is long enough to be remembered', () => Date.now() >= endsAt, WAIT);
 
     await cluster.broker.start();
     await expect.poll(readTimes).toContain(first);

@@ -63,7 +63,8 @@ export function startProgram(
       ? commandLine
       : ['/bin/sh', '-c', `ulimit -n ${options.openFilesMax} && exec "$0" "$@"`, ...commandLine];
   const child = spawn(command, args, {
-    env: { PATH, HOME, NODE_OPTIONS, ...options.env },
+    // Without cached proxies, `undermoon status` waits for a slow broker instead of reporting it.
+    env: { PATH, HOME, NODE_OPTIONS, XDG_CACHE_HOME: '/dev/null', ...options.env },
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
   });
   return new ProgramProcess(child);

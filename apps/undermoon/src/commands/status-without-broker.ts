@@ -37,6 +37,7 @@ export const PROXY_FLAG: Flag = {
 
 /** A broker counts as unavailable after this long, provided that there is something else to show. */
 const BROKER_WAIT_MS = 2000;
+const SLOWDOWN_MAX = 5;
 /** The proxies are queried after this long, while the brokers may still respond. */
 const HEAD_START_MS = 300;
 
@@ -81,7 +82,7 @@ export async function printStatusWithoutBroker(
   const target = resolveBrokerTarget(invocation);
   const { credentials, tls } = target.access;
   const seeds = await readSeeds(invocation);
-  const login = { token: target.token, tls, timeoutMs: BROKER_WAIT_MS };
+  const login = { token: target.token, tls, timeoutMs: Math.round(BROKER_WAIT_MS * getSlowdown()) };
   const brokers = target.addresses.map((url) => createBrokerClient({ ...login, brokers: [url] }));
   try {
     const probe = failure ? Promise.resolve(false) : isAnyAvailable(brokers);
@@ -111,6 +112,13 @@ export async function printStatusWithoutBroker(
   } finally {
     await Promise.all(brokers.map((broker) => broker.close()));
   }
+}
+
+/** Returns a factor above 1 if this process has had less than half a core, for which the broker must not be blamed. */
+function getSlowdown(): number {
+  const { user, system } = process.cpuUsage();
+  const coreShare = (user + system) / 1000 / performance.now();
+  return Math.min(SLOWDOWN_MAX, Math.max(1, 0.5 / coreShare));
 }
 
 function isAnyAvailable(brokers: readonly BrokerClient[]): Promise<boolean> {
