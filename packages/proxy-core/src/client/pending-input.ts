@@ -5,6 +5,8 @@ const POOLED_BYTES = 4096;
 const BATCH_BYTES_MAX = 512 * 1024;
 /** Limits the batches that one thread keeps at once. */
 const BATCHES_MAX = 2048;
+/** Limits the input in those batches, which blocked clients can hold for ever. */
+const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 
 class Batch {
   readonly pooled: Buffer = Buffer.allocUnsafeSlow(POOLED_BYTES);
@@ -18,6 +20,7 @@ class Batch {
 
 let freeBatches: Batch | null = null;
 let batchCount = 0;
+let keptBytes = 0;
 
 /** Keeps a client's input until it has its replies, and passes it to `SlowCallers` if they took long. */
 export class PendingInput {
@@ -39,6 +42,8 @@ export class PendingInput {
     const batch = (this.#open ??= acquireBatch(loop.clock.monotonicMs()));
     if (batch === null || batch.length + length > BATCH_BYTES_MAX) return;
     const end = batch.length + length;
+    if (end > POOLED_BYTES && keptBytes + length > KEPT_BYTES_MAX) return;
+    keptBytes += length;
     if (end > batch.bytes.length) batch.bytes = Buffer.concat([batch.bytes], batch.length + end);
     batch.bytes.set(loop.arena.viewInput(bytes, length), batch.length);
     batch.length = end;
@@ -74,13 +79,14 @@ export class PendingInput {
   #release(batch: Batch): void {
     const { clock, slowLog } = this.#client.context;
     const waitedMs = clock.monotonicMs() - batch.startMs;
-    if (waitedMs >= slowLog.callerWaitMs)
+    if (batch.length > 0 && waitedMs >= slowLog.callerWaitMs)
       slowLog.callers.record(
         this.#client,
         batch.bytes.subarray(0, batch.length),
         clock.now(),
         waitedMs,
       );
+    keptBytes -= batch.length;
     batch.bytes = batch.pooled;
     batch.length = 0;
     batch.next = freeBatches;

@@ -9,7 +9,7 @@ function setUp() {
       const session = { name: '', keyPrefix, principal: { user } };
       callers.record(
         { peer: 'h:1', isClosed: false, session },
-        encodeCommand(line.split(' ')),
+        Buffer.concat(line.split('; ').map((command) => encodeCommand(command.split(' ')))),
         0,
         waitedMs,
       );
@@ -48,4 +48,12 @@ test('evicts old waits, but not long ones for short ones', () => {
   for (let i = 0; i < 3000; i++) wait('b', `DEL k${i}`, 10);
   expect(find('DEL k0', 10)).toEqual([]);
   expect(find('DEL big', 490)).toEqual(['a: DEL x big']);
+});
+
+test('reveals neither a password nor unknown keys through invented entries', () => {
+  const { wait, find } = setUp();
+  wait('a', 'AUTH hunter2; EVAL return 1 k; MSET private value', 10);
+  const guess = (text: string) => find(`EVALSHA ${'0'.repeat(40)} 1 ${text} k`, 10);
+  expect(guess('k')).toEqual(['a: EVAL return 1 k']);
+  expect([guess('hun'), guess('er2'), find('MSET MSET', 10)]).toEqual([[], [], []]);
 });

@@ -18,6 +18,8 @@ const CLOCK_TOLERANCE_MS = 2000;
 const COMPARISONS_MAX = 5000;
 /** Searching this much input for a key costs about as much as one comparison. */
 const BYTES_PER_COMPARISON = 16_384;
+/** So does checking the times of this many waits. */
+const WAITS_PER_COMPARISON = 1000;
 /** Prefixes and added arguments move the points at which a server truncates, so only the beginnings are compared. */
 const COMPARED_ARGS = 24;
 const COMPARED_BYTES = 64;
@@ -73,10 +75,11 @@ export class SlowCallers {
     let budget = COMPARISONS_MAX;
     return entries.flatMap((entry) => {
       const candidates = budget > 0 ? all.filter((wait) => isDuring(entry, wait)) : [];
+      budget -= all.length / WAITS_PER_COMPARISON;
       for (const wait of candidates.toSorted((a, b) => rank(entry, a) - rank(entry, b))) {
         if (budget <= 0) break;
         budget -= getSize(wait) / BYTES_PER_COMPARISON;
-        if (!wait.input.includes(getHead(getFirstKey(entry.args), wait.keyPrefix))) continue;
+        if (!mayHaveKey(wait, getFirstKey(entry.args))) continue;
         const commands = getOrCreate(parsed, wait, () => parseCommands(wait.input));
         budget -= commands.length;
         const index = commands.findIndex((sent) => isRewritten(entry.args, sent, wait.keyPrefix));
@@ -130,13 +133,19 @@ function isRewritten(logged: readonly string[], sent: readonly string[], prefix:
   if (hasPrefix !== (prefix !== '')) return false;
   const own = sent.map((arg) => getHead(arg, ''));
   const theirs = logged.map((arg) => getHead(arg, prefix));
-  if (SPLIT_COMMAND.test(sentName)) return own.includes(theirs[1] ?? '');
+  if (SPLIT_COMMAND.test(sentName)) return own.includes(theirs[1] ?? '', 1);
   // A wrapper changes the source or digest, and adds arguments.
   const isLonger = logged.length > Math.min(sent.length, COMPARED_ARGS);
   if (isScript && isLonger && WRAPPER.test(logged[1] ?? ''))
     return own.slice(prefix === '' ? 2 : 3, COMPARED_ARGS).every((arg) => theirs.includes(arg));
   const from = loggedName === sentName ? 1 : 2;
   return own.length === theirs.length && own.every((arg, i) => i < from || arg === theirs[i]);
+}
+
+/** Searches for a whole line. The input is not redacted, so a substring would let a reader guess a password byte by byte. */
+function mayHaveKey({ input, keyPrefix }: Wait, key: string): boolean {
+  const [line = ''] = getHead(key, keyPrefix).split('\r', 1);
+  return line === '' || input.includes(`\n${line}${line.length < COMPARED_BYTES ? '\r' : ''}`);
 }
 
 function getFirstKey([name = '', first = '', keyCount, key = '']: readonly string[]): string {
