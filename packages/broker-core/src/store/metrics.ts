@@ -153,7 +153,7 @@ export class BrokerMetrics {
     }
     if (isStandbyPush(command))
       this.#isMirroring = outcome === 'ok' && !isShared(this.#sources.storage);
-    else if (recorded.length > 0) this.#isMirroring = false;
+    else if (recorded.some(({ problem }) => problem === undefined)) this.#isMirroring = false;
   }
 
   /** Runs a save and records its duration and outcome. */

@@ -29,3 +29,20 @@ test('evicts problems before other events', () => {
     events.slice(0, 600),
   );
 });
+
+test('never evicts the end of a problem before its start', () => {
+  const events = Array.from({ length: 1001 }, (_, n): TimelineEvent => {
+    if (n >= 160) return { ...createEvent(n, 1), kind: 'failover', proxy: `h:${n}` };
+    if (n % 2 === 1) return createEvent(n, 1);
+    return { ...createEvent(n, null), severity: n % 4 === 0 ? 'warning' : 'critical' };
+  });
+  expect(withEvents(emptyStore(false), events).timeline).toEqual(events.slice(51));
+});
+
+test('does not show a new cluster the problems of a former one with its name', () => {
+  const created = { ...createEvent(100, 0), kind: 'cluster-created', problem: undefined };
+  const state = withEvents(emptyStore(false), [{ ...created, cluster: 'a' }]);
+  const former = { ...createEvent(50, 40), cluster: 'a' };
+  const own = { ...createEvent(110, null), cluster: 'a' };
+  expect(selectNewProblems(state, [former, own])).toEqual([own]);
+});

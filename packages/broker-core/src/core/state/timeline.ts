@@ -19,12 +19,15 @@ const DEFAULT_LIMIT = 100;
 /** How far the clocks of brokers may differ before a cursor counts as coming from the future. */
 const CLOCK_SKEW_MS_MAX = 60_000;
 
+/** Starts and ends are evicted as one kind. A start that outlived its end would look like a problem that still lasts. */
+const PROBLEM = { kind: 'problem', severity: 'info' } as const;
+
 /**
  * The order of eviction. Each rule drops the oldest events of groups that exceed their share, so that a flapping proxy
  * or a script that changes users in a loop displaces its own history first, and minor events cannot hide a failover.
  */
 const SHARES: readonly (readonly [getGroup: (event: TimelineEvent) => string, share: number])[] = [
-  [({ id, kind }) => (kind.startsWith('problem-') ? 'problem' : `${id}`), 300],
+  [({ id, kind }) => (kind === PROBLEM.kind ? kind : `${id}`), 300],
   [({ proxy, cluster, kind, severity }) => `${proxy ?? `${cluster} ${kind}`} ${severity}`, 50],
   [({ cluster, kind }) => `${cluster} ${kind}`, 200],
   [({ cluster }) => `${cluster}`, 500],
@@ -51,7 +54,10 @@ export function withEvents(state: StoreState, events: readonly TimelineEvent[]):
   return { ...state, timeline: timeline.length > TIMELINE_EVENTS_MAX ? trim(timeline) : timeline };
 }
 
-/** Drops the events that the timeline already has, perhaps from another broker, whose times differ slightly. */
+/**
+ * Drops the events that the timeline already has, perhaps from another broker, whose times differ slightly. It also
+ * drops those of a former cluster, which would show its users to the owner of the one that has taken its name.
+ */
 export function selectNewProblems(
   state: StoreState,
   events: readonly ProblemEvent[],
@@ -59,6 +65,11 @@ export function selectNewProblems(
   const known: Pick<TimelineEvent, 'kind' | 'cluster' | 'problem'>[] = [...(state.timeline ?? [])];
   return events.filter((event) => {
     const { code, subject, startedAt, durationMs } = event.problem;
+    const isFormer = state.timeline?.some(
+      ({ kind, cluster, time }) =>
+        kind === 'cluster-created' && cluster === event.cluster && time > startedAt,
+    );
+    if (isFormer) return false;
     const last = known.findLast(
       ({ kind, cluster, problem }) =>
         problem?.code === code &&
@@ -79,8 +90,10 @@ export function selectNewProblems(
 function trim(timeline: readonly TimelineEvent[]): readonly TimelineEvent[] {
   let kept = timeline;
   let excess = timeline.length - TRIMMED_LENGTH;
-  for (const [getGroup, share] of SHARES) {
+  for (const [classify, share] of SHARES) {
     if (excess === 0) break;
+    const getGroup = (event: TimelineEvent): string =>
+      classify(event.kind.startsWith('problem-') ? { ...event, ...PROBLEM } : event);
     const counts = new Map<string, number>();
     for (const group of kept.map(getGroup)) counts.set(group, (counts.get(group) ?? 0) + 1);
     kept = kept.filter((event) => {
