@@ -27,6 +27,8 @@ const CHANGE_GAP_MS = 250;
 const VIEW_GAP_MS_PER_ROUND = 1000;
 /** A broker that takes longer to return its epoch is reported, although the request continues. */
 const BROKER_WAIT_MS = 1500;
+/** That time is counted in steps, so that a stall of this process is not blamed on the broker. */
+const WAIT_STEP_MS = 250;
 const WATCH_RETRY_MS = 1000;
 /** The `Deployment` is fetched once in this many polls of all proxies. */
 const DEPLOYMENT_CYCLES = 30;
@@ -166,12 +168,14 @@ export class ClusterMonitor {
   }
 
   #fetchEpoch(): Promise<number> {
-    const timer = setTimeout(() => {
-      if (this.#layout === null) return;
+    let waitedMs = 0;
+    const timer = setInterval(() => {
+      waitedMs += WAIT_STEP_MS;
+      if (waitedMs !== BROKER_WAIT_MS || this.#layout === null) return;
       this.#state.brokerError ??= 'it or its storage does not respond';
       this.#wakeUp.abort();
-    }, BROKER_WAIT_MS).unref();
-    return this.#broker.epoch().finally(() => clearTimeout(timer));
+    }, WAIT_STEP_MS).unref();
+    return this.#broker.epoch().finally(() => clearInterval(timer));
   }
 
   async #refreshDeployment(): Promise<void> {

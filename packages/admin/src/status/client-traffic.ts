@@ -1,5 +1,6 @@
 // What clients experience. The proxies keep the last seconds, so one snapshot shows the same as a running monitor.
 import { RECENT_SECONDS, type ClusterName, type RecentCount } from '@undermoon/cluster-meta';
+import { getOrCreate } from '@undermoon/runtime';
 
 import { createProblem, type Problem } from './problem.ts';
 import { sum } from './rates.ts';
@@ -85,14 +86,17 @@ function listRows(proxies: readonly ProxyStatus[]): Row[] {
 /** Checks the whole cluster and then each shard, whose trouble would vanish in the total of a large cluster. */
 function findExcess(affected: readonly Row[], totals: readonly Row[], countMin: number) {
   const served = affected.filter(({ backend }) => backend !== '');
+  const servedByShard = indexByShard(served);
+  const totalsByShard = indexByShard(totals.filter(({ backend }) => backend !== ''));
   for (const shard of [null, ...rank(served, ({ shards }) => shards)]) {
-    const rows = shard === null ? affected : served.filter(({ shards }) => shards.includes(shard));
+    const rows = shard === null ? affected : (servedByShard.get(shard) ?? []);
     if (count(rows) < countMin) return null;
     // Replies from a proxy with two masters are compared with the commands of both.
     const involved = new Set(rows.flatMap(({ shards }) => shards));
-    const all = totals.filter(({ backend, shards }) =>
-      shard === null ? backend === '' : backend !== '' && shards.some((each) => involved.has(each)),
-    );
+    const all =
+      shard === null
+        ? totals.filter(({ backend }) => backend === '')
+        : [...new Set([...involved].flatMap((each) => totalsByShard.get(each) ?? []))];
     const ages = Array.from({ length: RECENT_SECONDS }, (_, age) => age);
     const bad = ages.filter((age) => count(rows, [age]) > BAD_SHARE * count(all, [age]));
     if (bad.length < BAD_SECONDS_MIN || Math.min(...bad) >= CURRENT_SECONDS) continue;
@@ -101,6 +105,13 @@ function findExcess(affected: readonly Row[], totals: readonly Row[], countMin: 
     return { rows, share, text: `${Math.round(100 * share)}% of the commands ${scope}` };
   }
   return null;
+}
+
+function indexByShard(rows: readonly Row[]): ReadonlyMap<number, readonly Row[]> {
+  const index = new Map<number, Row[]>();
+  for (const row of rows)
+    for (const shard of row.shards) getOrCreate(index, shard, () => []).push(row);
+  return index;
 }
 
 function suggestFix(cluster: ClusterName, rows: readonly Row[]): string {
@@ -150,7 +161,7 @@ function rank<Key>(rows: readonly Row[], getKeys: (row: Row) => readonly Key[]):
 
 /** Adds up the counts of the seconds with these ages, by default all. */
 function count(rows: readonly Row[], ages?: readonly number[]): number {
-  return sum(rows.flatMap(({ counts }) => ages?.map((age) => counts[age] ?? 0) ?? counts));
+  return sum(rows.map(({ counts }) => sum(ages?.map((age) => counts[age] ?? 0) ?? counts)));
 }
 
 function isError({ type, counts }: Row): boolean {
