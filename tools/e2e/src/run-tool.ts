@@ -1,5 +1,11 @@
 import { execFile } from 'node:child_process';
 
+/**
+ * An environment in which `undermoon status` remembers no proxies. It then waits for a broker that a busy machine has
+ * slowed down, instead of reporting an outage after two seconds.
+ */
+export const UNCACHED_ENV: NodeJS.ProcessEnv = { ...process.env, XDG_CACHE_HOME: '/dev/null' };
+
 /** Exit code and output of a command-line tool. */
 export interface ToolRun {
   readonly code: number;

@@ -11,7 +11,7 @@ import { servingAddresses } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { isAlive } from '../src/process-list.ts';
 import { programFile } from '../src/programs.ts';
-import { runTool, type ToolRun } from '../src/run-tool.ts';
+import { runTool, UNCACHED_ENV, type ToolRun } from '../src/run-tool.ts';
 import { UpCommand } from './up-command.ts';
 import { useCluster } from './use-cluster.ts';
 
@@ -40,7 +40,7 @@ interface StatusObject {
 
 function undermoon(...argv: readonly string[]): Promise<ToolRun> {
   const args = [programFile('undermoon'), ...argv, '--broker', up.ready.broker];
-  return runTool(process.execPath, args, { timeoutMs: 60_000, cwd: up.cwd });
+  return runTool(process.execPath, args, { timeoutMs: 60_000, cwd: up.cwd, env: UNCACHED_ENV });
 }
 
 async function json(...argv: readonly string[]): Promise<unknown> {

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { clusterDocument } from '../src/broker-http.ts';
 import { untilHealthy } from '../src/cluster-state.ts';
 import { programFile } from '../src/programs.ts';
-import { runTool } from '../src/run-tool.ts';
+import { runTool, UNCACHED_ENV } from '../src/run-tool.ts';
 import { crashHost, getProxy, startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
@@ -17,7 +17,11 @@ const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
 /** Runs the CLI, and returns its output on one line. */
 async function undermoon(...argv: readonly string[]): Promise<string> {
   const args = [programFile('undermoon'), ...argv, '--broker', running().brokerUrl];
-  const { stdout } = await runTool(process.execPath, args, { ...WAIT, cwd: running().directory });
+  const { stdout } = await runTool(process.execPath, args, {
+    ...WAIT,
+    cwd: running().directory,
+    env: UNCACHED_ENV,
+  });
   return stdout.replaceAll(/\s+/g, ' ');
 }
 
@@ -77,5 +81,7 @@ it('promotes a lagging replica, and states what may be lost', { timeout: 240_000
   expect(await undermoon('status')).toMatch(
     /may have lost up to 603 s of the writes that \S+ has acknowledged since about \S+, because a lagging replica was promoted/,
   );
-  expect(await undermoon('events')).toMatch(/is lagging.*while lagging, and up to 603 s of/);
+  expect(await undermoon('events', '--since', '1h')).toMatch(
+    /is lagging.*while lagging, and up to 603 s of/,
+  );
 });

@@ -10,7 +10,7 @@ import { requestBroker, clusterDocument } from '../src/broker-http.ts';
 import { memberAddresses, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { programFile } from '../src/programs.ts';
-import { runTool, type ToolRun } from '../src/run-tool.ts';
+import { runTool, UNCACHED_ENV, type ToolRun } from '../src/run-tool.ts';
 import type { StockClient } from '../src/stock-client.ts';
 import { getProxy, registerAgain, restartServers, startTestCluster } from '../src/test-cluster.ts';
 import { startWriteProbe } from '../src/writers.ts';
@@ -35,7 +35,11 @@ afterAll(() => client.close());
 
 function undermoon(...argv: readonly string[]): Promise<ToolRun> {
   const args = [programFile('undermoon'), ...argv, '--broker', running().brokerUrl];
-  return runTool(process.execPath, args, { timeoutMs: 180_000, cwd: running().directory });
+  return runTool(process.execPath, args, {
+    timeoutMs: 180_000,
+    cwd: running().directory,
+    env: UNCACHED_ENV,
+  });
 }
 
 const listKeys = (label: string): readonly string[] =>

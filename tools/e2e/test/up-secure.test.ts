@@ -16,7 +16,7 @@ import {
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { findCaptureBlocker, PacketCapture } from '../src/packet-capture.ts';
 import { programFile } from '../src/programs.ts';
-import { runTool } from '../src/run-tool.ts';
+import { runTool, UNCACHED_ENV } from '../src/run-tool.ts';
 import { type ConnectInfo, UpCommand } from './up-command.ts';
 
 type StatusJson = Pick<Snapshot, 'proxies'> &
@@ -55,6 +55,7 @@ describe.skipIf(findOpenssl() === null)('undermoon up --secure', { timeout: 2 * 
     const { code, stdout, stderr } = await runTool(file, args, {
       timeoutMs: STEP_MS,
       cwd: import.meta.dirname,
+      env: UNCACHED_ENV,
     });
     if (code !== 0) throw new Error(`exit code ${code}:\n${stdout}${stderr}`);
     return stdout;
