@@ -17,6 +17,7 @@ export type {
   BrokerConfig,
   ControlMember,
   ControlPlane,
+  EtcdSecurity,
   RunningBroker,
 } from './contract/broker.ts';
 export { fitsInMemory, getFreeBytes } from './contract/clusters.ts';

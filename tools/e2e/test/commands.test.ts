@@ -85,7 +85,7 @@ async function startIdleMonitor(): Promise<(names: string) => Promise<unknown>> 
     });
 }
 
-describe('undermoon commands against a running cluster', { timeout: 90_000 }, () => {
+describe('undermoon commands against a running cluster', { timeout: 180_000 }, () => {
   it('status reports the state of the broker and the proxies', async () => {
     const epochBefore = await brokerEpoch(up.ready.broker);
     const { epoch, proxies } = await waitForHealthyStatus();

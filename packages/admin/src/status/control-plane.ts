@@ -19,7 +19,7 @@ export function findControlPlaneProblems(snapshot: Snapshot): Problem[] {
 }
 
 /** Explains that the broker has lost metadata, and how to recover it. */
-export function describeMetadataConflicts(differences: readonly string[]): Problem {
+function describeMetadataConflicts(differences: readonly string[]): Problem {
   return createProblem('METADATA_LOST', 'critical', 'broker', {
     message: `the broker has lost metadata that its proxies still have, so changes and failover are disabled: ${differences.join('; ')}`,
     fix:

@@ -32,6 +32,18 @@ export interface ControlMember extends z.output<typeof controlMemberSchema> {}
 /** Parses and encodes a list of members. */
 export const controlMembersSchema = listOf<ControlMember>(controlMemberSchema);
 
+/** How the broker connects to etcd. */
+export interface EtcdSecurity {
+  readonly hasTls: boolean;
+  /** True with a password or a client certificate. */
+  readonly isAuthenticated: boolean;
+}
+
+const etcdSecuritySchema: z.ZodType<EtcdSecurity> = wireObject({
+  hasTls: z.boolean(),
+  isAuthenticated: z.boolean(),
+});
+
 const controlPlaneSchema = wireObject({
   /** Empty if the storage (HTTP or Kubernetes) does not track them. */
   members: controlMembersSchema,
@@ -40,7 +52,7 @@ const controlPlaneSchema = wireObject({
   /** False in ordered mode, where a failed proxy is restarted rather than replaced. */
   usesSpares: z.boolean(),
   /** Whether the broker connects to etcd with TLS, and with a password or a certificate. `null` without etcd. */
-  etcd: wireObject({ hasTls: z.boolean(), isAuthenticated: z.boolean() }).nullable(),
+  etcd: etcdSecuritySchema.nullable(),
 });
 
 /** What automatic failover depends on. */
