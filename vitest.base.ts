@@ -13,7 +13,7 @@ const NO_OPTIMIZER = path.join(import.meta.dirname, 'tools/testkit/src/no-optimi
 const SEED_PROPERTIES = path.join(import.meta.dirname, 'tools/testkit/src/seed-properties.ts');
 
 /** The environment of tests that start whole clusters. The timed and long tiers run the programs as users do. */
-export const CLUSTER_TEST_ENV: Record<string, string> = /timed|long/.test(
+export const CLUSTER_TEST_ENV: Record<string, string> = /timed|long|drill/.test(
   process.env['UNDERMOON_TEST_TIERS'] ?? 'long',
 )
   ? {}

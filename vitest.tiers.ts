@@ -5,6 +5,7 @@
 //   full    every other file in test/                          npm run test:full
 //   timed   the files in TIMED_TESTS, one at a time            npm run test:full
 //   long    the files in LONG_TESTS and RANDOMIZED_TESTS       npm run test:long
+//   drill   the files in DRILL_TESTS, one at a time            npm run test:long
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 
@@ -127,7 +128,13 @@ const RANDOMIZED_TESTS = [
   'tools/e2e/test/proxy-faults.test.ts',
 ];
 
-const TIERS = ['unit', 'smoke', 'full', 'timed', 'long'];
+/** Long tests that assert a detection time or the absence of problems, which other tests on the same cores would distort. */
+const DRILL_TESTS = [
+  'tools/e2e/test/healthy-soak.test.ts',
+  'tools/e2e/test/incident-drill.test.ts',
+];
+
+const TIERS = ['unit', 'smoke', 'full', 'timed', 'long', 'drill'];
 
 /** The tiers named by UNDERMOON_TEST_TIERS (comma-separated). Defaults to all, so that any file can be run by name. */
 const selectedTiers: readonly string[] = process.env['UNDERMOON_TEST_TIERS']?.split(',') ?? TIERS;
@@ -149,7 +156,7 @@ export function selectTestFiles(projectDir: string): { include: string[]; exclud
   if (selectedTiers.includes('unit') || selectedTiers.includes('long'))
     include.push('{src,web}/**/*.test.ts');
   if (selectedTiers.includes('full')) include.push('test/**/*.test.ts');
-  const listed = { smoke: SMOKE_TESTS, timed: TIMED_TESTS, long: LONG_TESTS };
+  const listed = { smoke: SMOKE_TESTS, timed: TIMED_TESTS, long: LONG_TESTS, drill: DRILL_TESTS };
   for (const [tier, files] of Object.entries(listed)) {
     (selectedTiers.includes(tier) ? include : exclude).push(...filterOwnFiles(projectDir, files));
   }

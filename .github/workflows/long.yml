@@ -26,6 +26,7 @@ jobs:
             maintenance,
             maintenance-balanced,
             broker-faults,
+            drill,
             proxy-faults,
             differential,
             redis8,

@@ -67,6 +67,7 @@ const listServerSteps = (server) => [
 /** `npm run test:long [-- NAME...]`: hours. @type {Record<string, Step | Step[]>} */
 export const LONG_STEPS = {
   tests: vitestStep('long'),
+  drill: { ...vitestStep('drill'), args: ['exec', 'vitest', 'run', '--maxWorkers=1'] },
   packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
   guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
   simulation: { title: 'cluster simulation', args: ['run', 'sim', '--incidents', '2000'] },

@@ -82,7 +82,7 @@ interface EtcdMemberOptions {
 /** One member of an etcd cluster. */
 export class EtcdMember {
   readonly relay: FaultRelay;
-  readonly #options: EtcdMemberOptions;
+  #options: EtcdMemberOptions;
   #child: ChildProcess | null = null;
   #forget: () => void = () => undefined;
 
@@ -103,10 +103,14 @@ export class EtcdMember {
 
   /**
    * Starts or restarts the process with its existing data, and waits until it is healthy. With `added`, it joins a
-   * running cluster to which it has already been added as a member.
+   * running cluster to which it has already been added as a member. `tls` replaces its TLS files from now on.
    */
-  async start({ added = false }: { readonly added?: boolean } = {}): Promise<void> {
-    const { program, name, port, healthPort, peerUrl, cluster, directory, tls } = this.#options;
+  async start({
+    added = false,
+    tls = this.#options.tls,
+  }: { readonly added?: boolean; readonly tls?: EtcdTlsFiles | null } = {}): Promise<void> {
+    this.#options = { ...this.#options, tls };
+    const { program, name, port, healthPort, peerUrl, cluster, directory } = this.#options;
     const clientUrl = `${tls === null ? 'http' : 'https'}://127.0.0.1:${port}`;
     const healthUrl = `http://127.0.0.1:${healthPort}`;
     const flags = {

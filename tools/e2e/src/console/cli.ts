@@ -3,19 +3,12 @@
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { startCluster } from '@undermoon/local-cluster';
-import { findProgram, parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
-import { chromium } from 'playwright-core';
-import { ConsolePage } from './console-page.ts';
+import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
+import { ConsolePage, findChromium, launchChromium } from './console-page.ts';
 import { SCENARIOS } from './scenarios.ts';
 import { ShopTraffic } from './shop-traffic.ts';
 
 const SCREENSHOTS = fileURLToPath(new URL('../../../../docs/images/', import.meta.url));
-const QUIET_BROWSER = [
-  '--disable-gpu',
-  '--disable-background-networking',
-  '--disable-component-update',
-  '--disable-sync',
-];
 
 const { values } = parseToolArguments(
   'usage: pnpm e2e console [--screenshots] (set UNDERMOON_CHROMIUM to choose the browser)',
@@ -30,7 +23,7 @@ async function testConsole(executablePath: string): Promise<void> {
     settings: { proxy: { slowlog_sample_rate: 1 }, redis: { maxmemory: '256mb' } },
   });
   await using traffic = await ShopTraffic.start(cluster);
-  await using browser = await chromium.launch({ executablePath, args: QUIET_BROWSER });
+  await using browser = await launchChromium(executablePath);
   const screenshots = values.screenshots ? SCREENSHOTS : null;
   const view = await ConsolePage.open(browser, cluster.brokerUrl, screenshots);
   for (const [title, run] of Object.entries(SCENARIOS)) {
@@ -46,7 +39,7 @@ async function testConsole(executablePath: string): Promise<void> {
   }
 }
 
-const executablePath = process.env['UNDERMOON_CHROMIUM'] ?? findProgram('chromium');
+const executablePath = findChromium();
 if (executablePath === null) {
   console.info('skipped: Chromium not found (set UNDERMOON_CHROMIUM to its path)');
   process.exitCode = SKIPPED_EXIT_CODE;

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
+import { findProgram } from '@undermoon/testkit';
 import axe from 'axe-core';
-import type { Browser, Locator, Page } from 'playwright-core';
+import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
 
 const DESKTOP = { width: 1360, height: 860 };
 const LAPTOP = { width: 1280, height: 800 };
@@ -10,6 +11,22 @@ const LIST_SCROLLING_TABLES = `[...document.querySelectorAll('.table-scroll')]
   .filter((table) => table.scrollWidth > table.clientWidth).map((table) => table.ariaLabel)`;
 const RUN_AXE = `axe.run({ resultTypes: ['violations'] }).then(({ violations }) =>
   violations.flatMap(({ id, nodes }) => nodes.map((node) => [id, node.html, node.failureSummary].join('\\n'))))`;
+const QUIET_BROWSER = [
+  '--disable-gpu',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+];
+
+/** Finds Chromium through UNDERMOON_CHROMIUM or PATH. Returns `null` if it is not installed. */
+export function findChromium(): string | null {
+  return process.env['UNDERMOON_CHROMIUM'] ?? findProgram('chromium');
+}
+
+/** Starts a headless browser that makes no requests of its own. */
+export function launchChromium(executablePath: string): Promise<Browser> {
+  return chromium.launch({ executablePath, args: QUIET_BROWSER });
+}
 
 /** A browser tab with the console. It records everything that a well-behaved page never does. */
 export class ConsolePage {
