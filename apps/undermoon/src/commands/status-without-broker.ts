@@ -87,14 +87,17 @@ export async function printStatusWithoutBroker(
   try {
     const probe = failure ? Promise.resolve(false) : isAnyAvailable(brokers);
     if (await Promise.race([probe, sleep(HEAD_START_MS, false, { ref: false })])) return false;
+    // A broker without its storage still polls the proxies, and has the password for them.
+    const replies = brokers.map(async (broker) => (await broker.call('problems', {})).problems);
     const fetching = Promise.all([
-      fetchProblems(brokers),
+      Promise.any(replies).catch(() => null),
       seeds.length === 0 ? [] : surveyProxies({ seeds, credentials, tls }),
     ]);
-    if (await probe) return false;
+    const verdict = isOutageConfirmed(replies).then((isConfirmed) => !isConfirmed && probe);
+    if (await Promise.race([probe, verdict])) return false;
     const [problems, proxies] = await fetching;
     // A broker that reports no trouble with its storage may only have been slow.
-    const isInDoubt = !failure && problems?.every(({ code }) => code !== 'BROKER_UNREACHABLE');
+    const isInDoubt = !failure && problems !== null && !lacksStorage(problems);
     if (isInDoubt && (await isAnyAvailable(brokers))) return false;
     if (problems !== null || proxies.some(({ epoch }) => epoch !== null)) {
       printReports(invocation, target.url, problems, proxies);
@@ -139,12 +142,17 @@ function isAnyAvailable(brokers: readonly BrokerClient[]): Promise<boolean> {
   );
 }
 
-/** A broker without its storage still polls the proxies, and has the password for them. */
-function fetchProblems(brokers: readonly BrokerClient[]): Promise<readonly Problem[] | null> {
-  return Promise.any(brokers.map((broker) => broker.call('problems', {}))).then(
-    ({ problems }) => problems,
-    () => null,
-  );
+function lacksStorage(problems: readonly Problem[]): boolean {
+  return problems.some(({ code }) => code === 'BROKER_UNREACHABLE');
+}
+
+/** Resolves to true if a broker says that it lacks its storage, and every other one says so too or is down. */
+async function isOutageConfirmed(
+  replies: readonly Promise<readonly Problem[]>[],
+): Promise<boolean> {
+  const results = await Promise.allSettled(replies);
+  const lists = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  return lists.length > 0 && lists.every(lacksStorage);
 }
 
 function printReports(
