@@ -134,7 +134,13 @@ export class NodeProbe {
   /** Sends `UMCTL REPORT`. Returns `null` without a valid reply, as from a proxy of undermoon 0.6. */
   async queryReport(): Promise<ProxyReport | null> {
     const report = parseProxyReport((await this.queryText('UMCTL', 'REPORT')) ?? '');
-    return report.ok ? report.value : null;
+    if (!report.ok) return null;
+    // A proxy without a client password replies to anyone, but names users only to the broker.
+    if (!report.value.recent?.some(({ type, user }) => type !== 'all' && user === ''))
+      return report.value;
+    const relayed = await this.#access.relay?.(this.#address, 'UMCTL REPORT');
+    const named = parseProxyReport((relayed && getReplyText(relayed)) ?? '');
+    return named.ok ? named.value : report.value;
   }
 
   /** Closes the connection. */
