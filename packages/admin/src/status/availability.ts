@@ -193,16 +193,20 @@ function findAccessProblem(
 
 /** `lost` is the servers of the proxy that are unavailable. */
 function adviseOnOutage(
-  { address, isReported, isDrained, nodes }: ProxyStatus,
+  { address, cluster, epoch, isReported, isDrained, nodes }: ProxyStatus,
   lost: readonly NodeStatus[],
   { canFailOver, hasSpare, down }: ClusterConditions,
 ): Pick<Problem, 'remediation' | 'fix'> {
-  const start = 'Start it, or restore connectivity';
+  const isMasterLost = lost.some(({ role }) => role === 'master');
+  // To a running proxy, a master that a command blocks looks like a dead one. A replica exits on a disk error.
+  const cause = isMasterLost
+    ? `If it is running, a slow command may block it: see "undermoon slowlog ${cluster}"`
+    : 'If it has exited, check its log and its disk space';
+  const start = `Start it, or restore connectivity${epoch === null ? '' : `. ${cause}`}`;
   const peers = lost.map(({ peer }) => peer);
   // A spare comes up empty, so it helps only once the other server of the shard is a working master.
   if (!canFailOver || peers.every((peer) => down.has(peer)))
     return { remediation: null, fix: start };
-  const isMasterLost = lost.some(({ role }) => role === 'master');
   if (!isMasterLost && nodes.some(({ role }) => role === 'master')) {
     // A proxy is replaced only once it has no masters.
     const remediation = `Its master ${peers.join()} continues without a replica, and cannot be failed over`;
@@ -355,7 +359,8 @@ function describeSaveError(
     remediation:
       isRejecting && canSwitch ? 'Its replica takes over if it is in sync and can write' : null,
     // After a failed snapshot, Redis rejects writes until the next one, which may not be due for an hour.
+    // A plain BGSAVE is rejected while the AOF is being rewritten.
     // After a partial write to the AOF, Redis recovers but can leave a gap in the file, and then fails to start.
-    fix: `Free up disk space. Then send it "BGREWRITEAOF" if it has an AOF, which may now be corrupt, and "BGSAVE" if the error remains${canSwitch ? drain : ''}`,
+    fix: `Free up disk space. Then send it "BGREWRITEAOF" if it has an AOF, which may now be corrupt, and "BGSAVE SCHEDULE" if the error remains${canSwitch ? drain : ''}`,
   });
 }

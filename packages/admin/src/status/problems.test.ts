@@ -172,7 +172,7 @@ describe('findProblems', () => {
   ])('Redis server %i that cannot write to its disk', (index, advice) => {
     const snapshot = withProxy(0, {}, index, { hasSaveError: true });
     expect(describeAll(snapshot)).toEqual([
-      `${index === 0 ? 'critical' : 'warning'} DISK_WRITE_ERROR: Redis server h:1${index + 1} cannot write to disk and may reject writes. Free up disk space. Then send it "BGREWRITEAOF" if it has an AOF, which may now be corrupt, and "BGSAVE" if the error remains${advice}`,
+      `${index === 0 ? 'critical' : 'warning'} DISK_WRITE_ERROR: Redis server h:1${index + 1} cannot write to disk and may reject writes. Free up disk space. Then send it "BGREWRITEAOF" if it has an AOF, which may now be corrupt, and "BGSAVE SCHEDULE" if the error remains${advice}`,
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('disk write error');
     expect(needsAttention(snapshot)).toBe(index === 0);
