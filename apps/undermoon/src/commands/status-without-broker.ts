@@ -142,13 +142,13 @@ function isAnyAvailable(brokers: readonly BrokerClient[]): Promise<boolean> {
   );
 }
 
-function lacksStorage(problems: readonly Problem[]): boolean {
-  return problems.some(({ code }) => code === 'BROKER_UNREACHABLE');
+function lacksStorage(problems: readonly Problem[] | null): boolean {
+  return problems?.some(({ code }) => code === 'BROKER_UNREACHABLE') ?? false;
 }
 
 /** Resolves to true if a broker says that it lacks its storage, and every other one says so too or is down. */
 async function isOutageConfirmed(
-  replies: readonly Promise<readonly Problem[]>[],
+  replies: readonly Promise<readonly Problem[] | null>[],
 ): Promise<boolean> {
   const results = await Promise.allSettled(replies);
   const lists = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));

@@ -29,7 +29,13 @@ interface ClusterConditions extends FailoverConditions {
 
 const ADD_SPARE =
   'add a spare with "undermoon proxy add <address> --redis <servers>" (a joined machine with "undermoon machine invite")';
-const CHECK_COORDINATOR = 'If this lasts, check that a coordinator can reach the proxy';
+const CHECK_COORDINATOR =
+  'If this lasts, check that a coordinator can reach the proxy and a working broker';
+// After a failed snapshot, Redis rejects writes until the next one, which may not be due for an hour.
+// After a partial write to the AOF, Redis recovers but can leave a gap in the file, and then fails to start.
+// A plain BGSAVE is rejected while the AOF is being rewritten.
+const FREE_DISK =
+  'Free up disk space. Then send it "BGREWRITEAOF" if it has an AOF, which may now be corrupt, and "BGSAVE SCHEDULE" if the error remains';
 
 /** A proxy that is behind has these problems merely because it follows the old metadata. */
 const OLD_METADATA_CODES = new Set(['PROXY_NOT_SERVING', 'WRONG_ROLE', 'REPLICA_OUT_OF_SYNC']);
@@ -84,6 +90,8 @@ export function findFailedProxyProblem({ address, cluster, epoch, nodes }: Proxy
   if (down.length > 0) {
     return create(`The proxy is running, but Redis is down. Start ${down.join(' and ')}`);
   }
+  const full = nodes.find(({ hasSaveError }) => hasSaveError);
+  if (full) return create(`Redis server ${full.address} cannot write to disk. ${FREE_DISK}`);
   return create(
     `To reuse it now, run "undermoon proxy add ${address}"`,
     'It is reachable again, and will be reused once it has stayed healthy for a while',
@@ -358,9 +366,6 @@ function describeSaveError(
     message: `Redis server ${address} cannot write to disk and ${isRejecting ? 'rejects writes with MISCONF' : 'may reject writes'}`,
     remediation:
       isRejecting && canSwitch ? 'Its replica takes over if it is in sync and can write' : null,
-    // After a failed snapshot, Redis rejects writes until the next one, which may not be due for an hour.
-    // A plain BGSAVE is rejected while the AOF is being rewritten.
-    // After a partial write to the AOF, Redis recovers but can leave a gap in the file, and then fails to start.
-    fix: `Free up disk space. Then send it "BGREWRITEAOF" if it has an AOF, which may now be corrupt, and "BGSAVE SCHEDULE" if the error remains${canSwitch ? drain : ''}`,
+    fix: `${FREE_DISK}${canSwitch ? drain : ''}`,
   });
 }

@@ -23,7 +23,7 @@ export const CONTROL_PLANE_INCIDENTS: readonly Incident[] = [
   },
   {
     name: 'no-quorum',
-    title: 'a machine takes the quorum of etcd and half of the slots with it',
+    title: 'a machine fails with a proxy, the leading broker and the quorum of etcd',
     async run({ site, onCall, host }) {
       const members = site.etcd!.members.slice(1);
       await Promise.all(

@@ -50,8 +50,11 @@ export class OnCall {
   async listEvents(): Promise<readonly TimelineEvent[]> {
     const { brokerUrl, onCallToken: token } = this.#site;
     const broker = createBrokerClient({ brokers: [brokerUrl], token });
-    const page = broker.events({ since: this.#startedAt, limit: 1000 });
-    return (await page.finally(() => broker.close())).events;
+    try {
+      return (await broker.events({ since: this.#startedAt, limit: 1000 })).events;
+    } finally {
+      await broker.close();
+    }
   }
 
   /** Expects that within 10 s, both tools show the same problems and fixes, this one among them. */
