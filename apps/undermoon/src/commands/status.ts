@@ -35,6 +35,11 @@ export const EXIT_NEEDS_ATTENTION = 3;
 
 const SAMPLE_MS = 200;
 const INDENT = ' '.repeat(LABEL_WIDTH);
+/** Problems that clients can have while all servers of their cluster are healthy. */
+const CAVEATS = {
+  ERROR_RATE_HIGH: 'many commands fail',
+  RECENT_DATA_LOSS: 'writes may have been lost recently',
+};
 const COLUMNS: readonly ShardColumn[] = [
   'SHARD',
   'SLOTS',
@@ -185,13 +190,10 @@ function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle)
   const health = isHealthy
     ? paint('healthy', 'good', style)
     : paint(formatAmount(problems.length, 'problem'), 'bad', style);
-  const mayHaveLostData = status.problems.some(
-    ({ code, subject }) => code === 'RECENT_DATA_LOSS' && subject === name,
-  );
-  const loss = mayHaveLostData
-    ? `; ${paint('writes may have been lost recently', 'caution', style)}`
-    : '';
-  const lines = [`cluster  ${name}: ${health}${loss}`, INDENT + formatTotals(cluster)];
+  const caveats = Object.entries(CAVEATS)
+    .filter(([code]) => status.problems.some((each) => each.code === code && each.subject === name))
+    .map(([, text]) => `; ${paint(text, 'caution', style)}`);
+  const lines = [`cluster  ${name}: ${health}${caveats.join('')}`, INDENT + formatTotals(cluster)];
   if (migrations.length === 0) return lines;
   const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);
   const percent = Math.floor(getCompletedFraction(migrations) * 100);

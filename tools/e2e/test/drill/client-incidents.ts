@@ -29,6 +29,7 @@ export const CLIENT_INCIDENTS: readonly Incident[] = [
       await using _load = repeat(20, sendBatch);
       const problem = await onCall.findRecorded('ERROR_RATE_HIGH', CLUSTER);
       expect(problem.message).toMatch(/^6\d% .*NOPERM.*checkout.*shard 1/);
+      expect((await site.runCli(['status'], 'on-call')).stdout).toContain('many commands fail');
       await onCall.capture('Traffic');
       await onCall.runFix(problem, 'undermoon user set', 'admin');
       expect((await sendBatch()).map(({ type }) => type)).not.toContain('error');
