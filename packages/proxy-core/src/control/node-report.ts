@@ -2,6 +2,7 @@ import process from 'node:process';
 import { encodeProxyReport, type ProxyReport, type ServerState } from '@undermoon/cluster-meta';
 import { countSlots, SLOT_COUNT } from '@undermoon/slots';
 import type { ReplicationStatus } from '../node/replication/replication-runner.ts';
+import { removeTag } from '../routing/address-tag.ts';
 import { findLocalRanges } from '../routing/departures.ts';
 import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import type { NodeStats } from '../stats/stats-snapshot.ts';
@@ -116,8 +117,9 @@ export function writeProxyReport(
     latency,
     servers: (fields.servers ?? stats.servers).map((server) => ({
       ...server,
+      address: removeTag(server.address),
       slotRanges: findLocalRanges(table, [server.address]),
-      traffic: readBackend(traffic, server.address),
+      traffic: readBackend(traffic, removeTag(server.address)),
     })),
   });
   writer.bulk(report);
