@@ -1,6 +1,5 @@
 // Failovers of each kind of upstream, with the default timeouts.
 /* oxlint-disable vitest/expect-expect -- expectFailover has the assertions */
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   createTestTls,
   type RedisServer,
@@ -39,7 +38,6 @@ async function useLoop(proxy: ProxyServer, step: (send: Send, count: number) => 
   const run = async (): Promise<void> => {
     for (;;) {
       results.push(String(await step(send, results.length)));
-      await sleep(10);
     }
   };
   // A loop that ends early fails the test by never being served.
