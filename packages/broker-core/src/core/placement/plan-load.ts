@@ -146,9 +146,8 @@ function relieve(problem: LoadProblem, masters: readonly Master[], index: number
   const tolerance = getTolerance(problem, before.share);
   if (before.load - before.share <= tolerance) return null;
   const results = [shedHeavySlots(problem, masters, index), copyMasters(masters)]
-    .flatMap((start) =>
-      start === null ? [] : rateChange(problem, masters, shedGreedily(problem, start, index)),
-    )
+    .flatMap((start) => (start === null ? [] : [shedGreedily(problem, start, index)]))
+    .map((after) => ({ after, peak: getChangedPeak(masters, after) }))
     // A master that stays overloaded is not worth a migration that changes next to nothing.
     .filter(({ after, peak }) => {
       const gain = (getLevel(before) - peak) * before.weight;
@@ -162,21 +161,21 @@ function relieve(problem: LoadProblem, masters: readonly Master[], index: number
   );
   const [cheapest] = results
     .filter(({ peak }) => peak <= peakMax)
-    .toSorted((left, right) => left.cost - right.cost);
+    .toSorted((left, right) => getCost(problem, left.after) - getCost(problem, right.after));
   return cheapest?.after ?? null;
 }
 
-/** Returns the highest level of the masters that have changed, and the fractions of all data and slots that move. */
-function rateChange({ bytes }: LoadProblem, before: readonly Master[], after: Master[]) {
+/** Returns the highest level of the masters that have changed, or `Infinity` if none has. */
+function getChangedPeak(before: readonly Master[], after: readonly Master[]): number {
   const changed = after.filter(({ index, load }) => load !== before[index]!.load);
-  const moved = after.flatMap(({ received }) => received.flatMap(({ slots }) => slots));
+  return changed.length === 0 ? Infinity : Math.max(...changed.map(getLevel));
+}
+
+/** Adds up the fractions of all data and of all slots that move. It reads every slot, so call it only to break a tie. */
+function getCost({ bytes }: LoadProblem, masters: readonly Master[]): number {
+  const moved = masters.flatMap(({ received }) => received.flatMap(({ slots }) => slots));
   const totalBytes = bytes.reduce((sum, size) => sum + size, 0);
-  const cost = sumSlots(bytes, moved) / (totalBytes || 1) + moved.length / bytes.length;
-  return {
-    after,
-    cost,
-    peak: changed.length === 0 ? Infinity : Math.max(...changed.map(getLevel)),
-  };
+  return sumSlots(bytes, moved) / (totalBytes || 1) + moved.length / bytes.length;
 }
 
 /** Returns the masters after the best placement of one master's heavy slots, or `null` if they all stay. */
