@@ -32,7 +32,7 @@ import { getInitialPrincipal } from './auth/principal.ts';
 import { createSnapshot, NO_NODE_STATS, type ProxyStats } from './stats/stats-snapshot.ts';
 import { EventHub } from './threads/event-hub.ts';
 import { ControlSignal } from './event-loop/control-signal.ts';
-import { countFreeFiles } from './stats/connection-budget.ts';
+import { countFreeClients } from './stats/connection-budget.ts';
 import { DEDICATED_SHORTFALL, LoopCounters } from './stats/loop-counters.ts';
 import { LoopGroup } from './threads/loop-group.ts';
 import { LoopBroadcaster } from './threads/loop-broadcaster.ts';
@@ -524,7 +524,7 @@ class Proxy<Data> extends EventEmitter<ProxyEvents<Data>> implements ProxyServer
     const isFull =
       port !== 'control' &&
       (this.clientCount >= this.#options.clientsMax ||
-        countFreeFiles(this.#options, this.#counters.of(0)) <= 0);
+        countFreeClients(this.#options, this.#counters.of(0)) <= 0);
     const isRejected = !this.#isAccepting || isFull;
     if (isRejected) this.#connectionsRejected++;
     if (isRejected) this.#running?.loops.rejectClient(connection);

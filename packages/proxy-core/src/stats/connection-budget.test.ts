@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import {
+  countFreeClients,
   countFreeDedicated,
-  countFreeFiles,
   countFreePeers,
   getControlLimit,
 } from './connection-budget.ts';
@@ -26,7 +26,10 @@ test.each([
       counters.of(workers % 2)[DEDICATED_CONNECTIONS]!++;
     }
     expect(workers).toBe(expected);
-    for (const count of [countFreeFiles, countFreePeers, getControlLimit])
-      expect(count(limits, counters.of(1))).toBeGreaterThan(20);
+    const clients = countFreeClients(limits, counters.of(0));
+    expect(clients).toBeGreaterThan(10);
+    counters.of(0)[INCOMING_CONNECTIONS]! += clients;
+    for (const count of [countFreePeers, getControlLimit])
+      expect(count(limits, counters.of(1))).toBeGreaterThan(10);
   },
 );

@@ -23,17 +23,25 @@ export interface ConnectionLimits {
 const CONTROL_SHARE = 1 / 16;
 /** The share that dedicated connections leave to new clients and peers. */
 const INCOMING_SHARE = 1 / 32;
+/** The share that clients leave to peers, which need new connections after a failover. */
+const PEER_RESERVE_SHARE = 1 / 64;
 /** The share of `controlConnectionsMax` for peers, which open any number of connections for blocking commands. */
 const PEER_SHARE = 3 / 4;
 
 /** Returns the number of file descriptors left for clients and peers. `counters` are those of any event loop. */
-export function countFreeFiles(limits: ConnectionLimits, counters: Float64Array): number {
+function countFreeFiles(limits: ConnectionLimits, counters: Float64Array): number {
   const used =
     sumOverLoops(counters, INCOMING_CONNECTIONS) -
     sumOverLoops(counters, CONTROL_CONNECTIONS) +
     sumOverLoops(counters, PEER_CONNECTIONS) +
     sumOverLoops(counters, DEDICATED_CONNECTIONS);
   return Math.ceil((1 - CONTROL_SHARE) * limits.connectionFilesMax) - used;
+}
+
+/** Returns how many more clients the file descriptors allow. */
+export function countFreeClients(limits: ConnectionLimits, counters: Float64Array): number {
+  const reserve = Math.floor(PEER_RESERVE_SHARE * limits.connectionFilesMax);
+  return countFreeFiles(limits, counters) - reserve;
 }
 
 /** Returns how many more dedicated connections may be opened. */
