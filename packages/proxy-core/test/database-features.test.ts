@@ -104,6 +104,12 @@ describe.each([0, 1])('through proxy %i', (index) => {
     expect((await client.replies(2)).map(format)).toContain(push);
   });
 
+  test('rejects FLUSHDB in a transaction if NOLOOP would hide it', async () => {
+    await using client = await pair.connect(index);
+    await run(client, 'HELLO 3, SELECT 1, CLIENT TRACKING ON NOLOOP, MULTI');
+    expect(await run(client, 'FLUSHDB')).toEqual([expect.stringContaining('outside MULTI')]);
+  });
+
   test('limits commands in a transaction to the database', () =>
     expectSameResult(async (client, writer) => [
       await run(client, 'SET {1}kept 1'),

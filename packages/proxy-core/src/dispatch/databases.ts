@@ -81,6 +81,8 @@ function toQueuedScript(
   const { transaction, acl, keyPrefix } = client.session;
   if (transaction === null || acl !== null || !keyPrefix.includes('{')) return null;
   if (!isForOneDatabase(client, id) || !isArityOk(id, scanner.argc)) return null;
+  // NOLOOP would hide the script's deletions from the client, whose cache would then be stale.
+  if (id === COMMAND_ID.FLUSHDB && client.tracking?.options.isNoLoop === true) return null;
   const args = copyArgs(scanner, bytes);
   const name = id === COMMAND_ID.FLUSHDB ? 'EVAL' : 'EVAL_RO';
   return encodeCommand([name, RUN_COMMAND, '1', keyPrefix, ...args, keyPrefix]);
