@@ -1,13 +1,17 @@
+import { setTimeout } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 
 /** Repeats successful writes on the server at `url`, without making clients wait for it. */
-export function mirror(url, onError = console.error) {
+export function mirror(url, log = console.error) {
+  // The error objects of ioredis contain the arguments, including the password of AUTH.
+  const onError = (error) => log(`mirror: ${error.message}`);
+  const waitBriefly = (promise) => Promise.race([promise.catch(onError), setTimeout(1000)]);
   const options = { lazyConnect: true, autoResendUnfulfilledCommands: false };
   const target = new Redis(url, options).on('error', onError);
   return {
     name: 'mirror',
     match: ['@write'],
-    setup: () => target.connect(),
+    setup: () => waitBriefly(target.connect()),
     async intercept({ name, args, keys, categories }, next, { client }) {
       const reply = await next();
       // These would block the connection, or reach the keys of other tenants.
@@ -20,6 +24,6 @@ export function mirror(url, onError = console.error) {
       target.call(name.split('|')[0], args.map(addPrefix)).catch(onError);
       return reply;
     },
-    close: () => (target.status === 'ready' ? target.quit() : target.disconnect()),
+    close: () => waitBriefly(target.quit()).then(() => target.disconnect()),
   };
 }

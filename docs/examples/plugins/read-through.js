@@ -19,8 +19,12 @@ export const readThrough = ({ prefix, load, ttlSeconds = 60 }) => ({
     // A user who may not write still gets the value.
     const run = (script, ...args) => call('EVAL', script, 1, key, lease, ...args).catch(() => {});
     await run(LEASE);
-    const value = (await load(String(key), client)) ?? null;
-    await (value === null ? run(FILL) : run(FILL, ttlSeconds, value));
+    let value = null;
+    try {
+      value = (await load(String(key), client)) ?? null;
+    } finally {
+      await (value === null ? run(FILL) : run(FILL, ttlSeconds, value));
+    }
     return value;
   },
 });
