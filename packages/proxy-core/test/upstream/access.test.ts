@@ -35,7 +35,7 @@ test('renews the login of open connections on all threads, without a temporary d
   user = 'new';
   await expect
     .poll(() => direct('CLIENT', 'LIST'), PATIENT)
-    .not.toMatch(/cmd=(get|watch|subscribe) user=old/);
+    .not.toMatch(/cmd=(get|watch|subscribe|ping) user=old/);
   await direct('RPUSH', 'jobs', 'job');
   expect(await popped).toEqual(['jobs', 'job']);
   await expect.poll(() => direct('CLIENT', 'LIST'), PATIENT).not.toContain('cmd=blpop');
