@@ -32,9 +32,10 @@ async function run(client: RawClient, commands: string): Promise<string[]> {
 
 // Database 1 is on the server of one proxy, and the other proxy forwards to it. Database 5 and the tag {1} are there too.
 describe.each([0, 1])('through proxy %i', (index) => {
-  async function expectSameResult(
+  /** Returns the results of the proxy and of Redis. */
+  async function runOnBoth(
     scenario: (client: RawClient, writer: RawClient) => Promise<unknown>,
-  ): Promise<void> {
+  ): Promise<unknown[]> {
     const results: unknown[] = [];
     for (const connect of [() => pair.connect(index), () => RawClient.connect(redis.address)]) {
       await using client = await connect();
@@ -42,7 +43,7 @@ describe.each([0, 1])('through proxy %i', (index) => {
       await run(writer, 'FLUSHALL, SELECT 1');
       results.push(await scenario(client, writer));
     }
-    expect(results[0]).toEqual(results[1]);
+    return results;
   }
 
   test.each([
@@ -58,16 +59,17 @@ describe.each([0, 1])('through proxy %i', (index) => {
     'PSUBSCRIBE *:set',
     'PSUBSCRIBE *undermoon*',
     'PSUBSCRIBE *',
-  ])('delivers the events of %s', (subscribe) =>
-    expectSameResult(async (client, writer) => {
+  ])('delivers the events of %s', async (subscribe) => {
+    const [actual, expected] = await runOnBoth(async (client, writer) => {
       const received = await run(client, `${subscribe}, SUBSCRIBE __keyspace@1__:end`);
       await run(writer, 'SET {1}a 1, APPEND b 1, SELECT 5, SET {1}a 1, SELECT 0, SET {1}a 1');
       await run(writer, 'SELECT 1, SET end 1');
       do received.push(format(await client.reply()));
       while (received.at(-1) !== '[message __keyspace@1__:end set]');
       return received;
-    }),
-  );
+    });
+    expect(actual).toEqual(expected);
+  });
 
   test.each([
     'SELECT 1, CLIENT TRACKING ON, GET user',
@@ -78,21 +80,24 @@ describe.each([0, 1])('through proxy %i', (index) => {
     'SELECT 1, CLIENT TRACKING ON BCAST NOLOOP PREFIX us, SET usual 1',
     'CLIENT TRACKING ON BCAST PREFIX us',
     'CLIENT TRACKING ON BCAST PREFIX a, CLIENT TRACKING ON BCAST PREFIX u',
-  ])('invalidates keys after %s', (commands) =>
-    expectSameResult(async (client, writer) => {
+  ])('invalidates keys after %s', async (commands) => {
+    const [actual, expected] = await runOnBoth(async (client, writer) => {
       await run(client, 'HELLO 3');
       const replies = await run(client, commands);
       await run(writer, 'SET other 1, SET user 1');
       return [replies, format(await client.reply())];
-    }),
-  );
+    });
+    expect(actual).toEqual(expected);
+  });
 
-  test('redirects invalidations', () =>
-    expectSameResult(async (client, writer) => {
+  test('redirects invalidations', async () => {
+    const [actual, expected] = await runOnBoth(async (client, writer) => {
       const [id] = await run(client, 'CLIENT ID, SUBSCRIBE __redis__:invalidate');
       await run(writer, `CLIENT TRACKING ON REDIRECT ${id}, GET a, SET a 1`);
       return format(await client.reply());
-    }));
+    });
+    expect(actual).toEqual(expected);
+  });
 
   test.each([
     ['ON', '[invalidate [a]]'],
@@ -110,12 +115,14 @@ describe.each([0, 1])('through proxy %i', (index) => {
     expect(await run(client, 'FLUSHDB')).toEqual([expect.stringContaining('outside MULTI')]);
   });
 
-  test('limits commands in a transaction to the database', () =>
-    expectSameResult(async (client, writer) => [
+  test('limits commands in a transaction to the database', async () => {
+    const [actual, expected] = await runOnBoth(async (client, writer) => [
       await run(client, 'SET {1}kept 1'),
       await run(writer, 'MULTI, SET a 1, DBSIZE, RANDOMKEY, FLUSHDB x, FLUSHDB, RANDOMKEY, EXEC'),
       await run(client, 'DBSIZE'),
-    ]));
+    ]);
+    expect(actual).toEqual(expected);
+  });
 
   test.each([
     'RPUSH l 1 2, MSET w1 9 w2 3, SORT l BY w* GET # GET w* STORE by, SORT_RO by BY store, KEYS b*',
@@ -124,12 +131,13 @@ describe.each([0, 1])('through proxy %i', (index) => {
     'RPUSH l 1 2, ZADD z 1 a, BLPOP no l 1, BLMPOP 1 1 l LEFT, BZPOPMIN z 1',
     'XADD x 1 f v, XREAD STREAMS y x 0 0, XGROUP CREATE x streams 0, XREADGROUP GROUP streams db STREAMS x >',
     'GEOADD g 1 1 store, GEORADIUS g 1 1 1 km STORE a, GEORADIUSBYMEMBER g store 1 km STOREDIST b, EXISTS a b',
-  ])('runs %s in scripts', (commands) =>
-    expectSameResult(async (client, writer) => {
+  ])('runs %s in scripts', async (commands) => {
+    const [actual, expected] = await runOnBoth(async (client, writer) => {
       const calls = commands.replaceAll(/^|, /g, '$&EVAL return(redis.pcall(unpack(ARGV))) 0 ');
       return [await run(writer, calls), await run(client, 'DBSIZE')];
-    }),
-  );
+    });
+    expect(actual).toEqual(expected);
+  });
 });
 
 test('ends the subscriptions on the servers with those of the client', async () => {
