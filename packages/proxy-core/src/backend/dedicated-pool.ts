@@ -3,7 +3,7 @@ import { iterateSnapshot } from '@undermoon/runtime';
 import { errorReply } from '../protocol/replies.ts';
 import { BackendConnection, type BackendOptions } from './backend-connection.ts';
 import type { BackendEndpoint } from './backend-endpoint.ts';
-import type { DataLoop } from '../event-loop/data-loop.ts';
+import { type DataLoop, isSweepDue } from '../event-loop/data-loop.ts';
 import type { ServerGates } from './server-gate.ts';
 import { sendTextCommand } from './reply-text.ts';
 import { LivenessCheck } from './liveness-check.ts';
@@ -107,6 +107,11 @@ export class DedicatedPool {
   readonly #pings = new Map<NodeAddress, BackendConnection>();
   readonly #liveness: LivenessCheck;
   #addresses: ReadonlySet<NodeAddress> = new Set();
+  /** When a new connection to each server last got its first reply. */
+  readonly #openedAtMs = new Map<NodeAddress, number>();
+  #tickCount = 0;
+  /** The servers that had blocked commands, and those with overdue replies, at the last sweep. */
+  readonly #swept = { blocked: new Set<NodeAddress>(), late: new Set<NodeAddress>() };
 
   constructor(loop: DataLoop, options: DedicatedPoolOptions) {
     this.#loop = loop;
@@ -116,7 +121,10 @@ export class DedicatedPool {
       connectTimeoutMs: options.connectTimeoutMs,
       nowMs: () => loop.runningMs,
       control: (address) => this.#getPing(address),
-      onUnresponsive: (address) => this.#failUnresponsive(address),
+      onUnresponsive: (address, sentAtMs) => {
+        // Otherwise the probe's connection was only queued behind those of many workers.
+        if ((this.#openedAtMs.get(address) ?? -1) <= sentAtMs) this.#failUnresponsive(address);
+      },
       onBusy: (address) => {
         for (const connection of this.#getNonBlocking(address)) connection.noteBusy();
       },
@@ -265,14 +273,10 @@ export class DedicatedPool {
    * @param late Servers with overdue replies on a shared connection.
    */
   tick(late: Set<NodeAddress>): void {
-    for (const entry of iterateSnapshot(this.#reserved)) {
-      entry.connection.tick();
-      if (!entry.holder.isBlocking && this.isReplaced(entry)) entry.connection.failIfLate();
-      else if (isLate(entry)) late.add(entry.address);
-      entry.holder.onTick?.();
-    }
+    if (isSweepDue(this.#tickCount++, this.#reserved.size)) this.#sweep();
+    for (const address of this.#swept.late) late.add(address);
     this.#tickAuxiliary(this.#controls, late);
-    this.#liveness.tick(this.#getBlockedAddresses(), late);
+    this.#liveness.tick(this.#swept.blocked, late);
     const isCrowded = this.#countFree() < this.#idle.size && this.#options.hasOtherLoops;
     const idleMs = isCrowded ? CROWDED_IDLE_MS : this.#options.idleMs;
     for (const entry of this.#idle) {
@@ -315,10 +319,20 @@ export class DedicatedPool {
     this.#pings.clear();
   }
 
-  #getBlockedAddresses(): ReadonlySet<NodeAddress> {
-    const addresses = new Set<NodeAddress>();
-    for (const entry of this.#reserved) if (isWaiting(entry)) addresses.add(entry.address);
-    return addresses;
+  #sweep(): void {
+    const { blocked, late } = this.#swept;
+    blocked.clear();
+    late.clear();
+    for (const [address, atMs] of this.#openedAtMs)
+      if (this.#loop.runningMs - atMs >= this.#options.waitMs) this.#openedAtMs.delete(address);
+    for (const entry of iterateSnapshot(this.#reserved)) {
+      // When many workers start at once, their connections queue up. A server that is accepting them is not down.
+      entry.connection.tick(this.#openedAtMs.has(entry.address));
+      if (!entry.holder.isBlocking && this.isReplaced(entry)) entry.connection.failIfLate();
+      else if (isLate(entry)) late.add(entry.address);
+      entry.holder.onTick?.();
+      if (isWaiting(entry)) blocked.add(entry.address);
+    }
   }
 
   /** Returns all connections to a server on which a prompt reply is expected. */
@@ -377,6 +391,7 @@ export class DedicatedPool {
     sendTextCommand(connection, ['CLIENT', 'ID'], (text) => {
       // Without a handshake, a server that rejects the connection does so in place of this reply.
       if (text?.startsWith('-') === true) connection.rejection = text.slice(1);
+      else if (text?.startsWith(':') === true) this.#openedAtMs.set(address, this.#loop.runningMs);
       entry.setClientId(text?.startsWith(':') === true ? Number(text.slice(1)) : 0);
     });
     return entry;

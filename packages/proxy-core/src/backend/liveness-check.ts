@@ -21,7 +21,8 @@ interface LivenessCheckOptions {
   readonly nowMs: () => number;
   /** Returns a connection that is used only for probes. */
   readonly control: (address: NodeAddress) => BackendConnection;
-  readonly onUnresponsive: (address: NodeAddress) => void;
+  /** Called when a probe that was sent at `sentAtMs` has got no reply. */
+  readonly onUnresponsive: (address: NodeAddress, sentAtMs: number) => void;
   /** Called when the server reports that it is running a slow script. */
   readonly onBusy: (address: NodeAddress) => void;
 }
@@ -74,6 +75,6 @@ export class LivenessCheck {
     if (loss === null || this.#watched.get(address) !== watched) return;
     // A connection that is refused or closed immediately shows that the host is up.
     if (loss === 'timeout' || waitedMs >= Math.min(replyTimeout.ms, connectTimeoutMs))
-      onUnresponsive(address);
+      onUnresponsive(address, nowMs() - waitedMs);
   }
 }
