@@ -8,6 +8,7 @@ import {
   isFunctionCall,
   isScript,
   isScriptText,
+  locateKeys,
   formatUnsupportedError,
   resolveCommand,
   readLowerCaseArg,
@@ -102,6 +103,8 @@ function getScriptForDatabase(
   const [server] = context.servers;
   if (session.keyPrefix === '' || scanner.argc < 3 || !isScript(id) || server === undefined)
     return null;
+  // A script with an invalid number of keys is rejected, and must not be cached.
+  if (locateKeys(id, bytes, scanner, context.keys) < 0) return null;
   const source = findScriptSource(client, id, scanner, bytes, server);
   if (source === 'waits') return source;
   // The wrapper of a restricted user's script hides that it uses only its declared keys.

@@ -50,6 +50,7 @@ export function prefixCommand(
     return prefixChannels(id, getArgViews(frame, bytes), tenant);
   }
   if (id === COMMAND_ID.SCAN) return prefixScan(bytes, frame, prefix);
+  if (id === COMMAND_ID.DEBUG) return prefixDebug(getArgViews(frame, bytes), prefix);
   const isPattern = id === COMMAND_ID.KEYS && isArityOk(id, frame.argc);
   if (!isPattern && COMMAND_FAMILY[id] !== FAMILY.KEYS) return null;
   const keyCount = isPattern ? 1 : locateKeys(id, bytes, frame, keys);
@@ -104,6 +105,14 @@ function prefixChannels(id: number, args: readonly Buffer[], tenant: Tenant): Bu
   return encodeCommand(
     args.map((arg, i) => (i > 0 && i <= last ? withPrefix(tenant.channelPrefix, arg) : arg)),
   );
+}
+
+/** Prefixes the keys of the DEBUG subcommands that inspect them, which have no key specification. */
+function prefixDebug(args: readonly Buffer[], prefix: string): Buffer | null {
+  const name = String(args[1]).toLowerCase();
+  if (!/^(?:object|sdslen|listpack|quicklist|htstats-key|digest-value)$/.test(name)) return null;
+  const last = name === 'digest-value' ? args.length : 2;
+  return encodeCommand(args.map((arg, i) => (i > 1 && i <= last ? withPrefix(prefix, arg) : arg)));
 }
 
 /** Restricts SCAN to the keys of one database. */

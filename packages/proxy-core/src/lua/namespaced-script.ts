@@ -151,6 +151,8 @@ local function qualify(cmd, ...)
   local name = string.lower(cmd)
   local count, args, _, at = select('#', ...), { ... }, string.find(positions, ' ' .. name .. ':', 1, true)
   if not at then
+    -- The server has its own error for an unknown command. A restricted user may not be allowed to ask.
+    if not tenant and base.pcall('command', 'info', cmd)[1] == false then return cmd end
     error("'" .. cmd .. "' in a script is " .. (tenant and 'not available to tenants' or 'available in database 0 only'), 0)
   end
   local first, last, step, option = string.match(positions, '^(%d)(.)(%d)(%d?)', at + 1)

@@ -49,8 +49,8 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   const { database = 0 } = options;
   const servers = await startServers(options.port, database);
   const all = await addServerCommands(readCommandList(), servers.theirs.address, options.port);
-  // These commands would leave the database.
-  const excluded = database === 0 ? [] : ['select', 'reset'];
+  // Two of these would leave the database. DBSIZE omits expired keys there, so it is only checked after a sweep.
+  const excluded = database === 0 ? [] : ['select', 'reset', 'dbsize'];
   const list = { ...all, supported: all.supported.filter(({ name }) => !excluded.includes(name)) };
   const runner = new Runner(servers.ours, servers.theirs, getKnownDifferences(options.port));
   const coverage = new CoverageCounter(list);

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { RawClient } from '@undermoon/testkit';
 import { encodeCommand, getReplyText, type RespValue } from '@undermoon/resp';
 import type { Target } from '../targets.ts';
@@ -99,11 +100,19 @@ export class Side {
     return new Map(maps.flatMap((map) => [...map]));
   }
 
-  /** Scans all keys through the client port, in small pages. */
+  /** Scans all keys through the client port, in small pages. Throws if the DBSIZE of an emulated database disagrees. */
   async scanned(): Promise<string[]> {
     await using client = await RawClient.connect(this.address);
     await sendCommand(client, 'SELECT', this.#database);
-    return await scanAll(client, '7');
+    const keys = await scanAll(client, '7');
+    if (this.#keyPrefix === '') return keys;
+    const size = await sendCommand(client, 'DBSIZE');
+    assert.equal(
+      size.type === 'integer' && Number(size.value),
+      keys.length,
+      'DBSIZE differs from SCAN',
+    );
+    return keys;
   }
 
   async close(): Promise<void> {
