@@ -1,8 +1,7 @@
 // The counterpart of the incident drill: the tools raise no false alarm.
-import { setTimeout as wait } from 'node:timers/promises';
 import { findEtcd } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { repeat, startBackgroundClients } from './drill/clients.ts';
 import { OnCall, startQuietSite } from './drill/on-call.ts';
 import { Site } from './drill/site.ts';
@@ -46,12 +45,15 @@ it.skipIf(findEtcd() === null)(
       // Real applications get some errors too.
       await expect(redis.incr('ranking')).rejects.toThrow('WRONGTYPE');
     });
-    for (const end = performance.now() + MINUTES * 60_000; performance.now() < end;) {
-      await wait(CHECK_INTERVAL_MS);
+    const end = performance.now() + MINUTES * 60_000;
+    const check = async (): Promise<boolean> => {
       expect(await onCall.listProblems()).toEqual({ status: [], console: [] });
       const events = await onCall.listEvents();
       expect(events.filter(({ problem }) => problem !== undefined)).toEqual([]);
-    }
+      return performance.now() >= end;
+    };
+    // Unlike `waitFor`, it rejects as soon as a check throws.
+    await vi.waitUntil(check, { interval: CHECK_INTERVAL_MS, timeout: (MINUTES + 1) * 60_000 });
     console.info(`${sessionCount} sessions of seven commands`);
     expect(sessionCount).toBeGreaterThan(0);
   },
