@@ -366,7 +366,7 @@ function summarize(drafts: readonly Draft[]): Draft[] {
 }
 
 // Clients choose user names, and events are printed to terminals. Strict JSON parsers reject half a surrogate pair.
-export function sanitize(text: string, lengthMax = Infinity): string {
+export function sanitize(text: string, lengthMax: number = Infinity): string {
   const short = text.length <= lengthMax ? text : `${text.slice(0, lengthMax - 1)}…`;
   return short.replaceAll(/[\p{Cc}\p{Cf}\p{Cs}]/gu, '\uFFFD');
 }

@@ -11,6 +11,7 @@ import {
   ID,
   isAmount,
   isJsonObject,
+  type JsonCodec,
   type JsonOutcome,
   nullable,
   objectOf,
@@ -230,12 +231,15 @@ const SERVERS_MAX = 1024;
 /** The latest time that a `Date` can hold. */
 const UNIX_SECONDS_MAX = 8.64e12;
 
-export const UNIX_SECONDS = scalar(
+export const UNIX_SECONDS: JsonCodec<number> = scalar(
   (value) => (isAmount(value) && value <= UNIX_SECONDS_MAX ? value : null),
   'a time in Unix seconds',
 );
 
-export const TEXT = scalar((value) => (typeof value === 'string' ? value : null), 'a string');
+export const TEXT: JsonCodec<string> = scalar(
+  (value) => (typeof value === 'string' ? value : null),
+  'a string',
+);
 
 function isCounts(value: unknown): value is Readonly<Record<string, number>> {
   return isJsonObject(value) && Object.values(value).every(isAmount);
