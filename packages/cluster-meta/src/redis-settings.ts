@@ -64,10 +64,10 @@ export const REDIS_UNSET_FIELD = 'redis_unset';
 
 /** Returns the canonical name of a parameter that a cluster can store, or `null`. Resolves aliases and ignores case. */
 export function findRedisSettingName(name: string): string | null {
-  const lowerCase = name.toLowerCase();
+  const canonical = CANONICAL_NAMES.get(name.toLowerCase().replaceAll('_', '-'));
+  if (canonical === undefined) return null;
   // A proxy's own parameters are also spelled with underscores. Redis' are not.
-  const dashed = lowerCase.replaceAll('_', '-');
-  return CANONICAL_NAMES.get(PROXY_SETTINGS.has(dashed) ? dashed : lowerCase) ?? null;
+  return PROXY_SETTINGS.has(canonical) || !name.includes('_') ? canonical : null;
 }
 
 /** Returns where a stored parameter takes effect, or `null` if a cluster cannot store it. */
