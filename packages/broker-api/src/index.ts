@@ -91,6 +91,7 @@ export type {
   TimelineEvent,
   TimelineEventKind,
   TimelinePage,
+  TimelineProblem,
   TimelineQuery,
   TimelineSeverity,
 } from './contract/timeline.ts';

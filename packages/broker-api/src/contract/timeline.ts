@@ -58,6 +58,18 @@ export type TimelineEventKind = (typeof TIMELINE_EVENT_KINDS)[number];
 /** Maximum number of events in the timeline, and so in a page. */
 export const TIMELINE_EVENTS_MAX = 1000;
 
+const timelineProblemSchema = wireObject({
+  code: z.string(),
+  subject: z.string(),
+  /** Unix milliseconds. */
+  startedAt: countSchema.describe('Unix milliseconds.'),
+  /** `null` for `problem-started`. */
+  durationMs: countSchema.nullable(),
+});
+
+/** The problem or outage that an event is about. */
+export interface TimelineProblem extends z.output<typeof timelineProblemSchema> {}
+
 export const timelineEventSchema = wireObject({
   /** Increases with each event. IDs are not consecutive. */
   id: countSchema,
@@ -85,14 +97,7 @@ export const timelineEventSchema = wireObject({
   /** For a failover to a lagging replica, the writes that may have been lost, in words. */
   loss: z.string().optional(),
   /** Present for `problem-started`, `problem-ended` and `outage`, which are recorded some time after they happen. */
-  problem: wireObject({
-    code: z.string(),
-    subject: z.string(),
-    /** Unix milliseconds. */
-    startedAt: countSchema.describe('Unix milliseconds.'),
-    /** `null` for `problem-started`. */
-    durationMs: countSchema.nullable(),
-  }).optional(),
+  problem: z.optional<z.ZodType<TimelineProblem>>(timelineProblemSchema),
 });
 
 /** Something that happened to a cluster, a proxy or the broker's metadata. It never contains secrets. */
