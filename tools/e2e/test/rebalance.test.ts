@@ -60,7 +60,9 @@ const SKEWED_KEYS = Array.from({ length: 32_000 }, (_, i) => `big:${i}`).filter(
 it('evens out memory', TIMEOUT, async () => {
   const [first] = await listMasters();
   const fill = `for _, key in ipairs(ARGV) do redis.call('SET', key, string.rep('x', 8000)) end return 1`;
-  await queryText(first!.address, 'EVAL', fill, '0', ...SKEWED_KEYS);
+  // One script for all keys would block the server for seconds on a busy machine.
+  for (let i = 0; i < SKEWED_KEYS.length; i += 250)
+    await queryText(first!.address, 'EVAL', fill, '0', ...SKEWED_KEYS.slice(i, i + 250));
   expect(await measureSkew(readMemory)).toBeGreaterThan(3);
   const preview = await runCli('--by', 'memory', '--dry-run');
   console.info(preview.stdout);
