@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
+import { getOrCreate } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import { findServerCredentials } from '../options/upstream-option.ts';
 import type { ControlClientOptions } from '../sockets/connector.ts';
@@ -46,9 +47,7 @@ export class UpstreamClients {
   }
 
   get(address: NodeAddress): RedisControlClient {
-    const client = this.#clients.get(address) ?? this.#create(address);
-    this.#clients.set(address, client);
-    return client;
+    return getOrCreate(this.#clients, address, () => this.#create(address));
   }
 
   /** Closes the connections to all other servers. */
