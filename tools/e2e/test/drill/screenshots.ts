@@ -22,7 +22,7 @@ export class Screenshots {
     return new Screenshots(directory, await launchChromium(chromium));
   }
 
-  /** Signs in anew, as someone who has just been paged, and saves one view. */
+  /** Signs in again, as someone who has just been paged, and saves one view. */
   async capture(site: Site, incident: string, view: string): Promise<void> {
     const tab = await ConsolePage.open(this.#browser, site.brokerUrl, null);
     await using page = tab.page;
