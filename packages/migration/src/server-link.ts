@@ -337,7 +337,12 @@ export class ServerLink {
         break;
       }
     }
-    return !this.#isEnded;
+    if (this.#end < this.#slab.length) return !this.#isEnded;
+    // After a read that fills the buffer, libuv reads again, up to 32 times. Since each reply triggers the next
+    // request, that would starve the event loop for long enough that leases expire.
+    this.#socket.pause();
+    setImmediate(() => this.#socket.resume());
+    return false;
   }
 
   /** Dispatches the next reply if it is complete. */
