@@ -7,8 +7,8 @@ import {
   type NodeAddress,
   type ReplEntry,
 } from '@undermoon/cluster-meta';
-import { SLOT_COUNT } from '@undermoon/slots';
 import { toPeerIndex, SLOT_UNCOVERED, type RoutingTable } from '../routing/routing-table.ts';
+import { getSlotRuns } from '../routing/slot-runs.ts';
 
 /**
  * A cluster node as clients see it, identified by one address. It is either a master that owns the slots of all
@@ -70,17 +70,16 @@ export function deriveReplicaLinks(
   );
 }
 
-/** Finds the owners of all slots in one pass over the table, which takes tens of microseconds. */
+/** Finds the owners of all slots. Every status report needs them, so this uses the cached slot runs. */
 export function findSlotOwners(table: RoutingTable, self: NodeAddress): SlotOwners {
   const { slots, peers } = table;
   const isOwner = new Uint8Array(peers.length);
   const addresses = new Set<NodeAddress>();
   let coveredCount = 0;
   let isSelfOwner = false;
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const value = slots[slot] ?? SLOT_UNCOVERED;
+  for (const { start, end, value } of getSlotRuns(slots)) {
     if (value === SLOT_UNCOVERED) continue;
-    coveredCount += 1;
+    coveredCount += end - start;
     if (value >= 0) isSelfOwner = true;
     else isOwner[toPeerIndex(value)] = 1;
   }
@@ -151,15 +150,16 @@ function assignRanges(
   self: MutableMember | undefined,
   peers: readonly (MutableMember | undefined)[],
 ): readonly OwnedRange[] {
-  const findOwner = (slot: number): MutableMember | undefined => {
-    const value = slots[slot] ?? SLOT_UNCOVERED;
-    return value >= 0 ? self : peers[toPeerIndex(value)];
-  };
-  const ranges: OwnedRange[] = [];
-  for (let start = 0, end = 0; start < SLOT_COUNT; start = end) {
-    const owner = findOwner(start);
-    while (end < SLOT_COUNT && findOwner(end) === owner) end++;
+  const ranges: { start: number; end: number; owner: MutableMember }[] = [];
+  for (const { start, end, value } of getSlotRuns(slots)) {
+    const owner = value >= 0 ? self : peers[toPeerIndex(value)];
     if (owner === undefined) continue;
+    const last = ranges.at(-1);
+    // The slots of all local servers have the same owner.
+    if (last?.owner === owner && last.end === start - 1) {
+      last.end = end - 1;
+      continue;
+    }
     const range = { start, end: end - 1, owner };
     owner.ranges.push(range);
     ranges.push(range);
