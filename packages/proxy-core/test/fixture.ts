@@ -82,7 +82,7 @@ export async function setCluster(
   const client = await connectAsAdmin(proxy);
   const replies: RespValue[] = [];
   if (options.roles !== false) {
-    const roles = local.flatMap(([address]) => ['master', 'test', address, '0']);
+    const roles = [...new Map(local).keys()].flatMap((address) => ['master', 'test', address, '0']);
     replies.push(await client.command('UMCTL', 'SETREPL', epoch, 'NOFLAG', ...roles));
   }
   const args = local.flatMap(([address, range]) => [address, '1', range]);

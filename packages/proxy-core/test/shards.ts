@@ -36,6 +36,15 @@ export class Shards {
         startRedis(engine === undefined ? { args } : { args, engine }),
       ),
     );
+    return Shards.startProxies(redis, options, second);
+  }
+
+  /** Like `start`, but with servers that are already running. */
+  static async startProxies(
+    redis: readonly RedisServer[],
+    options: ProxyServerOptions,
+    second: ProxyServerOptions = {},
+  ): Promise<Shards> {
     const proxies = [options, { ...options, ...second }].map((proxyOptions) =>
       createProxyServer({
         ...RELAXED_TIMEOUTS,

@@ -1,3 +1,8 @@
+import { lengthLineBytes } from './length-line.ts';
+
+const ASTERISK = 42;
+const DOLLAR = 36;
+
 /**
  * Encodes a command as a multibulk request in a new buffer. Strings are encoded as UTF-8.
  * @throws RangeError if `args` is empty, because Redis never replies to an empty request.
@@ -10,10 +15,10 @@ export function encodeCommand(args: readonly (string | Uint8Array)[]): Buffer {
     size += headerBytes(length) + length + 2;
   }
   const out = Buffer.allocUnsafe(size);
-  let at = out.write(`*${args.length}\r\n`, 0, 'latin1');
+  let at = writeHeader(out, 0, ASTERISK, args.length);
   for (const arg of args) {
     const length = getByteLength(arg);
-    at += out.write(`$${length}\r\n`, at, 'latin1');
+    at = writeHeader(out, at, DOLLAR, length);
     if (typeof arg === 'string') out.write(arg, at);
     else out.set(arg, at);
     at += length;
@@ -28,5 +33,16 @@ function getByteLength(arg: string | Uint8Array): number {
 }
 
 function headerBytes(length: number): number {
-  return String(length).length + 3;
+  return 1 + lengthLineBytes(length);
+}
+
+/** Returns the offset after the header. Writing the digits directly is several times faster than `Buffer#write`. */
+function writeHeader(out: Buffer, start: number, marker: number, length: number): number {
+  const end = start + headerBytes(length);
+  out[start] = marker;
+  for (let at = end - 3, rest = length; at > start; at--, rest = Math.floor(rest / 10))
+    out[at] = 48 + (rest % 10);
+  out[end - 2] = 13;
+  out[end - 1] = 10;
+  return end;
 }

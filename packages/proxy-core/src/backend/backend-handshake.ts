@@ -32,6 +32,8 @@ export class BackendHandshake {
   failureReason = '';
   /** True if the server has rejected the MULTI that `checksMulti` added. */
   rejectsMulti = false;
+  /** True if the last of the logins has succeeded. */
+  hasLastLogin = false;
   /** The value of `#pendingReplies` when the reply to that MULTI is due, or -1. */
   readonly #multiAt: number;
   readonly #decoder = new ValueDecoder();
@@ -118,6 +120,7 @@ export class BackendHandshake {
 
   #recordLogin(isDone: boolean): void {
     this.#loginsLeft--;
+    this.hasLastLogin = isDone;
     if (isDone) this.#isLoggedIn = true;
   }
 
@@ -163,6 +166,8 @@ export interface HandshakeOptions {
 export class HandshakeRunner {
   /** True if the last handshake found that the server rejects MULTI. */
   rejectsMulti = false;
+  /** See `BackendHandshake.hasLastLogin`. */
+  hasLastLogin = false;
   /** Why the last handshake that failed did so. */
   failureReason = '';
   readonly #options: HandshakeOptions;
@@ -223,6 +228,7 @@ export class HandshakeRunner {
       this.#handshake = null;
       this.#hasLoggedFailure = false;
       this.rejectsMulti = handshake.rejectsMulti;
+      this.hasLastLogin = handshake.hasLastLogin;
     }
     return true;
   }

@@ -9,6 +9,8 @@ const ERROR_MARKER = 0x2d;
 export interface ReplyReceiver<Source> {
   /** True for the proxy's own commands, which are not counted in the metrics. */
   readonly isInternal?: boolean;
+  /** Discards a partially received reply after the connection was lost. */
+  discardPartialReply?(): void;
   /** `bytes[start, end)` completes `completed` replies and may end with the beginning of the next. */
   onReplyBytes(source: Source, bytes: Buffer, start: number, end: number, completed: number): void;
 }
@@ -30,6 +32,18 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   /** True while a reply is partially delivered. */
   get isCut(): boolean {
     return this.#stream.isActive;
+  }
+
+  // Cold path: once per lost connection.
+  /**
+   * Returns `true` if a client has received a partial reply. Receivers that buffer complete replies have not forwarded
+   * anything and discard the partial one.
+   */
+  abandonPartialReply(): boolean {
+    const receiver = this.queue.headSink();
+    if (!this.isCut || receiver?.discardPartialReply === undefined) return this.isCut;
+    receiver.discardPartialReply();
+    return false;
   }
 
   /** Creates an empty demultiplexer with the same settings, for the next connection. */

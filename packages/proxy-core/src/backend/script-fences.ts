@@ -78,6 +78,11 @@ export class ScriptFences {
   /** The end of the buffered bytes, in which the reply to the fence may have started. */
   #tail = EMPTY;
 
+  /** True if scripts and MULTI may bypass `insert`. The sender must then set `rejectsMulti` itself. */
+  get isOptional(): boolean {
+    return this.#server === 'safe' && !this.rejectsMulti;
+  }
+
   /** True if bytes in front of the oldest fence have been buffered. */
   get isReading(): boolean {
     return this.#bufferedBytes > 0;

@@ -56,6 +56,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #cancelsOnDisconnect = false;
   /** Set once the balancer has been told that this client pipelines. */
   #hasPipelined = false;
+  #wasHeld = false;
   #isEnding = false;
   /** Reading pauses while the socket's write queue exceeds this size. */
   #pauseBytes: number;
@@ -173,6 +174,14 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     } else action();
   }
 
+  get isAlone(): boolean {
+    return this.pendingReplies === 0 && !this.#wasHeld;
+  }
+
+  holdInput(): void {
+    if (this.#afterReplies !== endHold) this.afterReplies(endHold);
+  }
+
   // Cold path: only when the client is about to move.
   afterOutput(action: () => void): void {
     this.afterReplies(() => {
@@ -236,7 +245,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
     this.context.loop.output.flush();
     if (this.session.slowPath !== 0) this.#limitUnauthenticatedOutput();
-    if (!this.isReading || this.isBackendFull) this.updateReading();
+    if (!this.isReading || this.isBackendFull || this.#afterReplies === endHold)
+      this.updateReading();
     const { balancer } = this.context;
     if (balancer !== null && this.pendingReplies >= PIPELINED_REPLIES && !this.#hasPipelined) {
       this.#hasPipelined = true;
@@ -287,6 +297,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #unstall(): void {
     const action = this.#afterReplies;
     this.#afterReplies = null;
+    if (action === endHold && this.#queryBuffer !== null) this.#wasHeld = true;
     this.#resume(action);
     if (!this.#isStalled) this.pendingInput?.endBatch();
     if (this.pendingReplies === 0) this.tracking?.release();
@@ -330,6 +341,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   #dispatch(bytes: Buffer, length: number): number {
     let consumed = length;
+    this.isOverlapping = this.pendingReplies > 0;
     this.meter.beginBatch(this.pendingReplies);
     try {
       consumed = dispatch(this, bytes, 0, length);
@@ -377,9 +389,15 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const transport = this.transport;
     if (transport === null) return;
     const { outputPauseBytes } = this.context.options;
+    // Pausing and resuming take two system calls, which a client that sends nothing meanwhile does not need.
+    const isIdle = this.#afterReplies === endHold && !this.#isParked && this.#queryBuffer === null;
     const isReading =
       this.#isEnding ||
-      ((!this.#isStalled || this.blocked !== null || this.isPaused || this.#cancelsOnDisconnect) &&
+      ((!this.#isStalled ||
+        isIdle ||
+        this.blocked !== null ||
+        this.isPaused ||
+        this.#cancelsOnDisconnect) &&
         !this.isBackendFull &&
         this.bufferedBytes <= outputPauseBytes &&
         transport.queuedBytes <= this.#pauseBytes);
@@ -411,6 +429,9 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 }
 
 function noop(): void {}
+
+/** Marks the wait of `holdInput`. */
+function endHold(): void {}
 
 function countRead({ counters, loop }: ProxyContext, length: number, activeMs: number): void {
   counters[CLIENT_READS]!++;

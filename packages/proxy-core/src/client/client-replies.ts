@@ -10,16 +10,23 @@ import type { ClientTracking } from '../request/client-tracking.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss, FailedReply } from '../backend/lost-replies.ts';
 import type { Client } from '../request/context.ts';
+import type { TurnFlush } from '../event-loop/turn-flush.ts';
+import type { ReplyMerger } from '../protocol/command-splitter.ts';
+import { replyBytesMax, tooLargeReply } from '../request/buffering-sink.ts';
 import type { PendingInput } from './pending-input.ts';
+import { SLAB_BYTES } from '../sockets/slab.ts';
 import { PushQueue, type PushTarget } from './push-queue.ts';
 import { checkForDemotion } from '../request/refresh-topology.ts';
 
 const ERROR_MARKER = 0x2d;
+/** Limits a client's split commands in flight by the expected size of their replies, and to 256 in any case. */
+const SPLITS_BYTES_MAX = 1_048_576;
+const SPLIT_BYTES_MIN = SPLITS_BYTES_MAX / 256;
 
 /** Tracks a client's pending replies and delivers them in request order. */
 export abstract class ClientReplies
   extends ClientSending
-  implements Resender, DueOutput, PushTarget
+  implements Resender, DueOutput, PushTarget, TurnFlush
 {
   tracking: ClientTracking | null = null;
   /** Created by the first command that may be slow. */
@@ -31,6 +38,12 @@ export abstract class ClientReplies
   #connectionIndex = 0;
   #source: BackendConnection | null = null;
   #order: ReplyOrder<BackendConnection> | null = null;
+  /** Keeps the `ReplyOrder` while it is not in use. */
+  #spareOrder: ReplyOrder<BackendConnection> | null = null;
+  /** When `flushTurn` is going to be called. */
+  #flush: 'never' | 'soon' | 'turn' = 'never';
+  /** True if the client has sent more commands while replies were pending. */
+  protected isOverlapping = false;
   #fullBackends = 0;
   /** True if the output so far ends in the middle of a reply. Used only while there is no `ReplyOrder`. */
   #isCut = false;
@@ -79,7 +92,7 @@ export abstract class ClientReplies
     if (this.isClosed || isBetween) this.push(frame);
     else if (order === null) this.context.loop.output.append(this, frame, 0, frame.length);
     else {
-      order.pushBehind(source, frame, this);
+      order.pushBehind(source, frame);
       this.limitBuffered(order.bufferedBytes);
     }
   }
@@ -124,13 +137,34 @@ export abstract class ClientReplies
     this.#expect(backend, count, this.#pendingReplies === 0 || this.#source === backend);
   }
 
+  get hasSplits(): boolean {
+    return this.#order !== null && this.#order.splitCount > 0;
+  }
+
+  beginSplit(merger: ReplyMerger): void {
+    (this.#order ?? this.#enterOrder()).beginSplit(merger);
+  }
+
+  endSplit(): void {
+    const order = this.#order;
+    if (order === null) return;
+    order.endSplit();
+    // The parts of a reply are buffered until the slowest server has sent its own.
+    const expectedBytes = order.splitCount * Math.max(order.mergedBytes, SPLIT_BYTES_MIN);
+    if (expectedBytes > SPLITS_BYTES_MAX) this.underlying.holdInput();
+    if (this.#pendingReplies > 0) return;
+    // No part could be sent.
+    order.advance();
+    this.#order = null;
+  }
+
   reply(bytes: Buffer): void {
     if (this.isClosed) return;
     if (bytes[0] === ERROR_MARKER) {
       this.context.counters[ERROR_REPLIES]!++;
       this.meter.countError(bytes, 0, bytes.length);
     }
-    if (this.#pendingReplies === 0) {
+    if (this.#pendingReplies === 0 && this.#order === null) {
       this.context.loop.output.appendShared(this, bytes);
       return;
     }
@@ -184,35 +218,75 @@ export abstract class ClientReplies
     const isCut = completed === 0 || source.isCut;
     // An error is always delivered on its own, but the rest of another reply can start with the same byte.
     if (bytes[start] === ERROR_MARKER && !(order === null ? this.#isCut : order.isCutAt(source))) {
-      this.meter.countError(bytes, start, end, source);
+      const merger = order?.findMerger(source) ?? null;
+      if (merger?.hasFailed !== true) this.meter.countError(bytes, start, end, source);
+      if (merger !== null) merger.hasFailed = true;
       checkForDemotion(this.context, source, bytes, start);
     }
+    let settledCount = completed;
     if (order === null) {
       this.context.loop.output.append(this, bytes, start, end);
       this.#isCut = isCut;
     } else {
-      order.accept(source, { bytes, start, end, completed, isCut }, this);
-      this.limitBuffered(order.bufferedBytes);
+      if (order.splitCount > 0) this.#limitSplit(order, source, end - start);
+      settledCount = order.accept(source, bytes, start, end, completed, isCut);
+      this.#emit(order, settledCount);
     }
     this.#pushes?.flush();
     if (completed > 0) this.releaseServer();
     else if (isCut) this.slowDown(source.reader);
-    this.settle(completed, source);
+    this.settle(settledCount, source);
     if (!this.isReading) this.updateReading();
   }
 
-  onDue(bytes: Uint8Array, start: number, end: number): void {
-    this.context.loop.output.append(this, bytes, start, end);
+  /** Fails a split MGET, rather than the client, if `size` more bytes would exceed the output limit. */
+  #limitSplit(order: ReplyOrder<BackendConnection>, source: BackendConnection, size: number): void {
+    const { context } = this;
+    if (order.getBufferedBytesWith(size) <= replyBytesMax(context) + this.sharedBytes) return;
+    if (order.findMerger(source)?.rule.reply !== 'elements') return;
+    order.failSplit(source, tooLargeReply(context, 'the combined replies of all servers are'));
+  }
+
+  /**
+   * Emits the replies that are due. A write costs more than routing ten commands, so the replies to one pipeline wait
+   * briefly for each other, and go out together as they do from Redis.
+   */
+  #emit(order: ReplyOrder<BackendConnection>, settledCount: number): void {
+    const when = this.isOverlapping || this.underlying.blocked !== null ? 'turn' : 'soon';
+    const isLast = settledCount === this.#pendingReplies - this.#deferred;
+    if (isLast || order.bufferedBytes > this.context.options.outputPauseBytes) order.advance();
+    else if (this.#flush !== when && order.isDue) {
+      this.#flush = when;
+      if (when === 'turn') this.context.loop.flushAtTurnEnd(this);
+      else this.context.loop.flushSoon(this);
+    }
+    this.limitBuffered(order.bufferedBytes);
+  }
+
+  flushTurn(): void {
+    this.#flush = 'never';
+    if (this.isClosed) return this.#spareOrder?.discard();
+    this.#order?.advance();
+    this.context.loop.output.flush();
+    if (!this.isReading) this.updateReading();
+  }
+
+  onDue(bytes: Uint8Array, start: number, end: number, isStable: boolean): void {
+    const { output } = this.context.loop;
+    if (isStable && end - start > SLAB_BYTES) output.appendShared(this, bytes.subarray(start, end));
+    else output.append(this, bytes, start, end);
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     if (this.isClosed) return;
-    if (isCut) {
+    const error = lossReply(source, loss);
+    if (isCut && this.#order?.failSplit(source, error) !== true) {
       // The client already has part of the reply and would parse an error as data.
+      this.#order?.advance();
+      this.context.loop.output.flush();
       this.destroy();
       return;
     }
-    const error = lossReply(source, loss);
     for (let i = 0; i < count; i++) this.onReplyBytes(source, error, 0, error.length, 1);
   }
 
@@ -229,12 +303,17 @@ export abstract class ClientReplies
     if (!this.isClosed) resendLost(this, source, units, failed);
   }
 
-  reassign(source: BackendConnection, targets: readonly (BackendConnection | Buffer)[]): void {
+  reassign(
+    source: BackendConnection,
+    targets: readonly (readonly (BackendConnection | Buffer)[])[],
+  ): void {
     const order = this.#order ?? this.#enterOrder();
-    for (const target of targets) {
+    for (const [target] of targets) {
       if (target instanceof Uint8Array) this.meter.countError(target, 0, target.length);
     }
-    this.settle(order.reassign(source, targets, this));
+    const completed = order.reassign(source, targets);
+    order.advance();
+    this.settle(completed);
   }
 
   onBackendDrain(): void {
@@ -247,6 +326,8 @@ export abstract class ClientReplies
     this.resumeBackend();
     this.endChange();
     this.releaseServer();
+    // The client may have been closed in the middle of a call to the order.
+    if (this.#order !== null) this.context.loop.flushAtTurnEnd(this);
     this.#order = null;
     this.#pushes?.clear();
   }
@@ -256,6 +337,7 @@ export abstract class ClientReplies
     this.meter.onReplies(completed, source);
     this.pendingInput?.onReplies(completed);
     if (this.#pendingReplies !== 0) return;
+    this.#order?.advance();
     this.#order = null;
     this.#isCut = false;
     this.onRepliesDrained();
@@ -263,14 +345,15 @@ export abstract class ClientReplies
 
   #expect(backend: BackendConnection, count: number, isSingleSource: boolean): void {
     const order = this.#order;
-    if (order === null && isSingleSource) this.#source = backend;
-    else (order ?? this.#enterOrder()).expect(backend, count);
-    this.#pendingReplies += count;
+    if (order === null && isSingleSource) {
+      this.#source = backend;
+      this.#pendingReplies += count;
+    } else this.#pendingReplies += (order ?? this.#enterOrder()).expect(backend, count);
     if (backend.isFull && backend.waitForDrain(this)) this.#fullBackends++;
   }
 
   #enterOrder(): ReplyOrder<BackendConnection> {
-    const order = new ReplyOrder<BackendConnection>();
+    const order = (this.#spareOrder ??= new ReplyOrder(this.context.loop.arena.blocks, this));
     const expected = this.#pendingReplies - this.#deferred;
     if (this.#source !== null && expected > 0) {
       order.begin(this.#source, expected, this.#isCut);

@@ -184,7 +184,7 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   /** Applies the output limits to replies that are buffered behind earlier ones. */
   protected limitBuffered(bufferedBytes: number): void {
-    if (bufferedBytes <= this.context.options.outputPauseBytes) return;
+    if (bufferedBytes <= this.context.options.outputPauseBytes && this.sharedBytes === 0) return;
     this.#updateSharedBudget();
     this.limitOutput(bufferedBytes - this.sharedBytes);
   }
@@ -224,6 +224,8 @@ export abstract class ClientSending implements LargeReplyTarget {
   /** Throttles the backend to the client's speed when a reply is about to exceed the output buffer limit. */
   protected slowDown(server: Backpressure): void {
     if (this.isClosed) return;
+    // Otherwise the other connection would count as congested for ever.
+    if (this.#server !== server) this.releaseServer();
     server.recordPartialReply();
     this.#server = server;
     const { options, loop } = this.context;

@@ -1,6 +1,8 @@
+import type { Block } from '../protocol/block-pool.ts';
 import type { Client } from '../request/context.ts';
 
-const POOLED_BYTES = 4096;
+/** A batch of up to this size is kept even beyond `KEPT_BYTES_MAX`. */
+const SMALL_BYTES = 4096;
 /** Input beyond this size of a batch is not kept. */
 const BATCH_BYTES_MAX = 512 * 1024;
 /** Limits the batches that one thread keeps at once. */
@@ -9,8 +11,8 @@ const BATCHES_MAX = 2048;
 const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 
 class Batch {
-  readonly pooled: Buffer = Buffer.allocUnsafeSlow(POOLED_BYTES);
-  bytes: Buffer = this.pooled;
+  block: Block | null = null;
+  capacity = 0;
   length = 0;
   startMs: number = Number.NaN;
   /** The batch is complete when the client has had this many replies. */
@@ -42,10 +44,16 @@ export class PendingInput {
     const batch = (this.#open ??= acquireBatch(loop.clock.monotonicMs()));
     if (batch === null || batch.length + length > BATCH_BYTES_MAX) return;
     const end = batch.length + length;
-    if (end > POOLED_BYTES && keptBytes + length > KEPT_BYTES_MAX) return;
+    if (end > SMALL_BYTES && keptBytes + length > KEPT_BYTES_MAX) return;
     keptBytes += length;
-    if (end > batch.bytes.length) batch.bytes = Buffer.concat([batch.bytes], batch.length + end);
-    batch.bytes.set(loop.arena.viewInput(bytes, length), batch.length);
+    if (end > batch.capacity) {
+      const { block: full } = batch;
+      batch.capacity = batch.length + end;
+      batch.block = loop.arena.blocks.acquire(batch.capacity);
+      if (full !== null) batch.block.append(full.bytes, full.start, full.end);
+      if (full !== null) loop.arena.blocks.release(full);
+    }
+    batch.block?.append(bytes, 0, length);
     batch.length = end;
   }
 
@@ -77,17 +85,20 @@ export class PendingInput {
   }
 
   #release(batch: Batch): void {
-    const { clock, slowLog } = this.#client.context;
+    const { clock, loop, slowLog } = this.#client.context;
+    const { block } = batch;
     const waitedMs = clock.monotonicMs() - batch.startMs;
-    if (batch.length > 0 && waitedMs >= slowLog.callerWaitMs)
+    if (block !== null && waitedMs >= slowLog.callerWaitMs)
       slowLog.callers.record(
         this.#client,
-        batch.bytes.subarray(0, batch.length),
+        block.bytes.subarray(block.start, block.end),
         clock.now(),
         waitedMs,
       );
     keptBytes -= batch.length;
-    batch.bytes = batch.pooled;
+    if (block !== null) loop.arena.blocks.release(block);
+    batch.block = null;
+    batch.capacity = 0;
     batch.length = 0;
     batch.next = freeBatches;
     freeBatches = batch;

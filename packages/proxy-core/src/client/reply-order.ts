@@ -1,249 +1,351 @@
+import { Buffer } from 'node:buffer';
+import { Block, type BlockPool } from '../protocol/block-pool.ts';
+import type { ReplyMerger } from '../protocol/command-splitter.ts';
+
 /** Receives reply bytes in request order. */
 export interface DueOutput {
-  /** `bytes[start, end)` is only valid during the call. */
-  onDue(bytes: Uint8Array, start: number, end: number): void;
+  /** `bytes[start, end)` is only valid during the call, unless `isStable` is set. */
+  onDue(bytes: Uint8Array, start: number, end: number, isStable: boolean): void;
 }
 
-/** Overhead charged for each buffered chunk, so that many small chunks also reach the limit. */
-const CHUNK_OVERHEAD_BYTES = 64;
+/** Overhead charged for each buffered block, so that many small blocks also reach the limit. */
+const BLOCK_OVERHEAD_BYTES = 64;
+/** A chunk of this size is worth a write of its own. */
+const STREAMED_BYTES_MIN = 8192;
 
-/** Short replies share blocks of this size, because allocating memory for each costs more than forwarding it. */
-const BLOCK_BYTES = 2048;
-const SHORT_REPLY_BYTES_MAX = 128;
-
-interface Segment<Source> {
-  /** The sender of the replies, or `null` for the proxy's own replies, which are complete from the start. */
-  readonly source: Source | null;
-  /** Number of replies still expected. */
-  left: number;
-  /** Bytes that arrived before the segment reached the head. */
-  readonly early: Uint8Array[];
+class Segment<Source> {
+  /** The chain of the sender, or `null` for the proxy's own replies, which are complete from the start. */
+  chain: Chain<Source> | null = null;
+  /** Number of replies still expected. For a split command, those of all its parts. */
+  left = 0;
   /** True if the bytes received so far end in the middle of a reply. */
-  isCut: boolean;
-  next: Segment<Source> | null;
+  isCut = false;
+  /** The bytes that have not been emitted. For a split command, the push frames that follow its reply. */
+  firstBlock: Block | null = null;
+  lastBlock: Block | null = null;
+  next: Segment<Source> | null = null;
+  nextInChain: Segment<Source> | null = null;
+  /** Set if the segment stands for a split command. The segments of its parts follow it. */
+  merger: ReplyMerger | null = null;
+  /** For a part, the segment of its split command. */
+  readonly split: Segment<Source> | null;
+
+  constructor(split: Segment<Source> | null) {
+    this.split = split;
+  }
 }
 
-/** The value of `left` once all replies of a segment have been emitted. */
-const PASSED = -1;
-
-/** The segments of one source that still expect replies. */
+/** The segments of one source. */
 interface Chain<Source> {
+  source: Source | null;
+  /** The first one that still expects replies. */
   open: Segment<Source> | null;
-  last: Segment<Source>;
+  /** `null` once it has been emitted. */
+  last: Segment<Source> | null;
 }
 
 /**
  * Restores request order when a client's replies come from several sources (two backend connections, or a backend
  * and the proxy itself). Each source replies in order, so a segment stands for "the next n replies from this
- * source". The head segment is streamed; later segments are copied and buffered.
+ * source". Replies are copied and buffered until `advance` emits them. Only large ones at the head are streamed.
+ *
+ * The parts of a split command are ordinary commands up to here, so they are redirected, resent and limited like any
+ * other. Their replies are merged once all have arrived.
+ *
+ * ```text
+ *   GET a; MGET b c d; GET e      [ x:1 ] → [ split ] → [ y:2 ] → [ x:1 ] → [ y:1 ]
+ *                                               ↑─────────┴─────────┘
+ * ```
  *
  * A client whose requests all go to one backend never needs this object.
  */
 export class ReplyOrder<Source> {
-  /** Number of buffered bytes, including the per-chunk overhead. */
+  /** Number of buffered bytes, including the per-block overhead. */
   bufferedBytes = 0;
-  #segments: Segment<Source>[] = [];
-  #first = 0;
-  readonly #chains = new Map<Source, Chain<Source>>();
-  #block: Buffer | null = null;
-  #blockLength = 0;
+  /** True if the output so far ends in the middle of a reply. */
+  isCut = false;
+  /** Number of split commands whose reply has not been emitted. */
+  splitCount = 0;
+  /** The size of recent merged replies, as a maximum that decays. It starts with a cautious guess. */
+  mergedBytes = 131_072;
+  readonly #pool: BlockPool;
+  readonly #output: DueOutput;
+  #head: Segment<Source> | null = null;
+  #tail: Segment<Source> | null = null;
+  /** Searched linearly, which is faster than a map for the few sources that have replies pending. */
+  readonly #chains: Chain<Source>[] = [];
+  /** Set between `beginSplit` and `endSplit`. */
+  #split: Segment<Source> | null = null;
 
-  get isEmpty(): boolean {
-    return this.#first === this.#segments.length;
+  constructor(pool: BlockPool, output: DueOutput) {
+    this.#pool = pool;
+    this.#output = output;
   }
 
-  /** True if the output so far ends in the middle of a reply. */
-  get isCut(): boolean {
-    return this.#segments[this.#first]?.isCut === true;
+  /** True if `advance` has something to emit. */
+  get isDue(): boolean {
+    const head = this.#head;
+    return head !== null && (head.left === 0 || (head.firstBlock !== null && head.merger === null));
+  }
+
+  /** Returns what `bufferedBytes` would be with another chunk of this size. */
+  getBufferedBytesWith(size: number): number {
+    return this.bufferedBytes + size + BLOCK_OVERHEAD_BYTES;
   }
 
   /** Checks whether the bytes from `source` so far end in the middle of a reply. */
   isCutAt(source: Source): boolean {
-    return this.#chains.get(source)?.open?.isCut === true;
+    return this.#findChain(source)?.open?.isCut === true;
+  }
+
+  /** Returns the merger if the next reply from `source` belongs to a split command. */
+  findMerger(source: Source): ReplyMerger | null {
+    return this.#findChain(source)?.open?.split?.merger ?? null;
   }
 
   /** Starts with the replies already pending from `source`. `isCut` means that the first was partially emitted. */
   begin(source: Source, count: number, isCut: boolean): void {
     this.expect(source, count);
-    const head = this.#segments[this.#first];
-    if (head !== undefined) head.isCut = isCut;
+    this.#head!.isCut = isCut;
+    this.isCut = isCut;
+  }
+
+  /** Makes the replies that are added until `endSplit` the parts of one reply. */
+  beginSplit(merger: ReplyMerger): void {
+    this.#split = this.#insertAfter(this.#tail, null);
+    this.#split.merger = merger;
+    this.splitCount++;
+  }
+
+  endSplit(): void {
+    this.#split = null;
   }
 
   /**
    * Expects `count` more replies from `source`, after all others. Each call to `accept` must contain replies of
    * only one segment.
+   * @returns The number of additional replies that the client waits for. A split command counts once.
    */
-  expect(source: Source, count: number): void {
-    const chain = this.#chains.get(source);
-    if (chain !== undefined && this.continues(source)) {
-      chain.last.left += count;
-      chain.open ??= chain.last;
-      return;
-    }
-    const segment: Segment<Source> = { source, left: count, early: [], isCut: false, next: null };
-    this.#segments.push(segment);
-    this.#link(source, segment);
+  expect(source: Source, count: number): number {
+    const split = this.#split;
+    if (!this.continues(source)) this.#link(source, this.#insertAfter(this.#tail, split));
+    const segment = this.#tail!;
+    segment.left += count;
+    segment.chain!.open ??= segment;
+    if (split === null) return count;
+    split.left += count;
+    return split.left === count ? 1 : 0;
   }
 
   /** Checks whether further replies from `source` would extend the last segment. */
   continues(source: Source): boolean {
-    const last = this.isEmpty ? undefined : this.#segments.at(-1);
+    const tail = this.#tail;
     // After `reassign`, the last segment overall may not be the last in its source's chain.
-    return last !== undefined && this.#chains.get(source)?.last === last;
+    return tail?.chain?.source === source && tail.chain.last === tail && tail.split === this.#split;
   }
 
   /** Appends a reply generated by the proxy. The bytes are retained without copying. */
   pushLocal(bytes: Uint8Array): void {
-    const last = this.isEmpty ? undefined : this.#segments.at(-1);
-    if (last?.source === null) last.early.push(bytes);
-    else this.#segments.push({ source: null, left: 0, early: [bytes], isCut: false, next: null });
-    this.bufferedBytes += bytes.length + CHUNK_OVERHEAD_BYTES;
+    const tail = this.#tail;
+    const isLocal = tail?.chain === null && tail.merger === null && tail.split === this.#split;
+    this.#retain(isLocal ? tail : this.#insertAfter(tail, this.#split), bytes);
   }
 
   /**
-   * Accepts `completed` replies from `source`, followed by a partial one if `isCut` is set. Emits everything that
-   * is now in order.
+   * Accepts `completed` replies from `source`, followed by a partial one if `isCut` is set.
+   * @returns The number of the client's replies that this completes.
    */
   accept(
     source: Source,
-    chunk: { bytes: Uint8Array; start: number; end: number; completed: number; isCut: boolean },
-    output: DueOutput,
-  ): void {
-    const chain = this.#openChain(source);
-    const segment = chain.open!;
-    if (segment === this.#segments[this.#first]) output.onDue(chunk.bytes, chunk.start, chunk.end);
-    else {
-      segment.early.push(this.#copy(chunk.bytes, chunk.start, chunk.end));
-      this.bufferedBytes += chunk.end - chunk.start + CHUNK_OVERHEAD_BYTES;
-    }
-    segment.isCut = chunk.isCut;
-    segment.left -= chunk.completed;
-    if (segment.left < 0) throw new Error('a backend sent more replies than requested');
-    if (segment.left === 0) chain.open = segment.next;
-    this.#advance(output);
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    completed: number,
+    isCut: boolean,
+  ): number {
+    const segment = this.#findChain(source)?.open ?? null;
+    if (segment === null) throw new Error('unexpected reply from backend');
+    if (segment.left < completed) throw new Error('a backend sent more replies than requested');
+    const { split } = segment;
+    const isStreamed = this.isCut || end - start >= STREAMED_BYTES_MIN;
+    if (isStreamed) this.advance();
+    segment.isCut = isCut;
+    segment.left -= completed;
+    if (segment.left === 0) segment.chain!.open = segment.nextInChain;
+    if (isStreamed && segment === this.#head) {
+      this.#output.onDue(bytes, start, end, false);
+      this.advance();
+    } else if (split === null || split.merger!.error === null)
+      this.#store(segment, this.#pool.copy(bytes, start, end));
+    if (split === null) return completed;
+    split.left -= completed;
+    return split.left === 0 ? 1 : 0;
   }
 
   /** Inserts a push frame at its position between the replies of `source`. The bytes are retained without copying. */
-  pushBehind(source: Source, frame: Uint8Array, output: DueOutput): void {
-    const chain = this.#chains.get(source);
+  pushBehind(source: Source, frame: Uint8Array): void {
+    this.advance();
+    const chain = this.#findChain(source);
     const segment = chain?.open ?? chain?.last ?? null;
-    const head = this.#segments[this.#first];
-    if (segment !== null && segment.left !== PASSED && segment !== head) {
-      segment.early.push(frame);
-      this.bufferedBytes += frame.length + CHUNK_OVERHEAD_BYTES;
-    } else if (segment !== head && this.isCut) this.pushLocal(frame);
-    else output.onDue(frame, 0, frame.length);
+    // An invalidation must not overtake the merged reply that has the key's value.
+    if (segment !== null && segment !== this.#head) this.#retain(segment.split ?? segment, frame);
+    else if (segment === null && this.isCut) this.pushLocal(frame);
+    else this.#output.onDue(frame, 0, frame.length, true);
+  }
+
+  // Cold path: only after a lost connection or at the output limit.
+  /** If the next reply from `source` belongs to a split command, fails that with `error` and returns `true`. */
+  failSplit(source: Source, error: Buffer): boolean {
+    const split = this.#findChain(source)?.open?.split ?? null;
+    if (split === null) return false;
+    split.merger!.error ??= error;
+    for (let part = split.next; part?.split === split; part = part.next) this.#drain(part, null);
+    return true;
   }
 
   // Cold path: only after a lost connection.
   /**
-   * Replaces the last `targets.length` pending replies of `source`, each with another source or a ready-made reply.
-   * Emits everything that is now in order.
-   * @returns The number of ready-made replies.
+   * Replaces the last `targets.length` pending replies of `source`, each with another source or a ready-made reply. Only
+   * a part of a split command may be replaced with several.
+   * @returns The number of the client's replies that this completes.
    */
-  reassign(source: Source, targets: readonly (Source | Uint8Array)[], output: DueOutput): number {
-    const old = this.#getOpenSegments(source);
+  reassign(source: Source, targets: readonly (readonly (Source | Uint8Array)[])[]): number {
+    const chain = this.#findChain(source);
+    const old: Segment<Source>[] = [];
+    for (let open = chain?.open ?? null; open !== null; open = open.nextInChain) old.push(open);
     let keptCount = old.reduce((sum, { left }) => sum + left, 0) - targets.length;
-    if (keptCount < 0) throw new Error('cannot reassign more replies than are pending');
+    if (chain === null || keptCount < 0)
+      throw new Error('cannot reassign more replies than are pending');
+    chain.source = chain.open = chain.last = null;
     let next = 0;
-    const replaced = new Map<Segment<Source>, Segment<Source>[]>();
-    this.#chains.delete(source);
+    let completed = 0;
     for (const segment of old) {
       const movedCount = Math.max(0, segment.left - keptCount);
       keptCount = Math.max(0, keptCount - segment.left);
       segment.left -= movedCount;
-      segment.next = null;
+      segment.nextInChain = null;
       if (segment.left > 0) this.#link(source, segment);
-      replaced.set(segment, this.#createSegments(targets.slice(next, next + movedCount)));
-      next += movedCount;
+      const moved = targets.slice(next, (next += movedCount)).flat();
+      const doneCount = movedCount - this.#insertTargets(segment, moved);
+      if (segment.split === null) completed += doneCount;
+      else if ((segment.split.left -= doneCount) === 0) completed++;
     }
-    this.#segments = this.#segments
-      .slice(this.#first)
-      .flatMap((segment) => [segment, ...(replaced.get(segment) ?? [])]);
-    this.#first = 0;
-    this.#advance(output);
-    return targets.filter((target) => target instanceof Uint8Array).length;
+    return completed;
   }
 
-  #getOpenSegments(source: Source): Segment<Source>[] {
-    const segments: Segment<Source>[] = [];
-    let segment = this.#chains.get(source)?.open ?? null;
-    for (; segment !== null; segment = segment.next) segments.push(segment);
-    return segments;
+  /** Emits everything that is in order. */
+  advance(): void {
+    for (let head = this.#head; head !== null; head = this.#head) {
+      if (head.merger !== null) {
+        if (head.left > 0) break;
+        this.#merge(head, head.merger);
+      }
+      this.#drain(head, this.#output);
+      if (head.left > 0) break;
+      this.#head = head.next;
+      if (head.next === null) this.#tail = null;
+      if (head.chain?.last === head) head.chain.source = head.chain.last = null;
+    }
+    this.isCut = this.#head !== null && this.#head.isCut;
   }
 
-  #createSegments(targets: readonly (Source | Uint8Array)[]): Segment<Source>[] {
-    const segments: Segment<Source>[] = [];
+  /** Drops the buffered replies, after the client has disconnected. */
+  discard(): void {
+    for (let segment = this.#head; segment !== null; segment = segment.next)
+      this.#drain(segment, null);
+    this.#head = this.#tail = null;
+  }
+
+  #merge(split: Segment<Source>, merger: ReplyMerger): void {
+    const pool = this.#pool;
+    let size = 0;
+    for (let part = split.next; part?.split === split; part = part.next) {
+      for (let block = part.firstBlock; block !== null; block = block.next)
+        size += block.end - block.start;
+    }
+    const replies = pool.acquire(size);
+    for (let part = split.next; part?.split === split; part = part.next) {
+      for (let block = part.firstBlock; block !== null; block = block.next)
+        replies.append(block.bytes, block.start, block.end);
+      this.#drain(part, null);
+    }
+    const merged = merger.merge(replies.bytes, replies.start, replies.end, pool);
+    pool.release(replies);
+    split.merger = null;
+    this.splitCount--;
+    this.mergedBytes = Math.max(size, this.mergedBytes - (this.mergedBytes >>> 3));
+    this.#output.onDue(merged.bytes, merged.start, merged.end, merged.sizeIndex < 0);
+    pool.release(merged);
+  }
+
+  /** Removes a segment's blocks. `output` may close the client, so each one is unlinked first. */
+  #drain(segment: Segment<Source>, output: DueOutput | null): void {
+    for (let block = segment.firstBlock; block !== null; block = segment.firstBlock) {
+      segment.firstBlock = block.next;
+      this.bufferedBytes -= block.end - block.start + BLOCK_OVERHEAD_BYTES;
+      output?.onDue(block.bytes, block.start, block.end, block.sizeIndex < 0);
+      this.#pool.release(block);
+    }
+    segment.lastBlock = null;
+  }
+
+  #retain(segment: Segment<Source>, bytes: Uint8Array): void {
+    const { length } = bytes;
+    const block = new Block(
+      Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, length),
+    );
+    block.end = length;
+    this.#store(segment, block);
+  }
+
+  #store(segment: Segment<Source>, block: Block): void {
+    if (segment.firstBlock === null) segment.firstBlock = block;
+    else segment.lastBlock!.next = block;
+    segment.lastBlock = block;
+    this.bufferedBytes += block.end - block.start + BLOCK_OVERHEAD_BYTES;
+  }
+
+  /** Adds a segment for each target after `first`, and returns the number of replies that they expect. */
+  #insertTargets(first: Segment<Source>, targets: readonly (Source | Uint8Array)[]): number {
+    let segment = first;
+    let expectedCount = 0;
     for (const target of targets) {
-      const last = segments.at(-1);
-      if (target instanceof Uint8Array) {
-        if (last?.source === null) last.early.push(target);
-        else segments.push({ source: null, left: 0, early: [target], isCut: false, next: null });
-        this.bufferedBytes += target.length + CHUNK_OVERHEAD_BYTES;
-      } else if (last?.source === target) last.left++;
+      segment = this.#insertAfter(segment, first.split);
+      if (target instanceof Uint8Array) this.#retain(segment, target);
       else {
-        const segment = { source: target, left: 1, early: [], isCut: false, next: null };
+        segment.left = 1;
+        expectedCount++;
         this.#link(target, segment);
-        segments.push(segment);
       }
     }
-    return segments;
+    return expectedCount;
+  }
+
+  #insertAfter(previous: Segment<Source> | null, split: Segment<Source> | null): Segment<Source> {
+    const segment = new Segment(split);
+    if (previous === null) this.#head = segment;
+    else {
+      segment.next = previous.next;
+      previous.next = segment;
+    }
+    if (previous === this.#tail) this.#tail = segment;
+    return segment;
   }
 
   /** Appends the segment to its source's chain. */
   #link(source: Source, segment: Segment<Source>): void {
-    const chain = this.#chains.get(source);
-    if (chain === undefined) this.#chains.set(source, { open: segment, last: segment });
-    else {
-      chain.last.next = segment;
-      chain.last = segment;
-      chain.open ??= segment;
-    }
+    let chain = this.#findChain(source) ?? this.#findChain(null);
+    if (chain === null) this.#chains.push((chain = { source, open: null, last: null }));
+    if (chain.last !== null) chain.last.nextInChain = segment;
+    chain.source = source;
+    chain.last = segment;
+    chain.open ??= segment;
+    segment.chain = chain;
   }
 
-  #copy(bytes: Uint8Array, start: number, end: number): Uint8Array {
-    if (end - start > SHORT_REPLY_BYTES_MAX) return copyBytes(bytes, start, end);
-    if (this.#block === null || this.#blockLength + end - start > BLOCK_BYTES) {
-      this.#block = Buffer.allocUnsafe(BLOCK_BYTES);
-      this.#blockLength = 0;
-    }
-    const block = this.#block;
-    const from = this.#blockLength;
-    let at = from;
-    for (let i = start; i < end; i++) block[at++] = bytes[i]!;
-    this.#blockLength = at;
-    return block.subarray(from, at);
+  #findChain(source: Source | null): Chain<Source> | null {
+    const chains = this.#chains;
+    for (let i = 0; i < chains.length; i++) if (chains[i]!.source === source) return chains[i]!;
+    return null;
   }
-
-  #openChain(source: Source): Chain<Source> {
-    const chain = this.#chains.get(source);
-    if (chain !== undefined && chain.open !== null) return chain;
-    throw new Error('unexpected reply from backend');
-  }
-
-  #advance(output: DueOutput): void {
-    while (this.#first < this.#segments.length) {
-      const head = this.#segments[this.#first]!;
-      for (const bytes of head.early) {
-        this.bufferedBytes -= bytes.length + CHUNK_OVERHEAD_BYTES;
-        output.onDue(bytes, 0, bytes.length);
-      }
-      head.early.length = 0;
-      if (head.left > 0) break;
-      head.left = PASSED;
-      this.#first++;
-    }
-    if (this.isEmpty) {
-      this.#segments = [];
-      this.#first = 0;
-    } else if (this.#first > 1024) {
-      this.#segments = this.#segments.slice(this.#first);
-      this.#first = 0;
-    }
-  }
-}
-
-/** `Buffer#slice` would share memory with the read buffer, so use the copying `Uint8Array#slice`. */
-function copyBytes(bytes: Uint8Array, start: number, end: number): Uint8Array {
-  return Uint8Array.prototype.slice.call(bytes, start, end);
 }

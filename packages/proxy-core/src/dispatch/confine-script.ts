@@ -4,7 +4,6 @@ import { guardScript, type ScriptCall } from '../commands/scripts/guarded-call.t
 import { findScriptSource } from '../commands/scripts/script-source.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import { lossReply } from '../backend/loss-reply.ts';
 import { forwardScript, getScriptConnection } from '../peers/script-envelope.ts';
 import { sendAsUser } from '../forwarding/send-as-user.ts';
 import { errorReply } from '../protocol/replies.ts';
@@ -45,9 +44,7 @@ export function sendConfinedScript(client: Client, original: ScriptCall, slot: n
     return 'done';
   }
   const connection = getScriptConnection(client, group);
-  const forward = (): boolean => forwardScript(client, connection, sent);
-  if (!sendAsUser(client, connection, tag, forward))
-    client.reply(lossReply(connection, 'unreachable'));
+  sendAsUser(client, connection, tag, () => forwardScript(client, connection, sent));
   return 'done';
 }
 

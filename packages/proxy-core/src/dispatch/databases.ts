@@ -18,7 +18,7 @@ import { isForOneDatabase, usesDatabaseScript } from '../commands/fan-out/server
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { findScriptSource } from '../commands/scripts/script-source.ts';
 import { hashScript } from '../commands/scripts/script-lookup.ts';
-import { prefixCommand } from './prefix-command.ts';
+import { hasOnlyPlainKeys, prefixCommand, prefixKeys } from './prefix-command.ts';
 import { isDatabase } from '../protocol/key-namespace.ts';
 import {
   locateKeysInReply,
@@ -47,20 +47,33 @@ function hasDatabases(client: Client): boolean {
 
 /**
  * Rewrites a command for the client's tenant and database, and leaves `scanner` positioned on the result.
- * @returns `null` if the client was parked. The command is then dispatched again later.
+ * @returns `null` if the client was parked, and the command is dispatched again later. The caller must release a `Block`.
  */
 export function rewriteForNamespace(
   client: Client,
   scanner: RequestScanner,
   span: Span,
+  id: number,
 ): Span | null {
   const { session, context } = client;
   const { bytes } = span;
-  const id = resolveCommand(bytes, scanner);
-  if (id < 0) return span;
+  if (id < 0 || (session.keyPrefix === '' && id !== COMMAND_ID.COPY)) return span;
   const script = getScriptForDatabase(client, id, scanner, bytes);
   if (script === 'waits') return null;
   const { keys, options } = context;
+  if (script === null && hasOnlyPlainKeys(id)) {
+    if (locateKeys(id, bytes, scanner, keys) <= 0) return span;
+    const block = prefixKeys(
+      span,
+      scanner,
+      keys,
+      session.keyPrefixBytes,
+      context.loop.arena.blocks,
+    );
+    // If the prefix takes a key over the size limit, this leaves `argc` at 0 and the command is rejected.
+    scanner.scan(block.bytes, block.start, block.end);
+    return block;
+  }
   const namespace = { prefix: session.keyPrefix, tenant: session.tenant, options, keys, script };
   const command =
     toQueuedScript(client, id, scanner, bytes) ?? prefixCommand(id, bytes, scanner, namespace);
@@ -103,6 +116,8 @@ function getScriptForDatabase(
   const [server] = context.servers;
   if (session.keyPrefix === '' || scanner.argc < 3 || !isScript(id) || server === undefined)
     return null;
+  const isKnown = session.acl === null && isScriptText(id);
+  if (isKnown && isDeclaring(client, id, scanner, bytes, server)) return null;
   // A script with an invalid number of keys is rejected, and must not be cached.
   if (locateKeys(id, bytes, scanner, context.keys) < 0) return null;
   const source = findScriptSource(client, id, scanner, bytes, server);

@@ -5,7 +5,8 @@ import {
   isScript,
   lookupCommand,
   singleKeyIndex,
-  findCommonSlot,
+  resolveCommand,
+  resolveSubcommand,
 } from '@undermoon/commands';
 import {
   encodeCommand,
@@ -17,16 +18,16 @@ import {
 } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
+import { Block } from '../protocol/block-pool.ts';
 import { errorReply } from '../protocol/replies.ts';
-import { isReservedKey } from '../protocol/reserved-names.ts';
-import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
-import { toRoutingSlot } from '../forwarding/shard-slots.ts';
+import { findRoutingSlot } from '../forwarding/shard-slots.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { hasNamespace, rewriteForNamespace } from './databases.ts';
 import { leavesDatabase } from './validate-command.ts';
-import { authorize, isAllowed } from './gate.ts';
+import { authorize, isAllowed, isKeyAllowed } from './gate.ts';
+import { forwardKeyCommand, forwardPrefixed } from './key-commands.ts';
 import { passesPlugins, runWithPlugins, usesPlugins } from './plugin-path.ts';
 import { waitsForRate } from './rate-limit.ts';
 import { sampleCommand } from './sample-command.ts';
@@ -102,7 +103,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       else if (target === SLOT_BLOCKED) {
         client.context.park(client);
         break;
-      } else if (!dispatchSlow(client, scanner, { bytes, start: pos, end })) break;
+      } else if (!dispatchOne(client, scanner, { bytes, start: pos, end })) break;
       if (line !== null) monitor.show(client, line);
       isBatchable = canBatch(client);
       isHooked = usesPlugins(client);
@@ -140,10 +141,7 @@ function routeKey(
   keyStart: number,
   keyEnd: number,
 ): number {
-  const isReserved = isReservedKey(bytes, keyStart, keyEnd);
-  if (isReserved && !hasPermissions(client.session.principal, PERMISSION.INTERNAL)) return -1;
-  const { acl } = client.session;
-  if (acl !== null && !acl.allowsSingleKey(id, bytes, keyStart, keyEnd)) return -1;
+  if (!isKeyAllowed(client, id, bytes, keyStart, keyEnd)) return -1;
   return client.context.slots[keySlot(bytes, keyStart, keyEnd)]!;
 }
 
@@ -173,10 +171,10 @@ function findLocalTarget(
     return routeKey(client, id, bytes, scanner.argStart[keyIndex]!, scanner.argEnd[keyIndex]!);
   }
   if (keyIndex === 0 || !isForwarded(id) || leavesDatabase(client, id, scanner, bytes)) return -1;
-  const { keys } = client.context;
+  const { keys, table } = client.context;
+  if (needsOrderChecks(table) && (isScript(id) || scanner.argc > 2)) return -1;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;
-  if ((keys.count > 1 || isScript(id)) && needsOrderChecks(client.context.table)) return -1;
-  const slot = toRoutingSlot(client.context, findCommonSlot(bytes, scanner, keys));
+  const slot = findRoutingSlot(client, id, scanner, bytes);
   const target = slot < 0 ? -1 : slots[slot]!;
   if (target < 0) return target;
   if (!isAllowed(client, scanner, bytes)) return -1;
@@ -189,20 +187,24 @@ function getHeadEnd({ argEnd }: RequestScanner): number {
 }
 
 /**
- * Runs a command on the slow path. Returns `false` if the client must wait and the command will be dispatched
+ * Runs a command that is not part of a run. Returns `false` if the client must wait and the command will be dispatched
  * again.
  */
-function dispatchSlow(client: Client, scanner: RequestScanner, span: Span): boolean {
+function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boolean {
   if (scanner.isInline) return dispatchInline(client, span);
   if (scanner.argc === 0) return true;
   if (delayLogin(client, scanner, span.bytes)) return false;
+  const container = lookupCommand(span.bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
+  const isHooked = usesPlugins(client);
+  if (!isHooked && forwardPrefixed(client, scanner, span, container)) return true;
   const { counters } = client.context;
   counters[COMMANDS_PROCESSED]!++;
-  client.meter.beginCommand(lookupCommand(span.bytes, scanner.argStart[0]!, scanner.argEnd[0]!));
-  const denial = authorize(client, scanner, span.bytes);
+  const id = resolveSubcommand(container, span.bytes, scanner);
+  client.meter.beginCommand(container);
+  const denial = authorize(client, scanner, span.bytes, id);
   let isDone = true;
-  if (usesPlugins(client)) isDone = runWithPlugins(client, scanner, span, denial, execute);
-  else if (denial === null) isDone = execute(client, scanner, span);
+  if (isHooked) isDone = runWithPlugins(client, scanner, span, denial, execute);
+  else if (denial === null) isDone = execute(client, scanner, span, id);
   else deny(client, scanner, span, denial);
   if (!isDone) counters[COMMANDS_PROCESSED]!--;
   client.meter.endCommand(isDone);
@@ -210,9 +212,21 @@ function dispatchSlow(client: Client, scanner: RequestScanner, span: Span): bool
 }
 
 /** Prefixes and routes an authorized command. Returns `false` if the client was parked. */
-function execute(client: Client, scanner: RequestScanner, span: Span): boolean {
-  const rewritten = hasNamespace(client) ? rewriteForNamespace(client, scanner, span) : span;
-  return rewritten !== null && handleSlowPath(client, scanner, rewritten) !== 'parked';
+function execute(
+  client: Client,
+  scanner: RequestScanner,
+  span: Span,
+  id = resolveCommand(span.bytes, scanner),
+): boolean {
+  const sent = hasNamespace(client) ? rewriteForNamespace(client, scanner, span, id) : span;
+  if (sent === null) return false;
+  // Only prefixing leaves the name of a command unchanged.
+  const sentId = sent === span || sent instanceof Block ? id : resolveCommand(sent.bytes, scanner);
+  const isDone =
+    forwardKeyCommand(client, scanner, sent, sentId) ||
+    handleSlowPath(client, scanner, sent) !== 'parked';
+  if (sent instanceof Block) client.context.loop.arena.blocks.release(sent);
+  return isDone;
 }
 
 /** Re-encodes an inline command as a RESP array, which all later stages expect, and dispatches it. */

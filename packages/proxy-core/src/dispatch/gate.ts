@@ -33,6 +33,7 @@ import {
   unknownCommandReply,
   unknownSubcommandReply,
 } from '../protocol/replies.ts';
+import { isReservedKey } from '../protocol/reserved-names.ts';
 import { hasUnsafeShebang } from '../protocol/script-shebang.ts';
 import type { Client } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
@@ -56,6 +57,23 @@ const STREAMING_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND_ID.SYNC,
 ]);
 
+/** The fast path's check of a command whose only key is `bytes[start, end)`. After `false`, `authorize` decides. */
+export function isKeyAllowed(
+  { session }: Client,
+  id: number,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): boolean {
+  if (isReservedKey(bytes, start, end) && !hasPermissions(session.principal, PERMISSION.INTERNAL))
+    return false;
+  const { acl } = session;
+  if (acl === null) return true;
+  return (
+    (session.tenant === null || isTenantCommand(id)) && acl.allowsSingleKey(id, bytes, start, end)
+  );
+}
+
 /** Checks the command that the scanner has just read, without side effects. */
 export function isAllowed(client: Client, scanner: RequestScanner, bytes: Buffer): boolean {
   const id = resolveCommand(bytes, scanner);
@@ -69,10 +87,14 @@ export function isAllowed(client: Client, scanner: RequestScanner, bytes: Buffer
  * Authorizes the command that the scanner has just read, and keeps what is needed to authorize it again later.
  * @returns The error reply, or `null` if the command may continue.
  */
-export function authorize(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null {
+export function authorize(
+  client: Client,
+  scanner: RequestScanner,
+  bytes: Buffer,
+  id: number = resolveCommand(bytes, scanner),
+): Buffer | null {
   const { session } = client;
   const { transaction, acl } = session;
-  const id = resolveCommand(bytes, scanner);
   const error = findError(client, id, scanner, bytes);
   if (error !== null) return error;
   const isDelayable = (session.slowPath & SLOW_PATH.PAUSE) !== 0 || mayWait(id);

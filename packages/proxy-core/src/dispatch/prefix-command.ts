@@ -22,6 +22,8 @@ import {
   getKeyPrefix,
 } from '../protocol/key-namespace.ts';
 import { type DiscoveredCommand, findDiscoveredKeys } from '../protocol/discovered-command.ts';
+import { type Block, type BlockPool, LINE_BYTES_MAX } from '../protocol/block-pool.ts';
+import type { Span } from '../request/client.ts';
 import type { Tenant } from '../protocol/tenant.ts';
 
 /** The namespace of a command's database and tenant. `keys` is scratch space. */
@@ -37,6 +39,37 @@ interface Namespace {
   readonly script: Buffer | null;
 }
 
+const BULK_MARKER = 0x24;
+
+/** Checks whether `prefixKeys` is enough for a command, because it has no patterns, channels or database option. */
+export function hasOnlyPlainKeys(id: number): boolean {
+  const hasOptions = id === COMMAND_ID.COPY || id === COMMAND_ID.SORT || id === COMMAND_ID.SORT_RO;
+  return COMMAND_FAMILY[id] === FAMILY.KEYS && !hasOptions;
+}
+
+/** Copies a command, with the prefix in front of each of its `keys`, which must be in ascending order. */
+export function prefixKeys(
+  { bytes, start, end }: Span,
+  { argStart, argEnd }: CommandFrame,
+  keys: KeyPositions,
+  prefix: Buffer,
+  pool: BlockPool,
+): Block {
+  const out = pool.acquire(end - start + keys.count * (prefix.length + LINE_BYTES_MAX));
+  let copied = start;
+  for (let i = 0; i < keys.count; i++) {
+    const index = keys.indexes[i] ?? 0;
+    const headerStart = (argEnd[index - 1] ?? 0) + 2;
+    if (headerStart < copied) throw new RangeError('the keys of the command are out of order');
+    out.append(bytes, copied, headerStart);
+    copied = argStart[index] ?? 0;
+    out.appendLine(BULK_MARKER, prefix.length + (argEnd[index] ?? 0) - copied);
+    out.append(prefix, 0, prefix.length);
+  }
+  out.append(bytes, copied, end);
+  return out;
+}
+
 /** Adds the prefixes to the keys, channels and patterns of a command. Returns `null` if no change is needed. */
 export function prefixCommand(
   id: number,
@@ -45,7 +78,6 @@ export function prefixCommand(
   namespace: Namespace,
 ): Buffer | null {
   const { prefix, tenant, options, keys, script } = namespace;
-  if (prefix === '' && id !== COMMAND_ID.COPY) return null;
   if (tenant !== null && COMMAND_FAMILY[id] === FAMILY.CHANNELS) {
     return prefixChannels(id, getArgViews(frame, bytes), tenant);
   }

@@ -39,7 +39,7 @@ import {
   isForShard,
   pickShardSlot,
   getKeySlots,
-  toRoutingSlot,
+  findRoutingSlot,
 } from '../forwarding/shard-slots.ts';
 import { startCommandTimer } from '../forwarding/timed-call.ts';
 import { waitsForSlot, waitsForSlots, waitsForTable } from '../forwarding/waits-for-table.ts';
@@ -54,7 +54,6 @@ import {
   waitsForEarlierCommands,
   waitsForKeyOrder,
 } from '../forwarding/command-order.ts';
-import { lossReply } from '../backend/loss-reply.ts';
 import { forwardScript, getScriptConnection } from '../peers/script-envelope.ts';
 
 /** Routes a command by its keys, and forwards, queues or redirects it. */
@@ -93,7 +92,7 @@ export function runAtServer(
     return 'done';
   }
   if (isKeyless && waitsForTable(client)) return 'parked';
-  const commonSlot = toRoutingSlot(context, findCommonSlot(span.bytes, scanner, context.keys));
+  const commonSlot = findRoutingSlot(client, id, scanner, span.bytes);
   const maySpanSlots = commonSlot === SLOTS_DIFFER && isForShard(client, id);
   const slots = maySpanSlots ? getKeySlots(context, scanner, span.bytes) : null;
   const slot = slots === null ? commonSlot : pickShardSlot(client, id, slots);
@@ -174,8 +173,7 @@ function send(
     queueForwarded(client, id, sent, slot);
   } else if (isBlocking) runBlocking(client, span, slot, isForMaster);
   else if (isScript(id) && needsOrderChecks(context.table)) {
-    const backend = getScriptConnection(client, context.groups[target]!);
-    if (!forwardScript(client, backend, sent)) client.reply(lossReply(backend, 'unreachable'));
+    forwardScript(client, getScriptConnection(client, context.groups[target]!), sent);
   } else forwardOne(client, sent, target);
   return 'done';
 }

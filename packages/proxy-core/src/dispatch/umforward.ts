@@ -9,9 +9,7 @@ import {
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
-import { encodeUmforward } from '../protocol/umforward.ts';
 import { errorReply, REPLY_TOO_MANY_HOPS } from '../protocol/replies.ts';
-import type { BackendGroup } from '../backend/backend-pool.ts';
 import { runSplit } from '../commands/fan-out/fan-out-commands.ts';
 import { deferIfPaused } from '../forwarding/paused-commands.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
@@ -19,7 +17,7 @@ import type { Progress, Span } from '../request/client.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { authorize } from './gate.ts';
 import { runAtServer } from './to-server.ts';
-import { lossReply } from '../backend/loss-reply.ts';
+import { forwardWithHops } from '../forwarding/forward-over.ts';
 
 const NO_TIMES = errorReply('Missing sub command');
 const NOT_UTF8 = errorReply('Invalid sub command');
@@ -76,8 +74,9 @@ export function runForwarded(
   if (target < routes.table.peerStart || (session.acl !== null && isScript(id))) {
     return runAtServer(client, scanner, command.span, id, runner);
   }
+  const group = routes.groups[target];
   if (times === 0) client.reply(REPLY_TOO_MANY_HOPS);
-  else forwardToPeer(client, routes.groups[target], encodeUmforward(bytes, times - 1));
+  else if (group !== undefined) forwardWithHops(client, client.getBackend(group), bytes, times);
   return 'done';
 }
 
@@ -107,15 +106,4 @@ function parseForwardRequest(scanner: RequestScanner, bytes: Buffer): ForwardReq
   if (!TIMES.test(text)) return fail(BAD_TIMES);
   if (command.length === 0) return fail(NO_COMMAND);
   return { times, args: command, error: null };
-}
-
-/** Forwards the command to the next proxy. A redirection from there is returned to the sender. */
-function forwardToPeer(client: Client, group: BackendGroup | undefined, command: Buffer): void {
-  const { redirects } = client.context;
-  if (group === undefined) return;
-  const backend = client.getBackend(group);
-  const replies = redirects.getSink(client, backend).createVerbatimSink();
-  if (backend.request(replies, 1, false, command, 0, command.length)) {
-    client.expectReplies(backend, 1);
-  } else client.reply(lossReply(backend, 'unreachable'));
 }

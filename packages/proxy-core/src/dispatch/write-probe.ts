@@ -34,15 +34,20 @@ export function checkServerAcceptsWrites(
     rejectCommand(client, id, error);
     return 'done';
   }
-  const { keys, groups, table, loop } = context;
+  const { keys, groups, table } = context;
   for (let i = 0; i < keys.count; i++) {
     const argIndex = keys.indexes[i] ?? 0;
     const [start = 0, end = 0] = [scanner.argStart[argIndex], scanner.argEnd[argIndex]];
     const group = groups[table.slots[keySlot(bytes, start, end)] ?? -1];
-    if (group === undefined || group.acceptedWritesAtMs === loop.nowMs) continue;
+    if (group === undefined || !needsWriteProbe(client, id, group)) continue;
     if (probeWrites(client, transaction, group, bytes.subarray(start, end))) return 'parked';
   }
   return null;
+}
+
+/** Checks whether the server could reject a command for lack of memory, and has not been probed in this tick. */
+export function needsWriteProbe({ context }: Client, id: number, group: BackendGroup): boolean {
+  return hasFlag(id, COMMAND_FLAG.DENYOOM) && group.acceptedWritesAtMs !== context.loop.nowMs;
 }
 
 /**

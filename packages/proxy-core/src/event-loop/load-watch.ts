@@ -1,6 +1,7 @@
 import type { ClientLoad } from './client-load.ts';
 import { chooseConnectionCount, type ConnectionCountOptions } from './connection-count.ts';
 import { type Pausing, nextPausing, NOT_PAUSING } from './pause-policy.ts';
+import { TICK_MS } from './data-loop.ts';
 import { BusyMeter, type LoopTime } from './busy-meter.ts';
 import {
   CLIENT_READS,
@@ -73,6 +74,7 @@ export class LoadWatch {
     const { busyShare, pausedMs } = this.#meter.next();
     const pauseMs = pauses > 0 ? pausedMs / pauses : 0;
     this.#pausing = nextPausing(this.#pausing, load, { busyShare, pauseMs });
+    this.#batcher.requestGapMs = TICK_MS / Math.max(1, load.requests);
     this.#batcher.isPausing = this.#pausing.isOn;
   }
 

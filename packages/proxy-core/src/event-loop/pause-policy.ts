@@ -24,13 +24,13 @@ export interface PausedLoad {
 export const NOT_PAUSING: Pausing = { isOn: false, cooldownPeriods: 0, backoffPeriods: 1 };
 
 /** With fewer requests per period, a pause adds only one or two to a batch. */
-export const REQUESTS_MIN = 2500;
+export const REQUESTS_MIN = 1000;
 /** Utilization at which pausing starts. It stops at a lower one, because pausing itself reduces utilization. */
 export const BUSY_SHARE_MIN = 0.65;
 export const PAUSING_BUSY_SHARE_MIN = 0.5;
 /** Above this utilization there is no time for pauses, and batches are large enough without them. */
 export const BUSY_SHARE_MAX = 0.9;
-/** Pauses normally take 0.06 to 0.1 ms. Much longer ones, as on an overloaded machine, cost more than they save. */
+/** Pauses normally take 0.06 to 0.2 ms. Much longer ones, as on an overloaded machine, cost more than they save. */
 export const PAUSE_MS_MAX = 0.3;
 /** One minute, in periods. */
 export const COOLDOWN_PERIODS_MAX = 600;

@@ -9,9 +9,10 @@ const MAX_POLLS_WHILE_CONNECTING = 4;
 const FRESH_MIN = 2;
 /** Minimum duration of a pause. Linux adds about 0.05 ms of timer slack, except for real-time threads. */
 const PAUSE_MS = 0.01;
+const PAUSE_MS_MAX = 0.1;
 /** Never modified, so `Atomics.wait` on it always times out. */
 const PAUSE_CELL = new Int32Array(new SharedArrayBuffer(4));
-/** A batch of this many requests is written without further delay. */
+/** A batch of this many requests per connection is written without further delay. */
 const REQUESTS_MAX = 64;
 
 /**
@@ -32,12 +33,15 @@ export class RequestBatcher {
   #isConnecting = false;
   /** Enables the pause before each batch. See `pause-policy.ts`. */
   isPausing = false;
+  /** The recent mean time between two requests. */
+  requestGapMs = 0;
   /** Number and total duration of the pauses so far. */
   pauses = 0;
   pausedMs = 0;
   readonly #onTurnEnd = (): void => {
     const count = this.#older + this.#fresh;
-    if (this.isPausing && this.#polls === 0 && count < REQUESTS_MAX) {
+    const hasRoom = count < REQUESTS_MAX * this.#flushes.count;
+    if (this.isPausing && this.#polls === 0 && hasRoom) {
       this.#pause();
       // A pause is followed by exactly one more poll.
       this.#polls = MAX_POLLS_WHILE_CONNECTING;
@@ -48,7 +52,7 @@ export class RequestBatcher {
     this.#isConnecting = false;
     const maxPolls = isConnecting ? MAX_POLLS_WHILE_CONNECTING : MAX_POLLS;
     const isBusy = isConnecting || this.#fresh >= FRESH_MIN;
-    if (this.#polls < maxPolls && isBusy && count < REQUESTS_MAX) {
+    if (this.#polls < maxPolls && isBusy && hasRoom) {
       this.#polls++;
       this.#recheck(count);
       return;
@@ -84,7 +88,9 @@ export class RequestBatcher {
 
   #pause(): void {
     const startMs = this.#clock.monotonicMs();
-    Atomics.wait(PAUSE_CELL, 0, 0, PAUSE_MS);
+    // Each further connection costs its own system calls, so it is worth the wait for one more request.
+    const pauseMs = PAUSE_MS + (this.#flushes.count - 1) * this.requestGapMs;
+    Atomics.wait(PAUSE_CELL, 0, 0, Math.min(pauseMs, PAUSE_MS_MAX));
     this.pauses++;
     this.pausedMs += this.#clock.monotonicMs() - startMs;
   }

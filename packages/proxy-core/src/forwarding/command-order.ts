@@ -84,11 +84,11 @@ function overlaps({ byKey }: MultiKeyCommands, keys: readonly string[]): boolean
  * Likewise, after an address has moved, some of its former connections may lead to the new server too.
  */
 export function drainBeforeTable(table: RoutingTable, clients: Iterable<Client>): void {
-  if (!needsOrderChecks(table) && table.localNodes.every((node) => getTag(node) === undefined))
-    return;
+  const isForAll =
+    needsOrderChecks(table) || table.localNodes.some((node) => getTag(node) !== undefined);
   for (const client of clients) {
-    if (client.pendingReplies > 0 && client.blocked === null) client.afterReplies(doNothing);
+    const usesPeers = table.peers.length > 0 && client.context.isStandalone;
+    const isWaiting = client.pendingReplies > 0 && client.blocked === null;
+    if (isWaiting && (isForAll || usesPeers || client.hasSplits)) client.holdInput();
   }
 }
-
-function doNothing(): void {}

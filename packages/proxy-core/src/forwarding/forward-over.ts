@@ -1,4 +1,6 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
+import { lossReply } from '../backend/loss-reply.ts';
+import { encodeUmforward } from '../protocol/umforward.ts';
 import { readsErrors } from './escaped-errors.ts';
 import type { Client } from '../request/context.ts';
 
@@ -18,4 +20,17 @@ export function forwardOver(
   if (!backend.request(replies, count, false, bytes, start, end, mayRunLua)) return false;
   client.expectReplies(backend, count);
   return true;
+}
+
+/** Forwards a command to the next proxy with a decremented hop limit. A redirect from there is returned to the sender. */
+export function forwardWithHops(
+  client: Client,
+  peer: BackendConnection,
+  command: Buffer,
+  hopsMax: number,
+): void {
+  const bytes = encodeUmforward(command, hopsMax - 1);
+  const replies = client.context.redirects.getSink(client, peer).createVerbatimSink();
+  if (peer.request(replies, 1, false, bytes, 0, bytes.length)) client.expectReplies(peer, 1);
+  else client.reply(lossReply(peer, 'unreachable'));
 }

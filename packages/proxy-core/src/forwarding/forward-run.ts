@@ -33,7 +33,7 @@ export function forwardRun(
  * Sends one command. If the client watches keys on that server, the command uses the WATCH connection to stay in
  * order.
  */
-export function forwardOne(client: Client, span: Span, target: number): void {
+export function forwardOne(client: Client, span: Span, target: number, mayRunLua = true): void {
   const { bytes, start, end } = span;
   const { watching, tracking, context } = client;
   const master = context.groups[target]!;
@@ -47,5 +47,5 @@ export function forwardOne(client: Client, span: Span, target: number): void {
   }
   // The command has already been counted, and `forwardRun` counts it again.
   context.counters[COMMANDS_PROCESSED]!--;
-  forwardRun(client, bytes, start, end, target, 1);
+  forwardRun(client, bytes, start, end, target, 1, mayRunLua);
 }

@@ -61,7 +61,8 @@ function guardCommand(
   const [, text = null, ...rest] = getArgViews(scanner, bytes);
   const source = isScriptText(id) ? text : scripts.getBody(readLowerCaseArg(bytes, scanner, 1));
   if (source === null) return fail(UNKNOWN);
-  if (isGuardedScript(source)) return null;
+  // A script that needs no guard has no namespace wrapper either, so a guard would reject its prefixed keys.
+  if (isGuardedScript(source) || !scripts.needsGuard(source)) return null;
   const name = commandName(id).endsWith('_ro') ? 'EVAL_RO' : 'EVAL';
   return encodeCommand([name, buildGuardedScript(source), ...rest, own]);
 }

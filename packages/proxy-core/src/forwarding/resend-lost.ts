@@ -7,7 +7,7 @@ import {
   resolveCommand,
   readLowerCaseArg,
 } from '@undermoon/commands';
-import { RequestScanner } from '@undermoon/resp';
+import { encodeCommand, RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import type { LostUnit } from '../backend/resend-rules.ts';
 import {
@@ -16,6 +16,12 @@ import {
   REPLY_SLOT_DOWN,
   REPLY_CROSS_SHARD_TRANSACTION,
 } from '../protocol/replies.ts';
+import {
+  findSplitRule,
+  getBulkPayload,
+  splitBySlot,
+  splitElements,
+} from '../protocol/split-command.ts';
 import { findUserTag } from '../protocol/script-user.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
@@ -36,7 +42,7 @@ export interface Resender extends ReplySink {
   /** Returns the client's connection to a server. */
   connectionTo(group: BackendGroup, protocol: 2 | 3): BackendConnection;
   /** Replaces the last `targets.length` pending replies from `source` with these targets, in order. */
-  reassign(source: BackendConnection, targets: readonly ReplyTarget[]): void;
+  reassign(source: BackendConnection, targets: readonly (readonly ReplyTarget[])[]): void;
 }
 
 /**
@@ -50,15 +56,28 @@ export function resendLost(
   failed: FailedReply<ReplySink>[],
 ): void {
   const router = new Router(resender.underlying.context.options.limits);
-  const targets: ReplyTarget[] = [];
+  const targets: ReplyTarget[][] = [];
   for (const unit of units) {
     if (unit.sink.replan?.() === true) continue;
-    const target = resendUnit(resender, source, unit, router);
-    const isKnown = target instanceof Uint8Array;
-    if (unit.sink.isPart !== true) targets.push(target);
-    else if (isKnown) failed.push(toFailedReply(unit));
+    const sent = splitAgain(resender, unit).map((bytes) =>
+      resendUnit(resender, source, { ...unit, bytes }, router),
+    );
+    if (unit.sink.isPart !== true) targets.push(sent);
+    else if (sent[0] instanceof Uint8Array) failed.push(toFailedReply(unit));
   }
-  if (targets.some((target) => target !== source)) resender.reassign(source, targets);
+  if (targets.some((sent) => sent.length > 1 || sent[0] !== source))
+    resender.reassign(source, targets);
+}
+
+/** Divides a part of a split command, whose slots may now be on different servers. Other commands stay as they are. */
+function splitAgain(resender: Resender, { sink, bytes }: LostUnit<ReplySink>): readonly Buffer[] {
+  const isRelayed = sink === resender || sink.isReplaceable === true;
+  const plan = isRelayed && resender.underlying.hasSplits ? splitBySlot(bytes) : null;
+  if (plan === null) return [bytes];
+  const [name = '', ...keys] = splitElements(bytes).map(getBulkPayload);
+  // The elements of the replies must keep the order of the keys.
+  if (/^mget$/i.test(String(name))) return keys.map((key) => encodeCommand([name, key]));
+  return plan.parts.map(({ command }) => command);
 }
 
 function resendUnit(
@@ -67,8 +86,9 @@ function resendUnit(
   unit: LostUnit<ReplySink>,
   router: Router,
 ): ReplyTarget {
-  const { context } = resender.underlying;
-  const routes = unit.sink.isPart === true ? (context.splitBy ?? context) : context;
+  const { context, hasSplits } = resender.underlying;
+  const mayBePart = unit.sink.isPart === true || (hasSplits && unit.count === 1);
+  const routes = mayBePart ? (context.splitBy ?? context) : context;
   const route = router.find(routes, unit);
   // Keyless parts of a split command go to the servers of the client's port.
   const { groups } = route.target === null ? context : routes;
@@ -148,9 +168,13 @@ class Router {
       if (pos < 0) break;
       const id = resolveCommand(bytes, scanner);
       userTag ??= findUserTag(id, bytes, scanner);
-      if (id < 0 || findKeys(id, bytes, scanner, this.#keys) <= 0) continue;
+      const hasKeys =
+        id < 0
+          ? findSplitRule(bytes, scanner, this.#keys) !== null
+          : findKeys(id, bytes, scanner, this.#keys) > 0;
+      if (!hasKeys) continue;
       this.#addSlots(bytes, slots);
-      needsOwner ||= !hasFlag(id, COMMAND_FLAG.READONLY);
+      needsOwner ||= id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY);
       if (isScriptCall(id)) {
         digest = readLowerCaseArg(bytes, scanner, 1);
       }

@@ -1,4 +1,4 @@
-import { COMMAND_ID, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
+import { COMMAND_ID, findCommonSlot, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { getSplitRule } from '../protocol/split-command.ts';
@@ -6,7 +6,8 @@ import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import { SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import type { Routes } from '../request/routes.ts';
-import { getServerKind } from '../routing/backend-kind.ts';
+import { isPeerProxy } from './escaped-errors.ts';
+import { getBackendKind, getServerKind } from '../routing/backend-kind.ts';
 
 /**
  * Checks whether a command's keys may span any slots of one server, which the standalone port allows for
@@ -20,6 +21,36 @@ export function isForShard({ context, session }: Client, id: number): boolean {
 /** Returns the slot that routes a command with keys in `slot`. A single upstream server takes keys of any slots. */
 export function toRoutingSlot({ table }: Routes, slot: number): number {
   return slot === SLOTS_DIFFER && table.isSingleServer ? 0 : slot;
+}
+
+/**
+ * Returns the slot that routes the command whose keys are in `context.keys`, `SLOT_NONE` or `SLOTS_DIFFER`. Another proxy
+ * may send a part of a split command with any slots of one local server.
+ */
+export function findRoutingSlot(
+  client: Client,
+  id: number,
+  scanner: RequestScanner,
+  bytes: Buffer,
+): number {
+  const { context, session } = client;
+  const { keys, slots, table } = context;
+  let slot = toRoutingSlot(context, findCommonSlot(bytes, scanner, keys));
+  if (slot !== SLOTS_DIFFER || !isPeerProxy(client)) return slot;
+  if (session.transaction !== null || getSplitRule(id) === null) return slot;
+  for (let i = 0; i < keys.count; i++) {
+    const index = keys.indexes[i] ?? 0;
+    const next = keySlot(bytes, scanner.argStart[index] ?? 0, scanner.argEnd[index] ?? 0);
+    if (i > 0 && slots[next] !== slots[slot]) return SLOTS_DIFFER;
+    slot = next;
+  }
+  const target = slots[slot] ?? SLOT_UNCOVERED;
+  return target >= 0 && !getBackendKind(table, target).isSingleSlot ? slot : SLOTS_DIFFER;
+}
+
+/** Checks whether MGET and similar commands are split. A part is never split again, or proxies could wait for each other. */
+export function maySplitCommands(client: Client): boolean {
+  return client.context.splitBy !== null && !isPeerProxy(client);
 }
 
 /** Returns the slots of the keys in `context.keys`. */

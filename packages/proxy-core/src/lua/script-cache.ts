@@ -74,7 +74,7 @@ export class ScriptCache {
   addRun(digest: string, body: Buffer): void {
     if (body.length <= SEEN_BYTES_MAX && !this.#seen.has(body, 0, body.length)) {
       this.#seen.add(body);
-      if (!this.#needsGuard(body)) this.#declaring.add(body);
+      if (!this.needsGuard(body)) this.#declaring.add(body);
     }
     if (!this.has(digest)) this.#keep(this.#run, digest, body);
   }
@@ -103,7 +103,7 @@ export class ScriptCache {
     if (cached === '' || (cached !== undefined && this.has(cached))) return cached;
     const body = this.getBody(digest);
     if (body === null) return null;
-    const text = this.#needsGuard(body) ? buildGuardedScript(body) : null;
+    const text = this.needsGuard(body) ? buildGuardedScript(body) : null;
     const guarded = text === null ? '' : computeDigest(text);
     if (text !== null) this.add(guarded, text);
     if (this.#guarded.size >= this.#limits.digestsMax) this.#guarded.clear();
@@ -160,7 +160,8 @@ export class ScriptCache {
     return (this.#missing.get(digest) ?? 0) > nowMs;
   }
 
-  #needsGuard(body: Buffer): boolean {
+  /** Analyzes a script, whether it is cached or not. */
+  needsGuard(body: Buffer): boolean {
     return this.#guardsAll || !usesDeclaredKeysOnly(body);
   }
 
@@ -193,6 +194,8 @@ export class ScriptCache {
 }
 
 const BUCKET_COUNT = 64;
+/** Up to this size, a loop is faster than a native call. */
+const COMPARE_LOOP_MAX = 96;
 
 /**
  * A direct-mapped cache of recent script bodies, used to recognize a script without computing its digest. A script
@@ -205,7 +208,10 @@ export class SeenScripts {
   has(bytes: Buffer, start: number, end: number): boolean {
     const seen = this.#buckets[getBucketIndex(bytes, start, end)] ?? null;
     if (seen === null || seen.length !== end - start) return false;
-    return bytes.compare(seen, 0, seen.length, start, end) === 0;
+    if (seen.length > COMPARE_LOOP_MAX)
+      return bytes.compare(seen, 0, seen.length, start, end) === 0;
+    for (let i = 0; i < seen.length; i++) if (seen[i] !== bytes[start + i]) return false;
+    return true;
   }
 
   /** Adds a script body. The buffer is retained, not copied. */

@@ -326,7 +326,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     max: 1024,
     unit: 'connections',
-    doc: 'Number of shared connections to each Redis server while pipelined requests average 512 bytes or more, if greater than `backend_conn_num`. Large requests without pipelining use twice `backend_conn_num`, up to this number.',
+    doc: 'Number of shared connections to each Redis server while pipelined requests average 512 bytes or more, if greater than `backend_conn_num`. Large requests without pipelining use twice `backend_conn_num`, up to this number. It is divided among the servers of a port.',
   },
   backendSocketPath: {
     type: 'string',

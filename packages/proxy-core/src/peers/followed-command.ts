@@ -6,6 +6,7 @@ import {
   resolveCommand,
   resolveSubcommand,
   SLOT_NONE,
+  SLOTS_DIFFER,
   findCommonSlot,
   readLowerCaseArg,
 } from '@undermoon/commands';
@@ -35,6 +36,7 @@ import {
 import { getDiscoveredSlot } from '../forwarding/discovered-lookup.ts';
 import { guardLate } from '../forwarding/late-guard.ts';
 import { sendAsUser } from '../forwarding/send-as-user.ts';
+import { collectReplies, splitBySlot } from '../protocol/split-command.ts';
 import { findUserTag } from '../protocol/script-user.ts';
 import { sendAsking } from '../backend/reply-text.ts';
 import { ENVELOPE_SIZE, unwrapScriptReply, wrapScript } from './script-envelope.ts';
@@ -66,9 +68,11 @@ export function followCommand(
   { command, redirection }: RedirectedRequest,
   onReply: ReplyCallback,
 ): void {
-  if (source.options.kind.fallsBackToMaster) return sendToSlotOwner(client, command, onReply);
+  const keySlot = findCommandSlot(client.context, command);
+  if (source.options.kind.fallsBackToMaster || keySlot === SLOTS_DIFFER)
+    return sendToSlotOwner(client, command, onReply);
   const { redirects } = client.context;
-  const slot = redirection.slot ?? findCommandSlot(client.context, command);
+  const slot = redirection.slot ?? keySlot;
   if (slot < 0) {
     const onMoved = (to: Redirection): void =>
       followCommand(client, source, { command, redirection: to }, onReply);
@@ -79,10 +83,15 @@ export function followCommand(
   }
 }
 
-/** Sends a single-slot command to the current owner of its slot. */
+/** Sends a command to the current owner of its slot. A part with several slots is split further. */
 export function sendToSlotOwner(client: Client, command: Buffer, onReply: ReplyCallback): void {
   const slot = toRoutingSlot(client.context, findCommandSlot(client.context, command));
-  client.context.redirects.again(new FollowedCommand(client, command, slot, onReply));
+  const plan = slot === SLOTS_DIFFER ? splitBySlot(command) : null;
+  if (plan === null)
+    return client.context.redirects.again(new FollowedCommand(client, command, slot, onReply));
+  const collect = collectReplies(plan, (reply) => onReply(reply, false));
+  for (const [i, part] of plan.parts.entries())
+    sendToSlotOwner(client, part.command, (reply) => collect(i, reply));
 }
 
 class FollowedCommand extends BufferingSink implements Redirected<Client> {

@@ -2,12 +2,18 @@ import type { BackendConnection, ReplySink } from '../backend/backend-connection
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { translateError } from '../forwarding/escaped-errors.ts';
-import { parseRedirection } from '../routing/read-redirection.ts';
+import { NO_OWNER, parseRedirection } from '../routing/read-redirection.ts';
+import { REPLY_CROSSSLOT } from '../protocol/replies.ts';
+import { splitBySlot } from '../protocol/split-command.ts';
 import { CLIENTS_OVER_OUTPUT } from '../stats/loop-counters.ts';
+import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
 import type { Client } from '../request/context.ts';
 import type { FinishReply, FollowingSink, RedirectedRequest } from '../request/redirects.ts';
 import { followCommand, isAmbiguousError } from './followed-command.ts';
 import { OrderedRetries } from './ordered-retries.ts';
+
+/** How long a proxy that has rejected a part with several slots gets one part per slot. */
+const SINGLE_SLOT_MS = 10_000;
 
 /** Complete replies, or part of one, queued behind the reply to a redirected command. */
 interface QueuedReply {
@@ -47,7 +53,7 @@ export class FollowedReplies implements FollowingSink {
       owner: this.owner,
       isReplaceable: true,
       onReplyBytes: (source, bytes, start, end, completed) =>
-        this.#relay(source, bytes, start, end, completed),
+        this.relay(source, bytes, start, end, completed),
       onReplyLoss: (source, count, loss, isCut) => this.onReplyLoss(source, count, loss, isCut),
     };
   }
@@ -61,7 +67,7 @@ export class FollowedReplies implements FollowingSink {
     if (request === null) {
       const isFromPeer = source.options.kind.speaksUmctl;
       const bytes = finish(translateError(this.#client, reply, isFromPeer), isFromPeer);
-      this.#relay(source, bytes, 0, bytes.length, 1);
+      this.relay(source, bytes, 0, bytes.length, 1);
     } else if (!this.#client.isClosed) this.#follow(source, reply, request, finish);
   }
 
@@ -73,7 +79,7 @@ export class FollowedReplies implements FollowingSink {
     completed: number,
   ): void {
     if (!source.isError) {
-      this.#relay(source, bytes, start, end, completed);
+      this.relay(source, bytes, start, end, completed);
       return;
     }
     this.#errorParts.push(Buffer.from(bytes.subarray(start, end)));
@@ -87,16 +93,23 @@ export class FollowedReplies implements FollowingSink {
     else if (isPassedInPart) this.#client.destroy();
     else {
       const error = lossReply(source, loss);
-      for (let i = 0; i < count; i++) this.#relay(source, error, 0, error.length, 1);
+      for (let i = 0; i < count; i++) this.relay(source, error, 0, error.length, 1);
     }
   }
 
   #handleError(source: BackendConnection): void {
     const reply = Buffer.concat(this.#errorParts);
     this.#errorParts = [];
-    const redirection = parseRedirection(reply, source.options.kind);
-    if (redirection === null) return this.take(source, reply, null);
     const { context } = this.#client;
+    const { kind } = source.options;
+    // The proxy has lost some of the slots, or has them on two servers, as after a failover.
+    const isRejectedPart =
+      kind.speaksUmctl &&
+      REPLY_CROSSSLOT.equals(reply) &&
+      splitBySlot(source.copyRepliedCommand()) !== null;
+    if (isRejectedPart) source.singleSlotUntilMs = context.loop.runningMs + SINGLE_SLOT_MS;
+    const redirection = isRejectedPart ? NO_OWNER : parseRedirection(reply, kind);
+    if (redirection === null) return this.take(source, reply, null);
     const command = source.copyRepliedCommand();
     const isFollowed = !isAmbiguousError(context, source, command);
     this.take(source, reply, isFollowed ? { command, redirection } : null);
@@ -109,33 +122,36 @@ export class FollowedReplies implements FollowingSink {
     finish: FinishReply,
   ): void {
     const client = this.#client;
-    const placeholder: QueuedReply = { bytes: null, count: 1 };
-    this.#queue.push(placeholder);
-    // Block the client's later commands, so that they cannot overtake the redirected one.
-    if (this.#queue.length === 1) client.afterReplies(doNothing);
-    // An invalidation must not arrive before the value that it invalidates.
-    client.tracking?.hold();
-    const onReply = (reply: Buffer, isFromPeer: boolean, isAbandoned = false): void => {
-      const result = isAbandoned ? reply : translateError(client, reply, isFromPeer);
-      const bytes = finish(result, isFromPeer);
-      placeholder.bytes = bytes;
-      this.#queuedBytes += bytes.length;
-      this.#release(source);
-      this.#checkOutputLimit();
-    };
+    const fill = this.#addPlaceholder(source);
+    const onReply = (reply: Buffer, isFromPeer: boolean, isAbandoned = false): void =>
+      fill(finish(isAbandoned ? reply : translateError(client, reply, isFromPeer), isFromPeer));
     if (source.options.kind.redirectsPerCommand) {
       (this.#retries ??= new OrderedRetries(client, source)).add({ request, error, onReply });
     } else followCommand(client, source, request, onReply);
   }
 
+  reserve(source: BackendConnection): ReplySink {
+    return new ReservedReply(this.#client, this.#addPlaceholder(source));
+  }
+
+  /** Returns the function that fills the placeholder. */
+  #addPlaceholder(source: BackendConnection): (reply: Buffer) => void {
+    const placeholder: QueuedReply = { bytes: null, count: 1 };
+    this.#queue.push(placeholder);
+    // Block the client's later commands, so that they cannot overtake the redirected one.
+    if (this.#queue.length === 1) this.#client.holdInput();
+    // An invalidation must not arrive before the value that it invalidates.
+    this.#client.tracking?.hold();
+    return (reply) => {
+      placeholder.bytes = reply;
+      this.#queuedBytes += reply.length;
+      this.#release(source);
+      this.#checkOutputLimit();
+    };
+  }
+
   /** Relays or queues replies that are not redirects. `bytes` is valid only during the call. */
-  #relay(
-    source: BackendConnection,
-    bytes: Buffer,
-    start: number,
-    end: number,
-    count: number,
-  ): void {
+  relay(source: BackendConnection, bytes: Buffer, start: number, end: number, count: number): void {
     const client = this.#client;
     if (this.#queue.length === 0) {
       client.onReplyBytes(source, bytes, start, end, count);
@@ -176,6 +192,25 @@ export class FollowedReplies implements FollowingSink {
   }
 }
 
+class ReservedReply extends BufferingSink {
+  readonly #fill: (reply: Buffer) => void;
+
+  constructor(client: Client, fill: (reply: Buffer) => void) {
+    super(client);
+    this.#fill = fill;
+  }
+
+  protected onComplete(): void {
+    const reply = this.buffered.toBuffer();
+    this.buffered.discard();
+    this.#fill(reply ?? tooLargeReply(this.client.context, 'the reply to a redirected command is'));
+  }
+
+  protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
+    this.#fill(lossReply(source, loss));
+  }
+}
+
 export class PeerReplies {
   readonly #client: Client;
   readonly #byBackend = new Map<BackendConnection, FollowedReplies>();
@@ -201,5 +236,3 @@ export class PeerReplies {
 function keepUnchanged(reply: Buffer): Buffer {
   return reply;
 }
-
-function doNothing(): void {}

@@ -2,15 +2,18 @@
 // node gets each script inside MULTI … EXEC: a redirect then replaces QUEUED or the reply to EXEC, whereas whatever the
 // script returns is an element of an array.
 import { encodeCommand, scanReply } from '@undermoon/resp';
-import type { BackendConnection } from '../backend/backend-connection.ts';
+import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { forwardOver } from '../forwarding/forward-over.ts';
 import { connectionFor } from '../forwarding/server-connection.ts';
+import { lossReply } from '../backend/loss-reply.ts';
+import { BufferedReply } from '../protocol/buffered-reply.ts';
+import { startsWith } from '../protocol/reserved-names.ts';
 import { isError } from '../protocol/replies.ts';
 import { WITHHELD_COMMAND } from '../protocol/withheld-command.ts';
-import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
+import { createReplyBudget, tooLargeReply } from '../request/buffering-sink.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { parseRedirection, type Redirection } from '../routing/read-redirection.ts';
@@ -18,6 +21,7 @@ import { parseRedirection, type Redirection } from '../routing/read-redirection.
 const MULTI = encodeCommand(['MULTI']);
 const EXEC = encodeCommand(['EXEC']);
 const ONE_ELEMENT = '*1\r\n';
+const EXECUTED = '+OK\r\n+QUEUED\r\n*1\r\n';
 const EXECABORT_PREFIX = /^-EXECABORT Transaction discarded because of: /;
 
 /** Number of commands, and of replies, for a script in its envelope. */
@@ -55,51 +59,85 @@ export function getScriptConnection(client: Client, group: BackendGroup): Backen
     : connectionFor(client, group);
 }
 
-/** Sends one script call. Returns `false` if the server is known to be unreachable. */
-export function forwardScript(
-  client: Client,
-  backend: BackendConnection,
-  { bytes, start, end }: Span,
-): boolean {
+/** Sends one script call, or replies with an error if the server is known to be unreachable. */
+export function forwardScript(client: Client, backend: BackendConnection, span: Span): void {
   // A tracking client has only one connection. Without the envelope, no error of the script is followed.
   const isWatching = client.watching?.connection === backend;
-  if (!backend.options.kind.redirectsPerCommand || isWatching) {
-    return forwardOver(client, backend, bytes, start, end, 1);
-  }
-  const wrapped = wrapScript(bytes.subarray(start, end));
-  const sink = new ScriptReplies(client, wrapped.subarray(MULTI.length, -EXEC.length));
-  if (!backend.request(sink, ENVELOPE_SIZE, false, wrapped, 0, wrapped.length)) return false;
+  const isSent =
+    backend.options.kind.redirectsPerCommand && !isWatching
+      ? sendInEnvelope(client, backend, span)
+      : forwardOver(client, backend, span.bytes, span.start, span.end, 1);
+  if (!isSent) client.reply(lossReply(backend, 'unreachable'));
+}
+
+function sendInEnvelope(client: Client, backend: BackendConnection, span: Span): boolean {
+  const { blocks } = client.context.loop.arena;
+  const block = blocks.acquire(MULTI.length + span.end - span.start + EXEC.length);
+  block.append(MULTI, 0, MULTI.length);
+  block.append(span.bytes, span.start, span.end);
+  block.append(EXEC, 0, EXEC.length);
+  const { bytes, start, end } = block;
+  const sink = new ScriptReplies(client);
+  const isChecked = !backend.fences.isOptional;
+  const isSent = backend.request(sink, ENVELOPE_SIZE, false, bytes, start, end, isChecked);
+  blocks.release(block);
+  if (!isSent) return false;
   client.expectReplies(backend);
   // The next commands use the connection of WATCH, and must not overtake the script.
-  if (client.watching !== null) client.afterReplies(() => undefined);
+  if (client.watching !== null) client.holdInput();
   return true;
 }
 
-class ScriptReplies extends BufferingSink {
+/** Relays the script's reply if the whole envelope arrives at once and has run. Anything else is buffered and parsed. */
+class ScriptReplies implements ReplySink {
+  readonly owner: ReplySink['owner'];
   readonly unitSize = ENVELOPE_SIZE;
-  readonly #command: Buffer;
+  readonly #client: Client;
+  #buffered: BufferedReply | null = null;
+  #awaitedCount = ENVELOPE_SIZE;
 
-  constructor(client: Client, command: Buffer) {
-    super(client);
-    this.#command = command;
-    this.awaitedCount = ENVELOPE_SIZE;
+  constructor(client: Client) {
+    this.owner = client.owner;
+    this.#client = client;
   }
 
-  protected onComplete(source: BackendConnection): void {
-    const { client } = this;
-    const replies = this.buffered.toBuffer();
-    this.buffered.discard();
-    const sink = client.context.redirects.getSink(client, source);
-    if (replies === null) {
-      sink.take(source, tooLargeReply(client.context, 'the reply of the script is'), null);
-      return;
-    }
+  onReplyBytes(
+    source: BackendConnection,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    completed: number,
+  ): void {
+    const { context } = this.#client;
+    const sink = context.redirects.getSink(this.#client, source);
+    // An error is delivered on its own, so three replies at once mean that the script has run.
+    const isWhole = completed === ENVELOPE_SIZE && this.#buffered === null;
+    if (
+      isWhole &&
+      startsWith(ONE_ELEMENT, bytes, start + EXECUTED.length - ONE_ELEMENT.length, end)
+    )
+      return sink.relay(source, bytes, start + EXECUTED.length, end, 1);
+    if (this.#buffered === null && source.isError) source.fences.rejectsMulti = true;
+    this.#buffered ??= new BufferedReply(createReplyBudget(context));
+    this.#buffered.add(bytes, start, end);
+    this.#awaitedCount -= completed;
+    if (this.#awaitedCount > 0) return;
+    const replies = this.#buffered.toBuffer();
+    this.discardPartialReply();
+    if (replies === null)
+      return sink.take(source, tooLargeReply(context, 'the reply of the script is'), null);
     const { reply, redirection } = unwrapScriptReply(source, replies);
-    sink.take(source, reply, redirection && { command: this.#command, redirection });
+    sink.take(source, reply, redirection && { command: source.copyRepliedCommand(1), redirection });
   }
 
-  protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
-    const { client } = this;
-    client.context.redirects.getSink(client, source).onReplyLoss(source, 1, loss, false);
+  onReplyLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
+    this.discardPartialReply();
+    this.#client.context.redirects
+      .getSink(this.#client, source)
+      .onReplyLoss(source, 1, loss, false);
+  }
+
+  discardPartialReply(): void {
+    this.#buffered?.discard();
   }
 }

@@ -9,15 +9,20 @@ import {
 } from '@undermoon/commands';
 import { isError } from './replies.ts';
 import { Buffer } from 'node:buffer';
-import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
-import { keySlot, SLOT_COUNT } from '@undermoon/slots';
+import { PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
+import { SLOT_COUNT } from '@undermoon/slots';
+import { BlockPool } from './block-pool.ts';
+import {
+  CommandSplitter,
+  ReplyMerger,
+  type SplitRoutes,
+  type SplitRule,
+} from './command-splitter.ts';
 
 /** The part of a split command that goes to one backend. */
 export interface FanOutPart {
   readonly target: number;
   readonly command: Buffer;
-  /** The positions of this part's keys among the keys of the original command. */
-  readonly keys: readonly number[];
   /** If set, redirects are returned to the client. By default the proxy follows them. */
   readonly isPassedOn?: boolean;
 }
@@ -25,23 +30,29 @@ export interface FanOutPart {
 /** Merges the replies to all parts into one. Some of them may be errors. */
 export type Merge = (parts: readonly FanOutPart[], replies: readonly Buffer[]) => Buffer;
 
-export interface SplitRule {
-  readonly argumentsPerKey: 1 | 2;
+/** The parts of a command, and the function that merges their replies. */
+export interface Plan {
+  readonly parts: readonly FanOutPart[];
   readonly merge: Merge;
 }
 
+const SPLITTER = new CommandSplitter();
+const UNPOOLED = new BlockPool();
+const BY_SLOT: SplitRoutes = { slots: new Int16Array(SLOT_COUNT), isSingleSlot: () => true };
+/** The options are repeated in every part, so long ones could multiply the size of a command. */
+const MSETEX_OPTIONS_BYTES_MAX = 128;
 const COLON = 0x3a;
 const LINE_END = 0x0a;
 const EMPTY_ARRAY = Buffer.from('*0\r\n');
 
-/** The commands that can be split, with the function that merges their replies. */
+/** The commands that can be split, and how. */
 const SPLIT: ReadonlyMap<number, SplitRule> = new Map<number, SplitRule>([
-  [COMMAND_ID.MGET, { argumentsPerKey: 1, merge: unlessError(mergeInKeyOrder) }],
-  [COMMAND_ID.MSET, { argumentsPerKey: 2, merge: unlessError(pickFirstReply) }],
-  [COMMAND_ID.DEL, { argumentsPerKey: 1, merge: unlessError(sum) }],
-  [COMMAND_ID.UNLINK, { argumentsPerKey: 1, merge: unlessError(sum) }],
-  [COMMAND_ID.EXISTS, { argumentsPerKey: 1, merge: unlessError(sum) }],
-  [COMMAND_ID.TOUCH, { argumentsPerKey: 1, merge: unlessError(sum) }],
+  [COMMAND_ID.MGET, { argumentsPerKey: 1, reply: 'elements' }],
+  [COMMAND_ID.MSET, { argumentsPerKey: 2, reply: 'first' }],
+  [COMMAND_ID.DEL, { argumentsPerKey: 1, reply: 'sum' }],
+  [COMMAND_ID.UNLINK, { argumentsPerKey: 1, reply: 'sum' }],
+  [COMMAND_ID.EXISTS, { argumentsPerKey: 1, reply: 'sum' }],
+  [COMMAND_ID.TOUCH, { argumentsPerKey: 1, reply: 'sum' }],
 ]);
 
 /** Returns the rule for splitting a command, or `null` if it cannot be split. */
@@ -68,7 +79,7 @@ export function findSplitRule(
   return getSplitRule(COMMAND_ID.MSET);
 }
 
-/** Parses `MSETEX numkeys key value … [option …]`. Returns `null` for another command or an invalid `numkeys`. */
+/** Parses `MSETEX numkeys key value … [option …]`. Returns `null` for another command or if it is certainly invalid. */
 export function parseMsetex(
   bytes: Buffer,
   frame: CommandFrame,
@@ -76,6 +87,8 @@ export function parseMsetex(
   if (frame.argc < 4 || !argumentIs('MSETEX', bytes, frame, 0)) return null;
   const optionsAt = 2 + 2 * integerArgument(bytes, frame, 1);
   if (!(optionsAt > 2 && optionsAt <= frame.argc)) return null;
+  const optionsBytes = (frame.argEnd[frame.argc - 1] ?? 0) - (frame.argEnd[optionsAt - 1] ?? 0);
+  if (optionsBytes > MSETEX_OPTIONS_BYTES_MAX) return null;
   for (let i = optionsAt; i < frame.argc; i++) {
     if (argumentIs('NX', bytes, frame, i)) return { optionsAt, condition: 'NX' };
     if (argumentIs('XX', bytes, frame, i)) return { optionsAt, condition: 'XX' };
@@ -83,73 +96,43 @@ export function parseMsetex(
   return { optionsAt, condition: null };
 }
 
-/**
- * Splits a command by the backends of its keys. A backend that accepts only one slot per command gets one part
- * per slot. Keys without an owner go into parts with a negative target.
- */
-export function splitByKeys(
-  bytes: Buffer,
-  frame: CommandFrame,
-  keys: KeyPositions,
-  routes: {
-    slots: Int16Array;
-    getKind: (target: number) => { isSingleSlot: boolean; decompressesValues: boolean };
-    argumentsPerKey: number;
-    /** Converts a value to its stored form. Applied to parts for local servers, not to parts for other proxies. */
-    store: (value: Uint8Array) => Uint8Array;
-  },
-): FanOutPart[] {
-  const { slots, getKind, argumentsPerKey, store } = routes;
-  const getArg = (index: number): Buffer =>
-    bytes.subarray(frame.argStart[index], frame.argEnd[index]);
-  const name = getArg(0);
-  // MSETEX has the number of keys before them, and options after them that apply to every part.
-  const isCounted = keys.indexes[0] === 2;
-  const options: Buffer[] = [];
-  if (isCounted) for (let i = 2 + 2 * keys.count; i < frame.argc; i++) options.push(getArg(i));
-  const groups = new Map<string, { target: number; keys: number[]; args: Uint8Array[] }>();
-  for (let i = 0; i < keys.count; i++) {
-    const argument = keys.indexes[i] ?? 0;
-    const slot = keySlot(bytes, frame.argStart[argument] ?? 0, frame.argEnd[argument] ?? 0);
-    const target = slots[slot] ?? -1;
-    const { isSingleSlot, decompressesValues } = getKind(target);
-    const groupName = isSingleSlot ? `${target} ${slot}` : `${target}`;
-    let group = groups.get(groupName);
-    if (group === undefined) groups.set(groupName, (group = { target, keys: [], args: [name] }));
-    group.keys.push(i);
-    for (let j = argument; j < argument + argumentsPerKey; j++) {
-      const arg = getArg(j);
-      group.args.push(j > argument && !decompressesValues ? store(arg) : arg);
-    }
-  }
-  return [...groups.values()].map((group) => ({
-    target: group.target,
-    command: encodeCommand(
-      isCounted
-        ? [name, String(group.keys.length), ...group.args.slice(1), ...options]
-        : group.args,
-    ),
-    keys: group.keys,
-  }));
-}
-
-/**
- * Splits a part further into one command per slot. Returns `null` if all keys share a slot or the command cannot be
- * split.
- */
-export function splitBySlot(
-  command: Buffer,
-): { readonly parts: readonly FanOutPart[]; readonly merge: Merge } | null {
+/** Splits a complete command into parts that the caller may keep. Returns `null` if it cannot be split. */
+export function planSplit(command: Buffer, routes: SplitRoutes): Plan | null {
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   const keys = new KeyPositions();
   scanner.scan(command, 0, command.length);
-  const split = findSplitRule(command, scanner, keys);
-  if (split === null || keys.count <= 1) return null;
-  const { argumentsPerKey, merge } = split;
-  const getKind = () => ({ isSingleSlot: true, decompressesValues: true });
-  const routes = { slots: new Int16Array(SLOT_COUNT), getKind, argumentsPerKey };
-  const parts = splitByKeys(command, scanner, keys, { ...routes, store: (value) => value });
-  return parts.length === 1 ? null : { parts, merge };
+  const rule = findSplitRule(command, scanner, keys);
+  if (rule === null) return null;
+  const merger = new ReplyMerger(rule, keys.count);
+  const { bytes } = SPLITTER.split(command, scanner, keys, routes, merger, UNPOOLED);
+  const parts: FanOutPart[] = [];
+  for (let part = SPLITTER.firstPart, start = 0; part !== null; start = part.end, part = part.next)
+    parts.push({ target: part.target, command: bytes.subarray(start, part.end) });
+  const merge: Merge = (_, replies) => {
+    const all = Buffer.concat(replies);
+    const merged = merger.merge(all, 0, all.length, UNPOOLED);
+    return merged.bytes.subarray(0, merged.end);
+  };
+  return { parts, merge };
+}
+
+/** Splits a command into one per slot. Returns `null` if all keys share a slot or the command cannot be split. */
+export function splitBySlot(command: Buffer): Plan | null {
+  const plan = planSplit(command, BY_SLOT);
+  return plan?.parts.length === 1 ? null : plan;
+}
+
+/** Returns a function that collects the reply to each part, and passes the merged reply on after the last. */
+export function collectReplies(
+  { parts, merge }: Plan,
+  onReply: (reply: Buffer) => void,
+): (index: number, reply: Buffer) => void {
+  const replies: Buffer[] = [];
+  let remaining = parts.length;
+  return (index, reply) => {
+    replies[index] = reply;
+    if (--remaining === 0) onReply(merge(parts, replies));
+  };
 }
 
 /** Returns the first error reply, or `null` if there is none. Any error fails the entire command. */
@@ -181,17 +164,6 @@ export function concatReplies(_: readonly FanOutPart[], replies: readonly Buffer
   const lists = replies.map(splitElements);
   const count = lists.reduce((total, list) => total + list.length, 0);
   return Buffer.concat([Buffer.from(`*${count}\r\n`), ...lists.flat()]);
-}
-
-/** Merges array replies in the order of the original keys. */
-function mergeInKeyOrder(parts: readonly FanOutPart[], replies: readonly Buffer[]): Buffer {
-  const elements: Buffer[] = [];
-  parts.forEach(({ keys }, part) => {
-    splitElements(replies[part] ?? EMPTY_ARRAY).forEach((element, i) => {
-      elements[keys[i] ?? 0] = element;
-    });
-  });
-  return Buffer.concat([Buffer.from(`*${elements.length}\r\n`), ...elements]);
 }
 
 /** Returns the payload of a bulk string reply. */

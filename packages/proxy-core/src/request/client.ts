@@ -1,4 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { ReplyMerger } from '../protocol/command-splitter.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import type { ReplyTap } from '../plugins/reply-tap.ts';
 import type { ClientMeter } from '../stats/traffic-meter.ts';
@@ -105,6 +106,15 @@ export interface ClientBase extends Waiting, ReplySink {
   ): boolean;
   /** Expects `count` (default 1) more replies from a backend, which another sink receives and passes on. */
   expectReplies(backend: BackendConnection, count?: number): void;
+  /** Makes the replies that are sent or expected until `endSplit` the parts of one reply. */
+  beginSplit(merger: ReplyMerger): void;
+  endSplit(): void;
+  /** True while the reply to a split command is pending. */
+  readonly hasSplits: boolean;
+  /** Makes the next command wait for the pending replies. This is free unless that command arrives before them. */
+  holdInput(): void;
+  /** True if no reply is pending and `holdInput` has never delayed the client, so that it probably does not pipeline. */
+  readonly isAlone: boolean;
   /**
    * Sends complete out-of-band frames at the end of this event loop iteration, never in the middle of a reply, and
    * even while replies are turned off. They must be in the client's RESP version and must not be modified

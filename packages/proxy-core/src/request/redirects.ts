@@ -73,6 +73,10 @@ export interface RedirectedRequest {
 export interface FollowingSink extends ReplySink {
   /** Creates a sink for commands whose redirections are returned to the client instead of being followed. */
   createVerbatimSink(): ReplySink;
+  /** Like `onReplyBytes`, for replies that are known not to be redirections. */
+  relay(source: BackendConnection, bytes: Buffer, start: number, end: number, count: number): void;
+  /** Keeps the place of a reply whose redirection the caller follows, and returns the sink for the final reply. */
+  reserve(source: BackendConnection): ReplySink;
   /**
    * Accepts a complete reply that another sink received from `source`, and delivers it in order.
    * @param request The command to follow if the reply is a redirection, or else `null`.

@@ -81,5 +81,6 @@ export function getBackendKind(table: BackendKinds, target: number): BackendKind
 
 /** Returns the kind of a routing table's Redis servers. */
 export function getServerKind({ serverKind }: BackendKinds): BackendKind {
-  return BACKEND_KINDS[serverKind];
+  // A lookup by name would be megamorphic, and this runs for many commands.
+  return serverKind === 'server' ? SERVER : BACKEND_KINDS.clusterNode;
 }

@@ -23,7 +23,7 @@ export interface Redirection {
 
 const MOVED = '-MOVED ';
 const MOVED_LINE = /^-MOVED (\d{1,5}) (\S{1,300})\r\n$/;
-const NO_OWNER: Redirection = { slot: null, target: null };
+export const NO_OWNER: Redirection = { slot: null, target: null };
 // A restarted proxy replies with these until it has metadata. The second one comes from undermoon 0.6.
 const NOT_SERVED: readonly Buffer[] = [REPLY_SLOT_DOWN, errorReply('ERR_CLUSTER_NOT_FOUND')];
 

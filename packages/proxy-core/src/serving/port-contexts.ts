@@ -41,6 +41,7 @@ export class PortContexts {
   isForwarding = false;
   readonly #forwarding: ProxyContext;
   readonly #hasStandaloneClients: boolean;
+  readonly #usualConnectionCount: number;
 
   constructor(parts: Omit<ProxyContext, 'getContext' | 'moves'>, hasStandaloneClients: boolean) {
     this.moves = new MoveJournal(() => createInternalClient(this.standalone), hasStandaloneClients);
@@ -57,6 +58,7 @@ export class PortContexts {
     this.#forwarding = { ...base, getContext, isStandalone: true };
     this.standalone.splitBy = this.standalone;
     if (base.isStandalone) this.#splitByStandalone(true);
+    this.#usualConnectionCount = parts.sharedConnectionCount;
     this.#hasStandaloneClients = hasStandaloneClients;
   }
 
@@ -80,8 +82,12 @@ export class PortContexts {
     for (const context of this.#all()) context.balancer = balancer;
   }
 
+  /** Sets the number of connections per server. Those beyond the usual ones are divided among the servers, as the load is. */
   set sharedConnectionCount(count: number) {
-    for (const context of this.#all()) context.sharedConnectionCount = count;
+    for (const context of this.#all()) {
+      const share = Math.ceil(count / Math.max(1, context.groups.length));
+      context.sharedConnectionCount = Math.max(share, Math.min(count, this.#usualConnectionCount));
+    }
   }
 
   set compression(compression: Compression | null) {

@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer';
 import type { AclUser } from '@undermoon/acl';
 import { compileRules } from '../auth/grant.ts';
 import {
@@ -48,6 +49,8 @@ export const SLOW_PATH = {
   /** The current command and all commands in flight are reads that such a replica may serve. */
   ONLY_READS: 262_144,
 } as const;
+
+const NO_PREFIX = Buffer.alloc(0);
 
 /** An `SMIGRATING` or `SMIGRATED` push. */
 export interface Notification {
@@ -109,6 +112,7 @@ export class Session {
   databasePrefix = '';
   /** The prefix of the database, followed by that of the tenant. */
   keyPrefix = '';
+  keyPrefixBytes: Buffer = NO_PREFIX;
   /** Set by `logIn`. A tenant always has an `acl`. */
   tenant: Tenant | null = null;
   /**
@@ -324,6 +328,10 @@ export class Session {
     this.database = database;
     this.databasePrefix = databasePrefix;
     this.keyPrefix = databasePrefix + (this.tenant?.keyPrefix ?? '');
+    this.keyPrefixBytes =
+      this.keyPrefix === ''
+        ? NO_PREFIX
+        : Buffer.alloc(Buffer.byteLength(this.keyPrefix), this.keyPrefix);
     if (this.keyPrefix === '') this.slowPath &= ~SLOW_PATH.NAMESPACE;
     else this.slowPath |= SLOW_PATH.NAMESPACE;
   }

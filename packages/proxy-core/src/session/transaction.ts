@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { SLOT_NONE } from '@undermoon/commands';
+import { copyBytes } from '../protocol/block-pool.ts';
 import type { Compression } from '../protocol/compressed-arguments.ts';
 import type { KeysInReply } from '../protocol/namespaced-reply.ts';
 import { packTransaction } from './packed-transaction.ts';
@@ -237,7 +238,7 @@ export class Transaction {
       this.#bytes.copy(grown, 0, 0, this.#length);
       this.#bytes = grown;
     }
-    bytes.copy(this.#bytes, this.#length, start, end);
+    copyBytes(bytes, start, end, this.#bytes, this.#length, null);
     this.#length = total;
   }
 }

@@ -1,3 +1,5 @@
+import { BlockPool, copyBytes, POOL_BYTES } from '../protocol/block-pool.ts';
+
 /** Size of a slab. Larger data bypasses the slabs. */
 export const SLAB_BYTES = 65_536;
 /** Maximum size of one read. */
@@ -5,31 +7,26 @@ export const READ_BYTES = 65_536;
 
 const CACHED_VIEW_MAX = 4096;
 const ARENA_SLABS = 32;
-const BYTE_LOOP_MAX = 48;
 
 /** A fixed-size buffer that batches output for one socket. Views of small lengths are cached. */
 export class Slab {
   length = 0;
   readonly #memory: Buffer;
+  readonly #words: DataView;
   readonly #base: number;
   readonly #views: (Buffer | undefined)[] = [];
 
   /** Uses `memory[base, base + SLAB_BYTES)`. */
   constructor(memory: Buffer, base: number) {
     this.#memory = memory;
+    this.#words = new DataView(memory.buffer, memory.byteOffset, memory.length);
     this.#base = base;
   }
 
   /** Appends `from[start, end)`. The caller must ensure that it fits. */
   append(from: Uint8Array, start: number, end: number): void {
-    const to = this.#memory;
-    let at = this.#base + this.length;
+    copyBytes(from, start, end, this.#memory, this.#base + this.length, this.#words);
     this.length += end - start;
-    // `copyWithin` needs no view of the source, which would cost more than the copy itself.
-    if (from === to) to.copyWithin(at, start, end);
-    // Below about 50 bytes, a loop is faster than a native call.
-    else if (end - start <= BYTE_LOOP_MAX) for (let i = start; i < end; i++) to[at++] = from[i]!;
-    else to.set(from.subarray(start, end), at);
   }
 
   isIn(memory: Buffer): boolean {
@@ -54,28 +51,24 @@ export class Slab {
 }
 
 /**
- * The memory of one event loop. The read buffer and the slabs are parts of one large buffer, so that copies between
+ * The memory of one event loop. The read buffer, the slabs and the blocks are parts of one large buffer, so that copies between
  * them are fast.
  *
  * ```text
- *   [ read buffer | slab 0 | slab 1 | … | slab 31 ]      further slabs are allocated separately
+ *   [ read buffer | slab 0 | slab 1 | … | slab 31 | blocks ]      further slabs are allocated separately
  * ```
  */
 export class Arena {
-  readonly memory: Buffer = Buffer.allocUnsafeSlow(READ_BYTES + ARENA_SLABS * SLAB_BYTES);
+  readonly memory: Buffer = Buffer.allocUnsafeSlow(
+    READ_BYTES + ARENA_SLABS * SLAB_BYTES + POOL_BYTES,
+  );
+  readonly blocks: BlockPool = new BlockPool(this.memory);
   /** The first `READ_BYTES` of `memory`. */
   readonly readBuffer: Buffer = this.memory.subarray(0, READ_BYTES);
   readonly #free: Slab[] = [];
   /** Free slabs that were allocated outside the arena. */
   readonly #freeOutside: Slab[] = [];
   #unused = ARENA_SLABS;
-  readonly #input = new Slab(this.memory, 0);
-
-  /** Returns `bytes[0, length)`, without an allocation for a small part of the read buffer. */
-  viewInput(bytes: Buffer, length: number): Buffer {
-    this.#input.length = length;
-    return bytes === this.memory ? this.#input.view() : bytes.subarray(0, length);
-  }
 
   /** Returns an empty slab, allocating one outside the arena if all are in use. */
   acquire(): Slab {

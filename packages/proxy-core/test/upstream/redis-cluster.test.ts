@@ -322,6 +322,28 @@ describe('a migrating slot', () => {
     expect(await commands.result).toEqual(['OK', 2, 2, ['2', '2']]);
   });
 
+  test('keeps pipelined split commands in order through ASK and TRYAGAIN', async () => {
+    const client = await fixture.connect();
+    const [tag, near, , far] = createKeys();
+    const [a, b] = [`${tag}a`, `${tag}b`];
+    await call(client, 'MSET', a, 0, b, 0);
+    const migration = await fixture.beginMigration(tag, fixture.node(0), fixture.node(1));
+    await migration.moveKeys(a);
+    const asked = [`MSET ${a} 1 ${near} 1`, `INCR ${a}`, `MGET ${near} ${a} ${far}`, `INCR ${a}`];
+    expect(await pipeline(client, asked)).toEqual(['OK', 2, ['1', '2', null], 3]);
+    const commands = await untilRejected([fixture.node(0)], 'TRYAGAIN', () =>
+      pipeline(client, [
+        `MSET ${a} 4 ${far} 5 ${b} 6`,
+        `INCR ${b}`,
+        `MGET ${b} ${far} ${a}`,
+        `DEL ${a} ${near} ${b}`,
+        `EXISTS ${b} ${far}`,
+      ]),
+    );
+    await migration.finish();
+    expect(await commands.result).toEqual(['OK', 7, ['7', '5', '4'], 3, 1]);
+  });
+
   test('retries a transaction whose keys are on both nodes', async () => {
     const client = await fixture.connect();
     const tag = fixture.createTag(0);
@@ -349,9 +371,9 @@ describe('a migrating slot', () => {
       migrations.push(await fixture.beginMigration(tag, fixture.node(0), fixture.node(1)));
     await call(client, 'SETRANGE', large, 2 ** 18, 'x');
     const reads = Array.from({ length: 8 }, () => `GET ${large}`);
-    await expect(pipeline(client, [`MGET ${stuck} ${stuck}missing`, ...reads])).rejects.toThrow(
-      /closed/,
-    );
+    await expect(
+      pipeline(client, [`GET ${stuck}`, `MGET ${stuck} ${stuck}missing`, ...reads]),
+    ).rejects.toThrow(/closed/);
     for (const migration of migrations) await migration.finish();
   });
 

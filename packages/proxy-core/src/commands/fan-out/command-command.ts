@@ -59,7 +59,7 @@ async function docs(client: LocalClient, names: readonly Buffer[]): Promise<Buff
   const parts =
     unknown.length === 0 || buffered.isClosed
       ? []
-      : [{ target: 0, command: encodeCommand(['COMMAND', 'DOCS', ...unknown]), keys: [] }];
+      : [{ target: 0, command: encodeCommand(['COMMAND', 'DOCS', ...unknown]) }];
   const replies = await fetchReplies(client, parts, getPartConnections(buffered, servers, parts));
   return encodeClientReply(client, (writer) =>
     writeDocsReply(writer, names, replies.flatMap(splitElements), discovered),

@@ -1,10 +1,10 @@
-import { type FanOutPart, type Merge, splitBySlot } from '../../protocol/split-command.ts';
+import type { FanOutPart, Merge } from '../../protocol/split-command.ts';
 import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
 import { parseRedirection } from '../../routing/read-redirection.ts';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { followCommand, isAmbiguousError, sendToSlotOwner } from '../../peers/followed-command.ts';
+import { followCommand, isAmbiguousError } from '../../peers/followed-command.ts';
 import { BufferingSink, createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
@@ -86,31 +86,6 @@ export class FanOutCall {
     }
   }
 
-  /**
-   * Resends a part that was never sent or is read-only. Its slots may now be on different servers, so each slot
-   * gets its own command.
-   * @returns `false` if the part cannot be split.
-   */
-  sendBySlot(index: number): boolean {
-    const { underlying: buffered } = this.client;
-    const part = this.#parts[index];
-    // With compression the values are already encoded for the servers, and other proxies expect raw values.
-    if (part === undefined || part.keys.length < 2 || buffered.context.compression !== null)
-      return false;
-    const split = splitBySlot(part.command);
-    if (split === null) return false;
-    const { parts, merge } = split;
-    const replies: Buffer[] = [];
-    let remaining = parts.length;
-    parts.forEach(({ command }, i) =>
-      sendToSlotOwner(buffered, command, (reply) => {
-        replies[i] = reply;
-        if (--remaining === 0) this.settle(index, merge(parts, replies));
-      }),
-    );
-    return true;
-  }
-
   /** Records the final reply to one part. */
   settle(index: number, reply: Buffer): void {
     this.#record(index, reply);
@@ -189,11 +164,6 @@ class PartSink extends BufferingSink {
     super(call.client.underlying, call.budget);
     this.#call = call;
     this.#index = index;
-  }
-
-  replan(): boolean {
-    this.buffered.discard();
-    return this.#call.sendBySlot(this.#index);
   }
 
   protected onComplete(source: BackendConnection): void {

@@ -1,12 +1,7 @@
 import { copyArgs, COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import {
-  getValueUse,
-  usesStringValues,
-  decompressReply,
-  type ValueCodec,
-} from '../../protocol/compressed-arguments.ts';
+import { getValueUse, usesStringValues } from '../../protocol/compressed-arguments.ts';
 import {
   concatReplies,
   splitElements,
@@ -14,15 +9,14 @@ import {
   getBulkPayload,
   pickFirstReply,
   type Merge,
-  type SplitRule,
-  splitByKeys,
+  type Plan,
   findSplitRule,
   getSplitRule,
   parseMsetex,
   sum,
   unlessError,
 } from '../../protocol/split-command.ts';
-import { encodeUmforward } from '../../protocol/umforward.ts';
+import type { SplitRule } from '../../protocol/command-splitter.ts';
 import { writeHistograms } from './merge-histograms.ts';
 import {
   arityReply,
@@ -45,17 +39,21 @@ import { isStreamRead, readStreams } from './read-streams.ts';
 import { encodeForServer, subtractOtherKeys } from './server-commands.ts';
 import { isInNamespace } from '../../protocol/key-namespace.ts';
 import { sortAcross } from './sort-across.ts';
-import { getPartConnections, sendParts } from './fan-out-call.ts';
+import { sendParts } from './fan-out-call.ts';
 import { deferIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
 import type { Progress, Span } from '../../request/client.ts';
-import type { Client, ProxyContext } from '../../request/context.ts';
-import { areKeysBlocked } from '../../forwarding/shard-slots.ts';
-import { checkCompressionSupport } from '../../forwarding/compressed-values.ts';
+import type { Client } from '../../request/context.ts';
+import { areKeysBlocked, getKeySlots, maySplitCommands } from '../../forwarding/shard-slots.ts';
+import {
+  checkCompressionSupport,
+  compressCommand,
+  forwardDecoded,
+} from '../../forwarding/compressed-values.ts';
 import { isReplicaNode } from '../../request/routes.ts';
-import { replyBytesMax } from '../../request/buffering-sink.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
-import { findReadReplica } from '../../forwarding/replica-reads.ts';
+import { forwardWithHops } from '../../forwarding/forward-over.ts';
+import { forwardSplit, type SendPart } from '../../forwarding/forward-split.ts';
 
 const LINE_END = 0x0a;
 /** RANDOMKEY attempts per server while stray keys must be filtered out. */
@@ -92,16 +90,16 @@ export function runSplit(
     if (deferIfPaused(client, id, span, rerun)) return 'paused';
     return runAcross(client, id, args, keyIndexes) ? 'done' : 'unsplit';
   }
-  if (getSplitRule(id) === null) return 'unsplit';
+  const rule = getSplitRule(id);
+  if (rule === null) return 'unsplit';
   // Whether the command can be split is unknown while any of its slots is blocked.
   if (areKeysBlocked(context, scanner, span.bytes)) {
     context.park(client);
     return 'parked';
   }
-  const splitting = findSplitting(client, id);
-  if (splitting === null) return 'unsplit';
+  if (!maySplitCommands(client)) return 'unsplit';
   if (deferIfPaused(client, id, span, rerun)) return 'paused';
-  runParts(client, scanner, span, { ...splitting, hopsMax });
+  runParts(client, { scanner, span, id, hopsMax }, rule);
   return 'done';
 }
 
@@ -114,10 +112,10 @@ export function planDiscoveredSplit(
   scanner: RequestScanner,
   span: Span,
 ): (() => void) | null {
-  const { isStandalone, keys, splitBy, compression } = client.context;
+  const { isStandalone, keys, compression } = client.context;
   const rule = findSplitRule(span.bytes, scanner, keys);
-  if (rule !== null && splitBy !== null) {
-    return () => runParts(client, scanner, span, { ...rule, id: -1, by: splitBy, hopsMax: null });
+  if (rule !== null && maySplitCommands(client)) {
+    return () => runParts(client, { scanner, span, id: -1 }, rule);
   }
   const { optionsAt = 0, condition = null } = parseMsetex(span.bytes, scanner) ?? {};
   // The emulation does not compress values.
@@ -166,82 +164,39 @@ interface SplitCommand {
   readonly hopsMax?: number | null;
 }
 
-/** A split strategy, with the context whose routing table it uses. */
-interface Splitting extends SplitRule {
-  readonly id: number;
-  readonly by: ProxyContext;
-}
-
-/** Returns `null` if the command cannot be split, or splitting is disabled for this client. */
-function findSplitting({ context: { splitBy } }: Client, id: number): Splitting | null {
-  const split = getSplitRule(id);
-  return split === null || splitBy === null ? null : { ...split, id, by: splitBy };
-}
-
 /** Splits a command and sends its parts. The caller has checked for blocked slots and CLIENT PAUSE. */
 function runParts(
   client: Client,
-  scanner: RequestScanner,
-  span: Span,
-  { id, by, argumentsPerKey, merge, hopsMax }: Splitting & { readonly hopsMax: number | null },
+  { scanner, span, id, hopsMax = null }: SplitCommand,
+  rule: SplitRule,
 ): void {
   const { context } = client;
-  if (id >= 0 && (scanner.argc - 1) % argumentsPerKey !== 0) {
-    client.reply(arityReply('mset'));
-    return;
-  }
-  const { slots, groups } = by;
-  const { peerStart } = by.table;
-  const use = context.compression === null ? null : getValueUse(id, span.bytes, scanner);
-  const compression = use === null ? null : context.compression;
+  const { compression, secondScanner } = context;
+  if (id >= 0 && (scanner.argc - 1) % rule.argumentsPerKey !== 0)
+    return client.reply(arityReply('mset'));
+  const use = compression && getValueUse(id, span.bytes, scanner);
   const error = use && compression && checkCompressionSupport(compression, use);
-  if (error !== null) {
-    client.reply(error);
-    return;
-  }
-  const codec = compression?.codec ?? null;
-  const store = (value: Uint8Array): Uint8Array => codec?.encode(value) ?? value;
-  const getKind = (target: number) => getBackendKind(by.table, target);
-  const routes = { slots, getKind, argumentsPerKey, store };
-  const parts = splitByKeys(span.bytes, scanner, context.keys, routes);
-  if (hopsMax === 0 && parts.some(({ target }) => target >= peerStart)) {
-    client.reply(REPLY_TOO_MANY_HOPS);
-    return;
-  }
-  const merged = codec === null ? merge : withDecoding(client, { codec, peerStart }, merge);
-  const sent =
-    hopsMax === null ? parts : parts.map((part) => wrapForPeer(part, peerStart, hopsMax));
-  const servers = groups.map((group) => findReadReplica(client, group) ?? group);
-  sendParts(client, sent, merged, getPartConnections(client, servers, sent));
-}
-
-/** Wraps a part bound for another proxy with a decremented hop limit. */
-function wrapForPeer(part: FanOutPart, peerStart: number, hopsMax: number): FanOutPart {
-  if (part.target < peerStart) return part;
-  return { ...part, command: encodeUmforward(part.command, hopsMax - 1), isPassedOn: true };
-}
-
-/** Wraps `merge` to decompress the replies of local servers first. Other proxies decompress their own. */
-function withDecoding(
-  { context }: Client,
-  { codec, peerStart }: { readonly codec: ValueCodec; readonly peerStart: number },
-  merge: Merge,
-): Merge {
-  return unlessError((parts, replies) => {
-    const decoded = replies.map((reply, i) =>
-      (parts[i]?.target ?? peerStart) < peerStart
-        ? decompressReply(reply, codec, replyBytesMax(context))
-        : reply,
-    );
-    return unlessError(merge)(parts, decoded);
-  });
-}
-
-/** The parts of a command, and the function that merges their replies. */
-export interface Plan {
-  /** Each target is an index into the servers of the client's port. */
-  readonly parts: readonly FanOutPart[];
-  readonly merge: Merge;
+  if (error !== null) return client.reply(error);
+  const { slots, peerStart } = (context.splitBy ?? context).table;
+  const isRemote = (slot: number): boolean => (slots[slot] ?? -1) >= peerStart;
+  if (hopsMax === 0 && [...getKeySlots(context, scanner, span.bytes)].some(isRemote))
+    return client.reply(REPLY_TOO_MANY_HOPS);
+  const codec = use && (compression?.codec ?? null);
+  const sendPart: SendPart = (backend, part) => {
+    const { bytes, start, end } = part;
+    // Other proxies compress and decompress their own values.
+    if (backend.options.kind.speaksUmctl) {
+      if (hopsMax !== null) forwardWithHops(client, backend, bytes.subarray(start, end), hopsMax);
+      return hopsMax !== null;
+    }
+    secondScanner.scan(bytes, start, end);
+    const partUse = getValueUse(id, bytes, secondScanner);
+    if (codec === null || partUse === null) return false;
+    const stored = compressCommand(codec, secondScanner, part, partUse);
+    forwardDecoded(client, backend, stored.span, codec, null);
+    return true;
+  };
+  forwardSplit(client, scanner, span, rule, codec === null && hopsMax === null ? null : sendPart);
 }
 
 export function runOnAll(client: Client, id: number, args: readonly Buffer[]): void {
@@ -266,7 +221,7 @@ export function planOnAll(
   const parts = servers.map(({ address }, target): FanOutPart => {
     const server = { address, kind: getBackendKind(table, target) };
     const command = isQueued ? encodeCommand(args) : encodeForServer(client, { id, args }, server);
-    return { target, command, keys: [] };
+    return { target, command };
   });
   const merge = id === COMMAND_ID.DEBUG ? mergeDebugReplies : unlessError(getMerge(client, id));
   const mergeCounts: Merge = (sent, replies) =>
@@ -394,7 +349,7 @@ function isServedKey(client: Client, target: number, key: Buffer): boolean {
 function planScan(client: Client, args: readonly Buffer[]): Plan | Buffer {
   const { servers, isStandalone, table } = client.context;
   if (servers.length === 1 && (!isStandalone || table.isSingleServer)) {
-    const parts = [{ target: 0, command: encodeCommand(args), keys: [] }];
+    const parts = [{ target: 0, command: encodeCommand(args) }];
     return {
       parts,
       merge: unlessError((_, [reply = INVALID_CURSOR]) => filterScanPage(client, 0, reply)),
@@ -410,7 +365,7 @@ function planScan(client: Client, args: readonly Buffer[]): Plan | Buffer {
   const command = encodeCommand([name, String(given.inner), ...rest]);
   const merge: Merge = (_, [reply = INVALID_CURSOR]) =>
     rewriteScanCursor(client, { inner: given.inner, slot }, filterScanPage(client, target, reply));
-  return { parts: [{ target, command, keys: [] }], merge: unlessError(merge) };
+  return { parts: [{ target, command }], merge: unlessError(merge) };
 }
 
 /** Removes internal and stray keys from a SCAN reply. */

@@ -24,7 +24,7 @@ export interface InfoPlan {
  */
 export function planInfo(context: ProxyContext, command: Buffer, hasKeyspace: boolean): InfoPlan {
   const { servers, options, table } = context;
-  const parts = servers.map((_, target): FanOutPart => ({ target, command, keys: [] }));
+  const parts = servers.map((_, target): FanOutPart => ({ target, command }));
   if (!hasKeyspace || options.upstream !== null) return { parts, toTexts: (replies) => replies };
   const local = parts.slice(0, table.peerStart);
   const samples = options.databases > 1 ? local.map((part) => ({ ...part, command: SAMPLE })) : [];

@@ -29,7 +29,7 @@ export function queryServersAndLoops<Kind extends LoopKind>(
   const { servers, dedicated, loops } = client.context;
   const commands = queries.servers.map((args) => encodeCommand(args));
   const parts = servers.flatMap((_, target) =>
-    commands.map((command) => ({ target, command, keys: [], isPassedOn: true })),
+    commands.map((command) => ({ target, command, isPassedOn: true })),
   );
   const connections = servers.flatMap(({ address }) =>
     commands.map(() => dedicated.control(address)),

@@ -48,7 +48,7 @@ export async function sendEachByKey(
   const targets = slots.map((slot) => context.table.slots[slot] ?? -1);
   return fetchReplies(
     client,
-    commands.map((command, i) => ({ target: targets[i] ?? -1, command, keys: [] })),
+    commands.map((command, i) => ({ target: targets[i] ?? -1, command })),
   );
 }
 

@@ -69,7 +69,7 @@ export function handleServerConfig(
   const groups = getConfigTargets(client);
   if (shared === null || groups.length === 0) return false;
   if (rejectIfInvalid(client, shared)) return true;
-  const parts = groups.map((_, target) => ({ target, command: encodeConfigSet(shared), keys: [] }));
+  const parts = groups.map((_, target) => ({ target, command: encodeConfigSet(shared) }));
   queryServersFirst(client, scanner, span, { groups, parts });
   return true;
 }
@@ -149,7 +149,7 @@ function setOnServers(client: Client, command: Buffer): void {
     client.reply(client.context.table.isSpare ? IS_SPARE : REPLY_SLOT_DOWN);
     return;
   }
-  const parts = groups.map((_, target) => ({ target, command, keys: [] }));
+  const parts = groups.map((_, target) => ({ target, command }));
   const merge: Merge = (sent, replies) => {
     // The command may have changed maxmemory, so recent successful writes no longer prove that there is free
     // memory.
@@ -167,7 +167,7 @@ function getFromServer(client: Client, scanner: RequestScanner, span: Span): boo
   const [group] = getConfigTargets(client);
   if (serverPatterns.length === 0 || group === undefined) return false;
   const parts = serverPatterns.map((pattern) => {
-    return { target: 0, command: encodeCommand(['CONFIG', 'GET', pattern]), keys: [] };
+    return { target: 0, command: encodeCommand(['CONFIG', 'GET', pattern]) };
   });
   queryServersFirst(client, scanner, span, { groups: [group], parts });
   return true;
@@ -178,7 +178,7 @@ function resetStats(client: Client, scanner: RequestScanner, span: Span): boolea
   const groups = getConfigTargets(client);
   if (scanner.argc !== 2 || groups.length === 0) return false;
   const command = encodeCommand(['CONFIG', 'RESETSTAT']);
-  const parts = groups.map((_, target) => ({ target, command, keys: [] }));
+  const parts = groups.map((_, target) => ({ target, command }));
   queryServersFirst(client, scanner, span, { groups, parts });
   return true;
 }

@@ -40,10 +40,10 @@ export function canForwardScript(
   if (isConfined(client, id, scanner, bytes)) return false;
   const { scripts, groups } = client.context;
   if (isScriptText(id)) {
-    const [start, end] = [scanner.argStart[1]!, scanner.argEnd[1]!];
-    if (ownSlots(client.context, target) !== null)
-      return scripts.usesOnlyDeclaredKeys(bytes, start, end);
-    return scripts.wasRun(bytes, start, end);
+    const start = scanner.argStart[1]!;
+    const end = scanner.argEnd[1]!;
+    if (scripts.usesOnlyDeclaredKeys(bytes, start, end)) return true;
+    return ownSlots(client.context, target) === null && scripts.wasRun(bytes, start, end);
   }
   const digest = readLowerCaseArg(bytes, scanner, 1);
   if (isFunctionCall(id)) {

@@ -128,8 +128,8 @@ function flushScripts(
   const command = encodeCommand(args);
   const peerCommand = encodeCommand(['UMCTL', ...args]);
   const parts = [
-    ...locals.map((_, target) => ({ target, command, keys: [] })),
-    ...peers.map(() => ({ target: -1, command: peerCommand, keys: [] })),
+    ...locals.map((_, target) => ({ target, command })),
+    ...peers.map(() => ({ target: -1, command: peerCommand })),
   ];
   const connections = [
     ...locals.map((group) => client.getBackend(group)),
@@ -215,7 +215,7 @@ async function sendKill(
 ): Promise<Buffer> {
   const serverCount = client.context.servers.length;
   const command = encodeCommand(args);
-  const parts = connections.map((_, target) => ({ target, command, keys: [] }));
+  const parts = connections.map((_, target) => ({ target, command }));
   const replies = await fetchReplies(client, parts, connections);
   // Other proxies decide for their own servers.
   const inScript = connections.filter(
@@ -280,7 +280,7 @@ function sendToAll(
 /** Creates one identical part per server. */
 function createParts({ context }: Client, args: readonly Buffer[]): readonly FanOutPart[] {
   const command = encodeCommand(args);
-  return context.servers.map((_, target) => ({ target, command, keys: [] }));
+  return context.servers.map((_, target) => ({ target, command }));
 }
 
 /** Forwards a command to the first server, for queries that all servers would answer identically. */

@@ -33,13 +33,12 @@ const REPLY_TOO_LARGE = errorReply(
   'ERR the command was not run, because the reply to EXEC already exceeds the output limit',
 );
 
-export interface ExecOwner {
-  /** The connection on which the client expects the reply. */
-  readonly replyConnection: BackendConnection;
+/** Receives the reply to EXEC in place of the client. */
+export interface ExecOwner extends Pick<ReplySink, 'onReplyBytes' | 'onReplyLoss'> {
   /** Called when another proxy owns the keys. Nothing was executed. */
   onRedirected(source: BackendConnection, redirection: Redirection): void;
-  /** Called when nothing was executed because the server is unreachable or the routing table has changed. */
-  onUnsent(): void;
+  /** Called when nothing was executed because the server is unreachable or the routing table has changed. See `replan`. */
+  onUnsent(): boolean;
 }
 
 /**
@@ -90,8 +89,7 @@ export class ExecCall implements ReplySink {
   }
 
   replan(): boolean {
-    this.#owner?.onUnsent();
-    return this.#owner !== null;
+    return this.#owner?.onUnsent() === true;
   }
 
   sendPacked(peer: BackendConnection): boolean {
@@ -121,13 +119,7 @@ export class ExecCall implements ReplySink {
       this.#isBuffering = isError ? isReadError : isComposed;
     }
     if (!this.#isBuffering) {
-      this.#client.onReplyBytes(
-        this.#owner?.replyConnection ?? source,
-        bytes,
-        start,
-        end,
-        completed,
-      );
+      (this.#owner ?? this.#client).onReplyBytes(source, bytes, start, end, completed);
       if (completed > 0) this.#timed?.end();
     } else {
       this.#buffered.push(Buffer.from(bytes.subarray(start, end)));
@@ -140,7 +132,7 @@ export class ExecCall implements ReplySink {
     this.#queuedLeft -= queued;
     if (queued === count) return;
     const isPartlyForwarded = isCut && this.#isStarted && !this.#isBuffering;
-    this.#client.onReplyLoss(this.#owner?.replyConnection ?? source, 1, loss, isPartlyForwarded);
+    (this.#owner ?? this.#client).onReplyLoss(source, 1, loss, isPartlyForwarded);
     this.#timed?.end();
   }
 
@@ -183,7 +175,7 @@ export class ExecCall implements ReplySink {
   }
 
   #forward(source: BackendConnection, reply: Buffer): void {
-    this.#client.onReplyBytes(this.#owner?.replyConnection ?? source, reply, 0, reply.length, 1);
+    (this.#owner ?? this.#client).onReplyBytes(source, reply, 0, reply.length, 1);
     this.#timed?.end();
   }
 

@@ -3,17 +3,19 @@ import { encodeCommand } from '@undermoon/resp';
 import type { Redirection } from '../../routing/read-redirection.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import type { Transaction } from '../../session/transaction.ts';
-import type { BackendConnection } from '../../backend/backend-connection.ts';
+import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { encodeForServer } from '../fan-out/server-commands.ts';
 import { ExecCall, type ExecOwner } from './exec-call.ts';
 import type { Client } from '../../request/context.ts';
-import type { RetryBudget, Redirected } from '../../request/redirects.ts';
+import type { FollowingSink, RetryBudget, Redirected } from '../../request/redirects.ts';
 import { guardLate } from '../../forwarding/late-guard.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
+import type { BackendLoss } from '../../backend/lost-replies.ts';
+import type { BackendKind } from '../../routing/backend-kind.ts';
 import { sendAsking } from '../../backend/reply-text.ts';
 
 const MULTI = encodeCommand(['MULTI']);
@@ -35,6 +37,17 @@ export function sendTransaction(
   if (!send(client, transaction, { group, backend, owner, isAsking })) return false;
   client.expectReplies(backend);
   return true;
+}
+
+/**
+ * Checks whether a transaction can be in flight together with the client's other commands, although its backend may
+ * redirect it. A Redis Cluster node could reject it and execute the next command for the same key.
+ */
+export function canPipeline(client: Client, transaction: Transaction, kind: BackendKind): boolean {
+  const { hasSeveralSlots, isForAll, locals, scripts, slot } = transaction;
+  const isPlain =
+    slot >= 0 && !hasSeveralSlots && !isForAll && locals.length + scripts.length === 0;
+  return isPlain && kind.speaksUmctl && client.watching === null && client.tracking === null;
 }
 
 interface Route {
@@ -132,32 +145,63 @@ class PeerExec implements Redirected<Client>, ExecOwner {
   readonly client: Client;
   readonly slots: Iterable<number>;
   retryBudget: RetryBudget;
-  readonly replyConnection: BackendConnection;
+  /** The connection on which the client expects the reply. */
+  readonly #replyConnection: BackendConnection;
   readonly #transaction: Transaction;
+  /** Receives the reply, or `null` as long as that takes the same route as those of the client's other commands. */
+  #output: ReplySink | null;
 
   constructor(client: Client, transaction: Transaction, replyConnection: BackendConnection) {
     this.client = client;
     this.slots = transaction.slots;
     this.retryBudget = client.context.redirects.createRetryBudget(client);
-    this.replyConnection = replyConnection;
+    this.#replyConnection = replyConnection;
     this.#transaction = transaction;
+    this.#output = canPipeline(client, transaction, replyConnection.options.kind) ? null : client;
+  }
+
+  onReplyBytes(
+    source: BackendConnection,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    completed: number,
+  ): void {
+    if (this.#output === null) this.#getSink(source).relay(source, bytes, start, end, completed);
+    else this.#output.onReplyBytes(this.#replyConnection, bytes, start, end, completed);
+  }
+
+  onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
+    if (this.#output === null) this.#getSink(source).onReplyLoss(source, count, loss, isCut);
+    else this.#output.onReplyLoss(this.#replyConnection, count, loss, isCut);
+  }
+
+  #getSink(source: BackendConnection): FollowingSink {
+    return this.client.context.redirects.getSink(this.client, source);
   }
 
   onRedirected(source: BackendConnection, redirection: Redirection): void {
     const { client } = this;
+    this.#output ??= this.#getSink(source).reserve(source);
     // The slot has migrated away from the server that watched the keys.
-    if (client.watching !== null)
-      this.reject(encodeClientReply(client, (writer) => writer.nullArray()));
+    if (this.#isWatched) this.reject(encodeClientReply(client, (writer) => writer.nullArray()));
     else if (!client.isClosed) client.context.redirects.follow(this, source.options, redirection);
   }
 
-  onUnsent(): void {
+  onUnsent(): boolean {
+    if (this.#output === null) return false;
     const { client } = this;
     const { redirects } = client.context;
     // Restart the redirect deadline: time spent waiting for a server does not count against it.
     this.retryBudget = redirects.createRetryBudget(client);
-    if (client.watching === null) redirects.again(this);
-    else this.reject(encodeClientReply(client, (writer) => writer.nullArray()));
+    if (this.#isWatched) this.reject(encodeClientReply(client, (writer) => writer.nullArray()));
+    else redirects.again(this);
+    return true;
+  }
+
+  /** A WATCH behind a pipelined transaction belongs to the next one. */
+  get #isWatched(): boolean {
+    return this.#output === this.client && this.client.watching !== null;
   }
 
   retry(group: BackendGroup, isAsking = false): void {
@@ -174,7 +218,7 @@ class PeerExec implements Redirected<Client>, ExecOwner {
   }
 
   reject(reply: Buffer): void {
-    this.client.onReplyBytes(this.replyConnection, reply, 0, reply.length, 1);
+    this.onReplyBytes(this.#replyConnection, reply, 0, reply.length, 1);
     this.client.context.loop.output.flush();
   }
 }

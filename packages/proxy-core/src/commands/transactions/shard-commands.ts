@@ -2,12 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { groupBy } from '@undermoon/runtime';
-import {
-  type FanOutPart,
-  type Merge,
-  parseMsetex,
-  splitBySlot,
-} from '../../protocol/split-command.ts';
+import { collectReplies, parseMsetex, splitBySlot } from '../../protocol/split-command.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import type { Routes } from '../../request/routes.ts';
 
@@ -21,19 +16,6 @@ export interface ShardCommand {
    */
   readonly pinnedTo: NodeAddress | null;
   readonly onReply: (reply: Buffer) => void;
-}
-
-/** Returns a function that collects the reply to each of `parts`, and passes the merged reply on after the last. */
-export function collectReplies(
-  { parts, merge }: { readonly parts: readonly FanOutPart[]; readonly merge: Merge },
-  onReply: (reply: Buffer) => void,
-): (index: number, reply: Buffer) => void {
-  const replies: Buffer[] = [];
-  let remaining = parts.length;
-  return (index, reply) => {
-    replies[index] = reply;
-    if (--remaining === 0) onReply(merge(parts, replies));
-  };
 }
 
 /** Returns the slot of the first key of a command that can be split, such as MSET. */

@@ -1,6 +1,6 @@
 import { copyArgs, isFannedOut, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
-import { findSplitRule, splitByKeys } from '../../protocol/split-command.ts';
+import { collectReplies, type Plan, planSplit } from '../../protocol/split-command.ts';
 import { packTransaction } from '../../session/packed-transaction.ts';
 import type { QueuedForwarded, Transaction } from '../../session/transaction.ts';
 import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
@@ -19,7 +19,7 @@ import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import { startExecTimer } from '../../forwarding/timed-call.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import { type Plan, planOnAll } from '../fan-out/fan-out-commands.ts';
+import { planOnAll } from '../fan-out/fan-out-commands.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
 import type { Watching } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
@@ -29,7 +29,6 @@ import type { Routes } from '../../request/routes.ts';
 import { createMultiRejectedReply, finishReply, translatePackedError } from './exec-call.ts';
 import { encodeQueued } from './send-transaction.ts';
 import {
-  collectReplies,
   findFirstSlot,
   groupByServer,
   groupBySlot,
@@ -58,7 +57,7 @@ const EXECABORT_PREFIX = /^-EXECABORT Transaction discarded because (?:of:? )?/;
 export function canSplit(client: Client, transaction: Transaction): boolean {
   if (!transaction.canBeSplit && !transaction.isForAll) return false;
   return transaction.forwarded.every(
-    (queued) => areTogether(client.context, queued.slots) || planSplit(client, queued) !== null,
+    (queued) => areTogether(client.context, queued.slots) || planParts(client, queued) !== null,
   );
 }
 
@@ -223,7 +222,7 @@ class SplitExec {
       this.#replies[position] = reply;
     };
     const split =
-      areTogether(client.context, slots) && slots.length > 0 ? null : planSplit(client, queued);
+      areTogether(client.context, slots) && slots.length > 0 ? null : planParts(client, queued);
     if (Buffer.isBuffer(split)) {
       onReply(split);
       return [];
@@ -250,19 +249,13 @@ class SplitExec {
  * Splits a command by server.
  * @returns The plan, the reply itself if no server is needed, or `null` if the command cannot be split.
  */
-function planSplit(client: Client, { command }: QueuedForwarded): Plan | Buffer | null {
-  const { keys, table, secondScanner: scanner } = client.context;
+function planParts(client: Client, { command }: QueuedForwarded): Plan | Buffer | null {
+  const { table, secondScanner: scanner } = client.context;
   scanner.scan(command, 0, command.length);
   const id = resolveCommand(command, scanner);
   if (isFannedOut(id)) return planOnAll(client, id, copyArgs(scanner, command), true);
-  const split = findSplitRule(command, scanner, keys);
-  if (split === null) return null;
-  const { argumentsPerKey, merge } = split;
-  const { slots } = table;
-  const getKind = (target: number) => getBackendKind(table, target);
-  const store = (value: Uint8Array): Uint8Array => value;
-  const parts = splitByKeys(command, scanner, keys, { slots, getKind, argumentsPerKey, store });
-  return { parts, merge };
+  const isSingleSlot = (target: number): boolean => getBackendKind(table, target).isSingleSlot;
+  return planSplit(command, { slots: table.slots, isSingleSlot });
 }
 
 /** Builds the error reported for each command of a failed part when other parts have run. */

@@ -16,7 +16,12 @@ import type { Watching } from '../../request/client.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { flushEverywhere } from '../scripts/script-commands.ts';
 import { canSplit, execSplit } from './split-exec.ts';
-import { isPacked, REPLY_OTHER_COMPRESSION, sendTransaction } from './send-transaction.ts';
+import {
+  canPipeline,
+  isPacked,
+  REPLY_OTHER_COMPRESSION,
+  sendTransaction,
+} from './send-transaction.ts';
 import { cacheTransactionScripts } from '../scripts/script-calls.ts';
 import { areTogether, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
@@ -96,8 +101,10 @@ export function exec(client: Client): void {
   if (error !== null) rejectExec(client, error);
   else if (transaction.forwardedCount > 0 || client.watching !== null) {
     // An earlier reply from another proxy may still be waiting for a redirected command.
+    const { table } = client.context;
+    const kind = getBackendKind(table, table.slots[transaction.slot] ?? 0);
     const isLate =
-      mayBeRedirected(client, transaction) ||
+      (mayBeRedirected(client, transaction) && !canPipeline(client, transaction, kind)) ||
       isCrossShard(client, transaction) ||
       (transaction.canBeSplit && client.watching !== null);
     if (isLate) client.afterReplies(() => execLate(client, transaction));
@@ -243,7 +250,8 @@ function execOnServer(client: Client, transaction: Transaction): void {
   }
   const backend = client.getBackend(group);
   const isSent = sendOrReject(client, transaction, backend);
-  if (isSent && mayReplyLate(transaction, backend)) client.afterReplies(doNothing);
+  const isPipelined = canPipeline(client, transaction, backend.options.kind);
+  if (isSent && !isPipelined && mayReplyLate(transaction, backend)) client.holdInput();
 }
 
 /** Checks whether the client's reply can lag behind the server's, because of local commands or redirects. */
@@ -274,6 +282,3 @@ function sendOrReject(
   else if (mayReplyLate(transaction, backend)) client.tracking?.hold();
   return isSent;
 }
-
-/** Used as a barrier: waiting to run it delays later commands until EXEC has been answered. */
-function doNothing(): void {}

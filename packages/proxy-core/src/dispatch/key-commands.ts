@@ -1,0 +1,126 @@
+// The fast path for commands that cannot be forwarded as a slice of the input, because they are prefixed, split,
+// queued or put in an envelope. It only recognizes the ordinary case: whatever has to wait or fails is left to `runAtServer`.
+import {
+  COMMAND_FLAG,
+  findKeys,
+  hasFlag,
+  SLOT_NONE,
+  isArityOk,
+  isForwarded,
+  isScript,
+  SLOTS_DIFFER,
+  singleKeyIndex,
+} from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
+import { keySlot } from '@undermoon/slots';
+import { canForwardScript } from '../commands/scripts/script-calls.ts';
+import { needsOrderChecks } from '../forwarding/command-order.ts';
+import { forwardOne, forwardRun } from '../forwarding/forward-run.ts';
+import { forwardSplit } from '../forwarding/forward-split.ts';
+import { findRoutingSlot, maySplitCommands } from '../forwarding/shard-slots.ts';
+import { forwardScript } from '../peers/script-envelope.ts';
+import { locateKeysInReply } from '../protocol/namespaced-reply.ts';
+import { getSplitRule } from '../protocol/split-command.ts';
+import type { Span } from '../request/client.ts';
+import type { Client } from '../request/context.ts';
+import { SLOW_PATH } from '../session/session.ts';
+import type { Transaction } from '../session/transaction.ts';
+import { queueForwarded } from '../commands/transactions/queue-commands.ts';
+import { usesStringValues } from '../protocol/compressed-arguments.ts';
+import { isKeyAllowed } from './gate.ts';
+import { hasOnlyPlainKeys, prefixKeys } from './prefix-command.ts';
+import { needsWriteProbe } from './write-probe.ts';
+import { leavesDatabase } from './validate-command.ts';
+
+const HANDLED_MODES = SLOW_PATH.NAMESPACE | SLOW_PATH.TRANSACTION;
+
+/**
+ * Authorizes, prefixes and forwards a single-key command of a tenant or of a database other than 0. Returns `false` for
+ * any other command.
+ */
+export function forwardPrefixed(
+  client: Client,
+  scanner: RequestScanner,
+  span: Span,
+  id: number,
+): boolean {
+  const { context, session } = client;
+  if (session.slowPath !== SLOW_PATH.NAMESPACE || context.compression !== null) return false;
+  if (id < 0 || singleKeyIndex(id) !== 1 || !isArityOk(id, scanner.argc)) return false;
+  if (!hasOnlyPlainKeys(id) || locateKeysInReply(id, session.keyPrefix) !== null) return false;
+  const start = scanner.argStart[1]!;
+  const end = scanner.argEnd[1]!;
+  const { keys, loop, options, slots } = context;
+  const keyBytes = session.keyPrefixBytes.length + end - start;
+  if (keyBytes > options.limits.bulkBytesMax || !isKeyAllowed(client, id, span.bytes, start, end))
+    return false;
+  keys.count = 0;
+  keys.add(1);
+  const block = prefixKeys(span, scanner, keys, session.keyPrefixBytes, loop.arena.blocks);
+  const keyEnd = block.end - (span.end - end);
+  const target = slots[keySlot(block.bytes, keyEnd - keyBytes, keyEnd)]!;
+  if (target >= 0) {
+    session.lastCommand = id;
+    client.meter.count(id);
+    forwardRun(client, block.bytes, block.start, block.end, target, 1, false);
+  }
+  loop.arena.blocks.release(block);
+  return target >= 0;
+}
+
+/** Forwards or queues the authorized command that the scanner has just read. Returns `false` if the slow path must handle it. */
+export function forwardKeyCommand(
+  client: Client,
+  scanner: RequestScanner,
+  span: Span,
+  id: number,
+): boolean {
+  const { context, session } = client;
+  const { keys, slots, table } = context;
+  const { bytes } = span;
+  if ((session.slowPath & ~HANDLED_MODES) !== 0 || context.compression !== null) return false;
+  if (id < 0 || singleKeyIndex(id) === 0 || !isForwarded(id) || slots !== table.slots) return false;
+  if (locateKeysInReply(id, session.keyPrefix) !== null) return false;
+  if (leavesDatabase(client, id, scanner, bytes) || findKeys(id, bytes, scanner, keys) <= 0)
+    return false;
+  session.lastCommand = id;
+  const slot = findRoutingSlot(client, id, scanner, bytes);
+  if (session.transaction !== null) return queueInSlot(client, session.transaction, span, id, slot);
+  if (slot === SLOTS_DIFFER) {
+    const rule = maySplitCommands(client) ? getSplitRule(id) : null;
+    if (rule === null || (scanner.argc - 1) % rule.argumentsPerKey !== 0) return false;
+    forwardSplit(client, scanner, span, rule);
+    return true;
+  }
+  const target = slots[slot]!;
+  if (target < 0 || !canForwardScript(client, id, scanner, bytes, target)) return false;
+  // See `waitsForKeyOrder`, which lets a client that pipelines continue with other keys.
+  const mayBeOvertaken = keys.count > 1 && needsOrderChecks(table);
+  if (mayBeOvertaken && !client.isAlone) return false;
+  if (isScript(id) && needsOrderChecks(table))
+    forwardScript(client, client.getBackend(context.groups[target]!), span);
+  else forwardOne(client, span, target, isScript(id));
+  if (mayBeOvertaken) client.holdInput();
+  return true;
+}
+
+/** Queues a command if that leaves the transaction with a single slot. */
+function queueInSlot(
+  client: Client,
+  transaction: Transaction,
+  span: Span,
+  id: number,
+  slot: number,
+): boolean {
+  const { groups, slots } = client.context;
+  const isInSlot = slot >= 0 && (transaction.slot === slot || transaction.slot === SLOT_NONE);
+  if (!isInSlot || slots[slot]! < 0 || isScript(id) || hasFlag(id, COMMAND_FLAG.NO_MULTI))
+    return false;
+  if (transaction.serverError !== null || needsWriteProbe(client, id, groups[slots[slot]!]!))
+    return false;
+  // Only READONLY clients can do without the master.
+  transaction.needsMaster = true;
+  if (usesStringValues(id)) transaction.noteValues(null, false);
+  queueForwarded(client, id, span, slot);
+  return true;
+}

@@ -1,0 +1,98 @@
+// Sends a cross-slot command such as MGET as several commands, whose replies `ReplyOrder` merges.
+//
+// Invariant: a later command never overtakes a part. A backend may turn a part away although it serves some of its keys:
+// a Redis Cluster node does so for several keys of a migrating slot, and another proxy for several slots of which one has
+// moved. The client's next command waits for such a part. All other parts are pipelined.
+import type { CommandFrame } from '@undermoon/commands';
+import type { BackendConnection } from '../backend/backend-connection.ts';
+import { lossReply } from '../backend/loss-reply.ts';
+import {
+  CommandSplitter,
+  ReplyMerger,
+  type SplitRoutes,
+  type SplitRule,
+} from '../protocol/command-splitter.ts';
+import { REPLY_SLOT_DOWN } from '../protocol/replies.ts';
+import type { Span } from '../request/client.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
+import { getBackendKind } from '../routing/backend-kind.ts';
+import { forwardOver } from './forward-over.ts';
+import { findReadReplica } from './replica-reads.ts';
+import { connectionFor } from './server-connection.ts';
+import { startCommandTimer } from './timed-call.ts';
+
+/** Sends one part, or replies in its place. Returns `false` to have it forwarded unchanged. */
+export type SendPart = (backend: BackendConnection, part: Span) => boolean;
+
+const splitter = new CommandSplitter();
+
+class ClientRoutes implements SplitRoutes {
+  readonly slots: Int16Array;
+  /** True once another proxy has been given a part with several slots. */
+  hasPeerPart = false;
+  readonly #client: Client;
+  readonly #by: ProxyContext;
+  readonly #isAlone: boolean;
+
+  constructor(client: Client, by: ProxyContext, maySpanSlots: boolean) {
+    this.slots = by.slots;
+    this.#client = client;
+    this.#by = by;
+    this.#isAlone = maySpanSlots && client.isAlone;
+  }
+
+  isSingleSlot(target: number): boolean {
+    const { table, groups, loop } = this.#by;
+    const kind = getBackendKind(table, target);
+    if (!kind.speaksUmctl || !this.#isAlone) return kind.isSingleSlot;
+    if (loop.runningMs < this.#client.getBackend(groups[target]!).singleSlotUntilMs) return true;
+    this.hasPeerPart = true;
+    return false;
+  }
+}
+
+/** Splits the command whose keys are in `context.keys`. The caller has checked for blocked slots and CLIENT PAUSE. */
+export function forwardSplit(
+  client: Client,
+  frame: CommandFrame,
+  span: Span,
+  rule: SplitRule,
+  sendPart: SendPart | null = null,
+): void {
+  const { context } = client;
+  const id = client.session.lastCommand;
+  const { blocks } = context.loop.arena;
+  const by = context.splitBy ?? context;
+  // CLIENT CACHING has to precede each part.
+  const isBatched = sendPart === null && client.tracking === null;
+  const routes = new ClientRoutes(client, by, isBatched && id >= 0);
+  const merger = new ReplyMerger(rule, context.keys.count);
+  const block = splitter.split(span.bytes, frame, context.keys, routes, merger, blocks);
+  merger.timer = startCommandTimer(client, span, id);
+  client.beginSplit(merger);
+  let { start } = block;
+  let count = 0;
+  let mayBeOvertaken = routes.hasPeerPart;
+  for (let part = splitter.firstPart; part !== null; part = part.next) {
+    const { target, end } = part;
+    mayBeOvertaken ||= part.keyCount > 1 && getBackendKind(by.table, target).redirectsPerCommand;
+    count++;
+    if (isBatched && part.next?.target === target) continue;
+    if (target < 0) client.reply(REPLY_SLOT_DOWN);
+    else {
+      const master = by.groups[target]!;
+      const group = findReadReplica(client, master) ?? master;
+      const isLost = client.watching?.connection.state === 'closed';
+      const backend = isLost ? client.getBackend(group) : connectionFor(client, group);
+      const isSent =
+        sendPart?.(backend, { bytes: block.bytes, start, end }) === true ||
+        forwardOver(client, backend, block.bytes, start, end, count, false);
+      if (!isSent) client.reply(lossReply(backend, 'unreachable'));
+    }
+    start = end;
+    count = 0;
+  }
+  blocks.release(block);
+  client.endSplit();
+  if (mayBeOvertaken) client.holdInput();
+}

@@ -1,0 +1,243 @@
+// Splits MGET, MSET, DEL and similar commands into parts, and merges the replies to those. Nothing is allocated per key.
+import { Buffer } from 'node:buffer';
+import type { CommandFrame, KeyPositions } from '@undermoon/commands';
+import { scanReply } from '@undermoon/resp';
+import { keySlot, SLOT_COUNT } from '@undermoon/slots';
+import { type Block, type BlockPool, LINE_BYTES_MAX } from './block-pool.ts';
+import { errorReply } from './replies.ts';
+
+export interface SplitRule {
+  readonly argumentsPerKey: 1 | 2;
+  /** The client gets the elements of all replies in the order of its keys, their sum, or the first reply. */
+  readonly reply: 'elements' | 'sum' | 'first';
+}
+
+/** Where the parts go. */
+export interface SplitRoutes {
+  /** The index of each slot's backend. Keys with a negative one go into parts with the target -1. */
+  readonly slots: Int16Array;
+  /** Checks whether a backend gets one part per slot, rather than one for all its keys. */
+  isSingleSlot(target: number): boolean;
+}
+
+const ARRAY_MARKER = 0x2a;
+const BULK_MARKER = 0x24;
+const INTEGER_MARKER = 0x3a;
+const MINUS = 0x2d;
+const CR = 0x0d;
+/** The length of `$4\r\n`, which precedes the name of a command. */
+const NAME_HEADER_BYTES = 4;
+const NONE = -1;
+/** Larger scratch arrays are not kept after use. */
+const KEPT_KEYS_MAX = 4096;
+const UNEXPECTED_REPLY = errorReply(
+  'ERR a server sent an unexpected reply to its part of the command',
+);
+
+/** The keys of one part, as a list that is linked through `CommandSplitter.#nextKeys`. */
+class Part {
+  /** The index of its backend, or -1. */
+  target = 0;
+  /** The end of the command. It starts where the previous part ends. */
+  end = 0;
+  keyCount = 0;
+  slot = 0;
+  firstKey = 0;
+  lastKey = 0;
+  next: Part | null = null;
+  /** Set on the first part of each backend only. */
+  lastOfTarget: Part = this;
+  isSingleSlot = false;
+}
+
+/** Its fields describe only the last command, so one splitter serves all clients. */
+export class CommandSplitter {
+  readonly #parts: Part[] = [new Part()];
+  #partCount = 0;
+  #nextKeys = new Int32Array(KEPT_KEYS_MAX);
+  // Indexes into `#parts`. They are never cleared: an entry counts only if its part refers back to it (a sparse set).
+  readonly #bySlot = new Uint16Array(SLOT_COUNT);
+  readonly #byTarget = new Uint16Array(2 * SLOT_COUNT + 1);
+
+  /** The parts form a list, in which those for one backend are consecutive. */
+  get firstPart(): Readonly<Part> | null {
+    return this.#parts[0]!;
+  }
+
+  /** Returns the parts of a command, one after the other, and prepares `merger` for their replies. */
+  split(
+    bytes: Buffer,
+    frame: CommandFrame,
+    keys: KeyPositions,
+    routes: SplitRoutes,
+    merger: ReplyMerger,
+    pool: BlockPool,
+  ): Block {
+    this.#groupKeys(bytes, frame, keys, routes);
+    const { argc, argStart, argEnd } = frame;
+    const { indexes, count } = keys;
+    const { positions } = merger;
+    const step = merger.rule.argumentsPerKey;
+    const nameStart = argStart[0]! - NAME_HEADER_BYTES;
+    const nameEnd = argEnd[0]! + 2;
+    // MSETEX has the number of keys before them, and options after them that apply to every part.
+    const optionsStart = argEnd[indexes[count - 1]! + step - 1]! + 2;
+    const end = argEnd[argc - 1]! + 2;
+    const sharedBytes =
+      LINE_BYTES_MAX + argEnd[indexes[0]! - 1]! + 2 - nameStart + end - optionsStart;
+    const out = pool.acquire(optionsStart - nameEnd + this.#partCount * sharedBytes);
+    let position = 0;
+    let headKeyCount = 0;
+    let headStart = 0;
+    let headEnd = 0;
+    for (let part: Part | null = this.#parts[0]!; part !== null; part = part.next) {
+      // Parts for one slot mostly have one key, and so begin with the same bytes.
+      if (part.keyCount === headKeyCount) out.append(out.bytes, headStart, headEnd);
+      else {
+        headKeyCount = part.keyCount;
+        headStart = out.end;
+        out.appendLine(ARRAY_MARKER, argc - (count - part.keyCount) * step);
+        out.append(bytes, nameStart, nameEnd);
+        if (indexes[0] === 2) appendNumber(out, part.keyCount);
+        headEnd = out.end;
+      }
+      for (let key = part.firstKey; key !== NONE; key = this.#nextKeys[key]!) {
+        const before = indexes[key]! - 1;
+        out.append(bytes, argEnd[before]! + 2, argEnd[before + step]! + 2);
+        positions[key] = position++;
+      }
+      if (optionsStart < end) out.append(bytes, optionsStart, end);
+      part.end = out.end;
+    }
+    if (count > KEPT_KEYS_MAX) this.#nextKeys = new Int32Array(KEPT_KEYS_MAX);
+    return out;
+  }
+
+  #groupKeys(bytes: Buffer, frame: CommandFrame, keys: KeyPositions, routes: SplitRoutes): void {
+    const { argStart, argEnd } = frame;
+    const { indexes, count } = keys;
+    if (count > this.#nextKeys.length) this.#nextKeys = new Int32Array(count);
+    const nextKeys = this.#nextKeys;
+    this.#partCount = 0;
+    for (let key = 0; key < count; key++) {
+      const index = indexes[key]!;
+      const part = this.#getPart(keySlot(bytes, argStart[index]!, argEnd[index]!), routes);
+      if (part.keyCount++ === 0) part.firstKey = key;
+      else nextKeys[part.lastKey] = key;
+      part.lastKey = key;
+      nextKeys[key] = NONE;
+    }
+  }
+
+  #getPart(slot: number, routes: SplitRoutes): Part {
+    const parts = this.#parts;
+    const count = this.#partCount;
+    const target = Math.max(NONE, routes.slots[slot]!);
+    const firstIndex = this.#byTarget[target + 1]!;
+    const first =
+      firstIndex < count && parts[firstIndex]!.target === target ? parts[firstIndex]! : null;
+    if (first?.isSingleSlot === false) return first;
+    const sameIndex = this.#bySlot[slot]!;
+    if (sameIndex < count && parts[sameIndex]!.slot === slot) return parts[sameIndex]!;
+    if (count === parts.length) parts.push(new Part());
+    const part = parts[this.#partCount++]!;
+    part.target = target;
+    part.slot = slot;
+    part.keyCount = 0;
+    part.next = null;
+    this.#bySlot[slot] = count;
+    if (count > 0) {
+      const previous = (first ?? parts[0]!).lastOfTarget;
+      part.next = previous.next;
+      previous.next = part;
+    }
+    (first ?? part).lastOfTarget = part;
+    if (first === null) {
+      this.#byTarget[target + 1] = count;
+      part.isSingleSlot = target >= 0 && routes.isSingleSlot(target);
+    }
+    return part;
+  }
+}
+
+function appendNumber(out: Block, value: number): void {
+  const line = Buffer.from(`${value}\r\n`);
+  out.appendLine(BULK_MARKER, line.length - 2);
+  out.append(line, 0, line.length);
+}
+
+/** Like `scanReply`, but faster for a bulk string, because the bytes have been validated. */
+function skipElement(bytes: Buffer, start: number, end: number): number {
+  let length = bytes[start + 1]! - 0x30;
+  if (bytes[start] !== BULK_MARKER || length < 0) return scanReply(bytes, start, end);
+  let pos = start + 2;
+  for (let byte = bytes[pos]!; byte !== CR; byte = bytes[++pos]!)
+    length = length * 10 + byte - 0x30;
+  return pos + length + 4;
+}
+
+/** The start and the end of each element, during a merge. */
+const ELEMENT_SPANS = new Int32Array(2 * KEPT_KEYS_MAX);
+
+/** Merges the replies to the parts of one command. An error in any part fails the entire command. */
+export class ReplyMerger {
+  readonly rule: SplitRule;
+  /** The position of each key among the keys of all parts. */
+  readonly positions: number[];
+  /** Replaces the replies, e.g. because they are too large. */
+  error: Buffer | null = null;
+  /** True once a part has failed. */
+  hasFailed = false;
+  /** Ended when the replies are merged. */
+  timer: { end(): void } | null = null;
+
+  constructor(rule: SplitRule, keyCount: number) {
+    this.rule = rule;
+    // oxlint-disable-next-line no-new-array -- a typed array of this size would be allocated outside the heap
+    this.positions = new Array<number>(keyCount);
+  }
+
+  /** Returns the client's reply, given the complete replies to all parts in `bytes[start, end)`, in their order. */
+  merge(bytes: Buffer, start: number, end: number, pool: BlockPool): Block {
+    const { error, positions, rule } = this;
+    this.timer?.end();
+    if (error !== null) return pool.copy(error, 0, error.length);
+    if (rule.reply === 'first') return pickReply(bytes, start, end, pool);
+    const isSum = rule.reply === 'sum';
+    const marker = isSum ? INTEGER_MARKER : ARRAY_MARKER;
+    const elementCount = isSum ? 0 : positions.length;
+    const spans = elementCount > KEPT_KEYS_MAX ? new Int32Array(2 * elementCount) : ELEMENT_SPANS;
+    let total = 0;
+    for (let pos = start; pos < end;) {
+      if (bytes[pos] !== marker) return pickReply(bytes, pos, end, pool);
+      if (bytes[pos + 1] === MINUS) return pool.copy(UNEXPECTED_REPLY, 0, UNEXPECTED_REPLY.length);
+      let value = 0;
+      while (bytes[++pos] !== CR) value = value * 10 + bytes[pos]! - 0x30;
+      pos += 2;
+      total += value;
+      if (isSum) continue;
+      for (let i = total - value; i < total; i++) {
+        spans[2 * i] = pos;
+        pos = skipElement(bytes, pos, end);
+        spans[2 * i + 1] = pos;
+      }
+    }
+    if (total < elementCount || total > positions.length)
+      return pool.copy(UNEXPECTED_REPLY, 0, UNEXPECTED_REPLY.length);
+    const out = pool.acquire(LINE_BYTES_MAX + end - start);
+    out.appendLine(marker, total);
+    for (let key = 0; key < elementCount; key++) {
+      const at = 2 * positions[key]!;
+      out.append(bytes, spans[at]!, spans[at + 1]!);
+    }
+    return out;
+  }
+}
+
+/** Copies the first error among the replies, or else the first reply. */
+function pickReply(bytes: Buffer, start: number, end: number, pool: BlockPool): Block {
+  let pos = start;
+  while (pos >= 0 && pos < end && bytes[pos] !== MINUS) pos = scanReply(bytes, pos, end);
+  const from = pos >= 0 && pos < end ? pos : start;
+  return pool.copy(bytes, from, scanReply(bytes, from, end));
+}
