@@ -19,6 +19,6 @@ it.each(SCHEDULES.filter(({ name }) => SHORT.has(name)))(
 
 it('numbers the schedules consecutively', () => {
   expect(SCHEDULES.map(({ name }) => name)).toEqual(
-    Array.from({ length: 46 }, (_, index) => `T${index + 1}`),
+    Array.from({ length: 47 }, (_, index) => `T${index + 1}`),
   );
 });

@@ -32,6 +32,8 @@ export interface GeneratedCommand {
 }
 
 const CORRUPTION_CHANCE = 0.12;
+/** How often the standalone port gets a command that it splits, with a random tag for each key. */
+const SPLIT_CHANCE = 0.08;
 const UNKNOWN_CHANCE = 0.01;
 const INLINE_CHANCE = 0.04;
 const INLINE_BYTES_MAX = 2000;
@@ -106,10 +108,13 @@ export class CommandMaker {
     const [first, ...more] = together ?? [];
     const tag = more.length === 0 ? first : random.pick(together ?? []);
     if (random.chance(UNKNOWN_CHANCE)) return this.#unknown(tag ?? this.pickTag());
-    const name = random.pick(names);
+    const isSplit = this.#port === 'standalone' && tag === undefined && random.chance(SPLIT_CHANCE);
+    const splitNames = isSplit ? names.filter((one) => SPLIT_COMMANDS.has(one)) : [];
+    const name = random.pick(splitNames.length > 0 ? splitNames : names);
     const form = random.pick(this.#forms.get(name) ?? []);
     const isFree = this.#port === 'cluster' || (tag === undefined && SPLIT_COMMANDS.has(name));
-    const others = isFree ? ANY_TAG : together === undefined ? ONE_TAG : withShardTags(together);
+    const anyTag = isSplit ? { ...ANY_TAG, chance: 1 } : ANY_TAG;
+    const others = isFree ? anyTag : together === undefined ? ONE_TAG : withShardTags(together);
     const context = this.#context(tag ?? (isFree ? pickTag(random) : this.pickTag()), others);
     const args = [...this.#makeNameArgs(name), ...this.#makeArgs(form.parts, context)];
     const shouldCorrupt = random.chance(CORRUPTION_CHANCE);

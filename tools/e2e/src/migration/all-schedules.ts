@@ -5,6 +5,7 @@ import { LARGE_VALUES } from './schedules/large-values.ts';
 import { LATENCIES } from './schedules/latencies.ts';
 import { LINKS } from './schedules/links.ts';
 import { ORDINARY } from './schedules/ordinary.ts';
+import { SPLIT_COMMANDS } from './schedules/split-commands.ts';
 
 const getNumber = ({ name }: Schedule): number => Number(name.slice(1));
 
@@ -16,4 +17,5 @@ export const SCHEDULES: readonly Schedule[] = [
   ...DELETION_SCHEDULES,
   ...LATENCIES,
   ...LARGE_VALUES,
+  ...SPLIT_COMMANDS,
 ].toSorted((a, b) => getNumber(a) - getNumber(b));

@@ -34,12 +34,14 @@ export interface TestbedOptions {
   readonly isDirect?: boolean;
   /** Proxies forward commands instead of redirecting clients. */
   readonly isForwarding?: boolean;
+  readonly hasStandalonePorts?: boolean;
 }
 
 /** A proxy and its Redis server, each behind a fault relay. */
 export interface TestbedNode {
   program: RunningProgram;
   readonly port: number;
+  readonly standaloneAddress: string | null;
   readonly relay: FaultRelay;
   readonly redis: RedisServer;
   readonly redisRelay: FaultRelay;
@@ -82,7 +84,9 @@ export class MigrationTestbed {
   static async start(options: TestbedOptions): Promise<MigrationTestbed> {
     const testbed = new MigrationTestbed(options);
     for (let index = 0; index < options.proxies; index++) {
-      testbed.nodes.push(await testbed.#startNode(options.engines?.[index]));
+      const standalone =
+        options.hasStandalonePorts === true ? `127.0.0.1:${await freePort()}` : null;
+      testbed.nodes.push(await testbed.#startNode(options.engines?.[index], standalone));
     }
     await testbed.pushMetadata();
     if (!testbed.#isDirect) {
@@ -262,7 +266,7 @@ export class MigrationTestbed {
   async restart(index: number): Promise<void> {
     const node = this.node(index);
     await this.kill(index);
-    node.program = await this.#startProxy(node.port, node.address);
+    node.program = await this.#startProxy(node.port, node.address, node.standaloneAddress);
   }
 
   /** Stops all processes. Rejects if a proxy has frozen or crashed. */
@@ -287,7 +291,10 @@ export class MigrationTestbed {
     return ['test', 'MIGRATING', `${ranges.length}`, ...ranges, `${epoch}`, ...ends];
   }
 
-  async #startNode(engine: string | undefined): Promise<TestbedNode> {
+  async #startNode(
+    engine: string | undefined,
+    standaloneAddress: string | null,
+  ): Promise<TestbedNode> {
     const args = ['--enable-debug-command', 'yes'];
     const redis = await startRedis(engine === undefined ? { args } : { args, engine });
     const redisRelay = await startFaultRelay({ target: redis });
@@ -295,12 +302,17 @@ export class MigrationTestbed {
     const relay = await startFaultRelay({ target: { port }, isProxy: true });
     const address = this.#isDirect ? `127.0.0.1:${port}` : relay.address;
     const redisAddress = this.#isDirect ? redis.address : redisRelay.address;
-    const program = await this.#startProxy(port, address);
-    return { program, port, relay, redis, redisRelay, address, redisAddress };
+    const program = await this.#startProxy(port, address, standaloneAddress);
+    return { program, port, standaloneAddress, relay, redis, redisRelay, address, redisAddress };
   }
 
-  async #startProxy(port: number, announced: string): Promise<RunningProgram> {
+  async #startProxy(
+    port: number,
+    announced: string,
+    standalone: string | null,
+  ): Promise<RunningProgram> {
     const argv = ['--address', `127.0.0.1:${port}`, '--announce-address', announced];
+    if (standalone !== null) argv.push('--standalone-address', standalone);
     if (this.#isForwarding) argv.push('--active-redirection');
     const program = startProgram(programFile('undermoon-proxy'), [...argv, '--exit-with-parent']);
     await until(
