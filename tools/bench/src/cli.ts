@@ -6,6 +6,10 @@ import { runDurability } from './durability/run-durability.ts';
 import { runFailover } from './failover/run-failover.ts';
 import { runGuard } from './guard/run-guard.ts';
 import { runMigration } from './migration/run-migration.ts';
+import { runApps } from './mix/run-apps.ts';
+import { runFeatures } from './mix/run-features.ts';
+import { runMix } from './mix/run-mix.ts';
+import { runTotal } from './mix/run-total.ts';
 import { runScaling } from './scaling/run-scaling.ts';
 import { runCompare } from './run-compare.ts';
 import { runProxy } from './run-proxy.ts';
@@ -22,6 +26,14 @@ async function main(argv: readonly string[]): Promise<number> {
     switch (command.kind) {
       case 'proxy':
         return await runProxy(command);
+      case 'mix':
+        return await runMix(command);
+      case 'features':
+        return await runFeatures(command);
+      case 'total':
+        return await runTotal(command);
+      case 'apps':
+        return await runApps(command);
       case 'compare':
         return await runCompare(command);
       case 'guard':

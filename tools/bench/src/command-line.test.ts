@@ -32,6 +32,11 @@ it('parses each subcommand', () => {
     isBuilt: true,
     hasSites: true,
   });
+  expect(parseCommandLine(['features', '--scale', '0.1', '--variant', 'acl'])).toMatchObject({
+    rounds: 5,
+    scale: 0.1,
+    variants: ['acl'],
+  });
   expect(parseCommandLine(['guard'])).toEqual({ kind: 'guard' });
   expect(parseCommandLine(['--help'])).toEqual({ kind: 'help' });
 });

@@ -1,7 +1,19 @@
 import { parseArgs } from 'node:util';
 
+/** Options of the benchmarks with four shards on Valkey. */
+export interface MixCommand {
+  readonly kind: 'mix' | 'features' | 'total' | 'apps';
+  readonly isBuilt: boolean;
+  readonly rounds: number;
+  /** Factor for the number of requests per sample. */
+  readonly scale: number;
+  readonly only: readonly string[];
+  readonly variants: readonly string[];
+}
+
 /** A parsed command line. */
 export type BenchCommand =
+  | MixCommand
   | {
       readonly kind: 'proxy';
       readonly isJson: boolean;
@@ -77,6 +89,16 @@ pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
   --no-build   measure the existing apps/undermoon-proxy/dist
   Exits with 0 if all measured goals are met, 1 if any is missed, and 3 if none is missed but some are inconclusive.
 
+pnpm bench mix|features|total|apps [--rounds N] [--scale X] [--only NAME]... [--variant NAME]... [--no-build]
+  Benchmarks with four shards on Valkey 9. Exits with 1 if a goal is missed.
+  mix             proxy CPU time for common commands: upstream mode, the standalone port and nutcracker
+  features        the same commands in upstream mode, with database 1, a tenant, an ACL user and TLS
+  total           CPU time of proxies and servers, compared with Valkey Cluster without a proxy
+  apps            BullMQ and a cache on the standalone port, compared with one server
+  --scale X       factor for the number of requests per sample (default: 1, or 0.4 for features)
+  --only NAME     rows with this name or prefix, such as get-p16, mget, eval, multi or bullmq (repeatable)
+  --variant NAME  for features: database, tenant, acl or tls (repeatable)
+
 pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-build]
                     [--overload MINUTES] [--control-plane-down MINUTES]
   Measures the write outage after a fault and the impact of a planned switchover, compared with Redis Cluster.
@@ -128,6 +150,8 @@ const OPTIONS = {
   rounds: { type: 'string' },
   only: { type: 'string', multiple: true },
   'no-build': { type: 'boolean', default: false },
+  scale: { type: 'string' },
+  variant: { type: 'string', multiple: true },
   base: { type: 'string' },
   clusters: { type: 'string' },
   megabytes: { type: 'string' },
@@ -141,6 +165,8 @@ const QUICK_ROUNDS = 3;
 const ROUNDS = 5;
 const FAILOVER_ROUNDS = 30;
 const BACKUP_MEGABYTES = 1000;
+/** `features` has five subjects per row, so its samples are shorter. */
+const FEATURES_SCALE = 0.4;
 const ROUNDS_MAX = 1000;
 
 /** Parses the command line. Throws if it is invalid. */
@@ -159,9 +185,14 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
     isBuilt: !values['no-build'],
   };
   if (rest.length > 0) throw new Error(`unexpected arguments: ${rest.join(' ')}\n\n${USAGE}`);
-  if (kind === 'proxy') {
-    const rounds = parseRounds(values.rounds, values.quick);
-    return { kind, ...shared, rounds };
+  const { isJson, isBuilt, only } = shared;
+  const rounds = parseRounds(values.rounds, values.quick);
+  if (kind === 'proxy') return { kind, ...shared, rounds };
+  if (kind === 'mix' || kind === 'features' || kind === 'total' || kind === 'apps') {
+    if (isJson) throw new Error(`${kind} does not support --json`);
+    const scale =
+      parsePositive('scale', values.scale) ?? (kind === 'features' ? FEATURES_SCALE : 1);
+    return { kind, isBuilt, only, rounds, scale, variants: values.variant ?? [] };
   }
   if (kind === 'compare') {
     if (values.base === undefined) throw new Error(`compare needs --base\n\n${USAGE}`);
@@ -169,43 +200,27 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   }
   if (kind === 'guard') return { kind };
   if (kind === 'failover') {
-    const { isJson, isBuilt, only } = shared;
-    const rounds =
-      values.rounds === undefined ? FAILOVER_ROUNDS : parseRounds(values.rounds, false);
     return {
       kind,
       isJson,
       isBuilt,
       only,
-      rounds,
+      rounds: values.rounds === undefined ? FAILOVER_ROUNDS : rounds,
       clusters: parsePositive('clusters', values.clusters),
       overloadMinutes: parsePositive('overload', values.overload),
       controlPlaneDownMinutes: parsePositive('control-plane-down', values['control-plane-down']),
     };
   }
-  if (kind === 'durability') {
-    const { isJson, isQuick, isBuilt } = shared;
-    const rounds = parseRounds(values.rounds, isQuick);
-    return { kind, isJson, isBuilt, rounds };
-  }
-  if (kind === 'migration') {
-    const { isJson, isQuick, only } = shared;
-    const rounds = parseRounds(values.rounds, isQuick);
-    return { kind, isJson, only, rounds };
-  }
-  if (kind === 'scaling') {
-    const { isJson, isQuick, isBuilt, only } = shared;
-    const rounds = parseRounds(values.rounds, isQuick);
-    return { kind, isJson, isBuilt, only, rounds };
-  }
+  if (kind === 'durability') return { kind, isJson, isBuilt, rounds };
+  if (kind === 'migration') return { kind, isJson, only, rounds };
+  if (kind === 'scaling') return { kind, isJson, isBuilt, only, rounds };
   if (kind === 'backup') {
-    const { isJson, isQuick, isBuilt, only } = shared;
     const megabytes = parsePositive('megabytes', values.megabytes) ?? BACKUP_MEGABYTES;
-    return { kind, isJson, isBuilt, only, megabytes, rounds: parseRounds(values.rounds, isQuick) };
+    return { kind, isJson, isBuilt, only, megabytes, rounds };
   }
   if (kind === 'allocation') return { kind, ...shared, hasSites: values.where };
   throw new Error(
-    `expected a subcommand: proxy, compare, guard, allocation, failover, durability, migration, scaling or backup\n\n${USAGE}`,
+    `expected a subcommand: mix, features, total, apps, proxy, compare, guard, allocation, failover, durability, migration, scaling or backup\n\n${USAGE}`,
   );
 }
 

@@ -1,6 +1,7 @@
 import { isDisturbed } from './disturbance.ts';
 import type { Metric, Row, Sample } from './samples.ts';
 import { median, medianInterval, type MedianInterval } from './statistics.ts';
+import { TARGETS } from './targets.ts';
 
 /** Regression of head against base in one metric: 0.1 means 10% more CPU or 10% fewer requests. */
 export interface Comparison {
@@ -33,9 +34,11 @@ export function compareRows(
   errorProbability: number = ERROR_PROBABILITY,
 ): readonly Comparison[] {
   return rows
-    .filter(({ target }) => target === 'undermoon')
+    .filter(({ target }) => TARGETS[target].program === 'undermoon')
     .flatMap((head) => {
-      const base = rows.find((row) => row.target === 'base' && row.workload === head.workload);
+      const base = rows.find(
+        (row) => TARGETS[row.target].program === 'base' && row.workload === head.workload,
+      );
       return (['proxyCpuUs', 'rps'] as const).map((metric) => {
         return compareRow(metric, head, base, errorProbability);
       });

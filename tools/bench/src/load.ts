@@ -22,6 +22,12 @@ export interface LoadDestination {
   readonly caFile?: string;
   /** The user that redis-benchmark logs in as. Default: no login. */
   readonly login?: { readonly user: string; readonly password: string };
+  /** The database that redis-benchmark selects. Default: 0. */
+  readonly database?: number;
+  /** redis-benchmark discovers the masters and sends each request to the owner of its slot. */
+  readonly isCluster?: boolean;
+  /** Path of redis-benchmark or valkey-benchmark. Default: the one in PATH. */
+  readonly benchmark?: string;
 }
 
 /** Runs one redis-benchmark per part concurrently, dividing the requests evenly. */
@@ -96,18 +102,22 @@ export async function openIdleConnections(
 async function runBenchmark(
   part: LoadPart,
   requests: number,
-  { port, cores, caFile, login }: LoadDestination,
+  { port, cores, caFile, login, database, isCluster, benchmark = findBenchmark() }: LoadDestination,
 ): Promise<BenchmarkResult> {
   const tls = caFile === undefined ? [] : ['--tls', '--cacert', caFile];
   const auth = login === undefined ? [] : ['--user', login.user, '-a', login.password];
   const args = [...tls, ...auth, ...benchmarkArguments(part, port, requests)];
-  const { child } = startProcess({ command: findBenchmark(), args, cores });
+  if (database !== undefined) args.unshift('--dbnum', `${database}`);
+  if (isCluster === true) args.unshift('--cluster');
+  const { child } = startProcess({ command: benchmark, args, cores });
   let csv = '';
   let stderr = '';
   child.stdout?.on('data', (text: string) => (csv += text));
   child.stderr?.on('data', (text: string) => (stderr += text));
   await once(child, 'close');
-  const result = child.exitCode === 0 ? parseBenchmarkCsv(csv) : null;
+  // In cluster mode, redirects and CLUSTERDOWN do not change the exit code.
+  const isClean = child.exitCode === 0 && !`${stderr}${csv}`.includes('Error from server');
+  const result = isClean ? parseBenchmarkCsv(csv) : null;
   if (result === null) {
     throw new BenchError('LOAD_FAILED', `redis-benchmark: ${stderr}${csv}`);
   }

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { cpus, release, totalmem } from 'node:os';
 import { parseCpuList } from './proc-text.ts';
@@ -40,6 +41,11 @@ export function assignCores(placement: Placement): Cores {
     throw new Error('a pinned run needs two cores, and this process may use only one');
   }
   return { proxy: `${proxy}`, rest: `${rest}` };
+}
+
+/** Moves all threads of a running process to these cores. */
+export function pinProcess(pid: number, cores: string): void {
+  execFileSync('taskset', ['-a', '-cp', cores, `${pid}`]);
 }
 
 function allowedCores(): readonly number[] {

@@ -2,16 +2,18 @@
 export interface Pool {
   readonly port: number;
   readonly redisPorts: readonly number[];
+  /** Uses consistent hashing with MurmurHash. Default: FNV-1a modulo the number of servers. */
+  readonly isKetama?: boolean;
 }
 
 /** Renders nutcracker.yml. Omitted settings keep their defaults, including one connection per server. */
-export function nutcrackerConfig({ port, redisPorts }: Pool): string {
+export function nutcrackerConfig({ port, redisPorts, isKetama = false }: Pool): string {
   return [
     'bench:',
     `  listen: 127.0.0.1:${port}`,
     '  redis: true',
-    '  hash: fnv1a_64',
-    '  distribution: modula',
+    `  hash: ${isKetama ? 'murmur' : 'fnv1a_64'}`,
+    `  distribution: ${isKetama ? 'ketama' : 'modula'}`,
     '  preconnect: true',
     '  auto_eject_hosts: false',
     '  backlog: 1024',

@@ -19,6 +19,11 @@ export function processCpuUs(pid: number): number {
   return Math.max(threadsCpuUs(pid) ?? 0, ownUs);
 }
 
+/** CPU time of several processes together, in µs. */
+export function sumCpuUs(pids: readonly number[]): number {
+  return pids.reduce((sumUs, pid) => sumUs + processCpuUs(pid), 0);
+}
+
 /** CPU time of this process and its exited children, in µs. */
 export function ownCpuUs(): number {
   const { ownUs, endedChildrenUs } = parseProcessCpu(readFileSync('/proc/self/stat', 'utf8'));

@@ -15,7 +15,7 @@ import {
 import { SLOT_COUNT } from '@undermoon/slots';
 import { freePort, RawClient, type TestTls, until } from '@undermoon/testkit';
 import { startProcess, type MeasuredProcess } from './measured-process.ts';
-import { nutcrackerConfig } from './nutcracker-config.ts';
+import { nutcrackerConfig, type Pool } from './nutcracker-config.ts';
 import { waitForReply } from './redis-command.ts';
 import type { Target } from './targets.ts';
 
@@ -45,6 +45,8 @@ export interface ProxyPlan extends Pick<
   readonly nodeFlags?: readonly string[];
   /** Additional arguments for undermoon-proxy. Default: none. */
   readonly args?: readonly string[];
+  /** A command that succeeds once undermoon-proxy is ready. Default: a GET of PROBE_KEY. */
+  readonly probe?: readonly string[];
   /** See `ProcessPlan`; default: false. */
   readonly hasChannel?: boolean;
 }
@@ -52,10 +54,10 @@ export interface ProxyPlan extends Pick<
 /** Starts undermoon-proxy, with its defaults, and makes it the only member of a cluster. */
 export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
   const clusterPort = await freePort();
-  const { isStandalone = false } = plan;
+  const { isStandalone = false, probe } = plan;
   const port = isStandalone ? await freePort() : clusterPort;
   const address = `127.0.0.1:${clusterPort}`;
-  return startProxy(port, async (folder) => {
+  const start = async (folder: string): Promise<MeasuredProcess> => {
     const { program, cores, threads = 1, nodeFlags = [], hasChannel = false } = plan;
     const args = [...nodeFlags, program, '--address', address, '--clients-max', '20000'];
     // Pass these flags only when needed, because older builds may not support them.
@@ -85,15 +87,18 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
     const metadataArgs = encodeSetCluster(buildMetadata(plan.redisPorts), { compress: false });
     await waitForReply(clusterPort, server, ['UMCTL', 'SETCLUSTER', ...metadataArgs]);
     return server;
-  });
+  };
+  return startProxy(port, start, probe && ((server) => waitForReply(port, server, probe)));
 }
 
 /** Starts nutcracker with one pool. */
-export async function startNutcracker(plan: ProxyPlan): Promise<ProxyInstance> {
+export async function startNutcracker(
+  plan: ProxyPlan & Pick<Pool, 'isKetama'>,
+): Promise<ProxyInstance> {
   const port = await freePort();
   return startProxy(port, async (folder) => {
     const file = path.join(folder, 'nutcracker.yml');
-    writeFileSync(file, nutcrackerConfig({ port, redisPorts: plan.redisPorts }));
+    writeFileSync(file, nutcrackerConfig({ ...plan, port }));
     const statsPort = await freePort();
     const args = ['--conf-file', file, '--stats-addr', '127.0.0.1', '--stats-port', `${statsPort}`];
     // The Debian build logs to a system file by default.

@@ -2,8 +2,10 @@
 export interface LoadPart {
   readonly connections: number;
   readonly pipeline: number;
-  /** The command. `__rand_int__` expands to a random 12-digit number below KEY_COUNT. */
+  /** The command. `__rand_int__` expands to a random 12-digit number below `keyCount`. */
   readonly command: readonly string[];
+  /** Default: KEY_COUNT. */
+  readonly keyCount?: number;
   /** If `false`, every request opens a new connection. */
   readonly isKeptAlive: boolean;
 }
@@ -20,16 +22,20 @@ export const KEY_COUNT = 100_000;
 
 /** Builds the redis-benchmark command line. */
 export function benchmarkArguments(part: LoadPart, port: number, requests: number): string[] {
-  const { connections, pipeline, command, isKeptAlive } = part;
+  const { connections, pipeline, command, isKeptAlive, keyCount = KEY_COUNT } = part;
   const settings = { h: '127.0.0.1', p: port, c: connections, n: requests, P: pipeline };
   const flags = Object.entries(settings).flatMap(([flag, value]) => [`-${flag}`, `${value}`]);
   if (!isKeptAlive) flags.push('-k', '0');
-  return [...flags, '-r', `${KEY_COUNT}`, '--csv', ...command];
+  return [...flags, '-r', `${keyCount}`, '--csv', ...command];
 }
 
 /** Parses the output of `redis-benchmark --csv` by column name. Returns `null` for any other output. */
 export function parseBenchmarkCsv(text: string): BenchmarkResult | null {
-  const lines = text.trim().split('\n');
+  // In cluster mode, a list of the nodes comes first.
+  const lines = text
+    .slice(Math.max(0, text.indexOf('"test"')))
+    .trim()
+    .split('\n');
   const head = splitFields(lines[0] ?? '');
   // The first field is the command and may contain commas, so count columns from the end.
   const figures = splitFields(lines.at(-1) ?? '').slice(-(head.length - 1));

@@ -1,9 +1,9 @@
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { findEngine, freePort, startRedisCluster } from '@undermoon/testkit';
+import { pinProcess } from './machine.ts';
 import { startProcess } from './measured-process.ts';
 import { KEY_COUNT } from './redis-benchmark.ts';
 import { sendRedisCommand, waitForReply } from './redis-command.ts';
@@ -20,6 +20,8 @@ export interface RedisPlan {
   readonly cores: string;
   /** Number of keys to preload per prefix. Default: KEY_COUNT. */
   readonly keyCount?: number;
+  /** Gives each master of a cluster one replica. */
+  readonly hasReplicas?: boolean;
   /** Additional server arguments. */
   readonly args?: readonly string[];
 }
@@ -65,9 +67,14 @@ export async function startClusterInstances(
 ): Promise<RedisInstance[]> {
   const getFirstSlot = (index: number): number => Math.round((index * SLOT_COUNT) / count);
   const slots = Array.from({ length: count }, (_, i) => [getFirstSlot(i), getFirstSlot(i + 1) - 1]);
-  const { nodes } = await startRedisCluster({ slots, args: SETTINGS });
+  const args = [...SETTINGS, '--repl-diskless-sync-delay', '0'];
+  const { nodes } = await startRedisCluster({
+    slots,
+    args,
+    hasReplicas: plan.hasReplicas ?? false,
+  });
   for (const { pid, port } of nodes) {
-    execFileSync('taskset', ['-a', '-cp', plan.cores, `${pid}`]);
+    pinProcess(pid, plan.cores);
     await preload(port, plan.keyCount ?? KEY_COUNT);
   }
   return nodes.map((node) => ({ port: node.port, process: node, stop: () => node.stop() }));

@@ -3,6 +3,7 @@ import type { BenchCommand } from './command-line.ts';
 import { compareExitCode, compareRows, type Comparison } from './comparison.ts';
 import { describeMachine } from './machine.ts';
 import type { Pace } from './measure.ts';
+import { getPreloadedPart, MIX_SHARDS } from './mix/mix-rows.ts';
 import { printFailure, progressPrinter } from './progress.ts';
 import { buildProxy, proxyFile, REPOSITORY } from './programs.ts';
 import { KEY_COUNT } from './redis-benchmark.ts';
@@ -23,7 +24,19 @@ const DEFAULT_WORKLOADS = [
   'get-64-c50-p16',
   'set-64-c50-p16',
   'get-1k-c50-p16',
+  'mix-',
 ];
+
+/** Rows of the command mix, on the standalone port of one proxy that has all shards. */
+const MIX_WORKLOADS = ['get-p16', 'mget-10', 'eval-p16'].map((name): Workload => ({
+  name: `mix-${name}`,
+  title: name,
+  load: { kind: 'flood', parts: [getPreloadedPart(name)] },
+  shards: MIX_SHARDS,
+  targets: ['base-standalone', 'undermoon-standalone'],
+  placements: ['pinned'],
+  isQuick: true,
+}));
 
 /** Runs `bench compare` and returns its exit code. */
 export async function runCompare(
@@ -64,11 +77,12 @@ export async function runCompare(
 /** Returns the named full-speed workloads with base and head as their targets. */
 export function comparedWorkloads(names: readonly string[]): readonly Workload[] {
   const floods = workloads().filter(({ load }) => load.kind === 'flood');
-  return selectByName(floods, names).map((workload) => ({
+  const compared = floods.map((workload): Workload => ({
     ...workload,
     targets: ['base', 'undermoon'],
     placements: ['pinned'],
   }));
+  return selectByName([...compared, ...MIX_WORKLOADS], names);
 }
 
 /** Formats comparisons as a table. */

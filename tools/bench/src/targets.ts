@@ -25,6 +25,7 @@ export type TargetName =
   | 'nutcracker'
   | 'stunnel'
   | 'base'
+  | 'base-standalone'
   | 'undermoon'
   | 'undermoon-2-threads'
   | 'undermoon-standalone'
@@ -54,6 +55,7 @@ export const TARGETS: Readonly<Record<TargetName, Target>> = {
   nutcracker: { program: 'nutcracker' },
   stunnel: { program: 'stunnel', isTls: true },
   base: { program: 'base' },
+  'base-standalone': { program: 'base', isStandalone: true },
   undermoon: { program: 'undermoon' },
   'undermoon-2-threads': { program: 'undermoon', threads: 2 },
   'undermoon-standalone': { program: 'undermoon', isStandalone: true },

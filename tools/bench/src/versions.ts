@@ -14,18 +14,26 @@ export interface Versions {
   readonly undermoon: string;
 }
 
-export function readVersions(nutcracker: string | null): Versions {
+export function readVersions(
+  nutcracker: string | null,
+  benchmark: string = findBenchmark(),
+): Versions {
   const { path, argv0 } = findEngine();
   return {
     node: process.version.slice(1),
     redis: readVersion(path, ['--version'], argv0),
-    redisBenchmark: readVersion(findBenchmark(), ['--version']),
+    redisBenchmark: readVersion(benchmark, ['--version']),
     nutcracker: nutcracker === null ? null : readVersion(nutcracker, ['--version']),
     undermoon: commit(),
   };
 }
 
-function readVersion(program: string, args: readonly string[], argv0: string = program): string {
+/** Runs a program and returns the first version number that it prints. */
+export function readVersion(
+  program: string,
+  args: readonly string[],
+  argv0: string = program,
+): string {
   const { stdout, stderr } = spawnSync(program, args, { argv0, encoding: 'utf8' });
   return /\d+\.\d+\.\d+/.exec(`${stdout}${stderr}`)?.[0] ?? 'unknown';
 }

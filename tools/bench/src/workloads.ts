@@ -101,18 +101,20 @@ export function workloads(): readonly Workload[] {
   ];
 }
 
-/** Selects workloads by exact name, or else by prefix. Throws if a name matches nothing. */
-export function selectByName(
-  all: readonly Workload[],
+/** Selects by exact name, or else by prefix. Without names, selects all. Throws if a name matches nothing. */
+export function selectByName<T extends { readonly name: string }>(
+  all: readonly T[],
   names: readonly string[],
-): readonly Workload[] {
+  noun = 'workload',
+): readonly T[] {
+  if (names.length === 0) return all;
   const chosen = new Set(
     names.flatMap((name) => {
       const exact = all.filter((workload) => workload.name === name);
       const found = exact.length > 0 ? exact : all.filter((one) => one.name.startsWith(name));
       if (found.length > 0) return found;
       throw new Error(
-        `unknown workload ${name}; available: ${all.map((one) => one.name).join(', ')}`,
+        `unknown ${noun} ${name}; available: ${all.map((one) => one.name).join(', ')}`,
       );
     }),
   );

@@ -1,9 +1,12 @@
+import { getPreloadedPart, MIX_SHARDS } from '../mix/mix-rows.ts';
 import type { LoadPart } from '../redis-benchmark.ts';
 
 /** A load under which the proxy's allocations are measured, with its limits. */
 export interface AllocationLoad {
   readonly name: string;
   readonly part: LoadPart;
+  /** Number of servers. With several, clients use the standalone port. Default: 1. */
+  readonly shards?: number;
   /** Request count of a full run. Shorter runs scale it down. */
   readonly requests: number;
   readonly bounds: AllocationBounds;
@@ -18,7 +21,7 @@ export interface AllocationBounds {
 }
 
 /**
- * Maximum heap growth over a load, measured after a full garbage collection. Without a leak, it reaches about 220 KiB.
+ * Maximum heap growth per shard over a load, measured after a full garbage collection. Without a leak, it reaches about 220 KiB.
  * Leaking one small object per ten commands adds megabytes.
  */
 export const GROWTH_BYTES_MAX: number = 512 * 1024;
@@ -41,7 +44,20 @@ export const ALLOCATION_LOADS: readonly AllocationLoad[] = [
   load('get-64-p32', 32, GET),
   load('set-64-p16', 16, SET),
   load('get-64-p1', 1, GET),
+  createMixLoad('get-p16', 4_000_000, 120),
+  createMixLoad('mget-10', 400_000, 1000),
+  createMixLoad('mget-100', 100_000, 2200),
 ];
+
+function createMixLoad(name: string, requests: number, requestBytesMax: number): AllocationLoad {
+  return {
+    name: `mix-${name}`,
+    part: getPreloadedPart(name),
+    shards: MIX_SHARDS,
+    requests,
+    bounds: { turnBytesMax: MIX_SHARDS * TURN_BYTES_MAX, requestBytesMax },
+  };
+}
 
 function load(name: string, pipeline: number, args: readonly string[]): AllocationLoad {
   return {

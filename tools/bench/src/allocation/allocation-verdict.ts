@@ -15,15 +15,16 @@ export function judgeAllocation(row: AllocationRow): AllocationVerdict {
   const allocatedBytesMax =
     turns * turnBytesMax + requests * requestBytesMax + seconds * SECOND_BYTES_MAX;
   const formatPerRequest = (bytes: number): string => (bytes / requests).toFixed(1);
+  const growthBytesMax = GROWTH_BYTES_MAX * (row.load.shards ?? 1);
   const violations = [
     ...(allocatedBytes > allocatedBytesMax
       ? [
           `allocates ${formatPerRequest(allocatedBytes)} B per request, over the limit of ${formatPerRequest(allocatedBytesMax)}`,
         ]
       : []),
-    ...(growthBytes > GROWTH_BYTES_MAX
+    ...(growthBytes > growthBytesMax
       ? [
-          `retains ${Math.round(growthBytes / 1024)} KiB, over the limit of ${GROWTH_BYTES_MAX / 1024}`,
+          `retains ${Math.round(growthBytes / 1024)} KiB, over the limit of ${growthBytesMax / 1024}`,
         ]
       : []),
   ];

@@ -2,7 +2,7 @@ import { assignCores } from '../machine.ts';
 import { flood } from '../load.ts';
 import type { MeasuredProcess } from '../measured-process.ts';
 import { startUndermoon } from '../proxy-target.ts';
-import { startRedisInstance } from '../redis-target.ts';
+import { type RedisInstance, startRedisInstance } from '../redis-target.ts';
 import type { AllocationLoad } from './allocation-loads.ts';
 import { queryHeap, PROBE_FLAGS } from './heap-request.ts';
 
@@ -41,16 +41,29 @@ const WARM_UP_REQUESTS_UNPIPELINED = 40_000;
 const SHORT_REQUESTS = 2000;
 const SAMPLED_REQUESTS = 200_000;
 
-/** Measures the allocations of one proxy process under each load in turn. */
+/** Measures the allocations under each load in turn. Loads with the same number of servers share a proxy process. */
 export async function measureAllocation(plan: AllocationPlan): Promise<readonly AllocationRow[]> {
+  const rows: AllocationRow[] = [];
+  for (const shards of new Set(plan.loads.map((load) => load.shards ?? 1))) {
+    const loads = plan.loads.filter((load) => (load.shards ?? 1) === shards);
+    rows.push(...(await measureProxy({ ...plan, loads }, shards)));
+  }
+  return rows;
+}
+
+async function measureProxy(plan: AllocationPlan, shards: number): Promise<AllocationRow[]> {
   const cores = assignCores('pinned');
   const { program, keyCount } = plan;
-  const redis = await startRedisInstance({ cores: cores.rest, keyCount });
+  const servers: RedisInstance[] = [];
   try {
+    while (servers.length < shards) {
+      servers.push(await startRedisInstance({ cores: cores.rest, keyCount }));
+    }
     const proxy = await startUndermoon({
       program,
       cores: cores.proxy,
-      redisPorts: [redis.port],
+      redisPorts: servers.map(({ port }) => port),
+      isStandalone: shards > 1,
       nodeFlags: PROBE_FLAGS,
       // Commands are still timed, but a busy machine must not add slow log entries to the measurement.
       args: ['--slowlog-log-slower-than', '60000000'],
@@ -66,7 +79,8 @@ export async function measureAllocation(plan: AllocationPlan): Promise<readonly 
       // Warm up every load first, so that no measurement includes JIT compilation.
       for (const load of plan.loads) {
         const isPipelined = load.part.pipeline > 1;
-        await target.make(load, isPipelined ? WARM_UP_REQUESTS : WARM_UP_REQUESTS_UNPIPELINED);
+        const requests = isPipelined ? WARM_UP_REQUESTS : WARM_UP_REQUESTS_UNPIPELINED;
+        await target.make(load, Math.min(requests, load.requests / 10));
       }
       const rows: AllocationRow[] = [];
       for (const load of plan.loads) {
@@ -78,7 +92,7 @@ export async function measureAllocation(plan: AllocationPlan): Promise<readonly 
       await proxy.stop();
     }
   } finally {
-    await redis.stop();
+    await Promise.all(servers.map((server) => server.stop()));
   }
 }
 
@@ -93,7 +107,7 @@ async function measureLoad(
   { share, hasSites }: AllocationPlan,
 ): Promise<AllocationRow> {
   const requests = Math.ceil(load.requests * share);
-  const short = await count(load, SHORT_REQUESTS, target);
+  const short = await count(load, Math.min(SHORT_REQUESTS, load.requests / 500), target);
   const before = await queryHeap(target.process, 'collect');
   const startedAt = performance.now();
   const long = await count(load, requests, target);
@@ -118,8 +132,9 @@ async function count(load: AllocationLoad, requests: number, target: Target) {
 }
 
 async function sampleSites(load: AllocationLoad, target: Target): Promise<AllocationRow['sites']> {
+  const requests = Math.min(SAMPLED_REQUESTS, load.requests / 5);
   await queryHeap(target.process, 'sample');
-  await target.make(load, SAMPLED_REQUESTS);
+  await target.make(load, requests);
   const { sites } = await queryHeap(target.process, 'sampled');
-  return sites.map(([site, bytes]) => [site, bytes / SAMPLED_REQUESTS]);
+  return sites.map(([site, bytes]) => [site, bytes / requests]);
 }

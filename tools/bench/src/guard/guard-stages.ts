@@ -16,15 +16,23 @@ export interface Stage {
 const PACE: Pace = { sampleMs: 500, requests: null, rateWarmUpMs: 0, rateMs: 0 };
 
 /** The workloads that the guard measures. */
-export const GUARDED: readonly string[] = ['get-64-c50-p1', 'get-64-c50-p16', 'set-64-c50-p16'];
+export const GUARDED: readonly string[] = [
+  'get-64-c50-p1',
+  'get-64-c50-p16',
+  'set-64-c50-p16',
+  'mix-get-p16',
+  'mix-mget-10',
+  'mix-eval-p16',
+];
 
 /** Runs for all workloads. */
 export const FIRST_STAGE: Stage = {
   rounds: 7,
   extraRounds: 5,
-  pace: PACE,
+  // Every round starts four proxies, and warming them up takes much of its time.
+  pace: { ...PACE, warmUpShare: 0.5 },
   errorProbability: 0.01,
-  limitMs: 90_000,
+  limitMs: 150_000,
 };
 
 /** Runs only for workloads that did not pass the first stage. */

@@ -3,12 +3,13 @@ import { checkOut } from '../base-checkout.ts';
 import { compareRows, type Comparison } from '../comparison.ts';
 import { findBenchmark, findInPath } from '../find-program.ts';
 import { assignCores } from '../machine.ts';
+import { MIX_KEY_COUNT } from '../mix/mix-rows.ts';
 import { printFailure } from '../progress.ts';
 import { buildProxy, REPOSITORY } from '../programs.ts';
-import { KEY_COUNT } from '../redis-benchmark.ts';
 import { renderMarkdown } from '../render.ts';
 import { measureRounds } from '../rounds.ts';
 import { comparedWorkloads, comparisonSection } from '../run-compare.ts';
+import type { Workload } from '../workloads.ts';
 import { findBase } from './guard-base.ts';
 import {
   EXIT_CODES,
@@ -95,17 +96,24 @@ async function runStage(
   { head, base }: Builds,
 ): Promise<readonly Comparison[]> {
   const rows = await measureRounds({
-    workloads: comparedWorkloads(names),
+    workloads: comparedWorkloads(names).map(limitKeyCount),
     rounds,
     extraRounds,
     limitMs,
     pace,
     programs: { undermoon: head, base },
-    keyCount: KEY_COUNT,
+    keyCount: MIX_KEY_COUNT,
     onProgress: () => undefined,
     onFailure: printFailure,
   });
   return compareRows(rows, errorProbability);
+}
+
+/** Every round preloads four new servers, which would take seconds with the usual number of keys. */
+function limitKeyCount(workload: Workload): Workload {
+  if (workload.load.kind !== 'flood') return workload;
+  const parts = workload.load.parts.map((part) => ({ ...part, keyCount: MIX_KEY_COUNT }));
+  return { ...workload, load: { kind: 'flood', parts } };
 }
 
 function print(base: string, comparisons: readonly Comparison[]): void {

@@ -1,0 +1,38 @@
+import { median } from '../statistics.ts';
+
+/** Returns one sample per round for each subject. The order rotates, and an additional first round warms up. */
+export async function interleave<Subject, Sample>(
+  subjects: readonly Subject[],
+  rounds: number,
+  takeSample: (subject: Subject) => Promise<Sample>,
+): Promise<Sample[][]> {
+  const series = subjects.map((subject) => ({ subject, samples: [] as Sample[] }));
+  for (let round = 0; round <= rounds; round += 1) {
+    const first = round % series.length;
+    for (const { subject, samples } of [...series.slice(first), ...series.slice(0, first)]) {
+      samples.push(await takeSample(subject));
+    }
+  }
+  return series.map(({ samples }) => samples.slice(1));
+}
+
+/** Returns the median of the ratios within each round, or NaN if a side was not measured. */
+export function computeRatio(values: readonly number[], bases: readonly number[]): number {
+  return median(values.map((value, round) => value / (bases[round] ?? Number.NaN)));
+}
+
+/** Formats the median, or returns an empty string if there are no values. */
+export function formatMedian(values: readonly number[]): string {
+  return values.length === 0 ? '' : median(values).toFixed(1);
+}
+
+/** Formats ratios and remembers whether any exceeded its goal. */
+export class GoalChecker {
+  exitCode: 0 | 1 = 0;
+
+  check(ratio: number, goal: number | null): string {
+    if (goal === null || ratio <= goal) return Number.isNaN(ratio) ? '' : ratio.toFixed(2);
+    this.exitCode = 1;
+    return `${ratio.toFixed(2)} (missed)`;
+  }
+}

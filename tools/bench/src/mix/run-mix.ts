@@ -1,0 +1,77 @@
+import path from 'node:path';
+import type { MixCommand } from '../command-line.ts';
+import { ensureProgram, NUTCRACKER } from '../debian-program.ts';
+import { proxyFile, REPOSITORY } from '../programs.ts';
+import { startNutcracker, startUndermoon } from '../proxy-target.ts';
+import { readVersion } from '../versions.ts';
+import { selectByName } from '../workloads.ts';
+import { computeRatio, formatMedian, GoalChecker } from './interleave.ts';
+import { checkRow, measureRow, sendAll } from './measure-row.ts';
+import { listFillCommands, MIX_ROWS, MIX_SHARDS } from './mix-rows.ts';
+import { type Subject, Testbed } from './testbed.ts';
+
+/** Runs `bench mix` and returns its exit code: 1 if a goal is missed. */
+export async function runMix(command: MixCommand): Promise<number> {
+  const selected = selectByName(MIX_ROWS, command.only);
+  const note = (text: string): void => void process.stderr.write(`${text}\n`);
+  const program = ensureProgram(NUTCRACKER, path.join(REPOSITORY, '.tools'), note);
+  await using testbed = new Testbed(command);
+  const cluster = await testbed.startUndermoonCluster(testbed.cores.rest);
+  const own = [
+    await startUpstream(testbed),
+    testbed.createSubject(cluster.standalonePort, cluster.proxyPids),
+  ];
+  const all = [...own, await startPeer(testbed, program)];
+  for (const subject of all) await sendAll(subject, listFillCommands());
+  note('upstream mode, standalone port, nutcracker');
+  const goals = new GoalChecker();
+  const rows: string[][] = [];
+  for (const row of selected) {
+    // nutcracker does not support transactions.
+    const subjects = row.part.command[0] === 'MULTI' ? own : all;
+    await checkRow(row, subjects);
+    const [upstream = [], standalone = [], nutcracker = []] = await measureRow(
+      row,
+      subjects,
+      command,
+    );
+    rows.push([
+      row.title,
+      ...[nutcracker, upstream, standalone].map(formatMedian),
+      goals.check(computeRatio(upstream, nutcracker), row.upstreamGoal),
+      row.upstreamGoal?.toFixed(2) ?? '',
+      goals.check(computeRatio(standalone, upstream), row.standaloneGoal),
+      row.standaloneGoal?.toFixed(2) ?? '',
+    ]);
+  }
+  const title = 'Proxy CPU time per request in µs, with four shards and 50 clients';
+  const costs = ['nutcracker', 'upstream mode', 'standalone port, all proxies'];
+  const head = [
+    'workload',
+    ...costs,
+    'upstream / nutcracker',
+    'goal',
+    'standalone / upstream',
+    'goal',
+  ];
+  testbed.print({ title, head, rows }, [`nutcracker ${readVersion(program, ['--version'])}`]);
+  return goals.exitCode;
+}
+
+async function startUpstream(testbed: Testbed): Promise<Subject> {
+  const nodes = await testbed.startValkeyCluster({ cores: testbed.cores.rest });
+  const redisPorts = nodes.map(({ port }) => port);
+  const plan = { program: proxyFile(REPOSITORY), cores: testbed.cores.proxy, redisPorts };
+  const proxy = testbed.track(await startUndermoon({ ...plan, isUpstream: true }));
+  return testbed.createSubject(proxy.port, [proxy.process.pid]);
+}
+
+async function startPeer(testbed: Testbed, program: string): Promise<Subject> {
+  const { cores } = testbed;
+  const redisPorts: number[] = [];
+  while (redisPorts.length < MIX_SHARDS)
+    redisPorts.push((await testbed.startServer(cores.rest)).port);
+  const plan = { program, cores: cores.proxy, redisPorts, isKetama: true };
+  const proxy = testbed.track(await startNutcracker(plan));
+  return testbed.createSubject(proxy.port, [proxy.process.pid]);
+}
