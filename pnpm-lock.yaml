@@ -211,9 +211,6 @@ importers:
       undici:
         specifier: 'catalog:'
         version: 7.30.2
-      zod:
-        specifier: 'catalog:'
-        version: 4.6.7
     devDependencies:
       '@undermoon/admin':
         specifier: workspace:*
@@ -248,6 +245,9 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit
+      zod:
+        specifier: 'catalog:'
+        version: 4.6.7
 
   apps/undermoon-broker:
     dependencies:
@@ -907,6 +907,12 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../testkit
+      bullmq:
+        specifier: 'catalog:'
+        version: 6.7.0(ioredis@6.0.0(supports-color@7.2.0))(redis@6.3.1(@opentelemetry/api@1.10.0))
+      ioredis:
+        specifier: 'catalog:'
+        version: 6.0.0(supports-color@7.2.0)
       tsx:
         specifier: 'catalog:'
         version: 4.23.15

@@ -1,5 +1,5 @@
 import type { JsonSchema } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { groupBy } from '@undermoon/runtime';
 import { BROKER_STATUS, type BrokerErrorCode } from './codes.ts';
 import { dryRunResponseSchema } from './contract/migrations.ts';

@@ -2,7 +2,7 @@ import { PROCESS_METRICS } from '@undermoon/runtime/node';
 import { checkMetricsReference } from '@undermoon/testkit';
 import { Registry } from 'prom-client';
 import { expect, test } from 'vitest';
-import { z } from 'zod';
+import * as z from 'zod';
 import { startBroker } from './http-fixture.ts';
 
 const metricSchema = z

@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import * as z from 'zod';
 import type { ParameterNames, ParameterValue } from '../contract/parameters.ts';
 import type { RouteContract } from '../contract/route.ts';
 import { encodePayload } from '../payloads/encode-payload.ts';

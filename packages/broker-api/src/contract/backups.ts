@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import * as z from 'zod';
 import { listOf, typed } from '../payloads/codecs.ts';
 import { clusterNameSchema, countSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';

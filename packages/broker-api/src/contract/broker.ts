@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import * as z from 'zod';
 import { brokerAddressSchema } from '../payloads/broker-address.ts';
 import { listOf } from '../payloads/codecs.ts';
 import { wireObject } from '../payloads/wire-object.ts';

@@ -1,5 +1,5 @@
 import { CLUSTER_CODEC, DURABILITIES, NODE_CODEC, type NodeMeta } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { entriesOf, fromJsonCodec, omitNull, orNull } from '../payloads/codecs.ts';
 import { clusterNameSchema, countSchema, forceSchema, pageSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';

@@ -1,5 +1,5 @@
 import { SYNC_REQUEST_CODEC } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { fromJsonCodec, listOf, orDefault, orNull } from '../payloads/codecs.ts';
 import {
   addressesSchema,

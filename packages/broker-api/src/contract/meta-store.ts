@@ -11,7 +11,7 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { z } from 'zod';
+import * as z from 'zod';
 import {
   convert,
   fromJsonCodec,

@@ -1,5 +1,5 @@
 import { parseEpoch, type Epoch } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { convert, orNull, reject, toJsonSchema } from '../payloads/codecs.ts';
 import {
   clusterNameSchema,

@@ -1,5 +1,5 @@
 import { PROXY_CODEC } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import {
   convert,
   fromJsonCodec,

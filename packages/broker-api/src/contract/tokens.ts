@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import * as z from 'zod';
 import { listOf, orNull, typed } from '../payloads/codecs.ts';
 import { clusterNameSchema, countSchema } from '../payloads/primitives.ts';
 import { wireObject, type RequestValue } from '../payloads/wire-object.ts';

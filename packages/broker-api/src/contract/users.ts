@@ -1,5 +1,5 @@
 import { USER_CODEC, USER_REQUEST_CODEC } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { fromJsonCodec, listOf } from '../payloads/codecs.ts';
 import { clusterNameSchema, countSchema, nodeAddressSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';

@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import * as z from 'zod';
 
 /** The syntax of broker addresses, for error messages. */
 export const BROKER_ADDRESS_FORMS = 'host:port or http[s]://host[:port][/path]';

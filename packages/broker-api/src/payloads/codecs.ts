@@ -1,7 +1,7 @@
 // Building blocks for schemas that both parse and encode. `.transform()` works in one direction only, so
 // `encodePayload` rejects it.
 import { isJsonObject, readJson, type JsonCodec, type JsonSchema } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { encodePayload } from './encode-payload.ts';
 
 /** Creates a schema whose value differs from its JSON form. `decode` receives what `json` has parsed. */

@@ -1,5 +1,5 @@
 import { isJsonObject } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { getOrCreate } from '@undermoon/runtime';
 
 type Encoder = (value: unknown) => unknown;

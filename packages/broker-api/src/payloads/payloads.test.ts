@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import { z } from 'zod';
+import * as z from 'zod';
 import { BROKER_STATUS, isBrokerErrorCode } from '../codes.ts';
 import { getMetaStoreVersion, metaStoreSchema, metaStoreToJson } from '../contract/meta-store.ts';
 import { dryRunResponseSchema } from '../contract/migrations.ts';

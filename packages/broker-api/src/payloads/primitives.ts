@@ -5,7 +5,7 @@ import {
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
 import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
-import { z } from 'zod';
+import * as z from 'zod';
 import { convert, fromValueParser, orDefault, orNull, pairOf, typed } from './codecs.ts';
 import { wireObject } from './wire-object.ts';
 

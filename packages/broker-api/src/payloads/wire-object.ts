@@ -1,5 +1,5 @@
 import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { convert } from './codecs.ts';
 
 type Fields = z.core.$ZodShape;

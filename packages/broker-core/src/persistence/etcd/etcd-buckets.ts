@@ -14,7 +14,7 @@ import {
   type TimelineEvent,
 } from '@undermoon/broker-api';
 import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
-import { z } from 'zod';
+import * as z from 'zod';
 import { emptyStore } from '../../core/state/model.ts';
 import { BrokerError } from '../../errors.ts';
 

@@ -3,7 +3,7 @@ import { createConnector } from '@undermoon/broker-api/client';
 import { type Clock, getErrorCode, sleep, type TlsOptions } from '@undermoon/runtime';
 import { systemClock, TlsContext } from '@undermoon/runtime/node';
 import { Agent, request } from 'undici';
-import { z } from 'zod';
+import * as z from 'zod';
 import { BrokerError, checkOptionNames } from '../../errors.ts';
 import {
   base64,

@@ -1,5 +1,5 @@
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
-import { z } from 'zod';
+import * as z from 'zod';
 import { parsePayloadText } from '@undermoon/broker-api';
 import { BrokerError } from '../../errors.ts';
 import type { EtcdClient } from './etcd-client.ts';

@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import * as z from 'zod';
 
 // The JSON encoding of the etcd v3 API: keys and values are base64, 64-bit integers are strings, and zero values
 // are omitted.
