@@ -1,4 +1,3 @@
-/// <reference types="node" />
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { cli } from '../../tsup.base.ts';
 
