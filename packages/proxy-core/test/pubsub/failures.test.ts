@@ -37,7 +37,8 @@ describe('three proxies', () => {
   let group: Proxies;
 
   beforeAll(async () => {
-    group = await startProxies(3);
+    // Each connection has its own reconnect delay, so a second one could still fail after a server is back.
+    group = await startProxies(3, { backendConnNum: 1, backendConnNumLarge: 1 });
   });
 
   afterAll(() => group.stop());
