@@ -248,7 +248,7 @@ export abstract class ClientReplies
   }
 
   /**
-   * Emits the replies that are due. A write costs more than routing ten commands, so the replies to one pipeline wait
+   * Emits the replies that are due. A write costs much more than routing a command, so the replies to one pipeline wait
    * briefly for each other, and go out together as they do from Redis.
    */
   #emit(order: ReplyOrder<BackendConnection>, settledCount: number): void {

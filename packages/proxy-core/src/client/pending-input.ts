@@ -50,8 +50,10 @@ export class PendingInput {
       const { block: full } = batch;
       batch.capacity = batch.length + end;
       batch.block = loop.arena.blocks.acquire(batch.capacity);
-      if (full !== null) batch.block.append(full.bytes, full.start, full.end);
-      if (full !== null) loop.arena.blocks.release(full);
+      if (full !== null) {
+        batch.block.append(full.bytes, full.start, full.end);
+        loop.arena.blocks.release(full);
+      }
     }
     batch.block?.append(bytes, 0, length);
     batch.length = end;

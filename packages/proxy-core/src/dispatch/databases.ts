@@ -114,8 +114,7 @@ function getScriptForDatabase(
 ): Buffer | null | 'waits' {
   const { session, context } = client;
   const [server] = context.servers;
-  if (session.keyPrefix === '' || scanner.argc < 3 || !isScript(id) || server === undefined)
-    return null;
+  if (scanner.argc < 3 || !isScript(id) || server === undefined) return null;
   const isKnown = session.acl === null && isScriptText(id);
   if (isKnown && isDeclaring(client, id, scanner, bytes, server)) return null;
   // A script with an invalid number of keys is rejected, and must not be cached.

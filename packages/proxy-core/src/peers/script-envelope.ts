@@ -21,7 +21,7 @@ import { parseRedirection, type Redirection } from '../routing/read-redirection.
 const MULTI = encodeCommand(['MULTI']);
 const EXEC = encodeCommand(['EXEC']);
 const ONE_ELEMENT = '*1\r\n';
-const EXECUTED = '+OK\r\n+QUEUED\r\n*1\r\n';
+const BEFORE_EXEC = '+OK\r\n+QUEUED\r\n';
 const EXECABORT_PREFIX = /^-EXECABORT Transaction discarded because of: /;
 
 /** Number of commands, and of replies, for a script in its envelope. */
@@ -112,11 +112,9 @@ class ScriptReplies implements ReplySink {
     const sink = context.redirects.getSink(this.#client, source);
     // An error is delivered on its own, so three replies at once mean that the script has run.
     const isWhole = completed === ENVELOPE_SIZE && this.#buffered === null;
-    if (
-      isWhole &&
-      startsWith(ONE_ELEMENT, bytes, start + EXECUTED.length - ONE_ELEMENT.length, end)
-    )
-      return sink.relay(source, bytes, start + EXECUTED.length, end, 1);
+    const execStart = start + BEFORE_EXEC.length;
+    if (isWhole && startsWith(ONE_ELEMENT, bytes, execStart, end))
+      return sink.relay(source, bytes, execStart + ONE_ELEMENT.length, end, 1);
     if (this.#buffered === null && source.isError) source.fences.rejectsMulti = true;
     this.#buffered ??= new BufferedReply(createReplyBudget(context));
     this.#buffered.add(bytes, start, end);

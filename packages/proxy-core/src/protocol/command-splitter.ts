@@ -1,4 +1,4 @@
-// Splits MGET, MSET, DEL and similar commands into parts, and merges the replies to those. Nothing is allocated per key.
+// Splits MGET, MSET, DEL and similar commands into parts, and merges the replies to those. No object is created per key.
 import { Buffer } from 'node:buffer';
 import type { CommandFrame, KeyPositions } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
