@@ -1,5 +1,5 @@
 import { encodeCommand } from '@undermoon/resp';
-import { freePorts, RawClient, startRedis } from '@undermoon/testkit';
+import { freePort, freePorts, RawClient, startRedis, until } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { setCluster, startFixture } from './fixture.ts';
@@ -51,7 +51,8 @@ test('leaves no active handles after closing', async () => {
     await proxy[stop]();
     await client.close();
   }
-  await expect.poll(count).toBeLessThanOrEqual(before);
+  // `expect.poll` has a timer of its own, which would be counted.
+  await until('all handles are closed', () => count() <= before, { timeoutMs: 30_000 });
   await redis.stop();
 });
 
@@ -79,7 +80,7 @@ async function connectAsap(port: number): Promise<RawClient> {
 }
 
 test('names the port in use or the invalid option in the error', async () => {
-  const first = createProxyServer({ address: '127.0.0.1:0' });
+  const first = createProxyServer({ address: `127.0.0.1:${await freePort()}` });
   await first.listen();
   const second = createProxyServer({ address: first.address });
   await expect(second.listen()).rejects.toThrow(

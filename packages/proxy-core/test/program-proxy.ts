@@ -5,6 +5,8 @@ import {
   type ProxyServerOptions,
 } from '../src/index.ts';
 
+/** Where the ephemeral port range starts on Linux. */
+const FIRST_EPHEMERAL_PORT = 32_768;
 const TLS_OPTIONS = new WeakMap<ProxyServer, ProxyServerOptions['tls']>();
 const ADMIN_PASSWORDS = new WeakMap<ProxyServer, string | null | undefined>();
 
@@ -13,6 +15,11 @@ const ADMIN_PASSWORDS = new WeakMap<ProxyServer, string | null | undefined>();
  * cover.
  */
 export function createProxyServer(options: ProxyServerOptions): ProxyServer {
+  // While a proxy restarts, the kernel can give its ephemeral port to any outgoing connection.
+  for (const address of [options.address, options.standaloneAddress, options.replicaAddress]) {
+    if (Number(address?.split(':').at(-1)) >= FIRST_EPHEMERAL_PORT)
+      throw new Error(`${address} is not reserved: start a proxy that is restarted on freePort()`);
+  }
   // The command refuses `password` without either a control password or this option.
   const allowUnauthenticatedControl =
     typeof options.password === 'string' &&

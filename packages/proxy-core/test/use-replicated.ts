@@ -1,5 +1,5 @@
 import type { RespValue } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { freePort, RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
@@ -41,7 +41,7 @@ export function useReplicated(defaults: ProxyServerOptions = {}): Replicated {
   const startProxy = async (options: ProxyServerOptions = {}): Promise<ProxyServer> => {
     const proxy = createProxyServer({
       ...RELAXED_TIMEOUTS,
-      address: '127.0.0.1:0',
+      address: `127.0.0.1:${await freePort()}`,
       replicationCheckIntervalMs: 50,
       ...defaults,
       ...options,

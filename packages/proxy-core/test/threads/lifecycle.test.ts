@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import net from 'node:net';
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { RawClient, startRedis, until } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, test } from 'vitest';
 import { createProxyServer } from '../program-proxy.ts';
@@ -150,7 +150,8 @@ test.each(['close', 'destroy'] as const)(
     for (const client of stop === 'close' ? clients : []) {
       expect(client.receivedBytes.toString().match(/\+OK/g)?.length).toBe(300);
     }
-    await expect.poll(count).toBeLessThanOrEqual(before);
+    // `expect.poll` has a timer of its own, which would be counted.
+    await until('all handles are closed', () => count() <= before, { timeoutMs: 30_000 });
     await expect
       .poll(() => readdirSync('/proc/self/fd').length)
       .toBeLessThanOrEqual(descriptors + 2);
