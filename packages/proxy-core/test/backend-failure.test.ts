@@ -2,7 +2,8 @@ import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis, startScriptedPeer } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
-import { setCluster, startFixture } from './fixture.ts';
+import { RELAXED_TIMEOUTS, setCluster, startFixture } from './fixture.ts';
+import { replyToStrings } from './standalone-fixture.ts';
 
 const SLEEP_SCRIPT =
   "local t=redis.call('TIME'); local e=t[1]*1000+t[2]/1000+tonumber(ARGV[1]); repeat t=redis.call('TIME') until t[1]*1000+t[2]/1000>e return 'woke'";
@@ -61,6 +62,47 @@ test('reports that a command for an unreachable server was not executed', async 
     { value: 'PONG' },
   ]);
   await client.close();
+  proxy.destroy();
+});
+
+test('uses another connection to a restarted server while one waits to reconnect', async () => {
+  const options = { backendConnNum: 2, backendWaitMs: 0, backendRetryDelayMs: 60_000 };
+  const fixture = await startFixture(['0-16383'], options);
+  await fixture.redis[0]?.kill();
+  await using first = await fixture.connect();
+  expect(await first.command('INCR', 'a')).toMatchObject({ type: 'error' });
+  await fixture.redis[0]?.restart();
+  await using second = await fixture.connect();
+  expect(await second.command('INCR', 'a')).toMatchObject({ value: 1 });
+  expect(await first.command('INCR', 'a')).toMatchObject({ value: 2 });
+  await fixture.stop();
+});
+
+test('resends the part of a split MGET whose reply is truncated', async () => {
+  await using redis = await startRedis();
+  await using peer = await startScriptedPeer({
+    connections: [
+      [{ expect: ['MGET', 'a'], reply: '*1\r\n$5\r\nva', connection: 'end' }],
+      [{ expect: ['MGET', 'a'], reply: '*1\r\n$5\r\nvalue\r\n' }],
+    ],
+  });
+  const proxy = createProxyServer({
+    ...RELAXED_TIMEOUTS,
+    address: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
+  });
+  await proxy.listen();
+  await setCluster(
+    proxy,
+    [
+      [redis.address, '0-8191'],
+      [peer.address, '8192-16383'],
+    ],
+    { roles: false },
+  );
+  await using client = await RawClient.connect(proxy.standaloneAddress ?? '');
+  await client.command('SET', 'b', 'other');
+  expect(replyToStrings(await client.command('MGET', 'a', 'b'))).toEqual(['value', 'other']);
   proxy.destroy();
 });
 

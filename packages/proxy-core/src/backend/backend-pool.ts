@@ -68,11 +68,16 @@ export class BackendGroup {
 
   // Cold path: only while a large reply is arriving or the server is unresponsive.
   /**
-   * Returns the index of an uncongested connection, or else of one that no slow client has paused. Falls back to
-   * `index`.
+   * Returns the index of a connection that is established, uncongested or at least not paused by a slow client, for
+   * when that with `index` is not. Falls back to `index`.
    */
-  findUncongestedIndex(protocol: 2 | 3, index: number): number {
+  findBetterIndex(protocol: 2 | 3, index: number): number {
     const connections = protocol === 2 ? this.#resp2 : this.#resp3;
+    if (connections[index]?.hasFailedToConnect === true) {
+      // Connections retry independently, so another one may have found that the server is back.
+      const ready = connections.findIndex((connection) => connection?.state === 'ready');
+      return ready < 0 ? index : ready;
+    }
     const free = connections.findIndex((connection) => connection?.reader.isCongested !== true);
     if (free >= 0) return free;
     const flowing = connections.findIndex((connection) => connection?.reader.isStopped !== true);

@@ -1,8 +1,11 @@
-import { omitEchoedArguments } from '@undermoon/resp';
+import { encodeCommand, omitEchoedArguments } from '@undermoon/resp';
 import type { BackendConnection } from './backend-connection.ts';
 import { type BackendCredentials, logHandshakeFailure } from './backend-handshake.ts';
 import { sendOnce } from './reply-text.ts';
 
+const HELLO = encodeCommand(['HELLO']);
+/** The scripts of restricted users repeat the same logins. */
+const encodedLogins = new WeakMap<object, BackendCredentials & { readonly command: Buffer }>();
 /** One renewal at a time, or expired passwords would pile up behind a blocked command. */
 const renewing = new WeakSet<BackendConnection>();
 
@@ -12,13 +15,21 @@ const renewing = new WeakSet<BackendConnection>();
  */
 export function logIn(
   connection: BackendConnection,
-  username: string,
-  password: string,
+  login: BackendCredentials,
   callback: (reply: string | null) => void,
 ): boolean {
-  const isSent = sendOnce(connection, ['AUTH', username, password], callback);
-  sendOnce(connection, ['HELLO'], () => undefined);
+  const isSent = sendOnce(connection, encodeLogin(login), callback);
+  sendOnce(connection, HELLO);
   return isSent;
+}
+
+function encodeLogin(login: BackendCredentials): Buffer {
+  const { username, password } = login;
+  const cached = encodedLogins.get(login);
+  if (cached?.password === password && cached.username === username) return cached.command;
+  const command = encodeCommand(['AUTH', username ?? 'default', password]);
+  encodedLogins.set(login, { username, password, command });
+  return command;
 }
 
 /**
@@ -28,7 +39,7 @@ export function logIn(
 export function renewLogin(connection: BackendConnection, login: BackendCredentials): void {
   if (renewing.has(connection)) return;
   const { username, password } = login;
-  const isSent = logIn(connection, username ?? 'default', password, (reply) => {
+  const isSent = logIn(connection, login, (reply) => {
     renewing.delete(connection);
     if (reply === null) return;
     if (username !== login.username || password !== login.password) renewLogin(connection, login);

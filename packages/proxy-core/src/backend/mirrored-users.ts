@@ -1,6 +1,7 @@
 // A script has the permissions of its connection's user. So a restricted user is mirrored on the server, and each of
 // its scripts is sent between an AUTH as the mirror and an AUTH back. That happens on the client's usual connection, so
-// command order, WATCH, key tracking, permits and durability need nothing special.
+// command order, WATCH, key tracking, permits and durability need nothing special. Consecutive scripts of one mirror in
+// a batch share the two logins.
 //
 // A mirror is created ahead of the first script on each socket that uses it. A restart, a failover or a new
 // replica therefore needs no reconciliation. If AUTH fails anyway, the script refuses to run (`confined-script.ts`).
@@ -19,7 +20,9 @@ import { buildMirrorRules, type MirrorScope, restrictToTenant } from '../lua/con
 import type { BackendConnection } from './backend-connection.ts';
 import { sendOnce, sendTextCommand } from './reply-text.ts';
 import { decodeValue } from '../protocol/decode-value.ts';
+import type { BackendCredentials } from './backend-handshake.ts';
 import { logIn } from './log-in.ts';
+import type { MirrorLogin } from './mirror-session.ts';
 
 /** Deleting a user closes its connections, so an outdated mirror is kept until the scripts in flight have run. */
 const CLEANUP_DELAY_MS = 1000;
@@ -33,12 +36,15 @@ const MIRRORS_MAX = 1000;
 const LIFETIME_MS = 10 * 60_000;
 /** Another proxy's mirror of this age was left behind. The margin allows for clocks that differ. */
 const ABANDONED_MS = 60 * 60_000;
+const NO_LOGIN: BackendCredentials = { username: null, password: '' };
 const NEWER_COMMANDS = [...NEWER_KEY_COMMANDS, 'msetex'];
 
 /** The user on the servers for one version of a user's permissions in one database. */
 interface Mirror extends MirrorScope {
   readonly name: string;
-  readonly password: string;
+  readonly credentials: BackendCredentials;
+  /** The ACL user whose rules it has. */
+  readonly userName: string;
   /** On the monotonic clock. */
   readonly createdMs: number;
   readonly user: UserDefinition;
@@ -114,7 +120,7 @@ export class MirroredUsers {
       return outcome;
     }
     const mirror = connection.options.kind.confinesScripts ? null : this.#find(tag);
-    if (mirror === null || connection.mirrors.has(mirror)) return null;
+    if (mirror === null || connection.mirrors.confirmed.has(mirror)) return null;
     const resume = (reply: string | null): void => {
       this.#outcomes.set(client, toOutcome(reply));
       client.unpark();
@@ -152,25 +158,36 @@ export class MirroredUsers {
   ): T {
     const mirror = tag === null || connection.options.kind.confinesScripts ? null : this.#find(tag);
     if (mirror === null) return send();
+    const session = connection.mirrors;
+    if (isTransaction || session.login?.mirror !== mirror) session.leave();
+    const login = session.login ?? this.#logIn(connection, mirror, isTransaction);
+    session.login = null;
+    try {
+      return send();
+    } finally {
+      // Commands that wait for a connection can fail or be rerouted one by one, so they do not share a login.
+      if (connection.state === 'ready') session.login = login;
+      else login?.leave();
+    }
+  }
+
+  /** Returns `null` if the connection accepts no commands. */
+  #logIn(connection: BackendConnection, mirror: Mirror, createsAgain: boolean): MirrorLogin | null {
     let isOlder = false;
-    if (isTransaction || !connection.mirrors.has(mirror)) {
+    if (createsAgain || !connection.mirrors.confirmed.has(mirror)) {
       this.#create(connection, mirror, mirror.rules, (reply) => (isOlder = isUnknownName(reply)));
     }
     let isMirror = false;
-    logIn(connection, mirror.name, mirror.password, (reply) => {
+    const isSent = logIn(connection, mirror.credentials, (reply) => {
       isMirror = reply === '+OK';
-      if (isMirror) connection.mirrors.add(mirror);
+      if (isMirror) connection.mirrors.confirmed.add(mirror);
       else if (reply !== null) {
         // No connection has confirmed the copy, so the next script creates the mirror again.
         if (this.#mirrors.get(mirror.tag) === mirror) this.#mirrors.set(mirror.tag, { ...mirror });
         if (isOlder) this.#createForOlder(connection, mirror, () => undefined);
       }
     });
-    try {
-      return send();
-    } finally {
-      logInAgain(connection, () => isMirror);
-    }
+    return isSent ? { mirror, leave: () => logInAgain(connection, () => isMirror) } : null;
   }
 
   /**
@@ -220,14 +237,15 @@ export class MirroredUsers {
 
   /** Returns the mirror with the current permissions of a tag's user, or `null` if there is no such user. */
   #find(tag: string): Mirror | null {
+    const { users } = this.#options;
     const existing = this.#mirrors.get(tag);
     const isCurrent = (existing?.newerCount ?? this.#newer.size) === this.#newer.size;
-    if (isCurrent && existing?.isGranted === true) return existing;
+    if (isCurrent && existing !== undefined) {
+      if (existing.isGranted || existing.acl === users.get(existing.userName)?.acl) return existing;
+    }
     const parsed = parseUserTag(tag);
     const granted = parsed?.rules ?? null;
-    const acl =
-      granted === null ? this.#options.users.get(parsed?.name ?? '')?.acl : compileRules(granted);
-    if (isCurrent && existing !== undefined && existing.acl === acl) return existing;
+    const acl = granted === null ? users.get(parsed?.name ?? '')?.acl : compileRules(granted);
     this.#mirrors.delete(tag);
     const definition = acl === undefined ? null : parseDefinition(acl.definition);
     if (parsed === null || acl === undefined || definition?.ok !== true) return null;
@@ -240,15 +258,17 @@ export class MirroredUsers {
         : restrictToTenant(definition.value, [...this.#newer.values()]);
     const newerCount = tenant === null ? null : this.#newer.size;
     const rules = buildMirrorRules(user, scope);
+    const name = this.#createName(parsed.name);
     // A change of passwords keeps the mirror.
     const mirror =
       existing?.rules.join(' ') === rules.join(' ')
         ? Object.assign(existing, { acl, newerCount })
         : {
             ...scope,
-            name: this.#createName(parsed.name),
+            name,
+            userName: parsed.name,
             createdMs: this.#options.clock.monotonicMs(),
-            password: randomBytes(16).toString('hex'),
+            credentials: { username: name, password: randomBytes(16).toString('hex') },
             user,
             isGranted: granted !== null,
             rules,
@@ -265,10 +285,10 @@ export class MirroredUsers {
     rules: readonly string[],
     callback: (reply: string | null) => void,
   ): boolean {
-    const login = ['reset', 'on', `#${hashPassword(mirror.password)}`];
+    const login = ['reset', 'on', `#${hashPassword(mirror.credentials.password)}`];
     return sendOnce(connection, ['ACL', 'SETUSER', mirror.name, ...login, ...rules], (reply) => {
-      if (reply === '+OK' && !connection.mirrors.has(mirror)) {
-        connection.mirrors.add(mirror);
+      if (reply === '+OK' && !connection.mirrors.confirmed.has(mirror)) {
+        connection.mirrors.confirmed.add(mirror);
         this.#needsCleanup = true;
       }
       callback(reply);
@@ -359,10 +379,11 @@ function toOutcome(reply: string | null): Outcome {
 /** Switches back to the proxy's own user. The connection is closed if it would remain logged in as a mirror. */
 function logInAgain(connection: BackendConnection, isMirror: () => boolean): void {
   const { address, logger, logins } = connection.options;
-  const [login] = logins();
-  logIn(connection, login?.username ?? 'default', login?.password ?? '', (reply) => {
+  const abort = (): void => queueMicrotask(() => connection.abort('lost'));
+  const isSent = logIn(connection, logins()[0] ?? NO_LOGIN, (reply) => {
     if (reply === null || reply === '+OK' || !isMirror()) return;
     logger.warn({ address, reason: reply }, 'failed to log in to the server again after a script');
-    queueMicrotask(() => connection.abort('lost'));
+    abort();
   });
+  if (!isSent) abort();
 }

@@ -11,6 +11,8 @@ export interface ReplyReceiver<Source> {
   readonly isInternal?: boolean;
   /** Discards a partially received reply after the connection was lost. */
   discardPartialReply?(): void;
+  /** Like `discardPartialReply`, for a receiver that buffers only some replies. Returns `false` if it is too late. */
+  tryDiscardPartialReply?(source: Source): boolean;
   /** `bytes[start, end)` completes `completed` replies and may end with the beginning of the next. */
   onReplyBytes(source: Source, bytes: Buffer, start: number, end: number, completed: number): void;
 }
@@ -39,9 +41,10 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
    * Returns `true` if a client has received a partial reply. Receivers that buffer complete replies have not forwarded
    * anything and discard the partial one.
    */
-  abandonPartialReply(): boolean {
+  abandonPartialReply(source: Source): boolean {
     const receiver = this.queue.headSink();
-    if (!this.isCut || receiver?.discardPartialReply === undefined) return this.isCut;
+    if (!this.isCut || receiver?.tryDiscardPartialReply?.(source) === true) return false;
+    if (receiver?.discardPartialReply === undefined) return true;
     receiver.discardPartialReply();
     return false;
   }

@@ -69,22 +69,30 @@ const NEVER_RESENT: CommandOwner<BackendConnection, ReplySink> = {
   },
 };
 
+const IGNORED: ReplySink = {
+  owner: NEVER_RESENT,
+  isInternal: true,
+  onReplyBytes: ignore,
+  onReplyLoss: ignore,
+};
+
 /**
  * Sends a command that is meaningful only on the current socket.
+ * @param args The arguments, or the encoded command.
  * @returns `false`, without calling `callback`, if the server is unreachable.
  */
 export function sendOnce(
   connection: BackendConnection,
-  args: readonly string[],
-  callback: (reply: string | null) => void,
+  args: readonly string[] | Buffer,
+  callback?: (reply: string | null) => void,
 ): boolean {
-  const command = encodeCommand(args);
-  const sink = new ReplyText(callback, true, NEVER_RESENT);
+  const command = args instanceof Uint8Array ? args : encodeCommand(args);
+  const sink = callback === undefined ? IGNORED : new ReplyText(callback, true, NEVER_RESENT);
   return connection.request(sink, 1, false, command, 0, command.length);
 }
 
 /** Lets the next command on this connection use a slot that its Redis Cluster node is importing. */
 export function sendAsking(connection: BackendConnection): void {
   // Resent on its own, it would apply to the command of another client.
-  sendOnce(connection, ['ASKING'], ignore);
+  sendOnce(connection, ['ASKING']);
 }

@@ -108,8 +108,8 @@ export abstract class ClientReplies
     if (this.#pendingReplies > 0) return group.connection(protocol, this.#connectionIndex);
     this.#connectionIndex = lane % this.context.sharedConnectionCount;
     const preferred = group.connection(protocol, this.#connectionIndex);
-    if (!preferred.reader.isCongested) return preferred;
-    this.#connectionIndex = group.findUncongestedIndex(protocol, this.#connectionIndex);
+    if (!preferred.reader.isCongested && !preferred.hasFailedToConnect) return preferred;
+    this.#connectionIndex = group.findBetterIndex(protocol, this.#connectionIndex);
     return group.connection(protocol, this.#connectionIndex);
   }
 
@@ -275,6 +275,10 @@ export abstract class ClientReplies
     const { output } = this.context.loop;
     if (isStable && end - start > SLAB_BYTES) output.appendShared(this, bytes.subarray(start, end));
     else output.append(this, bytes, start, end);
+  }
+
+  tryDiscardPartialReply(source: BackendConnection): boolean {
+    return this.#order?.discardPartialPart(source) === true;
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {

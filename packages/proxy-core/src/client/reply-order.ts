@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { scanReply } from '@undermoon/resp';
 import { Block, type BlockPool } from '../protocol/block-pool.ts';
 import type { ReplyMerger } from '../protocol/command-splitter.ts';
 
@@ -200,6 +201,23 @@ export class ReplyOrder<Source> {
     if (split === null) return false;
     split.merger!.error ??= error;
     for (let part = split.next; part?.split === split; part = part.next) this.#drain(part, null);
+    return true;
+  }
+
+  // Cold path: only after a lost connection.
+  /** If the incomplete reply from `source` belongs to a split command, drops its bytes and returns `true`. */
+  discardPartialPart(source: Source): boolean {
+    const part = this.#findChain(source)?.open ?? null;
+    if (part === null || part.split === null) return false;
+    const chunks: Buffer[] = [];
+    for (let block = part.firstBlock; block !== null; block = block.next)
+      chunks.push(block.bytes.subarray(block.start, block.end));
+    const bytes = Buffer.concat(chunks);
+    let completeEnd = 0;
+    for (let pos = 0; pos >= 0; pos = scanReply(bytes, pos, bytes.length)) completeEnd = pos;
+    this.#drain(part, null);
+    this.#store(part, this.#pool.copy(bytes, 0, completeEnd));
+    part.isCut = false;
     return true;
   }
 

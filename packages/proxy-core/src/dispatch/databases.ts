@@ -11,24 +11,24 @@ import {
   locateKeys,
   formatUnsupportedError,
   resolveCommand,
-  readLowerCaseArg,
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { isForOneDatabase, usesDatabaseScript } from '../commands/fan-out/server-commands.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { findScriptSource } from '../commands/scripts/script-source.ts';
-import { hashScript } from '../commands/scripts/script-lookup.ts';
+import { encodeWrappedCall, wrapSource } from '../commands/scripts/wrap-call.ts';
 import { hasOnlyPlainKeys, prefixCommand, prefixKeys } from './prefix-command.ts';
-import { isDatabase } from '../protocol/key-namespace.ts';
+import { encodeNamespaceArgument, isDatabase } from '../protocol/key-namespace.ts';
 import {
   locateKeysInReply,
   stripExecReplyPrefix,
   stripReplyPrefix,
 } from '../protocol/namespaced-reply.ts';
-import { buildNamespacedScript } from '../lua/namespaced-script.ts';
+import { buildNamespacedScript, NAMESPACE_WRAPPER } from '../lua/namespaced-script.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { seesInternalKeys } from '../request/internal-keys.ts';
 import type { Span } from '../request/client.ts';
+import { readScriptName } from '../lua/script-name.ts';
 import type { Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 
@@ -58,23 +58,24 @@ export function rewriteForNamespace(
   const { session, context } = client;
   const { bytes } = span;
   if (id < 0 || (session.keyPrefix === '' && id !== COMMAND_ID.COPY)) return span;
-  const script = getScriptForDatabase(client, id, scanner, bytes);
-  if (script === 'waits') return null;
+  const source = findSourceToWrap(client, id, scanner, bytes);
+  if (source === 'waits') return null;
   const { keys, options } = context;
-  if (script === null && hasOnlyPlainKeys(id)) {
-    if (locateKeys(id, bytes, scanner, keys) <= 0) return span;
-    const block = prefixKeys(
-      span,
-      scanner,
-      keys,
-      session.keyPrefixBytes,
-      context.loop.arena.blocks,
-    );
-    // If the prefix takes a key over the size limit, this leaves `argc` at 0 and the command is rejected.
-    scanner.scan(block.bytes, block.start, block.end);
-    return block;
+  if (hasOnlyPlainKeys(id)) {
+    if (locateKeys(id, bytes, scanner, keys) <= 0 && source === null) return span;
+    const { blocks } = context.loop.arena;
+    const block = prefixKeys(span, scanner, keys, session.keyPrefixBytes, blocks);
+    // If the result is over a size limit, this leaves `argc` at 0 and the command is rejected.
+    if (scanner.scan(block.bytes, block.start, block.end) < 0 || source === null) return block;
+    const call = { scanner, span: block, id };
+    const script = wrapSource(client, call, NAMESPACE_WRAPPER, source);
+    const argument = encodeNamespaceArgument(session.keyPrefix, session.tenant);
+    const wrapped = encodeWrappedCall(client, call, script, argument);
+    blocks.release(block);
+    scanner.scan(wrapped.bytes, wrapped.start, wrapped.end);
+    return wrapped;
   }
-  const namespace = { prefix: session.keyPrefix, tenant: session.tenant, options, keys, script };
+  const namespace = { prefix: session.keyPrefix, tenant: session.tenant, options, keys };
   const command =
     toQueuedScript(client, id, scanner, bytes) ?? prefixCommand(id, bytes, scanner, namespace);
   if (command === null) return span;
@@ -103,10 +104,10 @@ function toQueuedScript(
 }
 
 /**
- * Returns the script body to run in the client's database, `null` if the command needs no replacement script, or
- * 'waits' if the client was parked while the body is looked up.
+ * Returns the source of a script that needs the namespace wrapper, `null` for any other command, or
+ * 'waits' if the client was parked while the source is looked up.
  */
-function getScriptForDatabase(
+function findSourceToWrap(
   client: Client,
   id: number,
   scanner: RequestScanner,
@@ -123,7 +124,7 @@ function getScriptForDatabase(
   if (source === 'waits') return source;
   // The wrapper of a restricted user's script hides that it uses only its declared keys.
   const isPlain = session.acl === null && isDeclaring(client, id, scanner, bytes, server);
-  return isPlain ? null : buildNamespacedScript(source);
+  return isPlain ? null : source;
 }
 
 /** Checks whether a script whose source has been looked up is known to use only its declared keys. */
@@ -137,9 +138,9 @@ function isDeclaring(
   const { functions, scripts } = client.context;
   const [start = 0, end = 0] = [scanner.argStart[1], scanner.argEnd[1]];
   if (isScriptText(id)) return scripts.usesOnlyDeclaredKeys(bytes, start, end);
-  const name = readLowerCaseArg(bytes, scanner, 1);
+  const name = readScriptName(bytes, scanner);
   if (isFunctionCall(id)) return functions.isDeclaring(client, server, name);
-  return scripts.getGuardedDigest(name, hashScript) === '';
+  return scripts.getGuardedDigest(name) === '';
 }
 
 /**

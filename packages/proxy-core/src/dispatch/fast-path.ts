@@ -221,7 +221,8 @@ function execute(
   const sent = hasNamespace(client) ? rewriteForNamespace(client, scanner, span, id) : span;
   if (sent === null) return false;
   // Only prefixing leaves the name of a command unchanged.
-  const sentId = sent === span || sent instanceof Block ? id : resolveCommand(sent.bytes, scanner);
+  const hasSameName = sent === span || (sent instanceof Block && !isScript(id));
+  const sentId = hasSameName ? id : resolveCommand(sent.bytes, scanner);
   const isDone =
     forwardKeyCommand(client, scanner, sent, sentId) ||
     handleSlowPath(client, scanner, sent) !== 'parked';

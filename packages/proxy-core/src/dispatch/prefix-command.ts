@@ -5,7 +5,6 @@ import {
   COMMAND_FAMILY,
   COMMAND_ID,
   type CommandFrame,
-  commandName,
   FAMILY,
   integerArgument,
   isArityOk,
@@ -15,12 +14,7 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
-import {
-  type DatabaseOptions,
-  encodeNamespaceArgument,
-  isDatabase,
-  getKeyPrefix,
-} from '../protocol/key-namespace.ts';
+import { type DatabaseOptions, isDatabase, getKeyPrefix } from '../protocol/key-namespace.ts';
 import { type DiscoveredCommand, findDiscoveredKeys } from '../protocol/discovered-command.ts';
 import { type Block, type BlockPool, LINE_BYTES_MAX } from '../protocol/block-pool.ts';
 import type { Span } from '../request/client.ts';
@@ -32,11 +26,6 @@ interface Namespace {
   readonly tenant: Tenant | null;
   readonly options: DatabaseOptions;
   readonly keys: KeyPositions;
-  /**
-   * A script to run instead of the command's own, with the namespace as its last argument, or `null` to keep the
-   * original.
-   */
-  readonly script: Buffer | null;
 }
 
 const BULK_MARKER = 0x24;
@@ -77,7 +66,7 @@ export function prefixCommand(
   frame: CommandFrame,
   namespace: Namespace,
 ): Buffer | null {
-  const { prefix, tenant, options, keys, script } = namespace;
+  const { prefix, tenant, options, keys } = namespace;
   if (tenant !== null && COMMAND_FAMILY[id] === FAMILY.CHANNELS) {
     return prefixChannels(id, getArgViews(frame, bytes), tenant);
   }
@@ -86,7 +75,7 @@ export function prefixCommand(
   const isPattern = id === COMMAND_ID.KEYS && isArityOk(id, frame.argc);
   if (!isPattern && COMMAND_FAMILY[id] !== FAMILY.KEYS) return null;
   const keyCount = isPattern ? 1 : locateKeys(id, bytes, frame, keys);
-  if (keyCount < 0 || (keyCount === 0 && script === null)) return null;
+  if (keyCount <= 0) return null;
   const indexes = isPattern ? [1] : [...keys.indexes.subarray(0, keyCount)];
   const args = getArgViews(frame, bytes);
   if (id === COMMAND_ID.COPY)
@@ -97,10 +86,7 @@ export function prefixCommand(
     for (const index of patterns) if (args[index]?.includes('*') === true) indexes.push(index);
   }
   for (const index of indexes) args[index] = withPrefix(prefix, args[index]);
-  if (script === null) return encodeCommand(args);
-  const isReading = commandName(id).endsWith('_ro');
-  const last = encodeNamespaceArgument(prefix, tenant);
-  return encodeCommand([isReading ? 'EVAL_RO' : 'EVAL', script, ...args.slice(2), last]);
+  return encodeCommand(args);
 }
 
 /**

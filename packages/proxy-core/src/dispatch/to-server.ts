@@ -33,7 +33,7 @@ import {
 } from '../forwarding/compressed-values.ts';
 import { checkSubscriberMode } from '../commands/pubsub/pubsub-commands.ts';
 import { needsMaster } from '../forwarding/readonly-mode.ts';
-import { guardScript } from '../commands/scripts/guarded-call.ts';
+import { guardScript, releaseGuarded } from '../commands/scripts/guarded-call.ts';
 import { isConfined, isScriptReady } from '../commands/scripts/script-calls.ts';
 import {
   isForShard,
@@ -175,6 +175,7 @@ function send(
   else if (isScript(id) && needsOrderChecks(context.table)) {
     forwardScript(client, getScriptConnection(client, context.groups[target]!), sent);
   } else forwardOne(client, sent, target);
+  releaseGuarded(client, call, sent);
   return 'done';
 }
 

@@ -9,7 +9,7 @@ import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { MIRROR_PREFIX } from '../protocol/script-user.ts';
-import { buildSandbox, prependCode, skipCode } from './script-sandbox.ts';
+import { buildSandbox, skipCode } from './script-sandbox.ts';
 
 const NOT_MIRRORED =
   "TRYAGAIN the script did not run because the server does not have its user's rules yet";
@@ -22,7 +22,10 @@ const OTHER_DATABASE = 'ERR a script of this user cannot use the DB option of CO
 const NOT_READABLE =
   'NOPERM this user has no permissions to read and write the key, which a comparison needs';
 
-/** Every selector has this command, to test for full access to a key. Neither scripts nor the proxy run it as a mirror. */
+/**
+ * Every selector has this command, to test for full access to a key. The gate demands the same access for a client's own
+ * EVALSHA, so that runs as the mirror without being in `REQUIRED`.
+ */
 const READ_WRITE_PROBE = 'evalsha';
 
 /** A mirror may also MOVE its key with this suffix if its user may read all keys. */
@@ -35,7 +38,8 @@ const DENIED = ['-@admin', '-select', '-swapdb', '-move', '-migrate'];
  * What the proxy sends as the mirror. The gate has already checked the client's own command and keys. Scripts can call
  * none of these but COMMAND GETKEYS, which the slot guard needs.
  */
-const REQUIRED = '(~* resetchannels +eval +eval_ro +multi +exec +asking +command|getkeys)';
+const REQUIRED =
+  '(~* resetchannels +eval +eval_ro +evalsha_ro +multi +exec +asking +command|getkeys)';
 
 /**
  * All scripts share one interpreter, so these would let a script change how those of other users run. A script that
@@ -53,6 +57,8 @@ const PRIVATE_GLOBALS = {
 };
 
 /**
+ * The wrapper for the scripts of restricted users. It expects the user tag as the first argument.
+ *
  * A mirror is recognized by its permission to MOVE a single key, which is named after the user tag. Any other mirror
  * may not move that key, and the proxy's own user, if it may, may also move similar keys.
  *
@@ -64,7 +70,7 @@ const PRIVATE_GLOBALS = {
  * - COPY can write to another database of the server, which may belong to another application.
  * - A module command without keys, such as FT.SEARCH, can read any key.
  */
-const CONFINEMENT = buildSandbox(
+export const CONFINEMENT: Buffer = buildSandbox(
   `
 local tagKey, mayRun, try = '${RESERVED_KEY_PREFIX}' .. (table.remove(ARGV, 1) or ''), base.acl_check_cmd, base.pcall
 if not (mayRun and mayRun('move', tagKey, 1) and not mayRun('move', tagKey .. '0', 1)) then
@@ -121,12 +127,7 @@ return function(...) return run(true, ...) end, function(...) return run(false, 
   PRIVATE_GLOBALS,
 );
 
-/** Wraps a script of a restricted user. The result expects the user tag as its first argument. */
-export function buildConfinedScript(body: Buffer): Buffer {
-  return prependCode(CONFINEMENT, body);
-}
-
-/** Returns the code that follows the wrapper of `buildConfinedScript`, or `null` if the script does not start with it. */
+/** Returns the code that follows `CONFINEMENT`, or `null` if the script does not start with it. */
 export function skipConfinement(body: Buffer): Buffer | null {
   return skipCode(CONFINEMENT, body);
 }

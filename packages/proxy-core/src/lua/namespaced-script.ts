@@ -136,7 +136,7 @@ end`;
  * hidden from the script, has the prefixes (`encodeNamespaceArgument`). The script sees and uses names without them.
  * What keeps a tenant's script within its namespace is not this code but its mirrored user.
  */
-const NAMESPACE_WRAPPER: Buffer = buildSandbox(`
+export const NAMESPACE_WRAPPER: Buffer = buildSandbox(`
 local prefix = ARGV[#ARGV]
 ARGV[#ARGV] = nil
 local tenant, channelPrefix = string.match(prefix, '^${NAMESPACE_PREFIX} (%S+) (%S+)$')

@@ -1,8 +1,13 @@
 import type { Buffer } from 'node:buffer';
-import { buildGuardedScript, usesDeclaredKeysOnly } from './script-guard.ts';
+import { createHash } from 'node:crypto';
+import { selectGuard, usesDeclaredKeysOnly } from './script-guard.ts';
+import { prependCode } from './script-sandbox.ts';
 
 /** Scripts longer than this are not remembered in `SeenScripts`. */
 const SEEN_BYTES_MAX = 65_536;
+
+/** The largest share of the cache for a wrapped script, so that its versions do not evict each other. */
+const WRAPPED_SHARE_MAX = 1 / 16;
 
 /** A server into which scripts are loaded. */
 export interface ScriptHost {
@@ -37,6 +42,8 @@ export class ScriptCache {
   readonly #declaring = new SeenScripts();
   /** Maps a digest to the digest of the guarded script, or to '' if the script needs no guard. */
   readonly #guarded = new Map<string, string>();
+  /** Maps a digest to the digests of the script with each wrapper, including its guard. */
+  readonly #wrapped = new Map<string, Map<Buffer, string>>();
 
   /** @param guardsAll Treats every script as one that may access undeclared keys. */
   constructor(limits: ScriptCacheLimits, guardsAll = false) {
@@ -98,17 +105,49 @@ export class ScriptCache {
    * Builds and caches the guarded version of a script.
    * @returns Its digest, '' if the script needs no guard, or `null` if the script is not cached.
    */
-  getGuardedDigest(digest: string, computeDigest: (body: Buffer) => string): string | null {
+  getGuardedDigest(digest: string): string | null {
     const cached = this.#guarded.get(digest);
     if (cached === '' || (cached !== undefined && this.has(cached))) return cached;
     const body = this.getBody(digest);
     if (body === null) return null;
-    const text = this.needsGuard(body) ? buildGuardedScript(body) : null;
-    const guarded = text === null ? '' : computeDigest(text);
-    if (text !== null) this.add(guarded, text);
+    const guarded = this.needsGuard(body) ? this.#wrap(digest, selectGuard(body), body) : '';
     if (this.#guarded.size >= this.#limits.digestsMax) this.#guarded.clear();
     this.#guarded.set(digest, guarded);
     return guarded;
+  }
+
+  /**
+   * Builds and caches a script with `wrapper` in front of it.
+   * @returns Its digest, or `null` if the script is not cached, or is too large to be cached in all its versions.
+   */
+  getWrappedDigest(digest: string, wrapper: Buffer): string | null {
+    const cached = this.#wrapped.get(digest)?.get(wrapper);
+    if (cached !== undefined && this.has(cached)) return cached;
+    const body = this.getBody(digest);
+    if (body === null || body.length + wrapper.length > this.#limits.bytesMax * WRAPPED_SHARE_MAX)
+      return null;
+    return this.#wrap(digest, wrapper, body);
+  }
+
+  #wrap(digest: string, wrapper: Buffer, body: Buffer): string {
+    const text = prependCode(wrapper, body);
+    const wrapped = hashScript(text);
+    this.add(wrapped, text);
+    if (this.#wrapped.size >= this.#limits.digestsMax) {
+      this.#wrapped.clear();
+      this.#guarded.clear();
+    }
+    const versions = this.#wrapped.get(digest) ?? new Map<Buffer, string>();
+    this.#wrapped.set(digest, versions.set(wrapper, wrapped));
+    return wrapped;
+  }
+
+  /** Has the wrapped versions of a script loaded again, in case SCRIPT FLUSH was run directly on the server. */
+  expireWrapped(host: ScriptHost, digest: string): void {
+    for (const wrapped of this.#wrapped.get(digest)?.values() ?? []) {
+      host.scripts.delete(wrapped);
+      this.expireWrapped(host, wrapped);
+    }
   }
 
   /** Removes a script that failed to compile. */
@@ -123,6 +162,7 @@ export class ScriptCache {
     this.#seen.clear();
     this.#declaring.clear();
     this.#guarded.clear();
+    this.#wrapped.clear();
     this.#bytes = 0;
   }
 
@@ -191,6 +231,11 @@ export class ScriptCache {
     this.#loaded.delete(digest);
     this.#run.delete(digest);
   }
+}
+
+/** Returns the SHA-1 digest that identifies a script in EVALSHA. */
+export function hashScript(body: Buffer): string {
+  return createHash('sha1').update(body).digest('hex');
 }
 
 const BUCKET_COUNT = 64;

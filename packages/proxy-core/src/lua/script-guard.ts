@@ -248,13 +248,17 @@ const FIRST_KEYS: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Prepends the guard to a script. Anyone can send the text of the namespace wrapper, but it aborts unless it gets a
- * database prefix, which only proxies may pass (see `hasNamespaceArgument`).
+ * Returns the guard to put in front of a script. Anyone can send the text of the namespace wrapper, but it aborts unless it
+ * gets a database prefix, which only proxies may pass (see `hasNamespaceArgument`).
  */
-export function buildGuardedScript(body: Buffer): Buffer {
+export function selectGuard(body: Buffer): Buffer {
   // A script that was guarded for one server can be resent to another proxy after a failover.
   const inner = skipCode(NAMESPACED_GUARD, body) ?? body;
-  return prependCode(usesNamespace(inner) ? NAMESPACED_GUARD : GUARD, body);
+  return usesNamespace(inner) ? NAMESPACED_GUARD : GUARD;
+}
+
+export function buildGuardedScript(body: Buffer): Buffer {
+  return prependCode(selectGuard(body), body);
 }
 
 /** Checks whether a script starts with the guard that `buildGuardedScript` would give the rest of it. */

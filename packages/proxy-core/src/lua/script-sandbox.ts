@@ -78,7 +78,8 @@ export function prependCode(code: Buffer, body: Buffer): Buffer {
 export function skipCode(code: Buffer, body: Buffer): Buffer | null {
   const start = findCodeStart(body);
   const end = start + code.length;
-  return code.equals(body.subarray(start, end)) ? body.subarray(end) : null;
+  const isMatch = body[end - 1] === code.at(-1) && code.compare(body, start, end) === 0;
+  return isMatch ? body.subarray(end) : null;
 }
 
 /** Returns the offset after the shebang line, or 0 if there is none. */

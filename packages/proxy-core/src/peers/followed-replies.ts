@@ -86,6 +86,11 @@ export class FollowedReplies implements FollowingSink {
     if (completed > 0) this.#handleError(source);
   }
 
+  tryDiscardPartialReply(source: BackendConnection): boolean {
+    const isRelayed = this.isIdle && this.#errorParts.length === 0;
+    return isRelayed && this.#client.tryDiscardPartialReply?.(source) === true;
+  }
+
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     const isPassedInPart = isCut && this.#errorParts.length === 0;
     this.#errorParts = [];

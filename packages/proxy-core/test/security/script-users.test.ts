@@ -249,6 +249,65 @@ describe.each([
       expect(others).toEqual(rounds.map(() => SECRET));
     });
 
+    test.each([
+      [NEAR, 0],
+      [FAR, 1],
+    ])(
+      'EVALSHA for %s runs by digest, and recovers from a flush of the server',
+      async (tag, index) => {
+        const server = await connectToServer(index);
+        for (const client of [await connect(), await logIn(proxies[0]!.standaloneAddress)]) {
+          // A database that is not in one slot keeps the hash tags of its keys.
+          for (const database of ['0', '1']) {
+            await send(client, 'SELECT', database);
+            const args = ['1', `app:${tag}`, 'set', `app:${tag}`, 'v'];
+            const call = () => send(client, 'EVALSHA', hash('sha1', CALL), ...args);
+            for (const recovery of [
+              ['SCRIPT', 'LOAD', CALL],
+              ['EVAL', CALL, ...args],
+            ]) {
+              await send(client, 'SCRIPT', 'LOAD', CALL);
+              expect(await call()).toBe('OK');
+              await send(server, 'SCRIPT', 'FLUSH');
+              expect(await call()).toMatch(/^NOSCRIPT/);
+              await send(client, ...recovery);
+              expect(await call()).toBe('OK');
+            }
+          }
+        }
+      },
+    );
+
+    test('consecutive scripts share a login, which the next command does not get', async () => {
+      await setUser(proxies, '~other:* +@all', 'bob');
+      const [server, client] = [await connectToServer(), await connect()];
+      const read = (own: string) => ['EVAL', CALL, '1', `${own}:${NEAR}`, 'get', `other:${NEAR}`];
+      const commands = [
+        ['AUTH', 'alice', 'pw'],
+        read('app'),
+        read('app'),
+        ['AUTH', 'bob', 'pw'],
+        read('other'),
+        read('other'),
+        ['AUTH', 'alice', 'pw'],
+        ['GET', `app:${NEAR}`],
+        read('app'),
+      ];
+      const replies = ['OK', A_DENIAL, A_DENIAL, 'OK', SECRET, SECRET, 'OK', 'own', A_DENIAL];
+      // The first round waits for the mirrors to be created.
+      expect(await pipeline(client, commands)).toEqual(replies);
+      expect(await pipeline(client, commands)).toEqual(replies);
+      await send(server, 'CONFIG', 'RESETSTAT');
+      await pipeline(
+        client,
+        Array.from({ length: 50 }, () => read('app')),
+      );
+      expect(await send(server, 'INFO', 'commandstats')).toMatch(/cmdstat_auth:calls=\d,/);
+      await expect.poll(() => send(server, 'CLIENT', 'LIST')).not.toContain('undermoon-mirror');
+      for (const proxy of proxies) await send(await logIn(proxy.address), 'ACL', 'DELUSER', 'bob');
+      await expect.poll(async () => (await listMirrors(server)).join()).not.toContain(':bob');
+    });
+
     test('a client cannot name a user, leave its database or run admin commands', async () => {
       await setUser(proxies, '~* &* +@all -incr', 'bob');
       const tag = encodeUserTag({ name: 'bob', database: 0, rules: null, tenant: null });

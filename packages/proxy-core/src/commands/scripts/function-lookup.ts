@@ -7,7 +7,7 @@ import {
   convertFunctionToScript,
 } from './function-scripts.ts';
 import type { Client, FunctionFinder, ProxyContext } from '../../request/context.ts';
-import { hashScript } from './script-lookup.ts';
+import { hashScript } from '../../lua/script-cache.ts';
 
 /** Cache TTL. Functions can change directly on a server, or on its master. */
 const CACHE_TTL_MS = 1000;
@@ -96,10 +96,7 @@ export class FunctionLookup implements FunctionFinder {
 
   #store({ loop, scripts, options }: ProxyContext, group: BackendGroup, text: string | null): void {
     const before = this.#cache.get(group);
-    // Force the scripts to be reloaded, in case SCRIPT FLUSH was run directly on the server.
-    for (const digest of before?.digests.values() ?? []) {
-      group.scripts.delete(scripts.getGuardedDigest(digest, hashScript) ?? '');
-    }
+    for (const digest of before?.digests.values() ?? []) scripts.expireWrapped(group, digest);
     // FCALL runs whatever code has the name by then, and a client can replace a library after it was analyzed. If clients
     // are not administrators, every function therefore runs as a guarded script.
     const guardsAll = options.secrets.control !== null;

@@ -23,7 +23,11 @@ export function recordScriptLoaded(
   body: Buffer,
 ): void {
   scripts.add(digest, body);
-  for (const group of servers) scripts.markLoaded(group, digest);
+  for (const group of servers) {
+    scripts.markLoaded(group, digest);
+    // Clients send SCRIPT LOAD to recover from NOSCRIPT.
+    scripts.expireWrapped(group, digest);
+  }
 }
 
 /** Clears this event loop's script cache, so that EVALSHA does not reload a flushed script. */

@@ -8,9 +8,10 @@ import {
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import type { Transaction } from '../../session/transaction.ts';
+import { readScriptName } from '../../lua/script-name.ts';
 import type { Client } from '../../request/context.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
-import { hashScript } from './script-lookup.ts';
+import { hashScript } from '../../lua/script-cache.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 import { findUserTag } from '../../protocol/script-user.ts';
@@ -45,7 +46,7 @@ export function canForwardScript(
     if (scripts.usesOnlyDeclaredKeys(bytes, start, end)) return true;
     return ownSlots(client.context, target) === null && scripts.wasRun(bytes, start, end);
   }
-  const digest = readLowerCaseArg(bytes, scanner, 1);
+  const digest = readScriptName(bytes, scanner);
   if (isFunctionCall(id)) {
     const { functions } = client.context;
     if (ownSlots(client.context, target) === null) return true;
@@ -70,7 +71,7 @@ export function isScriptReady(
   if (!isScriptCall(id)) return true;
   const { groups, scriptLookup } = client.context;
   const group = groups[target];
-  const digest = readLowerCaseArg(bytes, scanner, 1);
+  const digest = readScriptName(bytes, scanner);
   if (group === undefined) return true;
   if (scriptLookup.isAwaited(client, [digest], group)) return false;
   if (client.session.transaction !== null) requireScript(client, digest);

@@ -18,7 +18,7 @@ import { queryLoops } from '../../request/query-loops.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { broadcastScriptFlush, broadcastScriptLoaded } from './script-broadcast.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
-import { hashScript } from './script-lookup.ts';
+import { hashScript } from '../../lua/script-cache.ts';
 import { isAnyGuarded } from '../../forwarding/own-slots.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { getPeerAddresses } from '../../routing/routing-table.ts';
@@ -6,6 +5,7 @@ import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { Client, ProxyContext, ScriptFinder } from '../../request/context.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { isAnyGuarded } from '../../forwarding/own-slots.ts';
+import { hashScript } from '../../lua/script-cache.ts';
 
 /** Maximum number of peers queried concurrently for one script. */
 const PEER_CONCURRENCY = 16;
@@ -29,8 +29,8 @@ export class ScriptLookup implements ScriptFinder {
       isAnyGuarded(context) || client.session.acl !== null || client.session.database > 0;
     const unresolved = digests.filter(
       (digest) =>
-        DIGEST.test(digest) &&
-        hosts.some((host) => !scripts.isSettled(isTextNeeded ? null : host, digest, loop.nowMs)),
+        hosts.some((host) => !scripts.isSettled(isTextNeeded ? null : host, digest, loop.nowMs)) &&
+        DIGEST.test(digest),
     );
     if (unresolved.length === 0) return false;
     let remaining = unresolved.length;
@@ -155,9 +155,4 @@ class PeerSearch {
     this.#onEnd(body);
     this.#context.loop.output.flush();
   }
-}
-
-/** Returns the SHA-1 digest that identifies a script in EVALSHA. */
-export function hashScript(body: Buffer): string {
-  return createHash('sha1').update(body).digest('hex');
 }

@@ -1,6 +1,7 @@
-import { isScriptCall, isScriptText, readLowerCaseArg } from '@undermoon/commands';
+import { isScriptCall, isScriptText } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
+import { readScriptName } from '../../lua/script-name.ts';
 import type { Client } from '../../request/context.ts';
 import { cacheScriptSource } from './script-calls.ts';
 
@@ -24,7 +25,7 @@ export function findScriptSource(
     cacheScriptSource(client, scanner, bytes, 1);
     return bytes.subarray(scanner.argStart[1], scanner.argEnd[1]);
   }
-  const name = readLowerCaseArg(bytes, scanner, 1);
+  const name = readScriptName(bytes, scanner);
   if (isScriptCall(id)) {
     if (scriptLookup.isAwaited(client, [name], null)) return 'waits';
     return scripts.getBody(name) ?? UNKNOWN_SCRIPT;
