@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import type { LoadPart } from '../redis-benchmark.ts';
 
 /** One load of the command mix. */
@@ -20,7 +21,9 @@ const STANDALONE_GOAL = 1.6;
 
 const VALUE = 'v'.repeat(64);
 const KEY = 'k:__rand_int__';
-const EVAL = ['EVAL', 'return redis.call("get",KEYS[1])', '1', KEY];
+const SCRIPT = 'return redis.call("get",KEYS[1])';
+const EVAL = ['EVAL', SCRIPT, '1', KEY];
+const EVALSHA = ['EVALSHA', hash('sha1', SCRIPT), '1', KEY];
 const SET_1K = ['SET', 'b:__rand_int__', 'v'.repeat(1024)];
 const MSET = ['MSET', ...repeat(10, 'm:__rand_int__', 'v')];
 const LRANGE = ['LRANGE', 'list:__rand_int__', '0', '99'];
@@ -50,6 +53,8 @@ const ENTRIES: readonly Entry[] = [
   ['eval-p16', '`EVAL`, pipeline 16', 60_000, 0.6, EVAL, P16],
   ['lrange-100', '`LRANGE` of 100', 15_000, 0.85, LRANGE, LARGE],
   ['get-100k', '`GET` 100 KiB', 4000, 1, ['GET', 'big:__rand_int__'], LARGE],
+  ['evalsha', '`EVALSHA`', 20_000, null, EVALSHA],
+  ['evalsha-p16', '`EVALSHA`, pipeline 16', 60_000, null, EVALSHA, P16],
   ['set', '`SET`', 20_000, null, ['SET', KEY, VALUE]],
   ['multi', '`MULTI`, `SET`, `INCR`, `EXEC`', 5000, null, MULTI],
 ];
@@ -98,6 +103,8 @@ export function listFillCommands(): string[][] {
   const indexes = Array.from({ length: MIX_KEY_COUNT }, (_, i) => formatKeyIndex(i));
   return [
     ...indexes.map((index) => ['SET', `k:${index}`, VALUE]),
+    // nutcracker has no SCRIPT LOAD, so this loads the script into every server.
+    ...indexes.slice(0, 100).map((index) => ['EVAL', SCRIPT, '1', `k:${index}`]),
     ...indexes.slice(0, LARGE_KEY_COUNT).flatMap((index) => [
       ['SET', `big:${index}`, 'v'.repeat(100 * 1024)],
       ['DEL', `list:${index}`],
