@@ -199,6 +199,14 @@ describe('a server with renamed commands', () => {
     expect(await query(`my.set {${KEY}}x 1`)).toMatch(/OK|MOVED/);
   });
 
+  test('does not call a command unknown while no server can be asked', async () => {
+    const alone = await startProxy({ backendWaitMs: 100 });
+    await setCluster(alone, [['127.0.0.1:1', '0-16383']], { roles: false });
+    await using other = await RawClient.connect(alone.address);
+    expect(await query('my.get k', other)).toMatch(/^CLUSTERDOWN/);
+    alone.destroy();
+  });
+
   test('discovers at most discoveredCommandsMax commands, and none if it is 0', async () => {
     for (const [discoveredCommandsMax, second] of [
       [1, /^ERR unknown command/],

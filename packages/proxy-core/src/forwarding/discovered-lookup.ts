@@ -36,12 +36,23 @@ export function findDiscoveredCommand(
 
 /** Checks whether the command is unknown only because the proxy belongs to no cluster and has no server to query. */
 export function isUnservedName(
+  client: Client,
+  scanner: RequestScanner,
+  bytes: Buffer,
+  container: number,
+): boolean {
+  return (
+    client.context.table.clusterName === null && needsLookup(client, scanner, bytes, container)
+  );
+}
+
+/** Checks whether no server has said yet if it has the command. */
+export function needsLookup(
   { context }: Client,
   scanner: RequestScanner,
   bytes: Buffer,
   container: number,
 ): boolean {
-  if (context.table.clusterName !== null) return false;
   const name = getDiscoveryName(scanner, bytes, container);
   return name !== null && context.discovered.find(name, context.loop.nowMs) === undefined;
 }
