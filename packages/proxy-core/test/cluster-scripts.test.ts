@@ -140,7 +140,7 @@ test('serves scripts only to authenticated proxies', async () => {
   const digest = sha1Hex('return 1');
   await clients[0]!.command('AUTH', 'undermoon-peer', PASSWORD);
   expect(await fetchReplies(clients[0]!, [`UMCTL SCRIPT GET ${digest}`, 'UMCTL SCRIPT X'])).toEqual(
-    ['$8\r\nreturn 1\r\n', '-ERR expected UMCTL SCRIPT GET <digest> or UMCTL SCRIPT FLUSH\r\n'],
+    ['$8\r\nreturn 1\r\n', '-ERR expected UMCTL SCRIPT GET <digest>, PUT <script> or FLUSH\r\n'],
   );
   await using anonymous = await RawClient.connect(proxies[0]!.address);
   expect(await fetchReplies(anonymous, [`UMCTL SCRIPT GET ${digest}`])).toEqual([

@@ -48,6 +48,7 @@ test('leaves no active handles after closing', async () => {
     await setCluster(proxy, [[redis.address, '0-16383']]);
     const client = await RawClient.connect(proxy.address);
     await client.command('SET', 'a', '1');
+    expect(count()).toBeGreaterThan(0);
     await proxy[stop]();
     await client.close();
   }

@@ -107,6 +107,18 @@ test('a spare serves stock clients on both ports, with the users of the cluster'
   ]);
 });
 
+test('a member finds and flushes the scripts that were loaded on a spare', async () => {
+  const { owner, spare } = await startCluster();
+  const [near, far] = [await connect(spare.address), await connect(owner.address)];
+  const [digest] = await near.query('SCRIPT LOAD return(7)');
+  await expect.poll(() => far.query(`EVALSHA ${digest} 0`), SOON).toEqual(['7']);
+  expect(await far.query('SCRIPT FLUSH')).toEqual(['OK']);
+  const standalone = await connect(spare.standaloneAddress);
+  expect((await standalone.query(`EVALSHA ${digest} 1 k`))[0]).toMatch(/^NOSCRIPT/);
+  // The member would retry after an error, and keep its client waiting.
+  await control(spare, 'SCRIPT', 'FLUSH');
+});
+
 test('a spare leaves a member that gets no more metadata for the one that coordinators name', async () => {
   const { owner, spare } = await startCluster();
   const member = await startProxy();

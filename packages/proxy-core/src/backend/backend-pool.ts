@@ -153,6 +153,11 @@ export class BackendPool {
     return [...(this.#groups.get(address)?.connections() ?? []), ...draining];
   }
 
+  /** Has scripts loaded again into a server that may have restarted. */
+  forgetScripts(address: NodeAddress): void {
+    this.#groups.get(address)?.scripts.clear();
+  }
+
   /** Reroutes the commands that are waiting for a connection. Called when the routing table changes. */
   rerouteWaiting(): void {
     for (const group of this.#groups.values()) {

@@ -21,6 +21,7 @@ export const REPLY_NO_CONNECTION: Buffer = errorReply(
 
 interface SharedConnections {
   connectionsTo(address: NodeAddress): readonly BackendConnection[];
+  forgetScripts(address: NodeAddress): void;
 }
 
 export interface DedicatedPoolOptions extends Omit<
@@ -379,6 +380,7 @@ export class DedicatedPool {
     this.#publishSize();
     connection.onLost = () => {
       entry.isLost = true;
+      this.#options.shared.forgetScripts(address);
       if (this.#reserved.delete(entry)) entry.holder.onLost?.(entry);
       this.#idle.delete(entry);
       // The sinks are notified next. If they retry, they must get another connection.

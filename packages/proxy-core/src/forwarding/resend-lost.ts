@@ -168,6 +168,7 @@ class Router {
       if (pos < 0) break;
       const id = resolveCommand(bytes, scanner);
       userTag ??= findUserTag(id, bytes, scanner);
+      if (isScriptCall(id)) digest = readLowerCaseArg(bytes, scanner, 1);
       const hasKeys =
         id < 0
           ? findSplitRule(bytes, scanner, this.#keys) !== null
@@ -175,9 +176,6 @@ class Router {
       if (!hasKeys) continue;
       this.#addSlots(bytes, slots);
       needsOwner ||= id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY);
-      if (isScriptCall(id)) {
-        digest = readLowerCaseArg(bytes, scanner, 1);
-      }
     }
     const hasSeveralSlots = slots.size > 1;
     const [slot] = slots;

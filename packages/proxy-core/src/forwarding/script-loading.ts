@@ -1,5 +1,6 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
+import { isWrappedScript } from '../lua/script-guard.ts';
 import type { Client } from '../request/context.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
 
@@ -14,12 +15,18 @@ export function ensureScriptLoaded(
   digest: string,
 ): void {
   const { scripts } = context;
-  const body = scripts.claimForLoading(group, digest);
+  const { loadingScripts, options } = backend;
+  if (group.scripts.has(digest) || loadingScripts.has(digest)) return;
+  const body = scripts.getBody(digest);
   if (body === null) return;
-  sendTextCommand(backend, ['SCRIPT', 'LOAD', body], (text) => {
-    if (text?.startsWith('$') === true) return;
-    // Whatever the error was, the script is not known to be loaded.
-    group.scripts.delete(digest);
+  // For SCRIPT LOAD, another proxy would wait for all its servers, and so would every client of this connection.
+  const isCachedOnly = options.kind.speaksUmctl && isWrappedScript(body);
+  const command = isCachedOnly ? ['UMCTL', 'SCRIPT', 'PUT'] : ['SCRIPT', 'LOAD'];
+  loadingScripts.add(digest);
+  sendTextCommand(backend, [...command, body], (text) => {
+    loadingScripts.delete(digest);
+    // Until now, a call on another connection could overtake the load. A flush may have followed it.
+    if (text?.startsWith('$') === true && scripts.has(digest)) scripts.markLoaded(group, digest);
     // A body taken from EVAL may not compile.
     if (text?.startsWith('-ERR') === true) scripts.forget(digest);
   });

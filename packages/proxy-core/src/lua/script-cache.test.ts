@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { expect, test } from 'vitest';
+import { CONFINEMENT } from './confined-script.ts';
 import { ScriptCache, SeenScripts } from './script-cache.ts';
 
 const LIMITS = { bytesMax: 10, digestsMax: 3, missingMs: 100 };
@@ -9,10 +10,10 @@ function host(): { scripts: Set<string> } {
 }
 
 test('evicts the least recently used script', () => {
-  const cache = new ScriptCache(LIMITS);
+  const cache = new ScriptCache(LIMITS, String);
   cache.add('a', Buffer.from('aaaa'));
   cache.add('b', Buffer.from('bbbb'));
-  expect(cache.claimForLoading(host(), 'a')).toEqual(Buffer.from('aaaa'));
+  expect(cache.getBody('a')).toEqual(Buffer.from('aaaa'));
   cache.add('c', Buffer.from('cccc'));
   expect(['a', 'b', 'c'].map((digest) => cache.has(digest))).toEqual([true, false, true]);
   cache.add('d', Buffer.alloc(11));
@@ -22,7 +23,7 @@ test('evicts the least recently used script', () => {
 });
 
 test('evicts EVAL-only scripts first, unless they were used by digest', () => {
-  const cache = new ScriptCache(LIMITS);
+  const cache = new ScriptCache(LIMITS, String);
   cache.add('a', Buffer.from('aaaa'));
   cache.addRun('b', Buffer.from('bbbb'));
   cache.addRun('c', Buffer.from('cccc'));
@@ -33,21 +34,27 @@ test('evicts EVAL-only scripts first, unless they were used by digest', () => {
   expect(cache.bytes).toBe(8);
 });
 
-test('loads a script into a server once and bounds the digests tracked per server', () => {
-  const cache = new ScriptCache(LIMITS);
+test('bounds the digests tracked per server', () => {
+  const cache = new ScriptCache(LIMITS, String);
   const server = host();
-  cache.add('a', Buffer.from('a'));
-  expect(cache.claimForLoading(server, 'a')).toEqual(Buffer.from('a'));
-  expect(cache.claimForLoading(server, 'a')).toBeNull();
-  for (const digest of ['b', 'c', 'd']) cache.markLoaded(server, digest);
+  for (const digest of ['a', 'b', 'c', 'd']) cache.markLoaded(server, digest);
   expect([...server.scripts]).toEqual(['d']);
-  expect(cache.claimForLoading(server, 'a')).toEqual(Buffer.from('a'));
-  cache.clear();
-  expect(cache.claimForLoading(host(), 'a')).toBeNull();
+});
+
+test('does not let wrapped scripts evict their originals', () => {
+  const cache = new ScriptCache({ ...LIMITS, bytesMax: 100_000 }, String);
+  const digests = Array.from({ length: 100 }, (_, i) => `${i}`);
+  for (const digest of digests) cache.add(digest, Buffer.from(`return ${digest}`));
+  for (const digest of digests) {
+    const guarded = cache.getGuardedDigest(cache.getWrappedDigest(digest, CONFINEMENT) ?? '');
+    expect(String(cache.getBody(guarded ?? ''))).toMatch(new RegExp(`;return ${digest}$`));
+  }
+  expect(digests.filter((digest) => !cache.has(digest))).toEqual([]);
+  expect(cache.bytes).toBeLessThanOrEqual(100_000);
 });
 
 test('caches a failed lookup for a limited time', () => {
-  const cache = new ScriptCache(LIMITS);
+  const cache = new ScriptCache(LIMITS, String);
   const server = host();
   expect(cache.isSettled(server, 'x', 0)).toBe(false);
   cache.markMissing('x', 0);

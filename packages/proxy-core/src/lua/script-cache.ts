@@ -1,13 +1,14 @@
 import type { Buffer } from 'node:buffer';
-import { createHash } from 'node:crypto';
-import { selectGuard, usesDeclaredKeysOnly } from './script-guard.ts';
+import { isWrappedScript, selectGuard, usesDeclaredKeysOnly } from './script-guard.ts';
 import { prependCode } from './script-sandbox.ts';
 
 /** Scripts longer than this are not remembered in `SeenScripts`. */
 const SEEN_BYTES_MAX = 65_536;
 
-/** The largest share of the cache for a wrapped script, so that its versions do not evict each other. */
-const WRAPPED_SHARE_MAX = 1 / 16;
+/** The share of a full cache for wrapped scripts. They can be rebuilt, and are often a hundred times as large. */
+const WRAPPED_SHARE = 1 / 4;
+/** The largest share for one of them, so that its versions do not evict each other. */
+const SINGLE_SHARE_MAX = WRAPPED_SHARE / 4;
 
 /** A server into which scripts are loaded. */
 export interface ScriptHost {
@@ -27,14 +28,17 @@ export interface ScriptCacheLimits {
 /**
  * Caches the scripts that clients have loaded or run through this proxy, so that they can be reloaded into a server
  * that lacks them after a restart, a failover, or a client's switch to another proxy. When the cache is full,
- * scripts that were only run with EVAL are evicted first, then the least recently used.
+ * wrapped scripts beyond their share are evicted first, then those only run with EVAL, then the least recently used.
  */
 export class ScriptCache {
   readonly #limits: ScriptCacheLimits;
+  readonly #hash: (body: Buffer) => string;
   readonly #guardsAll: boolean;
   #bytes = 0;
   readonly #run = new Map<string, Buffer>();
   readonly #loaded = new Map<string, Buffer>();
+  readonly #wrapped = new Map<string, Buffer>();
+  #wrappedBytes = 0;
   /** Negative cache: digests that no proxy knew, with their expiry times, in order of expiry. */
   readonly #missing = new Map<string, number>();
   readonly #seen = new SeenScripts();
@@ -43,16 +47,17 @@ export class ScriptCache {
   /** Maps a digest to the digest of the guarded script, or to '' if the script needs no guard. */
   readonly #guarded = new Map<string, string>();
   /** Maps a digest to the digests of the script with each wrapper, including its guard. */
-  readonly #wrapped = new Map<string, Map<Buffer, string>>();
+  readonly #versions = new Map<string, Map<Buffer, string>>();
 
   /** @param guardsAll Treats every script as one that may access undeclared keys. */
-  constructor(limits: ScriptCacheLimits, guardsAll = false) {
+  constructor(limits: ScriptCacheLimits, hash: (body: Buffer) => string, guardsAll = false) {
+    this.#hash = hash;
     this.#limits = limits;
     this.#guardsAll = guardsAll;
   }
 
   get count(): number {
-    return this.#run.size + this.#loaded.size;
+    return this.#run.size + this.#loaded.size + this.#wrapped.size;
   }
 
   get bytes(): number {
@@ -60,15 +65,14 @@ export class ScriptCache {
   }
 
   has(digest: string): boolean {
-    return this.#loaded.has(digest) || this.#run.has(digest);
+    return this.#loaded.has(digest) || this.#wrapped.has(digest) || this.#run.has(digest);
   }
 
   /** Returns a cached script and marks it as recently used, or returns `null` on a miss. */
   getBody(digest: string): Buffer | null {
-    const body = this.#loaded.get(digest) ?? this.#run.get(digest);
-    if (body === undefined) return null;
-    this.#drop(digest);
-    this.#put(this.#loaded, digest, body);
+    const store = this.#wrapped.has(digest) ? this.#wrapped : this.#loaded;
+    const body = this.#drop(digest);
+    if (body !== null) this.#put(store, digest, body);
     return body;
   }
 
@@ -121,30 +125,30 @@ export class ScriptCache {
    * @returns Its digest, or `null` if the script is not cached, or is too large to be cached in all its versions.
    */
   getWrappedDigest(digest: string, wrapper: Buffer): string | null {
-    const cached = this.#wrapped.get(digest)?.get(wrapper);
+    const cached = this.#versions.get(digest)?.get(wrapper);
     if (cached !== undefined && this.has(cached)) return cached;
     const body = this.getBody(digest);
-    if (body === null || body.length + wrapper.length > this.#limits.bytesMax * WRAPPED_SHARE_MAX)
+    if (body === null || body.length + wrapper.length > this.#limits.bytesMax * SINGLE_SHARE_MAX)
       return null;
     return this.#wrap(digest, wrapper, body);
   }
 
   #wrap(digest: string, wrapper: Buffer, body: Buffer): string {
     const text = prependCode(wrapper, body);
-    const wrapped = hashScript(text);
+    const wrapped = this.#hash(text);
     this.add(wrapped, text);
-    if (this.#wrapped.size >= this.#limits.digestsMax) {
-      this.#wrapped.clear();
+    if (this.#versions.size >= this.#limits.digestsMax) {
+      this.#versions.clear();
       this.#guarded.clear();
     }
-    const versions = this.#wrapped.get(digest) ?? new Map<Buffer, string>();
-    this.#wrapped.set(digest, versions.set(wrapper, wrapped));
+    const versions = this.#versions.get(digest) ?? new Map<Buffer, string>();
+    this.#versions.set(digest, versions.set(wrapper, wrapped));
     return wrapped;
   }
 
   /** Has the wrapped versions of a script loaded again, in case SCRIPT FLUSH was run directly on the server. */
   expireWrapped(host: ScriptHost, digest: string): void {
-    for (const wrapped of this.#wrapped.get(digest)?.values() ?? []) {
+    for (const wrapped of this.#versions.get(digest)?.values() ?? []) {
       host.scripts.delete(wrapped);
       this.expireWrapped(host, wrapped);
     }
@@ -158,20 +162,14 @@ export class ScriptCache {
   clear(): void {
     this.#run.clear();
     this.#loaded.clear();
+    this.#wrapped.clear();
+    this.#wrappedBytes = 0;
     this.#missing.clear();
     this.#seen.clear();
     this.#declaring.clear();
     this.#guarded.clear();
-    this.#wrapped.clear();
+    this.#versions.clear();
     this.#bytes = 0;
-  }
-
-  /** Returns a cached script if the server lacks it, and marks it as loaded there. The caller must load it. */
-  claimForLoading(host: ScriptHost, digest: string): Buffer | null {
-    if (host.scripts.has(digest)) return null;
-    const body = this.getBody(digest);
-    if (body !== null) this.markLoaded(host, digest);
-    return body;
   }
 
   markLoaded({ scripts }: ScriptHost, digest: string): void {
@@ -209,33 +207,36 @@ export class ScriptCache {
     const { bytesMax } = this.#limits;
     if (body.length > bytesMax) return;
     this.#missing.delete(digest);
-    this.#put(store, digest, body);
+    this.#put(isWrappedScript(body) ? this.#wrapped : store, digest, body);
     while (this.#bytes > bytesMax) this.#drop(this.#oldest());
   }
 
   #oldest(): string {
-    for (const digest of this.#run.keys()) return digest;
-    for (const digest of this.#loaded.keys()) return digest;
+    const wrapped = this.#wrapped;
+    // The newest one is about to be sent.
+    const hasExcess =
+      wrapped.size > 1 && this.#wrappedBytes > this.#limits.bytesMax * WRAPPED_SHARE;
+    for (const store of hasExcess ? [wrapped] : [this.#run, this.#loaded, wrapped]) {
+      for (const digest of store.keys()) return digest;
+    }
     return '';
   }
 
   #put(store: Map<string, Buffer>, digest: string, body: Buffer): void {
     store.set(digest, body);
     this.#bytes += body.length;
+    if (store === this.#wrapped) this.#wrappedBytes += body.length;
   }
 
-  #drop(digest: string): void {
-    const body = this.#loaded.get(digest) ?? this.#run.get(digest);
-    if (body === undefined) return;
+  #drop(digest: string): Buffer | null {
+    const body = this.#loaded.get(digest) ?? this.#wrapped.get(digest) ?? this.#run.get(digest);
+    if (body === undefined) return null;
+    if (this.#wrapped.delete(digest)) this.#wrappedBytes -= body.length;
     this.#bytes -= body.length;
     this.#loaded.delete(digest);
     this.#run.delete(digest);
+    return body;
   }
-}
-
-/** Returns the SHA-1 digest that identifies a script in EVALSHA. */
-export function hashScript(body: Buffer): string {
-  return createHash('sha1').update(body).digest('hex');
 }
 
 const BUCKET_COUNT = 64;

@@ -267,6 +267,11 @@ export function isGuardedScript(body: Buffer): boolean {
   return inner === null ? skipCode(GUARD, body) !== null : usesNamespace(inner);
 }
 
+/** Checks whether a script starts with any of the proxy's wrappers. */
+export function isWrappedScript(body: Buffer): boolean {
+  return isGuardedScript(body) || isNamespacedScript(body) || skipConfinement(body) !== null;
+}
+
 function usesNamespace(body: Buffer): boolean {
   return isNamespacedScript(skipConfinement(body) ?? body);
 }

@@ -11,7 +11,7 @@ import { queryLoops } from '../request/query-loops.ts';
 import type { LocalClient, Client } from '../request/context.ts';
 import { isInCluster } from '../request/routes.ts';
 import { BufferingSink } from '../request/buffering-sink.ts';
-import { getPeerAddresses } from '../routing/routing-table.ts';
+import { getAllPeers } from '../routing/routing-table.ts';
 import {
   type ClientQuery,
   type ClientQueryKind,
@@ -98,7 +98,7 @@ export function queryPeers<Kind extends ClientQueryKind>(
 }
 
 function listOtherProxies({ context: { owners } }: LocalClient): readonly NodeAddress[] {
-  return [...getPeerAddresses(owners), ...owners.slotlessPeers];
+  return getAllPeers(owners);
 }
 
 /** Handles UMCTL CLIENTS, which returns this proxy's share of the result. It never queries a third proxy. */

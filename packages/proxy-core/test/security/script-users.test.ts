@@ -7,6 +7,7 @@ import {
   RawClient,
   type RedisServer,
   startRedis,
+  within,
 } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
@@ -476,6 +477,20 @@ describe('one server', () => {
     expect(await send(client, ...STEAL)).toMatch(DENIED);
   });
 
+  test('EVALSHA does not overtake the load of its script on another connection', async () => {
+    const options = { backendWaitMs: 60_000, backendConnNum: 4, backendConnNumLarge: 4 };
+    const { redis, client, connect } = await start([], options);
+    const clients = await Promise.all(Array.from({ length: 4 }, connect));
+    await Promise.all(clients.map((each) => send(each, ...STEAL)));
+    // The server needs many reads for this script, and serves the other connections in between.
+    const digest = await send(client, 'SCRIPT', 'LOAD', `return 1 --${'x'.repeat(500_000)}`);
+    for (const keys of [['1', 'app:1'], ['0']]) {
+      const replies = clients.map((each) => send(each, 'EVALSHA', digest, ...keys));
+      expect(await Promise.all(replies)).toEqual(['1', '1', '1', '1']);
+      await redis.restart();
+    }
+  });
+
   test('without a control password, scripts that use only declared keys are confined too', async () => {
     const { proxy, client } = await start([], { controlPassword: null });
     const admin = await logIn(proxy.standaloneAddress);
@@ -605,6 +620,28 @@ test('a script that waits for an unreachable peer is confined if this proxy take
   await setCluster(proxy, [[redis.address, ALL_SLOTS]], { epoch: 2 });
   expect(formatReply(await admin.reply())).toMatch(/reserved/);
   expect(formatReply(await client.reply())).toMatch(DENIED);
+});
+
+test("EVALSHA through a peer does not wait for that peer's other server", async () => {
+  await using healthy = await startRedis();
+  await using stalled = await startRedis();
+  const options = { backendTimeoutMs: 60_000, backendWaitMs: 60_000 };
+  const [entry, owner] = [await startProxy(options), await startProxy(options)];
+  onTestFinished(() => entry.destroy());
+  onTestFinished(() => owner.destroy());
+  await setCluster(owner, [
+    [healthy.address, HALVES[0]],
+    [stalled.address, HALVES[1]],
+  ]);
+  await setCluster(entry, [], { peers: [[owner.address, ALL_SLOTS]] });
+  await setUser([entry, owner], RULES);
+  const client = await logIn(entry.standaloneAddress, 'alice', 'pw');
+  const digest = await send(client, 'SCRIPT', 'LOAD', 'return 1');
+  await stalled.kill('SIGSTOP');
+  expect(
+    await within('the reply', send(client, 'EVALSHA', digest, '1', `app:${NEAR}`), 10_000),
+  ).toBe('1');
+  await stalled.kill('SIGCONT');
 });
 
 test('a script on a replica is confined', async () => {

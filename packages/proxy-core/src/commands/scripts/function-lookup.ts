@@ -7,7 +7,7 @@ import {
   convertFunctionToScript,
 } from './function-scripts.ts';
 import type { Client, FunctionFinder, ProxyContext } from '../../request/context.ts';
-import { hashScript } from '../../lua/script-cache.ts';
+import { hashScript } from './script-lookup.ts';
 
 /** Cache TTL. Functions can change directly on a server, or on its master. */
 const CACHE_TTL_MS = 1000;

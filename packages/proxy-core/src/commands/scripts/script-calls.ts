@@ -11,9 +11,9 @@ import type { Transaction } from '../../session/transaction.ts';
 import { readScriptName } from '../../lua/script-name.ts';
 import type { Client } from '../../request/context.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
-import { hashScript } from '../../lua/script-cache.ts';
+import { hashScript } from './script-lookup.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';
-import { connectionFor } from '../../forwarding/server-connection.ts';
+import { getScriptConnection } from '../../peers/script-envelope.ts';
 import { findUserTag } from '../../protocol/script-user.ts';
 
 /** Checks whether a command runs a script for a restricted user, who is a client of this proxy or of a peer. */
@@ -75,7 +75,7 @@ export function isScriptReady(
   if (group === undefined) return true;
   if (scriptLookup.isAwaited(client, [digest], group)) return false;
   if (client.session.transaction !== null) requireScript(client, digest);
-  else ensureScriptLoaded(client, group, connectionFor(client, group), digest);
+  else ensureScriptLoaded(client, group, getScriptConnection(client, group), digest);
   return true;
 }
 

@@ -8,7 +8,7 @@ import {
   unlessError,
 } from '../../protocol/split-command.ts';
 import { errorReply, REPLY_OK, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
-import { getPeerAddresses } from '../../routing/routing-table.ts';
+import { getAllPeers } from '../../routing/routing-table.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import { replyAsync } from '../fan-out/send-by-key.ts';
 import { fetchReplies, sendParts } from '../fan-out/fan-out-call.ts';
@@ -18,7 +18,7 @@ import { queryLoops } from '../../request/query-loops.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { broadcastScriptFlush, broadcastScriptLoaded } from './script-broadcast.ts';
 import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
-import { hashScript } from '../../lua/script-cache.ts';
+import { hashScript } from './script-lookup.ts';
 import { isAnyGuarded } from '../../forwarding/own-slots.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
@@ -34,7 +34,7 @@ const NOT_BUSY = '-NOTBUSY ';
 const WAS_RUNNING = /^(?:\+|-UNKILLABLE |-BUSY )/;
 /** The reply to FUNCTION KILL of a server that is running a script. */
 const NEEDS_SCRIPT_KILL = /^-BUSY .* SCRIPT KILL /;
-const INVALID = errorReply('ERR expected UMCTL SCRIPT GET <digest> or UMCTL SCRIPT FLUSH');
+const INVALID = errorReply('ERR expected UMCTL SCRIPT GET <digest>, PUT <script> or FLUSH');
 const YES = ':1\r\n';
 const NO = ':0\r\n';
 
@@ -84,7 +84,8 @@ function scriptCommand(client: Client, args: readonly Buffer[]): void {
       );
       break;
     case 'flush':
-      flushScripts(client, args, getPeerAddresses(client.context.owners));
+      if (servers.length === 0) client.reply(REPLY_SLOT_DOWN);
+      else flushScripts(client, args, getAllPeers(client.context.owners));
       break;
     default:
       kill(client, args);
@@ -125,6 +126,7 @@ function flushScripts(
 ): void {
   const { servers, owners, isStandalone, dedicated } = client.context;
   const locals = isStandalone ? servers.slice(0, owners.peerStart) : servers;
+  if (locals.length === 0) broadcastScriptFlush(client.context);
   const command = encodeCommand(args);
   const peerCommand = encodeCommand(['UMCTL', ...args]);
   const parts = [
@@ -141,13 +143,12 @@ function flushScripts(
     if (reply[0] === PLUS) broadcastScriptFlush(client.context);
     return reply;
   };
-  if (servers.length === 0) client.reply(REPLY_SLOT_DOWN);
-  else sendParts(client, parts, merge, connections);
+  sendParts(client, parts, merge, connections);
 }
 
 /**
- * Handles UMCTL SCRIPT. `GET <digest>` replies with the script source or null; `FLUSH` is SCRIPT FLUSH for this
- * proxy only.
+ * Handles UMCTL SCRIPT. `GET <digest>` replies with the script source or null. `PUT <script>` caches a script
+ * without loading it into a server, and replies with its digest. `FLUSH` is SCRIPT FLUSH for this proxy only.
  */
 export function handlePeerScript(client: Client, args: readonly Buffer[]): void {
   const [, , name, ...rest] = args;
@@ -157,6 +158,16 @@ export function handlePeerScript(client: Client, args: readonly Buffer[]): void 
     queryLoops(client, { kind: 'script-body', digest }, (body) =>
       encodeClientReply(client, (writer) => (body === null ? writer.null() : writer.bulk(body))),
     );
+  } else if (subcommand === 'PUT' && rest[0] !== undefined) {
+    const { scripts, groups } = client.context;
+    const digest = hashScript(rest[0]);
+    scripts.add(digest, rest[0]);
+    // The other proxy repeats this after a client's SCRIPT LOAD.
+    for (const group of groups) {
+      group.scripts.delete(digest);
+      scripts.expireWrapped(group, digest);
+    }
+    client.reply(encodeClientReply(client, (writer) => writer.bulk(digest)));
   } else if (subcommand === 'FLUSH') flushScripts(client, args.slice(1), []);
   else client.reply(INVALID);
 }
@@ -164,7 +175,7 @@ export function handlePeerScript(client: Client, args: readonly Buffer[]): void 
 /** Flushes the script caches of all proxies when a transaction that contains SCRIPT FLUSH is sent. */
 export function flushEverywhere(context: ProxyContext): void {
   broadcastScriptFlush(context);
-  for (const peer of getPeerAddresses(context.owners)) {
+  for (const peer of getAllPeers(context.owners)) {
     sendTextCommand(context.dedicated.control(peer), ['UMCTL', 'SCRIPT', 'FLUSH']);
   }
 }

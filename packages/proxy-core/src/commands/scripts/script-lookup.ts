@@ -1,11 +1,11 @@
+import { createHash } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
-import { getPeerAddresses } from '../../routing/routing-table.ts';
+import { getAllPeers } from '../../routing/routing-table.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { Client, ProxyContext, ScriptFinder } from '../../request/context.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { isAnyGuarded } from '../../forwarding/own-slots.ts';
-import { hashScript } from '../../lua/script-cache.ts';
 
 /** Maximum number of peers queried concurrently for one script. */
 const PEER_CONCURRENCY = 16;
@@ -111,7 +111,7 @@ class PeerSearch {
 
   start(): void {
     const { clock, options, loops, owners } = this.#context;
-    this.#peers = [...getPeerAddresses(owners)];
+    this.#peers = getAllPeers(owners);
     this.#cancelTimeout = clock.after(options.scriptLookupMs, () => this.#end(null));
     loops.query({ kind: 'script-body', digest: this.#digest }, (body) => {
       if (body === null) this.#queryMorePeers();
@@ -155,4 +155,9 @@ class PeerSearch {
     this.#onEnd(body);
     this.#context.loop.output.flush();
   }
+}
+
+/** Returns the SHA-1 digest that identifies a script in EVALSHA. */
+export function hashScript(body: Buffer): string {
+  return createHash('sha1').update(body).digest('hex');
 }
