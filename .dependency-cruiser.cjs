@@ -123,6 +123,19 @@ module.exports = {
       },
     },
     {
+      name: 'control-planes',
+      comment: 'only proxy-server.ts chooses between the two control planes, member/ and upstream/',
+      severity: 'error',
+      from: {
+        path: '^packages/proxy-core/src/([^/]+)',
+        pathNot: ['^packages/proxy-core/src/proxy-server\\.ts$', ...TEST],
+      },
+      to: {
+        path: '^packages/proxy-core/src/(member|upstream)/',
+        pathNot: '^packages/proxy-core/src/$1/',
+      },
+    },
+    {
       name: 'src-not-test',
       severity: 'error',
       from: { path: '/src/', pathNot: TEST },

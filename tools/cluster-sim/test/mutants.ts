@@ -23,9 +23,9 @@ export interface Mutant {
 
 type LinkFault = Extract<Fault, { kind: 'link' }>;
 
-const SHARD = 'node/lease/shard.ts';
-const SHARD_STATE = 'node/lease/shard-state.ts';
-const BROKER_LEASE = 'node/lease/broker-lease.ts';
+const SHARD = 'member/lease/shard.ts';
+const SHARD_STATE = 'member/lease/shard-state.ts';
+const BROKER_LEASE = 'member/lease/broker-lease.ts';
 const SYNC_OPS = 'operations/sync-ops.ts';
 const ASYNC = { durability: 'async' } as const;
 export const MASTER = { chunk: 0, part: 0, role: 'master' } as const;

@@ -138,6 +138,6 @@ describe('checkTestRejections', () => {
 
 it('rejects a connection of the proxy that does not start at a connector', () => {
   const source = 'const client = new RedisControlClient(options);';
-  expect(checkProxyConnections('packages/proxy-core/src/node/probe.ts', source)).toHaveLength(1);
+  expect(checkProxyConnections('packages/proxy-core/src/member/probe.ts', source)).toHaveLength(1);
   expect(checkProxyConnections('packages/proxy-core/src/sockets/connector.ts', source)).toEqual([]);
 });

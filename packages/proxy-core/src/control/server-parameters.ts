@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import { findRedisSettingName, findRedisSettingScope } from '@undermoon/cluster-meta';
 import { type ConfigSource, foldName, isSameName, readOnlyParameter } from './config-table.ts';
-import { splitElements } from '../protocol/split-command.ts';
+import { splitElements } from '../protocol/replies.ts';
 import {
   READ_ONLY_SERVER_PARAMETERS,
   UNSTORED_SERVER_PARAMETERS,

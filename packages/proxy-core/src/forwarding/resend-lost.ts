@@ -12,16 +12,13 @@ import { keySlot } from '@undermoon/slots';
 import type { LostUnit } from '../backend/resend-rules.ts';
 import {
   execAbortReply,
+  getBulkPayload,
+  REPLY_CROSS_SHARD_TRANSACTION,
   REPLY_CROSSSLOT,
   REPLY_SLOT_DOWN,
-  REPLY_CROSS_SHARD_TRANSACTION,
-} from '../protocol/replies.ts';
-import {
-  findSplitRule,
-  getBulkPayload,
-  splitBySlot,
   splitElements,
-} from '../protocol/split-command.ts';
+} from '../protocol/replies.ts';
+import { findSplitRule, splitBySlot } from '../protocol/split-command.ts';
 import { findUserTag } from '../protocol/script-user.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';

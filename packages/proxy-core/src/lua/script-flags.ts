@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import { splitElements } from '../protocol/split-command.ts';
+import { splitElements } from '../protocol/replies.ts';
 
 const EMPTY = Buffer.alloc(0);
 /**

@@ -2,7 +2,7 @@
 // a null string. So a plugin's reply takes those types from the reply that it was made from.
 import { Buffer } from 'node:buffer';
 import { decodeReply, encodeReply, RespWriter } from '@undermoon/resp';
-import { splitElements } from '../protocol/split-command.ts';
+import { splitElements } from '../protocol/replies.ts';
 
 /**
  * Gives each part of an encoded reply the type that `original` has at the same position or map key. Unchanged parts get

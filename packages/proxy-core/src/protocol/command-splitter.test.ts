@@ -2,7 +2,8 @@ import { encodeCommand } from '@undermoon/resp';
 import { SLOT_COUNT, stringKeySlot } from '@undermoon/slots';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { getBulkPayload, planSplit, splitBySlot, splitElements } from './split-command.ts';
+import { getBulkPayload, splitElements } from './replies.ts';
+import { planSplit, splitBySlot } from './split-command.ts';
 
 const decode = (command: Buffer): string[] =>
   splitElements(command).map((arg) => String(getBulkPayload(arg)));

@@ -8,8 +8,8 @@ import {
   readLowerCaseArg,
 } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
-import { parseMsetex, splitElements } from './split-command.ts';
-import { errorReply, isError } from './replies.ts';
+import { parseMsetex } from './split-command.ts';
+import { errorReply, isError, splitElements } from './replies.ts';
 
 /** Compresses and decompresses values. */
 export interface ValueCodec {

@@ -1,10 +1,9 @@
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, COMMAND_NAMES } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
-import { isError } from './replies.ts';
+import { getBulkPayload, isError, splitElements } from './replies.ts';
 import { isInNamespace, NAMESPACE_PREFIX } from './key-namespace.ts';
 import { isReservedKey } from './reserved-names.ts';
-import { splitElements, getBulkPayload } from './split-command.ts';
 
 /**
  * Where a reply contains key names:

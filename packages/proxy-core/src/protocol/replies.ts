@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { scanReply } from '@undermoon/resp';
 import { hideMirrorName } from './script-user.ts';
 
 const encodeLine = (line: string): Buffer => Buffer.from(`${line}\r\n`, 'latin1');
@@ -7,6 +8,8 @@ const encodeLine = (line: string): Buffer => Buffer.from(`${line}\r\n`, 'latin1'
 const QUOTED_BYTES_MAX = 128;
 
 const ERROR_CODE_BYTES_MAX = 32;
+
+const LINE_END = 0x0a;
 
 /** Constant replies, encoded once. */
 export const REPLY_OK: Buffer = encodeLine('+OK');
@@ -120,4 +123,21 @@ export function isError(reply: Uint8Array): boolean {
  */
 export function hasErrorCode(reply: Buffer): boolean {
   return /^-[A-Z]+ /.test(reply.toString('latin1', 0, ERROR_CODE_BYTES_MAX));
+}
+
+/** Returns the payload of a bulk string reply. */
+export function getBulkPayload(reply: Buffer): Buffer {
+  return reply.subarray(reply.indexOf(LINE_END) + 1, -2);
+}
+
+/** Returns the elements of an aggregate reply, as views of its bytes. */
+export function splitElements(reply: Buffer): Buffer[] {
+  const elements: Buffer[] = [];
+  for (let at = reply.indexOf(LINE_END) + 1; at < reply.length;) {
+    const end = scanReply(reply, at, reply.length);
+    if (end < 0) break;
+    elements.push(reply.subarray(at, end));
+    at = end;
+  }
+  return elements;
 }

@@ -7,9 +7,9 @@ import {
   KeyPositions,
   resolveCommand,
 } from '@undermoon/commands';
-import { isError } from './replies.ts';
+import { isError, splitElements } from './replies.ts';
 import { Buffer } from 'node:buffer';
-import { PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
+import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { BlockPool } from './block-pool.ts';
 import {
@@ -42,7 +42,6 @@ const BY_SLOT: SplitRoutes = { slots: new Int16Array(SLOT_COUNT), isSingleSlot: 
 /** The options are repeated in every part, so long ones could multiply the size of a command. */
 const MSETEX_OPTIONS_BYTES_MAX = 128;
 const COLON = 0x3a;
-const LINE_END = 0x0a;
 const EMPTY_ARRAY = Buffer.from('*0\r\n');
 
 /** The commands that can be split, and how. */
@@ -164,20 +163,4 @@ export function concatReplies(_: readonly FanOutPart[], replies: readonly Buffer
   const lists = replies.map(splitElements);
   const count = lists.reduce((total, list) => total + list.length, 0);
   return Buffer.concat([Buffer.from(`*${count}\r\n`), ...lists.flat()]);
-}
-
-/** Returns the payload of a bulk string reply. */
-export function getBulkPayload(reply: Buffer): Buffer {
-  return reply.subarray(reply.indexOf(LINE_END) + 1, -2);
-}
-
-export function splitElements(reply: Buffer): Buffer[] {
-  const elements: Buffer[] = [];
-  for (let at = reply.indexOf(LINE_END) + 1; at < reply.length;) {
-    const end = scanReply(reply, at, reply.length);
-    if (end < 0) break;
-    elements.push(reply.subarray(at, end));
-    at = end;
-  }
-  return elements;
 }

@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import { splitElements, getBulkPayload } from '../protocol/split-command.ts';
+import { splitElements, getBulkPayload } from '../protocol/replies.ts';
 
 /** The events that the latency monitor records, in display order. Server events are listed after them. */
 const LATENCY_EVENTS = ['command', 'event-loop', 'backend-connect', 'table-swap'] as const;

@@ -1,8 +1,7 @@
-import { getBulkPayload } from '../../protocol/split-command.ts';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { sleep } from '@undermoon/runtime';
-import { isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import { getBulkPayload, isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import { isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import { failClient } from '../../request/fail-client.ts';
 import type { LocalClient, Client } from '../../request/context.ts';

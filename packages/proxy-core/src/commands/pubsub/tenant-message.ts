@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import { getBulkPayload, splitElements } from '../../protocol/split-command.ts';
+import { getBulkPayload, splitElements } from '../../protocol/replies.ts';
 import { type Tenant, toClientChannel } from '../../protocol/tenant.ts';
 import { isKeyspaceChannel } from './pubsub-scope.ts';
 

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
+import { splitElements, getBulkPayload } from '../../protocol/replies.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../lua/script-guard.ts';
 import { stripCommentsAndStrings } from '../../lua/script-sandbox.ts';
 import { joinLua } from '../../protocol/join-lua.ts';

@@ -1,13 +1,12 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import {
-  splitElements,
   type FanOutPart,
   pickFirstReply,
   type Merge,
   unlessError,
 } from '../../protocol/split-command.ts';
-import { errorReply, REPLY_OK, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import { errorReply, REPLY_OK, REPLY_SLOT_DOWN, splitElements } from '../../protocol/replies.ts';
 import { getAllPeers } from '../../routing/routing-table.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import { replyAsync } from '../fan-out/send-by-key.ts';

@@ -4,7 +4,7 @@ import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { getKeyPrefix, NAMESPACE_PREFIX, toClientKey } from '../../protocol/key-namespace.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
-import { getBulkPayload, splitElements } from '../../protocol/split-command.ts';
+import { getBulkPayload, splitElements } from '../../protocol/replies.ts';
 import type { Client } from '../../request/context.ts';
 import { seesInternalKeys } from '../../request/internal-keys.ts';
 import { isInCluster } from '../../request/routes.ts';

@@ -1,0 +1,410 @@
+import { randomBytes } from 'node:crypto';
+import { getAddressPort } from '@undermoon/cluster-meta';
+import { type MigrationRecord, WITNESS_PREFIX } from '@undermoon/migration';
+import { type CancelTimer, type Logger, sleep } from '@undermoon/runtime';
+import { stringKeySlot, type SlotRanges } from '@undermoon/slots';
+import type { MovedSlots } from '../../routing/moved-slots.ts';
+import type { TaskEnd } from './task-end.ts';
+import {
+  findEntry,
+  isTaken,
+  withHandover,
+  withoutAttempt,
+  withRecordEntry,
+} from './task-record.ts';
+import { OWNER_WAIT_MS_MAX, type MigrationContext } from './migration-context.ts';
+import type { RecordStore } from './record-store.ts';
+import { fetchRelease } from './server-release.ts';
+import { findSweepBlocker } from './sweep-blocker.ts';
+
+/** The requests that a source sends to the destination. */
+export type MigrationVerb = 'claim' | 'prepare' | 'take';
+
+/** A reply to the source. See `PeerStatus`. `PENDING` can be followed by the reason. */
+export type MigrationReply = 'FREE' | 'TAKEN' | `READY ${string}` | `PENDING${string}`;
+
+interface Prepared {
+  /** The source's name for this attempt. */
+  readonly attempt: string;
+  /**
+   * The source must present this ticket at the handover. Each ticket is issued once, so a delayed request cannot
+   * validate a different transfer.
+   */
+  readonly ticket: string;
+  readonly isClean: boolean;
+}
+
+/** The suffix of an error that a command has caused inside a script. */
+const SCRIPT_LOCATION = / script: .*/;
+const RETRY_MS = 100;
+const RELEASE_RETRY_MS = 1000;
+const POLL_MS_MIN = 2;
+/** Time by which a transfer is delayed while the destination's replica is missing. */
+const REPLICA_WAIT_MS = 10_000;
+/** A server that uses this share of its `maxmemory` counts as full. */
+const FULL_SHARE = 0.95;
+/** Delay before retrying a transfer that ran out of memory. The source may have less data by then. */
+const FULL_WAIT_MS = 60_000;
+
+/**
+ * The destination side of a slot migration. Ownership is persisted on the destination server (see
+ * `MigrationRecord`); this object caches it.
+ */
+export class MigrationDestination {
+  readonly end: TaskEnd;
+  #ownership: 'unknown' | 'non-owner' | 'owner' = 'unknown';
+  /** The run ID of the server process that is known to own the slots. */
+  #run: string | null | undefined = undefined;
+  #replicaWait: string | null = null;
+  /** True once a replica has caught up, or if none is assigned. The source may then delete its keys. */
+  #isSafe = false;
+  readonly #context: MigrationContext;
+  readonly #store: RecordStore;
+  readonly #logger: Logger;
+  readonly #createdAt: number;
+  /** See `findWitnessKey`. Precomputed, because that takes milliseconds and clients are blocked during the handover. */
+  readonly #witness: string;
+  /** The latest attempt for which the server is prepared or being prepared. */
+  #prepared: Prepared | null = null;
+  /** Why the server cannot be prepared. The source reports it, because it lists the migration. */
+  #blocker: string | null = null;
+  /** The running or successful `#findClaimBlocker`, whose scan can outlast the source's request. */
+  #claimCheck: Promise<string | null> | null = null;
+  /** True if a transfer may have written to the server. */
+  #hasWrittenWitness = false;
+  #cancelTimer: CancelTimer = () => undefined;
+  #isStopped = false;
+  /** True once clients have been blocked for the maximum time without a reply from the server. */
+  #isWaitOver = false;
+
+  /** `isOwner` is true if the server is already known to own the slots. */
+  constructor(end: TaskEnd, context: MigrationContext, isOwner: boolean) {
+    this.end = end;
+    this.#context = context;
+    this.#logger = context.logger;
+    this.#createdAt = context.clock.monotonicMs();
+    this.#witness = findWitnessKey(end.ranges);
+    this.#store = context.getStore(end.meta.dstNodeAddress);
+    if (isOwner) this.#becomeOwner();
+    // Never rejects: server failures are returned as results.
+    else void this.#loadOwnership(context.clock.monotonicMs());
+  }
+
+  /** Overrides the owner of the slots, or `null` to follow the metadata. */
+  get owner(): MovedSlots['owner'] | null {
+    if (this.#ownership === 'unknown') return { kind: this.#isWaitOver ? 'unknown' : 'open' };
+    const { dstNodeAddress: address } = this.end.meta;
+    return this.#ownership === 'owner' ? { kind: 'server', address } : null;
+  }
+
+  /** True if the server has keys that clients must not see yet. */
+  get hasStrayKeys(): boolean {
+    return this.#ownership !== 'owner' && this.#prepared !== null;
+  }
+
+  get isOwner(): boolean {
+    return this.#ownership === 'owner';
+  }
+
+  /** True if the broker can commit the migration. */
+  get isFinished(): boolean {
+    return this.#ownership === 'owner' && this.#isSafe;
+  }
+
+  /** The ticket of the transfer that may be running. */
+  get ticket(): string | null {
+    return this.#prepared?.ticket ?? null;
+  }
+
+  /** Handles a request from the source. `arg` is the attempt name for `prepare`, and the ticket for `take`. */
+  async handle(verb: MigrationVerb, arg: string): Promise<MigrationReply> {
+    const { ranges, meta } = this.end;
+    if (verb === 'claim' && !this.isOwner) {
+      this.#claimCheck ??= this.#findClaimBlocker();
+      const blocker = await this.#claimCheck;
+      if (blocker !== null) return `PENDING ${blocker}`;
+    }
+    if (this.#ownership === 'owner') return 'TAKEN';
+    // The server may have lost its data, in which case only its replica knows who owns the slots.
+    if (this.#context.getRunId(meta.dstNodeAddress) === null) return 'PENDING';
+    if (!this.#context.isServing(meta.dstNodeAddress)) return 'PENDING';
+    if (verb === 'prepare') {
+      const reply = await this.#prepare(arg);
+      return reply === 'PENDING' && this.#blocker !== null ? `PENDING ${this.#blocker}` : reply;
+    }
+    if (verb === 'claim') this.#prepared = null;
+    const edit =
+      verb === 'claim'
+        ? (record: MigrationRecord) => withoutAttempt(record, ranges)
+        : (record: MigrationRecord, run: string) =>
+            withHandover(record, ranges, { attempt: arg, run });
+    const witness = verb === 'take' ? this.#witness : null;
+    const changed = await this.#store.change(edit, witness);
+    if (!changed.ok || this.#isStopped) return 'PENDING';
+    if (!isTaken(changed.value, ranges)) {
+      this.#setOwnership('non-owner');
+      // If the permit has expired in the meantime, a successor may have taken the slots.
+      return this.#context.isServing(meta.dstNodeAddress) ? 'FREE' : 'PENDING';
+    }
+    this.#becomeOwner();
+    // After this, no event loop redirects clients back to the source.
+    await this.#context.settle(null);
+    return 'TAKEN';
+  }
+
+  /** Rereads ownership if the server's run ID has changed, because a server that restarted empty owns nothing. */
+  checkRunId(): void {
+    const run = this.#context.getRunId(this.end.meta.dstNodeAddress);
+    if (this.#ownership !== 'owner' || run === null || run === this.#run) return;
+    this.#cancelTimer();
+    this.#isSafe = false;
+    this.#isWaitOver = false;
+    this.#ownership = 'unknown';
+    void this.#loadOwnership(this.#context.clock.monotonicMs());
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTimer();
+  }
+
+  async #loadOwnership(since: number): Promise<void> {
+    const record = await this.#store.read();
+    if (this.#isStopped || this.#ownership !== 'unknown') return;
+    if (!record.ok) {
+      this.#context.reportStall(this.end, record.message);
+      if (!this.#isWaitOver && this.#context.clock.monotonicMs() - since >= OWNER_WAIT_MS_MAX) {
+        this.#isWaitOver = true;
+        this.#context.onRoutes();
+      }
+      this.#cancelTimer = this.#context.clock.after(
+        RETRY_MS,
+        () => void this.#loadOwnership(since),
+      );
+    } else if (isTaken(record.value, this.end.ranges)) this.#becomeOwner();
+    else this.#setOwnership('non-owner');
+  }
+
+  /**
+   * A source that asks who owns the slots does not know the migration's history, so it may lack keys that are here.
+   * `FREE` would let it serve without them, and then have them deleted. Resolves to `null` if there are no such keys.
+   */
+  async #findClaimBlocker(): Promise<string | null> {
+    const record = await this.#store.read();
+    if (record.ok && isTaken(record.value, this.end.ranges)) return null;
+    const blocker = record.ok
+      ? await findSweepBlocker(this.#context, this.end, record.value)
+      : record.message;
+    if (blocker === null) return null;
+    this.#claimCheck = null;
+    this.#context.reportStall(this.end, blocker);
+    return blocker;
+  }
+
+  /** Prepares the server for a transfer. The source polls until that is done, and checks again before the handover. */
+  async #prepare(attempt: string): Promise<MigrationReply> {
+    if (this.#ownership !== 'non-owner' || attempt === '') return 'PENDING';
+    const existing = this.#prepared;
+    if (existing?.attempt === attempt) {
+      if (!existing.isClean) return 'PENDING';
+      await this.#warmUp(existing.ticket);
+      return this.#prepared === existing ? `READY ${existing.ticket}` : 'PENDING';
+    }
+    const next = { attempt, ticket: randomBytes(8).toString('hex'), isClean: false };
+    this.#prepared = next;
+    this.#context.onRoutes();
+    void this.#makeReady(next);
+    return 'PENDING';
+  }
+
+  /** Dry-runs the handover without writing, to warm up the JIT. See `MigrationSource`. */
+  async #warmUp(ticket: string): Promise<void> {
+    await this.#store.change((record, run) => {
+      withHandover(record, this.end.ranges, { attempt: ticket, run });
+      return null;
+    });
+    this.#context.onRoutes();
+    await this.#context.settle(null);
+  }
+
+  async #makeReady(prepared: Prepared): Promise<void> {
+    await this.#waitForReplica(prepared);
+    if (this.#isStopped || this.#prepared !== prepared) return;
+    const isClean = await this.#clearSlots(prepared);
+    if (this.#isStopped) this.#context.onAborted(this.end.meta.dstNodeAddress);
+    if (this.#prepared === prepared) this.#prepared = isClean ? { ...prepared, isClean } : null;
+  }
+
+  /**
+   * Waits for the server's replica to connect. After the handover only this server has new writes, and if it joined
+   * recently, they would be lost with it until its replica is in sync. The wait has a time limit, unless the replica
+   * runs another release.
+   */
+  async #waitForReplica(prepared: Prepared): Promise<void> {
+    const { clock } = this.#context;
+    const until = this.#createdAt + REPLICA_WAIT_MS;
+    while (this.#context.getReplica(this.end.meta.dstNodeAddress) !== null) {
+      const [role, releases] = await Promise.all([this.#store.role(), this.#compareReleases()]);
+      if (this.#isStopped || this.#prepared !== prepared) return;
+      if (releases === 'same' && role.kind === 'master' && role.replicas.length > 0) return;
+      if (releases !== 'different' && clock.monotonicMs() >= until) return;
+      const delayMs = computePollDelayMs(clock.monotonicMs() - this.#createdAt);
+      await sleep(this.#context.clock, releases === 'different' ? RELEASE_RETRY_MS : delayMs);
+    }
+  }
+
+  /**
+   * Reports a replica that runs another release than the server. The server would pass each RESTORE on unchanged, and
+   * a replica acknowledges one that it cannot read, so the next failover would lose those keys.
+   */
+  async #compareReleases(): Promise<'same' | 'different' | 'unknown'> {
+    const master = this.end.meta.dstNodeAddress;
+    const replica = this.#context.getReplica(master);
+    if (replica === null) return 'same';
+    const [own, other] = await Promise.all([
+      fetchRelease(this.#context, master),
+      fetchRelease(this.#context, replica),
+    ]);
+    if (own === null || other === null) return 'unknown';
+    if (own === other) return 'same';
+    const message = `${master} runs ${own}, but its replica ${replica} runs ${other} and could lose the migrated keys. Install the same version on both`;
+    this.#reportBlocker({ code: 'ERROR_REPLY', message });
+    return 'different';
+  }
+
+  /** Ends earlier transfers and deletes the keys that they left. */
+  async #clearSlots(prepared: Prepared): Promise<boolean> {
+    const { ranges, meta } = this.end;
+    const server = meta.dstNodeAddress;
+    const areTransfersEnded = await this.#context.endTransfers(server);
+    if (!areTransfersEnded || this.#isStopped) return false;
+    const memory = await this.#store.memory();
+    if (!memory.ok) {
+      this.#reportBlocker(memory);
+      return false;
+    }
+    const { used, max } = memory.value;
+    const isFilled = this.#hasWrittenWitness && used >= FULL_SHARE * max;
+    if (this.#isStopped) return false;
+    const staged = await this.#store.change((record, run) =>
+      isTaken(record, ranges)
+        ? null
+        : withRecordEntry(record, { ranges, state: 'staged', attempt: prepared.ticket, run }),
+    );
+    if (staged.ok) this.#blocker = null;
+    else this.#reportBlocker(staged);
+    const isStaged = staged.ok && findEntry(staged.value, ranges)?.state === 'staged';
+    if (!isStaged || this.#isStopped) return false;
+    const isNeeded = (): boolean => !this.#isStopped && this.#prepared === prepared;
+    const { ticket } = prepared;
+    const isSwept = await this.#context.sweep(server, { ranges, isNeeded, busyShare: 0.5, ticket });
+    if (isSwept && isFilled) await this.#waitForFreeMemory(max, isNeeded);
+    return isSwept && this.#writeWitness(isNeeded);
+  }
+
+  /**
+   * Waits for more free memory. The last transfer filled the server and caused errors for its own clients, and a
+   * retry with the same headroom would do so again.
+   */
+  async #waitForFreeMemory(max: number, isNeeded: () => boolean): Promise<void> {
+    const { clock } = this.#context;
+    const until = clock.monotonicMs() + FULL_WAIT_MS;
+    let initialFree: number | null = null;
+    while (isNeeded() && clock.monotonicMs() < until) {
+      const now = await this.#store.memory();
+      if (now.ok) {
+        initialFree ??= max - now.value.used;
+        if (now.value.max - now.value.used > initialFree + (1 - FULL_SHARE) * max) return;
+      }
+      await sleep(this.#context.clock, RETRY_MS);
+    }
+  }
+
+  /** Writes the witness key, retrying for as long as the server rejects writes. */
+  async #writeWitness(isNeeded: () => boolean): Promise<boolean> {
+    while (isNeeded()) {
+      const written = await this.#store.writeWitness(this.#witness);
+      this.#hasWrittenWitness ||= written.ok;
+      if (written.ok) this.#blocker = null;
+      if (written.ok || written.code !== 'ERROR_REPLY') return written.ok;
+      this.#reportBlocker(written);
+      await sleep(this.#context.clock, RETRY_MS);
+    }
+    return false;
+  }
+
+  #reportBlocker({ code, message }: { readonly code: string; readonly message: string }): void {
+    const reason = message.replace(SCRIPT_LOCATION, '');
+    // A server that does not reply is reported as a problem of its own.
+    this.#blocker = code === 'ERROR_REPLY' ? reason : null;
+    this.#context.reportStall(this.end, reason);
+  }
+
+  /** Names the replica that keeps the migration from finishing long after the handover, or is `null`. */
+  get stallReason(): string | null {
+    return this.#ownership === 'owner' && !this.#isSafe ? this.#replicaWait : null;
+  }
+
+  #becomeOwner(): void {
+    if (this.#ownership === 'owner' || this.#isStopped) return;
+    this.#run = this.#context.getRunId(this.end.meta.dstNodeAddress);
+    this.#setOwnership('owner');
+    // Deferred so that the reply goes out first: the source's clients are blocked until it arrives.
+    setImmediate(() => {
+      this.#logger.info({ task: this.end.id }, 'took ownership of migrated slots');
+      void this.#watchReplicas(null, this.#context.clock.monotonicMs());
+    });
+  }
+
+  #setOwnership(ownership: 'non-owner' | 'owner'): void {
+    if (this.#ownership === ownership || this.#isStopped) return;
+    this.#ownership = ownership;
+    this.#context.onRoutes();
+  }
+
+  /** Polls until the replica reaches `offset`. If `offset` is `null`, the master's current offset is used. */
+  async #watchReplicas(offset: number | null, since: number): Promise<void> {
+    const run = this.#run;
+    const role = await this.#store.role();
+    if (this.#isStopped || this.#ownership !== 'owner' || run !== this.#run) return;
+    const { clock } = this.#context;
+    const target = offset ?? (role.kind === 'master' ? role.offset : null);
+    if (role.kind === 'master' && target !== null) {
+      const server = this.end.meta.dstNodeAddress;
+      const own = this.#context.getReplica(server);
+      // Other replicas, such as change data capture tools, cannot be promoted. The host may be listed by another name.
+      const replicas = role.replicas.filter(
+        ({ port }) => own === null || port === getAddressPort(own),
+      );
+      const isReplicated = replicas.every((replica) => replica.offset >= target);
+      if (replicas.length === 0 ? own === null : isReplicated) {
+        this.#isSafe = true;
+        return;
+      }
+      if (offset === null && replicas.length > 0) void this.#store.requestReplicaAck();
+      if (clock.monotonicMs() - since >= REPLICA_WAIT_MS) {
+        this.#replicaWait = `waiting for the replica ${own}; the source keeps its keys until then`;
+        this.#context.reportStall(this.end, this.#replicaWait);
+      }
+    }
+    const delayMs = computePollDelayMs(clock.monotonicMs() - since);
+    this.#cancelTimer = clock.after(delayMs, () => void this.#watchReplicas(target, since));
+  }
+}
+
+/** Returns the delay before the next poll. It grows with the wait, so that it adds at most a quarter to it. */
+function computePollDelayMs(waitedMs: number): number {
+  return Math.min(Math.max(POLL_MS_MIN, waitedMs / 4), RETRY_MS);
+}
+
+/**
+ * Returns the name of a canary key in one of the slots, which is stored with the transferred keys until the
+ * handover. If the server is flushed, the key disappears too, which reveals that the transfer is incomplete.
+ */
+function findWitnessKey(ranges: SlotRanges): string {
+  const [first] = ranges;
+  for (let number = 0; ; number++) {
+    const key = `${WITNESS_PREFIX}{${number}}`;
+    if (stringKeySlot(key) === first?.[0]) return key;
+  }
+}
