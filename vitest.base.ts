@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { build } from 'esbuild';
 import { defineConfig, type Plugin, type ViteUserConfig } from 'vitest/config';
-import { selectTestFiles } from './vitest.tiers.ts';
+import { listTestPatterns } from './vitest.tiers.ts';
 
 // Tests import the workspace's packages from src, so they need no build.
 const conditions = ['@undermoon/source', 'module', 'node', 'development|production'];
@@ -29,7 +29,7 @@ export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {
     plugins: [bundleProxyEntries()],
     ssr: { resolve: { conditions } },
     test: {
-      ...selectTestFiles(projectDir),
+      include: listTestPatterns(),
       setupFiles: process.env['UNDERMOON_TEST_TIERS'] && hasProperties ? [SEED_PROPERTIES] : [],
       pool: 'forks',
       // The files of a package share processes, so modules are loaded and optimized once instead of once per file.

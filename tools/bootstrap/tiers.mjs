@@ -15,7 +15,7 @@ export const SKIPPED_EXIT_CODE = 77;
 const vitestStep = (tier) => ({ title: `${tier} tests`, args: ['exec', 'vitest', 'run'], tier });
 
 /** `npm test`: at most 5 minutes on two cores, set-up included. @type {Step[]} */
-export const QUICK_STEPS = [vitestStep('unit'), vitestStep('smoke')];
+export const QUICK_STEPS = [vitestStep('unit,smoke')];
 
 /**
  * The first part of `npm run test:full`. These steps only read the built workspace, so they run concurrently. The
@@ -53,7 +53,7 @@ const listServerSteps = (server) => [
   },
   {
     title: `point-in-time restores on ${server}`,
-    args: ['exec', 'vitest', 'run', 'tools/e2e/test/backup-history.test.ts'],
+    args: ['exec', 'vitest', 'run', 'tools/e2e/test/backup-history.long.test.ts'],
     tier: 'long',
     server,
   },

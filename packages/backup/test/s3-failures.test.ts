@@ -1,4 +1,4 @@
-// Responses that a healthy S3 server does not give. See s3-store.test.ts for a real one.
+// Responses that a healthy S3 server does not give. See s3-store.long.test.ts for a real one.
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';

@@ -1,4 +1,4 @@
-// See tools/e2e/test/backup-log.test.ts for searches in the archive of a real cluster.
+// See tools/e2e/test/backup-log.long.test.ts for searches in the archive of a real cluster.
 import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration';
 import { beforeEach, expect, it } from 'vitest';
 

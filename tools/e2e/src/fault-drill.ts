@@ -10,7 +10,7 @@ import { startWriteProbe } from './writers.ts';
 /** Time that writes must keep succeeding before the cluster counts as recovered. */
 const STEADY_MS = 3000;
 
-/** Allows for other tests on the same cores. The recovery time is asserted in takeover.test.ts, which runs alone. */
+/** Allows for other tests on the same cores. The recovery time is asserted in takeover.timed.test.ts, which runs alone. */
 const TIMEOUT_MS = 30_000;
 
 /** Replication lag on a busy machine. Writes acknowledged within this time before a fault may be lost. */

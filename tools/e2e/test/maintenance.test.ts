@@ -91,7 +91,7 @@ it('a rolling restart of all proxies and servers under load loses no key', async
   const { port } = host.address() as AddressInfo;
   const script = `fetch('http://127.0.0.1:${port}/{address}').then((r) => process.exit(r.ok ? 0 : 1))`;
   const members = memberAddresses(await clusterDocument(cluster.brokerUrl, 'demo'));
-  // The next test needs the spare at once. upgrade-resume.test.ts restarts one.
+  // The next test needs the spare at once. upgrade-resume.long.test.ts restarts one.
   const spare = cluster.proxies.find(({ address }) => !members.includes(address))!;
   const end = await undermoon(
     'upgrade',

@@ -1,4 +1,4 @@
-/** Checks whether the long tier is running. It repeats the files in RANDOMIZED_TESTS of vitest.tiers.ts. */
+/** Checks whether the long tier is running. It repeats the unit tests and the `*fuzz.test.ts` files. */
 export function isLongTier(): boolean {
   return process.env['UNDERMOON_TEST_TIERS'] === 'long';
 }

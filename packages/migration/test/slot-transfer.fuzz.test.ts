@@ -20,7 +20,7 @@ import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.
 import { RandomWriter, randomLargeWrite, randomWrite } from './random-writes.ts';
 
 const seed = chooseSeed(process.env['TRANSFER_SEED']);
-console.log(`slot-transfer.test.ts: TRANSFER_SEED=${seed}`);
+console.log(`slot-transfer.fuzz.test.ts: TRANSFER_SEED=${seed}`);
 
 /** Multiplies the number of random writes that fill the source. */
 const SCALE = sizeForTier({ full: 1, long: 4 });

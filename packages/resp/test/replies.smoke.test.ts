@@ -13,7 +13,7 @@ import { expectSame } from './expect-same.ts';
 import { generateSplits, followedBy, createRandom, runSeed } from './splits.ts';
 
 const seed = runSeed();
-console.log(`replies.test.ts: RESP_SEED=${seed}`);
+console.log(`replies.smoke.test.ts: RESP_SEED=${seed}`);
 
 /** Trailing input that must not affect the result: a second reply, or garbage. */
 const TAILS = ['', '+x\r\n', '\r\n\r\n', '0123'];

@@ -10,7 +10,7 @@ import {
 import { send, run } from './data-set.ts';
 
 const seed = chooseSeed(process.env['STREAM_SEED']);
-console.log(`live-stream.test.ts: STREAM_SEED=${seed}`);
+console.log(`live-stream.fuzz.test.ts: STREAM_SEED=${seed}`);
 
 /** Opens a stream, with a helper that waits until the handler has seen a matching command. */
 function follow(options: ReplicationStreamOptions): {

@@ -12,7 +12,7 @@ import { TransferFixture, fill } from './transfer-fixture.ts';
 import { RandomWriter } from './random-writes.ts';
 
 const seed = chooseSeed(process.env['TRANSFER_SEED']);
-console.log(`busy-values.test.ts: TRANSFER_SEED=${seed}`);
+console.log(`busy-values.fuzz.test.ts: TRANSFER_SEED=${seed}`);
 
 /** A key in one of the transferred slots. */
 const KEY = 'größe:{b}';

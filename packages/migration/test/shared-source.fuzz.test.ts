@@ -14,7 +14,7 @@ import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.
 import { RandomWriter, randomWrite } from './random-writes.ts';
 
 const seed = chooseSeed(process.env['TRANSFER_SEED']);
-console.log(`shared-source.test.ts: TRANSFER_SEED=${seed}`);
+console.log(`shared-source.fuzz.test.ts: TRANSFER_SEED=${seed}`);
 
 const fixture = new TransferFixture({ sourceArgs: ['--repl-backlog-size', '64mb'] });
 const DONE = { ok: true };

@@ -11,7 +11,7 @@ import { MALFORMED_REQUESTS, REQUEST_CASES } from './cases.ts';
 import { generateSplits, followedBy, createRandom, runSeed } from './splits.ts';
 
 const seed = runSeed();
-console.log(`requests.test.ts: RESP_SEED=${seed}`);
+console.log(`requests.smoke.test.ts: RESP_SEED=${seed}`);
 
 function readArgs(scanner: RequestScanner, buf: Buffer, pos: number, end: number): string[] {
   if (scanner.isInline) {

@@ -5,7 +5,7 @@ import { RandomWriter } from './random-writes.ts';
 import { TransferFixture, fill } from './transfer-fixture.ts';
 
 const seed = chooseSeed(process.env['TRANSFER_SEED']);
-console.log(`newer-writes.test.ts: TRANSFER_SEED=${seed}`);
+console.log(`newer-writes.fuzz.test.ts: TRANSFER_SEED=${seed}`);
 
 /** A key in one of the transferred slots. */
 const KEY = 'größe:{b}';

@@ -5,7 +5,7 @@ import { TransferFixture, fill } from './transfer-fixture.ts';
 import { ADD, limits, startUnderWrites } from './write-patterns.ts';
 
 const seed = chooseSeed(process.env['TRANSFER_SEED']);
-console.log(`documented-writes.test.ts: TRANSFER_SEED=${seed}`);
+console.log(`documented-writes.long.test.ts: TRANSFER_SEED=${seed}`);
 
 const DONE = { ok: true, value: undefined };
 const LONG = { timeoutMs: 30_000 };
