@@ -94,7 +94,9 @@ export default defineConfig({
     nav: [
       { text: 'Getting started', link: '/getting-started' },
       { text: 'Guides', link: '/guides/docker', activeMatch: '/guides/' },
+      { text: 'Libraries', link: '/libraries/overview', activeMatch: '/libraries/' },
       { text: 'Operations', link: '/operations/deployment', activeMatch: '/operations/' },
+      { text: 'Security', link: '/security/overview', activeMatch: '/security/' },
       { text: 'Reference', link: '/reference/configuration', activeMatch: '/reference/' },
       { text: 'API', link: '/api/', activeMatch: '/api/' },
       { text: 'Internals', link: '/architecture' },

@@ -25,7 +25,7 @@ tolerations: []
 # If empty, operator pods prefer different nodes.
 affinity: {}
 
-# For the operator and all of its clusters. See docs/guides/monitoring.md.
+# For the operator and all of its clusters. See docs/operations/monitoring.md.
 monitoring:
   # Requires the Prometheus Operator. Set the labels that your Prometheus selects, such as release: kube-prometheus-stack.
   podMonitor:

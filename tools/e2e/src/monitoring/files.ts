@@ -71,7 +71,7 @@ export function readDashboardQueries(): DashboardQuery[] {
   ];
 }
 
-/** Returns a page of the documentation, such as `guides/monitoring.md`. */
+/** Returns a page of the documentation, such as `operations/monitoring.md`. */
 export function readPage(page: string): string {
   return readFileSync(resolve(`docs/${page}`), 'utf8');
 }

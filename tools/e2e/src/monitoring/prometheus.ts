@@ -57,7 +57,7 @@ export function scaleDurations(text: string): string {
   );
 }
 
-/** Starts Prometheus with the alert rules and with the configuration from docs/guides/monitoring.md. */
+/** Starts Prometheus with the alert rules and with the configuration from docs/operations/monitoring.md. */
 export async function startPrometheus(
   program: string,
   directory: string,
@@ -103,7 +103,7 @@ export async function startPrometheus(
 }
 
 function writeConfiguration(directory: string, { addresses, token }: ScrapeTargets): string {
-  const [, block = ''] = /^```yaml\n([^]*?)^```$/m.exec(readPage('guides/monitoring.md')) ?? [];
+  const [, block = ''] = /^```yaml\n([^]*?)^```$/m.exec(readPage('operations/monitoring.md')) ?? [];
   // The guide's three machines become one. Prometheus merges the duplicate targets.
   const configuration = block
     .replaceAll(/10\.0\.0\.\d:(\d+)/g, (same, port: string) => addresses[Number(port)] ?? same)

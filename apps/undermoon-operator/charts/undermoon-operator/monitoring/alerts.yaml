@@ -1,4 +1,4 @@
-# Prometheus alert rules for undermoon. See docs/guides/monitoring.md, and docs/operations/runbook.md for each alert.
+# Prometheus alert rules for undermoon. See docs/operations/monitoring.md, and docs/operations/runbook.md for each alert.
 #
 # critical: clients get errors, or there is no automatic failover. Page someone.
 # warning:  redundancy or headroom is reduced. Look at it during working hours.
