@@ -130,7 +130,7 @@ describe.each([
   let redis: RedisServer;
   beforeAll(async () => {
     redis = await startRedis();
-    shards = await Shards.start(4, { ...OPTIONS, threads, balanceClients: 'at-once' });
+    shards = await Shards.start(4, { ...OPTIONS, threads });
     await shards.sendMetadata(TWO_EACH);
   });
   afterEach(async () => {

@@ -28,11 +28,9 @@ export async function startFixture(
   peers: readonly (readonly [address: string, range: string])[] = [],
 ): Promise<Fixture> {
   const redis = await Promise.all(ranges.map(() => startServerFor(options)));
-  // Balance immediately, so that multi-threaded tests have clients on every event loop.
   const proxy = createProxyServer({
     ...RELAXED_TIMEOUTS,
     address: '127.0.0.1:0',
-    balanceClients: 'at-once',
     ...options,
   });
   await proxy.listen();

@@ -210,7 +210,7 @@ test('throws for a malformed grant, and runs no command with an expired one', as
 
 test('serves a standalone client on the main thread of a proxy with threads', async () => {
   const standaloneAddress = '127.0.0.1:0';
-  const proxy = await startProxy({ threads: 2, balanceClients: 'at-once', standaloneAddress });
+  const proxy = await startProxy({ threads: 2, standaloneAddress });
   const clients = [1, 2, 3].map(() => connect(proxy, { port: 'standalone' }));
   expect(proxy.stats().threads).toEqual([{ clients: 3 }, { clients: 0 }]);
   for (const client of clients) {

@@ -4,7 +4,7 @@ import { begin, DEMOTED, LAPSED, LEASE, type Shard, SOLO, startShard } from './p
 import { connectReadOnly } from './replicated.ts';
 import { query, useReplicated } from './use-replicated.ts';
 
-const replicated = useReplicated({ standaloneAddress: '127.0.0.1:0', balanceClients: 'at-once' });
+const replicated = useReplicated({ standaloneAddress: '127.0.0.1:0' });
 
 const MAYBE_EXECUTED = /may have been executed/;
 const MOVED = /^MOVED /;

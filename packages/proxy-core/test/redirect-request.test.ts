@@ -1,5 +1,4 @@
 // UMCTL REDIRECT lets a proxy ask a peer with active redirection to reply MOVED instead of forwarding.
-import { encodeCommand } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, startScriptedPeer } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -25,7 +24,6 @@ beforeAll(async () => {
   pair = await startStandalonePair({
     activeRedirection: true,
     threads: 2,
-    balanceClients: 'when-needed',
   });
   moved = `MOVED ${stringKeySlot(high)} ${pair.proxies[1]?.address}`;
 });
@@ -56,13 +54,9 @@ test('redirects a connection that sent UMCTL REDIRECT, but not other clients', a
   expect(replyToStrings(await other.command('MGET', low, high))).toEqual(['b', 'a']);
 });
 
-test('keeps the mode on another event loop and after READONLY and READWRITE', async () => {
+test('keeps the mode after READONLY and READWRITE', async () => {
   await using client = await RawClient.connect(pair.proxies[0]?.address ?? '');
   await client.command(...REQUEST);
-  const replies = client.replies(200);
-  await client.send(Buffer.concat(Array.from({ length: 200 }, () => encodeCommand(['GET', low]))));
-  await replies;
-  expect(await sendCommand(client, 'INFO')).toMatch(/loop1:clients=[1-9]/);
   expect(await sendCommand(client, 'GET', high)).toBe(moved);
   expect(await sendCommand(client, 'READONLY')).toBe('OK');
   expect(await sendCommand(client, 'READWRITE')).toBe('OK');

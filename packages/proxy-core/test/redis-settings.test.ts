@@ -36,7 +36,7 @@ async function start(options: ProxyServerOptions = {}) {
 }
 
 test('asks the broker to store CONFIG SET, whichever event loop receives it', async () => {
-  const { proxy, join } = await start({ threads: 2, balanceClients: 'at-once' });
+  const { proxy, join } = await start({ threads: 2 });
   await join('demo');
   for (const client of [await connect(proxy.address), await connect(proxy.address)]) {
     // The other event loop adopts the routing table after the reply to SETCLUSTER.
@@ -115,7 +115,6 @@ test('keeps a quarter of a low maxclients free of dedicated connections', async 
 test('shares the limit on dedicated connections among event loops', async () => {
   const { proxy, join } = await start({
     threads: 2,
-    balanceClients: 'at-once',
     dedicatedConnectionsMax: 3,
   });
   await join('demo');

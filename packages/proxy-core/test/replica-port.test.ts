@@ -227,7 +227,7 @@ describe('the replica address', () => {
   });
 
   test('is served by several event loops', async () => {
-    const [low] = await startPairs({ threads: 2, balanceClients: 'at-once' });
+    const [low] = await startPairs({ threads: 2 });
     await put(low, LOW, 'low');
     for (let i = 0; i < 4; i++) {
       const client = await connectReader(low.replicaProxy, LOW);

@@ -30,7 +30,7 @@ function buildMetadata(address: string): ProxyMetadata {
 }
 
 test.each([1, 2])('pairs client events and sums statistics with %d threads', async (threads) => {
-  const proxy = await startProxy({ threads, balanceClients: 'at-once' });
+  const proxy = await startProxy({ threads });
   const events: string[] = [];
   const infos: ClientInfo[] = [];
   proxy.on('clientConnect', (client) => infos.push(client));
@@ -60,25 +60,6 @@ test.each([1, 2])('pairs client events and sums statistics with %d threads', asy
   expect(events.pop()).toBe('close');
   expect(events.toSorted()).toEqual(['closed 1', 'closed 2', 'closed 3', 'closed 4']);
   await Promise.all(clients.map((client) => client.close()));
-});
-
-test('emits no client events when a client moves to another thread', async () => {
-  const redis = await startRedis();
-  onTestFinished(() => redis.stop());
-  const proxy = await startProxy({ threads: 2 });
-  proxy.setMetadata(buildMetadata(redis.address));
-  const infos: ClientInfo[] = [];
-  proxy.on('clientConnect', (client) => infos.push(client));
-  const closed = once(proxy, 'clientClose');
-  const client = await RawClient.connect(proxy.address);
-  while (proxy.stats().threads[0]?.clients !== 0 || infos.length === 0) {
-    await Promise.all([client.send('GET a\r\n'.repeat(100)), client.replies(100)]);
-  }
-  await client.command('CLIENT', 'SETNAME', 'moved');
-  infos[0]?.close();
-  expect(await closed).toMatchObject([{ name: 'moved', address: infos[0]?.address }]);
-  expect(infos).toHaveLength(1);
-  await client.close();
 });
 
 test('reports routing changes and backends that go down and up', async () => {

@@ -55,7 +55,6 @@ async function open(config: Config, options: ProxyServerOptions = {}): Promise<v
   proxies = (await freePorts(2)).map((port) =>
     createProxyServer({
       address: `127.0.0.1:${port}`,
-      balanceClients: 'at-once',
       outputBytesMax: 1_000_000,
       ...options,
     }),

@@ -11,10 +11,7 @@ describe.each([1, 2])('%i event loops', (threads) => {
   let shards: Shards;
   let client: TextClient;
   let direct: TextClient;
-  useComparison(
-    { threads, balanceClients: 'at-once' },
-    (current) => ({ shards, client, direct } = current),
-  );
+  useComparison({ threads }, (current) => ({ shards, client, direct } = current));
 
   test.each([
     [

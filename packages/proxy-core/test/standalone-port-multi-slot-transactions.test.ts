@@ -19,7 +19,7 @@ describe.each([1, 2])('%i event loops', (threads) => {
   let client: TextClient;
 
   beforeAll(async () => {
-    shards = await Shards.start(4, { threads, balanceClients: 'at-once' });
+    shards = await Shards.start(4, { threads });
     await shards.sendMetadata(TWO_EACH);
   });
 

@@ -20,7 +20,6 @@ test.each([1, 2])('commands wait for the first metadata, with %i threads', async
     ...ADDRESSES,
     ...RELAXED_TIMEOUTS,
     threads,
-    balanceClients: 'at-once',
     metadataWaitMs: 600_000,
   }).listen();
   const calls = [

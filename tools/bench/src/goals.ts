@@ -41,9 +41,8 @@ const LARGE_VALUES: readonly Goal[] = [
   rps('set-1k-c50-p16'),
 ];
 
-/** A second event loop must cost at most 10% without pipelining, and nothing with it. */
+/** A second event loop must cost nothing with pipelining. Without pipelining, it needs a spare core. */
 const TWO_THREADS: readonly Goal[] = [
-  twoThreads('threads-get-64-c50-p1', 0.9),
   twoThreads('threads-get-64-c50-p16', 1),
   twoThreads('threads-get-64-c50-p32', 1),
 ];

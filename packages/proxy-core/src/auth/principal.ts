@@ -16,7 +16,7 @@ export const PERMISSION = {
   INTERNAL: 16,
 } as const;
 
-/** The identity of a connection. It is plain data, so it can follow a client to another thread. */
+/** The identity of a connection. */
 export interface Principal {
   /** The user name, or `null` before authentication. */
   readonly user: string | null;

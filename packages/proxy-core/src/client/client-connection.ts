@@ -1,6 +1,5 @@
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { Session } from '../session/session.ts';
-import { PIPELINED_REPLIES } from '../event-loop/balance-policy.ts';
 import { PendingInput } from './pending-input.ts';
 import { ClientReplies } from './client-replies.ts';
 import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
@@ -15,7 +14,6 @@ import {
   CLIENTS_OVER_OUTPUT,
   NET_INPUT_BYTES,
 } from '../stats/loop-counters.ts';
-import type { ClientHandover } from '../request/client-handover.ts';
 import { failClient } from '../request/fail-client.ts';
 import type { Blocking, Watching } from '../request/client.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
@@ -27,8 +25,6 @@ const MANY_ARGUMENTS = 256;
 /** Redis' limit on the number of arguments before authentication. */
 const MAX_UNAUTHENTICATED_ARGS = 10;
 const MAX_UNAUTHENTICATED_OUTPUT_BYTES = 65_536;
-/** A client with more unprocessed input than this is not moved to another event loop. */
-const MAX_HANDOVER_INPUT_BYTES = 65_536;
 
 /**
  * A client connection. Replies are sent in request order, with backpressure in both directions. This class reads
@@ -43,7 +39,6 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   watching: Watching | null = null;
   pluginCall: PluginCall | null = null;
   isPaused = false;
-  hasLeft = false;
   #queryBuffer: QueryBuffer | null = null;
   /** Size of the input being executed directly from the shared read buffer. */
   #chunkBytes = 0;
@@ -54,8 +49,6 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #afterPark: (() => void) | null = null;
   #endsWhenUnparked = false;
   #cancelsOnDisconnect = false;
-  /** Set once the balancer has been told that this client pipelines. */
-  #hasPipelined = false;
   #wasHeld = false;
   #isEnding = false;
   /** Reading pauses while the socket's write queue exceeds this size. */
@@ -107,39 +100,6 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.updateReading();
   }
 
-  leave(): ClientHandover | null {
-    const { session, context } = this;
-    // Subscriptions and key tracking are tied to this loop's backend connections, so such clients cannot move.
-    if (this.pendingReplies > 0 || !this.isAccepting || !session.isMovable || this.isMuted)
-      return null;
-    if (this.tracking !== null || this.blocked !== null || this.watching !== null) return null;
-    if (this.inputBytes > MAX_HANDOVER_INPUT_BYTES) return null;
-    context.loop.output.flush();
-    if (this.heldBytes > 0 || this.#endsWhenUnparked) return null;
-    const connection = this.transport?.detach() ?? null;
-    if (connection === null) return null;
-    const handover = {
-      id: session.id,
-      port: session.port,
-      ageMs: context.loop.nowMs - session.createdMs,
-      session: session.snapshot(),
-      input: new Uint8Array(this.#queryBuffer?.bytes.subarray(0, this.#queryBuffer.length) ?? []),
-      connection,
-    };
-    this.transport = null;
-    this.hasLeft = true;
-    this.onClose();
-    return handover;
-  }
-
-  /** Processes the input that the client sent before it was handed over to this event loop. */
-  takeOver(input: Buffer): void {
-    // Scan again first: the loop's scanner still has the state of another client's input.
-    this.#queryBuffer = new QueryBuffer(input, 0, input.length);
-    this.#runBuffered(this.#queryBuffer);
-    this.context.loop.output.flush();
-  }
-
   deferReply(): void {
     // Count it as pending, so that it keeps its position in the reply order.
     this.expectDeferred();
@@ -180,20 +140,6 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   holdInput(): void {
     if (this.#afterReplies !== endHold) this.afterReplies(endHold);
-  }
-
-  // Cold path: only when the client is about to move.
-  afterOutput(action: () => void): void {
-    this.afterReplies(() => {
-      this.context.loop.output.flush();
-      if (this.heldBytes === 0 || !this.isAccepting) return action();
-      this.park();
-      this.whenUnparked(action);
-      void this.released?.finally(() => {
-        this.unpark();
-        this.context.loop.output.flush();
-      });
-    });
   }
 
   pause(action: () => void): void {
@@ -247,11 +193,6 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.session.slowPath !== 0) this.#limitUnauthenticatedOutput();
     if (!this.isReading || this.isBackendFull || this.#afterReplies === endHold)
       this.updateReading();
-    const { balancer } = this.context;
-    if (balancer !== null && this.pendingReplies >= PIPELINED_REPLIES && !this.#hasPipelined) {
-      this.#hasPipelined = true;
-      if (!this.session.isPlugin) balancer.onPipelined(this);
-    }
   }
 
   onDrain(): void {

@@ -32,7 +32,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   /** Size of the output that waits for interceptors, including the later replies and pushes. */
   protected heldBytes = 0;
   /** Resolves when the last held output has been written. */
-  protected released: Promise<void> | null = null;
+  #released: Promise<void> | null = null;
   /** Bit set of `MUTED`: the reasons why output is currently dropped or intercepted. */
   #muted = 0;
   #changed: ChangedReply | null = null;
@@ -158,13 +158,13 @@ export abstract class ClientSending implements LargeReplyTarget {
   // Cold path: only with interceptors.
   #hold(output: HeldOutput): void {
     this.heldBytes += output.size;
-    this.released = this.#release(output);
+    this.#released = this.#release(output);
     this.limitBuffered(this.heldBytes);
   }
 
   // Cold path: only with interceptors.
   async #release({ bytes, size }: HeldOutput): Promise<void> {
-    const [output] = await Promise.all([bytes, this.released]);
+    const [output] = await Promise.all([bytes, this.#released]);
     this.heldBytes -= size;
     this.#write(output, null);
     this.#updateSharedBudget();

@@ -10,18 +10,17 @@ test('measures busy time since the last sample, excluding idle time and pauses',
   );
   time.active += 1000;
   pausedMs += 300;
-  expect(meter.next()).toEqual({ busyShare: 0.7, pausedMs: 300, periodMs: 1000 });
+  expect(meter.next()).toEqual({ busyShare: 0.7, pausedMs: 300 });
   time.active += 25;
   time.idle += 75;
-  expect(meter.next()).toEqual({ busyShare: 0.25, pausedMs: 0, periodMs: 100 });
-  expect(meter.next()).toEqual({ busyShare: 0, pausedMs: 0, periodMs: 0 });
+  expect(meter.next()).toEqual({ busyShare: 0.25, pausedMs: 0 });
+  expect(meter.next()).toEqual({ busyShare: 0, pausedMs: 0 });
 });
 
 test('uses the event loop utilization of Node.js by default', () => {
   const meter = new BusyMeter(() => 0);
   const end = performance.now() + 5;
   while (performance.now() < end);
-  const { busyShare, periodMs } = meter.next();
+  const { busyShare } = meter.next();
   expect(busyShare).toBeCloseTo(1, 9);
-  expect(periodMs).toBeGreaterThanOrEqual(5);
 });

@@ -526,14 +526,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     max: 1024,
     unit: 'threads',
-    doc: 'Number of event loop threads that serve clients. More than one helps with pipelined workloads on machines with spare cores. With TLS, the first of several threads serves no clients.',
-  },
-  balanceClients: {
-    type: 'enum',
-    group: 'Process',
-    default: 'when-needed',
-    values: ['when-needed', 'at-once'],
-    doc: 'Policy for assigning clients to additional event loops. `when-needed` moves pipelining clients, and other clients while the first loop is busy and a core is idle. `at-once` distributes every new client immediately.',
+    doc: 'Number of event loop threads that serve clients. Each needs a spare core; otherwise more threads reduce throughput. A new client goes to the thread with the fewest clients and stays there. With TLS, the first of several threads serves no clients.',
   },
 } as const;
 

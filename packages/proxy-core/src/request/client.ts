@@ -6,7 +6,6 @@ import type { ClientMeter } from '../stats/traffic-meter.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { Backpressure } from '../backend/backpressure.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import type { ClientHandover } from './client-handover.ts';
 import type { CommandOwner } from '../backend/lost-replies.ts';
 import type { Waiting } from './waiting.ts';
 
@@ -133,15 +132,6 @@ export interface ClientBase extends Waiting, ReplySink {
    * slow.
    */
   passOn(bytes: Uint8Array, source: Backpressure): void;
-  /**
-   * Detaches the client for a handover to another event loop. Returns `null` if replies are pending or its state
-   * cannot move.
-   */
-  leave(): ClientHandover | null;
-  /** Like `afterReplies`, but also waits for interceptors, so that `leave` can succeed. */
-  afterOutput(action: () => void): void;
-  /** True after `leave` has succeeded. The connection is then still open, on another event loop. */
-  readonly hasLeft: boolean;
   /**
    * Turns replies on or off, or resets them to the default. Only 'on' cancels skipping the current command's reply.
    * No other replies may be pending.

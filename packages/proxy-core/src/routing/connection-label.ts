@@ -3,17 +3,14 @@ export type PortKind = 'cluster' | 'standalone' | 'replica' | 'control';
 
 /** The information that accompanies a connection from the accepting event loop to a worker thread. */
 export interface ConnectionLabel {
-  /**
-   * The port of a new client, 'arrival' for a client that moves from another event loop, or 'trial' for a probe
-   * connection that only checks that handle passing works.
-   */
-  readonly kind: PortKind | 'arrival' | 'trial';
+  /** The port of a new client, or 'trial' for a probe connection that only checks that handle passing works. */
+  readonly kind: PortKind | 'trial';
   /** The client id, starting at 1. */
   readonly id: number;
 }
 
 /** The index of the kind is encoded in the label. */
-const KINDS = ['trial', 'cluster', 'standalone', 'replica', 'control', 'arrival'] as const;
+const KINDS = ['trial', 'cluster', 'standalone', 'replica', 'control'] as const;
 /** Greater than any client id. */
 const KIND_STEP = 1e15;
 

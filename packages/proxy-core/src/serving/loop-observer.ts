@@ -22,11 +22,6 @@ export class LoopObserver {
     if (this.#isEnabled[0] !== 0) this.#report('clientConnect', getClientInfo(client));
   }
 
-  /** Records the address of a client from another event loop, because a closed socket no longer has one. */
-  onAdopt(client: Client): void {
-    if (this.#isEnabled[0] !== 0) getClientInfo(client);
-  }
-
   onClose(client: Client): void {
     if (this.#isEnabled[0] !== 0) this.#report('clientClose', getClientInfo(client));
   }

@@ -135,7 +135,7 @@ export class Authenticator<Data> implements LoginVerifier {
   }
 }
 
-/** Any client can move to another thread later, where a failure could no longer be reported. */
+/** Applies to every client, so that the result of a login does not depend on the thread that serves it. */
 function cloneResult(result: LoginResult): LoginResult {
   try {
     return structuredClone(result);

@@ -62,27 +62,6 @@ export interface Notification {
 /** Whether a client wants `MOVING` with an address, wants it without one, has been sent it, or does not want it. */
 export type MovingState = 'address' | 'reconnect' | 'sent' | 'off';
 
-/** The session state that is transferred when a client moves to another event loop. */
-export interface SessionSnapshot {
-  readonly protocol: 2 | 3;
-  readonly isReadonly: boolean;
-  readonly isRedirected: boolean;
-  readonly principal: Principal;
-  readonly isNoEvict: boolean;
-  readonly isNoTouch: boolean;
-  readonly capabilities: string;
-  readonly wantsMigrationNotifications: boolean;
-  readonly isRelaxed: boolean;
-  readonly moving: MovingState;
-  readonly isStateful: boolean;
-  readonly database: number;
-  readonly databasePrefix: string;
-  readonly lastCommand: number;
-  readonly name: string;
-  readonly libraryName: string;
-  readonly libraryVersion: string;
-}
-
 /** The per-connection state that commands such as HELLO, SELECT and MULTI change. */
 export class Session {
   readonly id: number;
@@ -287,37 +266,6 @@ export class Session {
   /** `true` while only pub/sub commands are allowed. */
   get isSubscriberOnly(): boolean {
     return (this.slowPath & SLOW_PATH.SUBSCRIBER) !== 0;
-  }
-
-  /** `true` if the client can move to another event loop, because `snapshot` captures its entire state. */
-  get isMovable(): boolean {
-    const movable =
-      SLOW_PATH.READONLY |
-      SLOW_PATH.NAMESPACE |
-      SLOW_PATH.KEY_ORDER |
-      SLOW_PATH.READ_POLICY |
-      SLOW_PATH.ONLY_READS;
-    const isOrdinary = (this.slowPath & ~movable) === 0 && !this.isPeerLink;
-    return isOrdinary && !this.isMonitor && this.subscriptions === null;
-  }
-
-  /** Captures the state for a move to another event loop. Complete only if the session is movable. */
-  snapshot(): SessionSnapshot {
-    const { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch } = this;
-    const { wantsMigrationNotifications, database, databasePrefix, lastCommand } = this;
-    const { name, libraryName, libraryVersion, capabilities, isRelaxed, moving, isStateful } = this;
-    const modes = { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch };
-    const routing = { wantsMigrationNotifications, database, databasePrefix };
-    const identity = { name, libraryName, libraryVersion, capabilities };
-    return { ...modes, ...routing, ...identity, lastCommand, isRelaxed, moving, isStateful };
-  }
-
-  /** Restores a snapshot into a new session. */
-  restore({ principal, ...state }: SessionSnapshot): void {
-    this.logIn(principal);
-    Object.assign(this, state);
-    if (state.isReadonly) this.slowPath |= SLOW_PATH.READONLY;
-    this.select(state.database, state.databasePrefix);
   }
 
   /** Selects a database and its key prefix. */

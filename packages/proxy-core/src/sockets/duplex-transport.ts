@@ -86,11 +86,6 @@ export class DuplexTransport implements Transport {
     this.resume();
   }
 
-  /** A stream cannot move to another thread. */
-  detach(): null {
-    return null;
-  }
-
   destroy(): void {
     this.#isClosed = true;
     this.#queue = [];

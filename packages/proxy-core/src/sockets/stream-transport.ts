@@ -72,10 +72,6 @@ class SocketTransport implements Transport {
     });
   }
 
-  detach(): null {
-    return null;
-  }
-
   destroy(): void {
     this.#isDropped = true;
     this.#socket.destroy();

@@ -160,10 +160,6 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
     }
   }
 
-  detach(): AcceptedConnection | null {
-    return this.#transport?.detach() ?? null;
-  }
-
   destroy(): void {
     this.#finish()?.socket.destroy();
     this.#transport?.destroy();

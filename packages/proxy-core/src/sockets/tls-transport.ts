@@ -119,11 +119,6 @@ export class TlsTransport implements Transport {
     if (!this.#isWriting) this.#shutDown();
   }
 
-  /** Node.js cannot export the state of a TLS connection. */
-  detach(): null {
-    return null;
-  }
-
   destroy(): void {
     this.#isDropped = true;
     this.#socket.destroy();

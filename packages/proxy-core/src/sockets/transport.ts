@@ -44,12 +44,6 @@ export interface Transport {
    * connection and discard unread replies, so the peer gets `LINGER_MS` to close first.
    */
   end(): void;
-  /**
-   * Stops reading and releases the connection, so that another event loop can adopt it with `accepted`. The handler
-   * gets no further events.
-   * @returns `null` if writes are queued, the peer has closed its side, or the transport does not support it.
-   */
-  detach(): AcceptedConnection | null;
   /** Closes immediately. The handler gets no further events, which it could mistake for those of its next socket. */
   destroy(): void;
 }

@@ -54,8 +54,8 @@ export class EventHub {
     this.#emit(change, client);
   }
 
-  /** For proxies with several event loops, where a client may be on another one by the time a listener closes it. */
-  onMovableClient(change: ClientChange, client: ClientSnapshot): void {
+  /** For proxies with several event loops, where listeners get a snapshot, whichever loop serves the client. */
+  onClientSnapshot(change: ClientChange, client: ClientSnapshot): void {
     const { id } = client;
     this.onClient(change, { ...snapshotClient(client), close: () => this.#endClient(id) });
   }

@@ -7,7 +7,6 @@ import type {
   LoopRequest,
   LoopResponse,
 } from '../event-loop/loop-request.ts';
-import { ClientBalancer, type ClientBalancerParts, countThreadClients } from './client-balancer.ts';
 import { CONTROL_CONNECTIONS, type LoopCounters } from '../stats/loop-counters.ts';
 import type { TrafficCounters } from '../stats/traffic-counters.ts';
 import type { LoopBroadcaster } from './loop-broadcaster.ts';
@@ -24,6 +23,13 @@ import {
   mergeBackends,
 } from '../stats/proxy-stats.ts';
 
+interface LoopGroupParts extends TableBarrierParts {
+  readonly counters: LoopCounters;
+  readonly broadcaster: LoopBroadcaster;
+  /** True if new connections may start with a TLS handshake. */
+  readonly acceptsTls: boolean;
+}
+
 /**
  * The event loops of one proxy. This runs on the first one, the control loop, which accepts clients and makes all
  * decisions. Every other loop runs in a worker thread. Without threads, all calls go directly to the control loop.
@@ -34,17 +40,16 @@ export class LoopGroup {
   readonly #counters: LoopCounters;
   readonly #barrier: TableBarrier;
   readonly #broadcaster: LoopBroadcaster;
-  /** `null` if there is only one event loop. */
-  readonly #balancer: ClientBalancer | null;
+  readonly #acceptsTls: boolean;
 
-  constructor(parts: TableBarrierParts & ClientBalancerParts & { broadcaster: LoopBroadcaster }) {
+  constructor(parts: LoopGroupParts) {
     this.#own = parts.own;
     this.#threads = parts.threads;
     this.#counters = parts.counters;
     this.#barrier = new TableBarrier(parts);
     this.#broadcaster = parts.broadcaster;
     this.#broadcaster.setLocalHandler(parts.own.requestHandler);
-    this.#balancer = parts.threads.length === 0 ? null : new ClientBalancer(parts);
+    this.#acceptsTls = parts.acceptsTls;
   }
 
   get clientCount(): number {
@@ -59,18 +64,28 @@ export class LoopGroup {
 
   /** Returns the number of clients and control connections on each event loop. */
   clientCounts(): readonly number[] {
-    const counters = this.#counters;
-    return [
-      this.#own.clientCount,
-      ...this.#threads.map((thread) => countThreadClients(thread, counters)),
-    ];
+    return [this.#own, ...this.#threads].map((loop) => loop.clientCount);
   }
 
-  /** Assigns a new connection to one of the event loops. */
+  /** Assigns a new connection to one of the event loops, which serves it until it closes. */
   accept(connection: AcceptedConnection, port: PortKind, id: number): void {
-    const thread = connection instanceof HandedStream ? null : (this.#balancer?.choose() ?? null);
+    const thread = connection instanceof HandedStream ? null : this.#chooseThread();
     if (thread === null) this.#own.accept(connection, port, id);
     else thread.serve(connection, port, id);
+  }
+
+  /** Returns the thread with the fewest clients, or `null` if the control loop has no more than that. */
+  #chooseThread(): LoopThread | null {
+    let chosen: LoopThread | null = null;
+    // TLS handshakes must not delay the control plane.
+    let fewest = this.#acceptsTls ? Infinity : this.#own.clientCount;
+    for (const thread of this.#threads) {
+      const { clientCount } = thread;
+      if (clientCount >= fewest) continue;
+      chosen = thread;
+      fewest = clientCount;
+    }
+    return chosen;
   }
 
   rejectClient(connection: AcceptedConnection): void {
@@ -158,7 +173,6 @@ export class LoopGroup {
   /** Closes all loops. Resolves when the threads have exited. */
   async destroy(): Promise<void> {
     this.#barrier.destroy();
-    this.#balancer?.destroy();
     this.#own.destroy();
     const threads = this.#threads;
     this.#threads = [];

@@ -7,7 +7,6 @@ import type { LoopResponse, LoopRequest } from '../event-loop/loop-request.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import type { ControlSession } from '../control/control-state.ts';
-import type { ClientHandover } from '../request/client-handover.ts';
 import type { TrafficCounters } from '../stats/traffic-counters.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
 import type { ClientChange, ClientSnapshot } from '../serving/loop-observer.ts';
@@ -51,14 +50,7 @@ export type SignalMessage = Variants<{
   commit: { number: number; table: SharedTable };
   /** Replaces the ACL users. It shares a port with the routing tables so that a cluster's users arrive before its slots. */
   users: { number: number; users: readonly SharedUser[]; realm: string | null };
-  /** Announces a client that moves from the control loop. Its connection follows on the handle channel. */
-  arrival: { client: IncomingClient };
-  /** The connection of an announced client was lost in transit. */
-  lost: { id: number };
 }>;
-
-/** The state of a client that moves to another event loop, without its connection. */
-export type IncomingClient = Omit<ClientHandover, 'connection'>;
 
 /** All other messages from the control loop to a worker. */
 export type MessageToWorker = Variants<{

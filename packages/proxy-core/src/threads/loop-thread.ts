@@ -13,11 +13,11 @@ import type {
   MessageFromWorker,
   LoopStats,
 } from './loop-messages.ts';
-import type { ClientHandover } from '../request/client-handover.ts';
 import type { AcceptedConnection, TransportFactory } from '../sockets/transport.ts';
 import type { ClientChange, ClientSnapshot } from '../serving/loop-observer.ts';
 import { checkHandlePassing } from './handle-passing-check.ts';
 import { serveLogins } from './remote-logins.ts';
+import { CLIENTS_CLOSED } from '../stats/loop-counters.ts';
 import { NO_DEDICATED, NO_PUBSUB } from '../stats/proxy-stats.ts';
 
 // This only catches threads that hang; a thread that fails reports the failure itself. It is generous because
@@ -57,8 +57,8 @@ export class LoopThread {
   readonly index: number;
   /** The latest statistics that the thread reported. */
   stats: LoopStats = { backends: [], dedicated: NO_DEDICATED, pubsub: NO_PUBSUB };
-  /** Total number of connections sent to the thread, excluding those lost in transit. */
-  connectionsSent = 0;
+  /** Total number of connections sent to the thread, excluding those that could not be sent. */
+  #connectionsSent = 0;
   readonly #plan: LoopThreadOptions;
   readonly #worker: Worker;
   readonly #sender: HandleSender;
@@ -114,19 +114,15 @@ export class LoopThread {
     return null;
   }
 
-  serve(connection: AcceptedConnection, port: PortKind, id: number): void {
-    this.connectionsSent++;
-    this.#sender.send(connection, { kind: port, id }, () => {
-      this.connectionsSent--;
-    });
+  /** The number of clients and control connections, including those that are in transit to the thread. */
+  get clientCount(): number {
+    return this.#connectionsSent - (this.#plan.boot.counters[CLIENTS_CLOSED] ?? 0);
   }
 
-  /** Transfers a client from the control loop. The caller has already counted it in `connectionsSent`. */
-  adopt({ connection, ...client }: ClientHandover): void {
-    this.sendSignal({ kind: 'arrival', client });
-    this.#sender.send(connection, { kind: 'arrival', id: client.id }, () => {
-      this.connectionsSent--;
-      this.sendSignal({ kind: 'lost', id: client.id });
+  serve(connection: AcceptedConnection, port: PortKind, id: number): void {
+    this.#connectionsSent++;
+    this.#sender.send(connection, { kind: port, id }, () => {
+      this.#connectionsSent--;
     });
   }
 

@@ -2,7 +2,7 @@ import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { LogFields, Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { UserTable } from '../auth/user-table.ts';
-import type { ConnectionLabel } from '../routing/connection-label.ts';
+import type { PortKind } from '../routing/connection-label.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { chooseTransports } from '../sockets/choose-transports.ts';
 import { DataLoop } from '../event-loop/data-loop.ts';
@@ -10,14 +10,12 @@ import { ServerPermits } from '../event-loop/server-permits.ts';
 import { ControlSignal } from '../event-loop/control-signal.ts';
 import { receiveHandles } from '../sockets/handle-channel.ts';
 import type {
-  IncomingClient,
   LoopBoot,
   MessageToWorker,
   MessageFromWorker,
   SignalMessage,
 } from './loop-messages.ts';
 import { CLIENTS_CLOSED } from '../stats/loop-counters.ts';
-import { LoopRequestQueue } from './loop-request-queue.ts';
 import { RemoteBroadcaster } from './loop-broadcaster.ts';
 import { createRemoteVerifier } from './remote-logins.ts';
 import { RemoteAdmin } from './remote-admin.ts';
@@ -73,9 +71,8 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
     else threadLoop.handleMessage(message);
   });
   const receiver = receiveHandles(boot.connectionsFd, (connection, label) => {
-    if (connection === null) threadLoop.onLost(label);
-    else if (label.kind === 'trial') echoProbe(loop.transports, connection);
-    else threadLoop.onConnection(connection, label.kind, label.id);
+    if (label.kind !== 'trial') threadLoop.onConnection(connection, label.kind, label.id);
+    else if (connection !== null) echoProbe(loop.transports, connection);
   });
   if (receiver === null) {
     await plugins.close();
@@ -95,9 +92,6 @@ class ThreadLoop {
   readonly #plugins: StartedPlugins;
   readonly #signal: ControlSignal;
   readonly #report: (message: MessageFromWorker) => void;
-  /** Announced clients whose connections are still in transit. */
-  readonly #arrivals = new Map<number, IncomingClient>();
-  readonly #requests: LoopRequestQueue;
   #isDraining = false;
   /**
    * Guards against re-entry. Handling a message may resume clients, which check the signal too, and the next
@@ -138,11 +132,6 @@ class ThreadLoop {
         this.#report({ kind: 'client', change, client: snapshotClient(client) });
       }),
     });
-    this.#requests = new LoopRequestQueue((number, request) => {
-      this.serving.requestHandler.query(request, (response) => {
-        this.#report({ kind: 'response', number, response });
-      });
-    });
   }
 
   onSignalMessage(message: SignalMessage): void {
@@ -151,12 +140,6 @@ class ThreadLoop {
       case 'users':
         this.#signal.seen = message.number;
         this.serving.users.install(message.users, message.realm);
-        break;
-      case 'arrival':
-        this.#arrivals.set(message.client.id, message.client);
-        break;
-      case 'lost':
-        this.#completeArrival(message.id);
         break;
       case 'hold':
         this.#signal.seen = message.number;
@@ -190,46 +173,25 @@ class ThreadLoop {
         break;
       case 'broadcast':
         this.#drainSignals();
-        this.#requests.add(message.number, message.request, this.#arrivals.keys());
+        this.serving.requestHandler.query(message.request, (response) => {
+          this.#report({ kind: 'response', number: message.number, response });
+        });
         break;
     }
   }
 
-  onConnection(
-    connection: AcceptedConnection,
-    kind: Exclude<ConnectionLabel['kind'], 'trial'>,
-    id: number,
-  ): void {
-    if (kind !== 'arrival' && !this.#isDraining) {
-      this.serving.accept(connection, kind, id);
-      return;
-    }
-    // A client is always announced before its connection is sent.
-    this.#drainSignals();
-    const arrival = kind === 'arrival' ? this.#arrivals.get(id) : undefined;
-    if (arrival === undefined) {
-      const { counters } = this.#boot;
-      this.serving.rejectClient(connection);
-      counters[CLIENTS_CLOSED] = (counters[CLIENTS_CLOSED] ?? 0) + 1;
-      return;
-    }
-    this.serving.adopt(connection, arrival);
-    if (this.#isDraining) this.serving.endClients();
-    this.#completeArrival(arrival.id);
-  }
-
   /**
-   * Handles a connection that was dropped in transit because the process ran out of file descriptors. The client
+   * @param connection `null` if it was dropped in transit because the process ran out of file descriptors. The client
    * sees a closed connection.
    */
-  onLost({ kind, id }: ConnectionLabel): void {
-    if (kind === 'trial') return;
+  onConnection(connection: AcceptedConnection | null, port: PortKind, id: number): void {
+    if (connection !== null && !this.#isDraining) {
+      this.serving.accept(connection, port, id);
+      return;
+    }
+    if (connection !== null) this.serving.rejectClient(connection);
     const { counters } = this.#boot;
     counters[CLIENTS_CLOSED] = (counters[CLIENTS_CLOSED] ?? 0) + 1;
-    if (kind !== 'arrival') return;
-    // A client is always announced before its connection is sent.
-    this.#drainSignals();
-    this.#completeArrival(id);
   }
 
   async #closePlugins(): Promise<void> {
@@ -240,11 +202,6 @@ class ThreadLoop {
     for (const stream of [process.stdout, process.stderr])
       await new Promise((resolve) => stream.write('', resolve));
     this.#report({ kind: 'plugins-closed' });
-  }
-
-  #completeArrival(id: number): void {
-    this.#arrivals.delete(id);
-    this.#requests.onArrival(id);
   }
 
   #drainSignals(): void {

@@ -37,7 +37,6 @@ describe('a proxy that is full of clients', () => {
       ...PASSWORDS,
       clientsMax: 1,
       threads,
-      balanceClients: 'at-once',
     };
     const [master, replica] = await Promise.all([startSide(options), startSide(options)]);
     const [client] = await Promise.all([fill(master.proxy), fill(replica.proxy)]);

@@ -86,7 +86,7 @@ test('counts each access once across proxies, by key, prefix, slot and user', as
 
 test('covers all threads, and escapes key names', async () => {
   await using server = await startRedis();
-  const proxy = await startProxy({ threads: 2, balanceClients: 'at-once' });
+  const proxy = await startProxy({ threads: 2 });
   await setCluster(proxy, [[server.address, ALL_SLOTS]]);
   await using one = await RawClient.connect(proxy.address);
   await using other = await RawClient.connect(proxy.address);

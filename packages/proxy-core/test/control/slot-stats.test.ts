@@ -28,7 +28,7 @@ test.each([false, true])(
   async (activeRedirection) => {
     await using first = await startRedis();
     await using second = await startRedis();
-    const options = { threads: 2, balanceClients: 'at-once', databases: 4 } as const;
+    const options = { threads: 2, databases: 4 } as const;
     const low = await startProxy({ ...options, activeRedirection });
     const high = await startProxy({ activeRedirection, databases: 4 });
     await setCluster(low, [[first.address, '0-8191']], { peers: [[high.address, '8192-16383']] });

@@ -5,7 +5,6 @@ const threads = Number(process.argv[2]);
 const proxy = createProxyServer({
   address: '127.0.0.1:0',
   threads,
-  balanceClients: 'at-once',
   backendWaitMs: 200,
   replicaAckTimeoutMs: 200,
 });

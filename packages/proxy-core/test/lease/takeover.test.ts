@@ -25,7 +25,7 @@ test.each([{ threads: 1 }, { threads: 3 }])(
   'applies every write exactly once over four switchovers under load, with $threads event loops',
   { timeout: 120_000 },
   async ({ threads }) => {
-    const options = { threads, balanceClients: 'at-once' as const };
+    const options = { threads };
     const first = { proxy: (await startProxy(options)).address, server: serverAt(0).address };
     const second = { proxy: (await startProxy(options)).address, server: serverAt(1).address };
     const shard = await ManagedShard.start(first, second);

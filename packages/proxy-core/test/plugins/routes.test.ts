@@ -243,9 +243,9 @@ test('a category matches module commands', async () => {
   ]);
 });
 
-test('every thread sets up and closes plugin modules, and hooks follow a client that moves', async () => {
+test('every thread sets up and closes plugin modules, and runs their hooks', async () => {
   const plugins = [new URL('./thread-plugin.mjs', import.meta.url)];
-  const options = { plugins, threads: 2, balanceClients: 'when-needed' } as const;
+  const options = { plugins, threads: 2 };
   const { proxy, client, connect } = await startProxy(servers.slice(0, 1), options);
   const lines = Array.from({ length: 50 }, () => 'incr a');
   const threads = new Set<string>();

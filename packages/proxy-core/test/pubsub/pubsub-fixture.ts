@@ -31,7 +31,6 @@ export async function startProxies(
       standaloneAddress: '127.0.0.1:0',
       // No server hangs in these tests, but a loaded machine can make one slow.
       backendTimeoutMs: 30_000,
-      balanceClients: 'at-once',
       ...options,
     }),
   );

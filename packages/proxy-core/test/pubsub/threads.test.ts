@@ -1,4 +1,3 @@
-import type { RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { query, next, type Proxies, startProxies } from './pubsub-fixture.ts';
 
@@ -41,14 +40,4 @@ test('delivers each message once on every event loop and counts all loops in PUB
     .poll(async () => /pubsub_clients:(\d+)/.exec(await query(publishers[0]!, 'INFO clients'))?.[1])
     .toBe('4');
   await Promise.all([...clients, ...publishers].map((client) => client.close()));
-});
-
-test('does not move a pipelining subscriber to another event loop', async () => {
-  await using client: RawClient = await group.connect(0, 3);
-  await query(client, 'SUBSCRIBE busy');
-  const replies = Array.from({ length: 500 }, () => client.command('PING'));
-  await Promise.all(replies);
-  await using publisher = await group.connect(1);
-  await query(publisher, 'PUBLISH busy x');
-  expect(await next(client, 1)).toEqual(['message busy x']);
 });

@@ -107,10 +107,6 @@ export class ScriptedSocket implements Transport {
     this.isEnded = true;
   }
 
-  detach(): null {
-    return null;
-  }
-
   destroy(): void {
     this.isDestroyed = true;
   }

@@ -228,7 +228,6 @@ test('verifies the logins of all threads on the main thread', async () => {
   const seen: ClientInfo[] = [];
   const { address } = await start({
     threads: 2,
-    balanceClients: 'at-once',
     authenticate: ({ password }, client) => {
       seen.push(client);
       return { keyPrefix: `${password}:`, data: password === 'function' ? () => 1 : password };

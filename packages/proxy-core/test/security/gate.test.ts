@@ -131,7 +131,6 @@ beforeAll(async () => {
     databasesInOneSlot: '',
     loginDelayMs: 0,
     threads: 2,
-    balanceClients: 'at-once',
     onShutdown: () => undefined,
   });
   await proxy.listen();

@@ -580,7 +580,7 @@ describe('one server', () => {
 
   test('every thread has its own mirror, and those of an earlier process are deleted', async () => {
     const leftover = '--user undermoon-mirror:7-old:alice on'.split(' ');
-    const { redis, connect } = await start(leftover, { threads: 2, balanceClients: 'at-once' });
+    const { redis, connect } = await start(leftover, { threads: 2 });
     const clients = [await connect(), await connect(), await connect(), await connect()];
     for (const client of clients) expect(await send(client, ...STEAL)).toMatch(DENIED);
     const server = await logIn(redis.address);

@@ -57,7 +57,6 @@ async function startPair(options: ProxyServerOptions = SECURE) {
       ...RELAXED_TIMEOUTS,
       address: '127.0.0.1:0',
       standaloneAddress: '127.0.0.1:0',
-      balanceClients: 'at-once',
       databases: 2,
       databasesInOneSlot: '',
       ...options,

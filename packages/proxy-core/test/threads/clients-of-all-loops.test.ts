@@ -174,26 +174,3 @@ test('shares loaded scripts and SCRIPT FLUSH among all event loops', async () =>
   }
   await end(clients);
 });
-
-test('lists a client exactly once while it moves to another event loop', async () => {
-  const moving = await startFixture([ALL_SLOTS], { threads: 2, balanceClients: 'when-needed' });
-  const caller = await moving.connect();
-  const callerId = await textOf(caller, 'CLIENT ID');
-  for (let i = 0; i < 20; i++) {
-    const client = await moving.connect();
-    const id = await textOf(client, 'CLIENT ID');
-    const count = 40;
-    const replies = client.replies(count);
-    await client.send(
-      Buffer.concat(Array.from({ length: count }, () => encodeCommand(['INCR', 'n']))),
-    );
-    const lists = caller.replies(10);
-    for (let n = 0; n < 10; n++) await caller.send(encodeCommand(['CLIENT', 'LIST']));
-    for (const list of await lists) expect(idsIn(valueText(list) ?? '')).toEqual([callerId, id]);
-    await replies;
-    expect(await textOf(caller, `CLIENT KILL ID ${id}`)).toBe('1');
-    await client.closed;
-  }
-  await caller.close();
-  await moving.stop();
-});

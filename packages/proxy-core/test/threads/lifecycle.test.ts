@@ -68,6 +68,25 @@ test.each([2, 3])(
   },
 );
 
+test('assigns each new client to the event loop with the fewest clients', async () => {
+  const fixture = await startFixture([ALL_SLOTS], { threads: 3 });
+  const getCounts = () => fixture.proxy.stats().threads.map(({ clients }) => clients);
+  const connect = async () => {
+    const client = await fixture.connect();
+    await client.command('PING');
+    return client;
+  };
+  await expect.poll(getCounts).toEqual([0, 0, 0]);
+  const clients = [await connect(), await connect(), await connect(), await connect()];
+  expect(getCounts()).toEqual([2, 1, 1]);
+  await clients[2]?.close();
+  await expect.poll(getCounts).toEqual([2, 1, 0]);
+  clients.push(await connect());
+  expect(getCounts()).toEqual([2, 1, 1]);
+  await Promise.all(clients.map((client) => client.close()));
+  await fixture.stop();
+});
+
 test('keeps control commands in pipeline order on every event loop', async () => {
   const fixture = await startFixture([ALL_SLOTS], { threads: 3 });
   const clients = await Promise.all(Array.from({ length: 3 }, () => fixture.connect()));
@@ -129,7 +148,6 @@ test.each(['close', 'destroy'] as const)(
     const descriptors = readdirSync('/proc/self/fd').length;
     const proxy = createProxyServer({
       address: '127.0.0.1:0',
-      balanceClients: 'at-once',
       threads: 3,
     });
     await proxy.listen();
@@ -163,7 +181,6 @@ test('closes connections that are being handed to an event loop on shutdown', as
   for (const stop of ['close', 'destroy'] as const) {
     const proxy = createProxyServer({
       address: '127.0.0.1:0',
-      balanceClients: 'at-once',
       threads: 2,
     });
     await proxy.listen();
@@ -188,7 +205,6 @@ test('replies to UMCTL SHUTDOWN on any event loop and stops the proxy', async ()
   for (const which of [0, 1]) {
     const proxy = createProxyServer({
       address: '127.0.0.1:0',
-      balanceClients: 'at-once',
       threads: 2,
     });
     await proxy.listen();

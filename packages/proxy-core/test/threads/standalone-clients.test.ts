@@ -1,5 +1,5 @@
 // Standalone clients on both event loops of two proxies.
-import { encodeCommand, type RespValue } from '@undermoon/resp';
+import type { RespValue } from '@undermoon/resp';
 import type { RawClient } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
@@ -20,7 +20,7 @@ let pair: StandalonePair;
 let clients: RawClient[] = [];
 
 beforeAll(async () => {
-  pair = await startStandalonePair({ threads: 2, balanceClients: 'at-once' });
+  pair = await startStandalonePair({ threads: 2 });
   // Make the proxies connect to each other first.
   clients = await Promise.all([0, 1].map((i) => pair.connect(i)));
   for (const client of clients) await client.command('MSET', ...pairs);
@@ -199,30 +199,6 @@ test('covers both event loops with CLIENT PAUSE and CLIENT UNBLOCK', async () =>
     await expect.poll(() => query(caller, `CLIENT UNBLOCK ${id}`)).toBe('1');
     expect(await popped).toMatchObject({ type: 'null' });
   }
-});
-
-test('keeps a client in standalone mode when it moves to another event loop', async () => {
-  const moving = await startStandalonePair({ threads: 2, balanceClients: 'when-needed' });
-  const idle = await moving.connect();
-  const standalone: RawClient[] = [];
-  for (let i = 0; i < 6; i++) standalone.push(await moving.connect());
-  for (const client of standalone) {
-    const replies = client.replies(200);
-    await client.send(
-      Buffer.concat(Array.from({ length: 200 }, (_, i) => encodeCommand(['INCR', `n:${i % 20}`]))),
-    );
-    for (const reply of await replies) expect(reply.type).toBe('integer');
-    expect(replyToStrings(await client.command('MGET', 'n:1', 'n:2', 'n:3'))).toHaveLength(3);
-    expect(await query(client, 'CLUSTER SLOTS')).toMatch(/^ERR This instance has cluster support/);
-    expect(await query(client, 'CLIENT INFO')).toContain(
-      `laddr=${moving.proxies[0]?.standaloneAddress} `,
-    );
-  }
-  expect(await query(idle, 'GET n:0')).toBe('60');
-  const info = await query(idle, 'INFO');
-  expect(Number(/loop1:clients=(\d+)/.exec(info)?.[1])).toBeGreaterThan(1);
-  await Promise.all([idle, ...standalone].map((client) => client.close()));
-  await moving.stop();
 });
 
 test('works with ioredis', async () => {

@@ -30,7 +30,7 @@ afterAll(async () => {
 
 /** Connects the clients to the standalone port of the first proxy, which owns no slots. */
 async function open(options: ProxyServerOptions = {}): Promise<void> {
-  moving = await startMovingSlots(servers, { threads: 2, balanceClients: 'at-once', ...options });
+  moving = await startMovingSlots(servers, { threads: 2, ...options });
   for (let i = 0; i < CLIENTS; i++) {
     const client = await RawClient.connect(moving.proxies[0]?.standaloneAddress ?? '');
     await client.command('PING');

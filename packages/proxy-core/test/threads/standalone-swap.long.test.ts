@@ -29,26 +29,24 @@ interface AccessMode {
   portOf(proxy: ProxyServer): string;
 }
 
-const standalonePort = (options: ProxyServerOptions): AccessMode => ({
-  name: `the standalone port, clients spread ${options.balanceClients}`,
-  options: { ...options, standaloneAddress: '127.0.0.1:0' },
-  config: null,
-  isSplitOnly: false,
-  portOf: ({ standaloneAddress }) => standaloneAddress ?? '',
-});
 const ACCESS_MODES: readonly AccessMode[] = [
-  standalonePort({ balanceClients: 'at-once' }),
-  standalonePort({ balanceClients: 'when-needed' }),
   {
-    name: 'active redirection, clients spread at-once',
-    options: { balanceClients: 'at-once', activeRedirection: true },
+    name: 'the standalone port',
+    options: { standaloneAddress: '127.0.0.1:0' },
+    config: null,
+    isSplitOnly: false,
+    portOf: ({ standaloneAddress }) => standaloneAddress ?? '',
+  },
+  {
+    name: 'active redirection',
+    options: { activeRedirection: true },
     config: null,
     isSplitOnly: false,
     portOf: ({ address }) => address,
   },
   {
-    name: 'split commands on the cluster port, clients spread at-once',
-    options: { balanceClients: 'at-once' },
+    name: 'split commands on the cluster port',
+    options: {},
     config: { ...DEFAULT_CLUSTER_CONFIG, splitCommands: true },
     isSplitOnly: true,
     portOf: ({ address }) => address,

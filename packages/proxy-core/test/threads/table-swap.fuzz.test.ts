@@ -91,10 +91,7 @@ async function runLoad(
   return counts;
 }
 
-async function startLoad(
-  threads: number,
-  balanceClients: 'at-once' | 'when-needed',
-): Promise<{
+async function startLoad(threads: number): Promise<{
   redis: readonly RedisServer[];
   proxy: ProxyServer;
   clients: RawClient[];
@@ -104,7 +101,6 @@ async function startLoad(
   const proxy = createProxyServer({
     ...RELAXED_TIMEOUTS,
     address: '127.0.0.1:0',
-    balanceClients,
     threads,
   });
   await proxy.listen();
@@ -142,17 +138,11 @@ async function checkCounters(
   }
 }
 
-test.each([
-  [1, 'at-once'],
-  [2, 'at-once'],
-  [3, 'at-once'],
-  [2, 'when-needed'],
-  [3, 'when-needed'],
-] as const)(
-  'never routes by an old table once a new one has been used, with %i event loops balanced %s',
+test.each([1, 2, 3])(
+  'never routes by an old table once a new one has been used, with %i event loops',
   { timeout: 180_000 },
-  async (threads, balanceClients) => {
-    const started = await startLoad(threads, balanceClients);
+  async (threads) => {
+    const started = await startLoad(threads);
     const { redis, proxy, clients } = started;
     const oracle = new Oracle();
     const install = (generation: number): void => {

@@ -18,7 +18,6 @@ test('renews the login of open connections on all threads, without a temporary d
     upstream: new URL(`valkey://${redis.address}`),
     upstreamCredentials: () => ({ username: user, password: user, expiresAt: 0 }),
     threads: 2,
-    balanceClients: 'at-once',
   });
   expect(proxy.stats().threads).toHaveLength(2);
   const connectPair = async () => [await useClient(proxy), await useClient(proxy)];

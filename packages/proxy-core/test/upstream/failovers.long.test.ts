@@ -18,7 +18,7 @@ const DEFAULTS = {
   backendWaitMs: undefined,
   backendTimeoutMs: undefined,
 };
-const THREADS = { threads: 2, balanceClients: 'at-once' } as const;
+const THREADS = { threads: 2 };
 const READS = { ...THREADS, upstreamReadFrom: 'prefer-replica' } as const;
 
 type Fault = 'demoted' | 'killed' | 'frozen' | 'left running';

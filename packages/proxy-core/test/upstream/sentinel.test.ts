@@ -59,7 +59,6 @@ async function useGroup(options: ProxyServerOptions = {}) {
 test('a manual failover fails no command and loses no write', async () => {
   const { replica, relay, onMaster, leader, proxy, send } = await useGroup({
     threads: 2,
-    balanceClients: 'at-once',
   });
   const [blocked, subscriber] = await Promise.all([useClient(proxy), useClient(proxy)]);
   await subscriber('SUBSCRIBE', 'news');

@@ -90,7 +90,6 @@ test("uses the URL's login and database, with a user that lacks admin commands",
   const proxy = await useProxy({
     upstream: `redis://app:s3c%2Fr%40t@${redis.address}/3`,
     threads: 2,
-    balanceClients: 'at-once',
   });
   const [send, subscriber] = await Promise.all([useClient(proxy), useClient(proxy)]);
   await subscriber('SUBSCRIBE', '__keyspace@3__:a');

@@ -32,7 +32,7 @@ export interface ProxyVariant {
 
 export const PROXY_VARIANTS: readonly ProxyVariant[] = [
   { name: 'handles', options: { sockets: 'raw-handle' } },
-  { name: 'two loops', options: { sockets: 'raw-handle', threads: 2, balanceClients: 'at-once' } },
+  { name: 'two loops', options: { sockets: 'raw-handle', threads: 2 } },
   { name: 'shared buffer', options: { sockets: 'shared-buffer' } },
   { name: 'data events', options: { sockets: 'data-events' } },
   {

@@ -121,7 +121,7 @@ export function closeExpired(clients: Iterable<Client>, nowMs: number): void {
   }
 }
 
-/** With several threads, the client may have moved to another one by the time that the application closes it. */
+/** With several threads, the application gets a snapshot, whichever thread serves the client. */
 function describeClient(client: Client): ClientInfo {
   const { loops, options } = client.context;
   if (options.threads === 1) return getClientInfo(client);
