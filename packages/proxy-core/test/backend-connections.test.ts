@@ -1,7 +1,7 @@
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
-import { createProxyServer } from './program-proxy.ts';
+import { createProxyServer, PRODUCTION_DEFAULTS } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
 
 const SOCKETS = ['raw-handle', 'shared-buffer', 'data-events'] as const;
@@ -40,42 +40,60 @@ async function openConnections(client: RawClient): Promise<number> {
   return Number(count);
 }
 
-test("spreads large requests over more connections and preserves each client's order", async () => {
-  const fixture = await startFixture([ALL_SLOTS], { backendConnNum: 1, backendConnNumLarge: 3 });
-  const observer = await fixture.connect();
-  const clients = await Promise.all(Array.from({ length: 9 }, () => fixture.connect()));
-  const value = 'v'.repeat(2000);
-  const rounds = async (client: RawClient, name: string, isDone: () => boolean): Promise<void> => {
-    // Keep two batches in flight, so that a client switches connections only when the proxy pauses it.
-    let sent = 0;
-    const send = (): Promise<void> => {
-      const batch = Array.from({ length: 10 }, () => [
-        encodeCommand(['SET', `{${name}}:value`, `${value}${(sent += 1)}`]),
-        encodeCommand(['GETRANGE', `{${name}}:value`, '2000', '-1']),
-      ]);
-      return client.send(Buffer.concat(batch.flat()));
-    };
-    await send();
-    for (let received = 0; ;) {
-      const isLast = isDone();
-      if (!isLast) await send();
-      for (let i = 0; i < 10; i++) {
-        await client.reply();
-        received += 1;
-        expect(await client.reply()).toMatchObject({ value: Buffer.from(`${received}`) });
-      }
-      if (isLast) return;
-    }
-  };
-  let isSpread = false;
-  const watch = async (): Promise<void> => {
-    while ((await openConnections(observer)) < 3) await observer.command('PING');
-    isSpread = true;
-  };
-  await Promise.all([
-    watch(),
-    ...clients.map((client, i) => rounds(client, `client${i}`, () => isSpread)),
-  ]);
-  expect(await openConnections(observer)).toBe(3);
+test('spreads small requests over two connections by default', async () => {
+  const fixture = await startFixture([ALL_SLOTS], PRODUCTION_DEFAULTS);
+  const clients = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()));
+  for (const client of clients) await client.command('GET', 'key');
+  expect(await openConnections(clients[0]!)).toBe(2);
   await fixture.stop();
 });
+
+test.each([
+  [3, { backendConnNumLarge: 3 }],
+  [12, PRODUCTION_DEFAULTS],
+])(
+  "spreads large requests over %i connections and preserves each client's order",
+  async (count, options) => {
+    const fixture = await startFixture([ALL_SLOTS], options);
+    const observer = await fixture.connect();
+    const clients = await Promise.all(Array.from({ length: 3 * count }, () => fixture.connect()));
+    const value = 'v'.repeat(2000);
+    const rounds = async (
+      client: RawClient,
+      name: string,
+      isDone: () => boolean,
+    ): Promise<void> => {
+      // Keep two batches in flight, so that a client switches connections only when the proxy pauses it.
+      let sent = 0;
+      const send = (): Promise<void> => {
+        const batch = Array.from({ length: 10 }, () => [
+          encodeCommand(['SET', `{${name}}:value`, `${value}${(sent += 1)}`]),
+          encodeCommand(['GETRANGE', `{${name}}:value`, '2000', '-1']),
+        ]);
+        return client.send(Buffer.concat(batch.flat()));
+      };
+      await send();
+      for (let received = 0; ;) {
+        const isLast = isDone();
+        if (!isLast) await send();
+        for (let i = 0; i < 10; i++) {
+          await client.reply();
+          received += 1;
+          expect(await client.reply()).toMatchObject({ value: Buffer.from(`${received}`) });
+        }
+        if (isLast) return;
+      }
+    };
+    let isSpread = false;
+    const watch = async (): Promise<void> => {
+      while ((await openConnections(observer)) < count) await observer.command('PING');
+      isSpread = true;
+    };
+    await Promise.all([
+      watch(),
+      ...clients.map((client, i) => rounds(client, `client${i}`, () => isSpread)),
+    ]);
+    expect(await openConnections(observer)).toBe(count);
+    await fixture.stop();
+  },
+);

@@ -116,11 +116,7 @@ test('closes the client when its reply is truncated', async () => {
       ],
     ],
   });
-  const proxy = createProxyServer({
-    address: '127.0.0.1:0',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
-  });
+  const proxy = createProxyServer({ address: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, '0-16383']], { roles: false });
   const [client, waiting] = [
@@ -145,11 +141,7 @@ test('disconnects a server that violates the protocol without delivering a wrong
   const replies = ['!!garbage\r\n', ':1\r\n:2\r\n', '>2\r\n+a\r\n+b\r\n', '*-5\r\n'];
   for (const reply of replies) {
     const peer = await startScriptedPeer({ connections: [[{ expect: ['INCR', 'a'], reply }]] });
-    const proxy = createProxyServer({
-      address: '127.0.0.1:0',
-      backendConnNum: 1,
-      backendConnNumLarge: 1,
-    });
+    const proxy = createProxyServer({ address: '127.0.0.1:0' });
     await proxy.listen();
     await setCluster(proxy, [[peer.address, '0-16383']], { roles: false });
     const client = await RawClient.connect(proxy.address);
@@ -185,11 +177,7 @@ test('pauses and then closes a client that does not read, without affecting othe
 });
 
 test('pauses the clients of a saturated backend and eventually serves all of them', async () => {
-  const fixture = await startFixture(['0-16383'], {
-    backendPendingMax: 100,
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
-  });
+  const fixture = await startFixture(['0-16383'], { backendPendingMax: 100 });
   const clients = await Promise.all(Array.from({ length: 10 }, () => fixture.connect()));
   const loads = clients.map(async (client, c) => {
     const commands = Array.from({ length: 2000 }, (_, i) =>

@@ -24,8 +24,6 @@ test('queues any amount of client input while the backend is connecting', async 
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     backendPassword: 'hidden',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
     backendQueuedBytesMax: 10_000,
   });
   await proxy.listen();
@@ -55,11 +53,7 @@ test('keeps the new backend connection when the previous one finishes closing', 
       [{ expect: ['GET', 'b'], reply: '$1\r\nb\r\n' }],
     ],
   });
-  const proxy = createProxyServer({
-    address: '127.0.0.1:0',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
-  });
+  const proxy = createProxyServer({ address: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, '0-16383']], { roles: false });
   const client = await RawClient.connect(proxy.address);
@@ -83,11 +77,7 @@ test('does not insert an error into a partial reply when garbage follows its rem
       ],
     ],
   });
-  const proxy = createProxyServer({
-    address: '127.0.0.1:0',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
-  });
+  const proxy = createProxyServer({ address: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, '0-16383']], { roles: false });
   const client = await RawClient.connect(proxy.address);
@@ -109,8 +99,6 @@ test('logs a wrong backend password once', async () => {
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     backendPassword: 'wrong',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
     backendRetryDelayMs: 0,
     backendWaitMs: 0,
     logger: { debug: drop, info: drop, error: drop, warn: (fields) => warnings.push(fields) },
@@ -157,7 +145,7 @@ test.each([
 });
 
 test('forwards a big number returned by a script without affecting other clients', async () => {
-  const fixture = await startFixture(['0-16383'], { backendConnNum: 1, backendConnNumLarge: 1 });
+  const fixture = await startFixture(['0-16383']);
   const [odd, neighbour] = [await fixture.connect(), await fixture.connect()];
   for (const client of [odd, neighbour]) await client.command('HELLO', '3');
   const script = "redis.setresp(3) return {big_number = 'ab\\r\\nc'}";

@@ -35,8 +35,6 @@ async function fetchPendingCounts(fixture: Fixture): Promise<number[]> {
 test('keeps a client paused until both of its saturated servers have drained', async () => {
   const fixture = await startFixture(HALVES, {
     backendPendingMax: 10,
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
   });
   const client = await fixture.connect();
   await client.command('SET', onFirst, '1');
@@ -59,8 +57,6 @@ test('keeps a client paused until both of its saturated servers have drained', a
 test('resumes every client of a saturated server', async () => {
   const fixture = await startFixture(['0-16383'], {
     backendPendingMax: 50,
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
   });
   const clients = await Promise.all(Array.from({ length: 100 }, () => fixture.connect()));
   await fixture.redis[0]?.kill('SIGSTOP');
@@ -148,7 +144,7 @@ test.each(['raw-handle', 'shared-buffer', 'data-events'] as const)(
     const greedy = connect(Number(port), host).pause();
     greedy.on('error', () => undefined);
     for (let i = 0; i < 100; i++) greedy.write(gets);
-    await expect.poll(() => fixture.proxy.clientCount, { timeout: 10_000 }).toBe(1);
+    await expect.poll(() => fixture.proxy.clientCount).toBe(1);
     greedy.destroy();
     await client.close();
     await fixture.stop();

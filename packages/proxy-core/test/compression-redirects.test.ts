@@ -176,11 +176,7 @@ async function play(
   commands: readonly (readonly string[])[],
 ): Promise<string[]> {
   await using peer = await startScriptedPeer({ connections });
-  const proxy = createProxyServer({
-    address: '127.0.0.1:0',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
-  });
+  const proxy = createProxyServer({ address: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false, config: COMPRESSING });
   await using at = await RawClient.connect(proxy.address);

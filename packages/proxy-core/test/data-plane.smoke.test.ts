@@ -3,6 +3,7 @@ import { encodeCommand } from '@undermoon/resp';
 import type { RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Fixture, startFixture } from './fixture.ts';
+import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
 const PEER = '10.9.8.7:6001';
 
@@ -40,7 +41,8 @@ describe.each([
 ] as const)('with %s sockets and %i event loops', (sockets, threads) => {
   let fixture: Fixture;
   beforeAll(async () => {
-    fixture = await startFixture(LOCAL, { sockets, threads }, [[PEER, '10923-16383']]);
+    const options = { ...PRODUCTION_DEFAULTS, sockets, threads };
+    fixture = await startFixture(LOCAL, options, [[PEER, '10923-16383']]);
     // Occupy the control loop, so that test clients are also assigned to other loops.
     if (threads > 1) await fixture.connect();
   });

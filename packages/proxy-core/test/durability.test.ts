@@ -4,8 +4,9 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ManagedShard } from './lease/managed-shard.ts';
 import { begin, DEMOTED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
 import { query, formatReply, useReplicated } from './use-replicated.ts';
+import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
-const replicated = useReplicated({ replicaAckTimeoutMs: 60_000 });
+const replicated = useReplicated({ ...PRODUCTION_DEFAULTS, replicaAckTimeoutMs: 60_000 });
 
 const MAYBE_EXECUTED = /may have been executed/;
 

@@ -17,8 +17,6 @@ const KINDS = ['raw-handle', 'shared-buffer', 'data-events'] as const;
 /** Starts one server with a single backend connection that all clients share. */
 async function startShared(options: ProxyServerOptions = {}): Promise<Fixture> {
   const fixture = await startFixture([ALL_SLOTS], {
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
     outputBytesMax: OUTPUT_BYTES_MAX,
     outputSharedBytesMax: 0,
     ...options,
@@ -116,9 +114,9 @@ test('does not block clients behind a slow one, even if a script occupies the ot
     const reply = await client.command(...command);
     return 'value' in reply ? String(reply.value) : reply.type;
   };
-  await expect.poll(() => value(others[0]!, ['PING']), { timeout: 10_000 }).toContain('BUSY');
+  await expect.poll(() => value(others[0]!, ['PING'])).toContain('BUSY');
   for (const other of others) {
-    await expect.poll(() => value(other, ['GET', 'small']), { timeout: 10_000 }).toBe('s');
+    await expect.poll(() => value(other, ['GET', 'small'])).toBe('s');
   }
   await ended;
   await Promise.all([slow, script, server, ...others].map((client) => client.close()));

@@ -39,8 +39,6 @@ async function play(
   await using peer = await startScriptedPeer({ connections });
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
     ...options,
   });
   await proxy.listen();
@@ -116,8 +114,6 @@ test('pauses clients when the queue for a disconnected server is full', async ()
   const fixture = await startFixture([ALL_SLOTS], {
     backendWaitMs: 60_000,
     backendQueuedBytesMax: 50_000,
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
   });
   await using client = await fixture.connect();
   await fixture.redis[0]?.kill('SIGKILL');
@@ -203,8 +199,6 @@ test('does not retry after a timeout and discards the late reply', async () => {
   const relay = await startFaultRelay({ target: { port: redis.port } });
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
     backendTimeoutMs: 300,
   });
   await proxy.listen();
@@ -254,11 +248,7 @@ test('retries in-flight reads on the new owner when a server loses its slots', a
     connections: [[{ expect: ['GET', 'b'] }, { expect: ['GET', 'f'], connection: 'hang' }]],
   });
   const successor = await startRedis();
-  const proxy = createProxyServer({
-    address: '127.0.0.1:0',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
-  });
+  const proxy = createProxyServer({ address: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false });
   await using client = await RawClient.connect(proxy.address);

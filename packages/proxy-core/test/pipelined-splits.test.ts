@@ -5,7 +5,7 @@ import { keysIn, Shards, type SlotAssignment, TextClient, TWO_EACH } from './sha
 import { useServers } from './use-servers.ts';
 
 const SEED = chooseSeed(process.env['PROXY_SEED']);
-const POLL = { interval: 5, timeout: 10_000 };
+const POLL = { interval: 5 };
 const KEYS = TWO_EACH.flatMap(([range]) => keysIn(range, 2));
 /** Two slots of each range. Clients connect to the first proxy. */
 const [a, a2, b, b2, c, c2, d, d2] = KEYS;
@@ -17,13 +17,7 @@ let client: TextClient;
 type Step = readonly [command: string, reply: string];
 
 beforeEach(async () => {
-  // With more connections, a change in load could move the client to one that has not logged in yet.
-  shards = await Shards.startProxies(redis, {
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
-    backendWaitMs: 60_000,
-    databasesInOneSlot: '',
-  });
+  shards = await Shards.startProxies(redis, { backendWaitMs: 60_000, databasesInOneSlot: '' });
   client = await shards.connect();
 });
 

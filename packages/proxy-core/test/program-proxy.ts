@@ -10,9 +10,17 @@ const FIRST_EPHEMERAL_PORT = 32_768;
 const TLS_OPTIONS = new WeakMap<ProxyServer, ProxyServerOptions['tls']>();
 const ADMIN_PASSWORDS = new WeakMap<ProxyServer, string | null | undefined>();
 
+/** The backend connections and batching pauses of the `undermoon-proxy` command, which adapt to the load. */
+export const PRODUCTION_DEFAULTS = {
+  backendConnNum: undefined,
+  backendConnNumLarge: undefined,
+  pausesWhenBusy: true,
+} as const satisfies ProxyServerOptions;
+
 /**
- * Creates a proxy with the socket and batching options of the `undermoon-proxy` command, which most tests should
- * cover.
+ * Creates a proxy with the sockets of the `undermoon-proxy` command. It has one shared connection per server and
+ * never pauses for a batch, so that its behavior does not depend on the speed of the machine. Fuzz tests, and tests
+ * that need several connections, pass `PRODUCTION_DEFAULTS`.
  */
 export function createProxyServer(options: ProxyServerOptions): ProxyServer {
   // While a proxy restarts, the kernel can give its ephemeral port to any outgoing connection.
@@ -27,7 +35,8 @@ export function createProxyServer(options: ProxyServerOptions): ProxyServer {
     !options.controlPasswordFile;
   const proxy = createEmbedded({
     sockets: 'raw-handle',
-    pausesWhenBusy: true,
+    backendConnNum: 1,
+    backendConnNumLarge: 1,
     allowUnauthenticatedControl,
     ...options,
   });

@@ -3,6 +3,7 @@ import { stringKeySlot } from '@undermoon/slots';
 import { chooseSeed, RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { startFixture } from './fixture.ts';
+import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
 const SEED = chooseSeed(process.env['PROXY_SEED']);
 const CLIENTS = 12;
@@ -62,7 +63,10 @@ test(
   { timeout: 60_000 },
   async () => {
     const pick = createRandom(SEED);
-    const fixture = await startFixture(['0-8191', '8192-16383'], { backendRetryDelayMs: 1 });
+    const fixture = await startFixture(['0-8191', '8192-16383'], {
+      ...PRODUCTION_DEFAULTS,
+      backendRetryDelayMs: 1,
+    });
     const killers = await Promise.all(
       fixture.redis.map((server) => RawClient.connect(server.address)),
     );

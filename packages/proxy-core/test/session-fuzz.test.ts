@@ -11,13 +11,14 @@ import {
 } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startReferencePair, type ReferencePair } from './reference.ts';
+import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
 const ROUNDS = Number(process.env['PROXY_ROUNDS'] ?? sizeForTier({ full: 25, long: 500 }));
 const seed = chooseSeed(process.env['PROXY_SEED']);
 
 let twins: ReferencePair;
 beforeAll(async () => {
-  twins = await startReferencePair();
+  twins = await startReferencePair(PRODUCTION_DEFAULTS);
 });
 afterAll(() => twins.stop());
 

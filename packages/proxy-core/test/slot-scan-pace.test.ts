@@ -14,7 +14,7 @@ const PAGES = KEYS / PAGE_KEYS;
 let fixture: Fixture;
 
 beforeAll(async () => {
-  fixture = await startFixture([ALL_SLOTS], { backendConnNum: 1, backendConnNumLarge: 1 });
+  fixture = await startFixture([ALL_SLOTS]);
   await using direct = await RawClient.connect(fixture.redis[0]?.address ?? '');
   const sets = Array.from({ length: KEYS }, (_, i) => encodeCommand(['SET', `key:${i}`, 'x']));
   const replies = direct.replies(KEYS);

@@ -188,7 +188,7 @@ async function waitUntilBlocked(server: number): Promise<void> {
 test.each([
   [{}],
   // With active redirection, both proxies could forward to each other over the same connections.
-  [{ activeRedirection: true, backendConnNum: 1, backendConnNumLarge: 1 }],
+  [{ activeRedirection: true }],
 ])('retries while two proxies redirect to each other until one is updated, %o', async (options) => {
   await closeAll();
   await open(options);

@@ -5,6 +5,7 @@ import { encodeCommand, type RespValue, getReplyText } from '@undermoon/resp';
 import { chooseSeed, RawClient, seededRandom } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { type Fixture, setCluster, startFixture } from './fixture.ts';
+import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
 
 const ROUNDS = Number(process.env['PROXY_ROUNDS'] ?? 6);
 const seed = chooseSeed(process.env['PROXY_SEED']);
@@ -97,6 +98,7 @@ test(`leaves no stale value in any client cache (PROXY_SEED=${seed})`, async () 
   const random = seededRandom(seed);
   // Reads must outlast any server restart, or an error would be cached as a value.
   const fixture = await startFixture([...HALVES], {
+    ...PRODUCTION_DEFAULTS,
     standaloneAddress: '127.0.0.1:0',
     backendWaitMs: 60_000,
   });

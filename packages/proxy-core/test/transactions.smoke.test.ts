@@ -203,8 +203,6 @@ test('reports an unknown outcome and does not retry when the server is lost duri
   });
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
     // A timeout would open one more connection than the script expects.
     backendTimeoutMs: 30_000,
     backendWaitMs: 30_000,

@@ -10,7 +10,7 @@ import { ALL_SLOTS, createUser, RELAXED_TIMEOUTS, setCluster } from '../fixture.
 import { connectAsAdmin, createProxyServer } from '../program-proxy.ts';
 
 /** While time stands still, no sample expires, and a rate per second equals the number of accesses. */
-const FROZEN = { clock: { ...systemClock, monotonicMs: () => 0 }, pausesWhenBusy: false };
+const FROZEN = { clock: { ...systemClock, monotonicMs: () => 0 } };
 const USERS = [createUser('app', 'on >pw ~app:* +@all'), createUser('admin', 'on >pw ~* &* +@all')];
 
 async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer> {

@@ -11,7 +11,7 @@ import { parseProxyReport } from '@undermoon/cluster-meta';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
 import { RELAXED_TIMEOUTS } from '../fixture.ts';
-import { createProxyServer } from '../program-proxy.ts';
+import { createProxyServer, PRODUCTION_DEFAULTS } from '../program-proxy.ts';
 import { formatReply, query } from '../use-replicated.ts';
 import { ManagedShard, type ManagedShardOptions, POLL, type Side } from './managed-shard.ts';
 
@@ -68,7 +68,13 @@ test.each([
   async (durability, container, command) => {
     const { master, replica, shard } = await startShard(
       { requirepass: 'hidden', args: ['--busy-reply-threshold', '10'] },
-      { backendPassword: 'hidden', backendWaitMs: 60_000, replicaAckTimeoutMs: 60_000 },
+      // The script occupies one shared connection, so the other clients need a second one.
+      {
+        ...PRODUCTION_DEFAULTS,
+        backendPassword: 'hidden',
+        backendWaitMs: 60_000,
+        replicaAckTimeoutMs: 60_000,
+      },
       { durability },
     );
     const [runner, other] = [await connect(master.proxy), await connect(master.proxy)];

@@ -2,6 +2,7 @@ import { stringKeySlot } from '@undermoon/slots';
 import { RawClient } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { MigrationFixture, pollUntil, getReplyValue } from './migration-fixture.ts';
+import { PRODUCTION_DEFAULTS } from '../program-proxy.ts';
 
 // Client state on the source during a slot migration: watched and tracked keys, shard channels and blocked reads.
 
@@ -12,7 +13,10 @@ const BYTES = 3_000_000;
 let fixture: MigrationFixture;
 let client: RawClient;
 beforeEach(async () => {
-  fixture = await MigrationFixture.start(2, { standaloneAddress: '127.0.0.1:0' });
+  fixture = await MigrationFixture.start(2, {
+    ...PRODUCTION_DEFAULTS,
+    standaloneAddress: '127.0.0.1:0',
+  });
   await fixture.sendMetadata(['0-16383', null]);
   client = await fixture.connect(0);
   await client.command('SET', KEY, 'old');

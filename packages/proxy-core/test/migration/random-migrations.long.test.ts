@@ -6,6 +6,7 @@ import {
   pollUntil,
   getReplyValue,
 } from './migration-fixture.ts';
+import { PRODUCTION_DEFAULTS } from '../program-proxy.ts';
 
 const PROXIES = 3;
 /** Slot ranges that migrate as units. */
@@ -81,7 +82,7 @@ test.each([1, 2, 3])(
   { timeout: 120_000 },
   async (seed) => {
     const random = seededRandom(seed);
-    const fixture = await MigrationFixture.start(PROXIES);
+    const fixture = await MigrationFixture.start(PROXIES, PRODUCTION_DEFAULTS);
     try {
       const broker = new FakeBroker(fixture, random.fork('broker'));
       await broker.sendMetadata();

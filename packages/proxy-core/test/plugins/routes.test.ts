@@ -225,11 +225,7 @@ describe.each(['sync', 'async', 'wrapping'] as const)('a %s hook', (mode) => {
         [{ expect: ['get', 's'], reply: ['$6\r\nsec', 'ret\r\n'] }],
       ],
     });
-    const { client, seen } = await start(
-      { backendWaitMs: 60_000, backendConnNum: 1, backendConnNumLarge: 1 },
-      {},
-      [peer],
-    );
+    const { client, seen } = await start({ backendWaitMs: 60_000 }, {}, [peer]);
     expect(await run(client, 'get s')).toEqual(['hidden']);
     expect(seen).toEqual(['get s']);
   });

@@ -37,8 +37,7 @@ describe('three proxies', () => {
   let group: Proxies;
 
   beforeAll(async () => {
-    // Each connection has its own reconnect delay, so a second one could still fail after a server is back.
-    group = await startProxies(3, { backendConnNum: 1, backendConnNumLarge: 1 });
+    group = await startProxies(3);
   });
 
   afterAll(() => group.stop());

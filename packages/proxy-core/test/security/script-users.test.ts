@@ -7,7 +7,6 @@ import {
   RawClient,
   type RedisServer,
   startRedis,
-  within,
 } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
@@ -67,9 +66,6 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
     controlPassword: 'control-secret',
     databases: 4,
     databasesInOneSlot: '',
-    // A script on a connection that it has not used before would create a deleted mirror again.
-    backendConnNum: 1,
-    backendConnNumLarge: 1,
     redirectTimeoutMs: 60_000,
     ...options,
   });
@@ -625,7 +621,8 @@ test('a script that waits for an unreachable peer is confined if this proxy take
 test("EVALSHA through a peer does not wait for that peer's other server", async () => {
   await using healthy = await startRedis();
   await using stalled = await startRedis();
-  const options = { backendTimeoutMs: 60_000, backendWaitMs: 60_000 };
+  // These are longer than the timeout of the test.
+  const options = { backendTimeoutMs: 600_000, backendWaitMs: 600_000 };
   const [entry, owner] = [await startProxy(options), await startProxy(options)];
   onTestFinished(() => entry.destroy());
   onTestFinished(() => owner.destroy());
@@ -638,9 +635,7 @@ test("EVALSHA through a peer does not wait for that peer's other server", async 
   const client = await logIn(entry.standaloneAddress, 'alice', 'pw');
   const digest = await send(client, 'SCRIPT', 'LOAD', 'return 1');
   await stalled.kill('SIGSTOP');
-  expect(
-    await within('the reply', send(client, 'EVALSHA', digest, '1', `app:${NEAR}`), 10_000),
-  ).toBe('1');
+  expect(await send(client, 'EVALSHA', digest, '1', `app:${NEAR}`)).toBe('1');
   await stalled.kill('SIGCONT');
 });
 

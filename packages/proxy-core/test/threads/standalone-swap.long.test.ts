@@ -7,7 +7,7 @@ import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, type RedisServer, sizeForTier, startRedis } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
-import { createProxyServer } from '../program-proxy.ts';
+import { createProxyServer, PRODUCTION_DEFAULTS } from '../program-proxy.ts';
 import { RELAXED_TIMEOUTS } from '../fixture.ts';
 import { replyToString, replyToStrings } from '../standalone-fixture.ts';
 import { assignHalves, buildHalfMetadata } from './metadata.ts';
@@ -76,6 +76,7 @@ class SwapFixture {
     const redis = await Promise.all([startRedis(), startRedis()]);
     const proxies = redis.map(() =>
       createProxyServer({
+        ...PRODUCTION_DEFAULTS,
         ...RELAXED_TIMEOUTS,
         // A loaded machine may need longer than the default to connect.
         backendWaitMs: 60_000,

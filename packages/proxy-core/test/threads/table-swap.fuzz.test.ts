@@ -3,7 +3,7 @@ import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { RawClient, type RedisServer, sizeForTier, startRedis } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
-import { createProxyServer } from '../program-proxy.ts';
+import { createProxyServer, PRODUCTION_DEFAULTS } from '../program-proxy.ts';
 import { RELAXED_TIMEOUTS } from '../fixture.ts';
 import { buildMetadata } from './metadata.ts';
 
@@ -99,6 +99,7 @@ async function startLoad(threads: number): Promise<{
 }> {
   const redis = await Promise.all([startRedis(), startRedis()]);
   const proxy = createProxyServer({
+    ...PRODUCTION_DEFAULTS,
     ...RELAXED_TIMEOUTS,
     address: '127.0.0.1:0',
     threads,

@@ -15,7 +15,7 @@ import {
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { RecordingLogger } from '../control/control-fixture.ts';
 import { ManagedShard, POLL } from '../lease/managed-shard.ts';
-import { connectTo, connectToControl } from '../program-proxy.ts';
+import { connectTo, connectToControl, PRODUCTION_DEFAULTS } from '../program-proxy.ts';
 import { query } from '../use-replicated.ts';
 import { startProxy, startSide } from './tls-fixture.ts';
 
@@ -48,7 +48,7 @@ function createWiretap(write: (bytes: Buffer) => void): { wire: Duplex; client: 
 
 test('a storm of handshakes delays neither the control plane nor the lease', async () => {
   const logger = new RecordingLogger();
-  const options = { tls: tls.options, backendTls: true, logger };
+  const options = { ...PRODUCTION_DEFAULTS, tls: tls.options, backendTls: true, logger };
   const [master, replica] = await Promise.all([startSide(options), startSide(options)]);
   const shard = await ManagedShard.start(master.side, replica.side, {
     tls: readTlsFiles(tls.options),
@@ -149,7 +149,10 @@ test.each(['allow', 'require'] as const)(
   `corrupted handshakes and records leave no connection behind in mode %s (seed ${SEED})`,
   { timeout: 600_000 },
   async (mode) => {
-    const proxy = await startProxy({ tls: { ...tls.options, mode, authClients: 'optional' } });
+    const proxy = await startProxy({
+      ...PRODUCTION_DEFAULTS,
+      tls: { ...tls.options, mode, authClients: 'optional' },
+    });
     await using bystander = await connectTo(proxy);
     const random = seededRandom(SEED);
     for (let round = 0; round < sizeForTier({ full: 6, long: 1000 }); round++) {

@@ -23,6 +23,7 @@ import {
   toPlain,
   useRedisCluster,
 } from './redis-cluster-fixture.ts';
+import { PRODUCTION_DEFAULTS } from '../program-proxy.ts';
 
 vi.setConfig({ testTimeout: sizeForTier({ full: 90_000, long: 600_000 }) });
 const fixture = useRedisCluster({ hasReplicas: true });
@@ -108,7 +109,7 @@ async function waitUntilMaster(node: RedisServer): Promise<void> {
 test.skipIf(cli === null)(
   'redis-cli --cluster reshard causes no error and keeps the order',
   async () => {
-    const proxy = await fixture.startProxy({ threads: 2 });
+    const proxy = await fixture.startProxy({ ...PRODUCTION_DEFAULTS, threads: 2 });
     const tags = slotTags();
     const clients = [await fixture.connect(proxy), await fixture.connect(proxy)];
     const stops = clients.map((client, index) =>
@@ -151,7 +152,7 @@ test('WAIT does not count a replica that lacks the write', async () => {
 });
 
 test('CLUSTER FAILOVER causes no error and keeps blocked clients and subscribers', async () => {
-  const proxy = await fixture.startProxy();
+  const proxy = await fixture.startProxy(PRODUCTION_DEFAULTS);
   const [blocked, subscriber, client] = [
     await fixture.connect(proxy),
     await fixture.connect(proxy),
@@ -188,7 +189,10 @@ test('CLUSTER FAILOVER causes no error and keeps blocked clients and subscribers
 
 test('serves the replica of a killed master that was its only seed', async () => {
   const [master, replica] = [fixture.node(0), fixture.node(3)];
-  const proxy = await fixture.startProxy({ upstream: { cluster: [`redis://${master.address}`] } });
+  const proxy = await fixture.startProxy({
+    ...PRODUCTION_DEFAULTS,
+    upstream: { cluster: [`redis://${master.address}`] },
+  });
   const [subscriber, client] = [await fixture.connect(proxy), await fixture.connect(proxy)];
   useBackgroundClients(proxy);
   const key = fixture.createTag(0);
