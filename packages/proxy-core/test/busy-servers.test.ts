@@ -2,7 +2,7 @@
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { createProxyServer } from './program-proxy.ts';
+import { createProxyServer, PRODUCTION_DEFAULTS } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
 import {
   HALVES,
@@ -11,6 +11,7 @@ import {
   replyToString,
 } from './standalone-fixture.ts';
 import { recordTranscript } from './reference.ts';
+import { useTickClock } from './tick-clock.ts';
 
 const TIMEOUT_MS = 600;
 /** Longer than the timeout for a server that does not reply with BUSY. */
@@ -19,7 +20,7 @@ const SCRIPT = `local t = redis.call('TIME'); local e = t[1] * 1000 + t[2] / 100
   repeat t = redis.call('TIME') until t[1] * 1000 + t[2] / 1000 > e return 'done'`;
 
 test('completes a long script and the commands queued behind it', async () => {
-  const options = { backendTimeoutMs: TIMEOUT_MS, backendConnNum: 1, backendConnNumLarge: 1 };
+  const options = { backendTimeoutMs: TIMEOUT_MS };
   const pair = await startStandalonePair(options, ['--busy-reply-threshold', '100']);
   // "b" belongs to the first proxy, "a" to the second.
   const near = await pair.connect(0);
@@ -47,7 +48,7 @@ describe.each(['standalone', 'cluster'] as const)('over the %s port', (port) => 
   let clients: RawClient[] = [];
 
   beforeAll(async () => {
-    pair = await startStandalonePair({}, ['--busy-reply-threshold', '100']);
+    pair = await startStandalonePair(PRODUCTION_DEFAULTS, ['--busy-reply-threshold', '100']);
   });
 
   afterEach(async () => {
@@ -150,7 +151,7 @@ test('waits for a busy server on a new connection too', async () => {
   await client.send(encodeCommand(['SET', 'a', '1']));
   // Wait for more than ten ticks of the timer that expires queued commands.
   const until = performance.now() + 1000;
-  await expect.poll(() => performance.now() > until, { timeout: 10_000 }).toBe(true);
+  await expect.poll(() => performance.now() > until).toBe(true);
   await client.send(encodeCommand(['GET', 'a']));
   await redis.kill('SIGCONT');
   expect((await replies).map(replyToString)).toEqual(['OK', '1']);
@@ -159,16 +160,18 @@ test('waits for a busy server on a new connection too', async () => {
 });
 
 test('stops waiting for an unresponsive server that no longer owns slots', async () => {
-  const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: 1000 });
+  const clock = useTickClock();
+  const fixture = await startFixture([ALL_SLOTS], { clock, backendTimeoutMs: 1000 });
   await using client = await fixture.connect();
   await client.command('SET', 'a', '1');
   await fixture.redis[0]?.kill('SIGSTOP');
   await client.send(encodeCommand(['GET', 'a']));
   const peers = [['127.0.0.1:1', HALVES[0]]] as const;
   await setCluster(fixture.proxy, [], { epoch: 2, peers, roles: false });
-  const startMs = performance.now();
+  const startMs = clock.monotonicMs();
   expect(replyToString(await client.reply())).toMatch(/^ERR no reply from/);
-  expect(performance.now() - startMs).toBeLessThan(4000);
+  // A server that owns slots gets five times the timeout.
+  expect(clock.monotonicMs() - startMs).toBeLessThan(4000);
   await fixture.redis[0]?.kill('SIGCONT');
   await fixture.stop();
 });

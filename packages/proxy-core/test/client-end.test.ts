@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { ProxyError } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { type Fixture, startFixture } from './fixture.ts';
+import { replyToString } from './standalone-fixture.ts';
 
 /** Connects a client that never closes its side of the connection. */
 async function connectHalfOpen(fixture: Fixture): Promise<Socket> {
@@ -23,21 +24,34 @@ test.each(['QUIT\r\n', '*1\r\n$abc\r\n', 'SET a 1\r\nHELLO 3\r\nGET a\r\nQUIT\r\
     const socket = await connectHalfOpen(fixture);
     socket.write(bytes);
     await once(socket, 'end');
-    await expect.poll(() => fixture.proxy.clientCount, { timeout: 4000 }).toBe(0);
+    await expect.poll(() => fixture.proxy.clientCount).toBe(0);
     socket.destroy();
     await fixture.stop();
   },
 );
 
+test('removes a client from CLIENT LIST after QUIT even if it keeps its side open', async () => {
+  const fixture = await startFixture(['0-16383']);
+  await using client = await fixture.connect();
+  const list = async (): Promise<string> => replyToString(await client.command('CLIENT', 'LIST'));
+  const socket = await connectHalfOpen(fixture);
+  socket.write('CLIENT SETNAME leaving\r\n');
+  await once(socket, 'data');
+  expect(await list()).toContain('name=leaving');
+  socket.write('QUIT\r\n');
+  await once(socket, 'end');
+  expect(await list()).not.toContain('name=leaving');
+  socket.destroy();
+  await fixture.stop();
+});
+
 test('does not wait for the close timeout when clients keep their side open', async () => {
   const fixture = await startFixture(['0-16383']);
   const sockets = await Promise.all([connectHalfOpen(fixture), connectHalfOpen(fixture)]);
   await expect.poll(() => fixture.proxy.clientCount).toBe(2);
-  let hasTimedOut = false;
-  const timer = setTimeout(() => (hasTimedOut = true), 10_000);
-  await fixture.proxy.close({ drainTimeoutMs: 60_000 });
-  clearTimeout(timer);
-  expect(hasTimedOut).toBe(false);
+  // This is longer than the timeout of the test.
+  await fixture.proxy.close({ drainTimeoutMs: 600_000 });
+  expect(fixture.proxy.clientCount).toBe(0);
   for (const socket of sockets) socket.destroy();
   await fixture.stop();
 });

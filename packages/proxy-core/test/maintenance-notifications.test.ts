@@ -9,7 +9,7 @@ import { getReplyValue, MigrationFixture } from './migration/migration-fixture.t
 
 /** Hashes to slot 3300, which the first proxy owns at the start. */
 const KEY = 'b';
-const SOON = { timeout: 10_000, interval: 10 };
+const SOON = { interval: 10 };
 const DRAINED = [null, '0-16383'];
 const ANY_ID = expect.any(Number) as number;
 

@@ -98,19 +98,6 @@ test('runs read-only functions during CLIENT PAUSE WRITE', async () => {
   await client.command('FUNCTION', 'DELETE', 'pausing');
 });
 
-test('removes a client after QUIT even if it keeps its side open', async () => {
-  const leaving = await fixture.connect();
-  const id = replyToString(await leaving.command('CLIENT', 'ID'));
-  leaving.pause();
-  await leaving.send(encodeCommand(['QUIT']));
-  const list = async (): Promise<string> => replyToString(await client.command('CLIENT', 'LIST'));
-  await client.command('PING');
-  await expect.poll(list, { interval: 5, timeout: 500 }).not.toContain(`id=${id} `);
-  leaving.resume();
-  expect(await leaving.reply()).toMatchObject({ value: 'OK' });
-  await leaving.closed;
-});
-
 test("lists each entry of the servers' slow logs once", async () => {
   const before: RespValue = await client.command('SLOWLOG', 'RESET');
   expect(before).toMatchObject({ value: 'OK' });

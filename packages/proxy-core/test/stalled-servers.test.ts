@@ -1,10 +1,13 @@
 // Blocking commands on a server that has stopped responding.
 import { encodeCommand, type RespValue } from '@undermoon/resp';
+import type { Clock } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { RawClient, startScriptedPeer } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
+import { useTickClock } from './tick-clock.ts';
 
 const TIMEOUT_MS = 300;
 
@@ -34,7 +37,8 @@ test.each([
     ['BLPOP', 'a', '0'],
   ],
 ])('fails %j %j when the server is frozen', async (...commands) => {
-  const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: TIMEOUT_MS });
+  const clock = useTickClock();
+  const fixture = await startFixture([ALL_SLOTS], { clock, backendTimeoutMs: TIMEOUT_MS });
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
   await client.command('HELLO', '3');
@@ -43,10 +47,10 @@ test.each([
   await client.send(encodeCommand(last));
   await waitUntilBlocked(redis.address, 1);
   await redis.kill('SIGSTOP');
-  const startMs = performance.now();
+  const startMs = clock.monotonicMs();
   expect(await client.reply()).toEqual(buildTimeoutError(redis.address));
-  // Allows for the delay before the health check, its timeout, and a margin for a loaded machine.
-  expect(performance.now() - startMs).toBeLessThan(10 * TIMEOUT_MS);
+  // Allows for the delay before the health check and for its timeout.
+  expect(clock.monotonicMs() - startMs).toBeLessThan(10 * TIMEOUT_MS);
   await redis.kill('SIGCONT');
   await waitUntilBlocked(redis.address, 0);
   await fixture.stop();
@@ -103,7 +107,11 @@ test("applies the proxy's timeout when a server ignores the timeout of a blockin
 });
 
 test('replies to INFO once and in time when the server is frozen', async () => {
-  const fixture = await startFixture([ALL_SLOTS]);
+  // Only timers of less than three seconds fire, and the connection does not time out.
+  const after: Clock['after'] = (ms, callback) =>
+    ms < 3000 ? systemClock.after(ms, callback) : () => undefined;
+  const clock = { ...systemClock, after };
+  const fixture = await startFixture([ALL_SLOTS], { clock, backendTimeoutMs: 600_000 });
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
   const fetchSize = async (): Promise<number> => {
@@ -112,10 +120,8 @@ test('replies to INFO once and in time when the server is frozen', async () => {
   };
   const sizeOfServer = await fetchSize();
   await redis.kill('SIGSTOP');
-  const startMs = performance.now();
   // INFO falls back to the proxy's own process, which is much larger than an empty server.
   expect(await fetchSize()).toBeGreaterThan(5 * sizeOfServer);
-  expect(performance.now() - startMs).toBeLessThan(3000);
   // The server's late reply arrives now and must be discarded.
   await redis.kill('SIGCONT');
   expect(await client.command('ECHO', 'a')).toMatchObject({ value: Buffer.from('a') });

@@ -14,7 +14,6 @@ import { formatReply, query } from '../use-replicated.ts';
 const CONTROL = 'a-long-control-password';
 const PASSWORDS = { password: 'client', controlPassword: CONTROL };
 const FULL = /^ERR max number of clients reached/;
-const POLL = { timeout: 10_000 };
 
 async function connect(address: string | null, login?: string): Promise<RawClient> {
   const client = await RawClient.connect(address ?? '');
@@ -42,7 +41,7 @@ describe('a proxy that is full of clients', () => {
     const [client] = await Promise.all([fill(master.proxy), fill(replica.proxy)]);
     const shard = await ManagedShard.start(master.side, replica.side, { password: CONTROL });
     expect(shard.sync.state).toBe('in-sync');
-    await expect.poll(() => query(client, 'SET key 1'), POLL).toBe('OK');
+    await expect.poll(() => query(client, 'SET key 1')).toBe('OK');
     expect([master.proxy.clientCount, replica.proxy.clientCount]).toEqual([1, 1]);
   });
 
