@@ -197,7 +197,7 @@ services:
     command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-a:7799
   coordinator-a:
     <<: *coordinator
-    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id a --broker-address broker-a:7799,broker-b:7799,broker-c:7799
+    command: undermoon-coordinator --reporter-id a --broker-address broker-a:7799,broker-b:7799,broker-c:7799
   etcd-a:
     <<: *etcd
     command: etcd --name a --advertise-client-urls https://etcd-a:2379 --initial-advertise-peer-urls https://etcd-a:2380
@@ -218,7 +218,7 @@ services:
     command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-b:7799
   coordinator-b:
     <<: *coordinator
-    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id b --broker-address broker-b:7799,broker-c:7799,broker-a:7799
+    command: undermoon-coordinator --reporter-id b --broker-address broker-b:7799,broker-c:7799,broker-a:7799
   etcd-b:
     <<: *etcd
     command: etcd --name b --advertise-client-urls https://etcd-b:2379 --initial-advertise-peer-urls https://etcd-b:2380
@@ -240,7 +240,7 @@ services:
     ports: [127.0.0.1:7799:7799]
   coordinator-c:
     <<: *coordinator
-    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id c --broker-address broker-c:7799,broker-a:7799,broker-b:7799
+    command: undermoon-coordinator --reporter-id c --broker-address broker-c:7799,broker-a:7799,broker-b:7799
   etcd-c:
     <<: *etcd
     command: etcd --name c --advertise-client-urls https://etcd-c:2379 --initial-advertise-peer-urls https://etcd-c:2380

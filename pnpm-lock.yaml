@@ -642,9 +642,6 @@ importers:
       fast-check:
         specifier: 'catalog:'
         version: 4.10.2
-      ioredis:
-        specifier: 'catalog:'
-        version: 6.0.0(supports-color@7.2.0)
 
   packages/kubernetes-client:
     dependencies:

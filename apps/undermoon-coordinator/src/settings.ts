@@ -3,6 +3,13 @@ import { TLS_SETTINGS, toSettings, type Program, type SettingsOf } from '@underm
 
 /** Settings that do not map directly to a library option. */
 const OWN_SETTINGS = {
+  address: {
+    type: 'string',
+    group: 'Addresses',
+    default: null,
+    unset: 'none',
+    doc: 'Listen address in undermoon 0.6. No port is opened. As in 0.6, it is the name in failure reports unless `reporter_id` is set.',
+  },
   proxy_timeout: {
     type: 'int',
     group: 'Proxies',
@@ -47,7 +54,7 @@ export const COORDINATOR_PROGRAM: Program<typeof COORDINATOR_SETTINGS> = {
   ],
   commonSettings: {
     broker_address: 'Broker addresses.',
-    address: 'Listen address for admin commands.',
+    metrics_address: 'Listen address for /health and /metrics.',
     reporter_id: 'Name in failure reports. Must be unique per coordinator.',
     broker_token_file: 'File with an admin token of the broker.',
     control_password_file: 'File with the control password of the proxies.',

@@ -12,7 +12,7 @@ it('runs from its packed tarball alone in an empty folder', { timeout: 120_000 }
   }
   expect(seen.help.stdout).toContain('--reporter-id <text>');
   expect(seen.version.stdout).toMatch(/^undermoon-coordinator\/\d+\.\d+\.\d+ /);
-  expect(seen.config.stdout).toContain('address = "127.0.0.1:6699" # default\n');
-  expect(seen.readyLine).toMatch(/^undermoon-coordinator listening on 127\.0\.0\.1:\d+$/);
+  expect(seen.config.stdout).toContain('proxy_timeout = 2 # default\n');
+  expect(seen.readyLine).toBe('undermoon-coordinator started');
   expect(seen.stopped.code).toBe(0);
 });

@@ -1,7 +1,7 @@
 /**
  * Error codes of this package, which also appear in notices:
  * - `INVALID_OPTION`: an option of `createCoordinator` is invalid; the message names it;
- * - `LISTEN_FAILED`: the address cannot be listened on; the cause is the operating system's error;
+ * - `LISTEN_FAILED`: `metricsAddress` cannot be listened on; the cause is the operating system's error;
  * - `CLOSED`: the coordinator, or the connection, was closed meanwhile;
  * - `PROXY_UNREACHABLE`, `PROXY_TIMEOUT`, `PROXY_CONNECTION_LOST`: a proxy did not reply;
  * - `PROXY_NOT_MY_META`: the proxy announces another host than the metadata gives it;

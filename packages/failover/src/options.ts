@@ -1,9 +1,9 @@
+import { hostname } from 'node:os';
 import type { BrokerTransportOptions } from '@undermoon/broker-api/client';
-import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
+import { parseNodeAddress } from '@undermoon/cluster-meta';
 import type { Clock, Logger, OptionInput, Random, TlsOptions } from '@undermoon/runtime';
 import { OptionValidator, silentLogger } from '@undermoon/runtime';
 import {
-  isLoopbackHost,
   loadControlPassword,
   Secret,
   systemClock,
@@ -19,7 +19,7 @@ import { FailoverError } from './errors.ts';
 /** Options of a coordinator. Settings that exist in undermoon 0.6.2 have the same defaults. */
 export interface CoordinatorOptions
   extends OptionInput<typeof COORDINATOR_OPTIONS>, BrokerTransportOptions {
-  /** TLS for the admin port, and for connections to brokers and proxies. Default: disabled. */
+  /** TLS for connections to brokers and proxies. Default: disabled. */
   readonly tls?: TlsOptions;
   /** Default: no logging. */
   readonly logger?: Logger;
@@ -45,6 +45,12 @@ export interface ResolvedOptions
 }
 
 const REPORTER_ID = /^[A-Za-z0-9._:@[\]-]{1,128}$/;
+
+/** Returns the default of `reporterId`. Two coordinators on one host cannot share a metrics address. */
+export function getDefaultReporterId(metricsAddress: string | null): string {
+  const host = hostname().replaceAll(/[^\w.-]/g, '-');
+  return metricsAddress === null ? host : `${host}@${metricsAddress}`;
+}
 
 const validator = new OptionValidator(
   (message) => new FailoverError('INVALID_OPTION', message),
@@ -81,28 +87,16 @@ export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
 }
 
 function resolveSecurity(
-  { address, brokerToken, controlPassword, allowUnauthenticatedControl }: CoordinatorValues,
+  { brokerToken, controlPassword }: CoordinatorValues,
   options: CoordinatorOptions,
 ): Pick<ResolvedOptions, 'brokerToken' | 'controlPassword' | 'tls'> {
   const { logger } = options;
-  const host = getAddressHost(address);
-  const isOpen = brokerToken === null && controlPassword === null && !isLoopbackHost(host);
-  if (isOpen && !allowUnauthenticatedControl) {
-    throw new FailoverError(
-      'INVALID_OPTION',
-      `refusing to listen on ${host} without a password, because anyone who can connect could point the coordinator at another broker. ` +
-        'Set control_password_file or UNDERMOON_CONTROL_PASSWORD, or listen on 127.0.0.1. ' +
-        'For undermoon 0.6 on a trusted network, set allow_unauthenticated_control',
-    );
-  }
   try {
-    const tls = new TlsContext(options.tls, logger);
-    tls.checkCanAccept();
     return {
       brokerToken: brokerToken === null ? null : new Secret(brokerToken, logger),
       controlPassword:
         controlPassword === null ? null : loadControlPassword(controlPassword, logger),
-      tls,
+      tls: new TlsContext(options.tls, logger),
     };
   } catch (error) {
     if (!(error instanceof Error)) throw error;

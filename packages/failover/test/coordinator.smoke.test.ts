@@ -1,7 +1,5 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { encodeCommand } from '@undermoon/resp';
-import { RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Coordinator, CoordinatorNotice, CoordinatorOptions } from '../src/index.ts';
@@ -66,9 +64,8 @@ async function coordinator(
 ): Promise<{ readonly subject: Coordinator; readonly notices: Notices }> {
   const notices = new Notices();
   const subject = createCoordinator({
-    address: '127.0.0.1:0',
+    metricsAddress: '127.0.0.1:0',
     brokers: [broker.address],
-
     tickMs: 200,
     onEvent: notices.take,
     ...options,
@@ -86,29 +83,19 @@ function isCurrent({ broker, peers }: Fleet): boolean {
   );
 }
 
-test('protected mode refuses to listen beyond loopback without a password', () => {
-  const create = (options: CoordinatorOptions) => (): void =>
-    createCoordinator({ address: '0.0.0.0:0', ...options }).destroy();
-  expect(create({})).toThrow(/control_password_file.*allow_unauthenticated_control/);
-  expect(create({ controlPassword: 'control-secret' })).not.toThrow();
-  expect(create({ brokerToken: 'secret' })).not.toThrow();
-  expect(create({ allowUnauthenticatedControl: true })).not.toThrow();
-});
-
 describe('on real sockets', () => {
   test('pushes metadata to all proxies, fails over a dead member and updates its replacement', async () => {
     const parts = await fleet();
     const { broker, peers } = parts;
-    const { subject, notices } = await coordinator(broker, { metricsAddress: '127.0.0.1:0' });
+    const { subject, notices } = await coordinator(broker);
     await notices.until(() => isCurrent(parts));
     expect(subject.status()).toMatchObject({ proxies: 4, brokerReach: 'reachable' });
-    expect(subject.reporterId).toBe(subject.address);
 
     const dead = peers[0]!;
     const deadAddress = dead.address;
     await dead.close();
     await notices.until((all) => all.some(({ kind }) => kind === 'failover-done'));
-    expect([...broker.requests].some((line) => line.includes(`/${subject.reporterId}`))).toBe(true);
+    expect(decodeURIComponent(broker.requests.join())).toContain(`/${subject.reporterId}`);
     const metrics = await (await fetch(`http://${subject.metricsAddress}/metrics`)).text();
     for (const series of [
       'probes_total{outcome="ok"}',
@@ -254,42 +241,16 @@ describe('on real sockets', () => {
     },
   );
 
-  test('CONFIG SET brokers switches to another broker', async () => {
+  test('setBrokers switches to another broker', async () => {
     const first = await fleet();
     const second = await fleet();
     const { subject, notices } = await coordinator(first.broker, { brokers: [] });
     await notices.until((all) => all.some(({ kind }) => kind === 'broker-unreachable'));
-    const [host, port] = subject.address.split(':') as [string, string];
-    const socket = connect(Number(port), host);
-    socket.write(encodeCommand(['CONFIG', 'SET', 'brokers', second.broker.address]));
-    const [reply] = (await once(socket, 'data')) as [Buffer];
-    expect(reply.toString()).toBe('+OK\r\n');
+    subject.setBrokers([second.broker.address]);
     await notices.until(() => isCurrent(second));
     expect(subject.brokers).toEqual([second.broker.address]);
     expect(first.broker.requests).toEqual([]);
-    socket.destroy();
   });
-});
-
-test('the control password is not enough to have the broker token sent elsewhere', async () => {
-  const subject = createCoordinator({
-    address: '127.0.0.1:0',
-    brokers: [],
-    brokerToken: 'token',
-    controlPassword: 'control-secret',
-  });
-  await subject.listen();
-  const client = new RedisControlClient({
-    address: subject.address,
-    credentials: { username: 'undermoon', password: 'control-secret' },
-    connectTimeoutMs: 20_000,
-    commandTimeoutMs: 20_000,
-  });
-  const result = await client.call(['CONFIG', 'SET', 'brokers', 'http://127.0.0.1:1']);
-  client.destroy();
-  await subject.close();
-  expect(result).toMatchObject({ message: expect.stringContaining('broker_address') as unknown });
-  expect(subject.brokers).toEqual([]);
 });
 
 describe('lifetime', () => {
@@ -300,7 +261,7 @@ describe('lifetime', () => {
     await Promise.all([subject.close(), subject.close()]);
     await Promise.all(parts.peers.map((peer) => peer.until(() => peer.connections.size === 0)));
     const probes = parts.peers.map((peer) => peer.commands.length);
-    const [host, port] = subject.address.split(':') as [string, string];
+    const [host, port] = subject.metricsAddress!.split(':') as [string, string];
     const socket = connect(Number(port), host);
     const [error] = (await once(socket, 'error')) as [NodeJS.ErrnoException];
     expect(error.code).toBe('ECONNREFUSED');
@@ -353,10 +314,10 @@ describe('lifetime', () => {
   });
 
   test('can be closed before it starts or while its port is opening', async () => {
-    const idle = createCoordinator({ address: '127.0.0.1:0' });
+    const idle = createCoordinator({ metricsAddress: '127.0.0.1:0' });
     await idle.close();
     await expect(idle.listen()).rejects.toMatchObject({ code: 'CLOSED' });
-    const early = createCoordinator({ address: '127.0.0.1:0', brokers: [] });
+    const early = createCoordinator({ metricsAddress: '127.0.0.1:0', brokers: [] });
     const listening = early.listen();
     early.destroy();
     await expect(listening).rejects.toMatchObject({ code: 'CLOSED' });
@@ -366,7 +327,7 @@ describe('lifetime', () => {
   test('reports a port that is in use and leaves nothing open', async () => {
     const parts = await fleet();
     const { subject } = await coordinator(parts.broker);
-    const second = createCoordinator({ address: subject.address, brokers: [] });
+    const second = createCoordinator({ metricsAddress: subject.metricsAddress, brokers: [] });
     await expect(second.listen()).rejects.toMatchObject({ code: 'LISTEN_FAILED' });
     await second.close();
   });
@@ -387,13 +348,13 @@ describe('lifetime', () => {
     expect(subject.status().proxies).toBe(4);
     // The proxy applies its metadata before the coordinator gets the reply and emits the notice.
     await expect.poll(() => lines, { timeout: 50_000 }).toContain('onEvent failed');
-    expect(lines).toContain('coordinator listening');
+    expect(lines).toContain('coordinator started');
   });
 });
 
 describe('options', () => {
   test.each<[CoordinatorOptions, string]>([
-    [{ address: 'nowhere' }, 'address'],
+    [{ metricsAddress: 'nowhere' }, 'metricsAddress'],
     [{ brokers: ['a:1', 'b'] }, 'brokers[1]'],
     [{ reporterId: 'a/b' }, 'reporterId'],
     [{ proxyTimeoutMs: 0 }, 'proxyTimeoutMs'],
@@ -406,8 +367,6 @@ describe('options', () => {
     [{ redisDownMs: 0.5 }, 'redisDownMs'],
     [{ proxyDownMs: 0 }, 'proxyDownMs'],
     [{ pushesMax: Number.NaN }, 'pushesMax'],
-    [{ sessionsMax: 0 }, 'sessionsMax'],
-    [{ sessionIdleMs: 0 }, 'sessionIdleMs'],
   ])('rejects %j and names the option', (options, name) => {
     expect(() => createCoordinator(options)).toThrow(
       expect.objectContaining({
@@ -419,10 +378,7 @@ describe('options', () => {
 
   test('the defaults match undermoon 0.6.2', () => {
     const subject = createCoordinator();
-    expect(subject.address).toBe('127.0.0.1:6699');
     expect(subject.brokers).toEqual(['127.0.0.1:7799']);
-    expect(subject.reporterId).toBe('127.0.0.1:6699');
-    expect(address(subject.address)).toBe('127.0.0.1:6699');
     subject.destroy();
   });
 });

@@ -1,13 +1,11 @@
-// Tests TLS on the admin port and towards proxies.
+// Tests TLS towards proxies.
 import { readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { createServer } from 'node:tls';
-import { RedisControlClient } from '@undermoon/resp/node';
 import { systemClock, TlsContext } from '@undermoon/runtime/node';
 import { createTestTls, findOpenssl, listenAsProxy } from '@undermoon/testkit';
 import { getAddressPort, getControlPort } from '@undermoon/cluster-meta';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { createCoordinator } from '../src/index.ts';
 import { ProxyGateway } from '../src/shell/proxy-gateway.ts';
 import { address } from './fixtures.ts';
 import { PeerProxy } from './peer-proxy.ts';
@@ -18,33 +16,6 @@ describe.skipIf(findOpenssl() === null)(
   'TLS (skipped without openssl)',
   { timeout: 60_000 },
   () => {
-    test('the admin port serves TLS and tells plaintext clients to use it', async () => {
-      await using tls = await createTestTls();
-      const coordinator = createCoordinator({
-        address: '127.0.0.1:0',
-        brokers: [],
-        tls: tls.options,
-      });
-      await coordinator.listen();
-      onTestFinished(() => coordinator.close());
-      const call = (context: TlsContext, ...args: string[]): Promise<unknown> => {
-        const client = new RedisControlClient({
-          address: coordinator.address,
-          tls: context.peerOptions,
-          connectTimeoutMs: TIMEOUT_MS,
-          commandTimeoutMs: TIMEOUT_MS,
-        });
-        return client.call(args).finally(() => client.destroy());
-      };
-      const change = ['CONFIG', 'SET', 'brokers', 'https://127.0.0.1:1'];
-      expect(await call(new TlsContext(), ...change)).toMatchObject({
-        message: expect.stringContaining('TLS required') as unknown,
-      });
-      expect(coordinator.brokers).toEqual([]);
-      expect(await call(new TlsContext(tls.options), ...change)).toMatchObject({ ok: true });
-      expect(coordinator.brokers).toEqual(['https://127.0.0.1:1']);
-    });
-
     test('a proxy with an untrusted certificate counts as rejecting, not as down', async () => {
       await using tls = await createTestTls();
       const peer = await new PeerProxy().listen();

@@ -25,7 +25,10 @@ export interface LocalProcess {
   /** `host:port`. */
   readonly address: string;
   readonly port: number;
-  /** Where it serves `/metrics`. `null` for a Redis server, and without the `metricsPorts` option. */
+  /**
+   * Where it serves `/metrics`. For a coordinator this is always `address`, which also serves `/health`. Otherwise
+   * `null` without the `metricsPorts` option, and for a Redis server.
+   */
   readonly metricsAddress: string | null;
   /** The process ID of the latest start. */
   readonly pid: number;

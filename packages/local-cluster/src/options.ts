@@ -49,7 +49,7 @@ export interface LocalClusterOptions {
   readonly standalonePorts?: boolean | undefined;
   /** Opens a readiness port on every proxy. Default: false. */
   readonly readyPorts?: boolean | undefined;
-  /** Serves Prometheus metrics on a free port of every proxy, coordinator and the broker. Default: false. */
+  /** Serves Prometheus metrics on a free port of every proxy and the broker, as coordinators always do. Default: false. */
   readonly metricsPorts?: boolean | undefined;
   /** Settings of the programs and of Redis. */
   readonly settings?: ClusterSettings | undefined;

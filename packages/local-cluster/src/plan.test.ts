@@ -32,8 +32,8 @@ describe('planCluster', () => {
     const { broker, coordinators, proxies } = await plan({});
     expect(broker).toEqual({ name: 'broker', address: '127.0.0.1:7799' });
     expect(coordinators).toEqual([
-      { name: 'coordinator-1', address: '127.0.0.1:7800' },
-      { name: 'coordinator-2', address: '127.0.0.1:7801' },
+      { name: 'coordinator-1', address: '127.0.0.1:7800', metricsAddress: '127.0.0.1:7800' },
+      { name: 'coordinator-2', address: '127.0.0.1:7801', metricsAddress: '127.0.0.1:7801' },
     ]);
     expect(proxies).toHaveLength(4);
     expect(proxies[1]).toEqual({

@@ -71,12 +71,16 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
   const assign = (fixed?: FixedPort): Promise<NodeAddress> =>
     assignAddress(topology, () => reserve(excluded), fixed);
 
-  const metrics = () => planMetrics(topology, assign);
-  const broker = { name: 'broker', address: await assign(brokerPorts[0]), ...(await metrics()) };
+  const broker = {
+    name: 'broker',
+    address: await assign(brokerPorts[0]),
+    ...(await planMetrics(topology, assign)),
+  };
   const coordinators: PlannedProcess[] = [];
   for (let number = 1; number <= topology.coordinators; number++) {
     const address = await assign(brokerPorts[number]);
-    coordinators.push({ name: `coordinator-${number}`, address, ...(await metrics()) });
+    // A coordinator has only the port for /health and /metrics.
+    coordinators.push({ name: `coordinator-${number}`, address, metricsAddress: address });
   }
   const proxies: PlannedProxy[] = [];
   for (const ports of proxyPorts) {

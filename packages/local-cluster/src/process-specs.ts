@@ -59,7 +59,7 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
     (kind: keyof typeof files, planned: PlannedProcess, own: ProgramSettings): BuildSpec =>
     (overrides) => {
       const all = {
-        address: planned.address,
+        ...(kind !== 'coordinator' && { address: planned.address }),
         ...(planned.metricsAddress && { metrics_address: planned.metricsAddress }),
         ...own,
         ...security[kind],

@@ -68,7 +68,7 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
   const at = (port: number): string => `${state.address}:${port}`;
   const renderProgram = (name: 'proxy' | 'broker' | 'coordinator', own: Settings): ManagedFile => {
     const variables = formatVariables('UNDERMOON_', {
-      address: at(PORTS[name]),
+      ...(name === 'coordinator' ? { reporter_id: state.address } : { address: at(PORTS[name]) }),
       metrics_address: at(PORTS[`${name}Metrics`]),
       control_password_file: PATHS.controlPassword,
       tls_mode: 'require',

@@ -6,7 +6,6 @@ export const PORTS = {
   firstRedis: 7001,
   secondRedis: 7002,
   broker: 7799,
-  coordinator: 6699,
   etcd: 2379,
   etcdPeer: 2380,
   proxyMetrics: 9299,

@@ -31,6 +31,7 @@ export const ETCD_TLS: TlsOptions = {
   keyFile: PATHS.etcdCertificate,
 };
 const ETCD_TIMEOUT_MS = 2000;
+const HEALTH_TIMEOUT_MS = 10_000;
 const QUORUM_FIX =
   'A majority of the control machines must be reachable and run undermoon-etcd. If all but one are lost for good, run "undermoon machine recover" on that one';
 const REDIS_TIMEOUTS = { connectTimeoutMs: 5000, commandTimeoutMs: 10_000 };
@@ -202,12 +203,10 @@ export class Machine {
     service: ControlService,
     address: string = this.state.address,
   ): Promise<string | null> {
-    const { credentials, tls } = createClusterAccess(this.admin).proxies;
     const probes = {
       etcd: () => this.withEtcd((etcd) => etcd.getPrefix(ETCD_PREFIX), [address]),
       broker: () => this.withBroker((broker) => broker.epoch(), address),
-      coordinator: () =>
-        send({ address: `${address}:${PORTS.coordinator}`, credentials, tls }, ['PING']),
+      coordinator: () => checkHealth(`${address}:${PORTS.coordinatorMetrics}`),
     };
     if (await succeeds(probes[service]())) return null;
     return describeUnresponsive(service, address);
@@ -255,6 +254,13 @@ export class Machine {
 
 function describeUnresponsive(service: string, address: string): string {
   return `undermoon-${service} on ${address} does not respond. See "journalctl -u undermoon-${service}" there`;
+}
+
+async function checkHealth(address: string): Promise<void> {
+  const signal = AbortSignal.timeout(HEALTH_TIMEOUT_MS);
+  const response = await fetch(`http://${address}/health`, { signal });
+  const body = await response.text();
+  if (!response.ok) throw new Error(`${address}: ${body}`);
 }
 
 async function send(

@@ -27,7 +27,7 @@ async function main() {
   const address = '127.0.0.1:0';
   const broker = createBroker({ address });
   await broker.listen();
-  const coordinator = createCoordinator({ address, brokers: [broker.address] });
+  const coordinator = createCoordinator({ metricsAddress: address, brokers: [broker.address] });
   await coordinator.listen();
   const proxy = await createProxyServer({ address }).listen();
   proxy.setMetadata({

@@ -29,7 +29,7 @@ function buildScript(root: string): string {
       ${variables.replace('127.0.0.1', '$host')}
       { ${start} } >&2
     done
-    for port in /dev/tcp/127.0.0.{1,2,3}/{6001,6699,7001,7002,7799}; do
+    for port in /dev/tcp/127.0.0.{1,2,3}/{6001,7001,7002,7799,9699}; do
       until (: < $port) 2> /dev/null; do sleep 1; done
     done
     ${create}

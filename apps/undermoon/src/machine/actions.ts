@@ -166,7 +166,7 @@ async function describeMachine(): Promise<string> {
   const internal = [
     PORTS.etcd,
     PORTS.etcdPeer,
-    PORTS.coordinator,
+    PORTS.coordinatorMetrics,
     PORTS.firstRedis,
     PORTS.secondRedis,
   ];

@@ -6,13 +6,6 @@ import { parseBrokerAddress } from '@undermoon/broker-api';
  * undermoon 0.6.2 keep their names, units and defaults.
  */
 export const COORDINATOR_OPTIONS = {
-  address: {
-    type: 'address',
-    group: 'Addresses',
-    default: '127.0.0.1:6699',
-    isListener: true,
-    doc: 'Listen address for admin commands. Port 0 selects a free port.',
-  },
   brokers: {
     setting: 'broker_address',
     type: 'list',
@@ -20,32 +13,15 @@ export const COORDINATOR_OPTIONS = {
     default: ['127.0.0.1:7799'],
     /** Validates one address of the list. */
     parseUrl: (text: string): string | null => parseBrokerAddress(text),
-    doc: 'Broker addresses, in order of preference. Each is a URL, which may have a path, or `host:port`, which follows `tls_mode`. If empty, the coordinator waits for `CONFIG SET brokers`.',
+    doc: 'Broker addresses, in order of preference. Each is a URL, which may have a path, or `host:port`, which follows `tls_mode`.',
   },
   reporterId: {
     type: 'string',
     group: 'Addresses',
     default: null,
-    unset: 'the value of `address`',
+    unset: 'the host name, with `@` and `metrics_address` if that is set',
     isEmptyAllowed: false,
-    doc: 'Name used in failure reports. Must be unique per coordinator.',
-  },
-  sessionsMax: {
-    type: 'int',
-    group: 'Addresses',
-    default: 1000,
-    min: 1,
-    unit: 'connections',
-    doc: 'Maximum number of concurrent connections to `address`.',
-  },
-  sessionIdleMs: {
-    type: 'int',
-    group: 'Addresses',
-    default: 300_000,
-    min: 1,
-    max: 2_147_483_647,
-    unit: 'milliseconds',
-    doc: 'Idle timeout for connections to `address`.',
+    doc: 'Name used in failure reports. Must be unique per coordinator, and should stay the same across restarts.',
   },
   metricsAddress: {
     type: 'address',
@@ -53,14 +29,14 @@ export const COORDINATOR_OPTIONS = {
     default: null,
     unset: 'disabled',
     isListener: true,
-    doc: 'Listen address for Prometheus metrics at `/metrics`, without authentication or TLS.',
+    doc: 'Listen address for the health check at `/health` and Prometheus metrics at `/metrics`, without authentication or TLS.',
   },
   controlPassword: {
     type: 'secret',
     group: 'Security',
     default: null,
     unset: 'none',
-    doc: 'The `control_password` of the proxies. It is also the password of `address`.',
+    doc: 'The `control_password` of the proxies.',
   },
   brokerToken: {
     type: 'secret',
@@ -68,13 +44,7 @@ export const COORDINATOR_OPTIONS = {
     default: null,
     unset: 'none',
     hasFlag: false,
-    doc: 'A broker token with the role `admin`. Without `control_password`, it is also the password of `address`.',
-  },
-  allowUnauthenticatedControl: {
-    type: 'bool',
-    group: 'Security',
-    default: false,
-    doc: 'Allow an `address` beyond loopback without `control_password` or `broker_token`, as in undermoon 0.6. Anyone who can connect can then redirect the coordinator to another broker.',
+    doc: 'A broker token with the role `admin`.',
   },
   // The setting `proxy_timeout` of undermoon 0.6.2 is in seconds, so the command converts it.
   proxyTimeoutMs: {
@@ -197,6 +167,6 @@ export const COORDINATOR_OPTIONS = {
     setting: false,
     type: 'string',
     default: 'unknown',
-    doc: 'The version reported by HELLO and INFO.',
+    doc: 'The version reported by `/health`.',
   },
 } as const;

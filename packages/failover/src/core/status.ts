@@ -10,7 +10,7 @@ export interface BlockedProxy {
   readonly reason: string;
 }
 
-/** A summary of the coordinator's state, as shown by INFO. */
+/** A summary of the coordinator's state, as shown by `/health`. */
 export interface CoordinatorStatus {
   readonly brokerReach: 'unknown' | 'reachable' | 'unreachable';
   readonly brokerEpoch: number | null;

@@ -1,8 +1,12 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
-import { createCoordinator } from './coordinator.ts';
+import { hostname } from 'node:os';
+import { systemRandom } from '@undermoon/runtime/node';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { VirtualClock } from '../../test/virtual-clock.ts';
+import type { CoordinatorOptions } from '../options.ts';
+import { createCoordinator, type Coordinator } from './coordinator.ts';
 
 test('sends its headers to the path of the broker URL', async () => {
   const server = createServer();
@@ -10,7 +14,6 @@ test('sends its headers to the path of the broker URL', async () => {
   onTestFinished(() => server.close().closeAllConnections());
   const received = once(server, 'request');
   const coordinator = await createCoordinator({
-    address: '127.0.0.1:0',
     brokers: [`http://127.0.0.1:${(server.address() as AddressInfo).port}/redis`],
     headers: { cookie: 'ann' },
   }).listen();
@@ -31,8 +34,63 @@ test.each<[object, string]>([
 });
 
 test('rejects a port as the argument of listen', async () => {
-  const server: { listen(port: number): Promise<unknown> } = createCoordinator({
-    address: '127.0.0.1:0',
-  });
+  const server: { listen(port: number): Promise<unknown> } = createCoordinator();
   await expect(server.listen(80)).rejects.toMatchObject({ code: 'INVALID_OPTION' });
+});
+
+async function start(options: CoordinatorOptions = {}): Promise<Coordinator> {
+  const coordinator = createCoordinator({ brokers: [], metricsAddress: '127.0.0.1:0', ...options });
+  onTestFinished(() => coordinator.destroy());
+  return coordinator.listen();
+}
+
+async function fetchHealth({ metricsAddress }: Coordinator): Promise<[number, unknown]> {
+  const response = await fetch(`http://${metricsAddress}/health`);
+  return [response.status, await response.json()];
+}
+
+test('/health reports the status, and needs no broker to be healthy', async () => {
+  const clock = new VirtualClock();
+  const coordinator = await start({ clock, reporterId: 'c1', version: '1.2.3' });
+  await expect.poll(() => coordinator.status().brokerReach).toBe('unreachable');
+  clock.advance(7000);
+  expect(await fetchHealth(coordinator)).toMatchObject([
+    200,
+    {
+      healthy: true,
+      undermoon_coordinator_version: '1.2.3',
+      uptime_in_seconds: 7,
+      reporter_id: 'c1',
+      broker_state: 'unreachable',
+      proxies: 0,
+      circuit_breaker_open: false,
+      blocked: [],
+    },
+  ]);
+});
+
+test('/health fails while the loop completes no tick', async () => {
+  const clock = new VirtualClock();
+  const random = { ...systemRandom, next: vi.fn<() => number>(() => 0.5) };
+  const coordinator = await start({ clock, random, watchBroker: false });
+  await expect.poll(() => coordinator.status().brokerReach).toBe('unreachable');
+  random.next.mockImplementation(() => {
+    throw new Error('a defect in the loop');
+  });
+  // An application that handles uncaught exceptions keeps the process and the port alive.
+  while (clock.monotonicMs() <= 5000) expect(() => clock.advance(1000)).toThrow('a defect');
+  expect(await fetchHealth(coordinator)).toMatchObject([503, { healthy: false }]);
+  random.next.mockReturnValue(0.5);
+  clock.advance(1000);
+  expect(await fetchHealth(coordinator)).toMatchObject([200, { healthy: true }]);
+});
+
+test('the default reporter ID is unique per host and metrics address, and survives a restart', async () => {
+  const [first, second] = [await start(), await start()];
+  expect(first.reporterId).not.toBe(second.reporterId);
+  expect(first.reporterId).toBe(`${hostname()}@${first.metricsAddress}`);
+  expect(createCoordinator({ metricsAddress: first.metricsAddress }).reporterId).toBe(
+    first.reporterId,
+  );
+  expect(createCoordinator().reporterId).toBe(hostname());
 });

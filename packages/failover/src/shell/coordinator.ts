@@ -2,20 +2,25 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { formatMetrics } from '@undermoon/runtime';
-import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
+import { serveMetrics, type HealthReport, type MetricsServer } from '@undermoon/runtime/node';
 import { getStatus, type CoordinatorStatus } from '../core/status.ts';
 import { FailoverError } from '../errors.ts';
-import { resolveOptions, type CoordinatorOptions, type ResolvedOptions } from '../options.ts';
-import { AdminApi } from './admin-api.ts';
+import {
+  getDefaultReporterId,
+  resolveOptions,
+  type CoordinatorOptions,
+  type ResolvedOptions,
+} from '../options.ts';
 import { BrokerGateway } from './broker-gateway.ts';
 import { withDeadline } from './deadline.ts';
+import { buildHealthReport } from './health.ts';
 import { COORDINATOR_METRICS, type CoordinatorStats } from './metrics.ts';
 import { ProxyGateway } from './proxy-gateway.ts';
 import { Runner } from './runner.ts';
 
 /** A coordinator. It has no persistent state, and any number of them can run concurrently. */
 export interface Coordinator extends AsyncDisposable {
-  /** Opens the admin port and starts monitoring. Rejects with LISTEN_FAILED, or CLOSED after `close`. */
+  /** Opens `metricsAddress`, if set, and starts monitoring. Rejects with LISTEN_FAILED, or CLOSED after `close`. */
   listen(): Promise<this>;
   /**
    * Stops starting new work, waits up to `drainTimeoutMs` (default 1000) for work in flight, then closes
@@ -24,17 +29,13 @@ export interface Coordinator extends AsyncDisposable {
   close(options?: { readonly drainTimeoutMs?: number }): Promise<void>;
   /** Closes everything immediately. Work in flight fails. */
   destroy(reason?: Error): void;
-  /** `host:port` of the admin port. After `listen`, it has the bound port. */
-  readonly address: string;
-  /** The admin port as a `redis://` URL, or `rediss://` if it uses TLS. */
-  readonly url: string;
-  /** `host:port` of the metrics port with the bound port, or `null` before `listen` or without that option. */
+  /** `host:port` of `/health` and `/metrics` with the bound port, or `null` before `listen` or without that option. */
   readonly metricsAddress: string | null;
   /** This coordinator's name in failure reports. */
   readonly reporterId: string;
   /** The addresses of the brokers, in order of preference. */
   readonly brokers: readonly string[];
-  /** Replaces the list of brokers, as `CONFIG SET brokers` does. Throws INVALID_OPTION for a bad entry. */
+  /** Replaces the list of brokers. They receive the same credentials. Throws INVALID_OPTION for a bad entry. */
   setBrokers(brokers: readonly string[]): void;
   /** Returns what the coordinator currently knows about the broker and the proxies. */
   status(): CoordinatorStatus;
@@ -51,10 +52,6 @@ export function createCoordinator(options: CoordinatorOptions = {}): Coordinator
 
 /** Leaves time for a second probe on a new connection before the proxy is reported. */
 const PROBE_TIMEOUT_FRACTION = 0.75;
-const REQUEST_BYTES_MAX = 64 * 1024;
-const OUTPUT_BYTES_MAX = 1024 * 1024;
-const BROKERS_ARE_FIXED =
-  'brokers: a coordinator with a broker token or other credentials sends them only to its configured brokers; change broker_address and restart it';
 
 function withOwnErrors<T>(configureClient: () => T): T {
   try {
@@ -70,8 +67,7 @@ class CoordinatorServer implements Coordinator {
   readonly #client: BrokerClient;
   readonly #proxies: ProxyGateway;
   readonly #runner: Runner;
-  readonly #admin: AdminApi;
-  #address: string;
+  #reporterId: string;
   #metrics: MetricsServer | null = null;
   #phase: 'new' | 'listening' | 'closed' = 'new';
   #ended: Promise<void> | null = null;
@@ -79,7 +75,7 @@ class CoordinatorServer implements Coordinator {
 
   constructor(options: ResolvedOptions) {
     this.#options = options;
-    this.#address = options.address;
+    this.#reporterId = options.reporterId ?? getDefaultReporterId(options.metricsAddress);
     this.#startedAt = options.clock.monotonicMs();
     const { clock, proxyTimeoutMs, brokerTimeoutMs, enableCompression } = options;
     this.#client = withOwnErrors(() =>
@@ -111,15 +107,6 @@ class CoordinatorServer implements Coordinator {
       proxies: this.#proxies,
       broker: new BrokerGateway(this.#client, () => this.reporterId),
     });
-    this.#admin = this.#createAdmin();
-  }
-
-  get address(): string {
-    return this.#address;
-  }
-
-  get url(): string {
-    return `${this.#options.tls.peerOptions === null ? 'redis' : 'rediss'}://${this.#address}`;
   }
 
   get metricsAddress(): string | null {
@@ -127,7 +114,7 @@ class CoordinatorServer implements Coordinator {
   }
 
   get reporterId(): string {
-    return this.#options.reporterId ?? this.#address;
+    return this.#reporterId;
   }
 
   get brokers(): readonly string[] {
@@ -152,23 +139,24 @@ class CoordinatorServer implements Coordinator {
   async listen(...args: readonly unknown[]): Promise<this> {
     if (args.length > 0) {
       const message =
-        'listen() takes no arguments: pass { address: "host:port" } to createCoordinator()';
+        'listen() takes no arguments: pass { metricsAddress: "host:port" } to createCoordinator()';
       throw new FailoverError('INVALID_OPTION', message);
     }
     if (this.#phase !== 'new') {
       throw new FailoverError('CLOSED', 'listen may be called once, before close');
     }
     this.#phase = 'listening';
-    const port = await this.#admin.listen();
-    const { address, logger } = this.#options;
-    this.#address = `${address.slice(0, address.lastIndexOf(':'))}:${port}`;
     await this.#serveMetrics();
     // `close` was called while the port was being opened, so release it.
     if (this.#ended !== null) {
-      await Promise.all([this.#admin.close(), this.#metrics?.close()]);
+      await this.#metrics?.close();
       throw new FailoverError('CLOSED', 'closed while the port was being opened');
     }
-    logger.info({ address: this.#address, brokers: this.brokers }, 'coordinator listening');
+    const { metricsAddress, brokers } = this;
+    // With port 0, only the bound port makes the default unique.
+    this.#reporterId = this.#options.reporterId ?? getDefaultReporterId(metricsAddress);
+    const fields = { reporterId: this.#reporterId, metricsAddress, brokers };
+    this.#options.logger.info(fields, 'coordinator started');
     this.#runner.start();
     return this;
   }
@@ -198,13 +186,24 @@ class CoordinatorServer implements Coordinator {
     const { metricsAddress: address, logger } = this.#options;
     if (address === null) return;
     const collect = (): string => formatMetrics(COORDINATOR_METRICS, this.stats());
+    const checkHealth = (): HealthReport => this.#checkHealth();
     try {
-      this.#metrics = await serveMetrics({ address, collect, logger });
+      this.#metrics = await serveMetrics({ address, collect, checkHealth, logger });
     } catch (error) {
-      await this.#admin.close();
       if (!(error instanceof Error)) throw error;
       throw new FailoverError('LISTEN_FAILED', error.message, error);
     }
+  }
+
+  #checkHealth(): HealthReport {
+    const { clock, version } = this.#options;
+    const { reporterId, brokers } = this;
+    const uptimeMs = clock.monotonicMs() - this.#startedAt;
+    const isLoopRunning = this.#runner.isRunning;
+    return buildHealthReport(
+      { isLoopRunning, version, uptimeMs, reporterId, brokers },
+      this.status(),
+    );
   }
 
   async #drain(drainTimeoutMs: number): Promise<void> {
@@ -237,37 +236,7 @@ class CoordinatorServer implements Coordinator {
   async #closeAll(): Promise<void> {
     this.#runner.stop();
     this.#proxies.destroy();
-    await Promise.all([this.#client.close(), this.#admin.close(), this.#metrics?.close()]);
+    await Promise.all([this.#client.close(), this.#metrics?.close()]);
     await this.#runner.idle();
-  }
-
-  #createAdmin(): AdminApi {
-    const { address, clock, logger, sessionIdleMs, sessionsMax, tls, version } = this.#options;
-    return new AdminApi({
-      address,
-      clock,
-      logger,
-      tls,
-      idleMs: sessionIdleMs,
-      sessionsMax,
-      requestBytesMax: REQUEST_BYTES_MAX,
-      outputBytesMax: OUTPUT_BYTES_MAX,
-      context: {
-        version,
-        // `CONFIG SET brokers` decides who receives the control password, so it needs a login.
-        password: this.#options.controlPassword ?? this.#options.brokerToken,
-        brokers: () => this.brokers,
-        setBrokers: (brokers) => {
-          // Every proxy knows the control password, which must not be enough to have credentials sent elsewhere.
-          const { brokerToken, headers, dispatcher } = this.#options;
-          if ((brokerToken ?? headers ?? dispatcher) !== undefined)
-            throw new RangeError(BROKERS_ARE_FIXED);
-          this.setBrokers(brokers);
-        },
-        reporterId: () => this.reporterId,
-        status: () => this.status(),
-        uptimeMs: () => clock.monotonicMs() - this.#startedAt,
-      },
-    });
   }
 }

@@ -26,6 +26,9 @@ export interface RunnerOptions extends Gateways {
 /** The timeout of a multi-request read, as a multiple of the timeout of one request. */
 const BROKER_CALLS_PER_READ = 20;
 
+/** The loop counts as stuck if it has completed no tick for this many times `stallMs`. */
+const STALLS_UNTIL_STUCK = 5;
+
 const PUSH_BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 2.5, 10];
 
 /** Passes events to the reducer one after another, and runs its effects within time limits. */
@@ -36,6 +39,7 @@ export class Runner {
   #isStepping = false;
   #isStarted = false;
   #isStopped = false;
+  #lastTickAt = -Infinity;
   #cancelTick: () => void = () => undefined;
   readonly #running = new Set<Promise<void>>();
   readonly #probes = { ok: 0, failed: 0 };
@@ -50,6 +54,13 @@ export class Runner {
 
   get state(): CoordinatorState {
     return this.#state;
+  }
+
+  /** True between `start` and `stop`, as long as the reducer keeps handling ticks. */
+  get isRunning(): boolean {
+    const { clock, settings } = this.#options;
+    const sinceTickMs = clock.monotonicMs() - this.#lastTickAt;
+    return !this.#isStopped && sinceTickMs <= STALLS_UNTIL_STUCK * settings.stallMs;
   }
 
   get counters(): Pick<CoordinatorStats, 'probes' | 'pushes' | 'pushDurations' | 'notices'> {
@@ -108,6 +119,7 @@ export class Runner {
     const { state, effects } = step(this.#state, { ...input, ...moment });
     this.#state = state;
     for (const effect of effects) this.#start(effect);
+    if (input.kind === 'tick') this.#lastTickAt = moment.at;
   }
 
   #start(effect: CoordinatorEffect): void {

@@ -13,7 +13,6 @@ export type Component = 'storage' | 'broker' | 'coordinator' | 'backup' | 'resto
 /** Fixed ports, identical in every cluster. */
 export const PORTS = {
   broker: 7799,
-  coordinator: 6699,
   redis: [7001, 7002],
   ready: 7003,
   standalone: 7004,

@@ -21,7 +21,7 @@ export type { SecretSource } from './secret.ts';
 export { TLS_HANDSHAKE_BYTE, TlsContext } from './tls-context.ts';
 export type { TlsMode, TlsOptions } from '../tls-options.ts';
 export { PROCESS_METRICS, serveMetrics } from './serve-metrics.ts';
-export type { MetricsServer, MetricsServerOptions } from './serve-metrics.ts';
+export type { HealthReport, MetricsServer, MetricsServerOptions } from './serve-metrics.ts';
 export { listEngines, probeEngine } from './engines.ts';
 export type { Engine } from './engines.ts';
 export { Watchdog } from './watchdog.ts';

@@ -6,12 +6,22 @@ import { formatMetrics, METRICS_CONTENT_TYPE, type MetricDefinition } from '../m
 import { createPublicServer } from './admission.ts';
 import { invalidOption } from './invalid-option.ts';
 
+/** The result of a health check. */
+export interface HealthReport {
+  /** Selects the status: 200, or 503 if false. */
+  readonly isHealthy: boolean;
+  /** Further members of the JSON body, after `healthy`. They must contain no secrets. */
+  readonly details: Readonly<Record<string, unknown>>;
+}
+
 /** Options for `serveMetrics`. */
 export interface MetricsServerOptions {
   /** The `host:port` to listen on. Port 0 selects a free port. */
   readonly address: string;
   /** Returns the metrics as text, usually from `formatMetrics`. Concurrent scrapes share one call, and calls are 50 ms apart. */
   readonly collect: () => string | Promise<string>;
+  /** Called for each `GET /health`. Must not throw. Default: that path does not exist. */
+  readonly checkHealth?: (() => HealthReport) | undefined;
   readonly logger?: Logger | undefined;
 }
 
@@ -75,7 +85,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
   if (host === undefined || Number(port) > 65_535) {
     throw invalidOption(`metrics_address: ${JSON.stringify(address)} is not "host:port"`);
   }
-  const server = createPublicServer(createHandler(options.collect, logger));
+  const server = createPublicServer(createHandler(options, logger));
   server.keepAliveTimeout = IDLE_TIMEOUT_MS;
   server.timeout = IDLE_TIMEOUT_MS;
   try {
@@ -97,7 +107,10 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
   };
 }
 
-function createHandler(collect: MetricsServerOptions['collect'], logger: Logger): RequestListener {
+function createHandler(
+  { collect, checkHealth }: MetricsServerOptions,
+  logger: Logger,
+): RequestListener {
   let inFlight: Promise<string> | null = null;
   let pause: Promise<void> | null = null;
   const scrape = async (): Promise<string> => {
@@ -109,9 +122,18 @@ function createHandler(collect: MetricsServerOptions['collect'], logger: Logger)
     }
   };
   return ({ method, url = '' }, response) => {
-    if (url.split('?')[0] !== '/metrics') {
+    const [path] = url.split('?');
+    const isHealthCheck = path === '/health' && checkHealth !== undefined;
+    if (path !== '/metrics' && !isHealthCheck) {
       response.writeHead(404).end('Not found. Metrics are at /metrics.\n');
-    } else if (method === 'GET' || method === 'HEAD') {
+    } else if (method !== 'GET' && method !== 'HEAD') {
+      response.writeHead(405, { allow: 'GET, HEAD' }).end();
+    } else if (isHealthCheck) {
+      const { isHealthy, details } = checkHealth();
+      response
+        .writeHead(isHealthy ? 200 : 503, { 'content-type': 'application/json' })
+        .end(`${JSON.stringify({ healthy: isHealthy, ...details })}\n`);
+    } else {
       inFlight ??= scrape().finally(() => (inFlight = null));
       inFlight.then(
         (text) => response.writeHead(200, { 'content-type': METRICS_CONTENT_TYPE }).end(text),
@@ -120,8 +142,6 @@ function createHandler(collect: MetricsServerOptions['collect'], logger: Logger)
           response.writeHead(500).end('Failed to collect metrics. See the log.\n');
         },
       );
-    } else {
-      response.writeHead(405, { allow: 'GET, HEAD' }).end();
     }
   };
 }

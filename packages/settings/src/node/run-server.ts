@@ -4,8 +4,8 @@ import type { RunSwitches } from '../flags.ts';
 
 /** The server interface that `runServer` requires. */
 export interface RunnableServer {
-  /** The configured address, or the bound address once `listen` has resolved. */
-  readonly address: string;
+  /** The configured address, or the bound address once `listen` has resolved. `null` if it opens no port. */
+  readonly address: string | null;
   /** Resolves once the server accepts connections. */
   listen(): Promise<unknown>;
   /** Shuts down gracefully, waiting at most `drainTimeoutMs` for work in flight. */
@@ -43,7 +43,7 @@ export async function runServer(options: RunOptions): Promise<number> {
     const { server, logger } = options;
     const failure = await listen(options, stops.first);
     if (failure !== null) return failure;
-    logger.info({ address: server.address }, 'listening');
+    if (server.address !== null) logger.info({ address: server.address }, 'listening');
     printReady(options);
     const reason = await stops.first.catch((error: unknown) => {
       logger.error({ err: error }, 'server failed');
@@ -141,8 +141,9 @@ function ignoreBrokenPipe(error: NodeJS.ErrnoException): void {
 function printReady({ name, server, switches, describeNextStep }: RunOptions): void {
   const event = { event: 'ready', address: server.address, pid: process.pid };
   const nextStep =
-    describeNextStep === undefined ? '' : `\n\n${describeNextStep(server.address)}\n`;
-  const text = `${name} listening on ${server.address}${nextStep}`;
+    describeNextStep === undefined ? '' : `\n\n${describeNextStep(server.address ?? '')}\n`;
+  const state = server.address === null ? 'started' : `listening on ${server.address}`;
+  const text = `${name} ${state}${nextStep}`;
   process.stdout.write(`${switches.json ? JSON.stringify(event) : text}\n`);
 }
 
@@ -187,7 +188,7 @@ const CAUSES_MAX = 8;
  * Formats a startup error. A bind or DNS error anywhere in the cause chain becomes, for example, "cannot listen on
  * 127.0.0.1:5299: address already in use". An error that names another of the program's addresses keeps that address.
  */
-function formatStartError(address: string, error: unknown): string {
+function formatStartError(address: string | null, error: unknown): string {
   const message = getErrorMessage(error);
   const isOtherAddress =
     message.startsWith('cannot listen on ') && !message.startsWith(`cannot listen on ${address}:`);

@@ -24,7 +24,7 @@ const START = { timeoutMs: 120_000, intervalMs: 250 };
 const STATUS_INTERVAL_MS = 750;
 const REQUEST_MS = 15_000;
 const BROKER_PORT = 7799;
-const COORDINATOR_PORT = 6699;
+const COORDINATOR_PORT = 9699;
 
 /** Cluster setup. Everything else uses the product's defaults. */
 export interface ChaosClusterOptions {
@@ -89,7 +89,7 @@ export class ChaosCluster {
     const coordinatorHosts = createHosts('coordinator', coordinators);
     this.coordinators = coordinatorHosts.map((host) => {
       const flags = [
-        '--address',
+        '--metrics-address',
         `${host.ip}:${COORDINATOR_PORT}`,
         '--broker-address',
         this.brokerAddress,
@@ -127,6 +127,12 @@ export class ChaosCluster {
     for (const server of this.dataHosts.flatMap(({ servers }) => servers)) server.wipe();
     for (const process_ of this.processes) process_.start();
     await until('the broker responds', () => listProxies(this.admin()), START);
+    for (const { name, ip } of this.controlHosts.slice(1)) {
+      const url = `http://${ip}:${COORDINATOR_PORT}/health`;
+      const isHealthy = async (): Promise<boolean> =>
+        (await fetch(url, { method: 'HEAD', signal: AbortSignal.timeout(REQUEST_MS) })).ok;
+      await until(`${name} is healthy`, isHealthy, START);
+    }
     for (const { proxyAddress: address, servers } of this.dataHosts) {
       const redis = servers.map((server) => server.address);
       for (const node of [address, ...redis]) {

@@ -204,9 +204,8 @@ export const SCENARIOS: readonly Scenario[] = [
     name: 'no-spare',
     title: 'a failover succeeds but there is no spare: an embedded coordinator emits failover-done',
     cluster: { ...ONE_CHUNK, coordinators: 0 },
-    async beforeStart({ network, brokerAddress }) {
+    async beforeStart({ brokerAddress }) {
       await createCoordinator({
-        address: `${network.client.ip}:6699`,
         brokers: [brokerAddress],
         brokerToken: TEST_BROKER_TOKEN,
         controlPassword: CONTROL_PASSWORD,

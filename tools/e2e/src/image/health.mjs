@@ -1,5 +1,5 @@
-// Container health check. Exits with code 0 if the container's command responds: the broker over HTTP, the others
-// to PING.
+// Container health check. Exits with code 0 if the container's command responds: the proxy to PING, the others
+// over HTTP.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -17,7 +17,11 @@ const [file = '', ...flags] = args.slice(at, -1);
 const config = execFileSync(process.execPath, [file, ...flags, '--print-config'], {
   encoding: 'utf8',
 });
-const [, host = '', port = ''] = /^address = "(.*):(\d+)"/m.exec(config) ?? [];
+const isCoordinator = file.endsWith('coordinator');
+const setting = isCoordinator ? /^metrics_address = "(.*):(\d+)"/m : /^address = "(.*):(\d+)"/m;
+const [, host = '', port = ''] = setting.exec(config) ?? [];
+// Without metrics_address, a coordinator has no port to check.
+if (isCoordinator && port === '') process.exit(0);
 const isWildcard = ['0.0.0.0', '[::]', ''].includes(host);
 const address = { host: isWildcard ? '127.0.0.1' : host, port: Number(port) };
 
@@ -27,6 +31,9 @@ if (file.endsWith('broker')) {
   // A broker that refuses plaintext has responded too.
   const isAlive = response.ok || (await response.text()).includes('TLS_REQUIRED');
   if (!isAlive) fail(`status ${response.status}`);
+} else if (isCoordinator) {
+  const response = await fetch(`http://${address.host}:${address.port}/health`);
+  if (!response.ok) fail(`status ${response.status}`);
 } else {
   const socket = connect(address).on('error', ({ message }) => fail(message));
   socket.write('PING\r\n');

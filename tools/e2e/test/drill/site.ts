@@ -51,7 +51,11 @@ export class Service {
   constructor(name: ProgramName, address: string, settings: Settings) {
     this.#name = name;
     this.address = address;
-    this.settings = { address, control_password: CONTROL_PASSWORD, ...settings };
+    const listener =
+      name === 'undermoon-coordinator'
+        ? { metrics_address: address, reporter_id: address }
+        : { address };
+    this.settings = { ...listener, control_password: CONTROL_PASSWORD, ...settings };
   }
 
   /** `null` after `kill`. */

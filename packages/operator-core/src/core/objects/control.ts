@@ -142,15 +142,18 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
     ...buildContainerDefaults(resource, 'coordinator'),
     command: ['undermoon-coordinator'],
     env: buildEnv(resource, 'coordinator', {
-      UNDERMOON_ADDRESS: wildcardAddress(PORTS.coordinator),
       UNDERMOON_BROKER_ADDRESS: brokerAddresses(resource).join(','),
       UNDERMOON_REPORTER_ID: fieldRef('metadata.name'),
       UNDERMOON_AUTO_RECOVER_EPOCHS: 'true',
       UNDERMOON_BROKER_TOKEN_FILE: getSecretPath('broker-token'),
       UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
     }),
-    ports: [{ name: 'redis', containerPort: PORTS.coordinator }, METRICS_PORT],
-    readinessProbe: { tcpSocket: { port: PORTS.coordinator }, periodSeconds: 5 },
+    ports: [METRICS_PORT],
+    readinessProbe: {
+      httpGet: { path: '/health', port: PORTS.metrics },
+      periodSeconds: 5,
+      timeoutSeconds: 5,
+    },
   };
   return buildObject('apps/v1', 'Deployment', ownedMeta(resource, coordinator, 'coordinator'), {
     spec: {

@@ -20,13 +20,13 @@ import { PATIENTLY, type Site } from '../site.ts';
 import { describeMachine, waitForBackup } from './operations.ts';
 
 const PORTS_BY_CERTIFICATE = new Map([
-  [MACHINE_PEM, [6001, 6002, 16_001, 6699, 7799, 7001, 7002]],
+  [MACHINE_PEM, [6001, 6002, 16_001, 7799, 7001, 7002]],
   [ETCD_PEM, [2379, 2380]],
 ]);
 const ETCD_CA = '/etc/undermoon/control/etcd-ca.crt';
 const BROKER_TOKEN = '/etc/undermoon/control/broker-token';
 const LOGINS = [
-  { ports: [16_001, 6699], username: 'undermoon', file: 'control-password' },
+  { ports: [16_001], username: 'undermoon', file: 'control-password' },
   { ports: [7001, 7002], username: 'default', file: 'redis-password' },
 ];
 
