@@ -24,7 +24,8 @@ export const CLUSTER_TEST_ENV: Record<string, string> = /timed|long|drill/.test(
  * @param projectDir Absolute path of the package.
  */
 export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {}): ViteUserConfig {
-  const hasProperties = existsSync(path.join(projectDir, 'node_modules/fast-check'));
+  const hasProperties =
+    projectDir === import.meta.dirname || existsSync(path.join(projectDir, 'node_modules/fast-check'));
   return defineConfig({
     plugins: [bundleProxyEntries()],
     ssr: { resolve: { conditions } },

@@ -1,8 +1,21 @@
 import { defineConfig } from 'vitest/config';
+import { defineTests } from './vitest.base.ts';
+import { listTestPatterns } from './vitest.tiers.ts';
+
+/** Packages whose integration tests start whole clusters, and need the settings in their own vitest.config.ts. */
+const CLUSTER_PACKAGES = ['apps/undermoon', 'tools/e2e', 'tools/conformance'];
+
+// All other packages form one project. A project transforms and loads its modules by itself, so one for each package
+// would load the shared packages thirty times.
+const workspace = defineTests(import.meta.dirname, {
+  name: 'workspace',
+  include: listTestPatterns().map((pattern) => `{packages,apps,tools}/*/${pattern}`),
+  exclude: CLUSTER_PACKAGES.map((folder) => `${folder}/**`),
+});
 
 export default defineConfig({
   test: {
-    projects: ['packages/*', 'apps/*', 'tools/*/vitest.config.ts'],
+    projects: [workspace, ...CLUSTER_PACKAGES],
     // Integration tests mostly wait for timeouts and other processes, so three workers keep two cores busy.
     maxWorkers: 3,
     reporters: ['default', './tools/repo-checks/src/tally-reporter.mjs'],
