@@ -12,6 +12,9 @@ catalogs:
     '@fastify/swagger-ui':
       specifier: 5.2.6
       version: 5.2.6
+    '@jridgewell/trace-mapping':
+      specifier: 0.3.31
+      version: 0.3.31
     '@peculiar/x509':
       specifier: 3.1.0
       version: 3.1.0
@@ -1070,6 +1073,9 @@ importers:
 
   tools/repo-checks:
     dependencies:
+      '@jridgewell/trace-mapping':
+        specifier: 'catalog:'
+        version: 0.3.31
       tsx:
         specifier: 'catalog:'
         version: 4.23.15

@@ -7,6 +7,7 @@ packages:
 catalog:
   '@bokuweb/zstd-wasm': 0.0.27
   '@fastify/swagger-ui': 5.2.6
+  '@jridgewell/trace-mapping': 0.3.31
   '@peculiar/x509': 3.1.0
   '@preact/signals': 2.12.0
   '@seriousme/openapi-schema-validator': 2.11.0

@@ -43,7 +43,10 @@ export const cli = (options: Options = {}): ReturnType<typeof defineConfig> =>
     format: ['esm'],
     dts: false,
     noExternal: [/^@undermoon\//],
+    // `npm run coverage` maps what the commands have run back to the sources.
+    sourcemap: process.env['UNDERMOON_COVERAGE_DIR'] === undefined ? false : 'inline',
     esbuildOptions: (esbuild) => {
+      esbuild.sourcesContent = false;
       esbuild.conditions = ['@undermoon/source', 'module'];
     },
     ...options,

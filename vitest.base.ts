@@ -8,30 +8,41 @@ import { listTestPatterns } from './vitest.tiers.ts';
 // Tests import the workspace's packages from src, so they need no build.
 const conditions = ['@undermoon/source', 'module', 'node', 'development|production'];
 
-const NO_OPTIMIZER = path.join(import.meta.dirname, 'tools/testkit/src/no-optimizer.cjs');
-
 const SEED_PROPERTIES = path.join(import.meta.dirname, 'tools/testkit/src/seed-properties.ts');
 
+const isCoverageRun = process.env['UNDERMOON_COVERAGE_DIR'] !== undefined;
+
+/** Returns the environment that preloads these modules of the testkit into the processes that tests start. */
+function preload(files: readonly string[]): Record<string, string> {
+  const flags = [...files, ...(isCoverageRun ? ['record-coverage.cjs'] : [])].map(
+    (file) =>
+      `--require=${JSON.stringify(path.join(import.meta.dirname, 'tools/testkit/src', file))}`,
+  );
+  return flags.length === 0 ? {} : { NODE_OPTIONS: flags.join(' ') };
+}
+
 /** The environment of tests that start whole clusters. The timed and long tiers run the programs as users do. */
-export const CLUSTER_TEST_ENV: Record<string, string> = /timed|long|drill/.test(
-  process.env['UNDERMOON_TEST_TIERS'] ?? 'long',
-)
-  ? {}
-  : { NODE_OPTIONS: `--require=${JSON.stringify(NO_OPTIMIZER)}` };
+export const CLUSTER_TEST_ENV: Record<string, string> = preload(
+  /timed|long|drill/.test(process.env['UNDERMOON_TEST_TIERS'] ?? 'long')
+    ? []
+    : ['no-optimizer.cjs'],
+);
 
 /**
- * Creates the vitest configuration of one workspace package.
- * @param projectDir Absolute path of the package.
+ * Creates the vitest configuration of one package, or of the workspace.
+ * @param projectDir Its absolute path.
  */
 export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {}): ViteUserConfig {
   const hasProperties =
-    projectDir === import.meta.dirname || existsSync(path.join(projectDir, 'node_modules/fast-check'));
+    projectDir === import.meta.dirname ||
+    existsSync(path.join(projectDir, 'node_modules/fast-check'));
   return defineConfig({
     plugins: [bundleProxyEntries()],
     ssr: { resolve: { conditions } },
     test: {
       include: listTestPatterns(),
       setupFiles: process.env['UNDERMOON_TEST_TIERS'] && hasProperties ? [SEED_PROPERTIES] : [],
+      env: preload([]),
       pool: 'forks',
       // The files of a package share processes, so modules are loaded and optimized once instead of once per file.
       isolate: false,
@@ -48,6 +59,7 @@ export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {
 }
 
 const PROXY_CORE = path.join(import.meta.dirname, 'packages/proxy-core');
+const BUNDLE_DIR = path.join(PROXY_CORE, 'node_modules/.cache');
 const WORKER_SPECIFIER = "'../loop-worker.ts'";
 const PROCESS_SPECIFIER = "'proxy-process.ts'";
 
@@ -90,6 +102,7 @@ async function bundle(entry: string): Promise<string> {
     platform: 'node',
     target: 'node20',
     conditions,
+    ...(isCoverageRun && { sourcemap: 'inline', sourcesContent: false, outdir: BUNDLE_DIR }),
     external: ['@bokuweb/zstd-wasm'],
   });
   return outputFiles.map(({ text }) => text).join('');
@@ -99,7 +112,7 @@ async function bundle(entry: string): Promise<string> {
 function store(code: string): string {
   // Named by content, so that concurrent runs never replace a file that a thread is loading.
   const hash = createHash('sha256').update(code).digest('hex').slice(0, 16);
-  const file = path.join(PROXY_CORE, 'node_modules/.cache', `proxy-${hash}.mjs`);
+  const file = path.join(BUNDLE_DIR, `proxy-${hash}.mjs`);
   mkdirSync(path.dirname(file), { recursive: true });
   if (!existsSync(file)) writeFileSync(file, code);
   return JSON.stringify(file);

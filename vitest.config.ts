@@ -21,8 +21,12 @@ export default defineConfig({
     reporters: ['default', './tools/repo-checks/src/tally-reporter.mjs'],
     coverage: {
       provider: 'v8',
-      include: ['packages/*/src/**', 'apps/*/src/**'],
-      reporter: ['text-summary', 'lcov'],
+      include: ['{packages,apps}/*/src/**/*.ts'],
+      exclude: ['**/*.test.ts'],
+      // coverage-report.mjs adds the lines that child processes and worker threads have run.
+      reportsDirectory: 'coverage/vitest',
+      reporter: ['json'],
+      reportOnFailure: true,
     },
   },
 });
