@@ -9,35 +9,28 @@ permissions:
   contents: read
 
 jobs:
+  steps:
+    runs-on: ubuntu-latest
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: |
+          node --input-type=module >> "$GITHUB_OUTPUT" <<'EOF'
+          import { LONG_STEPS } from './tools/bootstrap/tiers.mjs';
+          console.log(`names=${JSON.stringify(Object.keys(LONG_STEPS))}`);
+          EOF
+
   long:
+    needs: steps
     name: ${{ matrix.step }}
     runs-on: ubuntu-latest
     timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
-        step:
-          [
-            tests,
-            guard,
-            simulation,
-            chaos,
-            migration,
-            maintenance,
-            maintenance-balanced,
-            broker-faults,
-            drill,
-            proxy-faults,
-            differential,
-            redis8,
-            valkey,
-            console,
-            frameworks,
-            monitoring,
-            kubernetes,
-            compose,
-            machines,
-          ]
+        step: ${{ fromJSON(needs.steps.outputs.names) }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -49,4 +42,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools
       # Root lets the tests create network namespaces and small disks.
-      - run: sudo --preserve-env env "PATH=$PATH" npm run test:long -- ${{ matrix.step }}
+      - run: sudo --preserve-env env "PATH=$PATH" npm run test:long -- --campaign ${{ matrix.step }}

@@ -1,20 +1,20 @@
 #!/usr/bin/env node
-// Runs `npm start`, the test tiers, `image` and `tarballs` on a machine with only Node.js and npm. Fetches pnpm (and, for
+// Runs `npm start`, the test tiers, `coverage`, `image` and `tarballs` on a machine with only Node.js and npm. Fetches pnpm (and, for
 // UNDERMOON_NODE=24.21.0, that Node.js) from the npm registry into .tools/, installs from the lockfile, makes
 // sure that there is a Redis server, and then builds and runs. Later runs reuse these downloads.
 //
 // Uses only Node.js built-ins, because it runs before anything is installed.
-import { execFile, spawnSync } from 'node:child_process';
-import { readFileSync, rmSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
-import { fetchFromConda, findFetchedServer } from './conda.mjs';
+import { fetchFromConda } from './conda.mjs';
 import { fetchDebianServer } from './debian-servers.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
-import { FULL_STEPS, LONG_STEPS, QUICK_STEPS, SKIPPED_EXIT_CODE, STATIC_CHECKS } from './tiers.mjs';
+import { formatResults, runChecks, runSteps } from './run-steps.mjs';
+import { FULL_STEPS, listCoverageSteps, LONG_STEPS, QUICK_STEPS, STATIC_CHECKS } from './tiers.mjs';
 import { fetchTool } from './tools.mjs';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
@@ -67,67 +67,12 @@ function buildCommands(env) {
   runQuietly('pnpm', args, env, 'the build failed');
 }
 
-/** @typedef {import('./tiers.mjs').Step} Step */
-
-/**
- * Runs the steps of a test tier. A failed step does not stop the rest, so one run reports every problem.
- * @param {readonly Step[]} steps @param {NodeJS.ProcessEnv} env
- * @param {readonly Step[]} checks Steps to run first, one per core.
- */
-async function runSteps(steps, env, checks = []) {
-  /** @type {string[]} */
-  const summary = [];
-  /** @param {Step} step @param {number} status */
-  const record = ({ title, args, tier, server }, status) => {
-    if (status === SKIPPED_EXIT_CODE) summary.push(`skipped: ${title}`);
-    else if (status !== 0) {
-      const variable = tier === undefined ? '' : `UNDERMOON_TEST_TIERS=${tier} `;
-      const engine =
-        server === undefined ? '' : `UNDERMOON_ENGINE=${findFetchedServer(server, root, env)} `;
-      summary.push(`FAILED: ${title} (to rerun: ${engine}${variable}pnpm ${args.join(' ')})`);
-      process.exitCode = 1;
-    }
-  };
-  const queue = checks.values();
-  const runChecks = async () => {
-    for (const check of queue) {
-      note(check.title);
-      record(check, await runBuffered('pnpm', ['--silent', ...check.args], env));
-    }
-  };
-  await Promise.all(Array.from({ length: availableParallelism() }, runChecks));
-  for (const step of steps) {
-    note(step.title);
-    const stepEnv = { ...env, UNDERMOON_TEST_BUILT: '1', UNDERMOON_TEST_TIERS: step.tier };
-    const engine = step.server ? findFetchedServer(step.server, root, env) : env.UNDERMOON_ENGINE;
-    if (engine === null) record(step, SKIPPED_EXIT_CODE);
-    else
-      record(
-        step,
-        run('pnpm', ['--silent', ...step.args], { ...stepEnv, UNDERMOON_ENGINE: engine }),
-      );
-  }
-  for (const line of summary) note(line);
-  note(process.exitCode === 1 ? 'failed' : 'passed');
-}
-
-/**
- * Runs a command and prints its output when it exits, so that the output of concurrent commands does not interleave.
- * @param {string} command @param {string[]} args @param {NodeJS.ProcessEnv} env @returns {Promise<number>} exit code
- */
-function runBuffered(command, args, env) {
-  return new Promise((resolve) => {
-    const child = execFile(
-      command,
-      args,
-      { cwd: root, env, maxBuffer: 1 << 28 },
-      (error, stdout, stderr) => {
-        process.stdout.write(stdout);
-        process.stderr.write(stderr);
-        resolve(error === null ? 0 : child.exitCode || 1);
-      },
-    );
-  });
+/** Prints the results of a tier and sets the exit code. @param {import('./run-steps.mjs').StepResult[]} results */
+function report(results) {
+  const hasFailed = results.some(({ outcome }) => outcome === 'failed');
+  console.error(`\n${formatResults(results)}\n`);
+  note(hasFailed ? 'failed' : 'passed');
+  process.exitCode = hasFailed ? 1 : 0;
 }
 
 /** Installs the optional servers and tools of the full and long tiers. @param {NodeJS.ProcessEnv} env */
@@ -139,12 +84,58 @@ function installTestTools(env) {
     fetchFromConda(name, setting);
 }
 
-/** @param {readonly string[]} names Steps to run; all if empty. */
-function selectLongSteps(names) {
+/** Installs and builds everything that the tests beyond `npm test` need. @returns {NodeJS.ProcessEnv} */
+function prepareAllTests() {
+  const env = prepareWithRedis();
+  installTestTools(env);
+  note('building');
+  runQuietly('pnpm', ['run', 'build'], hideExtraCertificates(env), 'the build failed');
+  return env;
+}
+
+async function testQuick() {
+  const env = hideExtraCertificates(prepareWithRedis());
+  buildCommands(env);
+  report(await runSteps(QUICK_STEPS, { root, env, note }));
+}
+
+async function testFull() {
+  const runner = { root, env: hideExtraCertificates(prepareAllTests()), note };
+  report([...(await runChecks(STATIC_CHECKS, runner)), ...(await runSteps(FULL_STEPS, runner))]);
+}
+
+/** @param {string[]} args Flags, and the names of the steps to run. Without names, all steps run. */
+async function testLong(args) {
   const known = Object.keys(LONG_STEPS);
-  return (names.length === 0 ? known : names).flatMap(
-    (name) => LONG_STEPS[name] ?? fail(`Unknown step "${name}". Use ${known.join(', ')}.`),
+  const usage = `usage: npm run test:long -- [--resume] [--campaign] [${known.join('|')}]...`;
+  const isCampaign = args.includes('--campaign');
+  const names = args.filter((arg) => arg !== '--campaign' && arg !== '--resume');
+  const steps = (names.length === 0 ? known : names)
+    .flatMap((name) => LONG_STEPS[name] ?? fail(`Unknown argument "${name}".\n${usage}`))
+    .map((step) => ({
+      ...step,
+      args: [...step.args, ...((isCampaign ? step.campaign : step.size) ?? [])],
+    }));
+  // The certificates stay, because several steps download their own tools.
+  const env = { ...prepareAllTests(), ...(isCampaign && { UNDERMOON_TEST_CAMPAIGN: '1' }) };
+  for (const name of ['kvrocks', 'seaweedfs']) fetchFromConda(name, { root, env, note });
+  mkdirSync(path.join(root, '.tools'), { recursive: true });
+  const file = path.join(
+    root,
+    '.tools',
+    isCampaign ? 'campaign-results.json' : 'long-results.json',
   );
+  report(await runSteps(steps, { root, env, note }, { file, resume: args.includes('--resume') }));
+}
+
+/** @param {string[]} filters Arguments for vitest, such as the files to run. */
+async function measureCoverage(filters) {
+  const env = hideExtraCertificates(prepareAllTests());
+  const directory = path.join(root, 'coverage/processes');
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  const runner = { root, env: { ...env, UNDERMOON_COVERAGE_DIR: directory }, note };
+  report(await runSteps(listCoverageSteps(filters), runner));
 }
 
 /** @param {string} command @param {string[]} args @param {NodeJS.ProcessEnv} env @returns {number} exit code */
@@ -230,20 +221,11 @@ const [script, ...rest] = process.argv.slice(2);
 if (script === 'start') start(prepareWithRedis(), rest);
 else if (script === 'image') image(prepare());
 else if (script === 'tarballs') packTarballs(prepare());
-else if (script === 'test') {
-  const env = hideExtraCertificates(prepareWithRedis());
-  buildCommands(env);
-  await runSteps(QUICK_STEPS, env);
-} else if (script === 'test:full' || script === 'test:long') {
-  const steps = script === 'test:full' ? FULL_STEPS : selectLongSteps(rest);
-  const env = prepareWithRedis();
-  installTestTools(env);
-  if (script === 'test:long') {
-    for (const name of ['kvrocks', 'seaweedfs']) fetchFromConda(name, { root, env, note });
-  }
-  note('building');
-  runQuietly('pnpm', ['run', 'build'], hideExtraCertificates(env), 'the build failed');
-  // Several steps of the long tier download their own tools.
-  if (script === 'test:long') await runSteps(steps, env);
-  else await runSteps(steps, hideExtraCertificates(env), STATIC_CHECKS);
-} else fail('usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|image|tarballs');
+else if (script === 'test') await testQuick();
+else if (script === 'test:full') await testFull();
+else if (script === 'test:long') await testLong(rest);
+else if (script === 'coverage') await measureCoverage(rest);
+else
+  fail(
+    'usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|coverage|image|tarballs',
+  );

@@ -4,6 +4,8 @@
  * @typedef {object} Step
  * @property {string} title
  * @property {string[]} args Arguments for pnpm.
+ * @property {string[]} [size] Further arguments that keep a step of the long tier small.
+ * @property {string[]} [campaign] Replaces `size` with `--campaign`.
  * @property {string} [tier] Value of UNDERMOON_TEST_TIERS.
  * @property {'redis8' | 'valkey'} [server] The server for UNDERMOON_ENGINE, instead of the installed one.
  */
@@ -40,6 +42,22 @@ export const FULL_STEPS = [
   { ...vitestStep('timed'), args: ['exec', 'vitest', 'run', '--maxWorkers=1'] },
 ];
 
+/** `npm run coverage`: the tests of CI, except those that assert a latency. @param {string[]} filters @returns {Step[]} */
+export const listCoverageSteps = (filters) => [
+  {
+    title: 'build with source maps',
+    args: ['exec', 'nx', 'run-many', '-t', 'build', '-p', 'tag:type:app'],
+  },
+  { ...vitestStep('unit,smoke,full'), args: ['exec', 'vitest', 'run', '--coverage', ...filters] },
+  { title: 'coverage report', args: ['exec', 'node', 'tools/repo-checks/src/coverage-report.mjs'] },
+];
+
+/** @param {number} size @param {number} campaign @returns {Pick<Step, 'size' | 'campaign'>} */
+const limitMinutes = (size, campaign) => ({
+  size: ['--minutes', `${size}`],
+  campaign: ['--minutes', `${campaign}`],
+});
+
 /** The packages whose behavior depends on the server's version. */
 const SERVER_PACKAGES = ['proxy-core', 'migration', 'replication-stream'];
 
@@ -59,35 +77,59 @@ const listServerSteps = (server) => [
   },
   ...[[], ['--standalone']].map((flags) => ({
     title: ['differential test on', server, ...flags].join(' '),
-    args: ['run', 'conformance', 'diff', '--minutes', '5', ...flags],
+    args: ['run', 'conformance', 'diff', ...flags],
+    ...limitMinutes(0.25, 5),
     server,
   })),
 ];
 
-/** `npm run test:long [-- NAME...]`: hours. @type {Record<string, Step | Step[]>} */
+/** `npm run test:long [-- NAME...]`. The nightly workflow has one job for each name. @type {Record<string, Step | Step[]>} */
 export const LONG_STEPS = {
   tests: vitestStep('long'),
   drill: { ...vitestStep('drill'), args: ['exec', 'vitest', 'run', '--maxWorkers=1'] },
   packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
   guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
-  simulation: { title: 'cluster simulation', args: ['run', 'sim', '--incidents', '2000'] },
-  chaos: { title: 'host and network faults', args: ['run', 'e2e', 'chaos'] },
-  migration: { title: 'slot migration under faults', args: ['run', 'e2e', 'migration'] },
+  simulation: {
+    title: 'cluster simulation',
+    args: ['run', 'sim'],
+    size: ['--incidents', '500'],
+    campaign: ['--incidents', '20000'],
+  },
+  chaos: {
+    title: 'host and network faults',
+    args: ['run', 'e2e', 'chaos'],
+    size: ['--faults', '40'],
+  },
+  migration: {
+    title: 'slot migration under faults',
+    args: ['run', 'e2e', 'migration'],
+    size: ['--scale', '1'],
+  },
   maintenance: { title: 'clients during maintenance', args: ['run', 'e2e', 'maintenance'] },
   'maintenance-balanced': {
     title: 'clients behind a load balancer during maintenance',
     args: ['run', 'e2e', 'maintenance', '--load-balancer', '--threads', '2'],
   },
-  'broker-faults': { title: 'broker faults', args: ['run', 'e2e', 'faults', 'broker'] },
-  'proxy-faults': { title: 'proxy faults', args: ['run', 'e2e', 'faults', 'proxy'] },
+  'broker-faults': {
+    title: 'broker faults',
+    args: ['run', 'e2e', 'faults', 'broker'],
+    size: ['--kills', '20', '--mutations', '1000', '--etcd-rounds', '6'],
+  },
+  'proxy-faults': {
+    title: 'proxy faults',
+    args: ['run', 'e2e', 'faults', 'proxy'],
+    ...limitMinutes(0.5, 10),
+  },
   differential: {
     title: 'differential test',
-    args: ['run', 'conformance', 'diff', '--minutes', '10'],
+    args: ['run', 'conformance', 'diff'],
+    ...limitMinutes(0.5, 10),
   },
   database1: [
     {
       title: 'differential test in database 1',
-      args: ['run', 'conformance', 'diff', '--minutes', '5', '--database', '1'],
+      args: ['run', 'conformance', 'diff', '--database', '1'],
+      ...limitMinutes(0.25, 5),
     },
     {
       title: "Redis' test suite in database 1",

@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { BROKER_ROUTES, type BrokerRoute } from '@undermoon/broker-api';
 import { silentLogger } from '@undermoon/runtime';
-import { sizeForTier } from '@undermoon/testkit';
+import { chooseSeed, sizeForTier } from '@undermoon/testkit';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { storeViolations } from '../src/core/state/invariants.ts';
@@ -12,7 +12,7 @@ import { DEMO } from './store-fixture.ts';
 const TOKEN = 'bootstrap-secret';
 const RUNS = {
   numRuns: sizeForTier({ full: 400, long: 100_000 }),
-  seed: sizeForTier({ full: 1, long: Date.now() }),
+  seed: chooseSeed(undefined),
 };
 const TIMEOUT = { timeout: sizeForTier({ full: 60_000, long: 1_800_000 }) };
 

@@ -1,14 +1,12 @@
 // The counterpart of the incident drill: the tools raise no false alarm.
-import { findEtcd } from '@undermoon/testkit';
+import { findEtcd, sizeForTier } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { repeat, startBackgroundClients } from './drill/clients.ts';
 import { OnCall, startQuietSite } from './drill/on-call.ts';
 import { Site } from './drill/site.ts';
 
-const MINUTES = Number(
-  process.env['SOAK_MINUTES'] ?? (process.env['UNDERMOON_TEST_TIERS'] ? 30 : 1),
-);
+const MINUTES = Number(process.env['SOAK_MINUTES'] ?? sizeForTier({ full: 1, long: 30 }));
 /** Long enough for the console to fall back to its idle rate. The timeline covers the time in between. */
 const CHECK_INTERVAL_MS = 15_000;
 /** With a pause of 50 ms, this makes at most 1,000 commands per second. */

@@ -1,8 +1,11 @@
 import { appendFileSync } from 'node:fs';
+import path from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 
+const SLOWEST_FILES = 20;
+
 /**
- * Prints one closing line: "N passed, N failed[, N skipped]". If UNDERMOON_TEST_TALLY names a file, the three counts
+ * Prints the slowest files of a tier, and one closing line: "N passed, N failed[, N skipped]". If UNDERMOON_TEST_TALLY names a file, the three counts
  * and one line per failure are also appended to it, so that CI can summarize several runs at the end of its log.
  */
 export default class TallyReporter {
@@ -15,7 +18,7 @@ export default class TallyReporter {
     let passed = 0;
     let skipped = 0;
     for (const module of modules) {
-      const file = `${module.project.name} ${module.relativeModuleId}`;
+      const file = path.relative('', module.moduleId);
       for (const suite of [module, ...module.children.allSuites()]) {
         const [error] = suite.errors();
         if (error !== undefined) failures.push(describeFailure(file, error));
@@ -27,6 +30,8 @@ export default class TallyReporter {
         else failures.push(describeFailure(`${file} > ${test.fullName}`, errors[0]));
       }
     }
+    if (process.env['UNDERMOON_TEST_TIERS'] && modules.length > SLOWEST_FILES)
+      console.log(describeSlowest(modules));
     const tallyFile = process.env['UNDERMOON_TEST_TALLY'];
     const lines = [`${passed} ${failures.length} ${skipped}`, ...failures];
     if (tallyFile) appendFileSync(tallyFile, `${lines.join('\n')}\n`);
@@ -34,6 +39,19 @@ export default class TallyReporter {
     // Print on exit, so that this line follows the default reporter's summary.
     process.on('exit', () => console.log(`${passed} passed, ${failures.length} failed${skips}`));
   }
+}
+
+/** @param {ReadonlyArray<import('vitest/node').TestModule>} modules */
+function describeSlowest(modules) {
+  const rows = modules
+    .map((module) => {
+      const { collectDuration, duration } = module.diagnostic();
+      return { file: path.relative('', module.moduleId), ms: collectDuration + duration };
+    })
+    .toSorted((a, b) => b.ms - a.ms)
+    .slice(0, SLOWEST_FILES)
+    .map(({ file, ms }) => `${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`);
+  return ['Slowest files, including their imports:', ...rows].join('\n');
 }
 
 /** @param {string} name @param {import('vitest/node').SerializedError | undefined} error */

@@ -40,7 +40,7 @@ async function runForReal(): Promise<number> {
   if (named !== '')
     return run(await realTarget(named, { nodeSwitch: namedSwitch(), otherImage: null }));
   if (values.real !== true) {
-    console.info('skipped scenarios that need real pods: pass --real or set KUBECONFIG_TEST');
+    console.info('scenarios with real pods: skipped, pass --real or set KUBECONFIG_TEST');
     return 0;
   }
   const blocker = findNodesBlocker();

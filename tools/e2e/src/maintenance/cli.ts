@@ -1,13 +1,12 @@
 import { parseArgs } from 'node:util';
 import { balanceMasters, drainProxy, undrainProxy, upgradeCluster } from '@undermoon/admin';
-import { exitWithUsage, parseToolArguments } from '@undermoon/testkit';
+import { exitWithUsage, parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { LoadProcess, type LoadProgram } from './load-process.ts';
 import { LOAD_PROGRAMS } from './load-programs.ts';
 import { MaintenanceTestbed, WAIT } from './maintenance-testbed.ts';
 
 const USAGE =
   'usage: pnpm e2e maintenance [go-redis redis-py node-redis] [--load-balancer] [--threads N]';
-const SKIPPED_EXIT_CODE = 77;
 
 const { values, positionals } = parseToolArguments(USAGE, (args) =>
   parseArgs({

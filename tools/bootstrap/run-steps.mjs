@@ -1,0 +1,134 @@
+// Runs the steps of a test tier, and reports their results as a table.
+import { spawn } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { stripVTControlCharacters } from 'node:util';
+import { findFetchedServer } from './conda.mjs';
+import { SKIPPED_EXIT_CODE } from './tiers.mjs';
+
+/** @typedef {import('./tiers.mjs').Step} Step */
+
+/**
+ * @typedef {object} StepResult
+ * @property {string} title
+ * @property {'passed' | 'failed' | 'skipped'} outcome
+ * @property {number} seconds
+ * @property {string} detail Why the step, or a part of it, was skipped, or the command that repeats a failed step.
+ */
+
+/**
+ * @typedef {object} Runner
+ * @property {string} root
+ * @property {NodeJS.ProcessEnv} env
+ * @property {(text: string) => void} note
+ */
+
+/** The lines in which a suite says what it cannot run: `skipped: reason` or `name: skipped, reason`. */
+const SKIP_LINE = /^(?:[\w -]+:? )?skipped[:,] .+/gim;
+/** A process that a step leaves behind can keep its output open. */
+const OUTPUT_DRAIN_MS = 1000;
+
+/**
+ * Runs steps that only read the workspace, one per core. The output of each is printed when it ends.
+ * @param {readonly Step[]} checks @param {Runner} runner @returns {Promise<StepResult[]>}
+ */
+export async function runChecks(checks, runner) {
+  /** @type {StepResult[]} */
+  const results = [];
+  const queue = checks.values();
+  const work = async () => {
+    for (const check of queue) results.push(await runStep(check, runner, 'buffer'));
+  };
+  await Promise.all(Array.from({ length: availableParallelism() }, work));
+  return results;
+}
+
+/**
+ * Runs steps in order. A failed step does not stop the rest, so one run reports every problem.
+ * @param {readonly Step[]} steps @param {Runner} runner
+ * @param {object} [progress]
+ * @param {string} progress.file Receives the results after every step.
+ * @param {boolean} progress.resume Do not repeat the steps that have passed according to that file.
+ * @returns {Promise<StepResult[]>}
+ */
+export async function runSteps(steps, runner, progress) {
+  /** @type {StepResult[]} */
+  const earlier =
+    progress?.resume && existsSync(progress.file)
+      ? JSON.parse(readFileSync(progress.file, 'utf8'))
+      : [];
+  const recorded = new Map(earlier.map((result) => [result.title, result]));
+  const results = [];
+  for (const step of steps) {
+    const previous = recorded.get(step.title);
+    const result =
+      previous?.outcome === 'passed' ? previous : await runStep(step, runner, 'stream');
+    results.push(result);
+    recorded.set(step.title, result);
+    if (progress) writeFileSync(progress.file, JSON.stringify([...recorded.values()]));
+  }
+  return results;
+}
+
+/** @param {readonly StepResult[]} results */
+export function formatResults(results) {
+  const width = Math.max(...results.map(({ title }) => title.length));
+  return results
+    .map(({ title, outcome, seconds, detail }) => {
+      const label = (outcome === 'failed' ? 'FAILED' : outcome).padEnd(7);
+      const time = `${seconds.toFixed(0).padStart(5)} s`;
+      return `${label}  ${time}  ${title.padEnd(width)}  ${detail}`.trimEnd();
+    })
+    .join('\n');
+}
+
+/** @param {Step} step @param {Runner} runner @param {'buffer' | 'stream'} mode @returns {Promise<StepResult>} */
+async function runStep({ title, args, tier, server }, { root, env, note }, mode) {
+  note(title);
+  const engine = server === undefined ? undefined : findFetchedServer(server, root, env);
+  if (engine === null)
+    return { title, outcome: 'skipped', seconds: 0, detail: `${server} is not installed` };
+  const variables = {
+    ...(engine && { UNDERMOON_ENGINE: engine }),
+    ...(tier && { UNDERMOON_TEST_TIERS: tier }),
+  };
+  const startedAt = performance.now();
+  const stepEnv = { ...env, UNDERMOON_TEST_BUILT: '1', ...variables };
+  // Vitest reports its skipped tests itself, and shows its progress only on a terminal.
+  const { code, output } = await runPnpm(args, root, stepEnv, tier ? 'inherit' : mode);
+  const seconds = (performance.now() - startedAt) / 1000;
+  if (code !== 0 && code !== SKIPPED_EXIT_CODE) {
+    const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
+    const detail = `to rerun: ${[...assignments, 'pnpm', ...args].join(' ')}`;
+    return { title, outcome: 'failed', seconds, detail };
+  }
+  const detail = (stripVTControlCharacters(output).match(SKIP_LINE) ?? []).join('; ');
+  return { title, outcome: code === 0 ? 'passed' : 'skipped', seconds, detail };
+}
+
+/**
+ * @param {string[]} args @param {string} cwd @param {NodeJS.ProcessEnv} env @param {'buffer' | 'stream' | 'inherit'} mode
+ * @returns {Promise<{ code: number | null, output: string }>}
+ */
+function runPnpm(args, cwd, env, mode) {
+  const stdio = mode === 'inherit' ? 'inherit' : 'pipe';
+  const child = spawn('pnpm', ['--silent', ...args], { cwd, env, stdio: ['ignore', stdio, stdio] });
+  const streams = [child.stdout, child.stderr];
+  let output = '';
+  for (const stream of streams) {
+    stream?.setEncoding('utf8').on('data', (text) => {
+      output += text;
+      if (mode === 'stream') process.stdout.write(text);
+    });
+  }
+  return new Promise((resolve, reject) => {
+    child.once('error', reject);
+    child.once('exit', () => {
+      setTimeout(() => streams.forEach((stream) => stream?.destroy()), OUTPUT_DRAIN_MS).unref();
+    });
+    child.once('close', (code) => {
+      if (mode === 'buffer') process.stdout.write(output);
+      resolve({ code, output });
+    });
+  });
+}

@@ -1,0 +1,53 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { formatResults, runChecks, runSteps } from '../run-steps.mjs';
+
+/** Returns a runner whose `pnpm` runs its argument as a shell command. */
+function createRunner(): { root: string; env: NodeJS.ProcessEnv; note: () => void } {
+  const root = mkdtempSync(path.join(tmpdir(), 'undermoon-steps-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  writeFileSync(path.join(root, 'pnpm'), '#!/bin/sh\neval "$2"\n', { mode: 0o755 });
+  return { root, env: { PATH: root }, note: () => undefined };
+}
+
+it('reports every step, with the reason for a skip and the command that repeats a failure', async () => {
+  const results = await runSteps(
+    [
+      { title: 'broken', args: ['exit 1'], tier: 'long' },
+      { title: 'killed', args: ['kill -9 $$'] },
+      { title: 'browser', args: ['echo skipped: no Chromium; exit 77'] },
+      { title: 'newer', args: ['exit 0'], server: 'redis8' },
+      { title: 'partly', args: ['echo celery: skipped, no Python'] },
+    ],
+    createRunner(),
+  );
+  expect(formatResults(results.map((result) => ({ ...result, seconds: 1 }))).split('\n')).toEqual([
+    'FAILED       1 s  broken   to rerun: UNDERMOON_TEST_TIERS=long pnpm exit 1',
+    'FAILED       1 s  killed   to rerun: pnpm kill -9 $$',
+    'skipped      1 s  browser  skipped: no Chromium',
+    'skipped      1 s  newer    redis8 is not installed',
+    'passed       1 s  partly   celery: skipped, no Python',
+  ]);
+});
+
+it('reports a failed static check', async () => {
+  const results = await runChecks([{ title: 'lint', args: ['exit 2'] }], createRunner());
+  expect(results).toMatchObject([{ title: 'lint', outcome: 'failed' }]);
+});
+
+it('resumes with the steps that have not passed', async () => {
+  const runner = createRunner();
+  const file = path.join(runner.root, 'results.json');
+  const steps = [
+    { title: 'a', args: ['printf a >> log'] },
+    { title: 'b', args: ['printf b >> log; exit 1'] },
+    { title: 'c', args: ['printf c >> log'] },
+  ];
+  await runSteps(steps.slice(0, 2), runner, { file, resume: false });
+  const results = await runSteps(steps, runner, { file, resume: true });
+  expect(results.map(({ outcome }) => outcome)).toEqual(['passed', 'failed', 'passed']);
+  await runSteps(steps, runner, { file, resume: false });
+  expect(readFileSync(path.join(runner.root, 'log'), 'utf8')).toBe('abbcabc');
+});
