@@ -8,12 +8,12 @@ export async function createApp({ file, token, webhookUrl, logger = false }) {
   const broker = createBroker({ basePath: '/redis', token, storage, logger: app.log });
 
   // The broker logs a listener that rejects, and carries on.
-  for (const type of ['failover', 'failoverBlocked']) {
-    broker.on(type, async (event) => {
+  for (const kind of ['failover', 'failover-blocked']) {
+    broker.on(kind, async (event) => {
       const response = await fetch(webhookUrl, {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
-        body: JSON.stringify({ type, ...event }),
+        body: JSON.stringify(event),
         signal: AbortSignal.timeout(10_000),
       });
       await response.body?.cancel();

@@ -41,12 +41,13 @@ test('calls the webhook on a failover, and keeps the new roles across a restart'
 
   // The broker cannot check the replica, so it promotes it only when forced.
   const node = 'a:7001';
+  await client.reportFailure('127.0.0.1:1', 'coordinator');
   await assert.rejects(client.failover('127.0.0.1:1', { node }), { code: 'FAILOVER_BLOCKED' });
   const blocked = await receiveWebhook();
-  assert.deepEqual([blocked.type, blocked.reason], ['failoverBlocked', 'PARTNER_DOWN']);
+  assert.deepEqual([blocked.kind, blocked.reason], ['failover-blocked', 'PARTNER_DOWN']);
   await client.failover('127.0.0.1:1', { node, isForced: true });
-  const { type, cluster, master, newMaster } = await receiveWebhook();
-  assert.deepEqual([type, cluster, master, newMaster], ['failover', 'demo', node, 'b:7002']);
+  const { kind, cluster, master, replica } = await receiveWebhook();
+  assert.deepEqual([kind, cluster, master, replica], ['failover', 'demo', node, 'b:7002']);
 
   const before = await client.cluster('demo');
   await app.close();

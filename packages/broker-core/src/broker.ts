@@ -1,6 +1,12 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { openApiDocument, type BrokerConsole, type MetaSnapshot } from '@undermoon/broker-api';
+import {
+  openApiDocument,
+  type BrokerConsole,
+  type MetaSnapshot,
+  type TimelineEvent,
+  type TimelineEventKind,
+} from '@undermoon/broker-api';
 import { joinHostPort, type ClusterName } from '@undermoon/cluster-meta';
 import { toBrokerUrl, type BrokerClient } from '@undermoon/broker-api/client';
 import type { FastifyInstance } from 'fastify';
@@ -18,7 +24,6 @@ import { createHttpServer } from './http/http-server.ts';
 import { Forwarding } from './http/forward-to-leader.ts';
 import { COLLECTOR, createInProcessClient } from './http/in-process-client.ts';
 import { Mount } from './http/mount.ts';
-import { emitEvents, type BrokerEvents } from './store/broker-events.ts';
 import type { BrokerStats } from './store/metric-definitions.ts';
 import { BrokerMetrics } from './store/metrics.ts';
 import type { Mutation } from './store/mutation.ts';
@@ -32,6 +37,12 @@ import { ScaleJobs } from './store/scale-jobs.ts';
 import { SpareSurvey } from './store/spare-survey.ts';
 import { StoreRunner } from './store/store-runner.ts';
 import { WatchHub } from './store/watch-hub.ts';
+
+/**
+ * A broker emits each event that it adds to the timeline under its `kind`, after it is stored. A listener that throws or
+ * rejects is logged, and affects neither the broker nor other listeners.
+ */
+export type BrokerEvents = Record<TimelineEventKind, [event: TimelineEvent]>;
 
 /** A metadata broker. It serves its HTTP API on its own port after `listen()`, or through `handler` after `start()`. */
 export interface Broker extends EventEmitter<BrokerEvents>, AsyncDisposable {
@@ -322,7 +333,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
 
   #wire(initial: StoreState, audit: AuditLog): Components {
     const options = this.#options;
-    const { storage, logger, clock } = options;
+    const { storage, clock } = options;
     const reporters = new ReporterRegistry(clock);
     const spares = new SpareSurvey(options, () => runner.run({ kind: 'purge-failures' }));
     const applyContext = (): ApplyContext => createApplyContext(options, reporters, spares);
@@ -335,7 +346,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const onMutation = (mutation: Mutation): void => {
       metrics.observeMutation(mutation);
       audit.add(mutation);
-      emitEvents(this, mutation, logger);
+      for (const event of mutation.recorded ?? []) this.#notify(event);
     };
     const runner: StoreRunner = new StoreRunner({
       ...options,
@@ -379,6 +390,15 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     this.#closeConnectionsWhenClosing(app);
     const forwarding = this.#installForwarding(app);
     return { app, runner, replicator, metrics, audit, recovery, forwarding, reporters };
+  }
+
+  #notify(event: TimelineEvent): void {
+    const { logger } = this.#options;
+    for (const listener of this.rawListeners(event.kind)) {
+      new Promise((resolve) => resolve(Reflect.apply(listener, this, [event]))).catch(
+        (error: unknown) => logger.error({ event: event.kind, error }, 'event listener failed'),
+      );
+    }
   }
 
   #installForwarding(app: FastifyInstance): Forwarding | null {

@@ -1,3 +1,4 @@
+import { TIMELINE_EVENT_KINDS } from '@undermoon/broker-api';
 import { Registry } from 'prom-client';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import {
@@ -20,7 +21,7 @@ async function start(options: BrokerOptions = {}): Promise<Broker> {
 
 function record(broker: Broker, ...names: (keyof BrokerEvents)[]): unknown[] {
   const events: unknown[] = [];
-  for (const name of names) broker.on(name, (event: object) => events.push({ name, ...event }));
+  for (const name of names) broker.on(name, (event) => events.push(event));
   return events;
 }
 
@@ -30,27 +31,24 @@ describe('events', () => {
     await addProxies(client, 2);
     await client.createCluster('demo', 4);
     await client.addProxy({ proxyAddress: 'spare:1', nodes: ['spare:2', 'spare:3'] });
-    const events = record(broker, 'failover', 'proxyChanged');
+    const events = record(broker, 'failover', 'proxy-replaced');
     await client.failover('10.0.0.1:6001');
     const common = {
       epoch: broker.state().globalEpoch,
       actor: 'anonymous',
+      cluster: 'demo',
       proxy: '10.0.0.1:6001',
     };
-    expect(events).toContainEqual({
-      name: 'proxyChanged',
-      ...common,
-      change: 'replaced',
-      replacement: 'spare:1',
-    });
-    expect(events[0]).toEqual({
-      name: 'failover',
-      ...common,
-      cluster: 'demo',
-      master: '10.0.0.1:7001',
-      newMaster: '10.0.0.2:7002',
-      isForced: false,
-    });
+    expect(events).toMatchObject([
+      {
+        kind: 'failover',
+        ...common,
+        master: '10.0.0.1:7001',
+        replica: '10.0.0.2:7002',
+        severity: 'warning',
+      },
+      { kind: 'proxy-replaced', ...common, message: expect.stringContaining('spare:1') as string },
+    ]);
   });
 
   test('report a blocked failover once, however often it is retried', async () => {
@@ -58,12 +56,12 @@ describe('events', () => {
     await addProxies(broker.client, 2);
     await broker.client.createCluster('demo', 4);
     await broker.client.reportFailure('10.0.0.1:6001', 'coordinator');
-    const events = record(broker, 'failover', 'failoverBlocked');
+    const events = record(broker, 'failover', 'failover-blocked');
     for (let attempt = 0; attempt < 2; attempt++) {
       await expect(broker.client.failover('10.0.0.1:6001')).rejects.toThrow('FAILOVER_BLOCKED');
     }
     expect(events).toMatchObject([
-      { name: 'failoverBlocked', master: '10.0.0.1:7001', reason: 'PARTNER_DOWN' },
+      { kind: 'failover-blocked', master: '10.0.0.1:7001', reason: 'PARTNER_DOWN' },
     ]);
   });
 
@@ -71,7 +69,7 @@ describe('events', () => {
     const broker = await start();
     const { client } = broker;
     await addProxies(client, 4);
-    const events = record(broker, 'clusterChanged', 'migrationStarted', 'migrationFinished');
+    const events = record(broker, ...TIMELINE_EVENT_KINDS);
     await client.createCluster('demo', 4);
     await client.addNodes('demo', 4);
     await client.expandCluster('demo');
@@ -83,11 +81,12 @@ describe('events', () => {
       await client.commitMigration({ clusterName: cluster!.name, slots } as never);
     }
     expect(events).toMatchObject([
-      { name: 'clusterChanged', cluster: 'demo', change: 'created', actor: 'application' },
-      { name: 'clusterChanged', change: 'nodes-added' },
-      { name: 'migrationStarted', taskCount: 2 },
-      { name: 'migrationFinished', isCancelled: false, epoch: broker.state().globalEpoch },
+      { kind: 'cluster-created', cluster: 'demo', actor: 'application' },
+      { kind: 'nodes-added' },
+      { kind: 'migration-started', message: expect.stringContaining('2 tasks') as string },
+      { kind: 'migration-finished', epoch: broker.state().globalEpoch },
     ]);
+    expect(events).toEqual((await client.events({ cluster: 'demo' })).events);
   });
 
   test('are emitted only after a successful save, whatever other listeners do', async () => {
@@ -96,10 +95,10 @@ describe('events', () => {
       if (steps.push('save') === 1) throw new Error('disk full');
     };
     const broker = await start({ storage: createJsonStorage({ load: () => null, save }) });
-    broker.on('proxyChanged', () => JSON.parse('{') as unknown);
+    broker.on('proxy-added', () => JSON.parse('{') as unknown);
     // oxlint-disable-next-line typescript/no-misused-promises -- the rejection is the subject of the test
-    broker.on('proxyChanged', () => Promise.reject(new Error('webhook failed')));
-    broker.once('proxyChanged', () => steps.push('event'));
+    broker.on('proxy-added', () => Promise.reject(new Error('webhook failed')));
+    broker.once('proxy-added', () => steps.push('event'));
     await expect(addProxies(broker.client, 1)).rejects.toThrow('PERSISTENCE_IO_ERROR');
     await addProxies(broker.client, 2);
     expect(steps).toEqual(['save', 'save', 'event', 'save']);

@@ -295,8 +295,10 @@ test.skipIf(findEtcd() === null)(
     const leader = await join('/a');
     const follower = await join('/b');
     const events: string[] = [];
-    leader.on('proxyChanged', () => events.push('leader'));
-    follower.on('proxyChanged', () => events.push('follower'));
+    for (const kind of ['proxy-added', 'proxy-removed'] as const) {
+      leader.on(kind, () => events.push('leader'));
+      follower.on(kind, () => events.push('follower'));
+    }
     await addProxies(connect(`${origin}/b`, { headers: { cookie: 'ann', origin } }), 1);
     await follower.client.removeProxy('10.0.0.1:6001');
     expect(await readActors(`${origin}/a`)).toEqual(['bootstrap', 'user:ann']);

@@ -76,13 +76,21 @@ test('records a blocked failover once, and then its end', async () => {
     });
   }
   expect(await next()).toMatchObject([
-    { kind: 'replica-out-of-sync', severity: 'warning', proxy: proxyAt(2) },
+    {
+      kind: 'replica-out-of-sync',
+      severity: 'warning',
+      proxy: proxyAt(2),
+      master: '10.0.0.1:7001',
+      replica: '10.0.0.2:7002',
+    },
     { kind: 'replica-out-of-sync', proxy: proxyAt(1) },
     { kind: 'proxy-down', cluster: DEMO, actor: null },
     {
       kind: 'failover-blocked',
       severity: 'critical',
       cluster: DEMO,
+      master: '10.0.0.1:7001',
+      reason: 'REPLICA_OUT_OF_SYNC',
       message: expect.stringContaining('REPLICA_OUT_OF_SYNC') as string,
     },
   ]);
@@ -100,7 +108,7 @@ test('records a blocked failover once, and then its end', async () => {
   await coordinator.failover(proxyAt(1));
   expect(await next()).toMatchObject([
     { kind: 'proxy-up' },
-    { kind: 'failover-unblocked' },
+    { kind: 'failover-unblocked', master: '10.0.0.1:7001' },
     { kind: 'replica-in-sync' },
     { kind: 'replica-in-sync' },
     { kind: 'failover', severity: 'warning', actor: null },
@@ -139,7 +147,12 @@ test('records that a master has restarted, even if its replica stays in sync', a
     { ...buildSyncRequest(shard!, 'mark-in-sync'), masterRunId: 'f'.repeat(40) },
   ]);
   expect(await next()).toMatchObject([
-    { kind: 'master-restarted', severity: 'critical', proxy: shard?.masterProxy },
+    {
+      kind: 'master-restarted',
+      severity: 'critical',
+      proxy: shard?.masterProxy,
+      master: shard?.master,
+    },
   ]);
 });
 
@@ -156,7 +169,9 @@ test('records one event per operation on a large cluster', async () => {
     if (slots === undefined) break;
     await client.commitMigration({ clusterName: DEMO, slots });
   }
-  expect((await next()).map(({ message }) => message)).toEqual([
+  const events = await next();
+  expect(events.filter(({ master, replica }) => master ?? replica)).toEqual([]);
+  expect(events.map(({ message }) => message)).toEqual([
     '6 replicas in cluster demo are out of sync.',
     '4 nodes were added to cluster demo.',
     expect.stringMatching(/^Slot migration in cluster demo started with \d+ tasks\.$/),

@@ -94,6 +94,15 @@ export const timelineEventSchema = wireObject({
   actor: z.string().nullable(),
   /** The global epoch after the change. */
   epoch: countSchema,
+  /**
+   * The `host:port` of the shard's master before the event. Present for `failover`, `failover-blocked`,
+   * `failover-unblocked`, `master-restarted` and the `replica-*` kinds, unless one event summarizes many replicas.
+   */
+  master: z.string().optional(),
+  /** The `host:port` of the replica that a `failover` promoted, or that a `replica-*` event with a `master` is about. */
+  replica: z.string().optional(),
+  /** For `failover-blocked`, a `BlockedReasonCode`. */
+  reason: z.string().optional(),
   /** For a failover to a lagging replica, the writes that may have been lost, in words. */
   loss: z.string().optional(),
   /** Present for `problem-started`, `problem-ended` and `outage`, which are recorded some time after they happen. */

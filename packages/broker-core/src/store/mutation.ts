@@ -1,7 +1,6 @@
 import type { BlockedReasonCode, TimelineEvent } from '@undermoon/broker-api';
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { StoreCommand, StoreEvent } from '../core/state/command.ts';
-import type { StoreState } from '../core/state/model.ts';
 import type { BrokerFailureCode } from '../errors.ts';
 
 /** The caller of a mutation. Everything except the actor and the socket address is supplied by the client and cannot be trusted. */
@@ -34,8 +33,6 @@ export interface Mutation {
   readonly events?: readonly StoreEvent[];
   /** The events that it added to the timeline. */
   readonly recorded?: readonly TimelineEvent[];
-  /** The state after the mutation, if it was applied. */
-  readonly state?: StoreState | undefined;
   /** Set only for FAILOVER_BLOCKED. */
   readonly reason?: BlockedReasonCode | undefined;
 }

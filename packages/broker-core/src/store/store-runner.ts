@@ -209,7 +209,7 @@ export class StoreRunner {
       const epochAfter = lost === null ? step.state.globalEpoch : before.globalEpoch;
       const outcome = lost?.code ?? getOutcomeCode(step);
       const reason = step.outcome.ok ? undefined : step.outcome.reason;
-      const result = lost === null ? { events: step.events, recorded, state: step.state } : {};
+      const result = lost === null ? { events: step.events, recorded } : {};
       this.#reportMutation(pending, { epochBefore, epochAfter, outcome, reason, ...result });
       epochBefore = epochAfter;
       if (lost !== null) {

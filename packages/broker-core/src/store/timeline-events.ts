@@ -1,6 +1,6 @@
-// Describes mutations for the timeline. Like the audit log, the metrics and the broker's event emitter, it is based on
-// the `StoreEvent`s of each mutation that passes through the runner. Messages are built from names and addresses,
-// never from whole commands, which can contain password and token hashes.
+// Describes mutations for the timeline, whose events the broker also emits. Like the audit log, it is based on the
+// `StoreEvent`s of each mutation that passes through the runner. Messages are built from names and addresses, never
+// from whole commands, which can contain password and token hashes.
 
 import type {
   BlockedFailover,
@@ -26,7 +26,7 @@ export interface PendingChange {
   readonly step: StoreStep;
 }
 
-interface Draft {
+interface Draft extends Pick<TimelineEvent, 'master' | 'replica' | 'reason' | 'loss' | 'problem'> {
   readonly kind: TimelineEventKind;
   readonly message: string;
   /** Defaults to `info`. */
@@ -36,8 +36,6 @@ interface Draft {
   readonly proxy?: NodeAddress;
   /** Defaults to the caller. It is `null` for side effects, which any mutation can trigger. */
   readonly actor?: string | null;
-  readonly loss?: string;
-  readonly problem?: TimelineEvent['problem'];
 }
 
 const MESSAGE_LENGTH_MAX = 500;
@@ -63,6 +61,9 @@ export function describeChange(change: PendingChange, nowMs: number): TimelineEv
       proxy,
       actor: actor === null ? null : sanitize(actor, ACTOR_LENGTH_MAX),
       epoch: step.state.globalEpoch,
+      ...(draft.master && { master: draft.master }),
+      ...(draft.replica && { replica: draft.replica }),
+      ...(draft.reason && { reason: draft.reason }),
       ...(draft.loss && { loss: draft.loss }),
       ...(draft.problem && { problem: draft.problem }),
     };
@@ -137,6 +138,8 @@ function describeShardEvent(
       severity,
       cluster,
       proxy,
+      master,
+      replica,
       message,
       ...(loss && !command.isForced && { loss }),
     };
@@ -152,7 +155,7 @@ function describeShardEvent(
     previous === 'promoting'
       ? `Former master ${replica}, now the replica of ${master} in cluster ${cluster},`
       : `Replica ${replica} of master ${master} in cluster ${cluster}`;
-  const base = { kind, cluster, proxy: shard?.replicaProxy ?? proxy, actor: null };
+  const base = { kind, cluster, proxy: shard?.replicaProxy ?? proxy, master, replica, actor: null };
   if (kind === 'replica-in-sync') return { ...base, message: `${subject} is in sync.` };
   if (kind === 'replica-lagging') {
     const message = `${subject} is lagging, and can still be promoted.`;
@@ -172,7 +175,15 @@ function describeRestart(event: StoreEvent, { before, step }: PendingChange): Dr
   );
   if (previous === null || previous === current) return null;
   const message = `Master ${master} in cluster ${cluster} has restarted, and writes that were not saved to disk may have been lost.`;
-  return { kind: 'master-restarted', severity: 'critical', cluster, proxy, message, actor: null };
+  return {
+    kind: 'master-restarted',
+    severity: 'critical',
+    cluster,
+    proxy,
+    master,
+    message,
+    actor: null,
+  };
 }
 
 function findShard(state: StoreState, proxy: NodeAddress, master: NodeAddress): Shard | undefined {
@@ -334,12 +345,20 @@ function describeBlockedFailovers({ before, step }: PendingChange): Draft[] {
   for (const { node, cluster, address: proxy, reason, message: why } of current.values()) {
     if (previous.get(node)?.reason === reason) continue;
     const message = `Failover of master ${node} in cluster ${cluster} is blocked (${reason}): ${why}.`;
-    drafts.push({ kind: 'failover-blocked', severity: 'critical', proxy, message, actor: null });
+    drafts.push({
+      kind: 'failover-blocked',
+      severity: 'critical',
+      proxy,
+      master: node,
+      reason,
+      message,
+      actor: null,
+    });
   }
   for (const { node, cluster, address: proxy } of previous.values()) {
     if (current.has(node)) continue;
     const message = `Failover of master ${node} in cluster ${cluster} is no longer blocked.`;
-    drafts.push({ kind: 'failover-unblocked', proxy, message, actor: null });
+    drafts.push({ kind: 'failover-unblocked', proxy, master: node, message, actor: null });
   }
   return drafts;
 }
@@ -356,7 +375,7 @@ function summarize(drafts: readonly Draft[]): Draft[] {
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (group.length <= REPEATS_MAX) return group;
-    const { proxy: _, ...shared } = first;
+    const { proxy: _proxy, master: _master, replica: _replica, ...shared } = first;
     const state = first.kind.slice('replica-'.length).replaceAll('-', ' ');
     return {
       ...shared,
