@@ -285,6 +285,9 @@ importers:
         specifier: 'catalog:'
         version: 4.6.7
     devDependencies:
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../../packages/admin
       '@undermoon/broker-core':
         specifier: workspace:*
         version: link:../../packages/broker-core

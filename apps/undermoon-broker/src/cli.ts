@@ -1,4 +1,5 @@
 #!/usr/bin/env node
+import { createBrokerMonitor } from '@undermoon/admin';
 import { BROKER_OPTIONS, createBroker } from '@undermoon/broker-core';
 import { createConsole } from '@undermoon/console';
 import { toOptions, toTlsOptions } from '@undermoon/settings';
@@ -13,7 +14,7 @@ await runProgram({
   createServer: ({ values }, logger) => ({
     server: createBroker({
       ...toOptions(BROKER_OPTIONS, values),
-      console: values.console ? createConsole() : null,
+      ...(values.console ? { console: createConsole() } : { monitor: createBrokerMonitor() }),
       tls: toTlsOptions(values),
       storage: selectStorage(values),
       logger,

@@ -128,6 +128,32 @@ describe('undermoon-broker', () => {
     expect((await program.ended).code).toBe(0);
   });
 
+  it('records problems in the timeline without the console', async () => {
+    const program = programs.start(['--address=127.0.0.1:0', '--console=false']);
+    const url = urlOf(await program.firstLine);
+    const get = async (route: string): Promise<unknown> => (await fetch(`${url}/${route}`)).json();
+    expect((await fetch(new URL('/api/session', url))).status).toBe(404);
+    // Nothing listens on these ports.
+    for (const host of [1, 2]) expect(await addProxy(url, `127.0.0.${host}:1`)).toBe(200);
+    const created = await fetch(`${url}/clusters/meta/demo`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ node_number: 4 }),
+    });
+    expect(created.status).toBe(200);
+    const problem = { code: 'PROXY_UNREACHABLE' };
+    await expect.poll(() => get('problems')).toMatchObject({ problems: [problem, problem] });
+    const started = { kind: 'problem-started', problem };
+    await expect
+      .poll(() => get('events?cluster=demo'))
+      .toMatchObject({ events: [{ kind: 'cluster-created' }, started, started] });
+    expect(await (await fetch(new URL('/metrics', url))).text()).toContain(
+      'undermoon_broker_failure_margin{component="replica"} 0',
+    );
+    program.kill('SIGTERM');
+    expect((await program.ended).code).toBe(0);
+  });
+
   it('reports an address in use and exits with code 1', async () => {
     await using taken = await takePort();
     const address = `127.0.0.1:${taken.port}`;

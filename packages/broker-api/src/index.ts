@@ -1,14 +1,7 @@
 export { BROKER_STATUS, isBrokerErrorCode } from './codes.ts';
 export type { BrokerErrorCode } from './codes.ts';
 export { CONSOLE_TIME_HEADER } from './console.ts';
-export type {
-  BrokerConsole,
-  ConsoleHost,
-  ConsoleRequest,
-  ConsoleResponse,
-  ConsoleRoute,
-  ProblemEvent,
-} from './console.ts';
+export type { BrokerConsole, ConsoleRequest, ConsoleResponse, ConsoleRoute } from './console.ts';
 export { AUDIT_TEXT_LENGTH_MAX, auditEntrySchema } from './contract/audit.ts';
 export type { AuditEntry, AuditQuery } from './contract/audit.ts';
 export type { BackupReport, BackupStatus, StoredBackup } from './contract/backups.ts';
@@ -85,6 +78,7 @@ export type {
   RouteTag,
   TokenRole,
 } from './contract/route.ts';
+export type { BrokerMonitor, MonitorHost, ProblemEvent } from './monitor.ts';
 export { TIMELINE_EVENT_KINDS, TIMELINE_EVENTS_MAX } from './contract/timeline.ts';
 export type {
   ReportedProblem,

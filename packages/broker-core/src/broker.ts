@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   openApiDocument,
-  type BrokerConsole,
+  type BrokerMonitor,
   type MetaSnapshot,
   type TimelineEvent,
   type TimelineEventKind,
@@ -22,7 +22,7 @@ import { JsonDocument } from './store/document.ts';
 import { isAuthenticating } from './http/access-policy.ts';
 import { createHttpServer } from './http/http-server.ts';
 import { Forwarding } from './http/forward-to-leader.ts';
-import { COLLECTOR, createInProcessClient } from './http/in-process-client.ts';
+import { MONITOR, createInProcessClient } from './http/in-process-client.ts';
 import { Mount } from './http/mount.ts';
 import type { BrokerStats } from './store/metric-definitions.ts';
 import { BrokerMetrics } from './store/metrics.ts';
@@ -107,7 +107,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
   readonly #options: ResolvedBrokerOptions;
   readonly #mount: Mount;
   #client: BrokerClient | null = null;
-  #console: BrokerConsole | null = null;
+  #monitor: BrokerMonitor | null = null;
   #hasPort = false;
   #isStarted = false;
   #running: Components | null = null;
@@ -178,7 +178,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       if (this.#stopping !== null) {
         throw new BrokerError('NOT_RUNNING', 'the broker was stopped during startup');
       }
-      this.#startConsole(running);
+      this.#startMonitor(running);
     } catch (error) {
       await this.#stop(running);
       throw error;
@@ -193,10 +193,10 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     return this;
   }
 
-  #startConsole({ runner, metrics }: Components): void {
+  #startMonitor({ runner, metrics }: Components): void {
     const { controlPassword, tlsOptions: tls, logger, clock } = this.#options;
-    this.#options.console?.start({
-      client: createInProcessClient(this.handler, this.#options, COLLECTOR),
+    this.#options.monitor?.start({
+      client: createInProcessClient(this.handler, this.#options, MONITOR),
       isAuthenticating: isAuthenticating(this.#options),
       controlPassword,
       tls,
@@ -214,7 +214,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
         return metrics.isStandby ? 'standby' : 'active';
       },
     });
-    this.#console = this.#options.console;
+    this.#monitor = this.#options.monitor;
   }
 
   #checkReachable(): void {
@@ -292,7 +292,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     replicator.stop();
     recovery.stop();
     this.#memberWatch.stop();
-    this.#console?.stop();
+    this.#monitor?.stop();
     await Promise.all([this.#mount.close(), app.close()]);
     await runner.drain();
     await metrics.stop();
@@ -418,7 +418,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
 }
 
 function getStats(
-  { tls, clock, console }: ResolvedBrokerOptions,
+  { tls, clock, monitor }: ResolvedBrokerOptions,
   parts: {
     runner: StoreRunner;
     hub: WatchHub;
@@ -437,7 +437,7 @@ function getStats(
     coordinatorCount: reporters.listActive().length,
     suspendedCoordinatorCount: reporters.listSuspended().length,
     members: members ?? [],
-    redundancy: console?.getRedundancy?.() ?? [],
+    redundancy: monitor?.getRedundancy() ?? [],
     queueLength: runner.queueLength,
     watcherCount: hub.watcherCount,
     certificateExpiresAt: tls.expiresAt,

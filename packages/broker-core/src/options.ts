@@ -2,6 +2,7 @@ import {
   BROKER_ADDRESS_FORMS,
   parseBrokerAddress,
   type BrokerConsole,
+  type BrokerMonitor,
 } from '@undermoon/broker-api';
 import { redactUrl } from '@undermoon/broker-api/client';
 import {
@@ -45,6 +46,11 @@ export interface BrokerOptions extends OptionInput<typeof BROKER_OPTIONS>, Secur
   readonly storage?: StorageChoice;
   /** Additional HTTP routes supplied by the embedding application. */
   readonly routes?: readonly CustomRoute[];
+  /**
+   * Records problems in the timeline, from `createBrokerMonitor` of `@undermoon/admin`. Each broker needs its own.
+   * Defaults to none. It cannot be combined with `console`, which includes one.
+   */
+  readonly monitor?: BrokerMonitor | null;
   /** The web console, from `createConsole` of `@undermoon/console`. Each broker needs its own. Defaults to none. */
   readonly console?: BrokerConsole | null;
 
@@ -64,7 +70,9 @@ type TableOptions = OptionValues<typeof BROKER_OPTIONS, NodeAddress>;
 export interface ResolvedBrokerOptions
   extends
     Omit<TableOptions, 'auditFile' | keyof ResolvedSecurityOptions>,
-    Required<Pick<BrokerOptions, 'registry' | 'routes' | 'console' | 'logger' | 'clock'>>,
+    Required<
+      Pick<BrokerOptions, 'registry' | 'routes' | 'monitor' | 'console' | 'logger' | 'clock'>
+    >,
     Readonly<typeof INTERNAL_LIMITS>,
     ResolvedSecurityOptions {
   readonly host: string;
@@ -88,12 +96,17 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     registry: 0,
     storage: 0,
     routes: 0,
+    monitor: 0,
     console: 0,
     logger: 0,
     clock: 0,
     proxyGateway: 0,
     internalLimits: 0,
   });
+  if (options.monitor && options.console) {
+    const message = 'monitor: cannot be combined with console, which includes one';
+    throw new BrokerError('INVALID_OPTION', message);
+  }
   const { logger = silentLogger, clock = systemClock } = options;
   const security = resolveSecurityOptions(options, values, logger);
   const access = { ...security, onFailure: createRejectionLog(logger, clock) };
@@ -120,6 +133,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     proxyGateway: { ...createProxyGateway(access), ...options.proxyGateway },
     registry: options.registry ?? null,
     routes: checkCustomRoutes(options.routes ?? [], options.console?.routes ?? []),
+    monitor: options.console ?? options.monitor ?? null,
     console: options.console ?? null,
     logger,
     clock,

@@ -157,6 +157,7 @@ test.each<[object, string]>([
   [{ routes: [{ method: 'GET', path: '/a', rol: 'read' }] }, 'did you mean "routes[0].role"?'],
   [{ storage: { kind: 'file' } }, 'storage.path: expected a string'],
   [{ storage: { kind: 'etcd' } }, 'storage.endpoints: expected'],
+  [{ monitor: {}, console: { routes: [] } }, 'monitor: cannot be combined with console'],
   [{ logger: true }, 'logger: expected an object'],
   [{ basePath: 'redis' }, 'basePath: expected a path'],
 ])('rejects the options %j', (options, message) => {

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 
-import { listSettings, type AccessOptions } from '@undermoon/admin';
+import { listSettings } from '@undermoon/admin';
 import {
   BROKER_ROUTES,
   CONSOLE_TIME_HEADER,
@@ -8,9 +8,9 @@ import {
   TIMELINE_EVENTS_MAX,
   includesRole,
   type BrokerRoute,
-  type ConsoleHost,
   type ConsoleRequest,
   type ConsoleResponse,
+  type MonitorHost,
   type RouteAccess,
 } from '@undermoon/broker-api';
 import { parseClusterName, parseNodeAddress } from '@undermoon/cluster-meta';
@@ -33,7 +33,7 @@ import {
 
 /** The parts of a console that has started. */
 export interface Services {
-  readonly host: ConsoleHost;
+  readonly host: MonitorHost;
   readonly collector: Collector;
   readonly operations: Operations;
   readonly views: ViewCache;
@@ -170,22 +170,14 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
 };
 
 /** Starts the collector. Everything stops when `signal` is aborted. */
-export function startServices(host: ConsoleHost, signal: AbortSignal): Services {
-  const { controlPassword, tls } = host;
-  const proxies = controlPassword && {
-    username: 'undermoon',
-    // Read for each connection, because the password can be rotated.
-    get password() {
-      return controlPassword.current;
-    },
-  };
-  const access: AccessOptions = { credentials: { proxies }, tls };
+export function startServices(host: MonitorHost, signal: AbortSignal): Services {
   // Every query and action in progress listens to it.
   setMaxListeners(0, signal);
+  const collector = new Collector(host, signal);
   return {
     host,
-    collector: new Collector(host, access, signal),
-    operations: new Operations(host, access, signal),
+    collector,
+    operations: new Operations(host, collector.poller.access, signal),
     views: new ViewCache(),
   };
 }
@@ -213,7 +205,7 @@ export async function handleApiRequest(
   }
 }
 
-function describeSession({ isAuthenticating }: ConsoleHost, { caller }: ConsoleRequest): Session {
+function describeSession({ isAuthenticating }: MonitorHost, { caller }: ConsoleRequest): Session {
   const { actor, role, clusters } = caller;
   const allows = ({ role: needed = 'admin' }: RouteAccess): boolean => includesRole(role, needed);
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the record has exactly these keys

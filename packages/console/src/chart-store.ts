@@ -1,6 +1,6 @@
 // The charts of a cluster are kept in the memory of some of its proxies. That works with every storage, and does not
 // wear it out. A broker may have no disk of its own.
-import { withProbe, type ClusterAccess, type ProxyStatus } from '@undermoon/admin';
+import { withProbe, type NodeAccess, type ProxyStatus } from '@undermoon/admin';
 
 import type { ClusterHistory } from './history.ts';
 
@@ -10,11 +10,11 @@ const READ_COUNT = 8;
 
 /** Restores each history once, and from then on saves it. */
 export class ChartStore {
-  readonly #access: ClusterAccess['proxies'];
+  readonly #access: NodeAccess;
   readonly #syncedAt = new WeakMap<ClusterHistory, number>();
 
-  constructor(access: ClusterAccess) {
-    this.#access = access.proxies;
+  constructor(access: NodeAccess) {
+    this.#access = access;
   }
 
   /** Saves at most once per `intervalMs`. `members` are the proxies that report that they belong to the cluster. */

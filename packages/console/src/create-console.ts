@@ -6,7 +6,6 @@ import { findUnknownOption } from '@undermoon/runtime';
 import { API_ROUTES, handleApiRequest, startServices, type Services } from './api-routes.ts';
 import { ConsoleError } from './errors.ts';
 import { createStaticRoutes } from './static-routes.ts';
-import { listProblems } from './views.ts';
 
 /** Options of `createConsole`. */
 export interface ConsoleOptions {
@@ -18,7 +17,7 @@ export interface ConsoleOptions {
 
 /**
  * Creates the web console for the `console` option of one broker, which starts and stops it. It uses the broker's
- * tokens, and reaches the proxies with the broker's `controlPassword` and `tls`.
+ * tokens, and reaches the proxies with the broker's `controlPassword` and `tls`. It includes the broker's monitor.
  * @throws Error with the code INVALID_OPTION, naming the invalid option
  */
 export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
@@ -41,10 +40,8 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
       ...createStaticRoutes(prefix, options.webDirectory ?? findWebDirectory()),
       ...apiRoutes,
     ],
-    listProblems: async (clusters) => {
-      const frame = await services?.collector.read().catch(() => null);
-      return frame ? listProblems(frame, clusters) : null;
-    },
+    listProblems: async (clusters) =>
+      (await services?.collector.poller.listProblems(clusters)) ?? null,
     start: (host) => {
       if (services !== null || controller.signal.aborted) {
         throw new ConsoleError(
@@ -54,7 +51,7 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
       }
       services = startServices(host, controller.signal);
     },
-    getRedundancy: () => services?.collector.margin?.components ?? [],
+    getRedundancy: () => services?.collector.poller.getRedundancy() ?? [],
     stop: () => {
       controller.abort();
       services = null;

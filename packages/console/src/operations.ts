@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 
 import type { AccessOptions, ScalingEvent } from '@undermoon/admin';
-import type { ConsoleHost, ConsoleRequest } from '@undermoon/broker-api';
+import type { ConsoleRequest, MonitorHost } from '@undermoon/broker-api';
 
 import type { Action, Confirmation, Operation, Preview } from './api-types.ts';
 import { ConsoleError, describeError } from './errors.ts';
@@ -27,14 +27,14 @@ interface PendingAction {
 export class Operations {
   /** Increases whenever `list` would return something else. */
   version = 0;
-  readonly #host: ConsoleHost;
+  readonly #host: MonitorHost;
   readonly #access: AccessOptions;
   readonly #signal: AbortSignal;
   readonly #previews = new Map<string, PendingAction>();
   /** Oldest first. */
   readonly #operations = new Map<string, Operation>();
 
-  constructor(host: ConsoleHost, access: AccessOptions, signal: AbortSignal) {
+  constructor(host: MonitorHost, access: AccessOptions, signal: AbortSignal) {
     this.#host = host;
     this.#access = access;
     this.#signal = signal;
@@ -178,7 +178,7 @@ function evict<Entry extends { readonly actor: string }>(
   }
 }
 
-function warnOfOtherOwners(host: ConsoleHost, action: Action): string[] {
+function warnOfOtherOwners(host: MonitorHost, action: Action): string[] {
   if (host.getRole() === 'standby') {
     return ['This broker is a standby. A change made here conflicts with the primary.'];
   }

@@ -2,6 +2,7 @@
 import {
   getProxyHealth,
   isSpare,
+  selectVisibleProblems,
   type NodeStatus,
   type Problem,
   type ProxyStatus,
@@ -33,7 +34,7 @@ export function buildOverview(
   isStandby: boolean,
 ): Omit<Api.Overview, 'operations'> {
   const proxies = frame.snapshot.proxies.filter(({ cluster }) => isVisible(scope, cluster));
-  const problems = listProblems(frame, scope);
+  const problems = selectVisibleProblems(frame.problems, scope);
   const clusters = [...frame.clusters].filter(([name]) => isVisible(scope, name));
   const severities = proxies.map(getProxySeverity);
   return {
@@ -288,23 +289,6 @@ function getProxySeverity(proxy: ProxyStatus): Api.Health {
 function getHealth(problems: readonly Pick<Problem, 'severity'>[]): Api.Health {
   if (problems.some(({ severity }) => severity === 'critical')) return 'critical';
   return problems.some(({ severity }) => severity === 'warning') ? 'warning' : 'ok';
-}
-
-/** Selects the problems within the scope. One of the whole installation can name other clusters, so only its existence is shown. */
-export function listProblems({ problems }: Frame, scope: Scope): readonly Problem[] {
-  if (scope === null) return problems;
-  const own = problems.filter(({ cluster }) => isVisible(scope, cluster));
-  const shared = problems.find(
-    ({ cluster, severity }) => cluster === null && severity === 'critical',
-  );
-  if (shared === undefined) return own;
-  const message = 'the installation has a problem that may affect your clusters';
-  const fix = 'Ask an administrator whose token is not limited to clusters';
-  const { code, severity } = shared;
-  return [
-    { code, severity, cluster: null, subject: 'broker', message, remediation: null, fix },
-    ...own,
-  ];
 }
 
 function toProblemViews(frame: Frame, problems: readonly Problem[]): Api.ProblemView[] {

@@ -47,6 +47,29 @@ export function sortBySeverity(problems: readonly Problem[]): Problem[] {
   );
 }
 
+/**
+ * Selects the problems for a caller who is limited to `clusters`, or all if that is `null`. A problem of the whole
+ * installation can name other clusters, so only its existence is shown.
+ */
+export function selectVisibleProblems(
+  problems: readonly Problem[],
+  clusters: readonly string[] | null,
+): readonly Problem[] {
+  if (clusters === null) return problems;
+  const own = problems.filter(({ cluster }) => cluster !== null && clusters.includes(cluster));
+  const shared = problems.find(
+    ({ cluster, severity }) => cluster === null && severity === 'critical',
+  );
+  if (shared === undefined) return own;
+  const message = 'the installation has a problem that may affect your clusters';
+  const fix = 'Ask an administrator whose token is not limited to clusters';
+  const { code, severity } = shared;
+  return [
+    { code, severity, cluster: null, subject: 'broker', message, remediation: null, fix },
+    ...own,
+  ];
+}
+
 /** Names the first of several addresses, as in `h:1 and 2 more`. */
 export function nameFirst(items: readonly { readonly address: string }[]): string {
   const first = items[0]?.address ?? '';

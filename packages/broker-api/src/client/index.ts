@@ -41,6 +41,7 @@ export type {
   UserStatus,
   UserUpdate,
 } from '../contract/users.ts';
+export type { BrokerMonitor, MonitorHost, ProblemEvent } from '../monitor.ts';
 export { BROKER_ADDRESS_FORMS, parseBrokerAddress, redactUrl } from '../payloads/broker-address.ts';
 export type { RouteResponse } from '../routes.ts';
 export type {

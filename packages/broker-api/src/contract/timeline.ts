@@ -159,7 +159,7 @@ const problemSchema = wireObject({
   fix: z.string(),
 });
 
-/** A `Problem` of `@undermoon/admin`, as a broker's console has found it. */
+/** A `Problem` of `@undermoon/admin`, as a broker's monitor has found it. */
 export interface ReportedProblem extends z.output<typeof problemSchema> {}
 
 /** The routes of the timeline and of the current problems. */
@@ -181,7 +181,7 @@ export const TIMELINE_ROUTES = defineRoutes('broker', {
     role: 'read',
     scope: 'filtered',
     summary:
-      'Lists the current problems, even while the storage is down, or null if the console is off or has no data yet.',
+      'Lists the current problems, even while the storage is down, or null if the broker has no monitor or no data yet.',
     response: wireObject({ problems: listOf<ReportedProblem>(problemSchema).nullable() }),
   },
 });

@@ -41,7 +41,7 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
   topology: ({ caller, runner }) => ok(redactMetaStore(getVisibleState(caller, runner.state))),
 
   problems: async ({ options, caller }) =>
-    ok({ problems: (await options.console?.listProblems(caller.clusters)) ?? null }),
+    ok({ problems: (await options.monitor?.listProblems(caller.clusters)) ?? null }),
 
   certificate: ({ options: { tls } }) =>
     ok({ expiresAt: tls.expiresAt === null ? null : Math.floor(tls.expiresAt / 1000) }),

@@ -3,7 +3,7 @@ import { BROKER_ROUTES } from '@undermoon/broker-api';
 import type { Clock } from '@undermoon/runtime';
 import type { FastifyRequest } from 'fastify';
 import type { SharedStorage } from '../persistence/meta-storage.ts';
-import { isFromConsole } from './in-process-client.ts';
+import { isFromMonitor } from './in-process-client.ts';
 
 const REFRESH_WAIT_MS = 1000;
 /** Enough for a storage that has recovered. */
@@ -14,7 +14,7 @@ const failing = new WeakSet<SharedStorage>();
 export function isDiagnosticRead({ method, routeOptions, raw }: FastifyRequest): boolean {
   const { url, config } = routeOptions;
   if (method !== 'GET' || config.access?.role !== 'read') return false;
-  if (url === BROKER_ROUTES.events.path) return isFromConsole(raw.socket);
+  if (url === BROKER_ROUTES.events.path) return isFromMonitor(raw.socket);
   return config.needsLeader === true || url === BROKER_ROUTES.problems.path;
 }
 

@@ -16,7 +16,7 @@ import { Agent, request as sendRequest } from 'undici';
 import type { Authorize } from '../authorize.ts';
 import { BrokerError } from '../errors.ts';
 import { isDiagnosticRead, tryRefresh } from './diagnostic-reads.ts';
-import { COLLECTOR, findDelegatingSender, isFromConsole } from './in-process-client.ts';
+import { MONITOR, findDelegatingSender, isFromMonitor } from './in-process-client.ts';
 import { FORWARDED_HEADER, getOriginHeaders } from './request-origin.ts';
 import type { SharedStorage, Writer } from '../persistence/meta-storage.ts';
 
@@ -102,7 +102,7 @@ export class Forwarding {
         if (
           isOwn ||
           !(await tryRefresh(storage, this.#options)) ||
-          isFromConsole(request.raw.socket)
+          isFromMonitor(request.raw.socket)
         )
           return;
         return this.#readFromLeader(request, reply, storage.writer);
@@ -267,8 +267,8 @@ function classifyAccess(request: FastifyRequest): Access {
   if (!path.startsWith('/api/')) return 'local';
   if (path === BROKER_ROUTES.proxyKeys.path) return 'read';
   if (request.method !== 'GET' && request.method !== 'HEAD') return 'write';
-  // A follower's collector is there for the time when the leader is gone.
-  if (findDelegatingSender(request.raw.socket) === COLLECTOR) return 'read';
+  // A follower's monitor is there for the time when the leader is gone.
+  if (findDelegatingSender(request.raw.socket) === MONITOR) return 'read';
   return TIMED_PATHS.has(path) && request.method === 'GET' ? 'timed' : 'read';
 }
 

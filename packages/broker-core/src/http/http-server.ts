@@ -21,7 +21,7 @@ import { addConsoleRoute } from './console-routes.ts';
 import { addEventsRoute } from './events-route.ts';
 import { FAILURE_HANDLERS, HIDDEN_CONFLICTS } from './failure-routes.ts';
 import { handleClientError, sendError, toApiError } from './http-errors.ts';
-import { isFromConsole } from './in-process-client.ts';
+import { isFromMonitor } from './in-process-client.ts';
 import { MIGRATION_HANDLERS } from './migration-routes.ts';
 import { addBodyReplay } from './mount.ts';
 import { PROXY_HANDLERS } from './proxy-routes.ts';
@@ -110,8 +110,8 @@ function observeRequests(app: FastifyInstance, { metrics, options }: ServerConte
     const { id: requestId, method, ip: remoteAddress } = request;
     const { statusCode: code, elapsedTime: tookMs } = reply;
     const route = request.routeOptions.url ?? 'none';
-    // The console's own requests would hide the load and the latency that the broker's clients see.
-    if (!isFromConsole(request.raw.socket))
+    // The monitor's own requests would hide the load and the latency that the broker's clients see.
+    if (!isFromMonitor(request.raw.socket))
       metrics.observeRequest({ method, route, code }, tookMs / 1000);
     const level = method === 'GET' || method === 'HEAD' ? 'debug' : 'info';
     options.logger[level](

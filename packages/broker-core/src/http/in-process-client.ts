@@ -13,8 +13,8 @@ export function isInProcess(socket: Duplex): boolean {
   return inProcessSockets.has(socket);
 }
 
-/** The sender of the requests that the console makes to collect its data. */
-export const COLLECTOR: Sender = {
+/** The sender of the requests that the monitor makes to collect its data. */
+export const MONITOR: Sender = {
   entry: 'in-process',
   headers: {},
   host: '',
@@ -22,8 +22,8 @@ export const COLLECTOR: Sender = {
   remoteAddress: 'local',
 };
 
-/** Checks whether the console has opened a connection, for itself or for a user. */
-export function isFromConsole(socket: Duplex): boolean {
+/** Checks whether the monitor has opened a connection, for itself or for a user of the console. */
+export function isFromMonitor(socket: Duplex): boolean {
   return findDelegatingSender(socket) !== null;
 }
 
@@ -59,7 +59,7 @@ export function createInProcessClient(
     brokers: [`http://in-process${options.basePath}`],
     dispatcher,
     // The leader needs credentials if this broker forwards the request.
-    token: sender === null || sender === COLLECTOR ? options.token : null,
+    token: sender === null || sender === MONITOR ? options.token : null,
     headers: authorization === undefined ? {} : { authorization },
     timeoutMs: options.requestTimeoutMs,
     acceptGzip: false,

@@ -12,7 +12,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { BrokerError } from '../errors.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
 import { sendError } from './http-errors.ts';
-import { isFromConsole } from './in-process-client.ts';
+import { isFromMonitor } from './in-process-client.ts';
 import { sendReply } from './send-reply.ts';
 
 export interface WatchRouteOptions {
@@ -72,7 +72,7 @@ async function longPoll(
       since,
       Math.min(waitMs ?? WAIT_MS, waitMsMax),
       gone.signal,
-      isFromConsole(request.raw.socket),
+      isFromMonitor(request.raw.socket),
     )
     .finally(stopChecking);
   request.raw.socket.off('close', onGone);

@@ -107,7 +107,7 @@ export class AuditLog {
   /** Records a mutation without waiting for the file write. */
   add(mutation: Mutation): void {
     const { command, events = [] } = mutation;
-    // Archivers and the console report every few seconds, even while they are rejected.
+    // Archivers and the monitor report every few seconds, even while they are rejected.
     if (command.kind === 'report-backup' || command.kind === 'record-problems') return;
     // Every coordinator relays the same requests until they are confirmed, so only the applied ones are logged.
     if (command.kind === 'sync-shards') {

@@ -146,7 +146,7 @@ export const BROKER_GAUGES: readonly Gauge[] = [
   leaderGauge(
     'failure_margin',
     ['component'],
-    '1 if a component (etcd, broker, coordinator, replica or spare) can lose any one host, otherwise 0. Needs the console.',
+    '1 if a component (etcd, broker, coordinator, replica or spare) can lose any one host, otherwise 0. An embedded broker needs a monitor.',
     ({ redundancy }) => redundancy.map(({ kind, isRedundant }) => [[kind], Number(isRedundant)]),
   ),
   gauge('is_leader', [], '0 on a follower on etcd and on a standby broker, otherwise 1.', (stats) =>

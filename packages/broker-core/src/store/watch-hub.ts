@@ -32,7 +32,7 @@ export class WatchHub {
     this.#log = new ChangeLog(initial.globalEpoch, options);
   }
 
-  /** Number of open long polls and subscriptions, without the console's. */
+  /** Number of open long polls and subscriptions, without the monitor's. */
   get watcherCount(): number {
     return this.#watchers.size - this.#internalWatchers.size + this.#eventWaiters.size;
   }

@@ -1,7 +1,7 @@
-import type { MonitorView } from '@undermoon/admin';
-import type { MetaSnapshot, ProblemEvent } from '@undermoon/broker-api';
+import type { MetaSnapshot, ProblemEvent } from '@undermoon/broker-api/client';
 import { expect, it } from 'vitest';
 
+import type { MonitorView } from '../status/view.ts';
 import { ProblemRecorder } from './problem-recorder.ts';
 
 class Driver {

@@ -1,8 +1,10 @@
 // Turns the list of problems into timeline events. The broker drops those that it already has, so any broker may submit
 // what it has seen, and submit it again after a failure.
-import type { MonitorView, ProxyStatus } from '@undermoon/admin';
-import type { ConsoleHost, ProblemEvent, TimelineEvent } from '@undermoon/broker-api';
+import type { MonitorHost, ProblemEvent, TimelineEvent } from '@undermoon/broker-api/client';
 import { formatDuration, groupBy } from '@undermoon/runtime';
+
+import type { ProxyStatus } from '../status/snapshot.ts';
+import type { MonitorView } from '../status/view.ts';
 
 /** A problem must be seen for this long, which takes at least two polls. */
 const START_MS = 1500;
@@ -32,13 +34,13 @@ interface Episode {
 
 /** Records the start and the end of every warning and critical problem, and the outages that proxies remember. */
 export class ProblemRecorder {
-  readonly #host: Pick<ConsoleHost, 'state' | 'getRole' | 'recordProblems'>;
+  readonly #host: Pick<MonitorHost, 'state' | 'getRole' | 'recordProblems'>;
   readonly #episodes = new Set<Episode>();
   #recordedOutages = new Set<string>();
   #storageDownAt = -Infinity;
   #isSaving = false;
 
-  constructor(host: Pick<ConsoleHost, 'state' | 'getRole' | 'recordProblems'>) {
+  constructor(host: Pick<MonitorHost, 'state' | 'getRole' | 'recordProblems'>) {
     this.#host = host;
   }
 
