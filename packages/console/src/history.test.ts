@@ -77,7 +77,7 @@ it('continues the newest saved history after a failover, and ignores invalid one
     before.record(1000 * second, createCluster(['a', 'b', second]));
     if (second % 200 === 0) copies.push(before.save());
   }
-  after.record(419_000, createCluster(['b', 'c', 1]));
+  for (const history of [before, after]) history.record(419_000, createCluster(['b', 'c', 1]));
   after.restore(copies);
   for (const history of [before, after]) history.record(420_000, createCluster(['b', 'c', 7]));
   for (const range of ['5m', '1h'] as const) expect(after.read(range)).toEqual(before.read(range));

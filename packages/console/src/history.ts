@@ -35,7 +35,7 @@ type Track = Float32Array;
 /** The times of one tier's points, in a ring that all tracks of a cluster share. */
 class Ring {
   readonly #tier: (typeof TIERS)[HistoryRange];
-  readonly #times: number[];
+  #times: number[];
   #head: number;
   #sampleCount = 0;
 
@@ -73,6 +73,28 @@ class Ring {
     }
   }
 
+  /** Adds the points of `other` in steps that have none. `tracks` maps each track of this ring to its counterpart. */
+  merge(other: Ring, tracks: ReadonlyMap<Track, Track | undefined>): void {
+    const { stepMs, length, offset } = this.#tier;
+    const byStep = new Map(
+      [other, this].flatMap((ring) =>
+        ring.list().map((point) => [Math.floor(point.time / stepMs), { ...point, ring }] as const),
+      ),
+    );
+    const points = [...byStep.values()].toSorted((a, b) => a.time - b.time).slice(-length);
+    for (const [track, counterpart] of tracks) {
+      const own = track.slice();
+      for (const [position, { index, ring }] of points.entries()) {
+        const source = ring === this ? own : counterpart;
+        const start = (offset + position) * FIELD_COUNT;
+        for (let field = 0; field < FIELD_COUNT; field++)
+          track[start + field] = source?.[index * FIELD_COUNT + field] ?? NaN;
+      }
+    }
+    this.#times = points.map(({ time }) => time);
+    this.#head = points.length - 1;
+  }
+
   /** Lists the points within the tier's range, oldest first. */
   list(): { readonly time: number; readonly index: number }[] {
     const { stepMs, length, offset } = this.#tier;
@@ -86,7 +108,7 @@ class Ring {
 
 /** The last hour of a cluster's traffic and memory, in a fixed amount of memory per shard. */
 export class ClusterHistory {
-  #rings = { '5m': new Ring('5m'), '1h': new Ring('1h') };
+  readonly #rings = { '5m': new Ring('5m'), '1h': new Ring('1h') };
   readonly #total = createTrack();
   /** By server address, because a shard's number changes when the cluster is scaled, and its master in a failover. */
   #tracks = new Map<string, Track>();
@@ -147,18 +169,20 @@ export class ClusterHistory {
     return JSON.stringify({ times: this.#rings, total: encodeTrack(this.#total), shards });
   }
 
-  /** Replaces all points with the newest of some saved histories. It ignores invalid ones. */
+  /** Fills the gaps with the points of some saved histories, the newest first. It ignores invalid ones. */
   restore(texts: readonly string[]): void {
-    const [saved] = texts
+    const histories = [...new Set(texts)]
       .flatMap(parseSaved)
       .toSorted((a, b) => Math.max(...b.times['5m']) - Math.max(...a.times['5m']));
-    if (saved === undefined) return;
-    const { times, total, shards } = saved;
-    this.#rings = { '5m': new Ring('5m', times['5m']), '1h': new Ring('1h', times['1h']) };
-    this.#total.set(total);
-    for (const track of this.#tracks.values()) track.fill(NaN);
-    for (const [addresses, track] of shards)
-      for (const address of addresses) this.#tracks.get(address)?.set(track);
+    for (const { times, total, shards } of histories) {
+      const tracks = new Map<Track, Track | undefined>([[this.#total, total]]);
+      for (const [address, track] of this.#tracks) {
+        const saved = shards.find(([addresses]) => addresses.includes(address));
+        tracks.set(track, saved?.[1] ?? tracks.get(track));
+      }
+      for (const range of ['5m', '1h'] as const)
+        this.#rings[range].merge(new Ring(range, times[range]), tracks);
+    }
   }
 
   readSparkline(): (number | null)[] {
