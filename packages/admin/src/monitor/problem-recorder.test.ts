@@ -1,11 +1,11 @@
 import type { MetaSnapshot, ProblemEvent } from '@undermoon/broker-api/client';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 
 import type { MonitorView } from '../status/view.ts';
 import { ProblemRecorder } from './problem-recorder.ts';
 
 class Driver {
-  readonly timeline: (ProblemEvent & { time: number })[] = [];
+  timeline: readonly (ProblemEvent & { time: number })[] = [];
   time = 0;
   role: 'active' | 'follower' = 'active';
   brokerError: string | null = null;
@@ -19,8 +19,11 @@ class Driver {
     return new ProblemRecorder({
       state: () => ({ timeline: this.timeline }) as unknown as MetaSnapshot,
       getRole: () => this.role,
-      recordProblems: async (events) =>
-        this.timeline.push(...events.map((event) => ({ ...event, time: this.time }))) > 0,
+      recordProblems: async (events) => {
+        const added = events.map((event) => ({ ...event, time: this.time }));
+        this.timeline = [...this.timeline, ...added];
+        return true;
+      },
     });
   }
 
@@ -74,4 +77,15 @@ it('limits the events of a flapping problem and of a mass failure', async () => 
   expect(flapping.timeline).toHaveLength(9);
   await mass.run(5, 500);
   expect(mass.timeline).toHaveLength(20);
+});
+
+it('reads the timeline again only after it has changed', async () => {
+  const driver = new Driver();
+  const get = vi.fn<() => string>(() => 'failover');
+  driver.timeline = [Object.defineProperty({} as Driver['timeline'][number], 'kind', { get })];
+  await driver.run(10, 0);
+  expect(get).toHaveBeenCalledTimes(1);
+  await driver.run(10, 1);
+  expect(driver.timeline).toHaveLength(2);
+  expect(get).toHaveBeenCalledTimes(2);
 });

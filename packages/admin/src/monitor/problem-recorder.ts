@@ -37,6 +37,8 @@ export class ProblemRecorder {
   readonly #host: Pick<MonitorHost, 'state' | 'getRole' | 'recordProblems'>;
   readonly #episodes = new Set<Episode>();
   #recordedOutages = new Set<string>();
+  #timeline: readonly TimelineEvent[] | undefined;
+  #past: ReadonlyMap<string, readonly TimelineEvent[]> = new Map();
   #storageDownAt = -Infinity;
   #isSaving = false;
 
@@ -70,11 +72,19 @@ export class ProblemRecorder {
     this.#recordedOutages = new Set(outages.map(({ message }) => message));
   }
 
+  // The timeline is immutable, and changes far less often than it is polled.
+  #groupPastEvents(): ReadonlyMap<string, readonly TimelineEvent[]> {
+    const { timeline } = this.#host.state();
+    if (timeline !== this.#timeline) {
+      const events = (timeline ?? []).filter(({ kind }) => kind.startsWith('problem-'));
+      this.#past = groupBy(events, getKey);
+      this.#timeline = timeline;
+    }
+    return this.#past;
+  }
+
   #track({ time, problems }: MonitorView): void {
-    const past = groupBy(
-      (this.#host.state().timeline ?? []).filter(({ kind }) => kind.startsWith('problem-')),
-      getKey,
-    );
+    const past = this.#groupPastEvents();
     const known = new Set([...this.#episodes].map(({ key }) => key));
     // Continues the problems whose start another broker has recorded.
     for (const [key, events] of past) {
