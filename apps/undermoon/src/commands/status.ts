@@ -1,5 +1,6 @@
 import {
   getCompletedFraction,
+  getProblemKind,
   getProxyHealth,
   getStatus,
   type ClusterStatus,
@@ -35,11 +36,6 @@ export const EXIT_NEEDS_ATTENTION = 3;
 
 const SAMPLE_MS = 200;
 const INDENT = ' '.repeat(LABEL_WIDTH);
-/** Problems that clients can have while all servers of their cluster are healthy. */
-const CAVEATS = {
-  ERROR_RATE_HIGH: 'many commands fail',
-  RECENT_DATA_LOSS: 'writes may have been lost recently',
-};
 const COLUMNS: readonly ShardColumn[] = [
   'SHARD',
   'SLOTS',
@@ -190,9 +186,9 @@ function formatCluster(cluster: ClusterStatus, status: Status, style: TextStyle)
   const health = isHealthy
     ? paint('healthy', 'good', style)
     : paint(formatAmount(problems.length, 'problem'), 'bad', style);
-  const caveats = Object.entries(CAVEATS)
-    .filter(([code]) => status.problems.some((each) => each.code === code && each.subject === name))
-    .map(([, text]) => `; ${paint(text, 'caution', style)}`);
+  const own = status.problems.filter(({ subject }) => subject === name);
+  const texts = new Set(own.flatMap(({ code }) => getProblemKind(code).caveat ?? []));
+  const caveats = [...texts].toSorted().map((text) => `; ${paint(text, 'caution', style)}`);
   const lines = [`cluster  ${name}: ${health}${caveats.join('')}`, INDENT + formatTotals(cluster)];
   if (migrations.length === 0) return lines;
   const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);

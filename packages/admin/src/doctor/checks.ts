@@ -10,22 +10,10 @@ import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import { listIrreplaceable } from '../status/margin.ts';
 import { sum } from '../status/rates.ts';
-import { createProblem, nameFirst, type Problem, type Severity } from '../status/problem.ts';
+import type { CheckName, ProblemCode, SeverityOf, WarningCode } from '../status/problem-codes.ts';
+import { createProblem, nameFirst, type Problem } from '../status/problem.ts';
 import { isDevelopmentSetup, listChunks } from '../status/redundancy.ts';
 import { getProxyHealth, isSpare, type ProxyStatus, type Snapshot } from '../status/snapshot.ts';
-
-/** The name of a check of `diagnose`. */
-export type CheckName =
-  | 'health'
-  | 'versions'
-  | 'persistence'
-  | 'backup'
-  | 'limits'
-  | 'memory'
-  | 'capacity'
-  | 'placement'
-  | 'configuration'
-  | 'security';
 
 interface Located {
   readonly address: string;
@@ -53,8 +41,6 @@ interface Outcome {
 
 interface Check {
   readonly name: CheckName;
-  /** The problems of `findProblems` that belong to this check. The others belong to `health`. */
-  readonly codes: readonly string[];
   readonly run: (evidence: Evidence) => Outcome;
 }
 
@@ -66,28 +52,16 @@ const BACKLOG_MS_MIN = 60_000;
 
 /** The checks, in the order of the output. */
 export const CHECKS: readonly Check[] = [
-  { name: 'health', codes: [], run: summarizeHealth },
-  { name: 'versions', codes: ['NO_LEASES'], run: checkVersions },
-  { name: 'persistence', codes: ['DISK_WRITE_ERROR'], run: checkPersistence },
-  { name: 'backup', codes: ['BACKUP_STALE'], run: checkBackup },
-  { name: 'limits', codes: [], run: checkLimits },
-  { name: 'memory', codes: ['MEMORY_FULL', 'MEMORY_HIGH'], run: checkMemory },
-  { name: 'capacity', codes: ['SPARE_UNREACHABLE', 'SPARE_UNUSABLE'], run: checkCapacity },
-  {
-    name: 'placement',
-    codes: ['SINGLE_BROKER', 'BROKERS_SHARE_HOST', 'CHUNK_IN_ONE_ZONE'],
-    run: checkPlacement,
-  },
-  {
-    name: 'configuration',
-    codes: ['REDIS_SETTING_DRIFT', 'REDIS_SETTING_REJECTED'],
-    run: checkConfiguration,
-  },
-  {
-    name: 'security',
-    codes: ['CERTIFICATE_EXPIRES', 'USERS_NOT_ENFORCED', 'USERS_WITHOUT_CONTROL_PASSWORD'],
-    run: checkSecurity,
-  },
+  { name: 'health', run: summarizeHealth },
+  { name: 'versions', run: checkVersions },
+  { name: 'persistence', run: checkPersistence },
+  { name: 'backup', run: checkBackup },
+  { name: 'limits', run: checkLimits },
+  { name: 'memory', run: checkMemory },
+  { name: 'capacity', run: checkCapacity },
+  { name: 'placement', run: checkPlacement },
+  { name: 'configuration', run: checkConfiguration },
+  { name: 'security', run: checkSecurity },
 ];
 
 /** Extracts what the checks need from a snapshot. */
@@ -105,9 +79,9 @@ export function collectEvidence(snapshot: Snapshot, later?: Snapshot): Evidence 
 }
 
 /** Creates one finding per cluster that has affected servers or proxies. */
-function reportPerCluster<Item extends Located>(
-  code: string,
-  severity: Severity,
+function reportPerCluster<Code extends ProblemCode, Item extends Located>(
+  code: Code,
+  severity: SeverityOf<Code>,
   affected: readonly Item[],
   describe: (names: string, first: Item) => readonly [message: string, fix: string],
 ): Problem[] {
@@ -119,7 +93,7 @@ function reportPerCluster<Item extends Located>(
 
 /** Creates one finding for all affected proxies, because proxies are configured alike regardless of their cluster. */
 function reportOnce<Item extends Located>(
-  code: string,
+  code: WarningCode,
   affected: readonly Item[],
   describe: (names: string, first: Item) => readonly [message: string, fix: string],
 ): Problem[] {

@@ -1,11 +1,12 @@
 import { sleep, throwIfAborted } from '../abort.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { takeFullSnapshot, takeSnapshot } from '../status/inspector.ts';
-import { sortBySeverity, type Problem, type Severity } from '../status/problem.ts';
+import { getProblemKind, type CheckName, type Severity } from '../status/problem-codes.ts';
+import { sortBySeverity, type Problem } from '../status/problem.ts';
 import { findProblems } from '../status/problems.ts';
 import { isDevelopmentSetup } from '../status/redundancy.ts';
 import type { Snapshot } from '../status/snapshot.ts';
-import { CHECKS, collectEvidence, listFollowedClusters, type CheckName } from './checks.ts';
+import { CHECKS, collectEvidence, listFollowedClusters } from './checks.ts';
 
 /** Proxies refresh the figures of their servers about once a second. */
 const WRITE_SAMPLE_MS = 3000;
@@ -46,15 +47,15 @@ export function diagnose(options: AdminOptions): Promise<Diagnosis> {
 export function runChecks(snapshot: Snapshot, later?: Snapshot): Diagnosis {
   const isDevelopment = isDevelopmentSetup(snapshot);
   const evidence = collectEvidence(snapshot, later);
-  const known = findProblems(snapshot);
-  const getCheckName = ({ code }: Problem): CheckName =>
-    CHECKS.find(({ codes }) => codes.includes(code))?.name ?? 'health';
-  const checks = CHECKS.map(({ name, run }): CheckResult => {
-    const { summary, findings } = run(evidence);
-    const problems = sortBySeverity([
-      ...known.filter((problem) => getCheckName(problem) === name),
-      ...findings.map((each): Problem => (isDevelopment ? { ...each, severity: 'info' } : each)),
-    ]);
+  const outcomes = CHECKS.map(({ name, run }) => ({ name, ...run(evidence) }));
+  const all = sortBySeverity([
+    ...findProblems(snapshot),
+    ...outcomes
+      .flatMap(({ findings }) => findings)
+      .map((each): Problem => (isDevelopment ? { ...each, severity: 'info' } : each)),
+  ]);
+  const checks = outcomes.map(({ name, summary }): CheckResult => {
+    const problems = all.filter(({ code }) => getProblemKind(code).check === name);
     const status = problems[0]?.severity ?? (summary === null ? 'skipped' : 'ok');
     return { name, status, summary: summary ?? 'no proxy of a cluster has reported', problems };
   });

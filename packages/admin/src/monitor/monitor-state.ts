@@ -6,6 +6,7 @@ import { describeUnreachableBroker } from '../status/control-plane.ts';
 import { findDownSlots } from '../status/down-slots.ts';
 import type { Assignment, Failures, Layout } from '../status/metadata.ts';
 import { NO_REPLY, type Observation } from '../status/observe.ts';
+import { getProblemKind } from '../status/problem-codes.ts';
 import { sortBySeverity, type Problem } from '../status/problem.ts';
 import { findProblemsWith } from '../status/problems.ts';
 import {
@@ -24,13 +25,7 @@ const POLL_BUDGET = 100;
 /** A proxy that had a problem is polled this many times as often as the others, within the budget. */
 const SUSPECT_WEIGHT = 10;
 
-/** Every role change passes through these states, so they have the severity `info` unless they last. */
-const ROLE_CHANGE_CODES = new Set([
-  'PROXY_BEHIND',
-  'MASTER_NOT_SERVING',
-  'WRONG_ROLE',
-  'REPLICA_OUT_OF_SYNC',
-]);
+/** For this long after a role change, the problems that it passes through have the severity `info`. */
 const ROLE_CHANGE_MS = 3000;
 
 interface ProxyState {
@@ -173,7 +168,7 @@ export class MonitorState {
         changing.add(address);
     }
     const adjust = (problem: Problem): Problem =>
-      ROLE_CHANGE_CODES.has(problem.code) && changing.has(problem.subject)
+      getProblemKind(problem.code).occursInRoleChange && changing.has(problem.subject)
         ? { ...problem, severity: 'info' }
         : problem;
     return sortBySeverity(findProblemsWith(snapshot, outage).map(adjust));

@@ -3,6 +3,7 @@
 import type { MonitorHost, ProblemEvent, TimelineEvent } from '@undermoon/broker-api/client';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
+import type { ProblemCode } from '../status/problem-codes.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
 import type { MonitorView } from '../status/view.ts';
 
@@ -171,7 +172,7 @@ function listOutages(proxies: readonly ProxyStatus[], time: number): ProblemEven
       cluster,
       message: `Up to ${slotCount} slots of cluster ${cluster} were down for ${formatDuration(durationMs)} from ${formatTime(startedAt)}, as seen by proxy ${address}.`,
       problem: {
-        code: 'SLOTS_DOWN',
+        code: 'SLOTS_DOWN' satisfies ProblemCode,
         subject: cluster,
         startedAt: Math.floor(startedAt),
         durationMs: Math.floor(durationMs),

@@ -2,6 +2,7 @@ import type { BlockedFailover } from '@undermoon/broker-api/client';
 import { type ClusterName, getControlAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 
+import { getProblemKind } from './problem-codes.ts';
 import { createProblem, type Problem, type ProblemDetails } from './problem.ts';
 import {
   findBlockingCondition,
@@ -36,9 +37,6 @@ const CHECK_COORDINATOR =
 // A plain BGSAVE is rejected while the AOF is being rewritten.
 const FREE_DISK =
   'Free up disk space. Then send it "BGREWRITEAOF" if it has an AOF, which may now be corrupt, and "BGSAVE SCHEDULE" if the error remains';
-
-/** A proxy that is behind has these problems merely because it follows the old metadata. */
-const OLD_METADATA_CODES = new Set(['PROXY_NOT_SERVING', 'WRONG_ROLE', 'REPLICA_OUT_OF_SYNC']);
 
 /** Lists what keeps a cluster from serving every slot with every replica in sync. */
 export function findAvailabilityProblems(
@@ -174,7 +172,7 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): P
   const message = `${label} is at epoch ${epoch}, expected ${desiredEpoch}`;
   return [
     createProblem('PROXY_BEHIND', severity, address, awaitMetadata(message, conditions)),
-    ...problems.filter(({ code }) => !OLD_METADATA_CODES.has(code)),
+    ...problems.filter(({ code }) => !getProblemKind(code).followsFromOldMetadata),
   ];
 }
 
@@ -287,12 +285,11 @@ function findServerProblem(
   const message = `${label} ${problem}`;
   const severity = node.slotCount > 0 ? 'critical' : 'warning';
   if (replication === null) {
-    const code = role === 'master' ? 'MASTER_UNREACHABLE' : 'REPLICA_UNREACHABLE';
     const advice = adviseOnOutage(proxy, [node], conditions);
-    return createProblem(code, severity, address, {
-      message: `Redis ${role} ${address} ${problem}`,
-      ...advice,
-    });
+    const details = { message: `Redis ${role} ${address} ${problem}`, ...advice };
+    return role === 'master'
+      ? createProblem('MASTER_UNREACHABLE', severity, address, details)
+      : createProblem('REPLICA_UNREACHABLE', 'warning', address, details);
   }
   if (replication.role !== role || replication.masterAddress !== peer) {
     return createProblem('WRONG_ROLE', severity, address, {

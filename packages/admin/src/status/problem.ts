@@ -1,16 +1,10 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
 
-/**
- * - `critical`: clients get errors, or failover is blocked or unavailable.
- * - `warning`: clients are served, but redundancy is reduced or a limit is near.
- * - `info`: worth knowing, and often intended.
- */
-export type Severity = 'critical' | 'warning' | 'info';
+import type { ProblemCode, Severity, SeverityOf } from './problem-codes.ts';
 
 /** Something that is wrong, and how to fix it. The wording may change; branch on `code`. */
 export interface Problem {
-  /** Such as `FAILOVER_BLOCKED`. The codes are listed in `docs/reference/problems.md`. */
-  readonly code: string;
+  readonly code: ProblemCode;
   readonly severity: Severity;
   /** The address of a proxy or a Redis server, a cluster name, `broker` or `coordinator`. */
   readonly subject: string;
@@ -31,9 +25,9 @@ export type ProblemDetails = Pick<Problem, 'message' | 'fix'> &
 const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'info'];
 
 /** Creates a problem. `cluster` and `remediation` default to `null`. */
-export function createProblem(
-  code: string,
-  severity: Severity,
+export function createProblem<Code extends ProblemCode>(
+  code: Code,
+  severity: SeverityOf<Code>,
   subject: string,
   { cluster = null, message, remediation = null, fix }: ProblemDetails,
 ): Problem {

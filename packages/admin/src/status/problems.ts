@@ -9,6 +9,7 @@ import { findTrafficProblems } from './client-traffic.ts';
 import { findControlPlaneProblems } from './control-plane.ts';
 import { findDataLossProblems } from './data-loss.ts';
 import { findUnusableSpares } from './margin.ts';
+import { getProblemKind } from './problem-codes.ts';
 import { createProblem, sortBySeverity, type Problem } from './problem.ts';
 import { findLeaseWarnings, findMemberWarnings, findRedundancyWarnings } from './redundancy.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
@@ -25,13 +26,6 @@ import { findUserWarnings } from './user-warnings.ts';
 
 /** A master that does not evict keys gets a warning at this share of `maxmemory`. */
 const HIGH_MEMORY_SHARE = 0.9;
-const REJECTION_CODES = new Set([
-  'SERVER_BUSY',
-  'SERVER_LOADING',
-  'SERVER_MAX_CLIENTS',
-  'MIN_REPLICAS_NOT_MET',
-  'DISK_WRITE_ERROR',
-]);
 
 /** Lists everything that a snapshot shows to be wrong, the most severe first. */
 export function findProblems(snapshot: Snapshot): Problem[] {
@@ -92,9 +86,10 @@ export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): s
 
 /** Checks whether failover is blocked or unavailable, or a master with slots is busy, loading or cannot write. */
 export function needsAttention(snapshot: Snapshot): boolean {
-  if (snapshot.blocked.length > 0 || findControlPlaneProblems(snapshot).length > 0) return true;
+  // The cluster of a blocked failover may be newer than the snapshot's list of clusters.
+  if (snapshot.blocked.length > 0) return true;
   return findProblems(snapshot).some(
-    ({ code, severity }) => severity === 'critical' && REJECTION_CODES.has(code),
+    ({ code, severity }) => severity === 'critical' && getProblemKind(code).needsAttention,
   );
 }
 

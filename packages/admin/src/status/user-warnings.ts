@@ -1,6 +1,7 @@
 import type { ProxyUserStatus, UserStatus } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
+import type { WarningCode } from './problem-codes.ts';
 import { createProblem, nameFirst, type Problem } from './problem.ts';
 
 /**
@@ -13,7 +14,7 @@ export function findUserWarnings(
 ): Problem[] {
   const warnings: Problem[] = [];
   const warn = (
-    code: string,
+    code: WarningCode,
     matches: (proxy: ProxyUserStatus) => boolean,
     describe: (subject: string) => string,
     fix: string,

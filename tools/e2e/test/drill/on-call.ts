@@ -1,5 +1,8 @@
-import type { Problem } from '@undermoon/admin';
-import { createBrokerClient, type TimelineEvent } from '@undermoon/broker-api/client';
+import {
+  createBrokerClient,
+  type ReportedProblem,
+  type TimelineEvent,
+} from '@undermoon/broker-api/client';
 import type { Overview } from '@undermoon/console';
 import { until } from '@undermoon/testkit';
 import { expect } from 'vitest';
@@ -7,7 +10,7 @@ import { type Site, WAIT } from './site.ts';
 
 const AGREEMENT_MS = 10_000;
 
-type Reported = Pick<Problem, 'code' | 'subject' | 'severity' | 'message' | 'fix'>;
+type Reported = Pick<ReportedProblem, 'code' | 'subject' | 'severity' | 'message' | 'fix'>;
 
 /** The operator during one incident, who investigates with nothing but an `operate` token. */
 export class OnCall {
@@ -41,7 +44,7 @@ export class OnCall {
 
   /** Lists the warnings and critical problems of `status` and of the console. */
   async listProblems(): Promise<{ status: Reported[]; console: Reported[] }> {
-    const [status] = await this.query<{ problems: Problem[] }>('status');
+    const [status] = await this.query<{ problems: ReportedProblem[] }>('status');
     const { problems } = await this.view<Overview>('overview');
     return { status: status!.problems.filter(isCurrent), console: problems.filter(isCurrent) };
   }
@@ -87,7 +90,10 @@ export class OnCall {
   }
 
   /** Waits for an event, optionally about a particular problem. */
-  findEvent(kind: string, about?: Pick<Problem, 'code' | 'subject'>): Promise<TimelineEvent> {
+  findEvent(
+    kind: string,
+    about?: Pick<ReportedProblem, 'code' | 'subject'>,
+  ): Promise<TimelineEvent> {
     const isMatch = ({ kind: actual, problem }: TimelineEvent) =>
       actual === kind &&
       (about === undefined || (problem?.code === about.code && problem.subject === about.subject));

@@ -24,12 +24,3 @@ it('suggests only commands that exist, with all their arguments', () => {
     expect(() => parseCommandLine(command.split(' '), COMMANDS, {}), command).not.toThrow();
   }
 });
-
-it('documents exactly the problem codes that exist', () => {
-  const page = readFileSync(new URL('docs/reference/problems.md', ROOT), 'utf8');
-  const findCodes = (text: string, pattern: RegExp): string[] =>
-    [...new Set([...text.matchAll(pattern)].map(([, code = '']) => code))].toSorted();
-  const code = /(?:createProblem\(|report\w+\(|warn\()\s*'([A-Z_]+)'/g;
-  const created = [...findCodes(SOURCE, code), 'MASTER_UNREACHABLE', 'REPLICA_UNREACHABLE'];
-  expect(findCodes(page, /^\| `([A-Z_]+)`/gm)).toEqual(created.toSorted());
-});

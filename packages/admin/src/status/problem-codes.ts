@@ -1,0 +1,537 @@
+// Every problem code. The tables of docs/reference/problems.md are generated from this one.
+
+/**
+ * - `critical`: clients get errors, or failover is blocked or unavailable.
+ * - `warning`: clients are served, but redundancy is reduced or a limit is near.
+ * - `info`: worth knowing, and often intended.
+ */
+export type Severity = 'critical' | 'warning' | 'info';
+
+/** The name of a check of `diagnose`. */
+export type CheckName =
+  | 'health'
+  | 'versions'
+  | 'persistence'
+  | 'backup'
+  | 'limits'
+  | 'memory'
+  | 'capacity'
+  | 'placement'
+  | 'configuration'
+  | 'security';
+
+/** What all problems with one code have in common. */
+export interface ProblemKind {
+  /** Its section of the reference. Only `diagnose` reports those of the group `doctor`. */
+  readonly group: 'control-plane' | 'cluster' | 'other' | 'doctor';
+  /** The severities that it can be found with. A role change or a development setup can lower them to `info`. */
+  readonly severities: readonly Severity[];
+  /** The check of `diagnose` that reports it. */
+  readonly check: CheckName;
+  /** If it is critical, an administrator must act, and `undermoon status` exits with code 3. */
+  readonly needsAttention?: true;
+  /** Every role change passes through this state, so a monitor reports it as `info` unless it lasts. */
+  readonly occursInRoleChange?: true;
+  /** A proxy that is behind has it merely because it follows the old metadata, so it is left out then. */
+  readonly followsFromOldMetadata?: true;
+  /** Set if clients can have it while their cluster is healthy: the words that qualify "healthy". */
+  readonly caveat?: string;
+  /** Its meaning, as Markdown for the reference. */
+  readonly text: string;
+}
+
+/** The kind of each problem code, in the order of the reference. */
+export const PROBLEM_KINDS = {
+  BROKER_NOT_READY: {
+    group: 'control-plane',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: 'The broker cannot persist changes.',
+  },
+  BROKER_BEHIND: {
+    group: 'control-plane',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: 'Proxies have newer metadata than the broker, as after [restoring a backup](../operations/backup.md#restore-a-broker).',
+  },
+  METADATA_LOST: {
+    group: 'control-plane',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: "The broker's metadata [conflicts](../operations/backup.md#metadata-conflicts) with that of the proxies.",
+  },
+  NO_COORDINATOR: {
+    group: 'control-plane',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: 'No coordinator has contacted any proxy for 5 seconds.',
+  },
+  MASS_FAILURE: {
+    group: 'control-plane',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: 'A coordinator limits failover because most proxies are unreachable.',
+  },
+  FAILOVER_BLOCKED: {
+    group: 'control-plane',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: 'A [failover could lose data](../operations/failover.md#blocked-failovers).',
+  },
+  BROKER_UNREACHABLE: {
+    group: 'control-plane',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: 'The broker cannot be queried. `status`, `top` and the console then show what the proxies report.',
+  },
+  SLOTS_DOWN: {
+    group: 'control-plane',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: 'While the broker cannot be queried, proxies report slots as down, or their owners do not reply.',
+  },
+
+  PROXY_UNREACHABLE: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    text: 'A proxy does not reply on its control port, the cluster port + 10000.',
+  },
+  PROXY_FAILED: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A proxy was taken out of service. Once a spare has replaced it, the cluster is healthy again.',
+  },
+  PROXY_BEHIND: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    occursInRoleChange: true,
+    text: 'A proxy has not received the current metadata. It is critical only if it also lacks slot owners.',
+  },
+  PROXY_NOT_SERVING: {
+    group: 'cluster',
+    severities: ['critical'],
+    check: 'health',
+    followsFromOldMetadata: true,
+    text: 'A proxy does not know the owner of every slot.',
+  },
+  REPLICA_ADDRESS_DOWN: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A proxy is unreachable at its `replica_address`.',
+  },
+  MASTER_UNREACHABLE: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    text: 'A master does not reply.',
+  },
+  MASTER_NOT_SERVING: {
+    group: 'cluster',
+    severities: ['critical'],
+    check: 'health',
+    occursInRoleChange: true,
+    text: 'A master has no lease and may not serve solo.',
+  },
+  SERVER_NOT_RESET: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    text: 'A server that is joining a cluster still has data or settings of its earlier use.',
+  },
+  MASTER_RESTARTED: {
+    group: 'cluster',
+    severities: ['critical'],
+    check: 'health',
+    text: 'A master has restarted and may have less data than its replica.',
+  },
+  SERVER_BUSY: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    needsAttention: true,
+    text: 'A script or function blocks a server.',
+  },
+  SERVER_LOADING: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    needsAttention: true,
+    text: 'A server has restarted and is loading its data.',
+  },
+  SERVER_MAX_CLIENTS: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    needsAttention: true,
+    text: 'A server has reached `maxclients`. Found only if the server can be queried directly.',
+  },
+  MIN_REPLICAS_NOT_MET: {
+    group: 'cluster',
+    severities: ['critical'],
+    check: 'health',
+    needsAttention: true,
+    text: 'A master with `min-replicas-to-write` has no replica. Found only if it can be queried directly.',
+  },
+  REPLICA_UNREACHABLE: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A replica does not reply.',
+  },
+  REPLICA_LAGGING: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A replica is [behind](../operations/failover.md#lagging-replicas), but can be promoted.',
+  },
+  REPLICA_OUT_OF_SYNC: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    occursInRoleChange: true,
+    followsFromOldMetadata: true,
+    text: 'A replica [cannot be promoted](../operations/failover.md#out-of-sync-and-solo) yet.',
+  },
+  FULL_SYNC_FAILING: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A replica keeps failing its full sync. The message names the cause if it can be inferred.',
+  },
+  WRONG_ROLE: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    occursInRoleChange: true,
+    followsFromOldMetadata: true,
+    text: 'A server does not have its assigned role or master yet.',
+  },
+  MEMORY_FULL: {
+    group: 'cluster',
+    severities: ['critical'],
+    check: 'memory',
+    text: 'A master has reached `maxmemory` and does not evict keys.',
+  },
+  DISK_WRITE_ERROR: {
+    group: 'cluster',
+    severities: ['critical', 'warning'],
+    check: 'persistence',
+    needsAttention: true,
+    text: 'The last AOF write or RDB save failed.',
+  },
+  SLOTS_UNASSIGNED: {
+    group: 'cluster',
+    severities: ['critical'],
+    check: 'health',
+    text: 'Some slots have no owner.',
+  },
+  CLUSTER_NOT_FOUND: {
+    group: 'cluster',
+    severities: ['critical'],
+    check: 'health',
+    text: 'The cluster has no proxies, as while it is being deleted.',
+  },
+  AUTH_REQUIRED: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    text: 'The command lacks a password, so it cannot check a proxy or server.',
+  },
+  TLS_FAILED: {
+    group: 'cluster',
+    severities: ['warning'],
+    check: 'health',
+    text: 'The command cannot establish TLS with a proxy or server.',
+  },
+
+  RECENT_DATA_LOSS: {
+    group: 'other',
+    severities: ['warning', 'info'],
+    check: 'health',
+    caveat: 'writes may have been lost recently',
+    text: 'A cluster [may have lost writes](#recent-data-loss) in the last hour.',
+  },
+  BACKUP_STALE: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'backup',
+    text: "A cluster's backup has [no recent restorable point](#stale-backups).",
+  },
+  ERROR_RATE_HIGH: {
+    group: 'other',
+    severities: ['critical', 'warning'],
+    check: 'health',
+    caveat: 'many commands fail',
+    text: 'Over 5% of the commands [fail](../operations/monitoring.md#errors-and-slow-commands). Critical from 25%.',
+  },
+  LATENCY_HIGH: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'health',
+    text: 'Over 5% of the commands [take longer than 100 ms](../operations/monitoring.md#errors-and-slow-commands).',
+  },
+  MEMORY_HIGH: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'memory',
+    text: 'A master that does not evict keys uses 90% of `maxmemory`.',
+  },
+  MIGRATION_DELAYED: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A running slot migration has hit an error, or waits for a replica.',
+  },
+  MIGRATION_PAUSED: {
+    group: 'other',
+    severities: ['info'],
+    check: 'health',
+    text: 'The slot migrations of a cluster are paused.',
+  },
+  MIGRATION_UNSUPPORTED: {
+    group: 'other',
+    severities: ['critical'],
+    check: 'health',
+    text: 'A slot migration is stalled because only one of its two proxies runs undermoon 0.6.',
+  },
+  PROXY_DRAINED: {
+    group: 'other',
+    severities: ['info'],
+    check: 'health',
+    text: 'A proxy is drained for maintenance.',
+  },
+  SPARE_UNREACHABLE: {
+    group: 'other',
+    severities: ['info'],
+    check: 'capacity',
+    text: 'A spare proxy or one of its servers does not reply, and has not been marked as failed.',
+  },
+  SPARE_UNUSABLE: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'capacity',
+    text: "A spare's Redis version or memory fits no proxy of any cluster.",
+  },
+  ETCD_MEMBER_DOWN: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'health',
+    text: 'An etcd member [is down](../operations/deployment.md#members-that-are-down) or cut off.',
+  },
+  BROKER_DOWN: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'health',
+    text: "A broker's etcd lease has ended.",
+  },
+  COORDINATOR_DOWN: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'health',
+    text: 'A coordinator no longer contacts the broker.',
+  },
+  SINGLE_BROKER: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'placement',
+    text: 'Only one broker is running. See [redundancy warnings](../operations/deployment.md#redundancy-warnings).',
+  },
+  BROKERS_SHARE_HOST: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'placement',
+    text: 'All brokers run on one host.',
+  },
+  CHUNK_IN_ONE_ZONE: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'placement',
+    text: 'Masters and their replicas are in the same zone.',
+  },
+  NO_LEASES: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'versions',
+    text: 'A proxy uses no leases, so a partition can cause split brain.',
+  },
+  BROKER_LOGIN_FAILED: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'health',
+    text: "A proxy rejects the broker's login, which blocks failovers.",
+  },
+  USERS_NOT_ENFORCED: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'security',
+    text: 'A proxy lacks the current ACL users, or does not support them.',
+  },
+  USERS_WITHOUT_CONTROL_PASSWORD: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'security',
+    text: 'Clients can bypass the ACL users.',
+  },
+  REDIS_SETTING_DRIFT: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'configuration',
+    text: 'A stored [Redis setting](../operations/redis-settings.md) was changed on a server.',
+  },
+  REDIS_SETTING_REJECTED: {
+    group: 'other',
+    severities: ['warning'],
+    check: 'configuration',
+    text: 'A server has rejected a stored Redis setting.',
+  },
+  CERTIFICATE_EXPIRES: {
+    group: 'other',
+    severities: ['critical', 'warning'],
+    check: 'security',
+    text: 'A certificate or CA expires within 30 days. It is critical once one has expired.',
+  },
+
+  PROXY_VERSIONS_DIFFER: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'versions',
+    text: 'The proxies run different versions of undermoon.',
+  },
+  REDIS_VERSIONS_DIFFER: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'versions',
+    text: 'The servers of a cluster differ in engine, major or minor version. See [Mixed versions](compatibility.md#mixed-versions).',
+  },
+  NO_PERSISTENCE: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'persistence',
+    text: 'A server that does not evict keys has neither an AOF nor snapshots.',
+  },
+  NO_BACKUP: {
+    group: 'doctor',
+    severities: ['warning', 'info'],
+    check: 'backup',
+    text: 'A cluster has no [backup](../operations/backup.md). It is `info` with an `allkeys-*` eviction policy.',
+  },
+  BACKLOG_SMALL: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'backup',
+    text: "With a continuous backup, a master's `repl-backlog-size` holds less than a minute of writes, at the rate of a 3 s sample.",
+  },
+  OPEN_FILES_LOW: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'limits',
+    text: 'The open file limit of a proxy is below 16,384. Checked on Linux only.',
+  },
+  CLIENTS_HIGH: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'limits',
+    text: 'A proxy has reached 80% of `clients_max`.',
+  },
+  NO_MAXMEMORY: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'memory',
+    text: 'A server has no memory limit.',
+  },
+  MEMORY_OVERCOMMITTED: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'memory',
+    text: "The limits of the servers at one IP address or host name exceed the machine's memory. Container limits are not considered.",
+  },
+  NO_SPARE: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'capacity',
+    text: 'No spare could replace a host.',
+  },
+  CHUNK_ON_ONE_HOST: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'placement',
+    text: 'Masters and their replicas share a host label or an IP address.',
+  },
+  MASTERS_UNBALANCED: {
+    group: 'doctor',
+    severities: ['info'],
+    check: 'placement',
+    text: 'Both masters of a chunk are at one proxy.',
+  },
+  SHARD_SETTINGS_DIFFER: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'configuration',
+    text: '`maxmemory`, `maxmemory-policy` or `appendonly` differs between a master and its replica.',
+  },
+  NO_PASSWORD: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'security',
+    text: 'Clients need no password. See [Passwords](../security/overview.md#passwords).',
+  },
+  NO_CONTROL_PASSWORD: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'security',
+    text: 'Any client can run `UMCTL`.',
+  },
+  NO_BACKEND_PASSWORD: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'security',
+    text: 'A proxy does not log in to its Redis servers.',
+  },
+  ETCD_UNPROTECTED: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'security',
+    text: 'The broker uses etcd without TLS, or without a password or client certificate.',
+  },
+  NO_TLS: {
+    group: 'doctor',
+    severities: ['warning'],
+    check: 'security',
+    text: 'A proxy accepts plaintext connections.',
+  },
+  DEVELOPMENT_SECURITY: {
+    group: 'doctor',
+    severities: ['info'],
+    check: 'security',
+    text: 'Replaces `NO_PASSWORD`, `NO_CONTROL_PASSWORD`, `NO_BACKEND_PASSWORD` and `NO_TLS` on loopback addresses.',
+  },
+} as const satisfies Record<string, ProblemKind>;
+
+/** Identifies a kind of problem, such as `FAILOVER_BLOCKED`. See `docs/reference/problems.md`. */
+export type ProblemCode = keyof typeof PROBLEM_KINDS;
+
+/** The severities that the table allows for a code. */
+export type SeverityOf<Code extends ProblemCode> =
+  (typeof PROBLEM_KINDS)[Code]['severities'][number];
+
+/** The codes that can have the severity `warning`. */
+export type WarningCode = {
+  [Code in ProblemCode]: 'warning' extends SeverityOf<Code> ? Code : never;
+}[ProblemCode];
+
+/** Returns what all problems with a code have in common. */
+export function getProblemKind(code: ProblemCode): ProblemKind {
+  return PROBLEM_KINDS[code];
+}
